@@ -48,25 +48,28 @@ impl Announcements {
 
     pub(crate) async fn announce(&self, call: &Announce) -> Result<ReceiptFrame, Refusal> {
         let signed = SignedIntent::decode(&call.signed_intent).map_err(Refusal::malformed)?;
-        let (seen, pending) = {
+        let (seen, is_new, pending) = {
             let mut state = self.state.lock();
             let now = state.now()?;
             let capacity = Capacity {
                 live_intents: self.limits.live_intents,
                 check_space: &|| self.state.check_space(),
             };
+            let is_new = state.requests.intents().get(&signed.digest()).is_none();
             let (seen, effects) = state.admit(&signed, now, &capacity)?;
-            let is_new = !effects.is_empty();
             let pending = self.state.commit(&state, effects);
             if is_new {
                 self.audit.note_announced(&signed);
             }
-            (seen, pending)
+            (seen, is_new, pending)
         };
         // Wait for known intents too: their row may not be durable yet.
         if let Err(error) = pending.durable().await {
-            // The write failed, so the next announcement must repeat it.
-            self.state.lock().requests.forget(&seen.intent);
+            // The next announcement must repeat a failed first write. It cannot repeat one that
+            // succeeded, because the row exists.
+            if is_new {
+                self.state.lock().requests.forget(&seen.intent);
+            }
             return Err(error.into());
         }
         Ok(ReceiptFrame { signed_receipt: self.receipt(&signed, &seen), ..ReceiptFrame::default() })

@@ -60,7 +60,7 @@ impl State {
         self.limits.update_holders(&self.governance);
     }
 
-    /// Records the first announcement of a request. There are no effects for a known request.
+    /// Records the announcement of a request; see [`Requests::admit`].
     pub(crate) fn admit(
         &mut self,
         signed: &SignedIntent,

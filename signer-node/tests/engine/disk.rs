@@ -78,6 +78,7 @@ async fn a96_a_failed_write_does_not_free_the_idempotency_key_of_a_signed_reques
     cluster.forbid(0, "meta", "1");
     assert!(cluster.announce(0, &first).await.is_err());
     cluster.allow(0);
+    cluster.announce(0, &first).await.unwrap();
 
     let mut second = cluster.intent("hot", place(9), SOL / 10, 2);
     second.idempotency_key.clone_from(&first.intent().idempotency_key);

@@ -188,8 +188,22 @@ async fn a89_waivers_end_a_round_only_while_the_key_keeps_its_members() {
     let attempt = cluster.attempt(&transfer, &partial, 5);
     assert_eq!(code(cluster.first_share([0, 1], &attempt, &[]).await), FailureCode::NotYet);
 
+    // Node 1 restarts after its vote for a reshare, whose members it then no longer knows.
+    cluster.forbid(0, "sharings", "substr(body, 1, 1) = x'03'");
+    cluster.start_wish("hot", &Wish::refresh(&[0, 1, 2])).await;
+    for node in [1, 2] {
+        cluster.reached(node, "hot", (1, 1)).await;
+    }
+    cluster.stop(0).await;
+    cluster.allow(0);
+    cluster.start(0).await.unwrap();
+    let refusal = cluster.waive_transfer(0, &transfer, Some(6)).await.unwrap_err();
+    assert!(refusal.message.starts_with("a reshare of the key is unfinished"), "{refusal:?}");
+    cluster.activate(0, "hot", &cluster.chain(1, "hot").await.certificates[0]).await.unwrap();
+    cluster.follow(0, "hot").await;
+    cluster.waive_transfer(0, &transfer, Some(6)).await.unwrap();
+
     let attempt = cluster.attempt(&transfer, &[RoundEnd::Waived(waivers)], 6);
-    cluster.reshare("hot", &Wish::refresh(&[0, 1, 2])).await;
     cluster.restart(0).await;
     cluster.first_share([0, 1], &attempt, &[]).await.unwrap();
 

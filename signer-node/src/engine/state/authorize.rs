@@ -3,6 +3,7 @@
 mod late_blockhash;
 mod retired_nodes;
 mod transfers;
+mod waivers;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,15 +21,14 @@ use quorate_policy::meter::Meter;
 use quorate_policy::part::Part;
 use quorate_policy::statement::SignedStatement;
 use quorate_proto::convert::wallet_keys::PackageKeys;
-use quorate_proto::internal::waivers::{MAX_ATTEMPT_EVIDENCE, WaiverSubject};
+use quorate_proto::internal::waivers::MAX_ATTEMPT_EVIDENCE;
 use quorate_proto::v1::{self, FailureCode};
 use tonic::codegen::Bytes;
 
 use self::late_blockhash::check_late_blockhash;
 use super::State;
-use super::effects::{Capacity, Effects, PeerTimes};
+use super::effects::{Effects, PeerTimes};
 use super::keyring::known_key::KnownKey;
-use super::limits::ledger::ENTRY_RETENTION_MS;
 use super::limits::ledger::check::{LimitCheck, LimitRole};
 use super::limits::ledger::row::{LedgerRow, Reservation, Vouched};
 use super::requests::attempts::AttemptFacts;
@@ -382,58 +382,6 @@ impl State {
         }
         let held = self.keyring.get(&approved.intent().key_id);
         held.map_or(Ok(()), KnownKey::in_use)
-    }
-
-    /// Stops signing a request, a transfer or a round, unless this node may have signed it. Returns
-    /// the row to store, and then to record; `None` if it is already durable.
-    pub(crate) fn begin_waiver(
-        &mut self,
-        subject: &WaiverSubject,
-        sharing: &v1::Sharing,
-        now: Now,
-        capacity: &Capacity<'_>,
-    ) -> Result<Option<LedgerRow>, Refusal> {
-        let (signed, digest) = (&subject.signed, subject.id());
-        let intent = signed.intent();
-        // The commitments of this sharing's members must together cover every possible signer.
-        if subject.is_transfer() {
-            self.public_key_of(now, signed, Some(sharing), None)?;
-            self.members_since(intent)?;
-        }
-        if self.limits.ledger().is_waiver_durable(&digest) {
-            return Ok(None);
-        }
-        let forgotten = intent.expires_ms.saturating_add(ENTRY_RETENTION_MS) <= now.wall_ms
-            || intent.created_ms <= self.limits.unknown_until_ms(now)
-            || now.forgotten.may_have(intent.created_ms, intent.expires_ms);
-        let may_be_signed = self.requests.may_be_signed(&self.limits, &digest);
-        #[cfg(test)]
-        let may_be_signed = may_be_signed && !broken(LimitRule::NoRefundAfterSigning);
-        if may_be_signed || forgotten {
-            let message = "a share for this request may have been released";
-            let hint = "its reservation counts until it is outside every limit window";
-            return Err(Refusal::new(FailureCode::Conflict, message, hint));
-        }
-        if self.requests.intents().get(&signed.digest()).is_none() {
-            self.governance.check_origin(&self.local, now, signed)?;
-        }
-        // A restored node refuses requests that predate its restore, which works only if creation
-        // times are not in the future.
-        if intent.created_ms > now.wall_ms {
-            let message = "the request's creation time is ahead of this node's clock";
-            return Err(Refusal::new(FailureCode::NotYet, message, "ask again later"));
-        }
-        if u64::try_from(self.limits.ledger().waivers()).unwrap_or(u64::MAX)
-            >= capacity.live_intents
-        {
-            return Err(Refusal::unavailable(
-                "too many requests are waived",
-                "wait until some have expired, or raise limits.live_intents",
-            ));
-        }
-        (capacity.check_space)()?;
-        self.limits.begin_waiver(digest, intent.expires_ms);
-        Ok(Some(LedgerRow::Waived { intent: digest, expires_ms: intent.expires_ms }))
     }
 }
 

@@ -112,7 +112,9 @@ impl Requests {
         self.unused_key(limits, signed)
     }
 
-    /// Records the first announcement of a request. There are no effects for a known request.
+    /// Records the first announcement of a request. A known request has no effects, except that an
+    /// attempt's bindings are written again: a copied idempotency key does not show that they are
+    /// durable.
     pub(crate) fn admit(
         &mut self,
         governance: &Governance,
@@ -130,9 +132,9 @@ impl Requests {
         wallet_of(active.document(), intent)?;
         self.intents.expire(now.certain_ms);
         let attempt = self.check_attempt(limits, now, signed)?;
-        if let Some(seen) = self.intents.get(&digest) {
-            self.check_key_not_blocked(seen)?;
-            return Ok((seen.clone(), Effects::default()));
+        if let Some(seen) = self.intents.get(&digest).cloned() {
+            self.check_key_not_blocked(&seen)?;
+            return Ok((seen, self.bind_attempt(limits, attempt, false).into()));
         }
         let name = self.key_for_new_request(limits, now, signed)?;
         if u64::try_from(self.intents.len()).unwrap_or(u64::MAX) >= capacity.live_intents {

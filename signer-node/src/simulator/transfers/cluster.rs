@@ -19,7 +19,7 @@ use crate::clock::Now;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::state::authorize::{Authorization, Candidate, SigningEvidence};
 use crate::engine::state::governance::decision::Decision;
-use crate::engine::state::keyring::known_key::{place_of, sharing_of};
+use crate::engine::state::keyring::known_key::{PreparedSharing, place_of, sharing_of};
 use crate::engine::state::limits::ledger::check::LimitRole;
 use crate::engine::state::requests::idempotency::sign_acknowledgement;
 use crate::engine::state::requests::intents::SeenIntent;
@@ -61,6 +61,8 @@ pub(super) struct Cluster {
     pub(super) now_ms: u64,
     pub(super) nodes: Vec<StateNode>,
     pub(super) sharing: Rc<DealtSharing>,
+    /// The number of first-seen times that signers have verified.
+    pub(super) verified_times: usize,
     /// The decisions on policies, which replication brings back after a loss.
     decisions: Vec<Rc<Decision>>,
     /// Numbers the requests and the signing packages.
@@ -76,6 +78,7 @@ impl Cluster {
             now_ms: GENESIS_MS,
             nodes: identities.iter().map(start).collect(),
             sharing: DealtSharing::of(0, setting.threshold, 0, &Vec::from_iter(0..setting.members)),
+            verified_times: 0,
             decisions: vec![decision],
             serial: 0,
         };
@@ -90,7 +93,8 @@ impl Cluster {
         self.activate_sharing(node);
     }
 
-    fn activate_sharing(&mut self, node: usize) {
+    /// Activates the current sharing at a node.
+    pub(super) fn activate_sharing(&mut self, node: usize) {
         let (public, share) = (self.sharing.public.clone(), self.sharing.share(node));
         let (real, now) = self.node(node);
         let keyring = &real.state.keyring;
@@ -180,6 +184,22 @@ impl Cluster {
         (0..self.nodes.len()).for_each(|node| self.activate_sharing(node));
     }
 
+    /// Has a dealer vote for the current sharing, without learning of its certificate.
+    pub(super) fn prepare_sharing(&mut self, node: usize) {
+        let (public, keyring) = (&self.sharing.public, &mut self.nodes[node].state.keyring);
+        let key = *public.key_id().as_bytes();
+        let prepared = PreparedSharing {
+            sharing: *public.sharing().as_bytes(),
+            request: [0; 32],
+            holds: false,
+            part: Vec::new(),
+            package: Some(public.clone()),
+            sealed: Vec::new(),
+        };
+        let lineage = keyring.get(&key).expect("a member").lineage.clone();
+        keyring.add_prepared(key, None, lineage, place_of(public), prepared);
+    }
+
     /// Announces a request to a node, and returns its acknowledgement.
     pub(super) fn announce(&mut self, node: usize, request: &Request) -> Result<Bytes, Refusal> {
         if self.is_hostile(node) {
@@ -213,9 +233,12 @@ impl Cluster {
         let key = real.state.key_for(signed, evidence)?;
         let (public, role) = (key.share.public(), LimitRole::Signer(&[]));
         let candidate = Candidate { signed, approvals, evidence, public, role };
-        let authorization = real.state.authorize(candidate, now, &mut Vec::new())?;
-        real.state.check_acknowledged(&authorization, call.receipts, signers.into_iter())?;
-        real.state.check_unchanged(&authorization.approved, &key, now)?;
+        let mut peer_times = Vec::new();
+        let authorization = real.state.authorize(candidate, now, &mut peer_times);
+        self.verified_times += peer_times.len();
+        let (authorization, state) = (authorization?, &self.nodes[node].state);
+        state.check_acknowledged(&authorization, call.receipts, signers.into_iter())?;
+        state.check_unchanged(&authorization.approved, &key, now)?;
         Ok(authorization)
     }
 

@@ -31,11 +31,15 @@ pub(crate) enum Rule {
     SameCommittee,
     /// A new member signs nothing for earlier transfers.
     NewMembersAbstain,
+    /// A node waives no transfer or round while it has voted for other members.
+    NoWaiverDuringReshare,
+    /// A waiver counts only if the signer knows the sharing that it names.
+    KnownSharingWaives,
 }
 
 impl Rule {
-    /// The rules whose absence random runs detect, each with the seed of such a run. A scenario
-    /// covers [`Self::NotForwardDated`], which takes too many particular steps.
+    /// The rules whose absence random runs detect, each with the seed of such a run. Scenarios
+    /// cover the others, which take too many particular steps.
     pub(super) const DETECTED_BY: [(Self, u64); 13] = [
         (Self::OneConflictKey, 0),
         (Self::DurableBindings, 3),

@@ -13,7 +13,9 @@ use tonic::codegen::Bytes;
 use super::HOUR_MS;
 use super::cluster::{Cluster, SignCall};
 use super::requests::{Request, Transfer};
+use super::rule::Rule;
 use super::setting::Setting;
+use crate::simulator::mutant::{IdempotencyRule, Mutant, MutantGuard};
 use crate::simulator::show;
 use crate::simulator::state_node::{StateNode, correct_reading};
 use crate::simulator::treasury::NOW;
@@ -172,6 +174,15 @@ impl Search {
         }
         (most, seen.len())
     }
+
+    /// Like [`Self::explore`], for every choice of signers, with this number of hostile nodes.
+    fn explore_all(&mut self, hostile: usize) -> (usize, usize) {
+        let hostile = (1 << hostile) - 1;
+        let pairs = signer_pairs(self.cluster.setting, hostile).into_iter();
+        let results = pairs.map(|signers| self.explore(hostile, signers));
+        results
+            .fold((0, 0), |(most, states), (signed, visited)| (most.max(signed), states + visited))
+    }
 }
 
 /// Returns a copy of a node that has only its store.
@@ -203,11 +214,8 @@ fn two_conflict_keys_are_signed_exactly_if_two_quorums_need_no_honest_node_in_co
             let setting = Setting { is_strict, ..Setting::of(threshold, nodes) };
             let (mut search, mut states) = (Search::new(setting), 0);
             for hostile in 0..usize::from(threshold) {
-                let (set, mut most) = ((1 << hostile) - 1, 0_usize);
-                for signers in signer_pairs(setting, set) {
-                    let (signed, visited) = search.explore(set, signers);
-                    (most, states) = (most.max(signed), states + visited);
-                }
+                let (most, visited) = search.explore_all(hostile);
+                states += visited;
                 let expected = if 2 * quorum - nodes > hostile { 1 } else { 2 };
                 assert_eq!(most, expected, "{setting:?} with {hostile} hostile nodes");
             }
@@ -216,5 +224,18 @@ fn two_conflict_keys_are_signed_exactly_if_two_quorums_need_no_honest_node_in_co
                 "search: {threshold} of {nodes}, q = {quorum}: {states} states, {calls} calls"
             ));
         }
+    }
+}
+
+#[test]
+fn the_search_finds_two_conflict_keys_if_a_rule_is_broken() {
+    for (rule, setting, hostile) in [
+        (Mutant::from(Rule::OneConflictKey), Setting::of(2, 3), 0),
+        (Rule::DurableBindings.into(), Setting::of(2, 3), 0),
+        (Rule::StrictQuorum.into(), Setting { is_strict: true, ..Setting::of(2, 3) }, 1),
+        (IdempotencyRule::MoreThanHalf.into(), Setting::of(2, 4), 0),
+    ] {
+        let _mutant = MutantGuard::new(Some(rule));
+        assert_eq!(Search::new(setting).explore_all(hostile).0, 2, "{rule:?}");
     }
 }

@@ -3,20 +3,20 @@
 //! Initiators choose a transfer's creation time. Back-dating gains nothing: it only adds sets of
 //! quota holders that must all acknowledge, and changes of the committee that cause a refusal.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-use quorate_core::id::NodeId;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::evaluate::{Approved, MAX_SKEW_MS};
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::transfers::{FirstSeen, WaivedRound, embedded_intents, obligations};
-use quorate_proto::internal::waivers::signer_of;
+use quorate_policy::internal::transfers::{FirstSeen, embedded_intents, obligations};
+use quorate_proto::link::Receipt;
 use quorate_proto::v1::FailureCode;
 use tonic::codegen::Bytes;
 
 use crate::clock::Now;
 use crate::engine::state::State;
 use crate::engine::state::effects::PeerTimes;
+use crate::engine::state::keyring::known_key::KnownKey;
 use crate::engine::state::requests::attempts::claims_of;
 use crate::engine::state::requests::idempotency::Quorum;
 use crate::failure::Refusal;
@@ -28,7 +28,7 @@ use crate::simulator::mutant::{TransferRule, broken};
 const CREATION_MARGIN_MS: u64 = 2 * MAX_SKEW_MS;
 
 /// Returns the earliest time at which any node may have acted on a transfer, in Unix milliseconds.
-const fn earliest_use_ms(transfer: &Intent) -> u64 {
+pub(super) const fn earliest_use_ms(transfer: &Intent) -> u64 {
     transfer.created_ms.saturating_sub(CREATION_MARGIN_MS)
 }
 
@@ -44,13 +44,23 @@ impl State {
         public: &PublicKeyPackage,
         peer_times: &mut PeerTimes,
     ) -> FirstSeen {
-        let first_seen = |embedded: &SignedIntent| {
-            let digest = embedded.digest();
-            let acknowledged = self.acknowledged_time(now, &digest, receipts, public, peer_times);
+        // The caller is not authenticated yet, so each acknowledgement is verified at most once,
+        // however often the request repeats an intent.
+        let embedded = embedded_intents(signed.intent());
+        let mut by_intent: BTreeMap<[u8; 32], Vec<Bytes>> =
+            embedded.iter().map(|intent| (intent.digest(), Vec::new())).collect();
+        for bytes in receipts {
+            let about = Receipt::about(bytes).and_then(|(_, intent)| by_intent.get_mut(&intent));
+            if let Some(about) = about {
+                about.push(bytes.clone());
+            }
+        }
+        let first_seen = |(digest, receipts): ([u8; 32], Vec<Bytes>)| {
+            let acknowledged = self.acknowledged_time(now, &digest, &receipts, public, peer_times);
             let own = self.requests.own_first_seen(now, &digest);
             Some((digest, own.into_iter().chain(acknowledged).min()?))
         };
-        embedded_intents(signed.intent()).iter().filter_map(first_seen).collect()
+        by_intent.into_iter().filter_map(first_seen).collect()
     }
 
     /// Checks what a signer must verify about an attempt beyond the policy, and returns the
@@ -86,7 +96,7 @@ impl State {
         if broken(TransferRule::NewMembersAbstain) {
             return Ok(());
         }
-        let key = self.keyring.get(&transfer.key_id).ok_or_else(|| Refusal::unknown("the key"))?;
+        let key = self.key_of(transfer)?;
         let since_ms =
             key.unbroken_since_ms(|sharing| sharing.index_of(&self.local.node).is_some());
         if since_ms.is_some_and(|since_ms| earliest_use_ms(transfer) <= since_ms) {
@@ -96,54 +106,7 @@ impl State {
         Ok(())
     }
 
-    /// Returns the members of a transfer's key, if nobody else has held it since the transfer was
-    /// made.
-    pub(super) fn members_since(&self, transfer: &Intent) -> Result<BTreeSet<NodeId>, Refusal> {
-        let key = self.keyring.get(&transfer.key_id).ok_or_else(|| Refusal::unknown("the key"))?;
-        let members_of =
-            |sharing: &PublicKeyPackage| sharing.nodes().values().copied().collect::<BTreeSet<_>>();
-        let members = members_of(key.lineage.active());
-        let since_ms = key.unbroken_since_ms(|sharing| members_of(sharing) == members);
-        #[cfg(test)]
-        let since_ms = since_ms.filter(|_| !broken(TransferRule::SameCommittee));
-        if since_ms.is_some_and(|since_ms| earliest_use_ms(transfer) <= since_ms) {
-            return Err(Refusal::new(
-                FailureCode::Conflict,
-                "the key's members have changed since the transfer was made, so earlier ones may have signed it",
-                "check the chain; only a retry or observers can end this round",
-            ));
-        }
-        Ok(members)
-    }
-
-    /// Checks that every member has committed not to sign in a round.
-    fn check_waived_round(&self, now: Now, round: &WaivedRound) -> Result<(), Refusal> {
-        let (local, transfer) = (&self.local, round.transfer.intent());
-        let (mut missing, retired) = (self.members_since(transfer)?, self.retired_nodes(now));
-        let cluster = local.cluster.cluster_id.as_str();
-        let identity_of =
-            |node: &[u8; 32]| Some(&local.roster.get(&NodeId::from_bytes(*node))?.identity);
-        for waiver in &round.waivers {
-            let signer = signer_of(waiver, cluster, &round.round_id, &transfer.key_id, identity_of);
-            let signer = signer.map(NodeId::from_bytes);
-            if let Some(signer) = signer.filter(|node| !retired.contains(node)) {
-                missing.remove(&signer);
-            }
-        }
-        #[cfg(test)]
-        if broken(TransferRule::AllMembersWaive) && missing.len() < local.cluster.threshold.into() {
-            return Ok(());
-        }
-        if missing.is_empty() {
-            return Ok(());
-        }
-        let missing: Vec<NodeId> = missing.into_iter().collect();
-        let message = format!(
-            "{} members have given no valid non-signing commitment for round {}",
-            missing.len(),
-            round.round
-        );
-        let refusal = Refusal::new(FailureCode::NotYet, message, "ask every member for one");
-        Err(refusal.with_reasons(vec![format!("missing nodes: {:?}", local.indices(&missing))]))
+    pub(super) fn key_of(&self, transfer: &Intent) -> Result<&KnownKey, Refusal> {
+        self.keyring.get(&transfer.key_id).ok_or_else(|| Refusal::unknown("the key"))
     }
 }

@@ -49,6 +49,44 @@ fn share_mark(id: &[u8; 32]) -> [u8; 32] {
     Sha256::new_with_prefix(b"quorate/share-mark/v1").chain_update(id).finalize().into()
 }
 
+/// Returns the cluster, wallet selector, key and chain of a request.
+fn sender_of(signed: &SignedIntent) -> (&str, &str, &[u8; 32], &str) {
+    let intent = signed.intent();
+    (&intent.cluster_id, &intent.wallet, &intent.key_id, &intent.chain)
+}
+
+/// Refuses a transfer about which this node may have forgotten something.
+fn check_transfer_is_current(
+    limits: &LimitState,
+    now: Now,
+    transfer: &SignedIntent,
+) -> Result<(), Refusal> {
+    let intent = transfer.intent();
+    if intent.expires_ms <= now.wall_ms
+        || now.forgotten.may_have(intent.created_ms, intent.expires_ms)
+    {
+        return Err(Refusal::denied("a transfer of the attempt has expired"));
+    }
+    // After losing its store, this node would take a forward-dated transfer for a new one.
+    let is_ahead = intent.created_ms > now.wall_ms.saturating_add(MAX_SKEW_MS);
+    #[cfg(test)]
+    let is_ahead = is_ahead && !broken(TransferRule::NotForwardDated);
+    if is_ahead {
+        let message = "a transfer's creation time is ahead of this node's clock";
+        let hint = "check the clocks of the initiator and of this node";
+        return Err(Refusal::new(FailureCode::NotYet, message, hint));
+    }
+    let unknown_until_ms = limits.unknown_until_ms(now);
+    #[cfg(test)]
+    let unknown_until_ms =
+        if broken(TransferRule::NothingAfterLoss) { 0 } else { unknown_until_ms };
+    if unknown_until_ms > 0 && intent.created_ms <= unknown_until_ms {
+        let message = "a transfer predates this node's store, so its conflict key is unknown here";
+        return Err(Refusal::new(FailureCode::Denied, message, "ask other nodes"));
+    }
+    Ok(())
+}
+
 impl Requests {
     /// Returns whether a share may have been released for a request, a transfer or a round.
     pub(crate) fn may_be_signed(&self, limits: &LimitState, id: &[u8; 32]) -> bool {
@@ -70,7 +108,13 @@ impl Requests {
         let (mut facts, mut keys) = (AttemptFacts::default(), BTreeSet::new());
         for claim in claims_of(signed)? {
             let transfer = &claim.transfer;
-            self.check_transfer_is_current(limits, now, transfer)?;
+            // Otherwise a relayer could bind the rounds of another relayer's wallet.
+            if sender_of(transfer) != sender_of(signed) {
+                return Err(Refusal::denied(
+                    "an attempt must name the cluster, wallet, key and chain of its transfers",
+                ));
+            }
+            check_transfer_is_current(limits, now, transfer)?;
             self.check_claim_not_void(limits, &claim)?;
             if !keys.insert(key_digest(transfer)) {
                 return Err(Refusal::denied(
@@ -90,43 +134,6 @@ impl Requests {
         }
         facts.bindings = self.check_bindings(signed)?;
         Ok(facts)
-    }
-
-    /// Refuses a transfer about which this node may have forgotten something.
-    fn check_transfer_is_current(
-        &self,
-        limits: &LimitState,
-        now: Now,
-        transfer: &SignedIntent,
-    ) -> Result<(), Refusal> {
-        let intent = transfer.intent();
-        if intent.cluster_id != self.local.cluster.cluster_id.as_str() {
-            return Err(Refusal::denied("a transfer of the attempt is for another cluster"));
-        }
-        if intent.expires_ms <= now.wall_ms
-            || now.forgotten.may_have(intent.created_ms, intent.expires_ms)
-        {
-            return Err(Refusal::denied("a transfer of the attempt has expired"));
-        }
-        // After losing its store, this node would take a forward-dated transfer for a new one.
-        let is_ahead = intent.created_ms > now.wall_ms.saturating_add(MAX_SKEW_MS);
-        #[cfg(test)]
-        let is_ahead = is_ahead && !broken(TransferRule::NotForwardDated);
-        if is_ahead {
-            let message = "a transfer's creation time is ahead of this node's clock";
-            let hint = "check the clocks of the initiator and of this node";
-            return Err(Refusal::new(FailureCode::NotYet, message, hint));
-        }
-        let unknown_until_ms = limits.unknown_until_ms(now);
-        #[cfg(test)]
-        let unknown_until_ms =
-            if broken(TransferRule::NothingAfterLoss) { 0 } else { unknown_until_ms };
-        if unknown_until_ms > 0 && intent.created_ms <= unknown_until_ms {
-            let message =
-                "a transfer predates this node's store, so its conflict key is unknown here";
-            return Err(Refusal::new(FailureCode::Denied, message, "ask other nodes"));
-        }
-        Ok(())
     }
 
     fn check_claim_not_void(&self, limits: &LimitState, claim: &Claim) -> Result<(), Refusal> {

@@ -138,7 +138,7 @@ fn key_in_use(other: &[u8; 32], may_be_signed: bool) -> Refusal {
 
 impl Requests {
     /// Returns the request's idempotency key, unless another request has it.
-    pub(super) fn unused_key(
+    pub(crate) fn unused_key(
         &self,
         limits: &LimitState,
         signed: &SignedIntent,
@@ -147,7 +147,7 @@ impl Requests {
         self.check_incoming(&name, &digest)?;
         let live = self.intents.conflict(&name, &digest);
         let kept = match live {
-            Some(other) => Some((other, limits.ledger().may_be_signed(&other))),
+            Some(other) => Some((other, self.may_be_signed(limits, &other))),
             #[cfg(test)]
             None if broken(IdempotencyRule::OutlivesRequest) => None,
             None => match self.disk.lookup(Table::Names, &name)? {

@@ -1,0 +1,161 @@
+//! Non-signing commitments: when this node gives one, and when those of others end a round.
+//!
+//! They prove that nothing was signed only if they cover everybody who has held the key since a
+//! transfer was made.
+
+use std::collections::BTreeSet;
+
+use quorate_core::id::NodeId;
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::intent::Intent;
+use quorate_policy::internal::transfers::WaivedRound;
+use quorate_proto::internal::waivers::{WaiverSubject, signer_of};
+use quorate_proto::link::Waiver;
+use quorate_proto::v1::{self, FailureCode};
+
+use super::transfers::earliest_use_ms;
+use crate::clock::Now;
+use crate::engine::state::State;
+use crate::engine::state::effects::Capacity;
+use crate::engine::state::keyring::known_key::{KnownKey, place_of};
+use crate::engine::state::limits::ledger::ENTRY_RETENTION_MS;
+use crate::engine::state::limits::ledger::row::LedgerRow;
+use crate::failure::Refusal;
+#[cfg(test)]
+use crate::simulator::mutant::{LimitRule, TransferRule, broken};
+
+impl State {
+    /// Stops signing a request, a transfer or a round, unless this node may have signed it. Returns
+    /// the row to store, and then to record; `None` if it is already durable.
+    pub(crate) fn begin_waiver(
+        &mut self,
+        subject: &WaiverSubject,
+        sharing: &v1::Sharing,
+        now: Now,
+        capacity: &Capacity<'_>,
+    ) -> Result<Option<LedgerRow>, Refusal> {
+        let (signed, digest) = (&subject.signed, subject.id());
+        let intent = signed.intent();
+        // The commitments of this sharing's members must together cover every possible signer.
+        let transfer_key = subject.is_transfer().then(|| self.key_of(intent)).transpose()?;
+        if let Some(key) = transfer_key {
+            self.public_key_of(now, signed, Some(sharing), None)?;
+            members_since(key, intent)?;
+            // A void transfer may be sent again, so its idempotency key must have paid nothing.
+            if subject.round.is_none() {
+                self.requests.unused_key(&self.limits, signed)?;
+            }
+        }
+        if self.limits.ledger().is_waiver_durable(&digest) {
+            return Ok(None);
+        }
+        let forgotten = intent.expires_ms.saturating_add(ENTRY_RETENTION_MS) <= now.wall_ms
+            || intent.created_ms <= self.limits.unknown_until_ms(now)
+            || now.forgotten.may_have(intent.created_ms, intent.expires_ms);
+        let may_be_signed = self.requests.may_be_signed(&self.limits, &digest);
+        #[cfg(test)]
+        let may_be_signed = may_be_signed && !broken(LimitRule::NoRefundAfterSigning);
+        if may_be_signed || forgotten {
+            let message = "a share for this request may have been released";
+            let hint = "its reservation counts until it is outside every limit window";
+            return Err(Refusal::new(FailureCode::Conflict, message, hint));
+        }
+        transfer_key.map_or(Ok(()), check_no_pending_reshare)?;
+        if self.requests.intents().get(&signed.digest()).is_none() {
+            self.governance.check_origin(&self.local, now, signed)?;
+        }
+        // A restored node refuses requests that predate its restore, which works only if creation
+        // times are not in the future.
+        if intent.created_ms > now.wall_ms {
+            let message = "the request's creation time is ahead of this node's clock";
+            return Err(Refusal::new(FailureCode::NotYet, message, "ask again later"));
+        }
+        if u64::try_from(self.limits.ledger().waivers()).unwrap_or(u64::MAX)
+            >= capacity.live_intents
+        {
+            return Err(Refusal::unavailable(
+                "too many requests are waived",
+                "wait until some have expired, or raise limits.live_intents",
+            ));
+        }
+        (capacity.check_space)()?;
+        self.limits.begin_waiver(digest, intent.expires_ms);
+        Ok(Some(LedgerRow::Waived { intent: digest, expires_ms: intent.expires_ms }))
+    }
+
+    /// Checks that every member has committed not to sign in a round.
+    pub(super) fn check_waived_round(&self, now: Now, round: &WaivedRound) -> Result<(), Refusal> {
+        let (local, transfer) = (&self.local, round.transfer.intent());
+        let key = self.key_of(transfer)?;
+        let (mut missing, retired) = (members_since(key, transfer)?, self.retired_nodes(now));
+        // A later sharing may have members that this node does not know.
+        let active = place_of(key.lineage.active());
+        #[cfg(test)]
+        let active = if broken(TransferRule::KnownSharingWaives) { (u32::MAX, 0) } else { active };
+        let is_known =
+            |bytes: &&Vec<u8>| Waiver::decode(bytes).is_some_and(|it| it.sharing <= active);
+        let cluster = local.cluster.cluster_id.as_str();
+        let identity_of =
+            |node: &[u8; 32]| Some(&local.roster.get(&NodeId::from_bytes(*node))?.identity);
+        for waiver in round.waivers.iter().filter(is_known) {
+            let signer = signer_of(waiver, cluster, &round.round_id, &transfer.key_id, identity_of);
+            let signer = signer.map(NodeId::from_bytes);
+            if let Some(signer) = signer.filter(|node| !retired.contains(node)) {
+                missing.remove(&signer);
+            }
+        }
+        #[cfg(test)]
+        if broken(TransferRule::AllMembersWaive) && missing.len() < local.cluster.threshold.into() {
+            return Ok(());
+        }
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let missing: Vec<NodeId> = missing.into_iter().collect();
+        let message = format!(
+            "{} members have given no valid non-signing commitment for round {}",
+            missing.len(),
+            round.round
+        );
+        let refusal = Refusal::new(FailureCode::NotYet, message, "ask every member for one");
+        Err(refusal.with_reasons(vec![format!("missing nodes: {:?}", local.indices(&missing))]))
+    }
+}
+
+fn members_of(sharing: &PublicKeyPackage) -> BTreeSet<NodeId> {
+    sharing.nodes().values().copied().collect()
+}
+
+/// Returns the members of a transfer's key, if nobody else has held it since the transfer was made.
+fn members_since(key: &KnownKey, transfer: &Intent) -> Result<BTreeSet<NodeId>, Refusal> {
+    let members = members_of(key.lineage.active());
+    let since_ms = key.unbroken_since_ms(|sharing| members_of(sharing) == members);
+    #[cfg(test)]
+    let since_ms = since_ms.filter(|_| !broken(TransferRule::SameCommittee));
+    if since_ms.is_some_and(|since_ms| earliest_use_ms(transfer) <= since_ms) {
+        return Err(Refusal::new(
+            FailureCode::Conflict,
+            "the key's members have changed since the transfer was made, so earlier ones may have signed it",
+            "check the chain; only a retry or observers can end this round",
+        ));
+    }
+    Ok(members)
+}
+
+/// Refuses while this node has voted for a reshare that may have other members. The coordinator can
+/// withhold its certificate while they sign. Every reshare has an honest dealer, which either
+/// refuses here or knows the new sharing.
+fn check_no_pending_reshare(key: &KnownKey) -> Result<(), Refusal> {
+    #[cfg(test)]
+    if broken(TransferRule::NoWaiverDuringReshare) {
+        return Ok(());
+    }
+    let members = members_of(key.lineage.active());
+    // After a restart, the members of a prepared sharing are unknown.
+    let mut pending = key.prepared.values().map(|prepared| prepared.package.as_ref());
+    if pending.all(|sharing| sharing.is_some_and(|sharing| members_of(sharing) == members)) {
+        return Ok(());
+    }
+    let message = "a reshare of the key is unfinished at this node, and its new members may sign";
+    Err(Refusal::new(FailureCode::NotYet, message, "complete the reshare, then ask again"))
+}
