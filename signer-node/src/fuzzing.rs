@@ -49,8 +49,14 @@ mod tests {
         let mut read = 0;
         for sample in fs::read_dir(samples).expect("the samples of the fuzz target") {
             let bytes = fs::read(sample.expect("a file").path()).expect("a sample");
-            for place in 0..bytes.len() {
-                for change in [0, 1, 2, 3, 0x80, 0xff] {
+            // The middle of a long sample is policy text, which is slow to parse and has a fuzz
+            // target of its own.
+            let is_tried = |place: &usize| {
+                *place < 1_024 || bytes.len() - place <= 512 || place.is_multiple_of(32)
+            };
+            for place in (0..bytes.len()).filter(is_tried) {
+                let unchanged = (place == 0).then_some(0);
+                for change in unchanged.into_iter().chain([1, 2, 3, 0x80, 0xff]) {
                     let mut changed = bytes.clone();
                     changed[place] ^= change;
                     for (name, recode) in RECORDS {

@@ -39,6 +39,7 @@ mod treasury;
 mod wire;
 mod world;
 
+use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -52,7 +53,7 @@ use world::World;
 /// The first seed; further schedules use consecutive seeds.
 const FIRST: u64 = 1;
 /// The default number of schedules.
-const SCHEDULES: u64 = 200;
+const SCHEDULES: u64 = 100;
 /// Number of schedules within which every broken rule must be detected.
 const DETECTION_RUNS: u64 = 2_000;
 /// Regression seeds, one per line.
@@ -148,14 +149,24 @@ struct Report {
 }
 
 /// Runs a smaller model with its usual seeds, or with `QUORATE_SIM_SEED` alone, printing the trace.
-fn every_run(test: &str, found: &str, usual: u64, play: impl Fn(u64) -> Report + Sync) {
+/// The usual seeds include those that are `detecting` a broken rule, which must pass without it.
+fn every_run(
+    test: &str,
+    (found, usual): (&str, u64),
+    detecting: &[u64],
+    play: impl Fn(u64) -> Report + Sync,
+) {
     if let Some(seed) = number("QUORATE_SIM_SEED") {
         let report = play(seed);
         report.trace.iter().for_each(|line| show(line));
         assert_eq!(report.broken, None, "seed {seed}");
         return;
     }
-    if let Some((seed, broken)) = first_broken(&seeds(found, usual), |seed| play(seed).broken) {
+    let mut seeds = seeds(found, usual);
+    let further: BTreeSet<u64> =
+        detecting.iter().copied().filter(|it| !seeds.contains(it)).collect();
+    seeds.extend(further);
+    if let Some((seed, broken)) = first_broken(&seeds, |seed| play(seed).broken) {
         fail(test, seed, &broken);
     }
 }

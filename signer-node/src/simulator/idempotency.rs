@@ -23,7 +23,8 @@ const RUNS: u64 = 200;
 #[test]
 fn no_idempotency_key_is_signed_twice() {
     let found = include_str!("idempotency/seeds.txt");
-    crate::simulator::every_run("no_idempotency_key_is", found, RUNS, |seed| {
+    let detecting = Rule::DETECTED_BY.map(|(_, seed)| seed);
+    crate::simulator::every_run("no_idempotency_key_is", (found, RUNS), &detecting, |seed| {
         World::play(seed, None)
     });
 }
@@ -31,7 +32,6 @@ fn no_idempotency_key_is_signed_twice() {
 #[test]
 fn every_broken_idempotency_rule_is_found() {
     for (rule, seed) in Rule::DETECTED_BY {
-        assert_eq!(World::play(seed, None).broken, None, "seed {seed}");
         crate::simulator::assert_detected_by(&format!("{rule:?}"), seed, |seed| {
             World::play(seed, Some(rule))
         });

@@ -62,8 +62,8 @@ fn no_coordinator_gets_more_than_the_limit_signed() {
 #[test]
 fn every_broken_rule_of_limits_is_found() {
     for rule in Rule::ALL {
-        let (_, intact) = World::play(rule.detecting_seed(), &SETTINGS[rule.favour().0], None);
-        assert_eq!(intact, None, "the seed of {rule:?} fails with no rule broken");
+        // The test above runs these seeds in every setting with no rule broken.
+        assert!((FIRST..FIRST + RUNS).contains(&rule.detecting_seed()), "{rule:?}");
         assert_detected_by(&format!("{rule:?}"), rule.detecting_seed(), |seed| {
             let (_, broken) = World::play(seed, &SETTINGS[rule.favour().0], Some(rule));
             Report { broken, trace: Vec::new() }

@@ -30,7 +30,8 @@ const RUNS: u64 = 12;
 #[test]
 fn governance_actions_hold_at_every_node() {
     let found = include_str!("records/seeds.txt");
-    crate::simulator::every_run("governance_actions_hold", found, RUNS, |seed| {
+    let detecting = Rule::DETECTED_BY.map(|(_, seed)| seed);
+    crate::simulator::every_run("governance_actions_hold", (found, RUNS), &detecting, |seed| {
         World::play(seed, None)
     });
 }
@@ -38,7 +39,6 @@ fn governance_actions_hold_at_every_node() {
 #[test]
 fn every_broken_rule_of_records_is_found() {
     for (rule, seed) in Rule::DETECTED_BY {
-        assert_eq!(World::play(seed, None).broken, None, "seed {seed}");
         crate::simulator::assert_detected_by(&format!("{rule:?}"), seed, |seed| {
             World::play(seed, Some(rule))
         });

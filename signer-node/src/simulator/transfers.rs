@@ -28,7 +28,8 @@ const RUNS: u64 = 28;
 #[test]
 fn no_transfer_is_paid_twice() {
     let total = Mutex::new(TransferCounters::default());
-    every_run("transfers::no_transfer_is", "", RUNS, |seed| {
+    let detecting = Rule::DETECTED_BY.map(|(_, seed)| seed);
+    every_run("transfers::no_transfer_is", ("", RUNS), &detecting, |seed| {
         let (counters, report) = World::play(seed, None);
         total.lock().unwrap().add(&counters);
         report
@@ -44,6 +45,5 @@ fn no_transfer_is_paid_twice() {
 fn every_broken_transfer_rule_is_found() {
     for (rule, seed) in Rule::DETECTED_BY {
         assert_detected_by(&format!("{rule:?}"), seed, |seed| World::play(seed, Some(rule)).1);
-        assert_eq!(World::play(seed, None).1.broken, None, "seed {seed}");
     }
 }

@@ -166,11 +166,17 @@ async fn the_vote_for_a_share_that_was_not_stored_is_under_no_signature() {
     cluster.forbid(1, "sharings", &format!("instr(body, x'{hot}') > 0"));
     let calls = cluster.draft_many(&Wish::refresh(&NODES));
     cluster.begin_many(&NODES, &calls).await;
+    let votes = cluster.votes_sent(1, 4).await;
+    // The other keys would wait for this one until a timeout.
+    for node in [0, 2] {
+        let key_id = cluster.key_id("hot").to_vec().into();
+        let stop = v1::StopReshare { key_id, epoch: 1, attempt: 1 };
+        cluster.call(node, Call::StopReshare(stop)).await.unwrap();
+    }
     cluster.all_reached(&NODES, &KEYS[1..], (1, 1)).await;
     assert!(cluster.stored_vote(1, "hot").is_none());
     // Four leaves have two siblings each; a fifth would give them three.
     let draft = 2 + "RESHARE/R3".len() + 32 + 1 + 32 + 32 + 4 + 73;
-    let votes = cluster.votes_sent(1, 4).await;
     assert!(votes.iter().all(|vote| vote[draft] == 2));
     cluster.allow(1);
     assert_eq!(cluster.place(0, "hot"), (0, 0));
