@@ -5,7 +5,7 @@ use quorate_client::Client;
 use quorate_policy::{
     chain::Asset,
     document::Document,
-    internal::transfers::{observer_key, relayer_key, relayers},
+    internal::transfers::{is_top_up_machine, observer_key, relayer_key, relayers},
 };
 
 use crate::{
@@ -85,7 +85,13 @@ fn check_key(policy: &Document, id: &str, key: [u8; 32]) -> Result<String, Strin
 
 fn check_top_up(policy: &Document, initiator: &str, key: [u8; 32]) -> Result<String, String> {
     if policy.initiator_keys(initiator).contains(&key) {
-        return Ok(format!("the policy names machine {initiator}"));
+        return if is_top_up_machine(policy, initiator) {
+            Ok(format!("the policy names machine {initiator}, for top-ups only"))
+        } else {
+            Err(format!(
+                "machine {initiator} can initiate any request; set its top_ups_only = true"
+            ))
+        };
     }
     let key = hex::encode(key);
     Err(format!(

@@ -15,6 +15,7 @@ use quorate_policy::{
     internal::transfers::report_hash,
 };
 use quorate_proto::{clock::wall_ms, v1};
+use tokio::sync::Semaphore;
 
 use crate::{metrics::Metrics, settings::Config, text::printable};
 
@@ -30,13 +31,41 @@ pub(crate) struct Cluster {
     pub(crate) metrics: Arc<Metrics>,
     policy: Mutex<(Vec<u8>, Arc<Document>)>,
     last_report_ms: AtomicU64,
+    /// Admits attempts in order, and few at a time: a burst would make every signature time out.
+    signing: Semaphore,
 }
 
 /// A cluster's refusal to sign an attempt.
 #[derive(Debug)]
 pub(crate) struct Refusal {
-    pub(crate) is_conflict: bool,
+    pub(crate) kind: RefusalKind,
     pub(crate) message: String,
+}
+
+/// The cause of a [`Refusal`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RefusalKind {
+    /// Another request holds the conflict key.
+    Conflict,
+    /// The policy does not allow it now, for example because of a limit or a freeze.
+    Denied,
+    /// Signing failed, and an equal attempt may succeed.
+    Failed,
+}
+
+impl From<&Error> for Refusal {
+    fn from(error: &Error) -> Self {
+        let kind = match error {
+            Error::Fix(Fix::Denied { reasons })
+                if reasons.iter().any(|reason| reason.code == Code::Conflict.as_str()) =>
+            {
+                RefusalKind::Conflict
+            }
+            Error::Fix(Fix::Denied { .. }) => RefusalKind::Denied,
+            _ => RefusalKind::Failed,
+        };
+        Self { kind, message: printable(&error.to_string()) }
+    }
 }
 
 /// Returns the host's time in Unix milliseconds.
@@ -89,6 +118,7 @@ impl Cluster {
             metrics,
             policy: Mutex::new((text, document)),
             last_report_ms: AtomicU64::new(0),
+            signing: Semaphore::new(config.max_concurrent_attempts),
         })
     }
 
@@ -121,6 +151,7 @@ impl Cluster {
     pub(crate) async fn sign(&self, attempt: &SignedIntent) -> Result<Vec<u8>, Refusal> {
         let request = async || {
             let prepared = Prepared::from_bytes(&attempt.encode())?;
+            let _turn = self.signing.acquire().await;
             let status = self.client.submit(&prepared).await?;
             if status.state.has_ended() {
                 self.client.accept(status).await
@@ -134,13 +165,16 @@ impl Cluster {
                 Err(Error::Retry(_) | Error::Ask(_)) if now_ms() < attempt.intent().expires_ms => {
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
-                Err(error) => {
-                    let is_conflict = matches!(&error, Error::Fix(Fix::Denied { reasons })
-                        if reasons.iter().any(|reason| reason.code == Code::Conflict.as_str()));
-                    return Err(Refusal { is_conflict, message: printable(&error.to_string()) });
-                }
+                Err(error) => return Err(Refusal::from(&error)),
             }
         }
+    }
+
+    /// Returns whether the wallet's key has signed an attempt's transaction.
+    pub(crate) async fn is_signed(&self, attempt: &SignedIntent) -> bool {
+        let Ok(prepared) = Prepared::from_bytes(&attempt.encode()) else { return false };
+        let Ok(status) = self.client.status(prepared.id()).await else { return false };
+        self.client.accept(status).await.is_ok()
     }
 
     pub(crate) async fn report(
@@ -158,15 +192,27 @@ impl Cluster {
         Ok(())
     }
 
-    /// Asks the nodes to end a round in which nothing was signed.
+    /// Asks the nodes to end a round in which nothing was signed. It also succeeds if the round or
+    /// the transfer has already ended.
     pub(crate) async fn waive(&self, blocked: v1::ChainReport) -> Result<(), Error> {
+        let round = blocked.round;
+        let is_signed = |it: &v1::TransferAttempt| {
+            it.round == round && it.state() == v1::RequestState::Released
+        };
         let request = v1::WaiveRoundRequest {
             transfer_id: blocked.transfer_id.clone(),
-            round: blocked.round,
+            round,
             authorization: Some(self.signed_report(vec![blocked], Vec::new()).await?),
         };
         let mut service = internal::transfers(&self.client);
-        internal::call(&self.client, Duration::ZERO, service.waive_round(request)).await.map(drop)
+        match internal::call(&self.client, Duration::ZERO, service.waive_round(request)).await {
+            Ok(status) if status.attempts.iter().any(is_signed) => {
+                Err(Fix::Conflict { message: "the round has a signed attempt".to_owned() }.into())
+            }
+            // An unknown transfer was archived, or lost in a failover.
+            Ok(_) | Err(Error::Fix(Fix::Unknown { .. })) => Ok(()),
+            Err(error) => Err(error),
+        }
     }
 
     async fn signed_report(

@@ -10,7 +10,7 @@ use quorate_client::admin::Wallet;
 use quorate_policy::{
     amount::Amount,
     chain::{Asset, Chain},
-    intent::SignedIntent,
+    intent::{Intent, SignedIntent},
     internal::transfers::TransferIntent,
 };
 
@@ -44,6 +44,14 @@ pub(crate) struct Account {
     pub(crate) chain: Chain,
     pub(crate) endpoints: Endpoints,
     pub(crate) settings: Arc<ChainSettings>,
+}
+
+impl Account {
+    /// Returns whether an intent is for this account's chain and key. A wallet id can come to name
+    /// others, and their chain says nothing about the intent.
+    pub(crate) fn matches(&self, intent: &Intent) -> bool {
+        intent.chain == self.wallet.chain && intent.key_id == self.wallet.key_id
+    }
 }
 
 /// Reads the chain and builds transactions for one [`Account`].
@@ -170,6 +178,7 @@ pub(crate) enum Problem {
     NoFunds,
     FeeAboveCap,
     WouldRevert,
+    NonceGap,
     RpcUnavailable,
     RpcDisagree,
     Reverted,
@@ -187,6 +196,7 @@ impl Problem {
             Self::NoFunds => "no_funds",
             Self::FeeAboveCap => "fee_above_cap",
             Self::WouldRevert => "would_revert",
+            Self::NonceGap => "nonce_gap",
             Self::RpcUnavailable => "rpc_unavailable",
             Self::RpcDisagree => "rpc_disagree",
             Self::Reverted => "reverted",
@@ -209,6 +219,8 @@ pub(crate) struct Workload {
     pub(crate) cancellation_fee_cap: Option<Amount>,
     /// The wallet's highest fee for any transaction.
     pub(crate) max_fee: Amount,
+    /// Whether one attempt may pay several transfers. Nodes refuse that under a `count` limit.
+    pub(crate) may_batch: bool,
     /// Some of the [cleanups](Plan::cleanups) that are due, oldest first.
     pub(crate) due_cleanups: Vec<Vec<u8>>,
     pub(crate) now_ms: u64,

@@ -39,10 +39,20 @@ pub(crate) struct TransferUpdate {
     pub(crate) state: String,
     pub(crate) may_attempt: bool,
     pub(crate) ended: Vec<RoundEnd>,
-    /// The attempts by the wallet's relayer, oldest first, each with the hash that the coordinator
-    /// states if it is signed.
-    pub(crate) attempts: Vec<(SignedAttempt, Option<String>)>,
+    /// Oldest first.
+    pub(crate) attempts: Vec<ListedAttempt>,
     pub(crate) report: Option<v1::ChainReport>,
+}
+
+/// An attempt that the coordinator lists for a transfer.
+#[derive(Debug)]
+pub(crate) struct ListedAttempt {
+    pub(crate) attempt: SignedAttempt,
+    /// The hash that the coordinator states, if it says that the attempt is signed.
+    pub(crate) hash: Option<String>,
+    /// Whether the policy in force has the keys of its relayer and initiators. After a change of
+    /// keys it does not, and the attempt can still be paid.
+    pub(crate) is_authentic: bool,
 }
 
 impl TransferUpdate {
@@ -66,7 +76,8 @@ impl TransferUpdate {
                 && attempt.payload.claims.iter().any(|claim| claim.transfer == transfer);
             let hash =
                 (wire.state() == v1::RequestState::Released).then_some(wire.transaction_hash);
-            (is_own && authenticate(policy, &attempt.intent)).then_some((attempt, hash))
+            let is_authentic = is_own && authenticate(policy, &attempt.intent);
+            is_own.then_some(ListedAttempt { attempt, hash, is_authentic })
         });
         let ended = status.round_ends.iter().map(|end| RoundEnd::decode(end).ok());
         Some(Self {

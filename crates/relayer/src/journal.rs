@@ -27,6 +27,7 @@ const SCHEMA: &str = "
         transfer BLOB NOT NULL, round INTEGER NOT NULL, conflict_key BLOB NOT NULL,
         expires_ms INTEGER NOT NULL, outcome BLOB, PRIMARY KEY (transfer, round)
     ) STRICT, WITHOUT ROWID;
+    CREATE INDEX rounds_by_key ON rounds (conflict_key);
     CREATE INDEX closed_rounds ON rounds (expires_ms) WHERE outcome IS NOT NULL;
     CREATE TABLE attempts (
         id BLOB NOT NULL UNIQUE, account TEXT NOT NULL, intent BLOB NOT NULL, signed_tx BLOB
@@ -160,7 +161,7 @@ impl Journal {
     }
 
     /// Stores this relayer's new attempts, and returns those that may be submitted: the ones whose
-    /// rounds are open and have no other conflict key.
+    /// rounds are open and have no other conflict key, and whose keys are not known to be used up.
     pub(crate) async fn record(
         &self,
         account: &str,
@@ -170,7 +171,7 @@ impl Journal {
         self.transact(move |tx| {
             let mut accepted = Vec::new();
             for attempt in attempts {
-                if is_consistent(tx, &attempt.payload)? {
+                if is_consistent(tx, &attempt.payload)? && !has_used_key(tx, &attempt.payload)? {
                     insert(tx, &account, &attempt)?;
                     accepted.push(attempt);
                 }
@@ -329,6 +330,22 @@ fn is_consistent(tx: &Transaction<'_>, attempt: &Attempt) -> Result<bool, Journa
         }
     }
     Ok(true)
+}
+
+/// Returns whether a settled round has used up a key of the attempt. Endpoints that are behind show
+/// such a key as free.
+fn has_used_key(tx: &Transaction<'_>, attempt: &Attempt) -> Result<bool, JournalError> {
+    let mut select = tx.prepare_cached(
+        "SELECT outcome FROM rounds WHERE conflict_key = ?1 AND outcome NOT NULL",
+    )?;
+    for claim in &attempt.claims {
+        for bytes in select.query_map([claim.conflict_key], |row| row.get::<_, Vec<u8>>(0))? {
+            if !v1::ChainReport::decode(bytes?.as_slice()).map_err(storage)?.outcome.is_empty() {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
 }
 
 fn insert(

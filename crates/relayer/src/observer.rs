@@ -5,16 +5,16 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use quorate_client::internal;
 use quorate_policy::{
     initiator::InitiatorKey,
-    internal::transfers::{Observation, SignedObservation},
+    internal::transfers::{Observation, RoundEnd, SignedObservation},
 };
 use quorate_proto::v1;
 
 use crate::{
     cluster::{Cluster, now_ms},
     driver::{AttemptRecord, AttemptState, Digest, Job, Progress, SignedTransaction},
-    feed::{Feed, TransferUpdate},
+    feed::{Feed, ListedAttempt, TransferUpdate},
     metrics::{Event, Metrics},
-    service::{self, Chains, RunError},
+    service::{self, Chains, OpenAccount, RunError},
     settings::Config,
     worker::record_of,
 };
@@ -51,7 +51,7 @@ pub async fn observe(
             for update in feed.next(&cluster).await.updates {
                 track(&mut candidates, &update);
             }
-            for candidate in candidates.values_mut() {
+            for candidate in candidates.values_mut().flatten() {
                 check_if_due(&cluster, &chains, candidate).await;
             }
         }
@@ -65,26 +65,40 @@ pub async fn observe(
     service::supervise(&config, Arc::clone(&chains), Arc::clone(&metrics), Box::pin(work)).await
 }
 
-fn track(candidates: &mut BTreeMap<Digest, Candidate>, update: &TransferUpdate) {
+/// Replaces a transfer's candidates: its current round, and the earlier ones that a retry ended.
+/// A transfer is `failed` only once all its signed rounds are observed.
+fn track(candidates: &mut BTreeMap<Digest, Vec<Candidate>>, update: &TransferUpdate) {
     let id = update.transfer.digest();
-    let earlier = candidates.remove(&id);
-    let Some(job) = job_of(update).filter(|_| !update.is_closed()) else { return };
-    let earlier = earlier.filter(|it| it.job.round == job.round);
-    let newest_ms = job.attempts.last().map_or(0, |attempt| attempt.created_ms);
-    let due_ms = if update.state == "unknown" { 0 } else { newest_ms.saturating_add(STALE_MS) };
-    let (due_ms, pause_ms) = match earlier {
-        Some(earlier) if earlier.pause_ms > 0 => (earlier.due_ms, earlier.pause_ms),
-        _ => (Some(due_ms), 0),
+    let known = candidates.remove(&id).unwrap_or_default();
+    if update.is_closed() {
+        return;
+    }
+    let ends = update.ended.iter().map(Some).chain([None]);
+    let rounds = (0..=u8::MAX).zip(ends);
+    let rounds = rounds.filter(|(_, end)| matches!(end, None | Some(RoundEnd::Retry(_))));
+    let candidate = |(round, end): (u8, Option<&RoundEnd>)| {
+        let job = job_of(update, round)?;
+        let newest_ms = job.attempts.last().map_or(0, |attempt| attempt.created_ms);
+        let is_unpaid = end.is_some() || update.state == "unknown";
+        let (due_ms, pause_ms) = match known.iter().find(|it| it.job.round == round) {
+            Some(known) if known.pause_ms > 0 => (known.due_ms, known.pause_ms),
+            _ => (Some(if is_unpaid { 0 } else { newest_ms.saturating_add(STALE_MS) }), 0),
+        };
+        Some(Candidate { account: update.account(), job, due_ms, pause_ms })
     };
-    candidates.insert(id, Candidate { account: update.account(), job, due_ms, pause_ms });
+    let current: Vec<Candidate> = rounds.filter_map(candidate).collect();
+    if !current.is_empty() {
+        candidates.insert(id, current);
+    }
 }
 
-/// Returns the current round, if it has an attempt.
-fn job_of(update: &TransferUpdate) -> Option<Job> {
-    let (id, round) = (update.transfer.digest(), u8::try_from(update.ended.len()).ok()?);
+/// Returns a round that has an attempt. Attempts are only hints, so they need not be authentic: the
+/// observation names the conflict key, and nodes compare it with the round's.
+fn job_of(update: &TransferUpdate, round: u8) -> Option<Job> {
+    let id = update.transfer.digest();
     let mut conflict_key = None;
     let mut attempts: Vec<Arc<AttemptRecord>> = Vec::new();
-    for (attempt, hash) in &update.attempts {
+    for ListedAttempt { attempt, hash, .. } in &update.attempts {
         let mut claims = attempt.payload.claims.iter();
         let claim = claims.find(|claim| claim.transfer.digest() == id && claim.round() == round);
         if claim.is_some_and(|it| *conflict_key.get_or_insert(it.conflict_key) == it.conflict_key) {
@@ -134,8 +148,7 @@ async fn check(
     chains: &Chains,
     Candidate { account, job, .. }: &Candidate,
 ) -> Result<Option<u64>, String> {
-    let mut driver = chains.open(&cluster.client, account).await?.driver;
-    let block = driver.observe(job).await.map_err(|error| error.to_string())?;
+    let block = prove_unpaid(chains.open(&cluster.client, account).await?, job).await?;
     let Some((block, conflict_key)) = block.zip(job.conflict_key) else { return Ok(None) };
     let observer = cluster.id.clone();
     let observation =
@@ -147,4 +160,58 @@ async fn check(
     let call = service.submit_observation(v1::ObservationRequest { signed_observation });
     let sent = internal::call(&cluster.client, Duration::ZERO, call).await;
     sent.map(|_| Some(block)).map_err(|error| error.to_string())
+}
+
+async fn prove_unpaid(mut open: OpenAccount, job: &Job) -> Result<Option<u64>, String> {
+    if !open.account.matches(job.transfer.intent()) {
+        return Err("the wallet has another chain or key than the transfer".to_owned());
+    }
+    open.driver.observe(job).await.map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_policy::{
+        amount::Amount,
+        chain::{Address, Asset},
+    };
+    use serde_json::Value;
+
+    use super::*;
+    use crate::{evm::FACTORY, fixtures, scripted_chain};
+
+    #[test]
+    fn rounds_that_a_retry_ended_are_checked_too() {
+        let retry = RoundEnd::Retry(fixtures::transfer());
+        let listed = |ended, key| ListedAttempt {
+            attempt: fixtures::attempt(ended, key),
+            hash: None,
+            is_authentic: false,
+        };
+        let update = TransferUpdate {
+            transfer: fixtures::transfer(),
+            payment: Arc::new(fixtures::payment(Asset::Native)),
+            fee_cap: Amount::ZERO,
+            state: "unknown".to_owned(),
+            may_attempt: false,
+            ended: vec![retry.clone()],
+            attempts: vec![listed(Vec::new(), 1), listed(vec![retry], 2)],
+            report: None,
+        };
+        let mut candidates = BTreeMap::new();
+        track(&mut candidates, &update);
+        let rounds = candidates.values().flatten().map(|it| (it.job.round, it.job.conflict_key));
+        assert_eq!(Vec::from_iter(rounds), [(0, Some([1; 32])), (1, Some([2; 32]))]);
+    }
+
+    #[tokio::test]
+    async fn a_transfer_is_not_looked_up_on_another_chain() {
+        let address = Address::Ethereum([1; 20]);
+        let account =
+            scripted_chain::account("ethereum:5", (address, &[]), |_, _| Value::Null).await;
+        let driver = (FACTORY.create)(account.clone()).expect("a driver");
+        let job = scripted_chain::job(Asset::Native, address, 0);
+        let result = prove_unpaid(OpenAccount { account, factory: FACTORY, driver }, &job).await;
+        assert!(result.is_err_and(|error| error.contains("another chain")));
+    }
 }

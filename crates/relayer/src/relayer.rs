@@ -5,7 +5,7 @@ use std::{
     pin::pin,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
 };
@@ -37,6 +37,8 @@ pub(crate) struct Relayer {
     pub(crate) journal: Journal,
     pub(crate) reports: ReportQueue,
     pub(crate) gas_station: Option<GasStation>,
+    /// The number of attempts of all accounts that wait for a signature.
+    pub(crate) backlog: AtomicUsize,
     is_standby: AtomicBool,
     /// An account has an inbox exactly while its worker runs.
     inboxes: Mutex<HashMap<String, Inbox>>,
@@ -76,6 +78,7 @@ pub async fn run(
             journal,
             reports: ReportQueue::default(),
             gas_station: gas_station.map(|((initiator, _), key)| GasStation { initiator, key }),
+            backlog: AtomicUsize::new(0),
             is_standby: AtomicBool::new(true),
             inboxes: Mutex::default(),
         });

@@ -45,6 +45,7 @@ pub struct Config {
     pub tls: Files,
     /// The machine that pays gas to deposit addresses, and the file of its key.
     pub top_up: Option<(String, PathBuf)>,
+    pub(crate) max_concurrent_attempts: usize,
     pub(crate) metrics: metrics::Settings,
     pub(crate) chains: Vec<Arc<ChainSettings>>,
 }
@@ -112,6 +113,7 @@ impl Config {
             let key = reader.text("top_up", "key", None).map(|key| base.join(key));
             identifier(reader, "top_up", "initiator").zip(key)
         });
+        let concurrency = reader.integer("", "max_concurrent_attempts", Some(8), 1, 256);
         let metrics = metrics::Settings::read(reader, base);
         let chains = read_chains(reader, base);
         Some(Self {
@@ -122,6 +124,7 @@ impl Config {
             log: log?,
             tls: Files { ca: ca?, crl: crl?, cert: cert?, key: tls_key? },
             top_up: top_up.flatten(),
+            max_concurrent_attempts: usize::try_from(concurrency?).ok()?,
             metrics,
             chains,
         })

@@ -3,10 +3,14 @@
 use quorate_client::{Client, Error, Fix, Transfer, TransferState};
 use quorate_policy::{amount::Amount, initiator::InitiatorKey, internal::deposit::WalletSelector};
 
-use crate::driver::Digest;
+use crate::{cluster::now_ms, driver::Digest};
 
-/// The most top-ups for one transfer. More than one is needed only if fees rise.
-const MAX_TOP_UPS: u8 = 4;
+/// The most paid top-ups for one transfer. More than one is needed only if fees rise.
+const MAX_PAID: usize = 4;
+/// The most top-ups for one transfer, including those that ended unpaid.
+const MAX_TOP_UPS: u8 = 16;
+/// The pause after the first top-up that ended unpaid. It doubles with each.
+const FIRST_PAUSE_MS: u64 = 60_000;
 
 /// The machine that initiates top-ups. A rule of the policy limits what it can send.
 pub(crate) struct GasStation {
@@ -37,13 +41,24 @@ impl GasStation {
         else {
             return Ok(TopUp::Unavailable("only deposit addresses are topped up".to_owned()));
         };
-        let mut last = String::new();
+        let (mut earlier, mut last) = (Vec::new(), String::new());
         for number in 0..MAX_TOP_UPS {
             let key = format!("gas:{}:{number}", hex::encode(transfer));
             match client.transfer_by_key(&self.initiator, &key).await {
-                Ok(status) if status.state.is_settled() => last = status.detail,
-                Ok(_) => return Ok(TopUp::Pending),
-                Err(Error::Fix(Fix::Unknown { .. })) => {
+                Ok(status) if status.state.has_ended() => {
+                    earlier.push((status.state == TransferState::Final, status.updated_ms));
+                    last = status.detail;
+                }
+                Ok(status) => {
+                    let needs_help = status.problem.is_some()
+                        || matches!(status.state, TransferState::Waiting | TransferState::Unknown);
+                    return Ok(if needs_help {
+                        TopUp::Unavailable(status.detail)
+                    } else {
+                        TopUp::Pending
+                    });
+                }
+                Err(Error::Fix(Fix::Unknown { .. })) if is_due(&earlier, now_ms()) => {
                     let selector = format!("{wallet}/to/{child}");
                     let amount = format!("{amount} base units of native");
                     let mut request = Transfer::new(selector, amount, "", key, &self.initiator);
@@ -54,9 +69,33 @@ impl GasStation {
                         _ => TopUp::Submitted,
                     });
                 }
+                Err(Error::Fix(Fix::Unknown { .. })) => break,
                 Err(error) => return Err(error),
             }
         }
-        Ok(TopUp::Unavailable(format!("all {MAX_TOP_UPS} top-ups are used; the last: {last}")))
+        Ok(TopUp::Unavailable(format!("{} were made; the last: {last}", earlier.len())))
+    }
+}
+
+/// Returns whether another top-up may follow these, each given as whether it was paid and the time
+/// of its end. A limit that denies one has room again later, so unpaid ones are spread out.
+fn is_due(earlier: &[(bool, u64)], now_ms: u64) -> bool {
+    let paid = earlier.iter().filter(|(is_paid, _)| *is_paid).count();
+    let pause_ms = (paid..earlier.len()).skip(1).fold(FIRST_PAUSE_MS, |ms, _| ms.saturating_mul(2));
+    paid < MAX_PAID
+        && earlier
+            .last()
+            .is_none_or(|(is_paid, ms)| *is_paid || now_ms >= ms.saturating_add(pause_ms))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn denied_top_ups_are_spread_out_and_paid_ones_are_bounded() {
+        assert!(is_due(&[], 0) && is_due(&[(true, 0); 3], 0) && !is_due(&[(true, 0); 4], u64::MAX));
+        assert!(!is_due(&[(false, 0)], 59_999) && is_due(&[(false, 0)], 60_000));
+        assert!(!is_due(&[(false, 0); 5], 15 * 60_000) && is_due(&[(false, 0); 5], 16 * 60_000));
     }
 }

@@ -8,6 +8,8 @@ mod state;
 mod tasks;
 #[cfg(test)]
 mod tests;
+mod throttle;
+mod updates;
 
 use std::{
     collections::{HashMap, HashSet},
@@ -28,10 +30,11 @@ pub(crate) use self::state::record_of;
 use self::{
     state::{AccountState, Delivery},
     tasks::TaskResult,
+    throttle::Throttle,
 };
 use crate::{
-    cluster::now_ms,
-    driver::{AttemptState, Blocked, Digest, Job, Plan, Problem, Progress, Workload},
+    cluster::{RETRY_PAUSE, now_ms},
+    driver::{Blocked, Digest, Job, Plan, Problem, Progress, Workload},
     journal::JournalError,
     metrics::{AccountLoad, Event},
     relayer::Relayer,
@@ -43,6 +46,8 @@ use crate::{
 const MIN_STEP_INTERVAL: Duration = Duration::from_millis(250);
 /// The pause before an account that could not be opened is tried again.
 const OPEN_PAUSE: Duration = Duration::from_secs(10);
+/// The pause after a top-up that failed.
+const TOP_UP_PAUSE: Duration = Duration::from_secs(30);
 /// The number of failed steps in a row after which transfers are reported as blocked.
 const TOLERATED_FAILURES: u32 = 3;
 /// The interval of rebroadcasts, top-ups and plans without jobs, in poll intervals.
@@ -56,6 +61,7 @@ struct Worker {
     name: String,
     open: OpenAccount,
     state: AccountState,
+    throttle: Throttle,
     tasks: JoinSet<TaskResult>,
     /// The attempts whose broadcast is running.
     broadcasting: HashSet<Digest>,
@@ -105,6 +111,7 @@ pub(crate) async fn run(
         name,
         open,
         state: AccountState::default(),
+        throttle: Throttle::default(),
         tasks: JoinSet::new(),
         broadcasting: HashSet::new(),
         is_topping_up: false,
@@ -158,58 +165,6 @@ impl Worker {
 
     fn steps(&self, count: u32) -> Duration {
         self.open.account.settings.poll_interval.saturating_mul(count)
-    }
-
-    /// Rebuilds the open rounds from the journal alone, so that the coordinator cannot hide one.
-    async fn restore(&mut self) -> Result<(), JournalError> {
-        for (attempt, signed_tx) in self.relayer.journal.attempts(&self.name).await? {
-            match signed_tx.and_then(|bytes| self.signed_state(bytes)) {
-                Some(state) => self.state.add_attempt(attempt, state),
-                None => self.start_signing(attempt),
-            }
-        }
-        self.due_cleanups =
-            self.relayer.journal.cleanups(&self.name, Vec::new(), Vec::new(), now_ms()).await?;
-        let transfers = self.state.transfers.keys().copied().collect();
-        self.state.restore_rounds(self.relayer.journal.rounds(transfers).await?);
-        Ok(())
-    }
-
-    async fn apply_updates(&mut self) -> Result<(), JournalError> {
-        let updates = self.relayer.take_updates(&self.name);
-        let mut unknown = Vec::new();
-        for update in &updates {
-            let id = update.transfer.digest();
-            unknown.extend(Some(id).filter(|id| !self.state.transfers.contains_key(id)));
-            self.state.update(update);
-        }
-        if !unknown.is_empty() {
-            self.state.restore_rounds(self.relayer.journal.rounds(unknown).await?);
-        }
-        let mut adopted = Vec::new();
-        for update in updates {
-            for (attempt, hash) in update.attempts {
-                let known = self.state.attempts.get(&attempt.intent.digest());
-                if known.is_some_and(|(_, it)| matches!(it.state, AttemptState::Refused { .. })) {
-                    // The answer to its submission was lost or false.
-                    adopted.extend(hash.map(|_| attempt));
-                } else if self.state.should_adopt(
-                    &attempt,
-                    update.transfer.digest(),
-                    hash.is_some(),
-                ) {
-                    adopted.push(attempt);
-                }
-            }
-        }
-        if !adopted.is_empty() {
-            self.relayer.journal.adopt(&self.name, adopted.clone()).await?;
-            let claims = adopted.iter().flat_map(|attempt| &attempt.payload.claims);
-            let transfers = claims.map(|claim| claim.transfer.digest()).collect();
-            adopted.into_iter().for_each(|attempt| self.start_signing(attempt));
-            self.state.restore_rounds(self.relayer.journal.rounds(transfers).await?);
-        }
-        Ok(())
     }
 
     async fn step(&mut self) -> Result<(), JournalError> {
@@ -290,12 +245,18 @@ impl Worker {
     async fn plan(&mut self) -> Result<Plan, RpcError> {
         let (now_ms, policy) = (now_ms(), self.relayer.cluster.policy());
         let wallet = WalletId::parse(wallet_id(&self.name)).ok();
+        let rules = policy.rules().iter().filter(|rule| {
+            let wallets = rule.matches.wallets.as_ref();
+            wallets.is_none_or(|all| wallet.as_ref().is_some_and(|id| all.contains(id)))
+        });
+        let may_batch = rules.flat_map(|rule| &rule.limits).all(|limit| limit.count.is_none());
         let max_fee = wallet.and_then(|id| policy.wallets().get(&id)).map(|it| it.max_fee);
         let work = Workload {
             jobs: self.state.jobs(now_ms),
             cancellations: self.state.records(&self.state.cancellations),
             cancellation_fee_cap: max_fee.filter(|_| self.may_cancel()),
             max_fee: max_fee.unwrap_or(Amount::ZERO),
+            may_batch,
             due_cleanups: self.due_cleanups.clone(),
             now_ms,
         };
@@ -329,7 +290,7 @@ impl Worker {
             }
             self.relayer.journal.close(Vec::new(), finished_cancellations).await?;
         }
-        self.submit(drafts).await?;
+        blocked.extend(self.submit(drafts).await?);
         self.fund(top_up, &mut blocked);
         Ok(blocked)
     }
@@ -340,9 +301,10 @@ impl Worker {
             return;
         }
         let mut waiting = blocked.iter_mut().filter(|it| it.problem == Problem::NoGas).peekable();
+        let pause = if self.top_up_failure.is_some() { TOP_UP_PAUSE } else { RETRY_PAUSE };
         if let Some((first, amount)) = waiting.peek().map(|it| it.id).zip(amount)
             && !self.is_topping_up
-            && self.top_up.fire(self.steps(SLOW_STEPS).max(crate::cluster::RETRY_PAUSE))
+            && self.top_up.fire(self.steps(SLOW_STEPS).max(pause))
         {
             self.start_top_up(first, amount);
         }
@@ -397,11 +359,17 @@ impl Worker {
                 *count = count.saturating_add(1);
             }
             let last = transfer.reported.as_ref();
-            let news = report::open(&job, delivery, obstacle.as_ref(), last);
+            let news = report::open(&job, delivery, obstacle.as_ref(), &transfer.state);
             let is_reworded = |it: &v1::ChainReport| {
                 self.top_up_failure.is_some() && last.is_some_and(|last| last.detail != it.detail)
             };
             if let Some(news) = news.filter(|it| report::is_news(it, last) || is_reworded(it)) {
+                if let v1::ChainReport { problem, detail, .. } = &news
+                    && !problem.is_empty()
+                {
+                    let transfer = hex::encode(job.id);
+                    tracing::warn!(transfer, problem, detail, "transfer blocked");
+                }
                 self.relayer.reports.add_transfer(transfer.reported.insert(news).clone());
             }
         }

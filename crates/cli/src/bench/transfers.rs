@@ -21,6 +21,8 @@ use crate::{
     sample,
 };
 
+const ONE_WEI: &str = "1 base units of native";
+
 /// Measures both on one cluster. Raw requests are only signed; transfers are also mined.
 pub(super) async fn measure(
     context: &Context,
@@ -77,7 +79,7 @@ async fn pay_all(
         workers.spawn(async move {
             let mut ids = Vec::new();
             for number in numbers {
-                let transfer = ChainCluster::withdrawal("1 wei", 0, &format!("transfer-{number}"));
+                let transfer = ChainCluster::withdrawal(ONE_WEI, 0, &format!("transfer-{number}"));
                 ids.push(chain.send(&transfer).await?);
             }
             Ok::<_, Fail>(ids)

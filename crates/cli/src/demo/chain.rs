@@ -41,7 +41,7 @@ const HOT_TOKENS: u64 = 10_000_000 * TOKEN_UNIT;
 /// The number of allow-listed customers of a [`ChainCluster`].
 const CUSTOMERS: u8 = 210;
 /// The longest wait for a transfer to reach a state.
-const TIMEOUT: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Runs the demo, or with `--keep-running` only starts its services.
 pub(crate) async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {

@@ -221,7 +221,7 @@ impl Fixture {
     async fn blocked_transfers_take_no_nonce(&mut self) {
         let (nonce, token) = (self.nonce().await, self.chain.token.clone());
         let mut capped = self.withdrawal("3 USDC");
-        capped.fee_cap = "1000 wei".to_owned();
+        capped.fee_cap = "1000".to_owned();
         let capped = self.chain.send(&capped).await.expect("a transfer");
         self.has_problem(capped, "fee_above_cap").await;
         self.check_alerts().await;
@@ -301,7 +301,7 @@ impl Fixture {
 
     async fn an_expired_transfer_is_cancelled(&mut self) {
         let mut transfer = self.withdrawal("0.5 ETH");
-        (transfer.fee_cap, transfer.lifetime) = ("0.00005 ETH".to_owned(), Duration::from_secs(8));
+        (transfer.fee_cap, transfer.lifetime) = ("0.00005 ETH".to_owned(), Duration::from_secs(15));
         let id = self.send_unmined(&transfer).await;
         let base_fee = |gwei: u64| json!([format!("{:#x}", gwei * 1_000_000_000)]);
         self.rpc("anvil_setNextBlockBaseFeePerGas", base_fee(200)).await;

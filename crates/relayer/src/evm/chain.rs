@@ -26,6 +26,8 @@ struct Header {
     hash: B256,
     number: U64,
     base_fee_per_gas: Option<U128>,
+    #[serde(default)]
+    gas_limit: U256,
 }
 
 #[derive(Deserialize)]
@@ -129,7 +131,15 @@ impl ChainReader {
         asset: Asset,
         height: u64,
     ) -> Result<Option<U256>, RpcError> {
-        let owner = self.address;
+        self.balance_of(self.address, asset, height).await
+    }
+
+    pub(super) async fn balance_of(
+        &self,
+        owner: Address,
+        asset: Asset,
+        height: u64,
+    ) -> Result<Option<U256>, RpcError> {
         let ask = |it: Endpoint| async move {
             let Asset::Erc20(token) = asset else {
                 return Ok(Some(it.provider().get_balance(owner).number(height).await?));
@@ -155,6 +165,13 @@ impl ChainReader {
             Ok(provider.get_gas_price().await?.saturating_sub(base_fee.unwrap_or(0)))
         };
         Ok(Market { base_fee, tip: self.endpoints.ranked(tip).await?.max(min_tip) })
+    }
+
+    pub(super) async fn block_gas_limit(&self, height: u64) -> Result<u64, RpcError> {
+        let ask = |it: Endpoint| async move {
+            Ok(header(&it, height.into()).await?.gas_limit.saturating_to())
+        };
+        self.endpoints.ranked(ask).await
     }
 
     /// Returns the L1 data fee of a transaction, or `None` on a chain that charges none beside gas.

@@ -29,9 +29,8 @@ impl Slot<'_> {
         self.signed().map(|(_, transaction)| transaction.fees).reduce(Fees::highest)
     }
 
-    /// Returns the creation time of the newest signed attempt.
-    pub(super) fn signed_ms(&self) -> Option<u64> {
-        self.signed().map(|(record, _)| record.created_ms).max()
+    pub(super) fn is_signing(&self) -> bool {
+        self.attempts.iter().any(|(record, _)| record.state == AttemptState::Signing)
     }
 
     pub(super) fn cancellations(&self) -> impl Iterator<Item = &AttemptRecord> {
@@ -66,15 +65,32 @@ pub(super) fn slots(sender: Sender, work: &Workload, mined: u64) -> BTreeMap<u64
     slots
 }
 
-/// Remembers the nonces that other requests hold, and for how long a gap has existed.
+/// Remembers the nonces that other requests hold, and the ages of gaps and of signatures.
 #[derive(Debug, Default)]
 pub(super) struct NonceHistory {
     /// The time at which the cluster refused each nonce because another request holds it.
     taken: BTreeMap<u64, u64>,
     gaps: BTreeMap<u64, u64>,
+    /// The number of each nonce's signed attempts, and the time at which the last was first seen.
+    signed: BTreeMap<u64, (usize, u64)>,
 }
 
 impl NonceHistory {
+    /// Notes new signatures. An attempt's own time would include its wait for the signature.
+    pub(super) fn note_signatures(&mut self, slots: &BTreeMap<u64, Slot<'_>>, now_ms: u64) {
+        let counts = slots.iter().map(|(nonce, slot)| (*nonce, slot.signed().count()));
+        let signed = counts.filter(|(_, count)| *count > 0).map(|(nonce, count)| {
+            let known = self.signed.get(&nonce).filter(|(known, _)| *known == count);
+            (nonce, known.copied().unwrap_or((count, now_ms)))
+        });
+        self.signed = signed.collect();
+    }
+
+    /// Returns the time of a nonce's newest signature.
+    pub(super) fn signed_ms(&self, nonce: u64) -> Option<u64> {
+        self.signed.get(&nonce).map(|(_, since_ms)| *since_ms)
+    }
+
     /// Notes new refusals, and forgets those that are older than `memory_ms`.
     pub(super) fn note_refusals(
         &mut self,
@@ -100,19 +116,12 @@ impl NonceHistory {
         range.filter(|it| !slots.contains_key(it) && !self.taken.contains_key(it)).collect()
     }
 
-    /// Returns the nonces in a range that have no signed transaction although a higher one has, each
-    /// with the time since which that is so.
-    pub(super) fn gaps(
-        &mut self,
-        slots: &BTreeMap<u64, Slot<'_>>,
-        range: std::ops::Range<u64>,
-        now_ms: u64,
-    ) -> &BTreeMap<u64, u64> {
-        let is_signed = |slot: &Slot<'_>| slot.signed_ms().is_some();
-        let highest =
-            slots.iter().rfind(|(_, slot)| is_signed(slot)).map_or(0, |(nonce, _)| *nonce);
-        let gaps = (range.start..range.end.min(highest))
-            .filter(|nonce| !slots.get(nonce).is_some_and(is_signed))
+    /// Returns the nonces in a range that have no signed transaction although a higher one in it has,
+    /// each with the time since which that is so.
+    pub(super) fn gaps(&mut self, range: std::ops::Range<u64>, now_ms: u64) -> &BTreeMap<u64, u64> {
+        let highest = self.signed.range(..range.end).next_back().map_or(0, |(nonce, _)| *nonce);
+        let gaps = (range.start..highest)
+            .filter(|nonce| !self.signed.contains_key(nonce))
             .map(|nonce| (nonce, self.gaps.get(&nonce).copied().unwrap_or(now_ms)));
         self.gaps = gaps.collect();
         &self.gaps

@@ -1,13 +1,13 @@
-//! Decides the first attempts, replacements and cancellations of one step.
+//! Decides the first attempts and replacements of one step.
 
 mod budget;
+mod cancel;
 
 use std::{
     collections::{BTreeMap, HashMap},
     sync::Arc,
 };
 
-use alloy_primitives::U256;
 use alloy_rpc_types_eth::BlockNumberOrTag;
 use futures_util::future::join_all;
 use quorate_policy::{
@@ -23,15 +23,21 @@ use super::{
 };
 use crate::{
     cluster::to_ms,
-    driver::{AttemptState, Blocked, Digest, Draft, Job, Plan, Problem, Workload},
+    driver::{Blocked, Digest, Draft, Job, Plan, Problem, Workload},
     rpc::RpcError,
     settings::ChainSettings,
 };
 
 /// The wait before a blocked job is tried again, in poll intervals.
 const BLOCKED_STEPS: u32 = 5;
+/// The time without a new block after which signed jobs are reported as blocked.
+const STALL_MS: u64 = 300_000;
 /// The gas for a recipient whose token balance falls to zero between estimate and execution.
 const NEW_BALANCE_GAS: u64 = 20_000;
+/// The highest gas limit of a transaction on chains with EIP-7825.
+const MAX_TRANSACTION_GAS: u64 = 1 << 24;
+/// The gas limit from which a transaction is compared with the size of a block.
+const LARGE_GAS: u64 = 1_000_000;
 
 type Slots<'a> = BTreeMap<u64, Slot<'a>>;
 
@@ -86,12 +92,20 @@ impl Planner {
         let slots = nonces::slots(self.sender, work, head.mined);
         let memory_ms = to_ms(self.settings.cancel_after).saturating_mul(2);
         self.history.note_refusals(&slots, work.now_ms, memory_ms);
-        self.deferred.retain(|_, (retry_ms, _)| work.now_ms < *retry_ms);
+        self.history.note_signatures(&slots, work.now_ms);
+        // A job without a nonce stays blocked until its turn comes to be tried again.
+        let deferred = work.jobs.iter().filter_map(|job| {
+            let (retry_ms, obstacle) = self.deferred.remove(&job.id)?;
+            let is_kept = work.now_ms < retry_ms || job.conflict_key.is_none();
+            is_kept.then_some((job.id, (retry_ms, obstacle)))
+        });
+        self.deferred = deferred.collect();
         let mut step = Step { reader, head, work, slots, budget: None, plan: Plan::default() };
         self.replace(&mut step).await?;
-        let taken = self.start(&mut step).await?;
-        self.cancel(&mut step, &taken).await?;
+        self.start(&mut step).await?;
+        self.cancel(&mut step).await?;
         self.finish_cancellations(&mut step).await?;
+        self.report_stall(&mut step);
         for job in &work.jobs {
             if let Some((_, obstacle)) = self.deferred.get(&job.id) {
                 let Obstacle { problem, detail, top_up } = obstacle.clone();
@@ -134,12 +148,32 @@ impl Planner {
         head.mined.saturating_add(u64::try_from(self.settings.max_in_flight).unwrap_or(u64::MAX))
     }
 
-    /// Returns whether a slot's signed attempts have waited long enough, with blocks passing them.
-    fn is_overdue(&self, slot: &Slot<'_>, now_ms: u64) -> bool {
-        slot.signed_ms().is_none_or(|signed_ms| {
+    /// Returns whether a nonce's signed attempts have waited long enough, with blocks passing them.
+    fn is_overdue(&self, nonce: u64, now_ms: u64) -> bool {
+        self.history.signed_ms(nonce).is_none_or(|signed_ms| {
             now_ms.saturating_sub(signed_ms) >= to_ms(self.settings.replace_after)
                 && self.head.1 > signed_ms
         })
+    }
+
+    /// Lists the signed jobs as blocked while the endpoints show no new block.
+    fn report_stall(&self, step: &mut Step<'_>) {
+        let (height, seen_ms) = self.head;
+        for (nonce, slot) in &step.slots {
+            let Some((job, signed_ms)) = slot.job.zip(self.history.signed_ms(*nonce)) else {
+                continue;
+            };
+            if step.work.now_ms.saturating_sub(signed_ms.max(seen_ms)) >= STALL_MS {
+                let detail = format!(
+                    "no block after {height}; the endpoints are behind, or the chain has halted"
+                );
+                step.plan.blocked.push(Blocked {
+                    id: job.id,
+                    problem: Problem::RpcUnavailable,
+                    detail,
+                });
+            }
+        }
     }
 
     /// Repeats refused attempts, and raises the fees of those that wait.
@@ -151,7 +185,7 @@ impl Planner {
             let newest = slot.attempts.iter().rfind(|(record, _)| !record.claims.is_empty());
             if let Some((job, (_, newest))) = job.zip(newest)
                 && !slot.is_cancelled()
-                && self.is_overdue(slot, now_ms)
+                && self.is_overdue(*nonce, now_ms)
             {
                 due.push((job, *nonce, newest.clone(), slot.signed_fees(), slot.max_cost()));
             }
@@ -164,6 +198,10 @@ impl Planner {
             if !is_underpriced && !is_first {
                 continue;
             }
+            if is_first && let Err(obstacle) = budget.check_gas(reserved) {
+                self.defer(job, now_ms, obstacle);
+                continue;
+            }
             let cap = to_u256(job.fee_cap);
             match budget.price(newest.call, newest.gas, cap, signed, reserved) {
                 Ok(fees) => step.plan.drafts.push(self.draft(Some(job), &fees.at(nonce))),
@@ -174,16 +212,19 @@ impl Planner {
         Ok(())
     }
 
-    /// Gives the lowest free nonces to the oldest transfers that would succeed, and returns them.
-    async fn start(&mut self, step: &mut Step<'_>) -> Result<Vec<u64>, RpcError> {
+    /// Gives the lowest free nonces to the oldest transfers that would succeed.
+    async fn start(&mut self, step: &mut Step<'_>) -> Result<(), RpcError> {
         let (reader, head, work) = (step.reader, step.head, step.work);
+        let retry_ms = |job: &Job| self.deferred.get(&job.id).map_or(0, |(retry_ms, _)| *retry_ms);
         let is_new = |job: &&Job| {
-            job.may_attempt && job.conflict_key.is_none() && !self.deferred.contains_key(&job.id)
+            job.may_attempt && job.conflict_key.is_none() && retry_ms(job) <= work.now_ms
         };
         let mut jobs: Vec<&Job> = work.jobs.iter().filter(is_new).collect();
+        // Blocked jobs take turns after the others, so that many of them hold up none.
+        jobs.sort_by_key(|job| retry_ms(job));
         let end = self.window_end(head);
         if jobs.is_empty() || self.history.free(&step.slots, head.mined..end).is_empty() {
-            return Ok(Vec::new());
+            return Ok(());
         }
         // The nonces below the pending count belong to transactions in the mempool.
         let pending = reader.nonce(BlockNumberOrTag::Pending).await?;
@@ -191,130 +232,54 @@ impl Planner {
         jobs.truncate(free.len());
         let mut simulations = Vec::new();
         for job in jobs {
+            self.deferred.remove(&job.id);
             let Some(call) = Call::paying(&job.payment) else { continue };
             if let Asset::Erc20(_) = job.payment.asset {
                 self.budget(step).await?.read_token(reader, job.payment.asset, head.height).await?;
             }
             match self.budget(step).await?.check_funds(&job.payment) {
-                Ok(()) => simulations
-                    .push(async move { (job, reader.simulate(&call, head.height).await, call) }),
+                Ok(()) => simulations.push(async move {
+                    (job, estimate_gas(reader, &call, head.height).await, call)
+                }),
                 Err(obstacle) => self.defer(job, work.now_ms, obstacle),
             }
         }
-        let (mut free, mut taken) = (free.into_iter(), Vec::new());
+        let mut free = free.into_iter();
         for (job, simulation, call) in join_all(simulations).await {
             let budget = self.budget(step).await?;
-            let priced = match simulation? {
-                Simulation::Uses(gas) => {
-                    let gas = gas_limit(gas, !call.input.is_empty());
-                    budget.start(&job.payment, call, gas, to_u256(job.fee_cap))
-                }
-                Simulation::Fails(reason) => Err(Obstacle::new(
-                    Problem::WouldRevert,
-                    format!("the simulation fails: {reason}"),
-                )),
-            };
+            let cap = to_u256(job.fee_cap);
+            let priced = simulation?.and_then(|gas| budget.start(&job.payment, call, gas, cap));
             match priced {
                 Ok(priced) => {
                     let Some(nonce) = free.next() else { break };
                     step.plan.drafts.push(self.draft(Some(job), &priced.at(nonce)));
-                    taken.push(nonce);
                 }
                 Err(obstacle) => self.defer(job, work.now_ms, obstacle),
             }
         }
-        Ok(taken)
-    }
-
-    /// Uses up the nonces of lasting gaps and of abandoned rounds with transactions to oneself.
-    async fn cancel(&mut self, step: &mut Step<'_>, taken: &[u64]) -> Result<(), RpcError> {
-        let (now_ms, wait_ms) = (step.work.now_ms, to_ms(self.settings.cancel_after));
-        let has_waited = |since_ms: u64| now_ms.saturating_sub(since_ms) >= wait_ms;
-        let range = step.head.mined..self.window_end(step.head);
-        let gaps = self.history.gaps(&step.slots, range, now_ms).iter();
-        let gaps = gaps.filter(|(nonce, since)| has_waited(**since) && !taken.contains(nonce));
-        let mut nonces: Vec<u64> = gaps.map(|(nonce, _)| *nonce).collect();
-        if !nonces.is_empty() {
-            let pending = step.reader.nonce(BlockNumberOrTag::Pending).await?;
-            nonces.retain(|nonce| *nonce >= pending);
-        }
-        let first_gap = nonces.first().copied();
-        for (nonce, slot) in &step.slots {
-            let newest_ms = slot.job.and_then(|job| job.attempts.last()).map(|it| it.created_ms);
-            let is_abandoned = slot.job.is_some_and(|job| job.is_abandoned);
-            if slot.is_cancelled() || (is_abandoned && newest_ms.is_some_and(has_waited)) {
-                nonces.push(*nonce);
-            }
-        }
-        nonces.sort_unstable();
-        nonces.dedup();
-        for nonce in nonces {
-            self.cancel_nonce(step, nonce).await?;
-        }
-        if let Some(gap) = first_gap {
-            let detail =
-                format!("nonce {gap} is unused and blocks this one; it must be sent or cancelled");
-            for job in step.slots.range(gap..).filter_map(|(_, slot)| slot.job) {
-                let (problem, detail) = (Problem::ConflictKeyUsed, detail.clone());
-                step.plan.blocked.push(Blocked { id: job.id, problem, detail });
-            }
-        }
         Ok(())
     }
+}
 
-    async fn cancel_nonce(&mut self, step: &mut Step<'_>, nonce: u64) -> Result<(), RpcError> {
-        let Some(cap) = step.work.cancellation_fee_cap else { return Ok(()) };
-        let (slot, now_ms) = (step.slots.get(&nonce), step.work.now_ms);
-        // A refused cancellation is tried again once `finish_cancellations` has dropped it.
-        if slot.is_some_and(|slot| {
-            slot.cancellations().any(|it| it.signed().is_none())
-                || (slot.is_cancelled() && !self.is_overdue(slot, now_ms))
-        }) {
-            return Ok(());
-        }
-        let (signed, is_cancelled) =
-            (slot.and_then(Slot::signed_fees), slot.is_some_and(Slot::is_cancelled));
-        let reserved = slot.map_or(U256::ZERO, Slot::max_cost);
-        let call = Call::cancelling(self.sender.address);
-        let gas = match step.reader.simulate(&call, step.head.height).await? {
-            Simulation::Uses(gas) => gas_limit(gas, false),
-            Simulation::Fails(_) => MIN_COIN_GAS,
-        };
-        let is_first = nonce == step.head.mined;
-        let budget = self.budget(step).await?;
-        if is_cancelled && !is_first && signed.is_some_and(|it| !budget.market.is_underpriced(it)) {
-            return Ok(());
-        }
-        match budget.price(call, gas, to_u256(cap), signed, reserved) {
-            Ok(priced) => step.plan.drafts.push(self.draft(None, &priced.at(nonce))),
-            Err(Obstacle { detail, .. }) => tracing::debug!(nonce, detail, "cannot cancel a nonce"),
-        }
-        Ok(())
-    }
-
-    /// Lists the cancellations that are final, or that were refused a while ago.
-    async fn finish_cancellations(&mut self, step: &mut Step<'_>) -> Result<(), RpcError> {
-        let mut mined = HashMap::new();
-        for record in &step.work.cancellations {
-            let nonce = UnsignedTransaction::decode(&record.transaction).map(|it| it.nonce);
-            let age_ms = step.work.now_ms.saturating_sub(record.created_ms);
-            if nonce.is_none_or(|nonce| nonce < step.head.mined) {
-                let seen_at = self.mined_cancellations.get(&record.id).copied();
-                mined.insert(record.id, seen_at.unwrap_or(step.head.height));
-            } else if matches!(record.state, AttemptState::Refused { .. })
-                && age_ms >= to_ms(self.settings.replace_after)
-            {
-                step.plan.finished_cancellations.push(record.id);
+/// Simulates a payment and returns its gas limit. A recipient's code must not be able to make a
+/// transaction that no block takes, because its nonce would block all later ones.
+async fn estimate_gas(
+    reader: &ChainReader,
+    call: &Call,
+    height: u64,
+) -> Result<Result<u64, Obstacle>, RpcError> {
+    let reason = match reader.simulate(call, height).await? {
+        Simulation::Uses(estimate) => {
+            let most = if estimate <= MAX_TRANSACTION_GAS { MAX_TRANSACTION_GAS } else { u64::MAX };
+            let gas = gas_limit(estimate, !call.input.is_empty()).min(most);
+            if gas < LARGE_GAS || gas <= reader.block_gas_limit(height).await? / 2 {
+                return Ok(Ok(gas));
             }
+            format!("it needs {gas} gas, which is more than half a block")
         }
-        self.mined_cancellations = mined;
-        if !self.mined_cancellations.is_empty() {
-            let height = step.reader.finality().await?.height;
-            let finished = self.mined_cancellations.iter().filter(|(_, at)| **at <= height);
-            step.plan.finished_cancellations.extend(finished.map(|(id, _)| *id));
-        }
-        Ok(())
-    }
+        Simulation::Fails(reason) => format!("the simulation fails: {reason}"),
+    };
+    Ok(Err(Obstacle::new(Problem::WouldRevert, reason)))
 }
 
 /// Returns the gas limit for an estimate. A payment to an account without code needs no margin.

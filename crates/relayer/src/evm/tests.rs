@@ -1,11 +1,13 @@
+mod driver;
+
 use alloy_primitives::{Address, U256, hex};
 use quorate_policy::chain::Asset;
 use serde_json::{Value, json};
 
 use super::{
-    chain::{MinedTransaction, Receipt},
+    chain::Receipt,
     fees::{Fees, Market},
-    track::{Effect, effect_of, is_provably_unpaid},
+    track::{Effect, effect_of},
     transaction::{Call, UnsignedTransaction},
 };
 use crate::{driver::Problem, fixtures::payment};
@@ -66,20 +68,16 @@ fn event(contract: Address, to: Address) -> Value {
 }
 
 #[test]
-fn a_token_pays_only_with_its_own_event_and_observers_prove_less() {
+fn a_token_pays_only_with_its_own_event() {
     let payment = payment(Asset::Erc20(TOKEN.into_array()));
-    let Call { to, value, input } = Call::paying(&payment).expect("a call");
-    let (hash, nonce) = (SENDER.into_word(), Some(U256::ZERO));
-    let mined = MinedTransaction { hash, from: SENDER, nonce, to: Some(to), value, input };
     let silent = Effect::Unpaid(Problem::NoTokenTransfer);
-    for (receipt, effect, is_proven) in [
-        (receipt("0x1", &[event(TOKEN, PAYEE)]), Effect::Paid, false),
-        (receipt("0x1", &[event(TOKEN, SENDER)]), silent, false),
-        (receipt("0x1", &[event(PAYEE, PAYEE)]), silent, true),
-        (receipt("0x0", &[]), Effect::Unpaid(Problem::Reverted), true),
+    for (receipt, effect) in [
+        (receipt("0x1", &[event(TOKEN, PAYEE)]), Effect::Paid),
+        (receipt("0x1", &[event(TOKEN, SENDER)]), silent),
+        (receipt("0x1", &[event(PAYEE, PAYEE)]), silent),
+        (receipt("0x0", &[]), Effect::Unpaid(Problem::Reverted)),
     ] {
         assert_eq!(effect_of(SENDER, &payment, &receipt), effect);
-        assert_eq!(is_provably_unpaid(&payment, &mined, &receipt), is_proven, "{receipt:?}");
         assert_eq!(receipt.fee(), U256::from(10));
     }
 }

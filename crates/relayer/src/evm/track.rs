@@ -127,9 +127,11 @@ impl Tracker {
                         receipt.transaction_hash
                     ),
                 ),
-                Ok(None) => {
-                    (Problem::ConflictKeyUsed, "the nonce is used by an unknown transaction".into())
-                }
+                // Most likely an attempt has paid, and the endpoints have not indexed it.
+                Ok(None) => (
+                    Problem::RpcUnavailable,
+                    "the nonce is used, and the endpoints have no receipt for it".to_owned(),
+                ),
                 Err(RpcError::Disagreement(detail)) => {
                     // Honest endpoints may be a moment apart.
                     if *self.disputed.entry(round).or_insert(height) == height {
@@ -196,8 +198,8 @@ impl Tracker {
         }
         let Some((transaction, receipt)) = found else { return Ok(None) };
         let (finality, height) = (reader.finality().await?, receipt.block_number.to());
-        let is_unpaid = is_provably_unpaid(&job.payment, &transaction, &receipt)
-            && height <= finality.height
+        let is_unpaid = height <= finality.height
+            && is_provably_unpaid(reader, &job.payment, &transaction, &receipt).await?
             && reader.final_hash(&finality, height).await? == receipt.block_hash;
         Ok(is_unpaid.then_some(height))
     }
@@ -278,15 +280,27 @@ pub(super) fn effect_of(sender: Address, payment: &TransferIntent, receipt: &Rec
     }
 }
 
-/// Returns whether the transaction that used the nonce cannot have paid. A token that emitted any
-/// event may have paid in a way of its own.
-pub(super) fn is_provably_unpaid(
+/// Returns whether the transaction that used the nonce cannot have paid.
+async fn is_provably_unpaid(
+    reader: &ChainReader,
     payment: &TransferIntent,
     transaction: &MinedTransaction,
     receipt: &Receipt,
-) -> bool {
-    let is_silent = |token: Address| receipt.logs.iter().all(|log| log.address != token);
-    receipt.status.is_zero()
-        || (Call::paying(payment).is_some() && !makes_call(payment, transaction))
-        || matches!(payment.asset, Asset::Erc20(token) if is_silent(token.into()))
+) -> Result<bool, RpcError> {
+    let ChainAddress::Ethereum(recipient) = payment.recipient else { return Ok(false) };
+    if receipt.status.is_zero()
+        || Call::paying(payment).is_some_and(|_| !makes_call(payment, transaction))
+    {
+        return Ok(true);
+    }
+    // A receipt does not show that a token returned false. One that emitted any event may have paid
+    // in a way of its own, and one that emitted none may break the standard.
+    let Asset::Erc20(token) = payment.asset else { return Ok(false) };
+    if receipt.logs.iter().any(|log| log.address == Address::from(token)) {
+        return Ok(false);
+    }
+    let height: u64 = receipt.block_number.to();
+    let balance = |height| reader.balance_of(recipient.into(), payment.asset, height);
+    let (before, after) = tokio::try_join!(balance(height.saturating_sub(1)), balance(height))?;
+    Ok(before.is_some() && before == after)
 }

@@ -42,3 +42,17 @@ async fn a_closed_round_takes_no_attempt_and_outlives_its_transfer() {
     journal.prune(EXPIRES_MS + RETENTION_MS + 1).await.expect("pruned");
     assert!(journal.rounds(vec![id]).await.expect("read").is_empty());
 }
+
+#[tokio::test]
+async fn a_key_that_a_settled_round_has_used_is_never_claimed_again() {
+    for (outcome, is_free) in [("final", false), ("unpaid", false), ("", true)] {
+        let dir = tempfile::tempdir().expect("a directory");
+        let journal = Journal::open(&dir.path().join("journal.db"), "relayer").expect("a journal");
+        assert!(accepts(&journal, attempt(Vec::new(), 1)).await);
+        let (transfer_id, outcome) = (transfer().digest().to_vec().into(), outcome.to_owned());
+        let report = v1::ChainReport { transfer_id, outcome, ..Default::default() };
+        journal.close(vec![report], Vec::new()).await.expect("written");
+        let next = attempt(vec![RoundEnd::Observed(Vec::new())], 1);
+        assert_eq!(accepts(&journal, next).await, is_free);
+    }
+}

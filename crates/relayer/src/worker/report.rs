@@ -70,28 +70,32 @@ pub(super) fn obstacle(job: &Job, delivery: &Delivery, known: Option<&Blocked>) 
     Some(Blocked { id: job.id, problem, detail })
 }
 
-/// Returns the report of an open round, if there is anything to say. `last` is the previous one.
+/// Returns the report of an open round, if there is anything to say. `state` is the state
+/// that the coordinator shows.
 pub(super) fn open(
     job: &Job,
     delivery: &Delivery,
     obstacle: Option<&Blocked>,
-    last: Option<&v1::ChainReport>,
+    state: &str,
 ) -> Option<v1::ChainReport> {
     if let Progress::Included(inclusion) = &job.progress {
         return Some(in_block(job, "included", inclusion));
     }
-    // `blocked` does not change a transfer's state, so a reorg must be reported first.
-    let is_reorg = last.is_some_and(|last| last.outcome == "included")
-        && obstacle
-            .is_none_or(|it| !matches!(it.problem, Problem::RpcUnavailable | Problem::RpcDisagree));
-    if let Some(Blocked { problem, detail, .. }) = obstacle.filter(|_| !is_reorg) {
-        return Some(blocked(job, Some(*problem), detail));
-    }
-    let newest = job.attempts.iter().rev().find_map(|attempt| attempt.signed())?;
-    (*delivery == Delivery::Sent || job.progress == Progress::Used).then(|| v1::ChainReport {
+    let newest = job.attempts.iter().rev().find_map(|attempt| attempt.signed());
+    let is_sent = *delivery == Delivery::Sent || job.progress == Progress::Used;
+    let sent = newest.filter(|_| is_sent).map(|newest| v1::ChainReport {
         transaction_hash: newest.hash.clone(),
         ..report(job.id, job.round, "sent")
-    })
+    });
+    let Some(Blocked { problem, detail, .. }) = obstacle else { return sent };
+    // `blocked` does not change a transfer's state, so a broadcast or a reorg is reported first.
+    // Without the endpoints, nothing is known about a reorg.
+    let is_outdated = match state {
+        "signed" => true,
+        "included" => !matches!(problem, Problem::RpcUnavailable | Problem::RpcDisagree),
+        _ => false,
+    };
+    sent.filter(|_| is_outdated).or_else(|| Some(blocked(job, Some(*problem), detail)))
 }
 
 /// Returns whether two reports differ in more than their wording.

@@ -14,8 +14,9 @@ use quorate_proto::v1;
 
 use super::report;
 use crate::{
+    cluster::RefusalKind,
     driver::{AttemptRecord, AttemptState, Digest, Draft, Job, Progress},
-    feed::TransferUpdate,
+    feed::{ListedAttempt, TransferUpdate},
     journal::{SignedAttempt, StoredRound},
 };
 
@@ -23,6 +24,8 @@ use crate::{
 pub(super) const MAX_ATTEMPTS: usize = 128;
 /// The longest pause after refusals, in milliseconds.
 const MAX_PAUSE_MS: u64 = 600_000;
+/// The time for which attempts that fail to be signed are repeated in the same round.
+const REPEAT_MS: u64 = 60_000;
 
 /// The open work of one account.
 #[derive(Debug, Default)]
@@ -42,6 +45,8 @@ pub(super) struct OpenTransfer {
     is_allowed: bool,
     /// Whether the coordinator says that the transfer has ended.
     is_closed: bool,
+    /// The state that the coordinator shows.
+    pub(super) state: String,
     ended: Vec<RoundEnd>,
     pub(super) rounds: BTreeMap<u8, Round>,
     /// The report that the coordinator has, or will get.
@@ -68,6 +73,8 @@ pub(super) enum Waiver {
     /// It may be requested from this time.
     From(u64),
     Requested,
+    /// The coordinator says that the round or its transfer has ended.
+    Granted,
     /// The nodes may have signed.
     Refused,
 }
@@ -81,6 +88,20 @@ pub(super) enum Delivery {
 }
 
 impl Round {
+    /// Pauses the round after a refusal. A transfer has few rounds, so a failure does not end one at
+    /// once.
+    pub(super) fn on_refusal(&mut self, kind: RefusalKind, now_ms: u64) {
+        self.refusals = self.refusals.saturating_add(1);
+        self.resume_ms = now_ms.saturating_add(pause_ms(self.refusals));
+        if let Waiver::From(from_ms) = &mut self.waiver {
+            match kind {
+                RefusalKind::Failed if self.refusals > 1 => {}
+                RefusalKind::Failed => *from_ms = now_ms.saturating_add(REPEAT_MS),
+                RefusalKind::Conflict | RefusalKind::Denied => *from_ms = now_ms,
+            }
+        }
+    }
+
     const fn new(conflict_key: Digest, outcome: Option<v1::ChainReport>) -> Self {
         Self {
             conflict_key,
@@ -103,6 +124,7 @@ impl OpenTransfer {
             fee_cap: Amount::ZERO,
             is_allowed: false,
             is_closed: false,
+            state: String::new(),
             ended: Vec::new(),
             rounds: BTreeMap::new(),
             reported: None,
@@ -129,7 +151,14 @@ impl OpenTransfer {
         open.map(|(number, _)| *number).or_else(|| {
             let current = self.current_round();
             let is_new = self.rounds.keys().all(|number| *number < current);
-            (is_new && self.is_allowed && self.outcome().is_none()).then_some(current)
+            // Only the coordinator has said that a waived round is unsigned. Nodes check that
+            // against waivers or observations, but a retry would pass them unchecked.
+            let is_unchecked = self.rounds.iter().any(|(number, round)| {
+                round.outcome.as_ref().is_some_and(|it| it.outcome.is_empty())
+                    && matches!(self.ended.get(usize::from(*number)), Some(RoundEnd::Retry(_)))
+            });
+            let is_due = is_new && !is_unchecked && self.is_allowed && self.outcome().is_none();
+            is_due.then_some(current)
         })
     }
 }
@@ -159,6 +188,7 @@ impl AccountState {
         transfer.fee_cap = update.fee_cap;
         transfer.is_allowed = update.may_attempt;
         transfer.is_closed = update.is_closed();
+        transfer.state.clone_from(&update.state);
         transfer.ended.clone_from(&update.ended);
         transfer.reported.clone_from(&update.report);
     }
@@ -197,17 +227,17 @@ impl AccountState {
         self.attempts.insert(id, (attempt, record));
     }
 
-    /// Returns whether an attempt from the coordinator is new and belongs to an open round. One with
-    /// another key than the journal's counts only if it is said to be signed.
-    pub(super) fn should_adopt(
-        &self,
-        attempt: &SignedAttempt,
-        id: Digest,
-        is_signed: bool,
-    ) -> bool {
+    /// Returns whether to fetch an attempt that the coordinator lists for a transfer: it is new and
+    /// belongs to an open round, or it is said to be signed after all.
+    pub(super) fn should_adopt(&self, listed: &ListedAttempt, id: Digest) -> bool {
+        let ListedAttempt { attempt, hash, is_authentic } = listed;
+        let is_signed = hash.is_some();
+        if let Some((_, known)) = self.attempts.get(&attempt.intent.digest()) {
+            return is_signed && matches!(known.state, AttemptState::Refused { .. });
+        }
         let Some(transfer) = self.transfers.get(&id) else { return false };
         let claim = attempt.payload.claims.iter().find(|claim| claim.transfer.digest() == id);
-        !self.attempts.contains_key(&attempt.intent.digest())
+        (is_signed || *is_authentic)
             && claim.is_some_and(|claim| match transfer.rounds.get(&claim.round()) {
                 Some(round) => {
                     round.outcome.is_none()
@@ -219,6 +249,17 @@ impl AccountState {
                     !transfer.is_closed && matches!(end, None | Some(RoundEnd::Retry(_)))
                 }
             })
+    }
+
+    /// Returns the number of attempts that wait for a signature.
+    pub(super) fn signing(&self) -> usize {
+        self.attempts.values().filter(|(_, it)| it.state == AttemptState::Signing).count()
+    }
+
+    /// Returns whether a draft would be the first attempt of a round.
+    pub(super) fn starts_round(&self, draft: &Draft) -> bool {
+        let mut transfers = draft.claims.iter().filter_map(|(id, _)| self.transfers.get(id));
+        transfers.any(|it| !it.rounds.contains_key(&it.current_round()))
     }
 
     pub(super) fn set_state(&mut self, attempt: Digest, state: AttemptState) {
@@ -273,7 +314,7 @@ impl AccountState {
             && conflict_key == own_key
             && attempts.len() < MAX_ATTEMPTS
             && attempts.iter().all(|attempt| attempt.state != AttemptState::Signing)
-            && round.is_none_or(|round| round.waiver != Waiver::Requested)
+            && round.is_none_or(|it| matches!(it.waiver, Waiver::From(_) | Waiver::Refused))
             && now_ms >= resume_ms.unwrap_or(0);
         (may_attempt || !attempts.is_empty()).then(|| Job {
             id,
@@ -328,9 +369,11 @@ impl AccountState {
                 let end = transfer.ended.get(usize::from(*number));
                 let is_refused =
                     |it: &Arc<AttemptRecord>| matches!(it.state, AttemptState::Refused { .. });
-                if (transfer.is_closed || matches!(end, Some(RoundEnd::Waived(_))))
-                    && self.records(&round.attempts).iter().all(is_refused)
-                {
+                // A poll can miss the end of a transfer, so the answer to a waiver counts too.
+                let has_ended = transfer.is_closed
+                    || round.waiver == Waiver::Granted
+                    || matches!(end, Some(RoundEnd::Waived(_)));
+                if has_ended && self.records(&round.attempts).iter().all(is_refused) {
                     waived.push(report::waived(*id, *number));
                 }
             }

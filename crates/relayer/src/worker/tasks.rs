@@ -1,6 +1,9 @@
 //! A worker's slow calls, which run concurrently: signing, broadcasting, waivers and top-ups.
 
-use std::sync::Arc;
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering},
+};
 
 use quorate_client::{Error, Fix};
 use quorate_policy::{
@@ -15,8 +18,11 @@ use super::{
     state::{Delivery, Waiver, pause_ms},
 };
 use crate::{
-    cluster::{Refusal, now_ms},
-    driver::{AttemptRecord, AttemptState, Digest, Draft, Job, Progress, SignedTransaction},
+    cluster::{Refusal, RefusalKind, now_ms},
+    driver::{
+        AttemptRecord, AttemptState, Blocked, Digest, Draft, Job, Problem, Progress,
+        SignedTransaction,
+    },
     journal::{JournalError, SignedAttempt},
     metrics::Event,
     rpc::RpcError,
@@ -29,6 +35,9 @@ use crate::{
 const ATTEMPT_LIFETIME_MS: u64 = 300_000;
 /// The pause after a waiver that failed for a temporary reason.
 const WAIVER_PAUSE_MS: u64 = 5_000;
+/// The number of waiting attempts from which deposit addresses add none, so that none expires in the
+/// queue. A main address has `max_in_flight` instead.
+const MAX_BACKLOG: usize = 128;
 
 pub(super) enum TaskResult {
     Signing(Digest, Result<Vec<u8>, Refusal>),
@@ -38,21 +47,40 @@ pub(super) enum TaskResult {
 }
 
 impl Worker {
-    /// Signs the drafts as requests, journals them, and only then submits them.
-    pub(super) async fn submit(&mut self, drafts: Vec<Draft>) -> Result<(), JournalError> {
+    /// Signs the drafts as requests, journals them, and only then submits them. Returns the jobs
+    /// whose attempts the journal refuses.
+    pub(super) async fn submit(
+        &mut self,
+        drafts: Vec<Draft>,
+    ) -> Result<Vec<Blocked>, JournalError> {
+        let is_busy = self.relayer.backlog.load(Ordering::Relaxed) >= MAX_BACKLOG;
+        if drafts.is_empty() || (is_busy && !self.is_main_address()) {
+            return Ok(Vec::new());
+        }
+        let mut room = self.throttle.room(self.state.signing(), now_ms());
         let mut attempts = Vec::new();
         for draft in drafts {
+            if self.state.starts_round(&draft) {
+                let Some(left) = room.checked_sub(1) else { continue };
+                room = left;
+            }
             match self.sign_request(draft).await {
                 Ok(attempt) => attempts.extend(attempt),
                 Err(error) => tracing::warn!(account = self.name, error, "cannot make an attempt"),
             }
         }
-        if !attempts.is_empty() {
-            for attempt in self.relayer.journal.record(&self.name, attempts).await? {
-                self.start_signing(attempt);
+        let claims = attempts.iter().flat_map(|attempt| &attempt.payload.claims);
+        let mut refused: BTreeSet<Digest> = claims.map(|claim| claim.transfer.digest()).collect();
+        for attempt in self.relayer.journal.record(&self.name, attempts).await? {
+            for claim in &attempt.payload.claims {
+                refused.remove(&claim.transfer.digest());
             }
+            self.start_signing(attempt);
         }
-        Ok(())
+        let detail = "the RPC endpoints are behind: they show a used nonce or coin as free";
+        let block =
+            |id| Blocked { id, problem: Problem::RpcUnavailable, detail: detail.to_owned() };
+        Ok(refused.into_iter().map(block).collect())
     }
 
     async fn sign_request(&mut self, draft: Draft) -> Result<Option<SignedAttempt>, String> {
@@ -90,8 +118,12 @@ impl Worker {
         }
         self.state.add_attempt(attempt, AttemptState::Signing);
         self.state.set_state(id, AttemptState::Signing);
-        self.tasks
-            .spawn(async move { TaskResult::Signing(id, relayer.cluster.sign(&intent).await) });
+        relayer.backlog.fetch_add(1, Ordering::Relaxed);
+        self.tasks.spawn(async move {
+            let result = relayer.cluster.sign(&intent).await;
+            relayer.backlog.fetch_sub(1, Ordering::Relaxed);
+            TaskResult::Signing(id, result)
+        });
     }
 
     pub(super) fn signed_state(&self, bytes: Vec<u8>) -> Option<AttemptState> {
@@ -172,8 +204,9 @@ impl Worker {
     fn on_signed(&mut self, id: Digest, bytes: Vec<u8>) {
         let Some(state) = self.signed_state(bytes) else {
             let message = "the signed transaction has no hash".to_owned();
-            return self.on_refusal(id, &Refusal { is_conflict: false, message });
+            return self.on_refusal(id, &Refusal { kind: RefusalKind::Failed, message });
         };
+        self.throttle.on_signed();
         self.state.set_state(id, state);
         self.state.change_rounds(id, |round| (round.refusals, round.resume_ms) = (0, 0));
         for attempt in self.state.records(&[id]) {
@@ -186,15 +219,16 @@ impl Worker {
         }
     }
 
-    fn on_refusal(&mut self, id: Digest, Refusal { is_conflict, message }: &Refusal) {
+    fn on_refusal(&mut self, id: Digest, Refusal { kind, message }: &Refusal) {
         let (account, request) = (&self.name, hex::encode(id));
         tracing::warn!(account, request, reason = message, "attempt refused");
         self.relayer.cluster.metrics.count(Event::Refused);
-        self.state.set_state(id, AttemptState::Refused { is_conflict: *is_conflict });
-        self.state.change_rounds(id, |round| {
-            round.refusals = round.refusals.saturating_add(1);
-            round.resume_ms = now_ms().saturating_add(pause_ms(round.refusals));
-        });
+        let is_conflict = *kind == RefusalKind::Conflict;
+        self.state.set_state(id, AttemptState::Refused { is_conflict });
+        self.state.change_rounds(id, |round| round.on_refusal(*kind, now_ms()));
+        if *kind == RefusalKind::Denied && !self.state.cancellations.contains(&id) {
+            self.throttle.on_denied(now_ms());
+        }
     }
 
     fn on_broadcast(&mut self, id: Digest, result: &Result<(), RpcError>) {
@@ -214,7 +248,7 @@ impl Worker {
         match result {
             // The next poll brings the evidence. A transfer has few rounds, so each waits longer.
             Ok(()) => {
-                round.waiver = retry;
+                round.waiver = Waiver::Granted;
                 round.resume_ms =
                     now_ms().saturating_add(pause_ms(u32::from(number).saturating_add(1)));
             }

@@ -5,10 +5,15 @@ use std::sync::Arc;
 use quorate_policy::{amount::Amount, chain::Asset, internal::transfers::RoundEnd};
 use quorate_proto::v1;
 
-use super::{report, state::AccountState};
+use super::{
+    report,
+    state::{AccountState, Delivery, Waiver},
+    throttle::Throttle,
+};
 use crate::{
-    driver::{AttemptState, Draft, SignedTransaction},
-    feed::TransferUpdate,
+    cluster::RefusalKind,
+    driver::{AttemptState, Blocked, Draft, Problem, SignedTransaction},
+    feed::{ListedAttempt, TransferUpdate},
     fixtures::{EXPIRES_MS, attempt, payment, transfer},
 };
 
@@ -41,6 +46,11 @@ fn with_attempt(attempt_state: AttemptState) -> AccountState {
 fn accepts(state: &AccountState, key: u8, now_ms: u64) -> bool {
     let claims = vec![(transfer().digest(), [key; 32])];
     state.claims(&Draft { transaction: vec![2], number: 0, claims }, now_ms).is_some()
+}
+
+fn listed(key: u8, is_signed: bool, is_authentic: bool) -> ListedAttempt {
+    let hash = is_signed.then(String::new);
+    ListedAttempt { attempt: attempt(Vec::new(), key), hash, is_authentic }
 }
 
 fn close(state: &mut AccountState, outcome: &str) {
@@ -86,8 +96,74 @@ fn the_next_round_starts_only_after_the_earlier_one_is_unpaid() {
 fn a_key_that_another_instance_got_signed_is_tracked_but_not_extended() {
     let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
     let (id, other) = (transfer().digest(), attempt(Vec::new(), 2));
-    assert!(!state.should_adopt(&other, id, false) && state.should_adopt(&other, id, true));
+    assert!(!state.should_adopt(&listed(2, false, true), id));
+    assert!(state.should_adopt(&listed(2, true, true), id));
     state.add_attempt(other, signed());
     assert_eq!(state.jobs(NOW_MS).first().and_then(|job| job.conflict_key), Some([2; 32]));
     assert!(!accepts(&state, 1, NOW_MS) && !accepts(&state, 2, NOW_MS));
+}
+
+#[test]
+fn an_attempt_by_a_replaced_key_is_taken_over_only_if_it_is_signed() {
+    let (mut state, id) = (AccountState::default(), transfer().digest());
+    state.update(&update("signed", Vec::new()));
+    assert!(state.should_adopt(&listed(1, true, false), id));
+    assert!(!state.should_adopt(&listed(1, false, false), id));
+}
+
+#[test]
+fn a_granted_waiver_frees_the_key_although_no_poll_shows_the_end() {
+    let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
+    assert!(state.waived_rounds().is_empty());
+    state.round_mut(transfer().digest(), 0).expect("a round").waiver = Waiver::Granted;
+    assert!(!accepts(&state, 1, NOW_MS));
+    assert_eq!(state.close(&state.waived_rounds()).len(), 1);
+    assert!(state.jobs(NOW_MS).is_empty());
+}
+
+#[test]
+fn a_retry_does_not_follow_a_round_that_was_said_to_be_unsigned() {
+    for (end, is_started) in
+        [(RoundEnd::Retry(transfer()), false), (RoundEnd::Waived(Vec::new()), true)]
+    {
+        let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
+        close(&mut state, "");
+        state.update(&update("approved", vec![end]));
+        assert_eq!(accepts(&state, 2, NOW_MS), is_started);
+    }
+}
+
+#[test]
+fn a_failed_signature_is_repeated_before_its_round_is_waived() {
+    for (kind, is_due) in [(RefusalKind::Failed, false), (RefusalKind::Denied, true)] {
+        let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
+        let round = state.round_mut(transfer().digest(), 0).expect("a round");
+        round.on_refusal(kind, NOW_MS);
+        assert_eq!(matches!(round.waiver, Waiver::From(ms) if ms <= round.resume_ms), is_due);
+    }
+}
+
+#[test]
+fn after_a_denial_rounds_start_one_at_a_time() {
+    let mut throttle = Throttle::default();
+    assert!(throttle.room(64, 0) > 1_024);
+    throttle.on_denied(0);
+    assert_eq!([throttle.room(0, 1), throttle.room(0, 5_000), throttle.room(1, 5_000)], [0, 1, 0]);
+    throttle.on_signed();
+    assert_eq!(throttle.room(0, 5_000), 2);
+}
+
+#[test]
+fn an_obstacle_does_not_hide_a_broadcast_or_a_reorg() {
+    let job = with_attempt(signed()).jobs(NOW_MS).pop().expect("a job");
+    for (state, problem, outcome) in [
+        ("signed", Problem::NonceGap, "sent"),
+        ("included", Problem::FeeAboveCap, "sent"),
+        ("included", Problem::RpcUnavailable, "blocked"),
+        ("sent", Problem::FeeAboveCap, "blocked"),
+    ] {
+        let obstacle = Blocked { id: job.id, problem, detail: String::new() };
+        let report = report::open(&job, &Delivery::Sent, Some(&obstacle), state);
+        assert_eq!(report.expect("a report").outcome, outcome, "{state}");
+    }
 }

@@ -42,6 +42,7 @@ cancellations = {{ count = 100, window = "1d" }}
 [[machine]]
 id = "{GAS_STATION}"
 key = "{gas_key}"
+top_ups_only = true
 
 [[asset]]
 chain = "{chain}"

@@ -32,6 +32,11 @@ impl Obstacle {
     pub(super) const fn new(problem: Problem, detail: String) -> Self {
         Self { problem, detail, top_up: None }
     }
+
+    fn no_gas(missing: U256) -> Self {
+        let detail = format!("the account lacks {missing} wei for gas; fund it");
+        Self { problem: Problem::NoGas, detail, top_up: Some(to_amount(missing)) }
+    }
 }
 
 /// A transaction that lacks only its nonce.
@@ -134,6 +139,12 @@ impl Budget {
         }
     }
 
+    /// Checks that the account can still pay for the next transaction, which costs up to `cost`.
+    pub(super) fn check_gas(&self, cost: U256) -> Result<(), Obstacle> {
+        let balance = self.balances.get(&Asset::Native).copied().flatten().unwrap_or_default();
+        if balance < cost { Err(Obstacle::no_gas(cost.saturating_sub(balance))) } else { Ok(()) }
+    }
+
     /// Prices the first attempt of a payment, and reserves its funds.
     pub(super) fn start(
         &mut self,
@@ -180,11 +191,7 @@ impl Budget {
         let affordable = per_gas(funds.saturating_sub(fixed)).min(cap_per_gas);
         let Some(fees) = self.market.offer(replaced, affordable).filter(|_| funds >= fixed) else {
             let missing = total(wanted.max).saturating_add(fixed).saturating_sub(funds);
-            let detail = format!("the account lacks {missing} wei for gas; fund it");
-            return Err(Obstacle {
-                top_up: Some(to_amount(missing)),
-                ..Obstacle::new(Problem::NoGas, detail)
-            });
+            return Err(Obstacle::no_gas(missing));
         };
         self.reserve(Asset::Native, total(fees.max).saturating_add(fixed).saturating_sub(reserved));
         Ok(PricedCall { call, gas, fees })

@@ -1,0 +1,213 @@
+//! The driver's decisions on a scripted chain.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
+
+use alloy_primitives::{Address, B256, U256};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address as ChainAddress, Asset},
+};
+use serde_json::{Value, json};
+
+use super::{PAYEE, SENDER, TOKEN, event};
+use crate::{
+    driver::{AttemptState, Draft, Driver, Job, Plan, Problem, SignedTransaction, Workload},
+    evm::{
+        FACTORY,
+        fees::Fees,
+        transaction::{Call, Sender, UnsignedTransaction},
+    },
+    scripted_chain::{self, MINUTE_MS},
+};
+
+const HASH: B256 = B256::repeat_byte(0xaa);
+const USDC: Asset = Asset::Erc20(TOKEN.into_array());
+
+/// Returns a driver on a chain at height 100, where the account has coins and has sent nothing,
+/// unless `script` answers otherwise.
+async fn driver(
+    script: impl Fn(&str, &Value) -> Option<Value> + Send + Sync + 'static,
+) -> Box<dyn Driver> {
+    let answer = move |method: &str, params: &Value| {
+        script(method, params).unwrap_or_else(|| match method {
+            "eth_blockNumber" => json!("0x64"),
+            "eth_getTransactionCount" => json!("0x0"),
+            "eth_getBalance" => json!("0xffffffffffff"),
+            "eth_maxPriorityFeePerGas" => json!("0x1"),
+            "eth_estimateGas" => json!("0x5208"),
+            "eth_call" => json!("0x"),
+            "eth_getBlockByNumber" => json!({
+                "hash": HASH, "number": "0x64", "baseFeePerGas": "0x1", "gasLimit": "0x1c9c380",
+                "transactions": [],
+            }),
+            _ => Value::Null,
+        })
+    };
+    let address = ChainAddress::Ethereum(SENDER.into_array());
+    let account = scripted_chain::account("ethereum:1", (address, &[]), answer).await;
+    (FACTORY.create)(account).expect("a driver")
+}
+
+fn job(asset: Asset, number: u16) -> Job {
+    let job = scripted_chain::job(asset, ChainAddress::Ethereum(PAYEE.into_array()), 0);
+    let id = U256::from(number).to_be_bytes();
+    Job { id, fee_cap: Amount::from_u64(u64::MAX), ..job }
+}
+
+/// Returns a job whose one attempt has this nonce and state.
+fn attempted(asset: Asset, nonce: u16, state: AttemptState) -> Job {
+    let job = job(asset, nonce);
+    let call = Call::paying(&job.payment).expect("a call");
+    let fees = Fees { max: 3, tip: Some(1) };
+    let transaction =
+        UnsignedTransaction { nonce: nonce.into(), gas: 21_000, fees, call }.encode(1);
+    let key = Sender { chain_id: 1, address: SENDER }.conflict_key(nonce.into());
+    let draft = Draft { transaction, number: 0, claims: vec![(job.id, key)] };
+    let may_attempt = state != AttemptState::Signing;
+    Job { may_attempt, is_abandoned: false, ..scripted_chain::abandoned(&job, &draft, state) }
+}
+
+fn signed() -> AttemptState {
+    AttemptState::Signed(SignedTransaction { bytes: Vec::new(), hash: HASH.to_string() })
+}
+
+async fn plan_after(driver: &mut dyn Driver, jobs: &[Job], elapsed_ms: u64) -> Plan {
+    let now_ms = jobs[0].created_ms + elapsed_ms;
+    let work = Workload { now_ms, ..scripted_chain::workload(jobs.to_vec()) };
+    driver.plan(&work).await.expect("a plan")
+}
+
+fn problems(plan: &Plan) -> Vec<Problem> {
+    plan.blocked.iter().map(|blocked| blocked.problem).collect()
+}
+
+/// Returns a script with a new block at each step.
+fn growing() -> impl Fn(&str, &Value) -> Option<Value> {
+    let height = Arc::new(AtomicU64::new(100));
+    move |method, _| {
+        (method == "eth_blockNumber")
+            .then(|| json!(format!("{:#x}", height.fetch_add(1, Ordering::Relaxed))))
+    }
+}
+
+#[tokio::test]
+async fn many_blocked_transfers_do_not_hold_up_a_later_one() {
+    let mut driver = driver(|_, _| None).await;
+    let mut jobs: Vec<Job> = (0..100).map(|number| job(USDC, number)).collect();
+    jobs.push(job(Asset::Native, 100));
+    assert!(plan_after(&mut *driver, &jobs, 0).await.drafts.is_empty());
+    let plan = plan_after(&mut *driver, &jobs, MINUTE_MS).await;
+    assert_eq!((plan.drafts.len(), plan.blocked.len()), (1, 100));
+}
+
+#[tokio::test]
+async fn a_recipient_cannot_make_a_transaction_that_no_block_takes() {
+    for (estimate, block, expected) in [
+        (2_000_000_u64, 30_000_000_u64, Some(2_400_000)),
+        (14_000_000, 30_000_000, None),
+        (16_000_000, 60_000_000, Some(16_777_216)),
+    ] {
+        let mut driver = driver(move |method, _| match method {
+            "eth_estimateGas" => Some(json!(U256::from(estimate))),
+            "eth_getBlockByNumber" => {
+                Some(json!({"hash": HASH, "number": "0x64", "gasLimit": U256::from(block)}))
+            }
+            "eth_gasPrice" => Some(json!("0x1")),
+            _ => None,
+        })
+        .await;
+        let plan = plan_after(&mut *driver, &[job(Asset::Native, 0)], 0).await;
+        let draft = plan.drafts.first().and_then(|it| UnsignedTransaction::decode(&it.transaction));
+        assert_eq!(draft.map(|it| it.gas), expected, "{plan:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_gap_is_cancelled_unless_its_attempt_is_being_signed() {
+    let behind = attempted(Asset::Native, 1, signed());
+    let slow = attempted(Asset::Native, 0, AttemptState::Signing);
+    for (jobs, cancellations) in [(vec![behind.clone()], 1), (vec![slow, behind], 0)] {
+        let mut driver = driver(growing()).await;
+        plan_after(&mut *driver, &jobs, 0).await;
+        let plan = plan_after(&mut *driver, &jobs, 11 * MINUTE_MS).await;
+        assert_eq!(plan.drafts.len(), cancellations, "{plan:?}");
+        assert!(problems(&plan).contains(&Problem::NonceGap));
+    }
+}
+
+#[tokio::test]
+async fn a_far_nonce_is_reported_and_causes_no_cancellations() {
+    let (mut driver, jobs) = (driver(growing()).await, [attempted(Asset::Native, 9_999, signed())]);
+    plan_after(&mut *driver, &jobs, 0).await;
+    let plan = plan_after(&mut *driver, &jobs, 11 * MINUTE_MS).await;
+    assert_eq!((plan.drafts.len(), problems(&plan)), (0, vec![Problem::NonceGap]));
+}
+
+#[tokio::test]
+async fn the_wait_for_a_signature_does_not_count_towards_a_replacement() {
+    let (mut driver, jobs) = (driver(growing()).await, [attempted(Asset::Native, 0, signed())]);
+    for (minutes, replacements) in [(4, 0), (6, 1)] {
+        let plan = plan_after(&mut *driver, &jobs, minutes * MINUTE_MS).await;
+        assert_eq!(plan.drafts.len(), replacements);
+    }
+}
+
+#[tokio::test]
+async fn a_sent_transfer_names_a_stalled_endpoint_and_missing_gas() {
+    let (jobs, grow) = ([attempted(Asset::Native, 0, signed())], growing());
+    let drained = move |method: &str, params: &Value| {
+        grow(method, params).or_else(|| (method == "eth_getBalance").then(|| json!("0x0")))
+    };
+    for (mut driver, problem) in [
+        (driver(|_, _| None).await, Problem::RpcUnavailable),
+        (driver(drained).await, Problem::NoGas),
+    ] {
+        assert!(plan_after(&mut *driver, &jobs, 0).await.blocked.is_empty());
+        assert_eq!(problems(&plan_after(&mut *driver, &jobs, 6 * MINUTE_MS).await), [problem]);
+    }
+}
+
+#[tokio::test]
+async fn a_missing_receipt_is_not_blamed_on_another_transaction() {
+    let used =
+        |method: &str, _: &Value| (method == "eth_getTransactionCount").then(|| json!("0x1"));
+    let (mut driver, jobs) = (driver(used).await, [attempted(Asset::Native, 0, signed())]);
+    driver.inspect(&jobs).await.expect("progress");
+    assert_eq!(problems(&plan_after(&mut *driver, &jobs, 0).await), [Problem::RpcUnavailable]);
+}
+
+#[tokio::test]
+async fn an_observer_proves_only_calls_that_cannot_have_paid() {
+    let job = attempted(USDC, 0, signed());
+    let input = Call::paying(&job.payment).expect("a call").input;
+    let other: Address = Address::repeat_byte(9);
+    for (to, status, logs, received, is_unpaid) in [
+        (TOKEN, "0x0", vec![], 0_u64, true),
+        (other, "0x1", vec![], 0, true),
+        (TOKEN, "0x1", vec![], 0, true),
+        (TOKEN, "0x1", vec![], 25, false),
+        (TOKEN, "0x1", vec![event(other, PAYEE)], 25, false),
+        (TOKEN, "0x1", vec![event(TOKEN, SENDER)], 0, false),
+    ] {
+        let transaction =
+            json!({"hash": HASH, "from": SENDER, "nonce": "0x0", "to": to, "input": input});
+        let receipt = json!({
+            "transactionHash": HASH, "blockHash": HASH, "blockNumber": "0x64", "status": status,
+            "gasUsed": "0x1", "logs": logs,
+        });
+        let mut driver = driver(move |method, params| match method {
+            "eth_getTransactionCount" => Some(json!("0x1")),
+            "eth_getTransactionByHash" => Some(transaction.clone()),
+            "eth_getTransactionReceipt" => Some(receipt.clone()),
+            "eth_call" if params[1] == "0x64" => Some(json!(format!("0x{received:064x}"))),
+            "eth_call" => Some(json!(B256::ZERO)),
+            _ => None,
+        })
+        .await;
+        let block = driver.observe(&job).await.expect("an answer");
+        assert_eq!(block.is_some(), is_unpaid, "{to} {status} {received}");
+    }
+}

@@ -1,0 +1,34 @@
+//! Slows an account down after the policy has denied an attempt.
+//!
+//! Each denial costs a transfer one of its rounds. When a limit has room for a few of many waiting
+//! transfers, starting all of them would use up the rounds of the rest.
+
+/// The time in which the coordinator learns that the other transfers must wait too.
+const PAUSE_MS: u64 = 2_000;
+
+/// The limit on the rounds that an account starts.
+#[derive(Debug, Default)]
+pub(super) struct Throttle {
+    /// The most attempts that may wait for a signature; `None` until the first denial.
+    window: Option<usize>,
+    resume_ms: u64,
+}
+
+impl Throttle {
+    pub(super) const fn on_denied(&mut self, now_ms: u64) {
+        (self.window, self.resume_ms) = (Some(1), now_ms.saturating_add(PAUSE_MS));
+    }
+
+    pub(super) fn on_signed(&mut self) {
+        self.window = self.window.map(|window| window.saturating_add(1));
+    }
+
+    /// Returns the number of attempts that may start rounds, while `signing` attempts wait.
+    pub(super) fn room(&self, signing: usize, now_ms: u64) -> usize {
+        match self.window {
+            Some(_) if now_ms < self.resume_ms => 0,
+            Some(window) => window.saturating_sub(signing),
+            None => usize::MAX,
+        }
+    }
+}
