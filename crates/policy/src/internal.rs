@@ -71,8 +71,8 @@ pub mod transfers {
     };
     pub use crate::chains::solana::marker::{MARKER_LAMPORTS, Marker};
     pub use crate::document::relayer::{
-        CancellationLimit, Relayer, observer_key, policy_needs_transfers, relayer_key, relayer_of,
-        relayers,
+        CancellationLimit, Relayer, is_top_up_machine, observer_key, policy_needs_transfers,
+        relayer_key, relayer_of, relayers,
     };
     pub use crate::evaluate::attempt::FirstSeen;
     pub use crate::evaluate::entry::{evaluate_with, explain_with, obligations};

@@ -129,6 +129,8 @@ pub(crate) struct Remarks {
     pub(crate) is_plain_transfer: bool,
     /// Whether its transfers name the owners of token accounts instead of the accounts.
     pub(crate) names_owners: bool,
+    /// Whether it is a transfer, a retry or an attempt.
+    pub(crate) is_relayed: bool,
     /// Whether it uses accounts that are reserved for the attempts of a relayer.
     pub(crate) is_attempt_only: bool,
     /// The account that pays the fee, on a chain where it can differ from the sender.

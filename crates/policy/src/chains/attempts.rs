@@ -17,7 +17,11 @@ pub trait TransferSupport {
     ///
     /// # Errors
     /// The reason, with what to change.
-    fn check_transfer(&self, transfer: &TransferIntent) -> Result<Amount, &'static str>;
+    fn check_transfer(
+        &self,
+        chain: Chain,
+        transfer: &TransferIntent,
+    ) -> Result<Amount, &'static str>;
 
     /// Returns whether one attempt may pay several transfers.
     fn has_batches(&self) -> bool {

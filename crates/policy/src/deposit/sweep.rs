@@ -16,6 +16,16 @@ pub(crate) struct DepositUse {
     pub(crate) child: Option<u32>,
     /// The recipient of each sweep, by index in [`Transaction::transfers`].
     pub(crate) sweeps: BTreeMap<usize, OwnAddress>,
+    /// Whether sweeps to a deposit address count against limits. They do in a transfer, because a
+    /// relayer initiates top-ups, and what arrives there may be credited to a customer.
+    counts_top_ups: bool,
+}
+
+impl DepositUse {
+    /// Returns whether the transfer with this index is a sweep that limits do not count.
+    pub(crate) fn is_exempt(&self, index: usize) -> bool {
+        self.sweeps.get(&index).is_some_and(|to| *to == OwnAddress::Main || !self.counts_top_ups)
+    }
 }
 
 /// An address of the sending wallet.
@@ -71,14 +81,15 @@ pub(crate) fn mark(
                 .map(|(recipient, _)| (index, *recipient))
         })
         .collect();
-    match sweeps.len() {
+    let deposit = DepositUse { child: sender.child, sweeps, counts_top_ups: remarks.is_relayed };
+    match deposit.sweeps.keys().filter(|index| deposit.is_exempt(**index)).count() {
         0 => {}
         1 => transaction.rendering.push("1 sweep within the wallet, exempt from limits".to_owned()),
         count => transaction
             .rendering
             .push(format!("{count} sweeps within the wallet, exempt from limits")),
     }
-    transaction.caveats.deposit = DepositUse { child: sender.child, sweeps };
+    transaction.caveats.deposit = deposit;
     transaction.caveats.requires_v2 = true;
     if remarks.violation.is_none() {
         remarks.violation = check_inputs(sender, transaction)

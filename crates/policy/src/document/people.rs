@@ -108,6 +108,8 @@ pub(super) fn read_machine(value: &Value<'_, '_>, problems: &mut Problems<'_>) -
         v.parsed(p, |text| CredentialKey::parse("ed25519", text))
     });
     let human = table.optional("may_count_as_human", problems, Value::boolean);
+    // `relayer::read_top_ups_only` reads this key, because `Machine` cannot gain a field.
+    table.take("top_ups_only");
     table.finish(problems);
     let key = match key? {
         CredentialKey::Ed25519(bytes) => bytes,

@@ -1,7 +1,7 @@
-//! Relayers, observers and the rules that demand strict acknowledgements.
+//! Relayers, observers, top-up machines and the rules that demand strict acknowledgements.
 //!
-//! Neither is a [`Voter`](super::Voter): a relayer can initiate only attempts, and an observer
-//! nothing.
+//! Relayers and observers are not [`Voter`](super::Voter)s: a relayer can initiate only attempts,
+//! and an observer nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,6 +58,8 @@ pub(crate) struct TransferSettings {
     pub(crate) relayers: BTreeMap<MachineId, Relayer>,
     pub(crate) observers: BTreeMap<MachineId, Observer>,
     pub(crate) strict_rules: BTreeSet<RuleId>,
+    /// The machines with `top_ups_only = true`.
+    pub(crate) top_up_machines: BTreeSet<MachineId>,
     /// Whether the text has any of these keys, even with an empty or default value.
     is_written: bool,
 }
@@ -103,6 +105,13 @@ pub fn observer_key(document: &Document, id: &str) -> Option<[u8; 32]> {
     document.unless_suspended(observer.key)
 }
 
+/// Returns whether an initiator is a machine that can only send gas to deposit addresses.
+#[must_use]
+pub fn is_top_up_machine(document: &Document, id: &str) -> bool {
+    let machines = &document.transfer_settings.top_up_machines;
+    MachineId::parse(id).is_ok_and(|id| machines.contains(&id))
+}
+
 /// Returns whether builds before frame version 9 refuse a document.
 #[must_use]
 pub const fn policy_needs_transfers(document: &Document) -> bool {
@@ -124,6 +133,8 @@ pub(super) struct TransferTables {
     observers: Vec<Placed<Observer>>,
     /// Each rule that has `acknowledgements`, and whether they are strict.
     acknowledgements: Vec<Placed<(RuleId, bool)>>,
+    /// Each machine that has `top_ups_only`, and its value.
+    top_ups_only: Vec<Placed<(MachineId, bool)>>,
     is_written: bool,
 }
 
@@ -132,14 +143,15 @@ impl TransferTables {
         let relayers = read_all(table, "relayer", problems, read_relayer);
         let observers = read_all(table, "observer", problems, read_observer);
         let acknowledgements = read_all(table, "rule", problems, read_acknowledgements);
+        let top_ups_only = read_all(table, "machine", problems, read_top_ups_only);
         let has_tables = table.take("relayer").or_else(|| table.take("observer")).is_some();
-        let is_written = has_tables || !acknowledgements.is_empty();
+        let is_written = has_tables || !acknowledgements.is_empty() || !top_ups_only.is_empty();
         for (key, count) in [("relayer", relayers.len()), ("observer", observers.len())] {
             if count > MAX_SERVICES {
                 problems.add(0, key, format!("at most {MAX_SERVICES} {key}s are allowed"));
             }
         }
-        Self { relayers, observers, acknowledgements, is_written }
+        Self { relayers, observers, acknowledgements, top_ups_only, is_written }
     }
 
     /// Returns the name, key and source position of each relayer and observer.
@@ -152,14 +164,21 @@ impl TransferTables {
     }
 
     pub(super) fn into_settings(self) -> TransferSettings {
-        let rules = self.acknowledgements.into_iter().map(|placed| placed.value);
         TransferSettings {
             relayers: by_name(self.relayers, |relayer| relayer.id.clone()),
             observers: by_name(self.observers, |observer| observer.id.clone()),
-            strict_rules: rules.filter_map(|(id, is_strict)| is_strict.then_some(id)).collect(),
+            strict_rules: flagged(self.acknowledgements),
+            top_up_machines: flagged(self.top_ups_only),
             is_written: self.is_written,
         }
     }
+}
+
+fn flagged<T: Ord>(flags: Vec<Placed<(T, bool)>>) -> BTreeSet<T> {
+    flags
+        .into_iter()
+        .filter_map(|Placed { value: (id, is_set), .. }| is_set.then_some(id))
+        .collect()
 }
 
 /// Checks each relayer's wallets, approvers and number of observers.
@@ -265,4 +284,17 @@ fn read_acknowledgements(
         _ => Err("acknowledgements must be \"majority\" or \"strict\""),
     })?;
     Some((rule.take("id")?.parsed(problems, RuleId::parse)?, is_strict))
+}
+
+/// Reads the key of a machine that has it. The machine's own reader reports all other problems.
+fn read_top_ups_only(
+    value: &Value<'_, '_>,
+    problems: &mut Problems<'_>,
+) -> Option<(MachineId, bool)> {
+    if !value.is_table() {
+        return None;
+    }
+    let mut machine = value.table(problems)?;
+    let is_set = machine.take("top_ups_only")?.boolean(problems)?;
+    Some((machine.take("id")?.parsed(problems, MachineId::parse)?, is_set))
 }

@@ -16,7 +16,7 @@ use super::{Decision, Facts, Needs, Pass};
 use crate::amount::Amount;
 use crate::id::{PrincipalId, RuleId};
 use crate::intent::SignedIntent;
-use crate::meter::{Meter, Metered};
+use crate::meter::{Counted, Meter, Metered};
 use crate::statement::{SignedStatement, Statement};
 use crate::transfers::{
     Attempt, Claim, Obligations, RetryIntent, RoundEnd, WaivedRound, observations_end_round,
@@ -73,7 +73,10 @@ pub(super) fn decide<'a>(
         }
         findings.check_earlier_rounds(evaluation, claim);
     }
-    let Findings { denials, needs, rules, approvers, metered, obligations, .. } = findings;
+    let Findings { mut denials, needs, rules, approvers, metered, obligations, .. } = findings;
+    if transfers.len() > 1 {
+        denials.extend(metered.values().find_map(refuse_batch));
+    }
     if !denials.is_empty() {
         return Decision::Denied(denials);
     }
@@ -91,6 +94,15 @@ fn reserved_fee(attempt: &Attempt, request: &Request<'_>, transfers: &[Request<'
     let cap = matching::total_cap(transfers).min(request.wallet.max_fee);
     let rent = transfers.iter().map(|transfer| transfer.transaction.rent);
     rent.chain((0..=attempt.number).map(|_| cap)).fold(Amount::ZERO, Amount::saturating_add)
+}
+
+/// Refuses a batch under a limit on the number of requests. Ledgers would count it as one, while
+/// each of its transfers may reach the limit for a single transaction.
+fn refuse_batch(demand: &Metered) -> Option<Reason> {
+    (demand.meter.counted() == Counted::Requests).then(|| {
+        let message = format!("the {} counts each transfer, so it allows no batch", demand.name);
+        Reason::new(Code::Limit, message).remedy("pay each transfer in its own transaction")
+    })
 }
 
 /// Denies an attempt whose conflict keys are held by anything but an attempt of the same rounds.

@@ -150,8 +150,7 @@ impl<'d> Request<'d> {
             amount: transaction.fee_max.saturating_add(transaction.rent),
         };
         let is_counted = |index: &usize| {
-            !transaction.caveats.deposit.sweeps.contains_key(index)
-                && !remarks.calls.is_exempt(*index)
+            !transaction.caveats.deposit.is_exempt(*index) && !remarks.calls.is_exempt(*index)
         };
         let counted = transaction.transfers.iter().enumerate().filter(|(at, _)| is_counted(at));
         let transfers = counted.map(|(_, transfer)| Debit {

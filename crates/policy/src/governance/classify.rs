@@ -20,7 +20,8 @@
 //! * Guardians are unchanged and no restriction is lifted. A risk gate may be added or made
 //!   stricter.
 //! * Relayers and observers may be removed. A relayer may lose wallets or get stricter options.
-//!   While there is one, no quota holder is removed and no default fee cap rises.
+//!   While there is one, the quota holders are unchanged and no default fee cap rises. A machine
+//!   that is limited to top-ups stays so.
 //! * No function gets a new definition, or loses its definition while a rule allows its calls.
 //! * Each new allow rule is contained in an old one.
 //! * Each old deny rule is contained in a new one.

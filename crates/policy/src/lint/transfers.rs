@@ -3,6 +3,7 @@
 use super::{Advice, Level, Nodes};
 use crate::document::relayer::{Relayer, relayer_of, relayers};
 use crate::document::{Document, Effect, Rule};
+use crate::passkey::initiation::initiators;
 use crate::transfers::acknowledgement_quorum;
 
 /// Returns the findings about a document's relayers. With `nodes`, they include the number of
@@ -15,9 +16,9 @@ pub fn lint_transfers(document: &Document, nodes: Option<Nodes>) -> Vec<Advice> 
     };
     let allows = document.rules().iter().filter(|rule| rule.effect == Effect::Allow);
     let (served, others): (Vec<&Rule>, Vec<&Rule>) = allows.partition(is_served);
+    let mut found = open_to_passkeys(document, &served);
     let (strict, majority): (Vec<&Rule>, Vec<&Rule>) =
         served.into_iter().partition(|rule| document.is_strict(rule));
-    let mut found = Vec::new();
     for (rules, is_strict) in [(majority, false), (strict, true)] {
         if !rules.is_empty() {
             found.push(acknowledgements(document, &rules, is_strict, nodes));
@@ -30,6 +31,24 @@ pub fn lint_transfers(document: &Document, nodes: Option<Nodes>) -> Vec<Advice> 
     }
     found.extend(relayers(document).flat_map(|relayer| options(document, relayer)));
     found
+}
+
+/// Warns of each rule that may have been written for machines, but lets one passkey prompt pay.
+fn open_to_passkeys(document: &Document, rules: &[&Rule]) -> Vec<Advice> {
+    if initiators(document).next().is_none() {
+        return Vec::new();
+    }
+    let open = rules.iter().filter(|it| it.require.is_empty() && it.matches.initiators.is_none());
+    let advice = |rule: &&Rule| {
+        let message = "it lets anybody with a passkey initiate a transfer without approvals";
+        let details = [
+            "a passkey has no screen, so whoever controls the console chooses what it signs",
+            "name the initiators in match.initiator, or require approvals",
+        ];
+        let advice = Advice::new(Level::Warning, message.to_owned(), &details);
+        Advice { rule: Some(rule.id.clone()), ..advice }
+    };
+    open.map(advice).collect()
 }
 
 fn acknowledgements(

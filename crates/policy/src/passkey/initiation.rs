@@ -7,7 +7,7 @@
 
 use super::{Assertion, Passkey};
 use crate::digest::{self, Tag};
-use crate::document::Document;
+use crate::document::{Document, Person};
 use crate::intent::{Intent, SignedIntent};
 use crate::statement::Assurance;
 use crate::transfers::TransferIntent;
@@ -40,7 +40,7 @@ pub fn is_authorized(document: &Document, signed: &SignedIntent) -> bool {
 }
 
 /// Verifies a transfer's authorization, and returns the passkey with its assertion. The passkey
-/// must not be suspended, and one of the initiator's groups must accept it.
+/// must not be suspended, and the initiator must be in a group that accepts it.
 #[must_use]
 pub fn authorization(document: &Document, signed: &SignedIntent) -> Option<(Passkey, Assertion)> {
     if *signed.signature() != NO_SIGNATURE {
@@ -54,7 +54,35 @@ pub fn authorization(document: &Document, signed: &SignedIntent) -> Option<(Pass
     let mut passkeys = document.passkeys(&intent.initiator).into_iter().map(|(_, key)| key);
     let passkey = passkeys.find(|passkey| passkey.verify(&challenge, &assertion).is_ok())?;
     let synced = passkey.is_synced() || assertion.is_backup_eligible();
-    let groups = document.voter(&intent.initiator)?.groups().iter();
-    let objection = document.objection_of_all(groups, Assurance::Passkey { synced });
-    objection.is_none().then_some((passkey, assertion))
+    is_accepted(document, &intent.initiator, synced).then_some((passkey, assertion))
+}
+
+/// A person without groups has been offboarded, and initiates nothing.
+fn is_accepted(document: &Document, person: &str, synced: bool) -> bool {
+    document.voter(person).is_some_and(|voter| {
+        let mut groups = voter.groups().iter();
+        groups.any(|group| document.objection(group, Assurance::Passkey { synced }).is_none())
+    })
+}
+
+fn has_passkey(person: &Person) -> bool {
+    person.credentials.values().any(|key| key.passkey().is_some())
+}
+
+/// Returns the people who may be able to initiate a transfer with a passkey.
+pub(crate) fn initiators(document: &Document) -> impl Iterator<Item = &Person> {
+    let people = document.people().values();
+    people.filter(|person| has_passkey(person) && is_accepted(document, person.id.as_str(), false))
+}
+
+/// Returns the people whose groups accept a kind of passkey that they did not accept before.
+pub(crate) fn new_initiators<'d>(
+    old: &'d Document,
+    new: &'d Document,
+) -> impl Iterator<Item = &'d Person> {
+    initiators(new).filter(move |person| {
+        let id = person.id.as_str();
+        let is_gained = |synced| is_accepted(new, id, synced) && !is_accepted(old, id, synced);
+        is_gained(false) || is_gained(true)
+    })
 }

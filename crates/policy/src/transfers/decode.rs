@@ -29,12 +29,16 @@ pub(crate) fn decode(wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Option<Decode
         Some(Payload::Attempt(attempt)) => decode_attempt(wallet, &attempt)?,
     };
     decoded.transaction.caveats.requires_v2 = true;
+    decoded.remarks.is_relayed = true;
     Ok(Some(decoded))
 }
 
 /// Returns the digests of the conflict keys that the chain itself enforces.
 pub(crate) fn chain_conflict_keys(transaction: &Transaction) -> impl Iterator<Item = [u8; 32]> {
-    let is_synthetic = |key: &&ConflictKey| matches!(key, ConflictKey::Outpoint { txid, .. } if txid.starts_with(SYNTHETIC));
+    let is_synthetic = |key: &&ConflictKey| match key {
+        ConflictKey::Outpoint { txid, .. } => txid.starts_with(SYNTHETIC),
+        ConflictKey::DurableNonce { .. } | ConflictKey::Nonce { .. } => false,
+    };
     transaction.conflicts.iter().filter(move |key| !is_synthetic(key)).map(ConflictKey::digest)
 }
 

@@ -1,8 +1,10 @@
 //! Authenticates the initiator of any intent.
 
 use super::{Payload, PayloadKind, RoundEnd, TransferIntent};
+use crate::chain::Asset;
+use crate::deposit::WalletSelector;
 use crate::document::Document;
-use crate::document::relayer::{relayer_key, relayer_of};
+use crate::document::relayer::{is_top_up_machine, relayer_key, relayer_of};
 use crate::intent::{Intent, SignedIntent};
 use crate::passkey::initiation::is_authorized;
 
@@ -51,7 +53,19 @@ pub(crate) fn check_initiator(document: &Document, signed: &SignedIntent) -> Res
         Err(format!("{name} is neither a machine of the policy nor a person with an ed25519 key"))
     } else if keys.iter().all(|key| signed.verify(key).is_err()) {
         Err(format!("the request is not signed by a key of {name}"))
+    } else if is_top_up_machine(document, name) && !is_top_up(signed.intent()) {
+        Err(format!(
+            "machine {name} has top_ups_only: it may initiate only transfers of the native coin from WALLET/to/INDEX"
+        ))
     } else {
         Ok(())
     }
+}
+
+/// Returns whether an intent is a transfer of the native coin from a main address that names a
+/// receiving deposit address. Evaluation checks that this address is the recipient.
+fn is_top_up(intent: &Intent) -> bool {
+    let selector = WalletSelector::parse(&intent.wallet);
+    selector.is_ok_and(|it| it.child.is_none() && it.to_child.is_some())
+        && TransferIntent::decode(&intent.raw_tx).is_ok_and(|it| it.asset == Asset::Native)
 }

@@ -149,7 +149,7 @@ pub(super) fn check_transfer(
     {
         return Err(TransferError::StatedAmount(stated_amount.clone()));
     }
-    Ok((kind, hook.check_transfer(transfer).map_err(TransferError::Amount)?))
+    Ok((kind, hook.check_transfer(chain, transfer).map_err(TransferError::Amount)?))
 }
 
 /// Converts an amount with a symbol, or `N base units of ASSET`.

@@ -32,7 +32,7 @@ fn each_difference_is_reported_with_its_direction() {
             (", { group = \"risk\", min = 1 }", ""),
         ]),
         [
-            "tightens: ledger, quota holders: now also 4",
+            "loosens: ledger, quota holders: now also 4",
             "tightens: wallet cold-sol, maximum fee: was 0.00005 SOL; now 0.00004 SOL",
             "tightens: rule cold, signing delay: was 12h; now 13h",
             "loosens: rule hot-large, approvals: no longer 1 of risk",
@@ -182,9 +182,10 @@ fn a_key_that_is_new_to_its_holder_has_a_check_code() {
 
     let alone = cautions(None, &old, None);
     let credentials: usize = old.people().values().map(|one| one.credentials.len()).sum();
+    // The last three are the risk gate, the relayer and the observer.
     assert_eq!(
         alone.new_keys.len(),
-        credentials + old.machines().len() + old.guardians().count() + 1
+        credentials + old.machines().len() + old.guardians().count() + 3
     );
     assert_eq!(alone.reinstated.len(), 1);
 }

@@ -13,7 +13,7 @@ use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::internal::passkeys::{
     MAX_BATCH, authorize, batch_challenge, is_authorized, sign_batch, transfer_challenge,
 };
-use quorate_policy::internal::transfers::TransferIntent;
+use quorate_policy::internal::transfers::{TransferIntent, lint_transfers};
 use quorate_policy::lint::{self, Level};
 use quorate_policy::passkey::{Assertion, Passkey, SoftwareAuthenticator};
 use quorate_policy::records::{Book, Moment, Record};
@@ -543,4 +543,44 @@ fn a_passkey_authorizes_one_whole_transfer() {
     assert!(authorize(signed(BOUND).intent().clone(), &assertion(BOUND)).is_none());
     let strict = parse(&text(&group("treasury", NO_SYNCED)));
     assert!(is_authorized(&strict, &signed(BOUND)) && !is_authorized(&strict, &signed(SYNCED)));
+    assert!(!is_authorized(&parse(&bob_in("", &text(""))), &signed(BOUND)));
+}
+
+fn bob_in(groups: &str, text: &str) -> String {
+    text.replace("\"bob\"\ngroups = [\"treasury\"]", &format!("\"bob\"\ngroups = [{groups}]"))
+}
+
+fn relayer() -> String {
+    let key = hex::encode(public("relayer-1", "key"));
+    format!("[[relayer]]\nid = 'relayer-1'\nkey = '{key}'\nwallets = ['hot-sol']\n")
+}
+
+#[test]
+fn a_group_that_lets_a_passkey_initiate_transfers_is_a_loosening() {
+    let reasons = |more: &str, before, after| {
+        let text = text(&format!("{more}{}", group("treasury", NO_SYNCED)));
+        classify(&parse(&bob_in(before, &text)), &parse(&bob_in(after, &text))).loosened
+    };
+    for (before, after) in [("", "'clerks'"), ("'treasury'", "'treasury', 'clerks'")] {
+        assert_eq!(
+            reasons(&relayer(), before, after),
+            ["bob can initiate transfers with a passkey"]
+        );
+        assert!(reasons("", before, after).is_empty());
+    }
+    assert!(reasons(&relayer(), "'treasury'", "").is_empty());
+}
+
+#[test]
+fn lint_warns_where_one_passkey_prompt_can_pay() {
+    let is_warned = |text: &str| {
+        let found = lint_transfers(&parse(text), None);
+        found.iter().any(|it| it.level == Level::Warning && it.message.contains("passkey"))
+    };
+    let rule = |matches: &str| {
+        format!("{}[[rule]]\nid = 'open'\neffect = 'allow'\nmatch = {{ {matches} }}\n", relayer())
+    };
+    assert!(is_warned(&text(&rule(""))));
+    assert!(!is_warned(&text(&rule("initiator = 'svc:payout'"))));
+    assert!(!is_warned(&text(&relayer())) && !is_warned(&document(&rule(""))));
 }

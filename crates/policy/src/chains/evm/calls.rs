@@ -17,7 +17,7 @@ pub(crate) mod token;
 use std::collections::BTreeSet;
 
 pub(crate) use self::call::Call;
-pub(crate) use self::contracts::WITHDRAWAL_REQUESTS;
+pub(crate) use self::contracts::{WITHDRAWAL_REQUESTS, is_coin_contract};
 pub use self::error::CallError;
 pub(crate) use self::render::{NativeUnit, allowance_text, permit2_expiry};
 

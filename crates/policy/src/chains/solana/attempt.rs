@@ -9,7 +9,7 @@ use super::program::{TOKEN_2022_ACCOUNT, seed_of};
 use super::wire::Message;
 use super::{OPEN, Version, rent};
 use crate::amount::Amount;
-use crate::chain::{Address, Asset};
+use crate::chain::{Address, Asset, Chain};
 use crate::chains::attempts::{AttemptView, TransferSupport, require};
 use crate::chains::token_address;
 use crate::time::format_utc;
@@ -154,7 +154,7 @@ fn data_of(message: &Message, program: Program) -> impl Iterator<Item = &[u8]> {
 pub(super) struct SolanaTransfers;
 
 impl TransferSupport for SolanaTransfers {
-    fn check_transfer(&self, transfer: &TransferIntent) -> Result<Amount, &'static str> {
+    fn check_transfer(&self, _: Chain, transfer: &TransferIntent) -> Result<Amount, &'static str> {
         transfer.amount.to_u64().ok_or("the amount does not fit 64 bits; check its unit")?;
         let account = if transfer.asset == Asset::Native { 0 } else { rent(TOKEN_2022_ACCOUNT) };
         Ok(Amount::from_u64(MARKER_LAMPORTS.saturating_add(account)))

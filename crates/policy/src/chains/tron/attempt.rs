@@ -4,14 +4,14 @@
 use sha2::{Digest as _, Sha256};
 
 use crate::amount::Amount;
-use crate::chain::Asset;
+use crate::chain::{Asset, Chain};
 use crate::chains::attempts::{AttemptView, TransferSupport, require};
 use crate::transfers::TransferIntent;
 
 pub(super) struct TronTransfers;
 
 impl TransferSupport for TronTransfers {
-    fn check_transfer(&self, transfer: &TransferIntent) -> Result<Amount, &'static str> {
+    fn check_transfer(&self, _: Chain, transfer: &TransferIntent) -> Result<Amount, &'static str> {
         let fits = transfer.amount.to_u64().is_some_and(|sun| i64::try_from(sun).is_ok());
         if fits || transfer.asset != Asset::Native {
             Ok(Amount::ZERO)

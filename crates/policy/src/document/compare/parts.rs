@@ -173,14 +173,33 @@ const CREDENTIAL: Section<CredentialKey> = Section {
     keys: &[Key { name: "key", read: |key| texts(key.toml_pairs()), swap }],
 };
 
-const MACHINE: Section<Machine> = Section {
+/// A machine with the key that the document keeps separately.
+#[derive(Clone, PartialEq)]
+struct MachineEntry {
+    machine: Machine,
+    top_ups_only: bool,
+}
+
+const MACHINE: Section<MachineEntry> = Section {
     name: "machine",
-    entries: |document| by_id(&document.machines),
-    put: |document, name, entry| put_by_id(&mut document.machines, name.parse(), entry),
+    entries: |document| {
+        let entry = |machine: &Machine| {
+            let top_ups_only = document.transfer_settings.top_up_machines.contains(&machine.id);
+            (machine.id.to_string(), MachineEntry { machine: machine.clone(), top_ups_only })
+        };
+        document.machines.values().map(entry).collect()
+    },
+    put: |document, name, entry| {
+        let limited = &mut document.transfer_settings.top_up_machines;
+        limited.retain(|id| id.as_str() != name);
+        limited.extend(entry.iter().filter(|it| it.top_ups_only).map(|it| it.machine.id.clone()));
+        put_by_id(&mut document.machines, name.parse(), entry.map(|it| it.machine));
+    },
     keys: keys![
-        "groups": groups => texts,
-        "key": key => |key| text(&hex::encode(key)),
-        "may_count_as_human": may_count_as_human => flag,
+        "groups": machine.groups => texts,
+        "key": machine.key => |key| text(&hex::encode(key)),
+        "may_count_as_human": machine.may_count_as_human => flag,
+        "top_ups_only": top_ups_only => |is_set| if *is_set { flag(is_set) } else { Vec::new() },
     ],
 };
 

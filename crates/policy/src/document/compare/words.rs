@@ -55,6 +55,7 @@ pub const KEYS: &[(&str, &str)] = &[
     ("groups", "groups"),
     ("key", "public key"),
     ("may_count_as_human", "counts as a human approver"),
+    ("top_ups_only", "may only send gas to deposit addresses"),
     ("ask", "approvals required when it answers ask"),
     ("timeout", "response timeout"),
     ("silence", "default answer on timeout"),

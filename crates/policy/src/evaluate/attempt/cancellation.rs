@@ -10,7 +10,7 @@ use crate::evaluate::reason::{Code, Reason};
 use crate::evaluate::request::Request;
 use crate::evaluate::rules::Matched;
 use crate::evaluate::transfers::relayer;
-use crate::evaluate::{Decision, Pass, limits};
+use crate::evaluate::{Decision, Pass, blocked, limits};
 use crate::intent::SignedIntent;
 use crate::ledger::{Debit, ScopeKey};
 use crate::meter::{Counted, Meter, Metered};
@@ -24,6 +24,7 @@ pub(super) fn decide<'a>(
     mut denials: Vec<Reason>,
 ) -> Decision {
     evaluation.find_rules(&request).check_denies(&request, &mut denials);
+    blocked::check(evaluation.document, &request, &mut denials);
     let mut matched = Matched::default();
     let mut metered = evaluation.check_limits(&mut matched, &request, &mut denials);
     match relayer(evaluation, &request).map(|relayer| (&relayer.id, relayer.cancellations)) {

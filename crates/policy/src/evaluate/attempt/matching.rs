@@ -14,6 +14,7 @@ use crate::evaluate::reason::{Code, Reason};
 use crate::evaluate::request::Request;
 use crate::evaluate::transfers::has_same_sender;
 use crate::intent::SignedIntent;
+use crate::reading::units::unit;
 use crate::transaction::Transaction;
 use crate::transfers::{Attempt, TransferIntent};
 
@@ -45,6 +46,7 @@ pub(super) fn check<'a>(
         reached_ms: evaluation.facts.ledger.reached(evaluation.facts.now_ms),
     };
     check_payments(transaction, &transfers).map_err(mismatch)?;
+    check_decimals(request).map_err(|problem| mismatch(&problem))?;
     check_on_chain(&view, attempt.number).map_err(|problem| mismatch(&problem))?;
     let cap = total_cap(&transfers);
     if !transfers.is_empty() && transaction.fee_max > cap {
@@ -106,6 +108,21 @@ fn check_payments(paid: &Transaction, transfers: &[Request<'_>]) -> Result<(), &
         let memo = |it: &Transaction| (it.caveats.has_memo, it.caveats.memo.clone());
         if memo(paid) != memo(approved) {
             return Err("its memo or data differs from the transfer's");
+        }
+    }
+    Ok(())
+}
+
+/// Refuses a transaction that gives a token other decimals than the policy. If the chain accepted
+/// it, it would pay a multiple or a fraction of the amount that approvers read.
+fn check_decimals(request: &Request<'_>) -> Result<(), String> {
+    for &(asset, stated) in &request.transaction.caveats.decimals {
+        if let Some((name, decimals)) = unit(request.document, request.wallet.chain, asset)
+            && decimals != stated
+        {
+            return Err(format!(
+                "it gives {name} {stated} decimals and the policy {decimals}; check the [[asset]] entry"
+            ));
         }
     }
     Ok(())

@@ -1,8 +1,9 @@
-//! Compares the relayers and observers of two documents.
+//! Compares the relayers, observers and top-up machines of two documents.
 
 use crate::document::Document;
 use crate::document::relayer::{Relayer, relayers};
 use crate::ledger::bucket_ms;
+use crate::passkey::initiation::new_initiators;
 use crate::transfers::default_fee_cap;
 
 pub(super) fn compare_relayers(old: &Document, new: &Document, loosened: &mut Vec<String>) {
@@ -26,15 +27,18 @@ pub(super) fn compare_relayers(old: &Document, new: &Document, loosened: &mut Ve
             }
         }
     }
-    let keeps_holders = match (old.keepers(), new.keepers()) {
-        (_, None) => true,
-        (Some(before), Some(after)) => before.is_subset(after),
-        (None, Some(_)) => false,
-    };
-    if !keeps_holders && !after.relayers.is_empty() {
-        loosened.push(
-            "a quota holder may be removed, so fewer nodes acknowledge each transfer".to_owned(),
-        );
+    if !after.relayers.is_empty() {
+        for person in new_initiators(old, new) {
+            loosened.push(format!("{} can initiate transfers with a passkey", person.id));
+        }
+    }
+    let unlimited = before.top_up_machines.difference(&after.top_up_machines);
+    for id in unlimited.filter(|id| new.machines().contains_key(*id)) {
+        loosened.push(format!("machine {id} is no longer limited to top-ups"));
+    }
+    // Adding one can also weaken the rule: two majorities of four share two nodes, and of five one.
+    if old.keepers() != new.keepers() && !after.relayers.is_empty() {
+        loosened.push("the quota holders, who acknowledge each transfer, change".to_owned());
     }
 }
 

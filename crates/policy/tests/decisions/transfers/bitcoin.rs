@@ -108,6 +108,16 @@ fn rules_apply_to_each_transfer_and_windowed_limits_to_their_sum() {
 }
 
 #[test]
+fn a_batch_does_not_evade_a_count_limit() {
+    let party =
+        party(&format!("{ANYWHERE}limits = [{{ scope = 'wallet', window = '1d', count = 1 }}]"));
+    let transfers = both(&party);
+    party.assert_denied(&attempt(&party, &batch(), &transfers), Code::Limit, "allows no batch");
+    let outputs = vec![output(stranger(1), 40_000), change(&[3], 59_000)];
+    party.approved(&attempt(&party, &Psbt { outputs, ..batch() }, &transfers[..1]), &[]);
+}
+
+#[test]
 fn a_sweep_to_the_main_address_is_a_payment() {
     let mut party = party("[[rule]]\nid = 'own'\neffect = 'allow'\nmatch = { to = 'allowlist' }");
     party.selector = "hot/9";

@@ -122,6 +122,12 @@ fn an_invalid_transfer_is_denied() {
     }
     let costly = TransferIntent { fee_cap: Some((11 * CAP).into()), ..usdc(1) };
     party.assert_denied(&party.transfer(&costly, "1"), Code::FeeTooHigh, "pays at most");
+    let polygon =
+        policy_text("ethereum:137", "kinds = ['erc20_transfer']\nmax_fee = '1'", ANYWHERE);
+    let polygon = Party::new(&polygon, keys());
+    let coin = Asset::parse("erc20:0x0000000000000000000000000000000000001010").unwrap();
+    let coin = polygon.transfer(&payment(coin, 1, at(DESK)), "1");
+    polygon.assert_denied(&coin, Code::Undecodable, "is the chain's coin");
     let without = Party::new(&document(ANYWHERE), root(wallet_key()));
     let transfer = intent_of(payment(Asset::Native, 1, place(1)).encode(), "svc:payout");
     without.assert_denied(&submit(transfer), Code::NoRule, "has no relayer");
@@ -276,6 +282,10 @@ fn the_risk_gate_and_block_lists_apply_to_the_transfer_of_an_attempt() {
         party.assert_denied(&transfer, Code::DeniedByRule, "sanctions");
         party.assert_denied(&signed, Code::DeniedByRule, "sanctions");
     }
+    let own = account(&[]);
+    party.policy = policy(&restrict(&open, &list(&[at(own)]))).clone();
+    let cancellation = party.attempt(coins(own, 0, 3).encoded_for_signing(), 0, Vec::new());
+    party.assert_denied(&cancellation, Code::DeniedByRule, "sanctions");
 }
 
 #[test]
@@ -319,9 +329,11 @@ fn a_nonce_serves_one_round_and_its_cancellation() {
 }
 
 #[test]
-fn sweeps_and_gas_top_ups_count_only_their_fee() {
+fn a_sweep_counts_only_its_fee_and_a_top_up_counts_in_full() {
     let mut party = party("[[rule]]\nid = 'own'\neffect = 'allow'\nmatch = { to = 'allowlist' }");
-    for (selector, from, to) in [("hot/7", &[1, 7][..], &[][..]), ("hot/to/7", &[], &[1, 7])] {
+    for (selector, from, to, debits) in
+        [("hot/7", &[1, 7][..], &[][..], 1), ("hot/to/7", &[], &[1, 7], 2)]
+    {
         party.selector = selector;
         let transfer = party.transfer(&payment(Asset::Native, 9, at(account(to))), "1");
         assert!(party.is_ready(&transfer, &[]));
@@ -329,9 +341,37 @@ fn sweeps_and_gas_top_ups_count_only_their_fee() {
         let raw = coins(account(to), 9, 0).encoded_for_signing();
         let approved =
             party.approved(&party.attempt(raw, 0, vec![claim(&transfer, key.digest())]), &[]);
-        assert_eq!((approved.debits().len(), approved.path()), (1, from));
+        assert_eq!((approved.debits().len(), approved.path()), (debits, from));
+        let details = party.summary(&transfer).lines.details().join("\n");
+        assert_eq!(details.contains("exempt from limits"), debits == 1, "{details}");
     }
     let elsewhere = party.transfer(&usdc(9), "2");
     party.assert_denied(&elsewhere, Code::KindNotAllowed, "deposit address 7");
     party.assert_denied(&attempt(&party, &elsewhere, &tokens(9, 0)), Code::NoRule, "by svc:payout");
+}
+
+#[test]
+fn a_top_up_machine_sends_only_gas_to_deposit_addresses_within_its_limit() {
+    let limit = format!("limits = [{{ scope = 'tx', asset = 'native', max = '{}' }}]", CAP + 9);
+    let text = text(&format!("{ANYWHERE}{limit}"));
+    let text = text.replace("id = \"svc:payout\"\n", "id = \"svc:payout\"\ntop_ups_only = true\n");
+    let mut party = Party { selector: "hot/to/7", ..Party::new(&text, keys()) };
+    let child = account(&[1, 7]);
+    let gas = |party: &Party, wei| party.transfer(&payment(Asset::Native, wei, at(child)), "1");
+    party.approved(&attempt(&party, &gas(&party, 9), &coins(child, 9, 0)), &[]);
+    party.assert_denied(&gas(&party, 10), Code::Limit, "");
+    party.assert_denied(&attempt(&party, &gas(&party, 10), &coins(child, 10, 0)), Code::Limit, "");
+    let elsewhere = party.transfer(&payment(Asset::Native, 9, at(DESK)), "1");
+    party.assert_denied(&elsewhere, Code::KindNotAllowed, "deposit address 7");
+
+    // No limit would count the amount of the same top-up in a raw request.
+    let raw = party.intent(coins(child, 10, 0).encoded_for_signing(), "svc:payout", "1");
+    let mut refused = vec![submit(raw), party.transfer(&payment(USDC, 1, at(child)), "1")];
+    for selector in ["hot", "hot/8/to/7"] {
+        party.selector = selector;
+        refused.push(gas(&party, 9));
+    }
+    for signed in refused {
+        party.assert_denied(&signed, Code::Initiator, "top_ups_only");
+    }
 }

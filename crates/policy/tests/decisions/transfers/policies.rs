@@ -10,6 +10,8 @@ use super::ethereum::{text, usdc};
 use super::*;
 use crate::chains::{DESK, TOKEN, at};
 
+const PAYOUT: &str = "id = \"svc:payout\"\n";
+
 fn strict() -> String {
     text(&format!("{ANYWHERE}acknowledgements = 'strict'\n[ledger]\nnodes = [1, 2, 3]\n"))
 }
@@ -36,6 +38,7 @@ fn invalid_relayers_and_observers_are_refused() {
         ("observers = 2", "observers = 3", "the policy has 2"),
         ("observers = 2", "observers = 0", "at least 1"),
         ("window = '1d'", "window = '0s'", "longer than zero"),
+        (PAYOUT, &format!("{PAYOUT}top_ups_only = 1\n"), "true or false"),
         ("'strict'", "'all'", "\"majority\" or \"strict\""),
         ("effect = 'allow'", "effect = 'deny'", "belongs to allow rules"),
         ("match = {}", "match = { initiator = 'svc:relayer' }", "no person or machine"),
@@ -52,6 +55,7 @@ fn every_new_key_needs_the_new_frame_version() {
         text(ANYWHERE),
         document(&service("observer", "svc:observer-1")),
         document(&format!("{ANYWHERE}acknowledgements = 'majority'")),
+        document("").replace(PAYOUT, &format!("{PAYOUT}top_ups_only = false\n")),
         format!("relayer = []\n{}", document("")),
     ] {
         assert!(policy_needs_transfers(&parse(&text)), "{text}");
@@ -69,7 +73,6 @@ fn a_change_that_makes_a_second_payment_easier_is_a_loosening() {
         ("window = '1d'", "window = '1h'"),
         ("'strict'", "'majority'"),
         ("[ledger]", added.as_str()),
-        ("nodes = [1, 2, 3]", "nodes = [1, 2]"),
     ] {
         let new = parse(&edited(from, to));
         assert_eq!(classify(&old, &new).change, Change::Loosen, "{to}");
@@ -81,6 +84,7 @@ fn a_change_that_makes_a_second_payment_easier_is_a_loosening() {
         ("'treasury', min = 1", "'treasury', min = 2"),
         ("observers =", "# "),
         ("cancellations =", "# "),
+        (PAYOUT, &format!("{PAYOUT}top_ups_only = true\n")),
     ] {
         let new = parse(&edited(from, to));
         assert_eq!(classify(&old, &new).change, Change::Tighten, "{from}");
@@ -92,6 +96,8 @@ fn a_change_that_makes_a_second_payment_easier_is_a_loosening() {
     assert_eq!(cautions(Some(&old), &rekeyed, None).new_keys[0].name, RELAYER);
     for new in [
         rekeyed,
+        parse(&edited("nodes = [1, 2, 3]", "nodes = [1, 2]")),
+        parse(&edited("nodes = [1, 2, 3]", "nodes = [1, 2, 3, 4, 5]")),
         parse(&edited("max_replacement_fee =", "# ")),
         parse(&edited("groups = [\"risk\"]", "groups = [\"risk\", \"treasury\"]")),
     ] {

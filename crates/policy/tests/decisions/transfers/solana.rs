@@ -113,6 +113,14 @@ fn tokens_go_to_the_recipients_associated_account_and_meet_its_rules() {
         };
         let account = associated_token_account(&owner, &mint, program).unwrap();
         assert_eq!(party.approved(&build(&payment), &[]).debits()[0].destination, Some(account));
+        for (decimals, is_paid) in [(6, true), (9, false)] {
+            let asset = format!(
+                "[[asset]]\nchain = 'solana:devnet'\nasset = '{}'\nname = 'T'\ndecimals = {decimals}",
+                payment.asset
+            );
+            let verdict = self::party(&(allow.clone() + &asset)).decide(&build(&payment), &[]);
+            assert_eq!(is_approved(&verdict), is_paid, "{verdict:?}");
+        }
         let diverted = TransferIntent { recipient: place(2), ..payment.clone() };
         party.assert_denied(&build(&diverted), Code::Undecodable, "transfer's recipient");
         let deny =

@@ -17,7 +17,7 @@ const GAP_LIMIT: u32 = 20;
 pub(in crate::chains::bitcoin) struct BitcoinTransfers;
 
 impl TransferSupport for BitcoinTransfers {
-    fn check_transfer(&self, transfer: &TransferIntent) -> Result<Amount, &'static str> {
+    fn check_transfer(&self, _: Chain, transfer: &TransferIntent) -> Result<Amount, &'static str> {
         let satoshi = transfer.amount.to_u64().map(bitcoin::Amount::from_sat);
         match (satoshi.filter(|it| *it <= bitcoin::Amount::MAX_MONEY), transfer.recipient) {
             (Some(amount), Address::Bitcoin(to))

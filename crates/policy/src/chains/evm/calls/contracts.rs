@@ -44,6 +44,11 @@ pub(super) const fn coin_contract(chain_id: u64) -> Option<CoinContract> {
     Some(CoinContract { address, scale, takes_value })
 }
 
+/// Returns whether a contract is the chain's ERC-20 interface to its own coin.
+pub(crate) fn is_coin_contract(chain_id: u64, contract: [u8; 20]) -> bool {
+    coin_contract(chain_id).is_some_and(|coin| coin.address == contract)
+}
+
 /// Returns the chain's canonical wrapped coin, such as WETH. The addresses are those of
 /// `@uniswap/sdk-core` 7.22 and `sushi` 7.3.
 pub(super) const fn wrapped_coin(chain_id: u64) -> Option<[u8; 20]> {

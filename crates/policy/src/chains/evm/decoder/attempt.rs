@@ -2,8 +2,9 @@
 
 use super::{Unsigned, token};
 use crate::amount::Amount;
-use crate::chain::Asset;
+use crate::chain::{Asset, Chain};
 use crate::chains::attempts::{AttemptView, TransferSupport, require};
+use crate::chains::evm::calls::is_coin_contract;
 use crate::transaction::Transfer;
 use crate::transfers::TransferIntent;
 
@@ -16,8 +17,18 @@ pub const MIN_TOKEN_GAS: u64 = 65_000;
 pub(crate) struct EvmTransfers;
 
 impl TransferSupport for EvmTransfers {
-    fn check_transfer(&self, _: &TransferIntent) -> Result<Amount, &'static str> {
-        Ok(Amount::ZERO)
+    fn check_transfer(
+        &self,
+        chain: Chain,
+        transfer: &TransferIntent,
+    ) -> Result<Amount, &'static str> {
+        match (chain, transfer.asset) {
+            // The decoder reads such a call as a payment of the coin, so no attempt would match.
+            (Chain::Ethereum(id), Asset::Erc20(token)) if is_coin_contract(id, token) => {
+                Err("this token is the chain's coin; state the amount in the coin")
+            }
+            _ => Ok(Amount::ZERO),
+        }
     }
 
     fn check_attempt(&self, attempt: &AttemptView<'_>) -> Result<(), String> {
