@@ -1,6 +1,7 @@
 //! Properties of all requests and documents: more approvals never hurt, more spending never helps,
 //! and a tightening allows nothing that its predecessor did not.
 
+use std::cell::LazyCell;
 use std::sync::LazyLock;
 
 use proptest::prelude::*;
@@ -471,9 +472,17 @@ proptest! {
         if is_loosening {
             return Ok(());
         }
-        let (old, new) = (installed(&old_text), installed(&new_text));
+        // Many random changes change nothing.
+        if old_text == new_text {
+            return Ok(());
+        }
+        let (old, new) = (LazyCell::new(|| installed(&old_text)), installed(&new_text));
         for scenario in scenarios {
             let intent = scenario.intent();
+            // Approvals are the expensive part, and they never lift a denial.
+            if matches!(scenario.case(&new).decide(&intent, &[]), Verdict::Denied(_)) {
+                continue;
+            }
             let after = scenario.case(&new).decide(&intent, &scenario.votes(&intent, &new));
             if is_approved(&after) {
                 let before = scenario.case(&old).decide(&intent, &scenario.votes(&intent, &old));

@@ -1,6 +1,9 @@
 //! Test fixture: a small treasury with one wallet, and people and machines whose keys derive from
 //! their names.
 
+use std::cell::{LazyCell, RefCell};
+use std::collections::BTreeMap;
+
 use ed25519_dalek::SigningKey;
 use quorate_policy::approval::{Approval, Decision, summary_lines};
 use quorate_policy::chain::Address;
@@ -27,15 +30,21 @@ pub(crate) const SOL: u64 = 1_000_000_000;
 /// The fee of a transaction without priority.
 pub(crate) const FEE: u64 = 5_000;
 
-/// Derives a credential's key from its names.
+/// Derives a credential's key from its names. Keys are cached, because tests build thousands of
+/// policies from the same few.
 pub(crate) fn key(name: &str, credential: &str) -> SigningKey {
+    thread_local! {
+        static KEYS: RefCell<BTreeMap<[u8; 32], SigningKey>> = RefCell::default();
+    }
     let mut seed = [0; 32];
     for (slot, byte) in
         seed.iter_mut().zip(format!("{credential}/{name}/................................").bytes())
     {
         *slot = byte;
     }
-    SigningKey::from_bytes(&seed)
+    KEYS.with_borrow_mut(|keys| {
+        keys.entry(seed).or_insert_with(|| SigningKey::from_bytes(&seed)).clone()
+    })
 }
 
 pub(crate) fn public(name: &str, credential: &str) -> [u8; 32] {
@@ -166,7 +175,10 @@ pub(crate) fn sign(statement: &Statement) -> SignedStatement {
 }
 
 pub(crate) fn consent(text: &str, name: &str, now_ms: u64) -> SignedStatement {
-    let document = parse(text);
+    consent_to(&parse(text), text, name, now_ms)
+}
+
+fn consent_to(document: &Document, text: &str, name: &str, now_ms: u64) -> SignedStatement {
     sign(&Statement::Policy(PolicyConsent {
         common: common(name, "laptop", now_ms),
         policy_id: document.policy_id().to_string(),
@@ -176,9 +188,10 @@ pub(crate) fn consent(text: &str, name: &str, now_ms: u64) -> SignedStatement {
 }
 
 pub(crate) fn signed_document(text: &str, names: &[&str], now_ms: u64) -> SignedDocument {
+    let document = LazyCell::new(|| parse(text));
     SignedDocument {
         document: text.as_bytes().to_vec(),
-        signatures: names.iter().map(|name| consent(text, name, now_ms)).collect(),
+        signatures: names.iter().map(|name| consent_to(&document, text, name, now_ms)).collect(),
     }
 }
 

@@ -6,13 +6,14 @@
 //! one.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::hash::{BuildHasherDefault, Hasher};
 use std::rc::Rc;
 
 use quorate_policy::internal::address_book::{EntryQuery, EntryState};
 use quorate_policy::records::RecordId;
 
 use super::catalogue::{Action, Item, credential, moment};
-use super::invariants::{self, Violation};
+use super::invariants::{self, Recoveries, Violation};
 use super::replica::{Delivery, Mutation, Replica};
 
 /// The first policy and up to five more records.
@@ -117,6 +118,40 @@ enum Step {
     Deliver(u16, usize, Delivery),
 }
 
+/// A map for the search's millions of lookups. The default hasher is slow in a debug build.
+type Table<K, V> = HashMap<K, V, BuildHasherDefault<IntegerHasher>>;
+
+#[derive(Default)]
+struct IntegerHasher(u64);
+
+impl Hasher for IntegerHasher {
+    fn finish(&self) -> u64 {
+        self.0 ^ (self.0 >> 32)
+    }
+
+    fn write(&mut self, bytes: &[u8]) {
+        for byte in bytes {
+            self.write_u8(*byte);
+        }
+    }
+
+    fn write_u8(&mut self, value: u8) {
+        self.write_u64(value.into());
+    }
+
+    fn write_u16(&mut self, value: u16) {
+        self.write_u64(value.into());
+    }
+
+    fn write_usize(&mut self, value: usize) {
+        self.write_u64(value as u64);
+    }
+
+    fn write_u64(&mut self, value: u64) {
+        self.0 = (self.finish() ^ value).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    }
+}
+
 /// The result of a search.
 #[derive(Debug, Default)]
 pub(super) struct Report {
@@ -131,11 +166,12 @@ pub(super) struct Search<'a> {
     mutation: Option<Mutation>,
     replicas: Vec<Replica>,
     known: HashMap<Vec<u8>, u16>,
-    views: HashMap<(u16, u8), Rc<View>>,
-    responses: HashMap<(u16, u8, usize, Delivery), Response>,
+    views: Table<(u16, u8), Rc<View>>,
+    responses: Table<(u16, u8, usize, Delivery), Response>,
+    recoveries: Recoveries,
     /// Every state, with the one that it was reached from.
     states: Vec<(State, Option<(usize, Step)>)>,
-    seen: HashMap<State, usize>,
+    seen: Table<State, usize>,
     queue: VecDeque<usize>,
     current: usize,
     violations: BTreeMap<Violation, String>,
@@ -153,10 +189,11 @@ impl<'a> Search<'a> {
             mutation,
             replicas: Vec::new(),
             known: HashMap::new(),
-            views: HashMap::new(),
-            responses: HashMap::new(),
+            views: Table::default(),
+            responses: Table::default(),
+            recoveries: Recoveries::new(),
             states: Vec::new(),
-            seen: HashMap::new(),
+            seen: Table::default(),
             queue: VecDeque::new(),
             current: 0,
             violations: BTreeMap::new(),
@@ -202,7 +239,7 @@ impl<'a> Search<'a> {
         }
         let (node, items) = (&self.replicas[usize::from(replica)], &self.scenario.items);
         let view = Rc::new(View::of(node, items, tick));
-        let found = invariants::of_node(node, &view, items, tick);
+        let found = invariants::of_node(node, &view, items, tick, &mut self.recoveries);
         self.note(found, step);
         self.views.insert((replica, tick), Rc::clone(&view));
         view
@@ -288,9 +325,18 @@ impl<'a> Search<'a> {
                 exchanged.push((item, honest.len(), after.is_some(), alerts));
                 deliveries.push(delivery);
             }
+            let mut reached = Vec::new();
             for delivery in deliveries {
-                if let (Some(after), _) = self.deliver(replica, tick, item, delivery) {
-                    self.accept(state, views, at, (item, delivery), after);
+                let (Some(after), _) = self.deliver(replica, tick, item, delivery) else {
+                    continue;
+                };
+                let step = Some(Step::Deliver(replica, item, delivery));
+                let items = &self.scenario.items;
+                self.note(invariants::of_acceptance(state, views, at, items, item, delivery), step);
+                // The next state depends on the delivery only through the node's own next state.
+                if !reached.contains(&after) {
+                    reached.push(after);
+                    self.accept(state, views, at, (item, step), after);
                 }
             }
         }
@@ -309,14 +355,11 @@ impl<'a> Search<'a> {
         state: &State,
         views: &[Rc<View>],
         at: usize,
-        (item, delivery): (usize, Delivery),
+        (item, step): (usize, Option<Step>),
         replica: u16,
     ) {
-        let step = Some(Step::Deliver(state.nodes[at].replica, item, delivery));
         let (before, after) = (&views[at], self.view(replica, state.tick, step));
         let items = &self.scenario.items;
-        let found = invariants::of_acceptance(state, views, at, items, item, delivery);
-        self.note(found, step);
         let mut next = state.clone();
         if item != 0 && next.first_accepted[item].is_none() {
             next.first_accepted[item] = Some(state.tick);

@@ -1,5 +1,6 @@
 //! The governance invariants of SECURITY.md, stated over what a node shows.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use quorate_policy::governance::Phase;
@@ -33,6 +34,10 @@ fn require(holds: bool, violation: Violation) -> Result<(), Violation> {
     holds.then_some(()).ok_or(violation)
 }
 
+/// The freeze and the policy with which operators recover a node, by its newest version and the
+/// tick. Signing them for each node state would take a large part of the search.
+pub(super) type Recoveries = BTreeMap<(usize, u8), (Item, Item)>;
+
 /// Checks that a restart changes nothing, and that the node's operator and an honest quorum can
 /// freeze it and install a policy.
 pub(super) fn of_node(
@@ -40,6 +45,7 @@ pub(super) fn of_node(
     view: &View,
     items: &[Item],
     tick: u8,
+    recoveries: &mut Recoveries,
 ) -> Result<(), Violation> {
     let restarted = View::of(&node.restarted(), items, tick);
     require(restarted == *view, Violation::G1)?;
@@ -50,12 +56,16 @@ pub(super) fn of_node(
         let (after, _) = node.deliver(item, Delivery::DespiteSuspension, moment(tick));
         after.ok_or(Violation::G6)
     };
-    let freeze = Item::freeze(&["erin"], moment(tick).wall_ms + 1_000);
-    let phase = recover(&freeze, tick)?.book().phase(&moment(tick + 2));
+    let (freeze, next) = recoveries.entry((newest, tick)).or_insert_with(|| {
+        let issued_ms = moment(tick + 1).wall_ms;
+        (
+            Item::freeze(&["erin"], moment(tick).wall_ms + 1_000),
+            items[newest].next(&["erin", "frank"], issued_ms, |next| next.max_fee = 77_000),
+        )
+    });
+    let phase = recover(freeze, tick)?.book().phase(&moment(tick + 2));
     require(matches!(phase, Phase::Frozen { .. }), Violation::G6)?;
-    let issued_ms = moment(tick + 1).wall_ms;
-    let next = items[newest].next(&["erin", "frank"], issued_ms, |next| next.max_fee = 77_000);
-    let after = recover(&next, tick + 1)?;
+    let after = recover(next, tick + 1)?;
     let policy = after.book().in_force(&moment(tick + 2));
     let is_installed = policy.is_some_and(|it| it.hash().as_bytes() == next.id.as_bytes());
     require(is_installed, Violation::G6)
