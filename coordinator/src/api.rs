@@ -27,7 +27,7 @@ pub(crate) use self::{
     calls::{Calls, OperatorCalls},
     signatures::SignatureAccess,
 };
-pub(crate) use crate::engine::is_final;
+pub(crate) use crate::engine::{Spending, is_final};
 use crate::{
     config::{self, Config},
     engine::Engine,

@@ -82,8 +82,10 @@ pub struct Limits {
     pub requests_per_second: u32,
     /// Burst of calls per client certificate.
     pub burst: u32,
-    /// Maximum number of unfinished requests.
+    /// Maximum number of unfinished requests, without transfers.
     pub live_requests: usize,
+    /// Maximum number of transfers that accept attempts.
+    pub(crate) open_transfers: usize,
     /// Maximum number of concurrent calls.
     pub concurrent_calls: usize,
     /// Open connections, nodes included.
@@ -204,6 +206,7 @@ impl Default for Limits {
             requests_per_second: 200,
             burst: 400,
             live_requests: 10_000,
+            open_transfers: 50_000,
             concurrent_calls: 1_024,
             connections: 256,
             watchers: 1_024,
@@ -464,6 +467,7 @@ fn read_limits(reader: &mut Reader<'_>) -> Option<Limits> {
     let requests_per_second = rate(reader, "requests_per_second", base.requests_per_second);
     let burst = rate(reader, "burst", base.burst);
     let live = count(reader, "limits", "live_requests", base.live_requests, 1, 1_000_000);
+    let transfers = count(reader, "limits", "open_transfers", base.open_transfers, 1, 1_000_000);
     let calls = count(reader, "limits", "concurrent_calls", base.concurrent_calls, 1, 65_536);
     let connections = count(reader, "limits", "connections", base.connections, 4, 65_536);
     let watchers = count(reader, "limits", "watchers", base.watchers, 1, 65_536);
@@ -476,6 +480,7 @@ fn read_limits(reader: &mut Reader<'_>) -> Option<Limits> {
         requests_per_second: requests_per_second?,
         burst: burst?,
         live_requests: live?,
+        open_transfers: transfers?,
         concurrent_calls: calls?,
         connections: connections?,
         watchers: watchers?,

@@ -145,9 +145,11 @@ macro_rules! suite {
 
 use sign_counts::a_sign_counter_only_rises;
 use transfers::{
+    a_raw_request_is_found_by_its_hash, a_relayer_causes_a_bounded_number_of_events,
     a_retry_opens_a_round_but_proves_nothing, a_transfer_fails_only_when_it_can_no_longer_be_paid,
     a_transfer_is_listed_once_and_archived_only_when_ended,
     a_transfer_that_may_be_signed_never_invites_a_refund,
+    observations_end_a_round_whose_retry_is_withdrawn,
     only_a_reserved_attempt_fixes_the_conflict_key,
     polls_miss_no_change_and_one_instance_has_the_lease,
     reports_may_come_late_twice_and_out_of_order,
@@ -162,6 +164,9 @@ suite! {
     a_retry_opens_a_round_but_proves_nothing
     polls_miss_no_change_and_one_instance_has_the_lease
     a_transfer_is_listed_once_and_archived_only_when_ended
+    a_raw_request_is_found_by_its_hash
+    a_relayer_causes_a_bounded_number_of_events
+    observations_end_a_round_whose_retry_is_withdrawn
     proposals_are_bounded_and_expire
     a96_a_conflict_key_is_held_until_its_request_expires
     a_sign_counter_only_rises

@@ -221,7 +221,7 @@ impl Calls {
         Ok(transfers.iter().map(show).collect())
     }
 
-    /// Streams a transfer's status at once and at every change, until it is final or void.
+    /// Streams a transfer's status at once and at every change, until it has ended.
     pub(crate) async fn follow_transfer(
         &self,
         query: v1::TransferQuery,
@@ -241,7 +241,7 @@ impl Calls {
                     Err(failure) => return Some((Err(failure), None)),
                 };
                 let state = TransferState::parse(&status.state);
-                let is_last = matches!(state, Some(TransferState::Final | TransferState::Void));
+                let is_last = state.is_some_and(TransferState::is_terminal);
                 let next = (!is_last).then(|| (calls, changes, status.clone(), slot));
                 return Some((Ok(status), next));
             }

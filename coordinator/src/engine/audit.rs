@@ -20,7 +20,7 @@ use crate::{
     clock,
     config::Config,
     links::{Links, Witnesses},
-    store::Store,
+    store::{Store, transfers::TransferStore},
 };
 
 mod cosigning;
@@ -61,6 +61,7 @@ pub(crate) struct Audit {
     cluster: Arc<ClusterFile>,
     config: Arc<Config>,
     store: Arc<dyn Store>,
+    transfers: TransferStore,
     links: Arc<Links>,
     tasks: TaskTracker,
     stopping: CancellationToken,
@@ -78,6 +79,7 @@ impl Audit {
             cluster: Arc::clone(&resources.cluster),
             config: Arc::clone(&resources.config),
             store: Arc::clone(&resources.store),
+            transfers: resources.transfers.clone(),
             links: Arc::clone(&resources.links),
             tasks: resources.tasks.clone(),
             stopping: resources.stopping.clone(),

@@ -8,12 +8,12 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Instant,
 };
 
-use quorate_policy::cluster::ClusterFile;
+use quorate_policy::{cluster::ClusterFile, internal::transfers::PayloadKind};
 use quorate_proto::v1::{self, Failure};
 use tokio::sync::{Notify, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -33,7 +33,7 @@ use crate::{
     state::State,
     store::{
         Record, RequestId, Store, StoreError,
-        transfers::{TransferStore, is_ready, payload_of},
+        transfers::{TransferStore, is_ready, kind_of},
     },
 };
 
@@ -56,6 +56,7 @@ mod transfers;
 struct LiveRequest {
     record: Arc<Record>,
     status: watch::Sender<v1::RequestStatus>,
+    is_transfer: bool,
     /// Whether a task is signing it.
     is_signing: bool,
     /// The number of failed signing attempts.
@@ -84,6 +85,10 @@ pub(crate) struct Requests {
     gate: risk_gate::RiskGateClient,
     summary_cache: summaries::SummaryCache,
     live: Mutex<BTreeMap<RequestId, LiveRequest>>,
+    /// The number of transfers in `live`. It changes only under that lock.
+    live_transfers: AtomicUsize,
+    /// For each wallet, the earliest time at which all its transfers are evaluated again.
+    next_wallet_check: Mutex<BTreeMap<String, Instant>>,
     metrics: metrics::RequestMetrics,
     /// Serialises refund passes.
     refunding: tokio::sync::Mutex<()>,
@@ -126,6 +131,8 @@ impl Requests {
             gate: risk_gate::RiskGateClient::new(&resources.config)?,
             summary_cache: summaries::SummaryCache::default(),
             live: Mutex::default(),
+            live_transfers: AtomicUsize::new(0),
+            next_wallet_check: Mutex::default(),
             metrics: metrics::RequestMetrics::default(),
             refunding: tokio::sync::Mutex::default(),
             draining: AtomicBool::new(false),
@@ -153,6 +160,7 @@ impl Requests {
         for key in self.key_lifecycle.keys().all() {
             self.signing.refill(&key, link);
         }
+        let mut waiting = Vec::new();
         for id in self.live_ids() {
             let Some(record) = self.peek(id) else {
                 continue;
@@ -163,12 +171,15 @@ impl Requests {
                     let needs = record.status.needs.as_ref();
                     // It needs no more approvals, so it may be waiting for this node's quota.
                     if needs.is_some_and(|it| it.groups.is_empty()) && !is_ready(&record.status) {
-                        self.reevaluate(id).await;
+                        waiting.push(id);
                     }
                 }
                 State::Reserved | State::Signing => self.start_signing(id, None),
                 _ => {}
             }
+        }
+        for id in waiting {
+            self.reevaluate(id).await;
         }
         self.refund_outstanding().await;
         self.confirm_outstanding_void().await;
@@ -181,7 +192,32 @@ impl Requests {
 
     /// Returns whether the number of live requests has reached its limit.
     pub(super) fn is_full(&self) -> bool {
-        self.live().len() >= self.config.limits.live_requests
+        self.live_counts().0 >= self.config.limits.live_requests
+    }
+
+    /// Returns the number of live requests other than transfers, and the number of transfers.
+    fn live_counts(&self) -> (usize, usize) {
+        let table = self.live();
+        let transfers = self.live_transfers.load(Ordering::Relaxed);
+        (table.len().saturating_sub(transfers), transfers)
+    }
+
+    /// Returns the bound on live requests for storing a new request.
+    ///
+    /// The store counts transfers and other requests together, in time linear in their number. So
+    /// with transfers it is asked to count only once the live table is full. Concurrent submissions
+    /// can then exceed the limit.
+    fn live_bound(&self, kind: Option<PayloadKind>) -> usize {
+        let (limits, (requests, transfers)) = (&self.config.limits, self.live_counts());
+        match kind {
+            Some(PayloadKind::Transfer) if transfers >= limits.open_transfers => {
+                limits.open_transfers
+            }
+            // Only attempts let transfers end.
+            Some(PayloadKind::Transfer | PayloadKind::Attempt) => usize::MAX,
+            _ if transfers == 0 || requests >= limits.live_requests => limits.live_requests,
+            _ => usize::MAX,
+        }
     }
 
     /// Returns whether new requests are refused because the coordinator is shutting down.
@@ -216,12 +252,14 @@ impl Requests {
 
     /// Adds a new request to the live table, unless it has already ended.
     fn admit(&self, record: Record, arrived: Option<Instant>) -> Arc<Record> {
-        self.notify_feed(&record);
+        let kind = self.notify_feed(&record);
         let record = Arc::new(record);
         if record.state.is_final() {
             self.metrics.end(&record, arrived);
         } else {
+            let is_transfer = kind == Some(PayloadKind::Transfer);
             let live = LiveRequest {
+                is_transfer,
                 record: Arc::clone(&record),
                 status: watch::Sender::new(record.status.clone()),
                 is_signing: false,
@@ -229,7 +267,10 @@ impl Requests {
                 arrived,
                 reserve_us: arrived.map(clock::micros_since),
             };
-            self.live().entry(record.id).or_insert(live);
+            self.live().entry(record.id).or_insert_with(|| {
+                self.live_transfers.fetch_add(is_transfer.into(), Ordering::Relaxed);
+                live
+            });
         }
         record
     }
@@ -252,16 +293,16 @@ impl Requests {
         if record.state.is_final()
             && let Some(ended) = table.remove(&record.id)
         {
+            self.live_transfers.fetch_sub(ended.is_transfer.into(), Ordering::Relaxed);
             self.metrics.end(&record, ended.arrived);
         }
         record
     }
 
-    /// Wakes the feed of transfers if a changed request is a transfer, attempt or retry.
-    fn notify_feed(&self, record: &Record) {
-        if payload_of(&record.status.signed_intent).is_some() {
-            self.feed.notify();
-        }
+    /// Wakes the feed of transfers if a changed request is a transfer, attempt or retry, and
+    /// returns which.
+    fn notify_feed(&self, record: &Record) -> Option<PayloadKind> {
+        kind_of(record).inspect(|_| self.feed.notify())
     }
 
     /// Updates a request, or adds it if another coordinator accepted it.

@@ -14,7 +14,7 @@ use super::{
     runner::Runs,
     steps::{
         requests,
-        transfers::{self as steps, balances, lists, reports, rounds},
+        transfers::{self as steps, balances, history, lists, reports, rounds},
     },
 };
 
@@ -22,7 +22,7 @@ mod record;
 mod state;
 mod text;
 
-pub(crate) use self::record::{Link, Progress, is_ready, is_transaction_hash, payload_of};
+pub(crate) use self::record::{Link, Progress, is_ready, is_transaction_hash, kind_of, payload_of};
 pub(crate) use self::state::{Outcome, Source};
 pub(super) use self::text::describe_needs;
 pub use self::{record::TransferRecord, state::TransferState};
@@ -86,6 +86,20 @@ pub(crate) struct Change {
     pub(crate) is_request_final: bool,
     /// The terminal state of a transfer that has just reached it.
     pub(crate) ended_as: Option<TransferState>,
+    /// Whether the nodes are to confirm that the transfer is unsigned.
+    pub(crate) needs_waivers: bool,
+}
+
+/// The nodes' answer when asked to commit never to sign a transfer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum NodeConfirmation {
+    /// The commitments of all members of the key.
+    Unsigned(Vec<Bytes>),
+    /// Some members cannot commit, for example because they were restored from a backup.
+    Incomplete,
+    /// Enough members for a signature may have signed it, or another request with its idempotency
+    /// key.
+    Disputed,
 }
 
 /// The open transfers in one state.
@@ -93,7 +107,7 @@ pub(crate) struct Change {
 pub(crate) struct OpenCount {
     pub(crate) state: TransferState,
     pub(crate) count: u64,
-    /// The submission time of the oldest, Unix milliseconds.
+    /// The earliest time at which one of them entered the state, Unix milliseconds.
     pub(crate) oldest_ms: u64,
 }
 
@@ -115,6 +129,16 @@ impl TransferStore {
         let store = Arc::new(store);
         let requests = Arc::clone(&store);
         (requests, Self(store))
+    }
+
+    /// Records that a new store, or a restored copy, has no attempts from before this time.
+    pub(crate) async fn begin_history(&self, now_ms: u64) -> Result<(), StoreError> {
+        self.0.runner().write(move |db| history::begin(db, now_ms)).await
+    }
+
+    /// Records that attempts from before this time may be lost.
+    pub(crate) async fn restart_history(&self, now_ms: u64) -> Result<(), StoreError> {
+        self.0.runner().write(move |db| history::restart(db, now_ms)).await
     }
 
     /// Like [`Store::submit`], for a transfer, attempt or retry.
@@ -250,19 +274,19 @@ impl TransferStore {
         self.0.runner().write(move |db| rounds::waive(db, id, round, &waivers, now_ms)).await
     }
 
-    /// Returns the void transfers that the nodes can still confirm.
+    /// Returns the transfers that ended unsigned and that the nodes can still confirm.
     pub(crate) async fn unwaived(&self, now_ms: u64) -> Result<Vec<RequestId>, StoreError> {
         self.0.runner().read(move |db| rounds::unwaived(db, now_ms)).await
     }
 
-    /// Records all members' commitments for a void transfer, or with `None` that one has refused.
+    /// Records the nodes' answer about a transfer that ended unsigned.
     pub(crate) async fn waive_transfer(
         &self,
         id: RequestId,
-        waivers: Option<Vec<Bytes>>,
+        answer: NodeConfirmation,
         now_ms: u64,
     ) -> Result<(), StoreError> {
         let runner = self.0.runner();
-        runner.write(move |db| rounds::waive_transfer(db, id, waivers.as_deref(), now_ms)).await
+        runner.write(move |db| rounds::waive_transfer(db, id, &answer, now_ms)).await
     }
 }

@@ -28,7 +28,7 @@ pub(crate) const LIMIT: u64 = 20_000_000;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Books {
     booked: BTreeMap<[u8; 32], Part>,
-    signed: BTreeSet<[u8; 32]>,
+    pub(crate) signed: BTreeSet<[u8; 32]>,
     waived: BTreeSet<[u8; 32]>,
     /// The number of reservation proofs requested from it.
     pub(crate) asked: usize,
@@ -126,6 +126,8 @@ impl Books {
         let told = told.fold(Part::ZERO, Part::saturating_add);
         self.book(signed.digest(), own_part(asked(&signed), 2, told))?;
         self.signed.insert(signed.digest());
+        let claims = Attempt::decode(&signed.intent().raw_tx).map(|attempt| attempt.claims);
+        self.signed.extend(claims.iter().flatten().map(|claim| claim.transfer.digest()));
         self.approvals_seen = sign.approvals.len();
         Ok(())
     }
@@ -145,7 +147,7 @@ impl Books {
     ) -> Result<Vec<u8>, Failure> {
         let id = WaiverSubject::decode(&waive.signed_intent).expect("decodes").id();
         if self.signed.contains(&id) {
-            let message = "a share for this request may have left";
+            let message = "a share for this request may have been released";
             return Err(Failure::new(FailureCode::Conflict, message));
         }
         self.waived.insert(id);

@@ -278,6 +278,9 @@ async fn a_transfer_is_approved_signed_and_followed_to_its_final_block() {
     let (work, ()) = tokio::join!(waiting, client.approve(&first.transfer_id));
     assert_eq!(work.expect("answers").into_inner().transfers[0].transfer_id, first.transfer_id);
 
+    let third = client.send(client.intent(4, 11_000_000)).await.expect("accepted");
+    client.approve(&third.transfer_id).await;
+    assert!(client.get(&third).await.may_attempt);
     let signed = client.sign(&first, 0).await;
     assert_eq!(signed.state, "signed");
     assert_eq!(
@@ -288,6 +291,7 @@ async fn a_transfer_is_approved_signed_and_followed_to_its_final_block() {
     assert_eq!(client.refusal(&second, 0).await, "limit");
     let second = client.get(&second).await;
     assert_eq!((second.state.as_str(), second.reasons[0].code.as_str()), ("waiting", "limit"));
+    client.until(&third, "waiting", "coordinator").await;
     // Evaluating the first again does not count its own attempt, and it still takes approvals.
     client.approve(&first.transfer_id).await;
     assert!(client.get(&first).await.may_attempt);
@@ -406,6 +410,114 @@ async fn rounds_end_by_waivers_a_retry_or_observers() {
     client.transfers().submit_observation(observation("observer", 1)).await.expect("stored");
     assert_eq!(client.cancel(&transfer).await.expect("cancels"), RequestState::Failed);
     client.until(&transfer, "failed", "observers").await;
+    let watched = client.transfers().watch_transfer(query(&transfer)).await.expect("follows");
+    let mut changes = watched.into_inner();
+    assert_eq!(changes.message().await.expect("answers").expect("a status").state, "failed");
+    assert_eq!(changes.message().await.expect("ends"), None);
+}
+
+/// Returns the names of a transfer's payment events, once its coordinator has stopped.
+fn event_names(cluster: &Cluster, status: &v1::TransferStatus) -> Vec<String> {
+    let events = payment_events(&cluster.folder().join("audit"), status);
+    events.iter().filter_map(|entry| Some(entry.text("event")?.to_owned())).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_store_calls_no_paid_transfer_void() {
+    let (cluster, running) = start("");
+    let policy = cluster.install(&running, policy(&cluster), 1).await;
+    let client = Client::new(&cluster, &running, policy).await;
+    let paid = client.send(client.intent(1, 1_000)).await.expect("accepted");
+    let unpaid = client.send(client.intent(2, 1_000)).await.expect("accepted");
+    running.stop().await;
+    let [store, file, copy, audit] =
+        ["coordinator.db", "file.db", "copy.db", "audit"].map(|it| cluster.folder().join(it));
+    drop(cluster.store());
+    std::fs::copy(&store, &file).expect("copies");
+    coordinator::store::Sqlite::copy(&store, &copy).expect("copies");
+
+    let running = start_again(&cluster);
+    let nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
+    Client::new(&cluster, &running, policy).await.sign(&paid, 0).await;
+    let books: Vec<_> = nodes.iter().map(|it| it.books.lock().expect("lock").clone()).collect();
+    running.stop().await;
+
+    // The audit log reveals a restore, and so does a copy's mark. A snapshot of the whole machine
+    // has neither.
+    for (backup, keeps_log, is_detected) in
+        [(&file, true, true), (&copy, false, true), (&file, false, false)]
+    {
+        drop(cluster.store());
+        std::fs::copy(backup, &store).expect("restores");
+        if !keeps_log {
+            std::fs::remove_dir_all(&audit).expect("removes");
+        }
+        let running = start_again(&cluster);
+        let client = Client::new(&cluster, &running, policy).await;
+        let nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
+        for (node, books) in nodes.iter().zip(&books) {
+            *node.books.lock().expect("lock") = books.clone();
+        }
+        let ended = if is_detected { RequestState::Failed } else { RequestState::Cancelled };
+        for transfer in [&paid, &unpaid] {
+            assert_eq!(client.cancel(transfer).await.expect("ends"), ended);
+        }
+        client.until(&unpaid, "void", "nodes").await;
+        let status = client.until(&paid, "unknown", "nodes").await;
+        assert!(status.next_step.contains("do not refund"), "{}", status.next_step);
+        let request = v1::RequestQuery { request_id: paid.transfer_id.clone() };
+        let request = client.requests().get_request(request).await.expect("answers").into_inner();
+        assert_eq!(request.state(), RequestState::Failed);
+        running.stop().await;
+        let events = event_names(&cluster, &paid);
+        assert_eq!(events.iter().any(|name| name == "payment-void"), !is_detected, "{events:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_the_nodes_call_a_transfer_void_that_they_refused_for_a_conflict() {
+    let (cluster, running) = start("");
+    let policy = cluster.install(&running, policy(&cluster), 1).await;
+    let client = Client::new(&cluster, &running, policy).await;
+    let refuses = Script::KeepsAndRefuses(FailureCode::Conflict);
+    let nodes = connect_all(&cluster, &running, [refuses; 3]).await;
+    let transfer = client.send(client.intent(1, 1_000)).await.expect("accepted");
+    assert_eq!(client.attempt(&transfer, 0).await.expect("answers").state(), RequestState::Failed);
+    client.waive(&transfer).await.expect("nothing was signed");
+    assert_eq!(client.cancel(&transfer).await.expect("ends"), RequestState::Failed);
+    client.until(&transfer, "void", "nodes").await;
+
+    // One node cannot have signed, whatever it says.
+    let [disputed, later] = [2, 3].map(|number| client.intent(number, 1_000));
+    nodes[0].books.lock().expect("lock").signed.insert(disputed.digest());
+    let disputed = client.send(disputed).await.expect("accepted");
+    let later = client.send(later).await.expect("accepted");
+    for transfer in [&disputed, &later] {
+        assert_eq!(client.cancel(transfer).await.expect("ends"), RequestState::Cancelled);
+    }
+    client.until(&later, "void", "nodes").await;
+    client.until(&disputed, "void", "coordinator").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn transfers_and_raw_requests_have_separate_bounds() {
+    let (cluster, running) = start("[limits]\nlive_requests = 1\nopen_transfers = 2\n");
+    let policy = cluster.install(&running, policy(&cluster), 1).await;
+    let _nodes = connect_all(&cluster, &running, [Script::Honest; 3]).await;
+    let client = Client::new(&cluster, &running, policy).await;
+    let first = client.send(client.intent(1, 1_000)).await.expect("accepted");
+    let second = client.send(client.intent(2, 1_000)).await.expect("accepted");
+    assert_eq!(code(client.send(client.intent(3, 1_000)).await), Some(FailureCode::Limit));
+    assert_eq!(client.send(client.intent(1, 1_000)).await.expect("known"), first);
+
+    let raw = async |number| {
+        client.requests().submit(submission(cluster.intent(number, 11_000_000))).await
+    };
+    assert_eq!(raw(4).await.expect("accepted").into_inner().state(), RequestState::Announced);
+    assert_eq!(code(raw(5).await), Some(FailureCode::Limit));
+    client.sign(&first, 0).await;
+    client.cancel(&second).await.expect("cancels");
+    client.send(client.intent(3, 1_000)).await.expect("accepted");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

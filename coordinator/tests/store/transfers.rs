@@ -19,11 +19,12 @@ use coordinator::{
 use ed25519_dalek::SigningKey;
 use quorate_policy::{
     amount::Amount,
-    chain::{Address, Asset},
+    chain::{Address, Asset, Chain},
     intent::{Intent, SignedIntent},
     internal::transfers::{
         Attempt, Claim, Observation, RetryIntent, RoundEnd, SignedObservation, TransferIntent,
     },
+    transaction_hash::transaction_hash,
 };
 use quorate_proto::v1;
 
@@ -132,14 +133,18 @@ impl Stores {
         let attempt = self.attempt(transfers, conflict_key, &format!("attempt-{byte}")).await;
         let decided = self.submit(&attempt, approve(5)).await;
         assert_eq!(decided.record.state, State::Signing, "{:?}", codes(&decided));
+        self.release(&attempt, byte).await;
+        let stored = self.transfers.transfer(id_of(transfers[0])).await.expect("read");
+        stored.transaction_hash().expect("a hash").to_owned()
+    }
+
+    async fn release(&self, request: &SignedIntent, byte: u8) {
         let release = Release {
             signed_tx: signed_tx(byte).into(),
             ..super::release(0).release.expect("a release")
         };
         let step = Move { release: Some(release), ..Move::plain(Event::Release, NOW) };
-        self.requests.advance(id_of(&attempt), step).await.expect("stored");
-        let stored = self.transfers.transfer(id_of(transfers[0])).await.expect("read");
-        stored.transaction_hash().expect("a hash").to_owned()
+        self.requests.advance(id_of(request), step).await.expect("stored");
     }
 
     /// Returns whether the report was accepted.
@@ -227,7 +232,7 @@ pub(super) async fn a_transfer_that_may_be_signed_never_invites_a_refund(backend
     let denied = stores.requests.decide(id_of(&rejected), None, deny("rejected"), Reach::Sign, NOW);
     denied.await.expect("stored");
     for transfer in [&expired, &rejected] {
-        assert_eq!(stores.state(transfer).await, (TransferState::Signed, State::Released));
+        assert_eq!(stores.state(transfer).await, (Signed, State::Released));
         let bump = stores.attempt(&[transfer], 1, "bump").await;
         assert_eq!(codes(&stores.submit(&bump, approve(5)).await), ["transfer_closed"]);
         assert!(stores.report(transfer, 1, "final", &hash).await);
@@ -443,8 +448,8 @@ pub(super) async fn a_transfer_is_listed_once_and_archived_only_when_ended(backe
     for (filter, expected) in [
         (all(), "other open paid"),
         (TransferFilter { is_open: true, wallet: wallet.clone(), ..all() }, "other open"),
-        (TransferFilter { state: Some(TransferState::Final), ..all() }, "paid"),
-        (TransferFilter { state: Some(TransferState::Signed), wallet, ..all() }, "open"),
+        (TransferFilter { state: Some(Final), ..all() }, "paid"),
+        (TransferFilter { state: Some(Signed), wallet, ..all() }, "open"),
         (TransferFilter { wallet: Some("cold".into()), ..all() }, ""),
         (TransferFilter { transaction_hash: Some(first.clone()), ..all() }, "open paid"),
     ] {
@@ -462,6 +467,59 @@ pub(super) async fn a_transfer_is_listed_once_and_archived_only_when_ended(backe
     assert_eq!(archived, Err(StoreError::Archived { state: State::Released }));
     assert!(stores.report(&open, 1, "final", &second).await);
     assert_eq!([archive().await, archive().await], [1, 2]);
+}
+
+pub(super) async fn a_relayer_causes_a_bounded_number_of_events(backend: &dyn Backend) {
+    let stores = Stores::open(backend);
+    let transfer = stores.transfer("a").await;
+    let hash = stores.pay(&[&transfer], 1, 1).await;
+    for (issued_ms, outcome) in (1..=70).zip(["sent", "unpaid"].into_iter().cycle()) {
+        assert!(stores.report(&transfer, issued_ms, outcome, &hash).await);
+    }
+    assert!(stores.report(&transfer, 71, "final", &hash).await);
+    let events = stores.requests.events(0, 1_000).await.expect("read");
+    assert_eq!(events.iter().filter(|event| event.kind == "transfer-report").count(), 64);
+    let events = stores.payment_events(&transfer).await;
+    assert_eq!(events[63..], ["sent", "unknown", "sent", "final"]);
+}
+
+pub(super) async fn observations_end_a_round_whose_retry_is_withdrawn(backend: &dyn Backend) {
+    let stores = Stores::open(backend);
+    let transfer = stores.transfer("a").await;
+    stores.pay(&[&transfer], 1, 1).await;
+    assert!(stores.report(&transfer, 1, "unpaid", "").await);
+    let payload = RetryIntent { transfer: transfer.clone(), round: 0, earlier_hashes: Vec::new() };
+    let retry = sign("payout", "retry", payload.encode());
+    stores.submit(&retry, ready()).await;
+    for observer in ["one", "two"] {
+        assert!(stores.observe(&transfer, observer, 0, 1).await);
+    }
+    assert_eq!(stores.step(&retry, Event::Cancel).await, Ok(State::Cancelled));
+    stores.pay(&[&transfer], 2, 2).await;
+    assert_eq!(stores.state(&transfer).await.0, Signed);
+}
+
+pub(super) async fn a_raw_request_is_found_by_its_hash(backend: &dyn Backend) {
+    let stores = Stores::open(backend);
+    let keys: KeyFinder = Arc::new(|_| None);
+    // The index sees one request before its release, and the other only afterwards.
+    for (byte, is_indexed_early) in [(1, true), (2, false)] {
+        let index = async || {
+            while stores.requests.index_payments(Arc::clone(&keys)).await != Ok(Indexed::All) {}
+        };
+        let request = sign("payout", &format!("raw-{byte}"), vec![byte; 80]);
+        stores.submit(&request, approve(5)).await;
+        if is_indexed_early {
+            index().await;
+        }
+        stores.release(&request, byte).await;
+        index().await;
+        let chain = Chain::parse("solana:devnet").expect("a chain");
+        let mut search = Search::default();
+        (search.text, search.limit) = (transaction_hash(chain, &signed_tx(byte)), 3);
+        let found = stores.requests.search(search, BTreeSet::new()).await.expect("read");
+        assert_eq!(found.payments.iter().map(|it| it.id).collect::<Vec<_>>(), [id_of(&request)]);
+    }
 }
 
 const TABLES: &str = "DROP TABLE transfer; DROP TABLE transfer_link; DROP TABLE request_hash; DROP TABLE relayer_lease; DROP TABLE balance;";
@@ -488,9 +546,17 @@ async fn a_store_without_the_tables_of_transfers_is_migrated() {
     .await;
     let Some(url) = server::database() else { return };
     let address = coordinator::store::Postgres::address(&url, None).expect("an address");
+    let run = |sql: &str| {
+        let ran = std::process::Command::new("psql").args([&url, "-qc", sql]).output();
+        ran.expect("psql").status.success()
+    };
     is_migrated(&super::PostgresBackend(Some(address)), || {
-        let dropped = std::process::Command::new("psql").args([&url, "-qc", TABLES]).status();
-        assert!(dropped.expect("psql").success());
+        assert!(run(&format!("{TABLES} DROP FUNCTION quorate_protect_transfer CASCADE")));
     })
     .await;
+    // An earlier build on the same database can end raw requests, but not transfers.
+    let expire =
+        "UPDATE request SET state = 'expired' WHERE state = 'announced' AND idempotency_key";
+    assert!(run(&format!("{expire} <> 'a'")));
+    assert!(!run(&format!("{expire} = 'a'")));
 }

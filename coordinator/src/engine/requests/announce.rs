@@ -18,11 +18,21 @@ use crate::{
     clock,
     keys::Key,
     links::{CallError, Link},
-    store::{Record, RequestId, transfers::is_ready},
+    store::{Record, RequestId, transfers::kind_of},
 };
 
 /// Timeout for a node to store an announcement.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Returns whether the nodes must learn of a request now. They learn of a transfer from its
+/// attempts, unless it needs approvals or their first-seen times.
+pub(super) fn needs_announcement(record: &Record) -> bool {
+    let waits =
+        |it: &v1::Needs| !it.groups.is_empty() || it.not_before_ms > record.status.created_ms;
+    record.status.needs.as_ref().is_none_or(waits)
+        || !record.receipts.is_empty()
+        || kind_of(record).is_none()
+}
 
 impl Requests {
     /// Announces a request to every connected node. The others are told when they connect.
@@ -32,11 +42,9 @@ impl Requests {
         }
     }
 
-    /// Announces a request to one node, unless that node has already acknowledged it. Nodes learn
-    /// of a transfer that never had to wait from its attempts.
+    /// Announces a request to one node, unless that node has already acknowledged it.
     pub(super) fn announce_to(self: &Arc<Self>, link: &Arc<Link>, record: &Record) {
-        let never_waited = is_ready(&record.status) && record.receipts.is_empty();
-        if never_waited || record.receipts.contains_key(&link.index()) {
+        if record.receipts.contains_key(&link.index()) || !needs_announcement(record) {
             return;
         }
         let (requests, link, id) = (Arc::clone(self), Arc::clone(link), record.id);

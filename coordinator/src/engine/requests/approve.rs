@@ -20,7 +20,7 @@ use crate::{
     engine::governance::{decode_statement, verify_statement},
     error::from_store,
     state::{Event, State},
-    store::{Move, NewApproval, Record, RequestId, StoreError, transfers::payload_of},
+    store::{Move, NewApproval, Record, RequestId, StoreError, transfers::kind_of},
 };
 
 /// Maximum clock skew of a statement's signer, in milliseconds; the same as for initiators.
@@ -233,9 +233,7 @@ impl Requests {
         }
         let moved = self.store.advance(id, Move::plain(Event::Cancel, now_ms)).await;
         let moved = moved.map_err(|error| match error {
-            StoreError::WrongState { found: State::Signing }
-                if payload_of(&record.status.signed_intent).is_some() =>
-            {
+            StoreError::WrongState { found: State::Signing } if kind_of(&record).is_some() => {
                 refuse(
                     FailureCode::Conflict,
                     "an attempt of this transfer is or may be signed, so it cannot be cancelled",

@@ -6,7 +6,7 @@ use quorate_policy::internal::deposit::wallet_id;
 use quorate_policy::{evaluate::Approved, governance::Installed};
 use quorate_proto::v1::Failure;
 
-use super::{Requests, transfers::hold_back};
+use super::{Requests, announce::needs_announcement, transfers::hold_back};
 use crate::{
     clock,
     division::Nodes,
@@ -15,9 +15,7 @@ use crate::{
     keys::Key,
     state::State,
     store::{
-        Decided, Judge, Reach, Record, RequestId, StoreError,
-        bookings::Plan,
-        transfers::{is_ready, payload_of},
+        Decided, Judge, Reach, Record, RequestId, StoreError, bookings::Plan, transfers::kind_of,
     },
 };
 
@@ -44,9 +42,9 @@ impl Requests {
         arrived: Option<Instant>,
     ) -> Arc<Record> {
         let Decided { record, changed, token, plan } = decided;
-        let was_ready = || self.peek(record.id).is_some_and(|known| is_ready(&known.status));
-        // A transfer is announced only once it has to wait.
-        let must_announce = changed && record.state == State::Announced && was_ready();
+        // A new policy can add approvals or a delay to a transfer that was never announced.
+        let is_unannounced = || self.peek(record.id).is_some_and(|it| !needs_announcement(&it));
+        let must_announce = changed && record.state == State::Announced && is_unannounced();
         let signing_plan = token.zip(plan);
         let signing_plan = signing_plan.map(|(approved, plan)| SigningPlan { approved, plan });
         let record = match (changed, arrived) {
@@ -72,15 +70,17 @@ impl Requests {
         let Some(record) = self.peek(id) else { return };
         let (judge, reach) = match self.evaluator_for_waiting(&record) {
             Ok((intake, judge)) => (judge, self.reach(&intake.key)),
-            Err(failure) if payload_of(&record.status.signed_intent).is_some() => {
-                (hold_back(failure), Reach::Reserve)
-            }
+            Err(failure) if kind_of(&record).is_some() => (hold_back(failure), Reach::Reserve),
             // Its initiator or wallet is no longer in the policy, so it can only expire.
             Err(_) => return self.schedule(&record),
         };
         match self.store.decide(id, None, judge, reach, clock::now_ms()).await {
             Ok(decided) => {
                 if !decided.changed {
+                    // Another coordinator may have stored this decision, which has no event.
+                    if decided.record.status != record.status {
+                        self.update(decided.record.clone());
+                    }
                     self.schedule(&decided.record);
                 }
                 self.apply_decision(decided, None);

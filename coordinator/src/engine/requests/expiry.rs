@@ -13,11 +13,24 @@ use crate::{
 /// Interval for evaluating a request that only waits for time, such as a full limit window or a
 /// freeze, in milliseconds.
 const RECHECK_MS: u64 = 10_000;
+/// The most live requests at which that interval holds. Thousands of transfers can wait for one
+/// limit, and every evaluation occupies the store's only writer.
+const RECHECKS_PER_INTERVAL: usize = 2_000;
 /// Interval for removing expired reservations and retrying refunds, in milliseconds.
 const QUOTA_INTERVAL_MS: u64 = 600_000;
 
+/// Returns the next periodic evaluation of one of `live` requests. The times are fixed for each
+/// request, so that scheduling it twice does not evaluate it twice, and are spread over the interval.
+fn next_recheck(id: RequestId, live: usize, now_ms: u64) -> u64 {
+    let factor = live.div_ceil(RECHECKS_PER_INTERVAL).next_power_of_two();
+    let interval_ms = RECHECK_MS.saturating_mul(u64::try_from(factor).unwrap_or(u64::MAX));
+    let offset_ms = u32::from_be_bytes(id.as_bytes().first_chunk().copied().unwrap_or_default());
+    let elapsed_ms = now_ms.saturating_add(offset_ms.into()).checked_rem(interval_ms);
+    now_ms.saturating_add(interval_ms.saturating_sub(elapsed_ms.unwrap_or_default()))
+}
+
 /// Returns the time at which an announced request is next evaluated.
-fn next_check(record: &Record, now_ms: u64) -> u64 {
+fn next_check(record: &Record, live: usize, now_ms: u64) -> u64 {
     let end_ms = expires_ms(record);
     let Some(needs) = &record.status.needs else {
         return end_ms;
@@ -26,7 +39,7 @@ fn next_check(record: &Record, now_ms: u64) -> u64 {
     let next_ms = if needs.not_before_ms > now_ms {
         needs.not_before_ms
     } else if time_alone {
-        now_ms.saturating_add(RECHECK_MS)
+        next_recheck(record.id, live, now_ms)
     } else {
         end_ms
     };
@@ -45,7 +58,8 @@ impl Requests {
     pub(super) fn schedule(&self, record: &Record) {
         match record.state {
             State::Announced => {
-                let at_ms = next_check(record, clock::now_ms());
+                let live = self.live().len();
+                let at_ms = next_check(record, live, clock::now_ms());
                 self.deadlines.add(at_ms, Wake::Request(record.id));
             }
             State::Reserved | State::Signing => self.schedule_recheck(record.id),
@@ -115,6 +129,24 @@ impl Requests {
                 tracing::error!(request = %record.id, %error, "failed to expire a request");
                 self.deadlines.add(clock::now_ms().saturating_add(1_000), Wake::Request(record.id));
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn periodic_evaluations_have_a_bounded_rate_however_often_they_are_scheduled() {
+        const PERIOD_MS: u64 = 640_000;
+        let id = RequestId::from_bytes([7; 32]);
+        for (live, expected) in [(1, 64), (2_000, 64), (10_000, 8), (50_000, 2)] {
+            let scheduled = (0..PERIOD_MS).step_by(500);
+            let due: BTreeSet<u64> = scheduled.map(|at_ms| next_recheck(id, live, at_ms)).collect();
+            assert_eq!(due.range(..=PERIOD_MS).count(), expected, "{live}");
         }
     }
 }

@@ -91,7 +91,7 @@ impl RequestMetrics {
 impl Requests {
     pub(in crate::engine) fn report_requests(&self, scrape: &mut Scrape) {
         let (mut live, mut first_ms) = (BTreeMap::<State, u64>::new(), u64::MAX);
-        for request in self.live().values() {
+        for request in self.live().values().filter(|request| !request.is_transfer) {
             let record = &request.record;
             let count = live.entry(record.state).or_default();
             *count = count.saturating_add(1);

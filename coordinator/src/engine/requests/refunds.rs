@@ -30,8 +30,8 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) enum WaiverOutcome {
     /// No member has signed the request, and none will.
     Waived(Vec<Bytes>),
-    /// This node may have released a signature share.
-    MayBeSigned(u16),
+    /// These nodes may have released a signature share, with their refusals.
+    MayBeSigned(BTreeMap<u16, v1::Failure>),
     /// Not every member has answered.
     Unknown,
 }
@@ -75,7 +75,8 @@ impl Requests {
         };
         match self.collect_waivers(id, &key, &signed_intent).await {
             WaiverOutcome::Unknown => Ok(()),
-            WaiverOutcome::MayBeSigned(node) => {
+            WaiverOutcome::MayBeSigned(refusals) => {
+                let node = refusals.keys().next();
                 tracing::warn!(request = %id, node, "a failed request may have been signed; its quota stays reserved");
                 self.store.keep(id, clock::now_ms()).await
             }
@@ -112,7 +113,7 @@ impl Requests {
             async move { (link, link.call(body, NODE_TIMEOUT).await) }
         });
         let mut waivers = Vec::with_capacity(links.len());
-        let mut all = true;
+        let (mut all, mut refusals) = (true, BTreeMap::new());
         for (link, answer) in join_all(asked).await {
             match answer {
                 Ok(node_frame::Body::Waiver(answer)) if self.is_waiver(id, key, link, &answer) => {
@@ -123,13 +124,16 @@ impl Requests {
                     all &= !is_member(link);
                 }
                 Err(CallError::Refused(failure)) if failure.code() == FailureCode::Conflict => {
-                    return WaiverOutcome::MayBeSigned(link.index());
+                    refusals.insert(link.index(), failure);
                 }
                 Err(error) => {
                     tracing::info!(request = %id, node = link.index(), %error, "no non-signing commitment from this node");
                     all &= !is_member(link);
                 }
             }
+        }
+        if !refusals.is_empty() {
+            return WaiverOutcome::MayBeSigned(refusals);
         }
         if all { WaiverOutcome::Waived(waivers) } else { WaiverOutcome::Unknown }
     }

@@ -48,7 +48,7 @@ impl Requests {
         let decided = if intake.kind.is_some() {
             self.submit_payload(&policy, &intake, judge, now_ms).await?
         } else {
-            let row = intake.row(&policy, self.config.limits.live_requests);
+            let row = intake.row(&policy, self.live_bound(None));
             let decided = self.store.submit(row, judge, self.reach(&intake.key), now_ms);
             decided.await.map_err(from_store)?
         };

@@ -3,10 +3,16 @@
 //! A transfer's request stays announced for as long as an attempt may be signed. It is evaluated,
 //! approved and expired like any other, but never signed itself.
 
-use std::sync::Arc;
+use std::{
+    sync::{Arc, PoisonError},
+    time::{Duration, Instant},
+};
+
+use futures_util::future::join_all;
 
 use quorate_policy::{
     chain::Chain,
+    evaluate::Code,
     governance::Installed,
     internal::{
         format_amount,
@@ -30,6 +36,13 @@ mod reports;
 mod rounds;
 
 pub(super) use self::feed::TransferFeed;
+
+/// The pause between evaluations of all transfers of a wallet: the least, and that per transfer.
+/// They occupy the store's only writer, and a relayer can cause them at will.
+const WALLET_CHECK_PAUSE: (Duration, Duration) =
+    (Duration::from_secs(1), Duration::from_millis(10));
+/// The number of those evaluations that run at once.
+const WALLET_CHECK_BATCH: usize = 32;
 
 /// Returns a transfer's amount with its unit; empty for any other request.
 fn amount_text(policy: &Installed, intake: &Intake) -> String {
@@ -100,7 +113,7 @@ impl Requests {
         if is_by_passkey && is_new().await {
             self.governance.record_initiator_sign_count(&intake.signed).await?;
         }
-        let row = intake.row(policy, self.config.limits.live_requests);
+        let row = intake.row(policy, self.live_bound(intake.kind));
         let decided = self.transfers.submit(row, amount_text(policy, intake), judge, now_ms);
         let decided = decided.await.map_err(from_store)?;
         if !is_attempt || decided.record.state != State::Denied {
@@ -113,7 +126,38 @@ impl Requests {
         // Ready transfers are not evaluated periodically, so this is how one learns that a limit is
         // used up, that signing is frozen or that an approval has expired.
         let stale = intake.embedded.iter().filter(|record| is_ready(&record.status));
-        futures_util::future::join_all(stale.map(|record| self.reevaluate(record.id))).await;
+        join_all(stale.map(|record| self.reevaluate(record.id))).await;
+        let shared = [Code::Limit, Code::Frozen].map(Code::as_str);
+        let status = &decided.record.status;
+        if status.reasons.iter().any(|reason| shared.contains(&reason.code.as_str())) {
+            self.reevaluate_wallet(&status.wallet);
+        }
         Ok(decided)
+    }
+
+    /// Evaluates the ready transfers of a wallet again, in the background. Otherwise the relayer
+    /// would try each of them, and every denied attempt costs its transfer a round.
+    fn reevaluate_wallet(self: &Arc<Self>, wallet: &str) {
+        let mut next = self.next_wallet_check.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = Instant::now();
+        next.retain(|_, at| *at > now);
+        if next.contains_key(wallet) {
+            return;
+        }
+        let is_due = |status: &v1::RequestStatus| status.wallet == wallet && is_ready(status);
+        let ready: Vec<RequestId> = self
+            .live()
+            .iter()
+            .filter_map(|(id, live)| is_due(&live.record.status).then_some(*id))
+            .collect();
+        let (least, each) = WALLET_CHECK_PAUSE;
+        let pause = each.saturating_mul(u32::try_from(ready.len()).unwrap_or(u32::MAX)).max(least);
+        next.insert(wallet.to_owned(), now.checked_add(pause).unwrap_or(now));
+        let requests = Arc::clone(self);
+        self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(async move {
+            for batch in ready.chunks(WALLET_CHECK_BATCH) {
+                join_all(batch.iter().map(|id| requests.reevaluate(*id))).await;
+            }
+        }));
     }
 }

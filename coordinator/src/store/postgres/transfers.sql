@@ -5,7 +5,7 @@ CREATE TABLE transfer (
     number BIGINT NOT NULL,
     wallet TEXT NOT NULL,
     state TEXT NOT NULL,
-    created_ms BIGINT NOT NULL,
+    state_since_ms BIGINT NOT NULL,
     updated_ms BIGINT NOT NULL,
     changed BIGINT NOT NULL,
     closes_ms BIGINT,
@@ -59,3 +59,16 @@ CREATE TABLE balance (
     PRIMARY KEY (wallet, child, asset)
 );
 CREATE INDEX balance_main ON balance (wallet, asset) WHERE child = -1;
+
+-- Restarts the payment index, which fills `request_hash` for existing requests.
+UPDATE payment_index_mark SET seq = -1;
+
+-- An earlier build would deny or expire a transfer whose attempt is signed, and callers refund such requests.
+CREATE FUNCTION quorate_protect_transfer() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+    IF EXISTS (SELECT 1 FROM transfer WHERE id = NEW.id) THEN
+        RAISE EXCEPTION 'this build does not support transfers; upgrade this coordinator';
+    END IF;
+    RETURN NEW;
+END $$;
+CREATE TRIGGER transfer_protected BEFORE UPDATE OF state ON request FOR EACH ROW
+    WHEN (current_setting('quorate.transfers', true) IS DISTINCT FROM 'on') EXECUTE FUNCTION quorate_protect_transfer();

@@ -5,7 +5,7 @@ CREATE TABLE transfer (
     number INTEGER NOT NULL,
     wallet TEXT NOT NULL,
     state TEXT NOT NULL,
-    created_ms INTEGER NOT NULL,
+    state_since_ms INTEGER NOT NULL,
     updated_ms INTEGER NOT NULL,
     changed INTEGER NOT NULL,
     closes_ms INTEGER,
@@ -59,3 +59,6 @@ CREATE TABLE balance (
     PRIMARY KEY (wallet, child, asset)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX balance_main ON balance (wallet, asset) WHERE child = -1;
+
+-- Restarts the payment index, which fills `request_hash` for existing requests.
+UPDATE payment_index_mark SET seq = -1;

@@ -75,12 +75,12 @@ pub(in crate::store) fn submit(
             return Ok(refused(row.record, reasons));
         }
     }
-    // Open transfers count as live requests, and only their attempts let them end.
-    if !matches!(payload, Some(Payload::Attempt(_))) && count_live(db)? >= new.live_bound {
-        return Err(StoreError::Full {
-            what: "the number of live requests",
-            bound: new.live_bound,
-        });
+    if new.live_bound < usize::MAX && count_live(db)? >= new.live_bound {
+        let what = match payload {
+            Some(Payload::Transfer(_)) => "the number of open transfers",
+            _ => "the number of live requests",
+        };
+        return Err(StoreError::Full { what, bound: new.live_bound });
     }
     insert(db, &row)?;
     let verdict = ask(db, new.id, judge, (now_ms, now_ms), &[], false)?;
@@ -192,13 +192,13 @@ pub(super) fn advance(db: &dyn Database, id: RequestId, step: Move) -> Result<Re
     }
     save(db, &mut record, step.now_ms)?;
     trail::append(db, step.event.as_str(), Some(id), &detail, step.now_ms)?;
-    let released = signed.filter(|_| next == State::Released);
+    // The payment index adds the hashes of raw requests, so that their release does not wait.
+    let released = signed.filter(|_| next == State::Released && payload.is_some());
     match (released.and_then(|it| hashes::of(it.intent(), &record.status.signed_tx)), payload) {
-        (Some(hash), Some(Payload::Attempt(attempt))) if !attempt.claims.is_empty() => {
+        (Some(hash), Some(Payload::Attempt(attempt))) => {
             transfers::on_attempt_signed(db, id, attempt, &hash, step.now_ms)?;
         }
-        (Some(hash), _) => hashes::record(db, id, &hash)?,
-        (None, _) => transfers::on_request_changed(db, &record, payload, step.now_ms)?,
+        _ => transfers::on_request_changed(db, &record, payload, step.now_ms)?,
     }
     Ok(record)
 }

@@ -23,6 +23,7 @@ pub(super) mod admission;
 pub(in crate::store) mod balances;
 pub(super) mod closing;
 mod events;
+pub(in crate::store) mod history;
 pub(in crate::store) mod lists;
 pub(in crate::store) mod reports;
 pub(in crate::store) mod rounds;
@@ -58,13 +59,18 @@ fn read(
     id: RequestId,
     intents: Intents,
 ) -> Result<Option<TransferRecord>, StoreError> {
-    let sql = "SELECT state, updated_ms, closes_ms, progress FROM transfer WHERE id = ?";
-    let Some(mut row) = db.row(sql, params![id.as_bytes()])? else {
+    let sql = format!(
+        "SELECT state, updated_ms, closes_ms, progress, {} FROM transfer WHERE id = ?",
+        history::COMPLETE_SINCE
+    );
+    let Some(mut row) = db.row(&sql, params![id.as_bytes()])? else {
         return Ok(None);
     };
     let request = requests::load_shown(db, id)?;
     let signed = SignedIntent::decode(&request.status.signed_intent).map_err(|_| UNREADABLE)?;
     let mut transfer = TransferRecord {
+        predates_history: signed.intent().created_ms.min(request.status.created_ms)
+            < row.count(4)?,
         request,
         state: TransferState::parse(&row.take::<String>(0)?).ok_or(UNREADABLE)?,
         payment: TransferIntent::decode(&signed.intent().raw_tx).map_err(|_| UNREADABLE)?,
@@ -158,7 +164,9 @@ pub(super) fn on_attempt_signed(
     for claim in &attempt.claims {
         let transfer = RequestId::from_bytes(claim.transfer.digest());
         hashes::record(db, transfer, hash)?;
-        save(db, &mut load(db, transfer)?, Some(id), now_ms)?;
+        if let Some(mut transfer) = find(db, transfer)? {
+            save(db, &mut transfer, Some(id), now_ms)?;
+        }
     }
     Ok(())
 }
@@ -175,7 +183,7 @@ fn save(
     if let Some(needs) = transfer.request.status.needs.as_ref().filter(|it| it.expires_ms > 0) {
         transfer.progress.expires_ms = needs.expires_ms;
     }
-    if !before.is_terminal() {
+    if !before.is_terminal() || transfer.progress.is_disputed {
         rounds::apply_retries(db, transfer, now_ms)?;
         let last_round = transfer.round_at(MAX_ROUNDS.saturating_sub(1));
         if last_round.is_some_and(|round| round.is_unpaid) && transfer.accepts_attempts() {
@@ -193,23 +201,24 @@ fn save(
         state if state.is_terminal() && state != before => Some(changed),
         state if state.is_terminal() => transfer.closes_ms,
         TransferState::Unknown if !transfer.accepts_attempts() => {
-            transfer.closes_ms.or_else(|| Some(now_ms.saturating_add(UNKNOWN_MS)))
+            let known = transfer.closes_ms.filter(|_| before == TransferState::Unknown);
+            known.or_else(|| Some(now_ms.saturating_add(UNKNOWN_MS)))
         }
         _ => None,
     };
-    let needs_waivers = transfer.state == TransferState::Void && !transfer.progress.is_waived;
     let waive_until_ms = transfer.request.expires_ms.saturating_add(REMEMBERED_MS);
     db.change(
         "UPDATE transfer SET state = ?, updated_ms = ?, changed = ?, closes_ms = ?, waive_until_ms = ?, transaction_hash = ?, \
-         progress = ? WHERE id = ?",
+         progress = ?, state_since_ms = coalesce(?, state_since_ms) WHERE id = ?",
         params![
             transfer.state.as_str(),
             to_sql(transfer.updated_ms)?,
             to_sql(changed)?,
             transfer.closes_ms.map(to_sql).transpose()?,
-            needs_waivers.then(|| to_sql(waive_until_ms)).transpose()?,
+            transfer.needs_waivers().then(|| to_sql(waive_until_ms)).transpose()?,
             transfer.transaction_hash(),
             transfer.progress.encode_to_vec(),
+            (transfer.state != before).then(|| to_sql(now_ms)).transpose()?,
             transfer.request.id.as_bytes()
         ],
     )?;

@@ -3,9 +3,9 @@
 use prost::{Message as _, bytes::Bytes};
 use quorate_policy::{
     intent::SignedIntent,
-    internal::transfers::{Payload, TransferIntent},
+    internal::transfers::{Payload, PayloadKind, TransferIntent},
 };
-use quorate_proto::v1::{self, RequestState};
+use quorate_proto::v1::{self, FailureCode, RequestState};
 
 use super::{Outcome, TransferState};
 use crate::{
@@ -16,6 +16,11 @@ use crate::{
 /// Returns the payload of an encoded signed intent; `None` for a raw request.
 pub(crate) fn payload_of(signed_intent: &[u8]) -> Option<Payload> {
     Payload::decode(&SignedIntent::decode(signed_intent).ok()?.intent().raw_tx).ok()?
+}
+
+/// Returns whether a request is a transfer, attempt or retry; `None` for a raw request.
+pub(crate) fn kind_of(request: &Record) -> Option<PayloadKind> {
+    PayloadKind::of(&SignedIntent::decode(&request.status.signed_intent).ok()?.intent().raw_tx)
 }
 
 /// Returns whether a request is a transfer or retry that meets every condition of the policy. Any
@@ -70,6 +75,15 @@ pub(crate) struct Progress {
     /// Whether all members of the key have committed never to sign the transfer.
     #[prost(bool, tag = "9")]
     pub(crate) is_waived: bool,
+    /// Whether the nodes may have signed it although this store has no such attempt.
+    #[prost(bool, tag = "10")]
+    pub(crate) is_disputed: bool,
+    /// The number of its `transfer-report` events.
+    #[prost(uint32, tag = "11")]
+    pub(crate) report_events: u32,
+    /// The number of its `payment-sent` and `payment-unknown` events that reports caused.
+    #[prost(uint32, tag = "12")]
+    pub(crate) reported_payment_events: u32,
 }
 
 /// An attempt or a retry of a transfer.
@@ -100,6 +114,8 @@ pub struct TransferRecord {
     pub(crate) updated_ms: u64,
     /// The time from which relayers no longer get it, Unix milliseconds.
     pub(crate) closes_ms: Option<u64>,
+    /// Whether it is older than the store's history, which may therefore lack attempts.
+    pub(crate) predates_history: bool,
     pub(crate) progress: Progress,
     /// Oldest first.
     pub(crate) attempts: Vec<Link>,
@@ -140,6 +156,25 @@ impl TransferRecord {
     /// Returns the attempts for which a node may have released a share.
     pub(crate) fn possibly_signed(&self) -> impl Iterator<Item = &Link> {
         self.attempts.iter().filter(|attempt| attempt.may_be_signed)
+    }
+
+    /// Returns whether attempts that this store lacks may have paid it: the store was lost or
+    /// restored, or the nodes know another request with its idempotency key.
+    pub(crate) fn may_have_lost_attempts(&self) -> bool {
+        let is_conflict = |attempt: &Link| {
+            attempt.status.failure.as_ref().is_some_and(|it| it.code() == FailureCode::Conflict)
+        };
+        // A released attempt shows that the nodes know the key as this transfer's.
+        let is_refused = self.attempts.iter().any(is_conflict)
+            && self.attempts.iter().all(|attempt| attempt.state != State::Released);
+        !self.progress.is_waived
+            && (self.predates_history || self.progress.is_disputed || is_refused)
+    }
+
+    /// Returns whether the nodes have yet to confirm that it ended without a signature.
+    pub(crate) fn needs_waivers(&self) -> bool {
+        let is_answered = self.progress.is_waived || self.progress.is_disputed;
+        !is_answered && !self.accepts_attempts() && self.possibly_signed().next().is_none()
     }
 
     /// Returns the attempts that may pay the transfer, or may have paid it.

@@ -62,7 +62,7 @@ impl TransferState {
         Self::ALL.into_iter().find(|state| state.as_str() == name)
     }
 
-    /// Returns whether the state never changes again.
+    /// Returns whether the transfer has ended. Only the nodes can still dispute `void`.
     #[must_use]
     pub const fn is_terminal(self) -> bool {
         matches!(self, Self::Final | Self::Void | Self::Failed)
@@ -124,7 +124,9 @@ impl Outcome {
 impl TransferRecord {
     /// Computes the state. Time is no input, so no timeout leads to `failed` or `void`.
     pub(crate) fn derive_state(&self) -> TransferState {
-        let is_settled = !self.accepts_attempts() && self.payable().next().is_none();
+        let is_settled = !self.accepts_attempts()
+            && self.payable().next().is_none()
+            && !self.may_have_lost_attempts();
         let round = self.round();
         let is_signed = self.payable().any(|it| it.round == round && it.state == State::Released);
         match self.chain_outcome() {
@@ -148,6 +150,7 @@ impl TransferRecord {
             TransferState::Unknown if self.chain_outcome() == Some(Outcome::Unpaid) => {
                 Source::Relayer
             }
+            TransferState::Unknown if self.progress.is_disputed => Source::Nodes,
             TransferState::Failed => Source::Observers,
             TransferState::Void if self.progress.is_waived => Source::Nodes,
             _ => Source::Coordinator,

@@ -21,6 +21,9 @@ fn describe_problem(problem: &str) -> (&'static str, &'static str) {
         "reverted" => ("the transaction reverted", CHECK_RELAYER),
         "no_token_transfer" => ("the token did not transfer the amount", CHECK_RELAYER),
         "conflict_key_used" => ("another transaction used its nonce or coin", CHECK_RELAYER),
+        "nonce_gap" => {
+            ("an earlier nonce is unused", "Send or cancel the request that holds that nonce")
+        }
         "expired" => ("the transaction expired", CHECK_RELAYER),
         "attempts_exhausted" => ("all attempts of this round are used", CHECK_RELAYER),
         _ => ("it gave no known reason", CHECK_RELAYER),
@@ -95,13 +98,25 @@ impl TransferRecord {
                 let problem = describe_problem(chain_state.map_or("", |it| &it.problem)).0;
                 format!("The relayer reports it as unpaid ({problem}), which nobody has confirmed")
             }
+            (TransferState::Unknown, Source::Nodes) => {
+                "The nodes may have signed a payment under its idempotency key, of which the coordinator has no record"
+                    .to_owned()
+            }
+            (TransferState::Unknown, _) if self.may_have_lost_attempts() => {
+                "It accepts no more attempts, and the coordinator's store may lack one that was signed"
+                    .to_owned()
+            }
             (TransferState::Unknown, _) => {
                 "It accepts no more attempts, and an earlier one may still be paid".to_owned()
             }
         };
         if let Some(report) = self.blocked() {
             text.push_str("; the relayer cannot proceed: ");
-            text.push_str(describe_problem(&report.problem).0);
+            // Without `unpaid`, the relayer does not know which transaction used it.
+            text.push_str(match report.problem.as_str() {
+                "conflict_key_used" => "its nonce or coin is in use, and it may be paid",
+                problem => describe_problem(problem).0,
+            });
         }
         text.push('.');
         text
@@ -124,6 +139,9 @@ impl TransferRecord {
             TransferState::Unknown if self.accepts_attempts() => {
                 "Check its transactions on the chain, and retry this transfer if none paid"
                     .to_owned()
+            }
+            TransferState::Unknown if self.may_have_lost_attempts() => {
+                "Search the nodes' audit logs and the chain for its payment".to_owned()
             }
             TransferState::Unknown => {
                 return format!(

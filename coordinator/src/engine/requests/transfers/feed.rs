@@ -28,7 +28,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 const OPEN: Figure = Figure::gauge("transfers_open", "Transfers that have not ended, by state");
 const OLDEST: Figure = Figure::gauge(
     "transfer_oldest_seconds",
-    "Time since the oldest open transfer in a state was submitted",
+    "Longest time for which an open transfer has been in a state",
 );
 const ENDED: Figure = Figure::counter(
     "transfers_ended",
@@ -103,14 +103,16 @@ impl Requests {
             *self.feed.open.lock().unwrap_or_else(PoisonError::into_inner) = open;
         }
         let (changes, counter) = self.transfers.changes(since).await?;
-        let mut void = Vec::new();
+        let mut unsigned = Vec::new();
         for change in &changes {
             if change.is_request_final && self.peek(change.id).is_some() {
                 self.refresh(change.id).await;
             }
             if let Some(state) = change.ended_as.filter(|_| self.store.leads()) {
                 self.feed.ended.count(state);
-                void.extend((state == TransferState::Void).then_some(change.id));
+            }
+            if change.needs_waivers && self.store.leads() {
+                unsigned.push(change.id);
             }
             if let Some(watcher) = self.feed.watchers().get(&change.id) {
                 watcher.send_replace(());
@@ -119,9 +121,9 @@ impl Requests {
         if !changes.is_empty() {
             self.feed.any.send_replace(());
         }
-        if !void.is_empty() {
+        if !unsigned.is_empty() {
             let requests = Arc::clone(self);
-            self.tasks.spawn(async move { requests.confirm_void(void).await });
+            self.tasks.spawn(async move { requests.confirm_void(unsigned).await });
         }
         Ok(counter)
     }

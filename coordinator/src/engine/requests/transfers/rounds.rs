@@ -10,6 +10,7 @@ use quorate_policy::{
     internal::transfers::{SignedObservation, observations_end_round, observer_key, relayer_of},
 };
 use quorate_proto::{
+    convert::KEY_TAKEN_HINT,
     internal::waivers::WaiverSubject,
     link::Waiver,
     v1::{self, Failure, FailureCode},
@@ -22,7 +23,7 @@ use crate::{
     state::State,
     store::{
         RequestId, StoreError,
-        transfers::{Outcome, TransferRecord},
+        transfers::{NodeConfirmation, Outcome, TransferRecord},
     },
 };
 
@@ -34,6 +35,12 @@ fn is_by_observer(policy: &Installed, signed: &SignedObservation) -> bool {
 fn may_be_signed() -> Failure {
     Failure::new(FailureCode::Conflict, "a node may have released a share in this round")
         .hint("keep the round's conflict key; only a retry or observers can end the round")
+}
+
+/// Returns whether a node refused its commitment because of a share or an idempotency key. It also
+/// refuses after a change of members, which says nothing against the coordinator's record.
+fn suggests_payment(refusal: &Failure) -> bool {
+    refusal.hint == KEY_TAKEN_HINT || refusal.message.contains("may have been released")
 }
 
 fn member_unavailable() -> Failure {
@@ -144,7 +151,7 @@ impl Requests {
         Ok(())
     }
 
-    /// Asks the nodes to commit never to sign these void transfers.
+    /// Asks the nodes to commit never to sign these transfers, which ended unsigned.
     pub(in crate::engine::requests) async fn confirm_void(&self, ids: Vec<RequestId>) {
         for id in ids {
             if self.stopping.is_cancelled() {
@@ -167,15 +174,23 @@ impl Requests {
     async fn confirm_one_void(&self, id: RequestId) -> Result<(), StoreError> {
         let transfer = self.transfers.transfer(id).await?;
         let subject = WaiverSubject { signed: transfer.signed, round: None };
-        let waivers = match self.waivers_of_members(&subject).await {
+        let answer = match self.waivers_of_members(&subject).await {
             WaiverOutcome::Unknown => return Ok(()),
-            WaiverOutcome::Waived(waivers) => Some(waivers),
-            WaiverOutcome::MayBeSigned(node) => {
-                tracing::warn!(request = %id, node, "a node cannot confirm that a void transfer is unsigned");
-                None
+            WaiverOutcome::Waived(waivers) => NodeConfirmation::Unsigned(waivers),
+            WaiverOutcome::MayBeSigned(refusals) => {
+                let nodes = refusals.keys();
+                tracing::warn!(request = %id, ?nodes, "nodes cannot confirm that a transfer is unsigned");
+                // Fewer than a threshold cannot have signed, so a hostile node disputes nothing.
+                let key = self.key_lifecycle.keys().get(&subject.signed.intent().key_id);
+                let threshold = key.map_or(1, |key| key.package.params().threshold());
+                if refusals.values().filter(|it| suggests_payment(it)).count() >= threshold.into() {
+                    NodeConfirmation::Disputed
+                } else {
+                    NodeConfirmation::Incomplete
+                }
             }
         };
-        self.transfers.waive_transfer(id, waivers, clock::now_ms()).await?;
+        self.transfers.waive_transfer(id, answer, clock::now_ms()).await?;
         self.feed.notify();
         Ok(())
     }

@@ -38,8 +38,6 @@ pub(super) struct Entry {
     transfers: Vec<[Value; 7]>,
     /// Conflict keys that an earlier build did not record at submission.
     conflict_keys: Vec<[u8; 32]>,
-    /// The hash of its signed transaction, which an earlier build did not record.
-    transaction_hash: Option<String>,
 }
 
 /// Gathers the entries of one batch.
@@ -49,17 +47,40 @@ pub(super) struct Gatherer<'a> {
     policies: BTreeMap<Bytes, Option<Document>>,
     bytes: usize,
     pub(super) entries: Vec<Entry>,
+    /// The transaction hashes of released requests.
+    pub(super) hashes: BTreeMap<RequestId, String>,
 }
 
 impl<'a> Gatherer<'a> {
     pub(super) fn new(db: &'a dyn Database, keys: &'a KeyFinder) -> Self {
-        Self { db, keys, policies: BTreeMap::new(), bytes: 0, entries: Vec::new() }
+        let (policies, hashes) = Default::default();
+        Self { db, keys, policies, bytes: 0, entries: Vec::new(), hashes }
     }
 
     pub(super) fn is_full(&self) -> bool {
         let transfers: usize =
             self.entries.iter().map(|one| one.transfers.len().max(one.conflict_keys.len())).sum();
         self.entries.len() >= usize::from(BATCH.0) || self.bytes >= BATCH.1 || transfers >= BATCH.2
+    }
+
+    /// Adds the transaction hash of a request that has been released. A transfer already has those
+    /// of its attempts.
+    pub(super) fn add_hash(&mut self, id: RequestId) -> Result<(), StoreError> {
+        if self.hashes.contains_key(&id) {
+            return Ok(());
+        }
+        let sql = "SELECT signed_intent, detail FROM request WHERE id = ?1 \
+             AND NOT EXISTS (SELECT 1 FROM transfer_link WHERE linked = ?1)";
+        let Some(mut row) = self.db.row(sql, params![id.as_bytes()])? else {
+            return Ok(());
+        };
+        let bytes: Vec<u8> = row.take(0)?;
+        self.bytes = self.bytes.saturating_add(bytes.len());
+        let status = v1::RequestStatus::decode(row.take::<Bytes>(1)?).unwrap_or_default();
+        let signed = SignedIntent::decode(&bytes).ok();
+        let hash = signed.and_then(|signed| hashes::of(signed.intent(), &status.signed_tx));
+        self.hashes.extend(hash.map(|hash| (id, hash)));
+        Ok(())
     }
 
     /// Adds a request, unless it is archived or deleted, or an attempt or retry of a transfer. An
@@ -78,18 +99,14 @@ impl<'a> Gatherer<'a> {
         let (number, created_ms) = (row.take(0)?, row.take(1)?);
         let bytes: Vec<u8> = row.take(4)?;
         self.bytes = self.bytes.saturating_add(bytes.len());
-        let (chain, note, decoded, transaction_hash) = match SignedIntent::decode(&bytes) {
+        let (chain, note, decoded) = match SignedIntent::decode(&bytes) {
             Ok(signed) => {
                 let status = v1::RequestStatus::decode(row.take::<Bytes>(5)?).unwrap_or_default();
                 self.read_policy(&status.policy_hash)?;
                 let intent = signed.intent();
                 let decoded = self.decode(intent, &status.policy_hash);
-                (
-                    intent.chain.clone(),
-                    intent.note.clone(),
-                    decoded,
-                    hashes::of(intent, &status.signed_tx),
-                )
+                self.hashes.extend(hashes::of(intent, &status.signed_tx).map(|hash| (id, hash)));
+                (intent.chain.clone(), intent.note.clone(), decoded)
             }
             Err(_) => Default::default(),
         };
@@ -123,7 +140,6 @@ impl<'a> Gatherer<'a> {
             terms: words.into_iter().map(term).collect(),
             transfers: (0..).zip(transfers).map(transfer).collect(),
             conflict_keys,
-            transaction_hash,
         });
         Ok(())
     }
@@ -163,9 +179,6 @@ pub(super) fn insert(db: &dyn Database, entries: Vec<Entry>) -> Result<(), Store
             params![entry.chain, entry.note, count, entry.id.as_bytes(), entry.number, entry.created_ms],
         )?;
         if added == 1 {
-            if let Some(hash) = &entry.transaction_hash {
-                hashes::record(db, entry.id, hash)?;
-            }
             terms.extend(entry.terms);
             transfers.extend(entry.transfers);
         }

@@ -2,17 +2,19 @@
 //! coordinators of every build write in commit order. Older requests are backfilled from the
 //! request table, newest first.
 
+use std::collections::BTreeMap;
+
 use super::{
     entry::{self, BATCH, Entry, Gatherer},
     insist_on_indexes, start_of,
 };
 use crate::store::{
-    StoreError,
+    RequestId, StoreError,
     lists::Place,
     runner::Runner,
     search::{Indexed, KeyFinder},
     sql::{Database, params},
-    steps::{pages::bound, trail},
+    steps::{hashes, pages::bound, trail},
 };
 
 /// With more unread events than this, indexing restarts at the newest request, so that searches do
@@ -30,6 +32,7 @@ struct Batch {
     before: Mark,
     after: Mark,
     entries: Vec<Entry>,
+    hashes: BTreeMap<RequestId, String>,
     indexed: Indexed,
 }
 
@@ -82,20 +85,23 @@ fn gather(db: &dyn Database, keys: &KeyFinder) -> Result<Batch, StoreError> {
     } else {
         Indexed::Newest
     };
-    Ok(Batch { before, after, entries: gatherer.entries, indexed })
+    Ok(Batch { before, after, entries: gatherer.entries, hashes: gatherer.hashes, indexed })
 }
 
-/// Gathers the requests submitted after event `seq`. Returns the event at which it stopped, or
-/// `None` if it read all.
+/// Gathers the requests submitted or released after event `seq`. Returns the event at which it
+/// stopped, or `None` if it read all.
 fn newer(
     db: &dyn Database,
     gatherer: &mut Gatherer<'_>,
     seq: i64,
 ) -> Result<Option<i64>, StoreError> {
-    let sql =
-        "SELECT seq, request FROM event WHERE seq > ? AND kind = 'submit' ORDER BY seq LIMIT ?";
+    let sql = "SELECT seq, request, kind FROM event WHERE seq > ? AND kind IN ('submit', 'release') ORDER BY seq LIMIT ?";
     for (count, mut row) in (1..).zip(db.rows(sql, params![seq, BATCH.0])?) {
-        gatherer.add(row.take(1)?)?;
+        if row.take::<String>(2)? == "submit" {
+            gatherer.add(row.take(1)?)?;
+        } else {
+            gatherer.add_hash(row.take(1)?)?;
+        }
         if gatherer.is_full() || BATCH.0 == count {
             return row.take(0);
         }
@@ -131,6 +137,7 @@ fn write(db: &dyn Database, batch: Batch) -> Result<Indexed, StoreError> {
         return Ok(if is_behind { Indexed::Behind } else { Indexed::Newest });
     }
     entry::insert(db, batch.entries)?;
+    batch.hashes.iter().try_for_each(|(id, hash)| hashes::record(db, *id, hash))?;
     let Mark { seq, back_to } = batch.after;
     db.change(
         "UPDATE payment_index_mark SET seq = ?, created_ms = ?, number = ?",

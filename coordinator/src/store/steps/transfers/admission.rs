@@ -162,7 +162,7 @@ pub(in crate::store::steps) fn insert(
                 ..Progress::default()
             };
             db.change(
-                "INSERT INTO transfer (id, number, wallet, state, created_ms, updated_ms, changed, progress) \
+                "INSERT INTO transfer (id, number, wallet, state, state_since_ms, updated_ms, changed, progress) \
                  SELECT id, rowid, wallet, ?, created_ms, created_ms, 1, ? FROM request WHERE id = ?",
                 params![
                     TransferState::Waiting.as_str(),

@@ -24,7 +24,9 @@ const CHECK_TRANSFER: &str = "read the transfer's status before you refund it or
 
 /// Returns the state in which a transfer's request ends; `None` if nothing may have been signed.
 fn signed_end(transfer: &TransferRecord) -> Option<State> {
-    transfer.possibly_signed().next()?;
+    if transfer.possibly_signed().next().is_none() && !transfer.may_have_lost_attempts() {
+        return None;
+    }
     let is_released = transfer.payable().any(|attempt| attempt.state == State::Released);
     Some(if is_released { State::Released } else { State::Failed })
 }
@@ -103,6 +105,20 @@ pub(super) fn end_after_last_round(
     let end = signed_end(transfer).unwrap_or(State::Denied);
     transfer.request.status.reasons = reason(EXHAUSTED, "the transfer has used all its rounds");
     close(db, &mut transfer.request, end, "last-round", now_ms)?;
+    requests::save(db, &mut transfer.request, now_ms)
+}
+
+/// Takes back the denial, cancellation or expiry of a transfer that the nodes may have signed.
+pub(super) fn dispute(
+    db: &dyn Database,
+    transfer: &mut TransferRecord,
+    now_ms: u64,
+) -> Result<(), StoreError> {
+    transfer.progress.is_disputed = true;
+    if transfer.request.state == State::Failed {
+        return Ok(());
+    }
+    close(db, &mut transfer.request, State::Failed, "disputed", now_ms)?;
     requests::save(db, &mut transfer.request, now_ms)
 }
 

@@ -7,8 +7,12 @@ use serde_json::{Value, json};
 use super::{Database, RequestId, StoreError};
 use crate::store::{
     steps::trail,
-    transfers::{TransferRecord, TransferState},
+    transfers::{Source, TransferRecord, TransferState},
 };
+
+/// The most events of one kind that a relayer's reports cause for one transfer. Each goes to the
+/// audit log and to webhooks, and a relayer can change its report without end.
+pub(super) const MAX_REPORTED: u32 = 64;
 
 /// Logs the payment events between the state `before` and the current one. `signed` is an attempt
 /// that has just been released.
@@ -26,6 +30,14 @@ pub(super) fn log_changes(
         transfer.obstacle().request_id.clone()
     };
     let logged = core::mem::replace(&mut transfer.progress.awaiting_approval, awaited.clone());
+    // The first report may already be `included` or `final`.
+    let is_sent = state == TransferState::Sent || (state.is_broadcast() && !before.is_broadcast());
+    let mut is_logged = state != before && (is_sent || state == TransferState::Unknown);
+    if is_logged && !state.is_terminal() && transfer.vouched_by() == Source::Relayer {
+        let count = &mut transfer.progress.reported_payment_events;
+        is_logged = *count < MAX_REPORTED;
+        *count = count.saturating_add(1);
+    }
     let transfer = &*transfer;
     let log = |event: &str, extra: Value| {
         let detail = detail(transfer, before, extra);
@@ -47,14 +59,10 @@ pub(super) fn log_changes(
             log(event, json!({ "transaction_hash": hash, "replaced_hash": replaced }))?;
         }
     }
-    if state == before {
-        return Ok(());
+    if is_logged {
+        log(if is_sent { "payment-sent" } else { "payment-unknown" }, json!({}))?;
     }
-    // The first report may already be `included` or `final`.
-    if state == TransferState::Sent || (state.is_broadcast() && !before.is_broadcast()) {
-        log("payment-sent", json!({}))?;
-    }
-    if state.is_terminal() || state == TransferState::Unknown {
+    if state != before && state.is_terminal() {
         log(&format!("payment-{}", state.as_str()), json!({}))?;
     }
     Ok(())

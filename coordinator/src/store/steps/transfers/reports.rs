@@ -5,7 +5,9 @@ use quorate_policy::internal::deposit::wallet_id;
 use quorate_proto::v1;
 use serde_json::json;
 
-use super::{Database, RequestId, StoreError, balances, find, params, save, to_sql};
+use super::{
+    Database, RequestId, StoreError, balances, events::MAX_REPORTED, find, params, save, to_sql,
+};
 use crate::store::{
     steps::trail,
     transfers::{NewReport, Outcome, TransferRecord},
@@ -71,7 +73,9 @@ fn store_part(
     }
     let known = transfer.progress.report.as_ref();
     if known.is_none_or(|known| (&known.outcome, &known.problem) != (&part.outcome, &part.problem))
+        && transfer.progress.report_events < MAX_REPORTED
     {
+        transfer.progress.report_events = transfer.progress.report_events.saturating_add(1);
         let detail = json!({
             "relayer": report.relayer,
             "round": round,

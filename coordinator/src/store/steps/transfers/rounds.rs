@@ -15,7 +15,7 @@ use crate::{
     state::State,
     store::{
         steps::trail,
-        transfers::{Outcome, TransferRecord, TransferState, is_ready},
+        transfers::{NodeConfirmation, Outcome, TransferRecord, is_ready},
     },
 };
 
@@ -46,7 +46,14 @@ pub(super) fn apply_retries(
         withdrawn.filter(|_| transfer.possibly_signed().all(|it| it.round < round))
     {
         transfer.update_round(previous, |round| (round.end, round.retry) = Default::default());
-        return log_round(db, transfer, "retry-withdrawn", now_ms);
+        log_round(db, transfer, "retry-withdrawn", now_ms)?;
+        // Observers may have confirmed that round since, and they do not repeat it.
+        let Some(observed) = transfer.round_at(previous).filter(|round| round.is_unpaid) else {
+            return Ok(());
+        };
+        let all = observed.observations.iter().filter_map(|it| SignedObservation::decode(it).ok());
+        let evidence = RoundEnd::Observed(all.collect());
+        return end_unpaid(db, transfer, (previous, &evidence), now_ms);
     }
     let mut retries = transfer.retries.iter();
     let approved = retries.find(|retry| retry.round == round && is_ready(&retry.status));
@@ -149,19 +156,23 @@ pub(in crate::store) fn unwaived(
 pub(in crate::store) fn waive_transfer(
     db: &dyn Database,
     id: RequestId,
-    waivers: Option<&[Bytes]>,
+    answer: &NodeConfirmation,
     now_ms: u64,
 ) -> Result<(), StoreError> {
-    let is_due = |it: &TransferRecord| it.state == TransferState::Void && !it.progress.is_waived;
-    let Some(mut transfer) = find(db, id)?.filter(is_due) else {
+    let Some(mut transfer) = find(db, id)?.filter(TransferRecord::needs_waivers) else {
         return Ok(());
     };
-    let Some(waivers) = waivers else {
-        let sql = "UPDATE transfer SET waive_until_ms = NULL WHERE id = ?";
-        return db.change(sql, params![id.as_bytes()]).map(drop);
-    };
-    transfer.progress.is_waived = true;
-    let detail = json!({ "waivers": waivers.iter().map(hex::encode).collect::<Vec<_>>() });
-    trail::append(db, "transfer-waived", Some(id), &detail, now_ms)?;
+    match answer {
+        NodeConfirmation::Unsigned(waivers) => {
+            transfer.progress.is_waived = true;
+            let detail = json!({ "waivers": waivers.iter().map(hex::encode).collect::<Vec<_>>() });
+            trail::append(db, "transfer-waived", Some(id), &detail, now_ms)?;
+        }
+        NodeConfirmation::Incomplete => {
+            let sql = "UPDATE transfer SET waive_until_ms = NULL WHERE id = ?";
+            return db.change(sql, params![id.as_bytes()]).map(drop);
+        }
+        NodeConfirmation::Disputed => closing::dispute(db, &mut transfer, now_ms)?,
+    }
     save(db, &mut transfer, None, now_ms)
 }
