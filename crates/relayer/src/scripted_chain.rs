@@ -150,6 +150,7 @@ pub(crate) fn workload(jobs: Vec<Job>) -> Workload {
         cancellations: Vec::new(),
         cancellation_fee_cap: Some(max_fee),
         max_fee,
+        may_batch: true,
         due_cleanups: Vec::new(),
         now_ms: now_ms(),
     }

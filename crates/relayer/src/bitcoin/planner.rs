@@ -196,9 +196,10 @@ impl BitcoinDriver {
     async fn start_batches(&mut self, jobs: &[&Job], capacity: usize, step: &mut Step<'_>) {
         // Nodes refuse a batch as a whole, for example if its sum exceeds a limit. Its transfers
         // return in a later round, and then form smaller batches.
+        let max_batch = if step.work.may_batch { self.account.settings.max_batch } else { 1 };
         let size = |round: u8| {
             let shift = u32::from(round).saturating_mul(3);
-            self.account.settings.max_batch.checked_shr(shift).unwrap_or(0).max(1)
+            max_batch.checked_shr(shift).unwrap_or(0).max(1)
         };
         let mut by_round: BTreeMap<u8, Vec<&Job>> = BTreeMap::new();
         for job in jobs {

@@ -111,6 +111,16 @@ async fn an_abandoned_attempt_whose_signature_may_be_withheld_is_cancelled() {
 }
 
 #[tokio::test]
+async fn transfers_are_batched_only_if_the_policy_allows_it() {
+    let mut driver = BitcoinDriver::new(node(6).account().await).unwrap();
+    for (may_batch, claims) in [(true, 2), (false, 1)] {
+        let jobs = [0, MINUTE_MS].map(|age_ms| job(Asset::Native, key(2).0, age_ms));
+        let plan = driver.plan(&Workload { may_batch, ..workload(jobs.into()) }).await.unwrap();
+        assert_eq!(plan.drafts[0].claims.len(), claims);
+    }
+}
+
+#[tokio::test]
 async fn deposit_addresses_share_scans() {
     let node = node(6);
     let main = node.clone().account().await;
