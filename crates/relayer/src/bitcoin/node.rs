@@ -72,11 +72,12 @@ pub(super) async fn identify(endpoint: Endpoint, chain: Chain) -> Result<bool, R
         // A private chain may have any genesis block, and may be idle for days.
         _ => return Ok(info.chain == "regtest"),
     };
-    if info.initialblockdownload {
+    let genesis = block_hash(&endpoint, 0).await?;
+    let is_known = networks.iter().any(|network| genesis_block(*network).block_hash() == genesis);
+    if is_known && info.initialblockdownload {
         return Err(RpcError::Invalid("the node is still downloading blocks".to_owned()));
     }
-    let genesis = block_hash(&endpoint, 0).await?;
-    Ok(networks.iter().any(|network| genesis_block(*network).block_hash() == genesis))
+    Ok(is_known)
 }
 
 pub(super) async fn broadcast(endpoint: Endpoint, signed: Vec<u8>) -> Result<(), RpcError> {
