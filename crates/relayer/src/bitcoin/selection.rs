@@ -202,7 +202,8 @@ mod tests {
         replaced_fee: Option<u64>,
     ) -> Result<(Vec<u64>, Option<u64>), Problem> {
         let script = ScriptBuf::from_bytes([&[0, 20][..], &[7; 20]].concat());
-        let replaced = |fees| Replaced { rate: fees * 1_000 / VBYTES, fees, incremental_rate: 0 };
+        let replaced =
+            |fees| Replaced { rate: rate_of(fees, 4 * VBYTES), fees, incremental_rate: 0 };
         let spending = Spending {
             payments: &[TxOut { value: Amount::from_sat(10_000), script_pubkey: script.clone() }],
             required: &coins(required),

@@ -101,7 +101,7 @@ async fn an_abandoned_attempt_whose_signature_may_be_withheld_is_cancelled() {
     for (age_minutes, is_conflict, is_spent_in_mempool, cancellations) in
         [(90, false, false, 1), (1, false, false, 0), (90, true, false, 0), (90, false, true, 0)]
     {
-        let job = job(Asset::Native, key(2).0, age_minutes * MINUTE_MS);
+        let job = job(Asset::Native, key(2).0, MINUTE_MS.saturating_mul(age_minutes));
         let draft = node(6).plan(&job).await.drafts.remove(0);
         let job = abandoned(&job, &draft, AttemptState::Refused { is_conflict });
         let drafts = Node { is_spent_in_mempool, ..node(6) }.plan(&job).await.drafts;

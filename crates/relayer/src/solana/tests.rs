@@ -159,7 +159,7 @@ async fn a_reclaim_is_signed_only_if_the_sender_can_pay_its_fee() {
     for (spare, is_deposit, expected) in
         [(5_000, true, (1, 0)), (4_999, false, (0, 0)), (4_999, true, (0, 1))]
     {
-        let sender_lamports = MARKER_LAMPORTS + spare;
+        let sender_lamports = MARKER_LAMPORTS.saturating_add(spare);
         let mut driver = Node { sender_lamports, ..Node::with_history(&[]) }.driver(&job).await;
         if is_deposit {
             driver.account.main.address = PAYEE.to_string();

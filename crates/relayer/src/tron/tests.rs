@@ -70,7 +70,7 @@ async fn an_expiry_needs_a_current_node_with_history() {
     // After the first call, a load balancer switches to a node that is an hour behind.
     let behind_ms = AtomicU64::new(0);
     let switching = move |path: &str, _: &Value| {
-        let time_ms = now_ms() - behind_ms.swap(60 * MINUTE_MS, Ordering::Relaxed);
+        let time_ms = now_ms().saturating_sub(behind_ms.swap(60 * MINUTE_MS, Ordering::Relaxed));
         path.ends_with("/getblock").then(|| block(time_ms))
     };
     assert_eq!(is_observed(11, switching).await, Some(false));
