@@ -71,7 +71,7 @@ pub struct Transfer {
     /// The recipient's address. If it is empty, `deposits/7` pays the wallet's main address and
     /// `deposits/to/7` pays that deposit address.
     pub recipient: String,
-    /// The idempotency key. It identifies one payment permanently; never reuse it for another.
+    /// The idempotency key. It identifies one payment; never reuse it for another.
     pub idempotency_key: String,
     /// The initiator's id in the policy.
     pub initiator: String,
@@ -154,9 +154,9 @@ impl Transfer {
 impl Client {
     /// Signs and submits a transfer, and returns its status without waiting.
     ///
-    /// Repeating the call, in any process and at any time, never pays twice: it returns the first
-    /// transfer or a conflict. A denied transfer is not an error; its state is
-    /// [`Void`](TransferState::Void).
+    /// Repeating the call in any process returns the first transfer or a conflict, for as long as
+    /// the cluster keeps idempotency keys (by default a year). A denied transfer is not an error;
+    /// its state is [`Void`](TransferState::Void).
     ///
     /// # Errors
     /// [`Fix::Conflict`] if the idempotency key is in use and this call does not match its request,
@@ -166,21 +166,30 @@ impl Client {
         transfer: &Transfer,
         key: &dyn InitiatorKey,
     ) -> Result<TransferStatus, Error> {
-        let refusal = match self.prepare_transfer(transfer, key).await {
-            Ok(prepared) => return self.submit_transfer(&prepared).await,
-            Err(refusal @ Error::Fix(_)) => refusal,
-            Err(other) => return Err(other),
-        };
-        // After a policy change a repeated call can be invalid although the first one was paid.
-        match self.transfer_by_key(&transfer.initiator, &transfer.idempotency_key).await {
-            Ok(TransferStatus { id, state, idempotency_key, .. }) => Err(Fix::Conflict {
-                message: format!(
-                    "idempotency key {idempotency_key} belongs to request {id}, a transfer in state {state}; follow that transfer. This call is invalid: {refusal}"
-                ),
+        match self.prepare_transfer(transfer, key).await {
+            Ok(prepared) => self.submit_transfer(&prepared).await,
+            Err(refusal) => {
+                let (initiator, key) = (&transfer.initiator, &transfer.idempotency_key);
+                let earlier = self.earlier_transfer(initiator, key, &refusal).await?;
+                Err(key_conflict(&earlier, &refusal))
             }
-            .into()),
-            Err(Error::Fix(Fix::Unknown { .. } | Fix::Malformed { .. })) => Err(refusal),
-            Err(other) => Err(other),
+        }
+    }
+
+    /// Returns the transfer that has the key of a refused call, or else the refusal. A repeated call
+    /// can be refused although the first one was paid, such as after a policy change.
+    async fn earlier_transfer(
+        &self,
+        initiator: &str,
+        idempotency_key: &str,
+        refusal: &Error,
+    ) -> Result<TransferStatus, Error> {
+        if matches!(refusal, Error::Retry(_) | Error::Stop(_) | Error::Fix(Fix::Conflict { .. })) {
+            return Err(refusal.clone());
+        }
+        match self.transfer_by_key(initiator, idempotency_key).await {
+            Err(Error::Fix(Fix::Unknown { .. } | Fix::Malformed { .. })) => Err(refusal.clone()),
+            found => found,
         }
     }
 
@@ -249,7 +258,18 @@ impl Client {
     pub async fn submit_transfer(&self, prepared: &Prepared) -> Result<TransferStatus, Error> {
         let signed = SignedIntent::decode(prepared.as_bytes()).map_err(malformed)?;
         TransferIntent::decode(&signed.intent().raw_tx).map_err(malformed)?;
-        let status = self.submit_payload(prepared).await?;
+        let status = match self.submit_payload(prepared).await {
+            Ok(status) => status,
+            Err(refusal) => {
+                let (initiator, key) =
+                    (&signed.intent().initiator, &signed.intent().idempotency_key);
+                let earlier = self.earlier_transfer(initiator, key, &refusal).await?;
+                if verify::is_same_transfer(&signed, &earlier) {
+                    return Ok(earlier);
+                }
+                return Err(key_conflict(&earlier, &refusal));
+            }
+        };
         if !verify::is_same_transfer(&signed, &status) {
             return Err(Error::wrong_answer("the status is for another payment"));
         }
@@ -317,6 +337,14 @@ impl Client {
         let status = self.checked_transfer(id, self.submit_payload(&prepared).await?).await?;
         self.with_verified_transaction(status).await
     }
+}
+
+fn key_conflict(earlier: &TransferStatus, refusal: &Error) -> Error {
+    let TransferStatus { id, state, idempotency_key, .. } = earlier;
+    let message = format!(
+        "idempotency key {idempotency_key} belongs to request {id}, a transfer in state {state}; follow that transfer. This call is invalid: {refusal}"
+    );
+    Fix::Conflict { message }.into()
 }
 
 /// Builds the retry that ends a transfer's current round.

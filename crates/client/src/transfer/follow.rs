@@ -118,8 +118,9 @@ impl Client {
         Ok(TransferPage { transfers, next: list.next_page.to_vec() })
     }
 
-    /// Waits until a transfer [is settled](TransferState::is_settled). A timeout is not an error:
-    /// the result is the last status, and the transfer continues.
+    /// Waits until a transfer [has ended](TransferState::has_ended) or is
+    /// [`Unknown`](TransferState::Unknown). A timeout is not an error: the result is the last
+    /// status, and the transfer continues.
     ///
     /// # Errors
     /// As [`watch_transfer`](Self::watch_transfer).
@@ -128,7 +129,7 @@ impl Client {
         id: RequestId,
         patience: Duration,
     ) -> Result<TransferStatus, Error> {
-        self.watch_transfer(id, patience, |status| status.state.is_settled()).await
+        self.watch_transfer(id, patience, |status| status.state == TransferState::Unknown).await
     }
 
     /// Passes each status of a transfer to `stop`, and reconnects on temporary errors. Returns the
@@ -179,8 +180,7 @@ impl Client {
             if !status.is_transaction_verified {
                 status = self.with_verified_transaction(status).await?;
             }
-            let has_ended = status.state.is_settled() && status.state != TransferState::Unknown;
-            if stop(&status) || has_ended {
+            if stop(&status) || status.state.has_ended() {
                 return Ok(status);
             }
             *last = Some(status);

@@ -52,10 +52,10 @@ impl TransferState {
         }
     }
 
-    /// Returns whether the transfer is no longer in progress: it has ended or needs a decision.
+    /// Returns whether the state never changes again. Only [`Final`](Self::Final) means paid.
     #[must_use]
-    pub const fn is_settled(self) -> bool {
-        matches!(self, Self::Final | Self::Void | Self::Failed | Self::Unknown)
+    pub const fn has_ended(self) -> bool {
+        matches!(self, Self::Final | Self::Void | Self::Failed)
     }
 
     /// A state that this build lacks is unknown, and so is a failure without observers.
@@ -152,7 +152,8 @@ pub struct TransferStatus {
     /// The hash of the included transaction, or else of the latest signed one; may be empty.
     pub transaction_hash: String,
     /// Whether this client has checked that the wallet's key signed that transaction, and that it
-    /// has this transfer's payment. False in lists, and after the attempt is archived.
+    /// has this transfer's payment. False in lists, and after the attempt is archived. The
+    /// transaction of an equal payment would pass too, and the chain is not consulted.
     pub is_transaction_verified: bool,
     /// The transaction's page in a block explorer; may be empty.
     pub explorer_url: String,

@@ -16,7 +16,7 @@ use crate::{
     connect::Client,
     error::Error,
     order::malformed,
-    status::{RequestId, Status},
+    status::{RequestId, State, Status},
     verify::{Released, own_intent},
 };
 
@@ -61,7 +61,8 @@ impl Client {
         mut status: TransferStatus,
     ) -> Result<TransferStatus, Error> {
         let hash = &status.transaction_hash;
-        let named = status.attempts.iter().find(|it| it.transaction_hash == *hash);
+        let mut signed = status.attempts.iter().filter(|it| it.state == State::Released);
+        let named = signed.find(|it| it.transaction_hash == *hash);
         let Some(attempt) = named.filter(|_| !hash.is_empty()) else {
             return Ok(status);
         };
