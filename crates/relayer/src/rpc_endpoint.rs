@@ -4,6 +4,7 @@
 //! nothing on disk: a repeated call finds its request by a derived idempotency key.
 
 mod account;
+mod calls;
 mod http;
 mod methods;
 mod protocol;

@@ -58,17 +58,26 @@ impl Endpoint {
         self.post(body, WAIT_TIMEOUT).await.expect("an answer")
     }
 
-    /// Repeats a call while it is pending, and returns its result.
-    async fn result(&self, body: &Value) -> Value {
-        let mut answer = Value::Null;
-        for _ in 0..30 {
-            answer = self.call(body).await;
-            if answer["error"]["code"] != -32002 {
-                break;
+    /// Repeats a call while it is pending, until its answer has a value at the JSON pointer.
+    async fn until(&self, body: &Value, pointer: &str) -> Value {
+        let started = Instant::now();
+        loop {
+            let answer = self.call(body).await;
+            if let Some(value) = answer.pointer(pointer).filter(|value| **value != -32002) {
+                return value.clone();
             }
+            let is_pending = answer["error"]["code"] == -32002;
+            assert!(is_pending && started.elapsed() < WAIT_TIMEOUT, "{answer}");
         }
-        assert!(answer["error"].is_null(), "{answer}");
-        answer["result"].take()
+    }
+
+    async fn result(&self, body: &Value) -> Value {
+        self.until(body, "/result").await
+    }
+
+    /// Returns the request that a call waits for.
+    async fn pending(&self, body: &Value) -> Value {
+        self.until(body, "/error/data/request_id").await
     }
 
     fn payment(&self, customer: u8, wei: u64, nonce: Option<u64>) -> Value {
@@ -132,10 +141,9 @@ async fn the_rpc_endpoint_pays_each_call_once_without_nonce_gaps() {
     drop(rpc);
 
     // After a restart the call finds its request, which keeps its nonce.
-    let rpc = Endpoint::start(&backend, 3).await;
-    assert_eq!(rpc.call(&large).await["error"]["data"]["request_id"], pending);
-    let blocked = rpc.call(&small).await;
-    assert_eq!(blocked["error"]["data"]["request_id"], pending, "{blocked}");
+    let rpc = Endpoint::start(&backend, 2).await;
+    assert_eq!(rpc.pending(&large).await, pending);
+    assert_eq!(rpc.pending(&small).await, pending);
     for person in ["alice", "bob"] {
         backend.decide("approve", text(&pending), person);
     }
@@ -143,9 +151,20 @@ async fn the_rpc_endpoint_pays_each_call_once_without_nonce_gaps() {
     assert_eq!(balance(&backend, 3).await, LARGE);
 
     // A rejection is reported to the repeated call.
-    let second = rpc.call(&large).await["error"]["data"]["request_id"].take();
+    let second = rpc.pending(&large).await;
     backend.decide("reject", text(&second), "alice");
-    assert_eq!(rpc.call(&large).await["error"]["code"], 4001);
+    assert_eq!(rpc.until(&large, "/error/code").await, 4001);
     rpc.result(&small).await;
     assert_eq!([balance(&backend, 2).await, balance(&backend, 3).await], [14, LARGE]);
+
+    // Somebody else broadcasts the approved transaction before the call is repeated.
+    let third = rpc.pending(&large).await;
+    for person in ["alice", "bob"] {
+        backend.decide("approve", text(&third), person);
+    }
+    let released = backend.run(&format!("request status {} --wait 60", text(&third)), 0);
+    let bytes = json!([format!("0x{}", text(&released["signed_tx"]))]);
+    let hash = backend.chain.anvil.call("eth_sendRawTransaction", bytes).await.expect("anvil");
+    assert_eq!(rpc.result(&large).await, hash);
+    assert_eq!(balance(&backend, 3).await, 2 * LARGE);
 }

@@ -2,7 +2,7 @@
 //!
 //! A transaction is first broadcast only while its caller waits. A caller that gave up earlier finds
 //! the nonce unused, so its repeated call derives the same idempotency key, even after a restart.
-//! From the broadcast until a caller has the hash, equal calls share a [`CallRecord`].
+//! From the broadcast until a caller has the hash, equal calls share a record in [`Calls`].
 
 use std::{
     collections::BTreeMap,
@@ -18,57 +18,21 @@ use tokio::{
 };
 
 use super::{
+    calls::{Broadcast, Calls, Delivery, MAX_CALLS},
     protocol::{CallError, RESOURCE_UNAVAILABLE, TRANSACTION_REJECTED},
-    signing::{DERIVED_KEYS, Signer, call_digest, lock},
+    signing::{CallDigest, DERIVED_KEYS, Signer, call_digest, lock},
     transaction::{SignedTransaction, TransactionCall},
     upstream::Upstream,
 };
 use crate::rpc::RpcError;
 
-/// The maximum number of calls that are running or whose answer nobody has received.
-const MAX_CALLS: usize = 4096;
-/// The time for which an answer that nobody has received is kept.
-const UNDELIVERED_FOR: Duration = Duration::from_secs(24 * 3600);
 /// The time for which an upstream node may not count a transaction that it has accepted.
 const UPSTREAM_LAG: Duration = Duration::from_secs(60);
 /// The time without progress after which a nonce that would leave a gap is refused.
 const GAP_PATIENCE: Duration = Duration::from_secs(10);
 
-/// The digest of a call's effect, and its nonce if the caller gave one.
-type CallKey = (B256, Option<u64>);
-type Calls = Arc<Mutex<BTreeMap<CallKey, Arc<CallRecord>>>>;
 /// The latest broadcasts and their times, by nonce.
 type Recent = BTreeMap<u64, (Instant, SignedTransaction)>;
-
-/// The state that equal calls share.
-struct CallRecord {
-    created: Instant,
-    broadcast: AsyncMutex<Broadcast>,
-}
-
-enum Broadcast {
-    NotStarted,
-    /// It may have reached the chain.
-    Started(SignedTransaction),
-    Accepted(B256),
-}
-
-/// The record of a call whose answer is ready. Dropping it keeps the record for an equal call.
-pub(super) struct Delivery {
-    calls: Calls,
-    key: CallKey,
-    record: Arc<CallRecord>,
-}
-
-impl Delivery {
-    /// Notes that a caller has the answer, so that the next equal call is a new payment.
-    pub(super) fn confirm(self) {
-        let mut calls = lock(&self.calls);
-        if calls.get(&self.key).is_some_and(|record| Arc::ptr_eq(record, &self.record)) {
-            calls.remove(&self.key);
-        }
-    }
-}
 
 /// A nonce that is held for a request that needs approvals. If another transaction took it, those
 /// approvals would be wasted.
@@ -89,6 +53,8 @@ pub(super) struct Account {
     /// Wakes the calls whose nonce is ahead.
     next_nonce: watch::Sender<u64>,
     reservation: Mutex<Option<Reservation>>,
+    /// The nonces and digests of calls that were submitted for signing but not broadcast, by effect.
+    unsent: Mutex<BTreeMap<B256, (u64, CallDigest)>>,
 }
 
 impl Account {
@@ -100,6 +66,7 @@ impl Account {
             recent: AsyncMutex::default(),
             next_nonce: watch::Sender::new(0),
             reservation: Mutex::default(),
+            unsent: Mutex::default(),
         }
     }
 
@@ -115,49 +82,29 @@ impl Account {
         signer: &Signer,
         call: &TransactionCall,
     ) -> Result<(B256, Delivery), CallError> {
-        let delivery = self.join(call)?;
+        let delivery = self.calls.join(call)?;
         let record = Arc::clone(&delivery.record);
         let mut broadcast = record.broadcast.lock().await;
         if let Broadcast::Accepted(hash) = *broadcast {
             return Ok((hash, delivery));
         }
         let (mut recent, next) = self.turn(upstream, call.nonce).await?;
-        let signed = match resume(upstream, &mut broadcast, call.nonce.unwrap_or(next)).await? {
+        let earlier = match resume(upstream, &mut broadcast, call.nonce.unwrap_or(next)).await? {
+            None => self.sent_by_others((upstream, signer), call, next).await?,
+            resumed => resumed,
+        };
+        let signed = match earlier {
             Some(signed) => signed,
             None => self.sign_and_broadcast((upstream, signer), call, next, &mut broadcast).await?,
         };
         let (hash, nonce) = (signed.hash, signed.nonce);
         tracing::info!(wallet = self.wallet.id, nonce, %hash, "transaction sent");
         *broadcast = Broadcast::Accepted(hash);
+        lock(&self.reservation).take_if(|it| it.nonce == nonce);
+        lock(&self.unsent).retain(|_, (unsent, _)| *unsent != nonce);
         recent.insert(nonce, (Instant::now(), signed));
         self.next_nonce.send_replace(next.max(nonce.saturating_add(1)));
         Ok((hash, delivery))
-    }
-
-    /// Returns the record of an equal call whose answer nobody has received, or a new one.
-    fn join(&self, call: &TransactionCall) -> Result<Delivery, CallError> {
-        let is_abandoned = |record: &Arc<CallRecord>| Arc::strong_count(record) == 1;
-        let mut calls = lock(&self.calls);
-        calls.retain(|_, record| {
-            let is_unsent =
-                record.broadcast.try_lock().is_ok_and(|it| matches!(*it, Broadcast::NotStarted));
-            !(is_abandoned(record) && (is_unsent || record.created.elapsed() > UNDELIVERED_FOR))
-        });
-        let (effect, own) = (call.effect.digest(), call.nonce);
-        // A tool that chooses nonces itself repeats a lost call with the next one.
-        let mut equal = calls.range((effect, None)..=(effect, Some(u64::MAX)));
-        let abandoned = equal.find(|(_, record)| is_abandoned(record)).map(|(key, _)| *key);
-        let key =
-            abandoned.filter(|_| !calls.contains_key(&(effect, own))).unwrap_or((effect, own));
-        if calls.len() >= MAX_CALLS && !calls.contains_key(&key) {
-            let message = format!("{MAX_CALLS} transactions are in progress; retry later");
-            return Err(CallError::new(RESOURCE_UNAVAILABLE, message));
-        }
-        let record = calls.entry(key).or_insert_with(|| {
-            let broadcast = AsyncMutex::new(Broadcast::NotStarted);
-            Arc::new(CallRecord { created: Instant::now(), broadcast })
-        });
-        Ok(Delivery { calls: Arc::clone(&self.calls), key, record: Arc::clone(record) })
     }
 
     /// Waits until the account is free and every nonce below `wanted` is used. Returns the lock and
@@ -205,6 +152,40 @@ impl Account {
         Ok(next)
     }
 
+    /// Returns the transaction of an equal call if somebody else has broadcast it. The coordinator
+    /// and its clients can do that, and the repeated call must then not take the next nonce.
+    async fn sent_by_others(
+        &self,
+        (upstream, signer): (&Upstream, &Signer),
+        call: &TransactionCall,
+        next: u64,
+    ) -> Result<Option<SignedTransaction>, CallError> {
+        let effect = call.effect.digest();
+        let unsent = lock(&self.unsent).get(&effect).copied();
+        let Some((nonce, digest)) = unsent.filter(|(nonce, _)| *nonce < call.nonce.unwrap_or(next))
+        else {
+            return Ok(None);
+        };
+        let released = match signer.open_request(&digest) {
+            Some(id) => match signer.client.fetch(id).await {
+                Err(error @ Error::Retry(_)) => return Err(error.into()),
+                fetched => fetched.ok(),
+            },
+            None => None,
+        };
+        let signed = released.and_then(|released| SignedTransaction::decode(released.signed_tx()));
+        if let Some(signed) = signed.filter(|it| (it.nonce, &it.effect) == (nonce, &call.effect))
+            && upstream.has(&signed).await?
+        {
+            return Ok(Some(signed));
+        }
+        lock(&self.unsent).remove(&effect);
+        let message = format!(
+            "an equal call was submitted with nonce {nonce}, which another sender has used since; check that the transaction with that nonce is not this payment before you repeat the call"
+        );
+        Err(CallError::new(TRANSACTION_REJECTED, message))
+    }
+
     async fn sign_and_broadcast(
         &self,
         (upstream, signer): (&Upstream, &Signer),
@@ -228,6 +209,13 @@ impl Account {
             let created = Instant::now();
             *lock(&self.reservation) = Some(Reservation { nonce, effect, request, created });
         };
+        if nonce == next {
+            let mut unsent = lock(&self.unsent);
+            if unsent.len() >= MAX_CALLS {
+                unsent.pop_first();
+            }
+            unsent.insert(effect, (nonce, digest));
+        }
         let mut rejected = Vec::new();
         loop {
             let outcome = signer.sign(&self.wallet, digest, &raw, &rejected, reserve).await;
@@ -242,6 +230,7 @@ impl Account {
                     CallError::internal("it signed another transaction").of_request(id)
                 })?;
             *broadcast = Broadcast::Started(signed.clone());
+            lock(&self.unsent).remove(&effect);
             match upstream.broadcast(&signed).await {
                 Ok(()) => return Ok(signed),
                 // The fees of an earlier call may be out of date. A new version has the same nonce.

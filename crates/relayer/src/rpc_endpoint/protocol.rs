@@ -7,7 +7,7 @@ use quorate_client::{Ask, Error, Fix};
 use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json, value::RawValue};
 
-use super::account::Delivery;
+use super::calls::Delivery;
 use crate::rpc::RpcError;
 
 /// The maximum number of calls in a batch, which is also the most that ethers sends.

@@ -76,11 +76,15 @@ impl Upstream {
         });
         match sent.await {
             Err(rejection @ RpcError::Rejected { .. }) => {
-                let known: Value =
-                    self.read("eth_getTransactionByHash", json!([signed.hash])).await?;
-                if known.is_null() { Err(rejection) } else { Ok(()) }
+                self.has(signed).await?.then_some(()).ok_or(rejection)
             }
             other => other.map(drop),
         }
+    }
+
+    /// Returns whether a transaction is pending or in a block.
+    pub(super) async fn has(&self, signed: &SignedTransaction) -> Result<bool, RpcError> {
+        let known: Value = self.read("eth_getTransactionByHash", json!([signed.hash])).await?;
+        Ok(!known.is_null())
     }
 }
