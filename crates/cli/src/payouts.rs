@@ -80,7 +80,7 @@ impl Payout {
 #[derive(Debug)]
 pub(crate) struct PayoutFile {
     pub(crate) payouts: Vec<Payout>,
-    /// The lines and columns that were skipped.
+    /// The lines and columns that were skipped, and the decimal mark if it was inferred.
     pub(crate) notes: Vec<String>,
 }
 
@@ -89,6 +89,12 @@ pub(crate) fn derived_key(prefix: &str, fields: &[&str]) -> String {
     let hash =
         fields.iter().fold(Sha256::new(), |hash, field| hash.chain_update(Sha256::digest(field)));
     format!("{prefix}/{:.32}", hex::encode(hash.finalize()))
+}
+
+/// Returns a key without the suffix, such as `#2`, of a row's later transfers.
+pub(crate) fn without_suffix(key: &str) -> &str {
+    let split = key.rsplit_once('#').filter(|(_, end)| matches!(end.as_bytes(), [b'2'..=b'9']));
+    split.map_or(key, |(first, _)| first)
 }
 
 /// Joins the first lines of a list, and counts the rest.
@@ -123,6 +129,10 @@ pub(crate) fn read(
     let cells =
         rows.iter().filter_map(|row| AmountCell::parse(columns.cell(row, Column::Amount)).ok());
     let mark = args.decimal_mark.or_else(|| amounts::detect_mark(cells));
+    if args.decimal_mark.is_none() {
+        let note = rows.iter().find_map(|row| inferred_amount(&columns, row, mark));
+        notes.splice(..0, note);
+    }
     let reader = RowReader { columns: &columns, policy, args, initiator, mark };
 
     let (mut payouts, mut problems, mut lines) = (Vec::new(), Vec::new(), BTreeMap::new());
@@ -145,6 +155,22 @@ pub(crate) fn read(
         return Ok(PayoutFile { payouts, notes });
     }
     Err(format!("nothing was sent; correct these lines:\n{}", shortened(problems)))
+}
+
+/// Describes the reading of an amount that only the other rows make unambiguous.
+fn inferred_amount(
+    columns: &Columns<'_>,
+    row: &Row<'_>,
+    mark: Option<DecimalMark>,
+) -> Option<String> {
+    let text = columns.cell(row, Column::Amount);
+    let cell = AmountCell::parse(text).ok().filter(|cell| cell.number(None).is_err())?;
+    Some(format!(
+        "line {}: amount {} is read as {}, with the decimal mark of the other rows; --decimal-mark overrides it",
+        row.line,
+        quoted(text),
+        cell.number(mark).ok()?
+    ))
 }
 
 /// Keys come from exactly one source, so that a forgotten flag cannot change them.
@@ -256,9 +282,7 @@ fn refuse_rounded(name: &str, cell: &str) -> Result<(), String> {
 
 fn checked_reference(cell: &str) -> Result<String, String> {
     refuse_rounded("reference", cell)?;
-    // A suffix such as `#2` is that of a row's second transfer.
-    let is_suffixed =
-        cell.rsplit_once('#').is_some_and(|(_, end)| matches!(end.as_bytes(), [b'2'..=b'9']));
+    let is_suffixed = without_suffix(cell) != cell;
     let is_allowed = |c: char| matches!(c, ' '..='~') && c != ';';
     if cell.is_empty() || cell.len() > MAX_REFERENCE || is_suffixed || !cell.chars().all(is_allowed)
     {

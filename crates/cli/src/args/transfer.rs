@@ -210,10 +210,11 @@ pub(crate) struct TransferImportArgs {
     /// Do not ask for confirmation; required if there is no terminal
     #[arg(long)]
     pub(crate) yes: bool,
-    /// Also send rows that equal a recent transfer with another idempotency key or initiator
+    /// Also send new rows that an earlier transfer may have paid under another idempotency key
     #[arg(long)]
     pub(crate) allow_repeats: bool,
-    /// Send a new transfer for each row whose last one is void or failed
+    /// Send a new transfer for each row whose last one is void or failed, according to the nodes or
+    /// observers
     #[arg(long)]
     pub(crate) resend_unpaid: bool,
     /// Write the state of each row to this CSV file; it replaces only an earlier results file

@@ -49,8 +49,9 @@ const ESSENTIAL: [(Column, &str, &str); 3] = [
     (Column::Memo, "memo", "memo tag"),
 ];
 
-/// The first words of a row that sums up the others.
-const TOTALS: &str = "total totals subtotal grand sum summe gesamt 合计";
+/// The labels of a row that sums up the others. A name that only starts with one is a payee.
+const TOTALS: &str =
+    "total totals subtotal grandtotal totalamount totaldue sum summe gesamt gesamtsumme 合计 总计";
 
 fn is_among(cell: &str, names: &str) -> bool {
     let letters: String = cell.chars().take(64).filter(|c| c.is_alphanumeric()).collect();
@@ -156,10 +157,11 @@ impl<'t> Columns<'t> {
         let (mut rows, mut notes) = (Vec::new(), Vec::new());
         let last = table.rows().filter(Row::may_have_address).last().map_or(0, |row| row.line);
         for row in table.rows().filter(|row| row.cells != self.heading.cells) {
-            let first = row.cells.iter().find_map(|cell| cell.split_whitespace().next());
-            let recipient = self.cell(&row, Column::Recipient).split_whitespace().next();
-            let is_total = first.is_some_and(|word| is_among(word, TOTALS))
-                && recipient.is_none_or(|word| is_among(word, TOTALS));
+            let is_label = |cell: &str| is_among(name_and_unit(cell).0, TOTALS);
+            let first = row.cells.iter().find(|cell| !cell.is_empty());
+            let recipient = self.cell(&row, Column::Recipient);
+            let is_total = first.is_some_and(|cell| is_label(cell))
+                && (recipient.is_empty() || is_label(recipient));
             let is_footer = row.line > last && row.cells.len() == 1 && row.cell(0).contains(' ');
             let is_text = row.line < self.heading.line || row.is_comment() || is_total || is_footer;
             if is_text && !row.may_have_address() {
@@ -175,7 +177,7 @@ impl<'t> Columns<'t> {
     pub(super) fn check(&self, row: &Row<'_>) -> Result<(), String> {
         if row.is_comment() || row.line < self.heading.line {
             return Err(
-                "the line is a comment or above the heading, but has an address; move or delete it"
+                "the line has an address, but starts with # or is above the heading; put quotes around its first cell, or move or delete it"
                     .into(),
             );
         }

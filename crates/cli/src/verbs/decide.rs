@@ -6,6 +6,7 @@ mod readings;
 use quorate_client::{Client, RequestId, Review, State};
 use quorate_policy::{
     approval::Decision,
+    internal::transfers::RetryIntent,
     reading::Readings,
     statement::{SignedStatement, Statement},
 };
@@ -16,7 +17,7 @@ use crate::{
     args::DecideArgs,
     context::Context,
     fail::{Exit, Fail},
-    output::{Reply, shell_word},
+    output::{Reply, printable, shell_word},
     people::{self, Signing},
     terminal,
 };
@@ -50,6 +51,11 @@ async fn decide(context: &Context, args: &DecideArgs, decision: Decision) -> Res
     if let Some(objection) = review.readings().and_then(Readings::objection) {
         return Err(Fail::new(Exit::Security, objection)
             .hint("nothing was signed; tell the operators. `quorate reject` still works"));
+    }
+    if decision == Decision::Approve
+        && let Ok(retry) = RetryIntent::decode(&review.intent().raw_tx)
+    {
+        show_retried_transfer(context, &client, &retry).await?;
     }
     confirm(args, decision)?;
     let reply = sign(&client, &review, args, decision).await?;
@@ -147,6 +153,25 @@ fn show(context: &Context, review: &Review, decision: Decision) {
     if let Some(readings) = review.readings() {
         readings::show(output, readings);
     }
+}
+
+/// Shows the transfer's current state, and the transactions that the retry's initiator left out.
+async fn show_retried_transfer(
+    context: &Context,
+    client: &Client,
+    retry: &RetryIntent,
+) -> Result<(), Fail> {
+    let transfer = client.transfer(RequestId::from_bytes(retry.transfer.digest())).await?;
+    let (state, detail) = (transfer.state, printable(&transfer.detail));
+    context.output.must_see(&format!("The coordinator reports the transfer as {state}: {detail}"));
+    let hashes = transfer.attempts.iter().map(|attempt| &attempt.transaction_hash);
+    for hash in hashes.filter(|hash| !hash.is_empty() && !retry.earlier_hashes.contains(hash)) {
+        context.output.must_see(&format!(
+            "Warning: the retry does not list transaction {}, which is also signed; check it too",
+            printable(hash)
+        ));
+    }
+    Ok(())
 }
 
 fn confirm(args: &DecideArgs, decision: Decision) -> Result<(), Fail> {

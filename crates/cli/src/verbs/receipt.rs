@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_client::{Client, RequestId, TransferState};
+use quorate_client::{RequestId, State, TransferState, TransferStatus};
 use quorate_policy::time::format_utc;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -48,10 +48,25 @@ async fn get(context: &Context, args: &ReceiptGetArgs) -> Result<Reply, Fail> {
     let id = super::request::parse_id(&args.id)?;
     let logs: Result<Vec<_>, _> = args.logs.iter().map(|dir| open_log(dir)).collect();
     let client = context.connect("client").await?;
-    let id = if args.archives.is_empty() { signed_request(&client, id).await? } else { id };
+    let transfer = match client.status(id).await.ok().as_ref().and_then(transfer_of) {
+        Some(id) => Some(client.transfer(id).await?),
+        None => None,
+    };
+    let id = transfer.as_ref().map_or(Ok(id), signed_attempt)?;
     let sources = Sources { client: &client, logs: &logs?, archives: &args.archives };
     let answer = client.prove_request(id).await?;
     let (receipt, checked) = sources.receipt(id, &answer).await?;
+    if let Some(TransferStatus { id: transfer, state, .. }) = transfer {
+        if !checked.transfers.iter().any(|it| it.digest() == *transfer.as_bytes()) {
+            let message = format!("the coordinator's attempt {id} is not for transfer {transfer}");
+            return Err(Fail::new(Exit::Security, message).hint("tell the operators"));
+        }
+        if state != TransferState::Final {
+            context.output.must_see(&format!(
+                "warning: the transfer's state is {state}, so this transaction may never pay it; get the receipt again once it is final"
+            ));
+        }
+    }
     disk::write_new(&args.out, &receipt.to_bytes()?)?;
     let by = context.common.cluster.display().to_string();
     let file = args.out.display().to_string();
@@ -60,17 +75,13 @@ async fn get(context: &Context, args: &ReceiptGetArgs) -> Result<Reply, Fail> {
         .field("file", file.into()))
 }
 
-/// Returns the request that has the signature: for a transfer, the attempt with its transaction.
-async fn signed_request(client: &Client, id: RequestId) -> Result<RequestId, Fail> {
-    let Some(id) = client.status(id).await.ok().as_ref().and_then(transfer_of) else {
-        return Ok(id);
-    };
-    let transfer = client.transfer(id).await?;
-    let hash = &transfer.transaction_hash;
-    let attempt =
-        transfer.attempts.iter().find(|it| !hash.is_empty() && it.transaction_hash == *hash);
+/// Returns the attempt that has the signature of a transfer's transaction.
+fn signed_attempt(transfer: &TransferStatus) -> Result<RequestId, Fail> {
+    let (id, hash) = (transfer.id, &transfer.transaction_hash);
+    let mut signed = transfer.attempts.iter().filter(|it| it.state == State::Released);
+    let attempt = signed.find(|it| it.transaction_hash == *hash);
     attempt.map(|attempt| attempt.id).ok_or_else(|| {
-        let exit = if transfer.state == TransferState::Void { Exit::Ended } else { Exit::Waiting };
+        let exit = if transfer.state.has_ended() { Exit::Ended } else { Exit::Waiting };
         Fail::new(
             exit,
             format_args!("transfer {id} is {} and has no signed transaction", transfer.state),

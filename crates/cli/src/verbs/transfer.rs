@@ -1,13 +1,14 @@
 //! `quorate transfer`.
 
 mod import;
+mod repeats;
 pub(super) mod report;
 mod results;
 
 use std::time::Duration;
 
 use quorate_client::{
-    Client, Error, RequestId, State, Transfer, TransferState, TransferStatus,
+    Client, Error, Fix, RequestId, State, Transfer, TransferState, TransferStatus,
     transfer::TransferQuery,
 };
 use quorate_coordinator::internal::read_address;
@@ -53,8 +54,7 @@ pub(super) async fn run(context: &Context, args: TransferArgs) -> Result<Reply, 
             let (id, (initiator, key)) = (parse_id(&args.id)?, open_initiator(&args.initiator)?);
             let client = context.connect("client").await?;
             let status = client.cancel_transfer(id, &initiator, &*key).await?;
-            let is_cancelled = matches!(status.state, TransferState::Void | TransferState::Failed);
-            let exit = if is_cancelled { Exit::Done } else { Exit::Conflict };
+            let exit = if is_unpaid(&status) { Exit::Done } else { Exit::Conflict };
             Ok(report::reply(&client, &status).await.exit(exit))
         }
         TransferCommand::Retry(args) => {
@@ -108,7 +108,15 @@ async fn send(context: &Context, args: TransferSendArgs) -> Result<Reply, Fail> 
             json!({"intent": path.to_string_lossy(), "transfer_id": prepared.id().to_string()});
         return Ok(Reply::new(format!("wrote {}; nothing was sent", path.display()), json));
     }
-    let earlier = client.transfer_by_key(&transfer.initiator, &transfer.idempotency_key).await.ok();
+    let failure = |error| match error {
+        Error::Retry(_) => Fail::from(error).hint(REPEAT_HINT),
+        other => other.into(),
+    };
+    let earlier = match client.transfer_by_key(&transfer.initiator, &transfer.idempotency_key).await
+    {
+        Err(Error::Fix(Fix::Unknown { .. } | Fix::Malformed { .. })) => None,
+        found => Some(found.map_err(failure)?),
+    };
     if let Some(earlier) = &earlier {
         let (id, at) = (earlier.id, format_utc(earlier.created_ms));
         // Without a key, a later equal payment cannot be told from a repeated command.
@@ -119,14 +127,17 @@ async fn send(context: &Context, args: TransferSendArgs) -> Result<Reply, Fail> 
                 "nothing was sent; only if this is another payment, name it with --idempotency-key",
             ));
         }
-        let known = if has_own_key { "has this idempotency key" } else { "is an equal payment" };
-        context.output.note(&format!("transfer {id} of {at} {known}; nothing new is sent"));
+        context.output.must_see(&if has_own_key {
+            format!("transfer {id} of {at} has this idempotency key; nothing new is sent")
+        } else {
+            format!(
+                "transfer {id} of {at} is an equal payment, so nothing new is sent; only if this is another payment, name it with --idempotency-key"
+            )
+        });
     }
-    let status = client.send_transfer(&transfer, &*key).await.map_err(|error| match error {
-        Error::Retry(_) => Fail::from(error).hint(REPEAT_HINT),
-        other => other.into(),
-    })?;
-    follow(context, &client, status, options.wait, options.until).await
+    let status = client.send_transfer(&transfer, &*key).await.map_err(failure)?;
+    let reply = follow(context, &client, status, options.wait, options.until).await?;
+    Ok(reply.field("sent_earlier", earlier.is_some().into()))
 }
 
 /// Derives an idempotency key from the payment, however its amount and recipient are spelt.
@@ -190,7 +201,12 @@ fn lost_track(id: RequestId, error: Error) -> Fail {
 /// Returns whether there is nothing more to wait for. An unknown transfer with a retry may go on.
 fn is_done(status: &TransferStatus, target: TargetState) -> bool {
     exit_of(status, target) != Exit::Waiting
-        || (status.state.is_settled() && status.retry_id.is_none())
+        || (status.state == TransferState::Unknown && status.retry_id.is_none())
+}
+
+/// Returns whether a transfer is not paid and never will be.
+const fn is_unpaid(status: &TransferStatus) -> bool {
+    matches!(status.state, TransferState::Void | TransferState::Failed)
 }
 
 /// An unknown transfer is waiting, since scripts would take any other code for a failure.

@@ -1,12 +1,20 @@
 //! `quorate transfer` against a real chain: single transfers, payout files, retries and receipts.
 
-use std::{fs, path::Path, process::Command};
+use std::{
+    fs,
+    path::Path,
+    process::{Command, Output},
+    time::Instant,
+};
 
 use cli::internal::{ChainCluster, find_anvil};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{skip, world::QUORATE};
+use crate::{
+    skip,
+    world::{QUORATE, WAIT_TIMEOUT},
+};
 
 /// A cluster on a chain, and a profile of its backend.
 pub(crate) struct Backend {
@@ -38,17 +46,24 @@ impl Backend {
 
     #[track_caller]
     pub(crate) fn run(&self, line: &str, exit: i32) -> Value {
+        serde_json::from_slice(&self.output(line, exit).stdout).expect("JSON")
+    }
+
+    #[track_caller]
+    fn output(&self, line: &str, exit: i32) -> Output {
         let output = self.command(line).output().expect("the binary runs");
         let said =
             String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned();
         assert_eq!(output.status.code(), Some(exit), "{line}: {said}");
-        serde_json::from_slice(&output.stdout).expect("JSON")
+        output
     }
 
-    pub(crate) fn decide(&self, decision: &str, id: &str, person: &str) {
+    /// Approves or rejects a request, and returns what the approver was shown.
+    pub(crate) fn decide(&self, decision: &str, id: &str, person: &str) -> String {
         let signer =
             format!("--person {person} --credential key --signing-key people/{person}.key");
-        self.run(&format!("{decision} {id} {signer} --yes"), 0);
+        let output = self.output(&format!("{decision} {id} {signer} --yes"), 0);
+        String::from_utf8(output.stderr).expect("text")
     }
 
     pub(crate) fn read(&self, name: &str) -> String {
@@ -79,7 +94,8 @@ async fn repeated_transfer_commands_pay_once() {
     single_transfers(&backend).await;
     approvals_and_receipts(&backend).await;
     payout_files(&backend).await;
-    retry(&mut backend).await;
+    retry(&backend).await;
+    unconfirmed_void_row(&mut backend);
 }
 
 async fn single_transfers(backend: &Backend) {
@@ -90,6 +106,10 @@ async fn single_transfers(backend: &Backend) {
     );
     let again = backend.run(&format!("{} --until included", send("25.00_usdc", 1)), 0);
     assert_eq!(again["transfer_id"], first["transfer_id"]);
+    assert_eq!([&first["sent_earlier"], &again["sent_earlier"]], [false, true]);
+    // The coordinator refuses a repeat with a retired key, which must not read as "not paid".
+    let retired = format!("{} --until included --initiator-key people/bob.key", send("25_USDC", 1));
+    assert_eq!(backend.run(&retired, 0)["transfer_id"], first["transfer_id"]);
     let key = format!("--idempotency-key {}", text(&first["idempotency_key"]));
     for other in ["26_USDC", "25_DAI"] {
         backend.run(&format!("{} {key}", send(other, 1)), 8);
@@ -147,6 +167,7 @@ async fn payout_files(backend: &Backend) {
         (format!("{a},\"1,234\""), "ambiguous"),
         (format!("{a},1\n{a},2"), "same recipient"),
         (format!("{a},1\n0x12,2"), "line 3"),
+        (format!("{a},1\nTotal Energies,2"), "line 3"),
     ] {
         let error = import(&format!("to,amount,note\n{rows}"), "--batch x --yes", 3);
         assert!(text(&error["error"]["message"]).contains(cause), "{error}");
@@ -154,7 +175,11 @@ async fn payout_files(backend: &Backend) {
     let file = format!(
         "\u{feff}Payroll\r\nName;Address;Amount\r\n=Ann;{a};1.234,50\r\nBo;{b};2\r\nTotal;;1.236,50\r\n"
     );
-    assert_eq!(import(&file, "--batch dec --dry-run", 0)["totals"][0]["amount"], "1236500000");
+    let preview = import(&file, "--batch dec --dry-run", 0);
+    assert_eq!(preview["totals"][0]["amount"], "1236500000");
+    assert!(text(&preview["notes"][1]).starts_with("line 5: skipped"), "{preview}");
+    let preview = import(&format!("to;amount\n{a};1.250\n{b};0,5"), "--batch x --dry-run", 0);
+    assert!(text(&preview["notes"][0]).contains("is read as 1250"), "{preview}");
     import(&file, "--batch dec", 2);
     import(&file, "--batch dec --yes --out pay.csv", 3);
     assert_eq!(import(&format!("to,amount\n{b},2"), "--batch dec --yes", 0)["sent_earlier"], 0);
@@ -163,11 +188,19 @@ async fn payout_files(backend: &Backend) {
     assert_eq!(import(&backend.read("results.csv"), "", 0)["sent_earlier"], 2);
     import(&file, "--batch december --yes", 8);
     import(&format!("to,amount\n{b},3"), "--batch dec --yes", 8);
+    import(&format!("to,amount,wallet\n{b},2,deposits"), "--batch dec --yes", 8);
+    let redirected = file.replace(&b, &ChainCluster::customer(6));
+    import(&redirected, "--batch dec --yes", 8);
+    assert_eq!(import(&redirected, "--batch dec --allow-repeats --dry-run", 0)["sent_earlier"], 1);
 
     let denied = format!("to,amount,reference\n{unlisted},7,inv-7");
     import(&denied, "--yes", 9);
     let corrected = denied.replace(&unlisted, &b);
     import(&corrected, "--yes", 8);
+    let started = Instant::now();
+    while backend.run("transfer status --idempotency-key inv-7", 4)["vouched_by"] != "nodes" {
+        assert!(started.elapsed() < WAIT_TIMEOUT, "the nodes do not confirm that it is void");
+    }
     for flags in ["--yes --resend-unpaid", "--yes --resend-unpaid", ""] {
         assert_eq!(
             import(&corrected, flags, 0)["rows"][0]["transfer"]["idempotency_key"],
@@ -177,26 +210,28 @@ async fn payout_files(backend: &Backend) {
     assert_eq!([backend.tokens(3).await, backend.tokens(4).await], [1_234_500_000, 9_000_000]);
 }
 
-/// Something else uses the nonce of a transaction that was sent.
-async fn retry(backend: &mut Backend) {
+/// The wallet's tokens are gone when a transaction that was sent is mined, so it reverts.
+async fn retry(backend: &Backend) {
     let hot = backend.chain.client.wallet("eth-hot").await.expect("a wallet").address;
-    let anvil = &backend.chain.anvil;
+    let (anvil, token) = (&backend.chain.anvil, &backend.chain.token);
     anvil.call("evm_setAutomine", json!([false])).await.expect("anvil");
     anvil.set_mining(false).await.expect("anvil");
     let sent = backend.run(&format!("{} --until sent", send("5_USDC", 5)), 0);
     let id = text(&sent["transfer_id"]);
-    backend.chain.relayer.crash().expect("it runs");
-    let next = anvil.call("eth_getTransactionCount", json!([hot, "pending"])).await.expect("anvil");
-    anvil.call("anvil_dropAllTransactions", json!([])).await.expect("anvil");
-    anvil.call("anvil_setNonce", json!([hot, next])).await.expect("anvil");
+    anvil.set_tokens(token, &hot, 0).await.expect("anvil");
+    anvil.call("anvil_mine", json!([8])).await.expect("anvil");
+    anvil.set_tokens(token, &hot, 10_000_000).await.expect("anvil");
     anvil.set_mining(true).await.expect("anvil");
-    backend.chain.relayer.start().expect("it starts");
     assert_eq!(backend.run(&format!("transfer status {id} --wait 60"), 5)["state"], "unknown");
 
     let [first, again] = [(); 2].map(|()| backend.run(&format!("transfer retry {id}"), 5));
     assert_eq!(first["retry_id"], again["retry_id"]);
     backend.run(&format!("transfer status {}", text(&first["retry_id"])), 3);
-    backend.decide("approve", text(&first["retry_id"]), "carol");
+    let shown = backend.decide("approve", text(&first["retry_id"]), "carol");
+    for line in ["MAY ALREADY BE PAID", text(&sent["transaction_hash"]), "the transfer as unknown"]
+    {
+        assert!(shown.replace(['\n', ' ', '|'], "").contains(&line.replace(' ', "")), "{shown}");
+    }
     backend.run(&format!("transfer status {id} --wait 60 --until included"), 0);
     assert_eq!(backend.tokens(5).await, 5_000_000);
     let receipt = backend.run(&format!("receipt get {id} --out retried.json"), 0);
@@ -205,4 +240,15 @@ async fn retry(backend: &mut Backend) {
         backend.run("transfer balances --wallet eth-hot", 0)["balances"][0]["reported_by"],
         "relayer-1"
     );
+}
+
+/// After a restore the coordinator can call a paid transfer void, so its word alone resends nothing.
+fn unconfirmed_void_row(backend: &mut Backend) {
+    backend.chain.cluster.crash_node(3).expect("it runs");
+    let unlisted = ChainCluster::customer(251);
+    backend.write("pay.csv", &format!("to,amount,reference\n{unlisted},8 USDC,inv-8"));
+    for _ in 0..2 {
+        let line = "transfer import pay.csv --wallet eth-hot --yes --resend-unpaid";
+        assert_eq!(backend.run(line, 9)["rows"][0]["transfer"]["idempotency_key"], "inv-8");
+    }
 }

@@ -3,21 +3,18 @@
 //! Nothing is kept on this machine. Each row has a stable idempotency key, by which every run finds
 //! the transfers of earlier runs.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
-use quorate_client::{Client, Error, Fix, TransferState, TransferStatus, transfer::TransferQuery};
-use quorate_policy::{initiator::InitiatorKey, time::format_utc};
+use quorate_client::{Client, Error, Fix, Retry, transfer::TransferQuery};
+use quorate_policy::initiator::InitiatorKey;
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep},
 };
 
 use super::{
-    REPEAT_HINT, active_policy, is_done, no_initiator, open_initiator, read_pages,
+    REPEAT_HINT, active_policy, is_done, is_unpaid, no_initiator, open_initiator, read_pages,
+    repeats::{refuse_conflicts, refuse_repeats},
     results::{self, PayoutRow},
 };
 use crate::{
@@ -27,22 +24,24 @@ use crate::{
     context::Context,
     fail::{Exit, Fail},
     output::{Progress, Reply},
-    payouts::{self, Payment, Payout},
-    terminal,
+    payouts, terminal,
 };
 
 /// The size limit of a payout file.
 const PAYOUT_FILE: u64 = 16 << 20;
 /// The number of concurrent calls.
 const CONCURRENCY: usize = 8;
-/// The pauses before a call is repeated after a temporary error, such as a rate limit.
-const PAUSES_MS: [u64; 5] = [100, 300, 1_000, 2_000, 4_000];
-/// The most transfers of one row. Each follows one that is void or failed.
-const MAX_TRANSFERS_PER_ROW: u8 = 9;
+/// The pause before a call is repeated after a temporary error.
+const PAUSE: Duration = Duration::from_millis(250);
+/// The time for which a call is repeated while the coordinator is busy. A large file keeps the
+/// client at its rate limit, where one call can be refused many times in a row.
+const BUSY_PATIENCE: Duration = Duration::from_secs(120);
+/// The time for which a call is repeated while the coordinator cannot be reached.
+const UNREACHABLE_PATIENCE: Duration = Duration::from_secs(10);
 /// The number of newest transfers among which repeated payments are sought.
 const RECENT_TRANSFERS: u32 = 20_000;
-/// The age up to which an equal payment under another key counts as a repeat, in milliseconds.
-const REPEAT_WINDOW_MS: u64 = 24 * 3_600_000;
+/// The most transfers of one row. Each follows one that is void or failed.
+const MAX_TRANSFERS_PER_ROW: u8 = 9;
 
 pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<Reply, Fail> {
     let bytes = bounded::read_or_stdin(&args.file, PAYOUT_FILE)?;
@@ -51,7 +50,7 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
     let policy = active_policy(&client).await?;
     let file = payouts::read(&bytes, &policy, args, initiator)
         .map_err(|error| Fail::invalid(format_args!("{}: {error}", args.file.display())))?;
-    file.notes.iter().for_each(|note| context.output.note(note));
+    payouts::shortened(file.notes.clone()).lines().for_each(|note| context.output.must_see(note));
 
     let mut rows = Vec::from_iter(file.payouts.into_iter().map(PayoutRow::new));
     let length = u64::try_from(rows.len()).unwrap_or(u64::MAX);
@@ -59,12 +58,15 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
     let find = |row| find_transfer(client.clone(), row, resends);
     for_each_row(&mut rows, bar("checking"), find).await?;
     refuse_conflicts(&rows)?;
-    if !args.allow_repeats {
-        refuse_repeats(&client, &rows).await?;
+    if !args.allow_repeats && rows.iter().any(PayoutRow::is_unsent) {
+        let mut query = TransferQuery::default();
+        query.limit = RECENT_TRANSFERS;
+        let (recent, _) = retrying(|| read_pages(&client, query.clone())).await?;
+        refuse_repeats(&rows, args.batch.as_deref(), &recent, now_ms()?)?;
     }
     let totals = results::totals(&policy, &rows);
     if args.dry_run {
-        return Ok(results::preview(&totals, &rows));
+        return Ok(results::preview(&totals, &rows).field("notes", file.notes.into()));
     }
     totals.lines().iter().for_each(|line| context.output.must_see(line));
     let save = |rows: &[PayoutRow]| match &args.out {
@@ -105,7 +107,7 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
         let hint = fail.hint.filter(|_| fail.exit != Exit::Unavailable);
         Fail::new(fail.exit, message).hint(hint.as_deref().unwrap_or(REPEAT_HINT))
     })?;
-    Ok(results::reply(&totals, &rows, args.options.until))
+    Ok(results::reply(&totals, &rows, args.options.until).field("notes", file.notes.into()))
 }
 
 /// Replaces each row by the result of `work`. After the first error no further row is started.
@@ -147,18 +149,19 @@ async fn retrying<T, F>(call: impl Fn() -> F) -> Result<T, Error>
 where
     F: Future<Output = Result<T, Error>>,
 {
-    for pause_ms in PAUSES_MS {
-        match call().await {
-            Err(Error::Retry(_)) => {}
-            end => return end,
+    let started = Instant::now();
+    loop {
+        let outcome = call().await;
+        let patience = match &outcome {
+            Err(Error::Retry(Retry::Unavailable { .. })) => BUSY_PATIENCE,
+            Err(Error::Retry(_)) => UNREACHABLE_PATIENCE,
+            _ => return outcome,
+        };
+        if started.elapsed() >= patience {
+            return outcome;
         }
-        sleep(Duration::from_millis(pause_ms)).await;
+        sleep(PAUSE).await;
     }
-    call().await
-}
-
-fn is_unpaid(status: &TransferStatus) -> bool {
-    matches!(status.state, TransferState::Void | TransferState::Failed)
 }
 
 /// Finds a row's latest transfer, or the idempotency key of its next one.
@@ -171,9 +174,13 @@ async fn find_transfer(
         let key = row.payout.idempotency_key(number);
         let initiator = &row.payout.transfer.initiator;
         match retrying(|| client.transfer_by_key(initiator, &key)).await {
-            Ok(status) => row.status = Some(status),
+            Ok(status) => {
+                row.first_sent_ms.get_or_insert(status.created_ms);
+                row.status = Some(status);
+            }
             Err(Error::Fix(Fix::Unknown { .. })) => {
-                if resends || number == 1 {
+                // After a restore, the coordinator alone can call a paid transfer void.
+                if row.status.as_ref().is_none_or(|it| resends && it.vouched_by != "coordinator") {
                     (row.status, row.number) = (None, number);
                 }
                 break;
@@ -198,62 +205,6 @@ async fn submit(
         row.status = Some(retrying(|| client.send_transfer(&transfer, &*key)).await?);
     }
     Ok(row)
-}
-
-fn describe(payout: &Payout, status: &TransferStatus) -> String {
-    let TransferStatus { id, state, initiator, amount_text, recipient, .. } = status;
-    let (line, at) = (payout.line, format_utc(status.created_ms));
-    format!(
-        "line {line}: transfer {id} by {initiator} at {at}, {amount_text} to {recipient}, {state}"
-    )
-}
-
-/// Refuses a file in which a row was edited after it was sent.
-fn refuse_conflicts(rows: &[PayoutRow]) -> Result<(), Fail> {
-    let edited = rows.iter().filter_map(|PayoutRow { payout, status, .. }| {
-        let status = status.as_ref().filter(|it| Payment::of(it) != payout.payment)?;
-        Some(describe(payout, status))
-    });
-    refuse(
-        "these rows differ from the transfers that have their idempotency keys",
-        edited.collect(),
-        "restore or delete those rows; a row whose transfer is void or failed may change with --resend-unpaid",
-    )
-}
-
-/// Refuses new rows that were probably paid under another batch name, reference or initiator.
-async fn refuse_repeats(client: &Client, rows: &[PayoutRow]) -> Result<(), Fail> {
-    let mut unsent = BTreeMap::<&Payment, Vec<&Payout>>::new();
-    for PayoutRow { payout, .. } in rows.iter().filter(|row| row.is_unsent()) {
-        unsent.entry(&payout.payment).or_default().push(payout);
-    }
-    if unsent.is_empty() {
-        return Ok(());
-    }
-    let mut query = TransferQuery::default();
-    query.limit = RECENT_TRANSFERS;
-    let (recent, _) = retrying(|| read_pages(client, query.clone())).await?;
-    let own = BTreeSet::from_iter(rows.iter().filter_map(|row| Some(row.status.as_ref()?.id)));
-    let keys =
-        BTreeSet::from_iter(rows.iter().map(|row| row.payout.transfer.idempotency_key.as_str()));
-    let since_ms = now_ms()?.saturating_sub(REPEAT_WINDOW_MS);
-    let others = recent.iter().filter(|it| !is_unpaid(it) && !own.contains(&it.id));
-    let repeats = others
-        .filter(|it| it.created_ms >= since_ms || keys.contains(it.idempotency_key.as_str()))
-        .filter_map(|status| Some(describe(unsent.get_mut(&Payment::of(status))?.pop()?, status)));
-    refuse(
-        "these rows equal recent transfers with another idempotency key or initiator",
-        repeats.collect(),
-        "to continue that payout, use its initiator and --batch; only if these are new payments, add --allow-repeats",
-    )
-}
-
-fn refuse(cause: &str, lines: Vec<String>, hint: &str) -> Result<(), Fail> {
-    if lines.is_empty() {
-        return Ok(());
-    }
-    let message = format!("nothing was sent; {cause}:\n{}", payouts::shortened(lines));
-    Err(Fail::new(Exit::Conflict, message).hint(hint))
 }
 
 async fn confirm(args: &TransferImportArgs) -> Result<(), Fail> {

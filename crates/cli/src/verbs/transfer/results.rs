@@ -4,7 +4,9 @@ use std::{collections::BTreeMap, fs::File, io::Read as _, path::Path};
 
 use quorate_audit::export::inert;
 use quorate_client::TransferStatus;
-use quorate_policy::{amount::Amount, chain::Asset, document::Document, internal::Units};
+use quorate_policy::{
+    amount::Amount, chain::Asset, document::Document, internal::Units, time::format_utc,
+};
 use serde_json::{Value, json};
 
 use super::{exit_of, report};
@@ -30,11 +32,13 @@ pub(super) struct PayoutRow {
     pub(super) status: Option<TransferStatus>,
     /// The number of the transfer to send, from 1.
     pub(super) number: u8,
+    /// The submission time of the first transfer that an earlier run sent for the row.
+    pub(super) first_sent_ms: Option<u64>,
 }
 
 impl PayoutRow {
     pub(super) const fn new(payout: Payout) -> Self {
-        Self { payout, status: None, number: 1 }
+        Self { payout, status: None, number: 1, first_sent_ms: None }
     }
 
     pub(super) const fn is_unsent(&self) -> bool {
@@ -63,8 +67,8 @@ struct Total {
 /// What a run is about to send.
 pub(super) struct Totals {
     new: Vec<Total>,
-    /// The number of rows that have a transfer from an earlier run.
-    earlier: usize,
+    /// The submission times of the transfers from earlier runs.
+    earlier: Vec<u64>,
 }
 
 pub(super) fn totals(policy: &Document, rows: &[PayoutRow]) -> Totals {
@@ -78,7 +82,8 @@ pub(super) fn totals(policy: &Document, rows: &[PayoutRow]) -> Totals {
         let text = format!("{} on {chain}", Units::of_chain(policy, chain).format(asset, amount));
         Total { wallet: wallet.clone(), asset, count: amounts.len(), amount, text }
     });
-    Totals { new: new.collect(), earlier: rows.iter().filter(|row| !row.is_unsent()).count() }
+    let earlier = rows.iter().filter_map(|row| Some(row.status.as_ref()?.created_ms));
+    Totals { new: new.collect(), earlier: earlier.collect() }
 }
 
 impl Totals {
@@ -86,8 +91,11 @@ impl Totals {
         let new = self.new.iter().map(|Total { wallet, count, text, .. }| {
             format!("{count:>6} new from {wallet}, in total {text}")
         });
-        let earlier =
-            (self.earlier > 0).then(|| format!("{:>6} sent earlier, and not again", self.earlier));
+        // The date exposes a batch name or references that are reused from an old payout.
+        let earlier = self.earlier.iter().min().map(|first_ms| {
+            let (count, first) = (self.earlier.len(), format_utc(*first_ms));
+            format!("{count:>6} already sent, the first at {first}; they are not sent again")
+        });
         new.chain(earlier).collect()
     }
 
@@ -96,7 +104,7 @@ impl Totals {
             json!({"wallet": it.wallet, "asset": it.asset.to_string(), "count": it.count, "amount": it.amount.to_string()})
         });
         json!({
-            "totals": Vec::from_iter(totals), "sent_earlier": self.earlier,
+            "totals": Vec::from_iter(totals), "sent_earlier": self.earlier.len(),
             "rows": Vec::from_iter(rows.iter().map(PayoutRow::object)),
         })
     }
@@ -137,7 +145,7 @@ pub(super) fn reply(totals: &Totals, rows: &[PayoutRow], target: TargetState) ->
     let has = |exit| statuses().any(|(_, status)| exit_of(status, target) == exit);
     if has(Exit::Ended) {
         lines.push(
-            "To send void and failed rows anew, run the same command with --resend-unpaid."
+            "--resend-unpaid sends void and failed rows again, once nodes or observers vouch for that state."
                 .to_owned(),
         );
     }
