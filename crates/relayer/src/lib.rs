@@ -22,6 +22,8 @@ mod relayer;
 mod reports;
 mod rpc;
 mod rpc_endpoint;
+#[cfg(test)]
+mod scripted_chain;
 mod service;
 mod settings;
 mod solana;
