@@ -106,6 +106,7 @@ fn every_section_and_key_has_an_english_name() {
                 '4444444444444444444444444444444444444444444444444444444444444444'\n";
     let has_tron = cfg!(feature = "tron");
     let full = FULL.replacen("delay = \"0s\"", "delay = \"1s\"", 1);
+    let full = full.replacen("top_ups_only = false", "top_ups_only = true", 1);
     let all = describe(&parse(&(full + if has_tron { tron } else { "" })));
     let parts: BTreeSet<_> = all.iter().map(|one| one.part).collect();
     assert_eq!(parts, PARTS.iter().map(|(part, _)| *part).collect());
