@@ -28,6 +28,8 @@ pub(super) enum Tone {
     Bad,
     Calm,
     Good,
+    /// Under way, or signed but not known to be paid.
+    Info,
     Wait,
 }
 
@@ -43,6 +45,7 @@ impl Display for Tone {
             Self::Bad => "bad",
             Self::Calm => "calm",
             Self::Good => "good",
+            Self::Info => "info",
             Self::Wait => "wait",
         })
     }
@@ -95,8 +98,8 @@ impl HtmlSafe for Time {}
 
 pub(super) fn state(t: Text, state: State) -> Mark {
     let tone = match state {
-        State::Announced | State::Approved | State::Reserved | State::Signing => Tone::Wait,
-        State::Released => Tone::Good,
+        State::Announced => Tone::Wait,
+        State::Approved | State::Reserved | State::Signing | State::Released => Tone::Info,
         State::Denied | State::Failed => Tone::Bad,
         State::Expired | State::Cancelled => Tone::Calm,
     };
@@ -170,12 +173,26 @@ pub(super) fn percent(part: Amount, whole: Amount) -> usize {
     (0..100).filter(|step| whole.scaled_floor(*step, 100) < Some(part)).count()
 }
 
+/// Cuts a formatted amount after six decimals or three significant ones, whichever comes later.
+/// Only for reported fees and balances: the amount of a payment is always shown in full.
+pub(super) fn shortened(amount: &str) -> String {
+    let cut = || {
+        let (number, unit) = amount.split_once(' ')?;
+        let (whole, fraction) = number.split_once('.')?;
+        let zeros = if whole == "0" { fraction.find(|digit| digit != '0')? } else { 0 };
+        let (kept, rest) = fraction.split_at_checked(zeros.saturating_add(3).max(6))?;
+        (!rest.is_empty()).then(|| format!("≈\u{a0}{whole}.{kept} {unit}"))
+    };
+    cut().unwrap_or_else(|| amount.to_owned())
+}
+
 /// Returns whether a kind of transfer only moves an amount to its recipient.
 pub(super) fn is_payment(kind: Kind) -> bool {
     matches!(kind_class(kind), Kind::Transfer | Kind::Erc20Transfer | Kind::SplTransfer)
 }
 
-/// Sums the amounts that payments move, by chain and asset.
+/// Sums the amounts that payments move, by chain and asset. A symbol that occurs on several
+/// networks is followed by the network.
 pub(super) fn totals<'p>(
     document: &Document,
     payments: impl IntoIterator<Item = &'p Payment>,
@@ -188,7 +205,18 @@ pub(super) fn totals<'p>(
             *sum = sum.saturating_add(transfer.amount);
         }
     }
-    let format = |((chain, asset), sum)| format_amount(document, chain, asset, sum);
+    let mut uses = BTreeMap::<String, usize>::new();
+    for (chain, held) in sums.keys() {
+        let count = uses.entry(asset(document, *chain, *held)).or_default();
+        *count = count.saturating_add(1);
+    }
+    let format = |((chain, held), sum)| {
+        let amount = format_amount(document, chain, held, sum);
+        match uses.get(&asset(document, chain, held)) {
+            Some(1) => amount,
+            _ => format!("{amount} ({})", network(chain)),
+        }
+    };
     sums.into_iter().map(format).collect()
 }
 
@@ -250,6 +278,20 @@ impl Summary {
             self.amount.clone()
         } else {
             t.fill("payment.to", &[&self.amount, &self.recipient])
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shortened_amount_is_marked_and_never_zero() {
+        assert_eq!(shortened("1,999.6498033412 ETH"), "≈\u{a0}1,999.649803 ETH");
+        assert_eq!(shortened("0.000000051175 ETH"), "≈\u{a0}0.0000000511 ETH");
+        for exact in ["25 USDC", "9,991.123456 USDC", "0.00000001 BTC", "7 base units of a.b"] {
+            assert_eq!(shortened(exact), exact);
         }
     }
 }

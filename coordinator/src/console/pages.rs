@@ -14,5 +14,6 @@ pub(super) mod proposal;
 mod reading;
 pub(super) mod request;
 mod review;
+mod unresolved;
 mod versions;
 pub(super) mod wallets;

@@ -13,7 +13,7 @@ use super::{
     text::Text,
     visit::Visit,
 };
-use crate::{state::State, store::search::Payment};
+use crate::{clock, state::State, store::search::Payment};
 
 /// The states through which a transfer passes on its way to being paid.
 const STEPS: [&str; 5] = ["approved", "signed", "sent", "included", "final"];
@@ -30,7 +30,8 @@ pub(super) fn mark(t: Text, request: State, transfer: Option<&v1::TransferStatus
         state @ "void" => (Tone::Calm, state),
         state @ "final" => (Tone::Good, state),
         state @ "failed" => (Tone::Bad, state),
-        state @ ("waiting" | "approved" | "signed" | "sent" | "included") => (Tone::Wait, state),
+        state @ "waiting" => (Tone::Wait, state),
+        state @ ("approved" | "signed" | "sent" | "included") => (Tone::Info, state),
         _ => (Tone::Bad, "unknown"),
     };
     tone.says(t.name("transfer_state", state))
@@ -48,6 +49,13 @@ pub(super) fn source(t: Text, transfer: &v1::TransferStatus) -> Option<String> {
         "observers" => Some(t.say("chain.by_observers").to_owned()),
         _ => None,
     }
+}
+
+/// Returns the obstacle that the relayer reports for a transfer that it cannot send.
+pub(super) fn obstacle(t: Text, transfer: &v1::TransferStatus) -> Option<String> {
+    let is_open = matches!(transfer.state.as_str(), "approved" | "signed" | "sent");
+    let report = transfer.report.as_ref().filter(|it| is_open && it.outcome == "blocked")?;
+    Some(t.name("problem", &report.problem).to_owned())
 }
 
 /// Returns the fee that the relayer reports as paid.
@@ -101,7 +109,7 @@ pub(super) struct Step {
 
 /// The progress of an approved transfer, for its page.
 pub(super) struct Progress {
-    /// Empty if the transfer has left the way to being paid.
+    /// Empty if the transfer has failed or its outcome is unknown.
     pub(super) steps: Vec<Step>,
     pub(super) tone: Tone,
     pub(super) meaning: String,
@@ -111,6 +119,7 @@ pub(super) struct Progress {
     pub(super) facts: Vec<Fact>,
     /// The id of a retry that waits for approvals.
     pub(super) retry: Option<String>,
+    pub(super) may_retry: bool,
 }
 
 impl Progress {
@@ -143,6 +152,9 @@ impl Progress {
             next_step: transfer.next_step.clone(),
             facts: facts.into_iter().flatten().collect(),
             retry: (!transfer.retry_id.is_empty()).then(|| hex::encode(&transfer.retry_id)),
+            may_retry: transfer.state == "unknown"
+                && transfer.vouched_by == "relayer"
+                && clock::now_ms() < transfer.expires_ms,
         })
     }
 }

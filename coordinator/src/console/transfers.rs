@@ -55,9 +55,7 @@ impl Visit {
     /// Returns whether some wallet has a relayer, and the session's passkey may initiate transfers.
     pub(super) fn may_start_transfer(&self) -> bool {
         let groups = self.document().voter(&self.me.person).map(|me| me.groups());
-        let is_accepted = groups.is_some_and(|groups| {
-            groups.is_empty() || groups.iter().any(|group| self.passkey_counts_in(group))
-        });
+        let is_accepted = groups.into_iter().flatten().any(|group| self.passkey_counts_in(group));
         is_accepted && transfers::relayers(self.document()).next().is_some()
     }
 }

@@ -12,8 +12,9 @@ const REVERT = "0x60006000fd";
 test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async (t) => {
   const cluster = new Cluster();
   t.after(() => cluster.stop());
-  const [, browser] = await Promise.all([cluster.start("--chain"), launch()]);
+  const [waiting, browser] = await Promise.all([cluster.start("--chain"), launch()]);
   t.after(() => browser.close());
+  for (const id of waiting) await cluster.as("carol", `reject ${id} --yes`);
   const { http, rpc_url, token, ethereum_payee: payee } = cluster.told;
   const config = "c/coordinator/coordinator.toml";
   cluster.write(config, `${cluster.read(config)}\n[explorers]\n"ethereum:31337" = "${EXPLORER}{hash}"\n`);
@@ -32,9 +33,9 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
   /** Whole USDC that the payee holds on the chain. */
   const received = async () => BigInt(await rpc("eth_call", { to: token, data: `0x70a08231${payee.slice(2).padStart(64, "0")}` }, "latest")) / 10n ** 6n;
   const backend = "--initiator backend --initiator-key c/client/initiator.key";
-  /** @param {string} amount @param {string} key @returns {Promise<string>} */
-  const send = async (amount, key) =>
-    (await cluster.run(`transfer send --wallet eth-hot --to ${payee} --idempotency-key ${key} --wait 0 ${backend}`, `--amount=${amount}`)).transfer_id;
+  /** @param {string} amount @param {string} key @param {string[]} flags @returns {Promise<string>} */
+  const send = async (amount, key, ...flags) =>
+    (await cluster.run(`transfer send --wallet eth-hot --to ${payee} --idempotency-key ${key} --wait 0 ${backend}`, `--amount=${amount}`, ...flags)).transfer_id;
   /** @param {Person} who @param {string} state */
   const reaches = (who, state) => who.page.locator("#state", { hasText: state }).waitFor();
 
@@ -42,17 +43,18 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
   async function fillIn(amount) {
     await alice.page.getByLabel("Pay with").selectOption({ label: "USDC from eth-hot (EVM chain 31337)" });
     await alice.page.getByLabel("Amount").fill(amount);
-    await alice.page.getByLabel("Recipient").fill(payee.toLowerCase());
+    await alice.page.getByLabel("Recipient", { exact: true }).fill(payee.toLowerCase());
     await alice.page.getByLabel("Note for approvers").fill("Invoice 发票 7");
   }
 
   await t.test("a transfer from the form is paid once, although the answer is lost and it is sent again", async () => {
     await alice.open("New transfer");
-    const form = alice.page.url();
     await fillIn("1.2345678");
     await alice.press("Review");
     await alice.sees(/decimal/);
     await fillIn("25");
+    await alice.page.locator("#options summary").press("Enter");
+    await alice.page.getByLabel("Reference").fill("INV 7&8");
     await alice.inspect("transfer-form");
     await alice.press("Review");
     await alice.sees("You are sending");
@@ -60,19 +62,26 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
     await alice.page.route("**/console/transfers", (route) => route.fetch().then(() => route.abort()), { times: 1 });
     await alice.press("Send with");
     await alice.sees("may have been submitted");
+    const form = alice.page.url();
+    await fillIn("26");
+    await alice.press("Review");
+    await alice.press("Send with");
+    await alice.sees("This reference belongs to another payment");
+    await fillIn("25");
     await alice.press("Review");
     await alice.open("Send with", "button");
     await reaches(alice, "Paid");
-    for (const text of ["Reported by relayer-1", "Fee paid"]) await alice.sees(text);
+    for (const text of ["Reported by relayer-1", "Fee paid", "required no approval"]) await alice.sees(text);
+    assert.match(await alice.page.innerText("h1 .mono"), /^\(0x\w{40}\), on EVM chain 31337, fee up to [\d.]+ ETH$/);
     const hash = await alice.page.innerText("#transaction");
-    assert.equal(await alice.page.getByRole("link", { name: "View in the explorer" }).getAttribute("href"), EXPLORER + hash);
+    assert.equal(await alice.page.getByRole("link", { name: "View in explorer" }).getAttribute("href"), EXPLORER + hash);
     await alice.inspect("transfer-paid");
     assert.equal(await received(), 25n);
     await alice.page.goto(form);
-    await alice.sees("already submitted");
+    await alice.sees("You have a transfer with the reference INV 7&8");
 
     const { gasUsed, effectiveGasPrice } = await rpc("eth_getTransactionReceipt", hash);
-    for (const text of [hash, "25", "25 usdc", "USDC"]) {
+    for (const text of [hash, "25", "25 usdc"]) {
       const rows = await (await alice.page.request.get("/console/payments.json", { params: { text } })).json();
       const found = rows.map((/** @type {Record<string, string>} */ row) => [row.status, row.vouched_by, row.explorer_url, row.fee_base_units, row.fee_unit]);
       assert.deepEqual(found, [["Paid", "relayer", EXPLORER + hash, String(BigInt(gasUsed) * BigInt(effectiveGasPrice)), "ETH"]], text);
@@ -110,13 +119,13 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
     await alice.open("Send with", "button");
     await alice.sees("0 of 2 approvals");
     assert.equal(await alice.page.locator("#approve").count(), 0);
-    const ids = [alice.page.url().slice(-64), await send("12000 USDC", "payroll"), await send("13000 USDC", "rent")];
+    const ids = [alice.page.url().slice(-64), await send("12000 USDC", "payroll"), await send("13000 USDC", "rent", "--valid-for=3600")];
     await Promise.all(ids.map((id) => cluster.as("carol", `approve ${id} --yes`)));
 
     await bob.page.goto("/");
     await bob.sees("36,000 USDC");
     assert.match(await bob.page.title(), /^\(3\) /);
-    assert.match(await bob.page.innerText("#mine li:last-child"), /11,000 USDC/, "it expires last");
+    assert.match(await bob.page.innerText("#mine li:first-child"), /13,000 USDC/, "it expires first");
     await bob.press("Select all");
     await bob.inspect("inbox-selected");
     await bob.open("Review selected", "button");
@@ -168,7 +177,7 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
   });
 
   await t.test("a reverted transfer needs checking, and its retry warns that it may be paid", async () => {
-    const code = await rpc("eth_getCode", token, "latest");
+    const [code, before] = [await rpc("eth_getCode", token, "latest"), await received()];
     await rpc("evm_setIntervalMining", 0);
     await rpc("evm_setAutomine", false);
     const id = await send("7 USDC", "reverted");
@@ -177,18 +186,19 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
     await rpc("anvil_setCode", token, REVERT);
     await rpc("anvil_mine", 8);
     await reaches(bob, "Needs checking");
-    await bob.sees("Do not start a new one");
+    for (const text of ["Do not start a new one", `quorate transfer retry ${id}`]) await bob.sees(text);
     await bob.inspect("transfer-unknown");
     const hash = await bob.page.innerText("#transaction");
     await rpc("anvil_setCode", token, code);
     await rpc("evm_setAutomine", true);
-    await cluster.run(`transfer retry ${id} ${backend}`);
     await bob.page.goto("/");
+    assert.match(await bob.page.innerText("#unresolved"), /7 USDC to exchange-eth/);
+    await cluster.run(`transfer retry ${id} ${backend}`);
     await bob.open("Retry: 7 USDC");
     for (const text of ["This payment may already be paid", hash]) await bob.sees(text);
     await bob.inspect("retry");
     await bob.press("Approve");
-    await until(async () => (await received()) === 36_032n);
+    await until(async () => (await received()) === before + 7n);
   });
 
   await t.test("the overview marks balances as reported and charts the spending", async () => {
@@ -197,6 +207,7 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
     await alice.page.getByRole("img", { name: /The highest bar is [\d,]+ USDC/ }).waitFor();
     await alice.inspect("overview");
     await alice.open("Payments");
+    await alice.sees(/Fee ≈\s0\.0+[1-9]\d\d ETH/);
     await alice.inspect("payments-on-chain");
   });
 

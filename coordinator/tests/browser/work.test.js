@@ -201,7 +201,7 @@ test("people at work", async (t) => {
     await bob.sees("1 of 2 signatures");
     assert.equal((await discard(alice)).status, 403);
     await alice.page.goto(`/console/requests/${"0".repeat(64)}`);
-    await alice.sees("There is nothing here");
+    await alice.sees("Page not found");
     await alice.inspect("error");
   });
 

@@ -7,7 +7,7 @@ import { authorizeTransfer } from "./passkey.js";
 const INTENT_VERSION = 1;
 const DAY_MS = 86_400_000;
 
-/** The transfer that the confirmation shows. @type {{ intent: ArrayBuffer, credential?: string } | undefined} */
+/** The transfer that the confirmation shows. @type {{ intent: ArrayBuffer, reference: string, credential?: string } | undefined} */
 let reviewed;
 
 const source = () => /** @type {HTMLSelectElement} */ (element("source")).selectedOptions[0]?.dataset ?? {};
@@ -74,7 +74,7 @@ export async function reviewTransfer() {
     integer(expires, 8),
     fields(note),
   );
-  reviewed = { intent, credential: prepared.credential_id };
+  reviewed = { intent, reference, credential: prepared.credential_id };
   const { label, network } = prepared;
   confirm({ amount, label, recipient: prepared.recipient, wallet, network, fee: fee_cap || prepared.fee_cap, memo, note, reference, expires: localTime(expires) });
 }
@@ -82,11 +82,14 @@ export async function reviewTransfer() {
 export async function sendTransfer() {
   dialog("confirmation").close();
   if (!reviewed) return;
-  const { intent, credential } = reviewed;
+  const { intent, reference, credential } = reviewed;
   const answer = await authorizeTransfer(intent, credential);
+  // After a lost answer, a reload must find this transfer and not offer another reference.
+  history.replaceState(null, "", `?${new URLSearchParams({ reference })}`);
   const sent = await post("transfers", { intent: hex(intent), answer }).catch((error) => {
+    if (error.key === "script.conflict") throw new Refusal("script.reference_used", error.detail);
     // Without a clear refusal the transfer may exist, and a new reference would pay twice.
-    const isRefused = ["malformed", "not_authorised", "denied", "frozen", "conflict", "replayed"].includes(error.key.split(".")[1]);
+    const isRefused = ["malformed", "not_authorised", "denied", "frozen", "replayed"].includes(error.key.split(".")[1]);
     throw isRefused ? error : new Refusal("script.transfer_unknown", error.detail);
   });
   location.assign(sent.location ?? "/");

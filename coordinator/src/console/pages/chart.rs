@@ -3,8 +3,8 @@
 use quorate_policy::{amount::Amount, ledger::bucket_ms, time::Period};
 
 use crate::{
+    api::Spending,
     console::display::{Time, percent},
-    engine::Spending,
 };
 
 /// The time buckets of a limit counter in one bar.

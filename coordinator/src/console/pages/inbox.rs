@@ -12,7 +12,7 @@ use quorate_policy::{
 };
 use quorate_proto::v1;
 
-use super::{proposal, review::transfer_in};
+use super::{proposal, review::transfer_in, unresolved};
 use crate::{
     collection::Subject,
     console::{
@@ -43,6 +43,7 @@ struct Page {
     totals: Vec<String>,
     may_start_transfer: bool,
     mine: Vec<Item>,
+    unresolved: Vec<Item>,
     others: Vec<Item>,
     more: bool,
     changes: Vec<Item>,
@@ -209,6 +210,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         totals: Vec::new(),
         may_start_transfer: visit.may_start_transfer(),
         mine: Vec::new(),
+        unresolved: unresolved::items(&visit).await?,
         others: Vec::new(),
         more,
         changes: changes.iter().take(CHANGES).map(|it| Item::of_change(t, it)).collect(),

@@ -1,6 +1,9 @@
 //! The form that starts a transfer.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use askama::Template;
 use axum::response::{IntoResponse as _, Redirect};
@@ -51,16 +54,16 @@ struct Source<'a> {
 
 fn sources<'a>(t: Text, document: &'a Document, balances: &[v1::Balance]) -> Vec<Source<'a>> {
     let assets = display::assets(document);
-    let mut sources = Vec::new();
+    let balances = balances.iter().map(|it| ((it.wallet.as_str(), it.asset.clone()), it));
+    let (balances, mut sources) = (BTreeMap::from_iter(balances), Vec::new());
     for wallet in document.wallets().values() {
         let id = wallet.id.as_str();
         if transfers::relayer_of(document, id).is_none() {
             continue;
         }
-        let balances = Vec::from_iter(balances.iter().filter(|it| it.wallet == id));
         let own = assets.iter().filter(|(chain, _)| *chain == wallet.chain);
         sources.extend(own.filter_map(|(chain, asset)| {
-            let balance = balances.iter().find(|it| it.asset == asset.to_string());
+            let balance = balances.get(&(id, asset.to_string()));
             let unit = network_unit(document, *chain, *asset)?;
             Some(Source {
                 title: t.fill("transfer.option", &[&unit.0, &id, &display::network(*chain)]),
@@ -68,7 +71,7 @@ fn sources<'a>(t: Text, document: &'a Document, balances: &[v1::Balance]) -> Vec
                 asset: *asset,
                 unit,
                 coin: network_unit(document, *chain, Asset::Native)?,
-                balance: balance.map(|it| it.amount_text.clone()),
+                balance: balance.map(|it| display::shortened(&it.amount_text)),
             })
         }));
     }

@@ -1,6 +1,6 @@
 //! The overview: balances as the relayers report them, and the use of each rolling limit.
 
-use std::sync::Arc;
+use std::{cmp::Reverse, sync::Arc};
 
 use askama::Template;
 use quorate_policy::{
@@ -14,6 +14,7 @@ use quorate_proto::v1;
 
 use super::chart::Chart;
 use crate::{
+    api::Spending,
     clock,
     console::{
         display::{self, Fact, Time, Tone},
@@ -21,7 +22,6 @@ use crate::{
         text::Text,
         visit::{Outcome, Visit},
     },
-    engine::Spending,
     http::{Problem, input::Query},
 };
 
@@ -123,7 +123,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let spending = visit.calls.spending(shown.iter().map(|it| it.0.clone()).collect()).await?;
     let limits = shown.iter().zip(&spending).filter_map(|(it, used)| limit(t, document, it, used));
     let mut limits = Vec::from_iter(limits);
-    limits.sort_by_key(|limit| limit.chart.is_none());
+    limits.sort_by_key(|limit| Reverse(limit.percent));
     let (balances, now_ms) = (visit.calls.balances("").await?.balances, clock::now_ms());
     let balance = |reported: v1::Balance| Balance {
         network: display::wallet(document, &reported.wallet)

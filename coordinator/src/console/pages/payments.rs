@@ -50,6 +50,7 @@ struct Row {
     state: Mark,
     /// Who reports the state, if it describes the chain.
     source: Option<String>,
+    obstacle: Option<String>,
     fee: Option<String>,
     transaction: Option<TransactionLink>,
 }
@@ -83,6 +84,7 @@ async fn rows(visit: &Visit, payments: Vec<Payment>) -> Result<Vec<Row>, Problem
             summary: Summary::of(t, document, &labels, &payment),
             state: transfer_status::mark(t, payment.state, transfer),
             source: transfer.and_then(|it| transfer_status::source(t, it)),
+            obstacle: transfer.and_then(|it| transfer_status::obstacle(t, it)),
             fee: transfer.and_then(|it| transfer_status::fee_text(document, it)),
             transaction: transfer_status::transaction(visit, &payment, transfer),
             payment,

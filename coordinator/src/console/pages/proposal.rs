@@ -48,7 +48,7 @@ struct AdditionView {
 struct EntryView {
     address: String,
     label: String,
-    /// The chain, the assets and the tag.
+    /// The network, the assets and the tag.
     details: String,
     warnings: Vec<String>,
 }
@@ -76,7 +76,8 @@ fn cancels(visit: &Visit, new: &Document, other_proposals: usize) -> Vec<String>
 fn entry_view(visit: &Visit, entry: &Entry) -> EntryView {
     let (t, recipient) = (visit.guest.t, &entry.recipient);
     let asset = |asset: &_| display::asset(visit.document(), recipient.chain, *asset);
-    let mut details = vec![recipient.chain.to_string(), t.list(entry.assets.iter().map(asset))];
+    let mut details =
+        vec![display::network(recipient.chain), t.list(entry.assets.iter().map(asset))];
     details.extend(recipient.tag.iter().map(|tag| t.one("proposal.tag", tag)));
     EntryView {
         address: recipient.address.to_string(),

@@ -57,6 +57,13 @@ struct Page<'a> {
     next: Option<RequestId>,
 }
 
+impl Page<'_> {
+    /// Returns whether this is a transfer that the policy has allowed.
+    fn is_allowed_transfer(&self) -> bool {
+        self.progress.as_ref().is_some_and(|progress| !progress.steps.is_empty())
+    }
+}
+
 struct Vote<'a> {
     person: &'a str,
     decision: Mark,

@@ -36,6 +36,8 @@ pub(super) struct Review {
     pub(super) payload: Option<Payload>,
     pub(super) summary: Summary,
     pub(super) reading: Reading,
+    /// The network and the fee, worded as at the end of a transfer's headline.
+    terms: String,
     pub(super) rows: Vec<Row>,
     /// Whether the headline and the rows describe the whole effect, so that the signed details can
     /// be folded away.
@@ -96,14 +98,21 @@ impl Review {
         let fee = decoded.as_ref().filter(|(_, it)| !it.fee_max.is_zero());
         let fee = fee.map(|(chain, it)| format_amount(document, *chain, Asset::Native, it.fee_max));
         let memo = payload.as_ref().and_then(transfer_in).map(|transfer| transfer.memo);
+        let (network, fee) = (display::network_named(&intent.chain), fee.unwrap_or_default());
+        let terms = format!(" on {network}, fee up to {fee}");
+        // The key of a retry is generated; approvers know the payment by that of its transfer.
+        let reference = match &payload {
+            Some(Payload::Retry(retry)) => &retry.transfer.intent().idempotency_key,
+            _ => &intent.idempotency_key,
+        };
         let rows = [
             ("payment.wallet", intent.wallet.clone()),
-            ("key.chain", display::network_named(&intent.chain)),
-            ("payment.max_fee", fee.unwrap_or_default()),
+            ("key.chain", network),
+            ("payment.max_fee", fee),
             ("payment.memo", memo.unwrap_or_default()),
             ("payment.initiator", intent.initiator.clone()),
             ("payment.note", intent.note.clone()),
-            ("payment.reference", intent.idempotency_key.clone()),
+            ("payment.reference", reference.clone()),
         ];
         let rows = rows.into_iter().filter(|(_, value)| !value.is_empty()).map(|(key, value)| {
             let is_quoted = reading.details.iter().any(|line| quotes(line, &value));
@@ -122,12 +131,18 @@ impl Review {
             summary: payment
                 .as_ref()
                 .map_or_else(|| Summary::unknown(t), |it| Summary::of(t, document, &labels, it)),
+            terms,
             rows: rows.collect(),
             payment,
             payload,
             reading,
             is_plain,
         })
+    }
+
+    /// Returns the first headline as its large and its small part.
+    pub(super) fn headline(&self) -> Option<(&str, &str)> {
+        self.reading.headline(&self.terms)
     }
 
     pub(super) fn retry(&self) -> Option<&RetryIntent> {
