@@ -11,12 +11,13 @@ use std::{
 };
 
 use cli::{
-    internal::{ChainCluster, LocalRelayer, find_anvil},
+    internal::{ChainCluster, LocalRelayer, find_anvil, install_policy},
     local::{LocalCluster, free_address, scrape},
     sample::INITIATOR,
     transactions::{TRANSFER_GAS, ethereum},
 };
 use quorate_client::{Order, RequestId, Transfer, TransferState, TransferStatus};
+use quorate_policy::document::PolicyHash;
 use serde_json::{Value, json};
 
 use self::proxy::{API_KEY, Fault, Proxy};
@@ -64,6 +65,7 @@ impl Fixture {
         let entry =
             format!("\n[[observer]]\nid = \"observer-1\"\nkey = \"{}\"\n", observer.public_key());
         let edit = |text: String| {
+            let text = text.replace("delay = \"24h\"", "delay = \"0s\"");
             text.replace("retry_approvals", "observers = 1\nretry_approvals") + &entry
         };
         let started = ChainCluster::start_with(executable, anvil, cluster, edit).await;
@@ -312,6 +314,7 @@ impl Fixture {
         self.mine(true).await;
     }
 
+    /// The second instance has an empty journal, and a key that replaces the first one's.
     async fn a_second_instance_takes_over(&mut self) {
         let refused = self.run("run");
         let text = String::from_utf8_lossy(&[refused.stdout, refused.stderr].concat()).into_owned();
@@ -321,15 +324,19 @@ impl Fixture {
             LocalRelayer::create(Path::new(QUORATE), &self.chain.cluster, "spare").expect("files");
         second.configure(&self.tables).expect("written");
         let text = fs::read_to_string(second.config()).expect("the configuration");
-        let text = text
-            .replace("\"spare\"", "\"relayer-1\"")
-            .replace("relayer.key", "../relayer-1/relayer.key");
-        fs::write(second.config(), text).expect("written");
+        fs::write(second.config(), text.replace("\"spare\"", "\"relayer-1\"")).expect("written");
         second.start().expect("a second instance");
         let transfer = self.withdrawal("8 USDC");
         let id = self.send_unmined(&transfer).await;
         let nonce = self.nonce().await;
         self.chain.relayer.crash().expect("SIGKILL");
+        let old = fs::read_to_string(self.chain.cluster.layout().policy()).expect("the policy");
+        let hash = hex::encode(PolicyHash::of(old.as_bytes()).as_bytes());
+        let new = old
+            .replace("version = 1\n", &format!("version = 2\nprev_hash = \"{hash}\"\n"))
+            .replace(&self.chain.relayer.public_key(), &second.public_key());
+        install_policy(&self.chain.cluster, &new).await.expect("a new relayer key");
+        second.start().expect("a restart");
         self.rpc("anvil_dropAllTransactions", json!([])).await;
         self.mine(true).await;
         self.is_paid_once(id).await;

@@ -1,6 +1,9 @@
 //! The unmined nonces of an account: who holds each, which are free, and which block others.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use alloy_primitives::U256;
 
@@ -70,6 +73,8 @@ pub(super) fn slots(sender: Sender, work: &Workload, mined: u64) -> BTreeMap<u64
 pub(super) struct NonceHistory {
     /// The time at which the cluster refused each nonce because another request holds it.
     taken: BTreeMap<u64, u64>,
+    /// The nonces that the cluster has refused for another reason.
+    refused: BTreeSet<u64>,
     gaps: BTreeMap<u64, u64>,
     /// The number of each nonce's signed attempts, and the time at which the last was first seen.
     signed: BTreeMap<u64, (usize, u64)>,
@@ -99,12 +104,22 @@ impl NonceHistory {
         memory_ms: u64,
     ) {
         self.taken.retain(|_, since_ms| now_ms.saturating_sub(*since_ms) < memory_ms);
-        let conflict = AttemptState::Refused { is_conflict: true };
+        let [conflict, refusal] =
+            [true, false].map(|is_conflict| AttemptState::Refused { is_conflict });
         for (nonce, slot) in slots {
             if slot.attempts.iter().any(|(record, _)| record.state == conflict) {
                 self.taken.entry(*nonce).or_insert(now_ms);
+                self.refused.remove(nonce);
+            } else if slot.attempts.iter().any(|(record, _)| record.state == refusal) {
+                self.refused.insert(*nonce);
             }
         }
+    }
+
+    /// Returns whether a nonce was left by this relayer's own round, so that no raw request is
+    /// expected to use it.
+    pub(super) fn is_released(&self, slots: &BTreeMap<u64, Slot<'_>>, nonce: u64) -> bool {
+        self.refused.contains(&nonce) && slots.get(&nonce).is_none_or(|slot| slot.job.is_none())
     }
 
     /// Returns the free nonces in a range, lowest first.
@@ -119,6 +134,7 @@ impl NonceHistory {
     /// Returns the nonces in a range that have no signed transaction although a higher one in it has,
     /// each with the time since which that is so.
     pub(super) fn gaps(&mut self, range: std::ops::Range<u64>, now_ms: u64) -> &BTreeMap<u64, u64> {
+        self.refused = self.refused.split_off(&range.start);
         let highest = self.signed.range(..range.end).next_back().map_or(0, |(nonce, _)| *nonce);
         let gaps = (range.start..highest)
             .filter(|nonce| !self.signed.contains_key(nonce))

@@ -28,9 +28,13 @@ impl Planner {
         let has_waited = |since_ms: u64| now_ms.saturating_sub(since_ms) >= wait_ms;
         let range = step.head.mined..self.window_end(step.head);
         let window_end = range.end;
-        let gaps = self.history.gaps(range, now_ms).iter();
-        let gaps = gaps.filter(|(nonce, since)| has_waited(**since) && !taken.contains(nonce));
-        let mut nonces: Vec<u64> = gaps.map(|(nonce, _)| *nonce).collect();
+        let gaps = self.history.gaps(range, now_ms).clone().into_iter();
+        let gaps = gaps.filter(|(nonce, since_ms)| {
+            let is_released = self.history.is_released(&step.slots, *nonce)
+                && now_ms.saturating_sub(*since_ms) >= to_ms(self.settings.replace_after);
+            (is_released || has_waited(*since_ms)) && !taken.contains(nonce)
+        });
+        let mut nonces: Vec<u64> = gaps.map(|(nonce, _)| nonce).collect();
         if !nonces.is_empty() {
             let pending = step.reader.nonce(BlockNumberOrTag::Pending).await?;
             nonces.retain(|nonce| *nonce >= pending);

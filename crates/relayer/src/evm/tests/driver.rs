@@ -139,6 +139,18 @@ async fn a_gap_is_cancelled_unless_its_attempt_is_being_signed() {
 }
 
 #[tokio::test]
+async fn the_gap_of_a_denied_round_is_cancelled_sooner_than_that_of_a_raw_request() {
+    for (is_conflict, cancellations) in [(false, 1), (true, 0)] {
+        let refused = attempted(Asset::Native, 0, AttemptState::Refused { is_conflict });
+        let jobs = [Job { may_attempt: false, ..refused }, attempted(Asset::Native, 1, signed())];
+        let mut driver = driver(growing()).await;
+        plan_after(&mut *driver, &jobs, 0).await;
+        let plan = plan_after(&mut *driver, &jobs[1..], 2 * MINUTE_MS).await;
+        assert_eq!(plan.drafts.len(), cancellations, "{plan:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_far_nonce_is_reported_and_causes_no_cancellations() {
     let (mut driver, jobs) = (driver(growing()).await, [attempted(Asset::Native, 9_999, signed())]);
     plan_after(&mut *driver, &jobs, 0).await;
