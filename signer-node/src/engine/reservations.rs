@@ -127,6 +127,7 @@ impl Reservations {
                 Err(error) => return Err(error.into()),
             }
             self.audit.note_waived(&subject);
+            self.state.lock().check_waived_key(&subject)?;
         }
         let local = &self.local;
         let mut waiver = link::Waiver {
@@ -173,11 +174,8 @@ impl Reservations {
             live_intents: self.limits.live_intents,
             check_space: &|| self.state.check_space(),
         };
-        let row = state.begin_waiver(subject, sharing, now, &capacity)?;
-        Ok(row.map(|row| {
-            let pending = self.state.commit(&state, vec![row.append()]);
-            (row, pending)
-        }))
+        let begun = state.begin_waiver(subject, sharing, now, &capacity)?;
+        Ok(begun.map(|(row, effects)| (row, self.state.commit(&state, effects))))
     }
 
     /// Reports how much is reserved on some limit counters.

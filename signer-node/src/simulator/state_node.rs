@@ -181,8 +181,8 @@ impl StateNode {
         sharing: &v1::Sharing,
         now: Now,
     ) -> Result<(), Refusal> {
-        if let Some(row) = self.state.begin_waiver(subject, sharing, now, &UNLIMITED)? {
-            self.commit(vec![row.append()]);
+        if let Some((row, effects)) = self.state.begin_waiver(subject, sharing, now, &UNLIMITED)? {
+            self.commit(effects);
             self.state.limits.record(&row);
         }
         Ok(())

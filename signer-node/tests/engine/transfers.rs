@@ -188,7 +188,7 @@ async fn a89_waivers_end_a_round_only_while_the_key_keeps_its_members() {
     let attempt = cluster.attempt(&transfer, &partial, 5);
     assert_eq!(code(cluster.first_share([0, 1], &attempt, &[]).await), FailureCode::NotYet);
 
-    // Node 1 restarts after its vote for a reshare, whose members it then no longer knows.
+    // Node 1 restarts after its vote for a refresh, and still knows that the members stay the same.
     cluster.forbid(0, "sharings", "substr(body, 1, 1) = x'03'");
     cluster.start_wish("hot", &Wish::refresh(&[0, 1, 2])).await;
     for node in [1, 2] {
@@ -197,11 +197,10 @@ async fn a89_waivers_end_a_round_only_while_the_key_keeps_its_members() {
     cluster.stop(0).await;
     cluster.allow(0);
     cluster.start(0).await.unwrap();
-    let refusal = cluster.waive_transfer(0, &transfer, Some(6)).await.unwrap_err();
-    assert!(refusal.message.starts_with("a reshare of the key is unfinished"), "{refusal:?}");
+    assert_eq!(cluster.key_state(0, "hot").prepared.len(), 1);
+    cluster.waive_transfer(0, &transfer, Some(6)).await.unwrap();
     cluster.activate(0, "hot", &cluster.chain(1, "hot").await.certificates[0]).await.unwrap();
     cluster.follow(0, "hot").await;
-    cluster.waive_transfer(0, &transfer, Some(6)).await.unwrap();
 
     let attempt = cluster.attempt(&transfer, &[RoundEnd::Waived(waivers)], 6);
     cluster.restart(0).await;
@@ -221,4 +220,34 @@ async fn a89_waivers_end_a_round_only_while_the_key_keeps_its_members() {
     let attempt = cluster.attempt(&later, &[], 8);
     assert_eq!(code(cluster.first_share([0, 1], &attempt, &[]).await), FailureCode::Denied);
     assert_eq!(code(cluster.waive_transfer(0, &transfer, None).await), FailureCode::Conflict);
+}
+
+#[tokio::test]
+async fn a_waived_transfer_keeps_its_idempotency_key_even_if_it_was_never_announced() {
+    let cluster = with_rule("").await;
+    let (transfer, same_key) = (cluster.transfer(1), cluster.pay(SOL, 1));
+    for _ in 0..2 {
+        cluster.waive_transfer(0, &transfer, None).await.unwrap();
+    }
+    assert_eq!(code(cluster.announce(0, &same_key).await), FailureCode::Conflict);
+}
+
+/// The new members would waive a round without asking the node that has left.
+#[tokio::test]
+async fn a_leaving_dealer_without_the_certificate_neither_signs_nor_waives_a_transfer() {
+    let mut cluster = with_rule("").await;
+    cluster.forbid(2, "sharings", "substr(body, 1, 1) = x'03'");
+    let attempt = cluster.attempt(&cluster.transfer(1), &[], 2);
+    let request = cluster.request(&[0, 2], &attempt, &[]).await;
+    cluster.start_wish("hot", &Wish { members: vec![0, 1], ..Wish::refresh(&[0, 1, 2]) }).await;
+    for node in [0, 1] {
+        cluster.reached(node, "hot", (1, 1)).await;
+    }
+    cluster.stop(2).await;
+    cluster.allow(2);
+    cluster.start(2).await.unwrap();
+    let refusal = cluster.call(2, Call::Sign(request)).await.unwrap_err();
+    assert!(refusal.message.starts_with("an unfinished reshare removes this node"), "{refusal:?}");
+    let refusal = cluster.waive_transfer(2, &cluster.transfer(3), None).await.unwrap_err();
+    assert!(refusal.message.starts_with("a reshare of the key is unfinished"), "{refusal:?}");
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use quorate_core::known::Known;
 use quorate_core::lineage::Lineage;
 
 use super::{lineage_label, prepared_label, sealed_digest, share_label};
@@ -253,6 +254,9 @@ fn open_key(
         }
         let label = prepared_label(*key, place);
         stored.sealed = sealed_as(contents, &label, &digest, row)?.to_vec();
+        // A record that does not open must not stop the active share from signing.
+        let opened = vault.open_prepared(&label, &stored.sealed, &Known::NOTHING.package(public));
+        stored.package = opened.ok().map(|opened| opened.package().clone());
         prepared.insert(place, stored);
     }
     let mut held = KnownKey::new(

@@ -191,7 +191,7 @@ impl Cluster {
         let prepared = PreparedSharing {
             sharing: *public.sharing().as_bytes(),
             request: [0; 32],
-            holds: false,
+            holds: self.sharing.members.contains(&node),
             part: Vec::new(),
             package: Some(public.clone()),
             sealed: Vec::new(),

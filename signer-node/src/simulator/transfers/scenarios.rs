@@ -97,19 +97,19 @@ fn a_back_dated_transfer_needs_the_present_quota_holders_too() {
 /// never get the certificate. They waive that round and sign the next one.
 #[test]
 fn a_withheld_reshare_does_not_end_a_signed_round() {
-    let strict = |nodes| Setting { is_strict: true, members: nodes - 2, ..Setting::of(2, nodes) };
-    // In the second cluster, the honest dealer stays a member and knows the new sharing.
-    for (setting, dealers, rule) in [
-        (strict(4), &[0, 1][..], Rule::NoWaiverDuringReshare),
-        (Setting { hostile: 1, ..strict(5) }, &[0][..], Rule::KnownSharingWaives),
+    let strict = Setting { is_strict: true, members: 3, ..Setting::of(2, 5) };
+    // Node 2 is the honest dealer. In the second cluster it stays a member and knows the new sharing.
+    for (setting, dealer, first_member, rule) in [
+        (strict, 2, 3, Rule::NoWaiverDuringReshare),
+        (Setting { hostile: 1, ..strict }, 0, 2, Rule::KnownSharingWaives),
     ] {
         let is_paid_twice = |broken: Option<Rule>| {
             let _mutant = MutantGuard::new(broken);
             let mut cluster = Cluster::new(setting);
-            let members = Vec::from_iter(2..setting.nodes);
+            let members = Vec::from_iter(first_member..setting.nodes);
             let (old, new) = (Rc::clone(&cluster.sharing), DealtSharing::of(0, 2, 1, &members));
             cluster.sharing = Rc::clone(&new);
-            dealers.iter().for_each(|node| cluster.prepare_sharing(*node));
+            cluster.prepare_sharing(dealer);
             members.iter().for_each(|node| cluster.activate_sharing(*node));
             cluster.wait(11 * MINUTE_MS);
             let mut transfer = Transfer::new(1, cluster.now_ms);

@@ -79,6 +79,7 @@ impl State {
         for claim in claims_of(approved.signed_intent())? {
             let transfer = claim.transfer.intent();
             self.check_member_since(transfer)?;
+            self.check_not_leaving(transfer)?;
             #[cfg(test)]
             if broken(TransferRule::EarlierHolders) {
                 continue;
@@ -104,6 +105,18 @@ impl State {
             return Err(Refusal::new(FailureCode::Denied, message, "choose other signers"));
         }
         Ok(())
+    }
+
+    /// Refuses while this node has voted for a reshare that removes it. The coordinator can withhold
+    /// the certificate from it, while the new members waive what it signs.
+    fn check_not_leaving(&self, transfer: &Intent) -> Result<(), Refusal> {
+        if self.key_of(transfer)?.prepared.values().all(|prepared| prepared.holds) {
+            return Ok(());
+        }
+        Err(Refusal::unavailable(
+            "an unfinished reshare removes this node from the key's committee",
+            "choose other signers; complete the reshare, or refresh the key",
+        ))
     }
 
     pub(super) fn key_of(&self, transfer: &Intent) -> Result<&KnownKey, Refusal> {

@@ -16,24 +16,25 @@ use quorate_proto::v1::{self, FailureCode};
 use super::transfers::earliest_use_ms;
 use crate::clock::Now;
 use crate::engine::state::State;
-use crate::engine::state::effects::Capacity;
+use crate::engine::state::effects::{Capacity, Effects};
 use crate::engine::state::keyring::known_key::{KnownKey, place_of};
 use crate::engine::state::limits::ledger::ENTRY_RETENTION_MS;
 use crate::engine::state::limits::ledger::row::LedgerRow;
+use crate::engine::state::requests::Requests;
 use crate::failure::Refusal;
 #[cfg(test)]
 use crate::simulator::mutant::{LimitRule, TransferRule, broken};
 
 impl State {
     /// Stops signing a request, a transfer or a round, unless this node may have signed it. Returns
-    /// the row to store, and then to record; `None` if it is already durable.
+    /// the row to record once the effects are durable; `None` if it is already durable.
     pub(crate) fn begin_waiver(
         &mut self,
         subject: &WaiverSubject,
         sharing: &v1::Sharing,
         now: Now,
         capacity: &Capacity<'_>,
-    ) -> Result<Option<LedgerRow>, Refusal> {
+    ) -> Result<Option<(LedgerRow, Effects)>, Refusal> {
         let (signed, digest) = (&subject.signed, subject.id());
         let intent = signed.intent();
         // The commitments of this sharing's members must together cover every possible signer.
@@ -41,11 +42,8 @@ impl State {
         if let Some(key) = transfer_key {
             self.public_key_of(now, signed, Some(sharing), None)?;
             members_since(key, intent)?;
-            // A void transfer may be sent again, so its idempotency key must have paid nothing.
-            if subject.round.is_none() {
-                self.requests.unused_key(&self.limits, signed)?;
-            }
         }
+        self.check_waived_key(subject)?;
         if self.limits.ledger().is_waiver_durable(&digest) {
             return Ok(None);
         }
@@ -80,7 +78,20 @@ impl State {
         }
         (capacity.check_space)()?;
         self.limits.begin_waiver(digest, intent.expires_ms);
-        Ok(Some(LedgerRow::Waived { intent: digest, expires_ms: intent.expires_ms }))
+        let row = LedgerRow::Waived { intent: digest, expires_ms: intent.expires_ms };
+        let mut rows = vec![row.append()];
+        rows.extend(is_whole_transfer(subject).then(|| Requests::unsigned_key_row(signed)));
+        Ok(Some((row, rows.into())))
+    }
+
+    /// Refuses to waive a whole transfer whose idempotency key belongs to another request. A void
+    /// transfer may be sent again under a new key, so its own key must never pay. Repeat the check
+    /// after the write, during which another request can take the key.
+    pub(crate) fn check_waived_key(&self, subject: &WaiverSubject) -> Result<(), Refusal> {
+        if is_whole_transfer(subject) {
+            self.requests.unused_key(&self.limits, &subject.signed)?;
+        }
+        Ok(())
     }
 
     /// Checks that every member has committed not to sign in a round.
@@ -122,6 +133,10 @@ impl State {
     }
 }
 
+fn is_whole_transfer(subject: &WaiverSubject) -> bool {
+    subject.is_transfer() && subject.round.is_none()
+}
+
 fn members_of(sharing: &PublicKeyPackage) -> BTreeSet<NodeId> {
     sharing.nodes().values().copied().collect()
 }
@@ -151,11 +166,11 @@ fn check_no_pending_reshare(key: &KnownKey) -> Result<(), Refusal> {
         return Ok(());
     }
     let members = members_of(key.lineage.active());
-    // After a restart, the members of a prepared sharing are unknown.
     let mut pending = key.prepared.values().map(|prepared| prepared.package.as_ref());
     if pending.all(|sharing| sharing.is_some_and(|sharing| members_of(sharing) == members)) {
         return Ok(());
     }
     let message = "a reshare of the key is unfinished at this node, and its new members may sign";
-    Err(Refusal::new(FailureCode::NotYet, message, "complete the reshare, then ask again"))
+    let hint = "complete the reshare, or refresh the key; then ask again";
+    Err(Refusal::new(FailureCode::NotYet, message, hint))
 }

@@ -32,7 +32,7 @@ pub(crate) struct PreparedSharing {
     pub(crate) holds: bool,
     /// This node's vote for the result; a draft, if it is signed in a batch.
     pub(crate) part: Vec<u8>,
-    /// The public record of the sharing, if it was created since the node last started.
+    /// The public record of the sharing; `None` if the sealed record does not open.
     pub(crate) package: Option<PublicKeyPackage>,
     /// The sealed record.
     pub(crate) sealed: Vec<u8>,

@@ -161,6 +161,13 @@ impl Requests {
         Err(key_in_use(&other, may_be_signed))
     }
 
+    /// Builds the row that binds the idempotency key of an unsigned request, which need not be live.
+    /// Other requests with that key are refused only once the row is durable.
+    pub(crate) fn unsigned_key_row(signed: &SignedIntent) -> Change {
+        let (key, body) = (key_digest(signed).to_vec(), encode_binding(&signed.digest(), false));
+        Change::Put { table: Table::Names, key, body }
+    }
+
     /// Checks that the key of a known request has not been blocked since its announcement, which
     /// happens when a peer's copy binds the key to another request.
     pub(super) fn check_key_not_blocked(&self, seen: &SeenIntent) -> Result<(), Refusal> {
