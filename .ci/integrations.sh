@@ -8,11 +8,11 @@ set -euo pipefail
 quorate=$(realpath -e "${1:?name the quorate binary}")
 connection=$(realpath -e "${2:?name the connection file of a running demo}")
 work=$(mktemp -d)
-trap 'jobs -p | xargs -r kill; wait; rm -rf "$work"' EXIT
+trap 'jobs -p | xargs -r kill 2>/dev/null || true; wait; rm -rf "$work"' EXIT
 cp -r "$(dirname "$0")/integrations/." "$work"
 cd "$work"
 export NO_COLOR=1 UV_SYSTEM_CERTS=1 QUORATE_PROFILE=none HARDHAT_DISABLE_TELEMETRY_PROMPT=true
-field() { node -p 'JSON.parse(fs.readFileSync(process.argv[1]))[process.argv[2]]' "$connection" "$1"; }
+field() { sed -n "s/^$1 = \"\(.*\)\"$/\1/p" "$connection" | grep .; }
 
 (python3 -m venv venv && venv/bin/pip install --quiet --disable-pip-version-check "uv==0.13.15" &&
   venv/bin/uv pip install --quiet --python venv "web3==8.0.0") &
@@ -41,9 +41,9 @@ balances() {
 pays() {
   local name=$1 expected="$2 $3" before after paid
   shift 3
-  read -ra before < <(balances)
+  read -ra before <<<"$(balances)"
   timeout 120 "$@" >tool.log 2>&1 || { cat tool.log endpoint.log && echo "$name failed" && exit 1; }
-  read -ra after < <(balances)
+  read -ra after <<<"$(balances)"
   paid=$(node -p "[${after[0]}n - ${before[0]}n, ${after[1]}n - ${before[1]}n].join(' ')")
   [ "$paid" = "$expected" ] || { echo "$name paid $paid instead of $expected" && exit 1; }
   echo "$name paid $paid"

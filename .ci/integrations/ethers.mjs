@@ -7,7 +7,7 @@ const signer = await provider.getSigner();
 const token = new Contract(TOKEN, ["function transfer(address, uint256)"], signer);
 await (await token.transfer(PAYEE, 52n)).wait();
 
-const signed = await signer.signTransaction(await signer.populateTransaction({ to: PAYEE, value: 51n }));
+const signed = await signer.signTransaction({ to: PAYEE, value: 51n, nonce: await signer.getNonce("pending") });
 assert.equal(Transaction.from(signed).from, FROM);
 await (await provider.broadcastTransaction(signed)).wait();
 provider.destroy();
