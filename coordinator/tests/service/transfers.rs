@@ -458,6 +458,7 @@ async fn a_restored_store_calls_no_paid_transfer_void() {
         for (node, books) in nodes.iter().zip(&books) {
             *node.books.lock().expect("lock") = books.clone();
         }
+        assert_eq!(client.get(&paid).await.detail.contains("may already be paid"), is_detected);
         let ended = if is_detected { RequestState::Failed } else { RequestState::Cancelled };
         for transfer in [&paid, &unpaid] {
             assert_eq!(client.cancel(transfer).await.expect("ends"), ended);

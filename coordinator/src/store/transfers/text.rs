@@ -110,6 +110,12 @@ impl TransferRecord {
                 "It accepts no more attempts, and an earlier one may still be paid".to_owned()
             }
         };
+        let is_unsigned = matches!(self.state, TransferState::Waiting | TransferState::Approved);
+        if is_unsigned && self.may_have_lost_attempts() {
+            text.push_str(
+                "; it may already be paid by an attempt that the coordinator's store lacks",
+            );
+        }
         if let Some(report) = self.blocked() {
             text.push_str("; the relayer cannot proceed: ");
             // Without `unpaid`, the relayer does not know which transaction used it.
