@@ -17,6 +17,14 @@ use crate::transaction::{Caveats, Remarks, Transaction, Transfer, decimal, decod
 /// The start of the `txid` of a conflict key that exists only in ledgers. No real one has it.
 const SYNTHETIC: &str = "transfer:";
 
+/// The lines after a retry's hashes. Its initiator gets those from the coordinator, and nodes cannot
+/// check them.
+const RETRY_CHECKS: [&str; 3] = [
+    "the list of earlier transactions is UNVERIFIED and may omit the one that paid",
+    "on the chain, check that the sender has not paid this amount to this recipient",
+    "a signed transaction can still pay until it expires or its nonce or coin is used in a final block",
+];
+
 /// Decodes the payload of a transfer, an attempt or a retry. Returns `None` for any other.
 pub(crate) fn decode(wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Option<Decoded>, DecodeError> {
     let mut decoded = match Payload::decode(raw).map_err(malformed)? {
@@ -117,7 +125,7 @@ fn decode_retry(wallet: &WalletRef<'_>, retry: &RetryIntent) -> Result<Decoded, 
             .to_owned(),
     ];
     lines.extend(retry.earlier_hashes.iter().map(|hash| format!("earlier transaction {hash}")));
-    lines.push("that list may be incomplete; also check the sender's history".to_owned());
+    lines.extend(RETRY_CHECKS.map(str::to_owned));
     decoded.transaction.rendering.splice(..0, lines);
     Ok(decoded)
 }

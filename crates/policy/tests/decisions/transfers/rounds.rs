@@ -42,6 +42,9 @@ fn a_retry_warns_and_needs_approvers_other_than_both_initiators() {
     let lines = party.summary(&retry).lines;
     assert!(lines.headlines()[0].starts_with("RETRY, MAY ALREADY BE PAID: 0.000007 USDC to "));
     assert!(lines.details().contains(&"earlier transaction 0xabc".to_owned()));
+    for warning in ["is UNVERIFIED", "check that the sender has not paid", "can still pay"] {
+        assert!(lines.details().iter().any(|line| line.contains(warning)), "{warning}");
+    }
     let signed = next_round(&party, &transfer, vec![RoundEnd::Retry(retry.clone())]);
     assert_eq!(embedded_intents(signed.intent()), [transfer.clone(), retry.clone()]);
     let approve = |signed, name| party.vote(signed, name, Decision::Approve);
