@@ -28,7 +28,7 @@ def settle(orders: list[TransferOrder]) -> None:
     """Sends the transfers, and waits until each is paid. After a crash, call it again with the same orders."""
     for transfer in [client.transfers.send(order) for order in orders]:
         paid = client.transfers.wait(transfer.id)
-        # Any other state needs attention, but only `void` and `failed` allow a refund.
+        # Any other state needs attention. Refund only after `failed`, or `void` vouched for by `nodes`.
         if paid.state != "final":
             sys.exit(f"{paid.idempotency_key} is {paid.state}: {paid.detail}")
         print(f"{paid.idempotency_key}: {paid.amount_text} to {paid.recipient} in {paid.transaction_hash}")

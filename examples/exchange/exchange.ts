@@ -21,7 +21,7 @@ const usdc = new Contract(demo.token, abi, await chain.getSigner(2));
 /** Sends a transfer, and waits until it is paid. After a crash, call it again with the same order. */
 async function settle(order: TransferOrder): Promise<void> {
   const paid = await client.transfers.send(order, { until: "final" });
-  // Any other state needs attention, but only `void` and `failed` allow a refund.
+  // Any other state needs attention. Refund only after `failed`, or `void` vouched for by `nodes`.
   if (paid.state !== "final") throw new Error(`${paid.idempotency_key} is ${paid.state}: ${paid.detail}`);
   console.log(`${paid.idempotency_key}: ${paid.amount_text} to ${paid.recipient} in ${paid.transaction_hash}`);
 }

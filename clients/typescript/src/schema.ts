@@ -1418,7 +1418,7 @@ export interface components {
             next_cursor?: string;
         };
         /**
-         * @description `final` is paid. Only `void` and `failed` can never be paid.
+         * @description `final` is paid. `failed` is unpaid, and so is `void` once `vouched_by` is `nodes`.
          * @enum {string}
          */
         TransferState: "waiting" | "approved" | "signed" | "sent" | "included" | "final" | "void" | "failed" | "unknown";

@@ -574,7 +574,7 @@ TransferState = TypeAliasType(
     "TransferState",
     Annotated[
         Literal["waiting", "approved", "signed", "sent", "included", "final", "void", "failed", "unknown"],
-        Field(description="`final` is paid. Only `void` and `failed` can never be paid."),
+        Field(description="`final` is paid. `failed` is unpaid, and so is `void` once `vouched_by` is `nodes`."),
     ],
 )
 

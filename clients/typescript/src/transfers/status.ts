@@ -8,7 +8,7 @@ import { decodeTransfer, type TransferIntent } from "./payload.js";
 
 export type TransferAnswer = components["schemas"]["TransferStatus"];
 
-/** Only `void` and `failed` can never be paid. */
+/** `failed` is unpaid, and so is `void` once `vouched_by` is `nodes`. */
 export type TransferState = components["schemas"]["TransferState"];
 
 /** The states on the way to payment, in order. */

@@ -29,7 +29,8 @@ impl TransferState {
 
 impl PartialSchema for TransferState {
     fn schema() -> RefOr<Schema> {
-        let about = "`final` is paid. Only `void` and `failed` can never be paid.";
+        let about =
+            "`final` is paid. `failed` is unpaid, and so is `void` once `vouched_by` is `nodes`.";
         let words = ObjectBuilder::new().schema_type(Type::String).enum_values(Some(STATES));
         words.description(Some(about)).into()
     }

@@ -14,7 +14,7 @@ class TransferStatus(schema.TransferStatus):
     """A transfer. The payment is verified against `id`; the state is a claim of the party in `vouched_by`.
 
     Attributes:
-        state: Only `void` and `failed` can never be paid.
+        state: `failed` is unpaid, and so is `void` once `vouched_by` is `nodes`.
         intent: Decoded locally from the bytes that hash to `id`.
         payment: Decoded locally from `intent`.
     """
