@@ -497,7 +497,8 @@ async fn only_the_nodes_call_a_transfer_void_that_they_refused_for_a_conflict() 
         assert_eq!(client.cancel(transfer).await.expect("ends"), RequestState::Cancelled);
     }
     client.until(&later, "void", "nodes").await;
-    client.until(&disputed, "void", "coordinator").await;
+    let status = client.until(&disputed, "void", "coordinator").await;
+    assert!(status.next_step.starts_with("Wait until the nodes"), "{}", status.next_step);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -133,6 +133,10 @@ impl TransferRecord {
         let missing = self.missing_approvals().join(" and ");
         let step = match self.state {
             TransferState::Included | TransferState::Final => return String::new(),
+            TransferState::Void if !self.progress.is_waived => {
+                return "Wait until the nodes vouch for this state, or check their audit logs, before you refund it or send a new transfer with a new idempotency key."
+                    .to_owned();
+            }
             TransferState::Void | TransferState::Failed => {
                 return "To pay, send a new transfer with a new idempotency key.".to_owned();
             }
