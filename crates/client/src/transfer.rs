@@ -15,7 +15,8 @@
 //! let status = client.wait_for_transfer(id, Duration::from_secs(1800)).await?;
 //! match status.state {
 //!     TransferState::Final => println!("paid in {}", status.transaction_hash),
-//!     TransferState::Void | TransferState::Failed => println!("not paid: {}", status.detail),
+//!     TransferState::Void if status.vouched_by == "nodes" => println!("never signed"),
+//!     TransferState::Failed => println!("not paid: {}", status.detail),
 //!     _ => println!("may still be paid: {}", status.detail),
 //! }
 //! # Ok(()) }

@@ -7687,8 +7687,8 @@ pub struct TransferStatus {
     /// digest of the intent
     #[prost(bytes = "bytes", tag = "1")]
     pub transfer_id: ::prost::bytes::Bytes,
-    /// waiting | approved | signed | sent | included | final | void | failed | unknown. Only `void`
-    /// means that it can never be paid. Treat other values as `unknown`.
+    /// waiting | approved | signed | sent | included | final | void | failed | unknown. It is unpaid
+    /// only if `failed`, or if `void` and vouched by `nodes`. Treat other values as `unknown`.
     #[prost(string, tag = "2")]
     pub state: ::prost::alloc::string::String,
     /// the source of `state`: coordinator | nodes | relayer | observers
@@ -7858,7 +7858,8 @@ pub struct ChainReport {
     #[prost(string, tag = "6")]
     pub fee: ::prost::alloc::string::String,
     /// For `blocked` and `unpaid`: no_gas | no_funds | fee_above_cap | would_revert | rpc_unavailable |
-    /// rpc_disagree | reverted | no_token_transfer | conflict_key_used | expired | attempts_exhausted
+    /// rpc_disagree | reverted | no_token_transfer | conflict_key_used | nonce_gap | expired |
+    /// attempts_exhausted
     #[prost(string, tag = "7")]
     pub problem: ::prost::alloc::string::String,
     /// printable ASCII; at most 256 bytes

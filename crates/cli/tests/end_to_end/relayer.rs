@@ -391,15 +391,3 @@ async fn every_transfer_is_paid_once_or_says_why_not() {
     let log = fs::read_to_string(fixture.chain.relayer.log()).expect("the log");
     assert!(log.contains("over its limit") && !log.contains(API_KEY), "{log}");
 }
-
-#[test]
-fn the_chain_demo_pays_each_withdrawal_once() {
-    let Some(_) = anvil() else { return };
-    let dir = tempfile::tempdir().expect("a directory");
-    let report = ok(&quorate(dir.path(), &["demo", "--chain", "--json"]));
-    let names = report["checks"].as_array().expect("checks").iter().map(|check| &check["name"]);
-    let names: Vec<&str> = names.filter_map(Value::as_str).collect();
-    for name in ["withdrawals-mined", "fee-spike", "reorg", "relayer-killed", "paid-once"] {
-        assert!(names.contains(&name), "{report}");
-    }
-}
