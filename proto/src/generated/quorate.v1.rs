@@ -8064,7 +8064,7 @@ pub mod transfers_client {
                 .insert(GrpcMethod::new("quorate.v1.Transfers", "GetTransfer"));
             self.inner.unary(req, path, codec).await
         }
-        /// Streams the status at once and at every change, until it is `final` or `void`.
+        /// Streams the status at once and at every change, until it is `final`, `void` or `failed`.
         pub async fn watch_transfer(
             &mut self,
             request: impl tonic::IntoRequest<super::TransferQuery>,
@@ -8259,7 +8259,7 @@ pub mod transfers_server {
             >
             + std::marker::Send
             + 'static;
-        /// Streams the status at once and at every change, until it is `final` or `void`.
+        /// Streams the status at once and at every change, until it is `final`, `void` or `failed`.
         async fn watch_transfer(
             &self,
             request: tonic::Request<super::TransferQuery>,
