@@ -46,6 +46,7 @@ pub mod local;
 mod node_inbox;
 mod offline;
 pub mod output;
+mod payload;
 mod payouts;
 pub mod people;
 mod profile;

@@ -39,7 +39,7 @@ mod waiting;
 
 use std::pin::Pin;
 
-pub(crate) use self::{dispatch::start, transfer::report::transfer_of};
+pub(crate) use self::dispatch::start;
 use crate::{
     args::{Cli, Command},
     bench, demo, drill,

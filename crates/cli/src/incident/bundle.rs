@@ -28,11 +28,11 @@ use crate::{
     disk,
     fail::{Exit, Fail},
     interrupt::{self, Unfinished},
+    payload::transfer_of,
     receipt::{
         Roster,
         gather::{Sources, open_log},
     },
-    verbs::transfer_of,
 };
 
 const FORMAT: &str = "quorate/incident-bundle/v1";

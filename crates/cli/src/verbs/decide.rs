@@ -12,12 +12,13 @@ use quorate_policy::{
 };
 use serde_json::json;
 
-use super::{request, transfer::report::transfer_of};
+use super::request;
 use crate::{
     args::DecideArgs,
     context::Context,
     fail::{Exit, Fail},
     output::{Reply, printable, shell_word},
+    payload::transfer_of,
     people::{self, Signing},
     terminal,
 };

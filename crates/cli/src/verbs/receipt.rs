@@ -7,13 +7,13 @@ use quorate_policy::time::format_utc;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use super::transfer::report::transfer_of;
 use crate::{
     args::receipt::{ReceiptCommand, ReceiptGetArgs, ReceiptVerifyArgs},
     context::Context,
     disk,
     fail::{Exit, Fail},
     output::Reply,
+    payload::transfer_of,
     receipt::{
         Checked, Logged, Receipt, Roster, as_text, excluded_nodes,
         gather::{Sources, open_log},

@@ -34,6 +34,7 @@ use crate::{
     context::Context,
     fail::{Exit, Fail},
     output::Reply,
+    payload::transfer_of,
     people::{self, Signing},
     transactions::solana::durable_transfer,
 };
@@ -65,7 +66,7 @@ pub fn parse_id(text: &str) -> Result<RequestId, Fail> {
 
 /// Describes a request's current state, with its verified signature if it is released.
 async fn current(client: &Client, status: Status) -> Result<Reply, Fail> {
-    if let Some(id) = report::transfer_of(&status) {
+    if let Some(id) = transfer_of(&status) {
         return with_transfer(client, &status, id).await;
     }
     if status.state != State::Released {
@@ -217,7 +218,7 @@ async fn wait(
     seconds: u64,
     late: Option<(&Path, &InitiatorArgs)>,
 ) -> Result<Reply, Fail> {
-    if let Some(transfer) = client.status(id).await.ok().as_ref().and_then(report::transfer_of) {
+    if let Some(transfer) = client.status(id).await.ok().as_ref().and_then(transfer_of) {
         client.wait_for_transfer(transfer, Duration::from_secs(seconds)).await?;
         return current(client, client.status(id).await?).await;
     }
@@ -401,7 +402,7 @@ pub fn object(status: &Status) -> Value {
         "signers": status.signers, "failure": status.failure, "policy_hash": hex::encode(&status.policy_hash),
         "booked_until_ms": status.booked_until_ms, "failure_details": failure_details,
         "replaces": status.replaces.map(|id| id.to_string()),
-        "transfer_id": report::transfer_of(status).map(|id| id.to_string()),
+        "transfer_id": transfer_of(status).map(|id| id.to_string()),
     })
 }
 

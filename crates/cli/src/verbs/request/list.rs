@@ -10,7 +10,7 @@ use serde_json::json;
 use super::object;
 use crate::{
     args::RequestListArgs, clock::now_ms, context::Context, fail::Fail, output::Reply,
-    verbs::transfer::report::transfer_of,
+    payload::transfer_of,
 };
 
 /// The maximum number of requests in one reply, which is held in memory until it is printed.

@@ -1,12 +1,11 @@
 //! A transfer's status as text and JSON.
 
-use quorate_client::{Client, RequestId, Status, TransferState, TransferStatus};
+use quorate_client::{Client, TransferState, TransferStatus};
 use quorate_policy::{
     amount::Amount,
     chain::{Asset, Chain},
     document::Document,
-    intent::SignedIntent,
-    internal::{Units, transfers::Payload},
+    internal::Units,
     time::format_utc,
 };
 use serde_json::{Value, json};
@@ -16,16 +15,6 @@ use crate::{
     output::{Reply, printable},
     verbs::request::{needs_object, reason_objects},
 };
-
-/// Returns the transfer that a request is, or that it retries.
-pub(crate) fn transfer_of(status: &Status) -> Option<RequestId> {
-    let signed = SignedIntent::decode(&status.signed_intent).ok()?;
-    match Payload::decode(&signed.intent().raw_tx).ok()?? {
-        Payload::Transfer(_) => Some(status.id),
-        Payload::Retry(retry) => Some(RequestId::from_bytes(retry.transfer.digest())),
-        Payload::Attempt(_) => None,
-    }
-}
 
 pub(super) async fn reply(client: &Client, status: &TransferStatus) -> Reply {
     Reply::new(text(client, status).await, object(status))
