@@ -30,7 +30,7 @@ use super::{
         Cluster, LOOKS, Running, cancellation, common, freeze, now_ms, person_key, sign, signed,
         start, start_again, submission, vote,
     },
-    node::{Script, connect_all, until, wait_connected},
+    node::{Node, Script, connect_all, until, wait_connected},
     server,
 };
 
@@ -499,6 +499,37 @@ async fn only_the_nodes_call_a_transfer_void_that_they_refused_for_a_conflict() 
     client.until(&later, "void", "nodes").await;
     let status = client.until(&disputed, "void", "coordinator").await;
     assert!(status.next_step.starts_with("Wait until the nodes"), "{}", status.next_step);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_signer_that_did_not_answer_can_dispute_void_later() {
+    let (cluster, running) = start("");
+    let policy = cluster.install(&running, policy(&cluster), 1).await;
+    let client = Client::new(&cluster, &running, policy).await;
+    let nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
+    let [paid, later] = [1, 2].map(|number| client.intent(number, 1_000));
+    for (node, intent) in [(0, &paid), (1, &paid), (0, &later), (2, &later)] {
+        nodes[node].books.lock().expect("lock").signed.insert(intent.digest());
+    }
+    // With this script, the second signer neither commits nor reports its share.
+    nodes[1].play(Script::Honest);
+    let paid = client.send(paid).await.expect("accepted");
+    let later = client.send(later).await.expect("accepted");
+    for transfer in [&paid, &later] {
+        client.cancel(transfer).await.expect("ends");
+    }
+    client.until(&later, "unknown", "nodes").await;
+    assert_eq!(client.get(&paid).await.state, "void");
+    running.stop().await;
+
+    let running = start_again(&cluster);
+    let mut connected = Vec::new();
+    for (index, node) in (1..).zip(&nodes) {
+        let state = (std::sync::Arc::default(), std::sync::Arc::clone(&node.books));
+        connected.push(Node::connect_as(&cluster, &running, index, Script::Keeps, state).await);
+    }
+    wait_connected(&cluster, &running, connected.len()).await;
+    Client::new(&cluster, &running, policy).await.until(&paid, "unknown", "nodes").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -31,7 +31,7 @@ pub(super) enum WaiverOutcome {
     /// No member has signed the request, and none will.
     Waived(Vec<Bytes>),
     /// These nodes may have released a signature share, with their refusals.
-    MayBeSigned(BTreeMap<u16, v1::Failure>),
+    MayBeSigned { refusals: BTreeMap<u16, v1::Failure>, has_all_answers: bool },
     /// Not every member has answered.
     Unknown,
 }
@@ -75,7 +75,7 @@ impl Requests {
         };
         match self.collect_waivers(id, &key, &signed_intent).await {
             WaiverOutcome::Unknown => Ok(()),
-            WaiverOutcome::MayBeSigned(refusals) => {
+            WaiverOutcome::MayBeSigned { refusals, .. } => {
                 let node = refusals.keys().next();
                 tracing::warn!(request = %id, node, "a failed request may have been signed; its quota stays reserved");
                 self.store.keep(id, clock::now_ms()).await
@@ -133,7 +133,7 @@ impl Requests {
             }
         }
         if !refusals.is_empty() {
-            return WaiverOutcome::MayBeSigned(refusals);
+            return WaiverOutcome::MayBeSigned { refusals, has_all_answers: all };
         }
         if all { WaiverOutcome::Waived(waivers) } else { WaiverOutcome::Unknown }
     }

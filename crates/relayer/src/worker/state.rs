@@ -348,12 +348,14 @@ impl AccountState {
     }
 
     /// Returns whether the nodes can be asked to end a job's round: all its attempts were refused.
+    /// The last round is kept until its transfer expires. That can leave the transfer `unknown`, so
+    /// nothing else would free the round's key.
     pub(super) fn is_waivable(&self, job: &Job) -> bool {
         let is_refused = |it: &Arc<AttemptRecord>| matches!(it.state, AttemptState::Refused { .. });
         self.transfers.get(&job.id).is_some_and(|transfer| {
             let round = transfer.rounds.get(&job.round);
             job.round == transfer.current_round()
-                && job.round.saturating_add(1) < MAX_ROUNDS
+                && (job.round.saturating_add(1) < MAX_ROUNDS || job.is_abandoned)
                 && round.is_some_and(|round| {
                     round.waiver != Waiver::Refused
                         && self.records(&round.attempts).iter().all(is_refused)

@@ -2,7 +2,11 @@
 
 use std::sync::Arc;
 
-use quorate_policy::{amount::Amount, chain::Asset, internal::transfers::RoundEnd};
+use quorate_policy::{
+    amount::Amount,
+    chain::Asset,
+    internal::transfers::{MAX_ROUNDS, RoundEnd},
+};
 use quorate_proto::v1;
 
 use super::{
@@ -119,6 +123,18 @@ fn a_granted_waiver_frees_the_key_although_no_poll_shows_the_end() {
     assert!(!accepts(&state, 1, NOW_MS));
     assert_eq!(state.close(&state.waived_rounds()).len(), 1);
     assert!(state.jobs(NOW_MS).is_empty());
+}
+
+#[test]
+fn a_refused_last_round_is_waived_once_its_transfer_expires() {
+    let ended = Vec::from_iter((1..MAX_ROUNDS).map(|_| RoundEnd::Waived(Vec::new())));
+    let mut state = AccountState::default();
+    state.update(&update("unknown", ended.clone()));
+    state.add_attempt(attempt(ended, 1), AttemptState::Refused { is_conflict: false });
+    for (now_ms, is_waivable) in [(NOW_MS, false), (EXPIRES_MS, true)] {
+        let job = state.jobs(now_ms).pop().expect("a job");
+        assert_eq!(state.is_waivable(&job), is_waivable, "{now_ms}");
+    }
 }
 
 #[test]

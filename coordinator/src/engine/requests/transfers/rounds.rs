@@ -141,7 +141,7 @@ impl Requests {
         let subject = WaiverSubject { signed: transfer.signed, round: Some(round) };
         let waivers = match self.waivers_of_members(&subject).await {
             WaiverOutcome::Waived(waivers) => waivers,
-            WaiverOutcome::MayBeSigned(_) => return Err(may_be_signed()),
+            WaiverOutcome::MayBeSigned { .. } => return Err(may_be_signed()),
             WaiverOutcome::Unknown => return Err(member_unavailable()),
         };
         let stored =
@@ -177,7 +177,7 @@ impl Requests {
         let answer = match self.waivers_of_members(&subject).await {
             WaiverOutcome::Unknown => return Ok(()),
             WaiverOutcome::Waived(waivers) => NodeConfirmation::Unsigned(waivers),
-            WaiverOutcome::MayBeSigned(refusals) => {
+            WaiverOutcome::MayBeSigned { refusals, has_all_answers } => {
                 let nodes = refusals.keys();
                 tracing::warn!(request = %id, ?nodes, "nodes cannot confirm that a transfer is unsigned");
                 // Fewer than a threshold cannot have signed, so a hostile node disputes nothing.
@@ -185,8 +185,11 @@ impl Requests {
                 let threshold = key.map_or(1, |key| key.package.params().threshold());
                 if refusals.values().filter(|it| suggests_payment(it)).count() >= threshold.into() {
                     NodeConfirmation::Disputed
-                } else {
+                } else if has_all_answers {
                     NodeConfirmation::Incomplete
+                } else {
+                    // A member that did not answer may be another signer, so all are asked again.
+                    return Ok(());
                 }
             }
         };
