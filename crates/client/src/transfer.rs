@@ -58,6 +58,12 @@ use crate::{
     status::RequestId,
 };
 
+/// Units that would give a far too large fee cap if they were read as whole coins.
+const SUBUNITS: [&str; 11] = [
+    "wei", "kwei", "mwei", "gwei", "lamport", "lamports", "sat", "sats", "satoshi", "satoshis",
+    "sun",
+];
+
 /// The default time in which a transfer must be approved and signed.
 const DEFAULT_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 
@@ -145,10 +151,14 @@ impl Transfer {
         }
         let chain = Chain::parse(&wallet.chain).map_err(malformed)?;
         let (_, decimals) = Units::new(&[], [chain]).unit(Asset::Native).map_err(malformed)?;
-        // The policy may rename the coin, so the coordinator has checked the symbol.
-        let cap = WrittenAmount::parse(&self.fee_cap)
-            .and_then(|cap| cap.in_unit(cap.symbol().unwrap_or_default(), decimals));
-        cap.map(Some).map_err(|error| malformed(format_args!("fee cap: {error}")))
+        let invalid = |error| malformed(format_args!("fee cap: {error}"));
+        let cap = WrittenAmount::parse(&self.fee_cap).map_err(invalid)?;
+        // The policy may rename the coin, so any other symbol is read as the whole coin.
+        let symbol = cap.symbol().unwrap_or_default();
+        if SUBUNITS.iter().any(|subunit| symbol.eq_ignore_ascii_case(subunit)) {
+            return Err(malformed("fee cap: write it in whole coins, such as \"0.002 ETH\""));
+        }
+        cap.in_unit(symbol, decimals).map(Some).map_err(invalid)
     }
 }
 

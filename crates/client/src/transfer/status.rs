@@ -26,7 +26,8 @@ pub enum TransferState {
     Included,
     /// It is paid in a final block.
     Final,
-    /// It was never signed and never will be.
+    /// It was never signed and never will be. After a restore of its store the coordinator can be
+    /// wrong, so refund only once [`TransferStatus::vouched_by`] is `nodes`.
     Void,
     /// The policy's observers state that none of its transactions can pay it, and no other will be
     /// signed.
@@ -52,7 +53,7 @@ impl TransferState {
         }
     }
 
-    /// Returns whether the state never changes again. Only [`Final`](Self::Final) means paid.
+    /// Returns whether the transfer has ended. Only [`Final`](Self::Final) means paid.
     #[must_use]
     pub const fn has_ended(self) -> bool {
         matches!(self, Self::Final | Self::Void | Self::Failed)

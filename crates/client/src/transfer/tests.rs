@@ -99,6 +99,15 @@ fn attempt(claimed: &SignedIntent, wei: u64) -> (Status, String) {
 }
 
 #[test]
+fn a_fee_cap_in_gwei_is_not_read_as_ether() {
+    let mut transfer = Transfer::new("hot", "5 base units of native", "", "k", "svc");
+    transfer.fee_cap = "20 gwei".to_owned();
+    let as_ether =
+        v1::PreparedTransfer { fee_cap: "20000000000000000000".to_owned(), ..prepared(5) };
+    assert!(transfer.payload(&wallet(), Address::Ethereum(RECIPIENT), &as_ether).is_err());
+}
+
+#[test]
 fn the_coordinator_cannot_change_the_recipient_or_the_fee_cap() {
     let mut transfer = Transfer::new("hot", "1 ETH", "", "k", "svc");
     transfer.fee_cap = "0.002 ETH".to_owned();

@@ -86,7 +86,10 @@ impl ModelChain {
     }
 
     fn check_void(&self) -> Result<(), String> {
-        self.void.is_disjoint(&self.signed).then_some(()).ok_or("a void transfer is signed".into())
+        self.void
+            .is_disjoint(&self.signed)
+            .then_some(())
+            .ok_or_else(|| "a void transfer is signed".into())
     }
 
     /// Spends a coin in another transaction, such as a cancellation.

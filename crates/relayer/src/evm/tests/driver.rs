@@ -75,7 +75,7 @@ fn signed() -> AttemptState {
 }
 
 async fn plan_after(driver: &mut dyn Driver, jobs: &[Job], elapsed_ms: u64) -> Plan {
-    let now_ms = jobs[0].created_ms + elapsed_ms;
+    let now_ms = jobs[0].created_ms.saturating_add(elapsed_ms);
     let work = Workload { now_ms, ..scripted_chain::workload(jobs.to_vec()) };
     driver.plan(&work).await.expect("a plan")
 }
