@@ -19,13 +19,25 @@ tool() {
     --config profile.release.opt-level=0 --config 'profile.release.lto="off"' --config profile.release.codegen-units=16
 }
 
-# Describes every library of the workspace at hand in $work/now/FOLDER.json, without optional chain families. With the examples, third-party
-# crates have the features that they have in tests, so the lints have already checked them.
+# Describes every library of the workspace at hand in $work/$1/FOLDER.json, without optional chain families; the other arguments are for
+# rustdoc. With the examples, third-party crates have the features that they have in tests, so the lints have already checked them.
 describe() {
-  RUSTDOC=$api/rustdoc RUSTDOCFLAGS="-Zunstable-options --output-format=json --document-private-items --document-hidden-items --cap-lints=allow" \
-    cargo doc --quiet --workspace --exclude all-chains --no-deps --lib --examples
-  mkdir "$work/now"
-  cargo metadata --no-deps --format-version 1 | python3 "$api/collect.py" "$work/now"
+  RUSTDOC=$api/rustdoc RUSTDOCFLAGS="-Zunstable-options --output-format=json --document-hidden-items ${*:2}" \
+    cargo doc --quiet --workspace --exclude all-chains --no-deps --lib --examples 2>"$work/$1.log" || { cat "$work/$1.log" >&2 && exit 1; }
+  mkdir "$work/$1"
+  cargo metadata --no-deps --format-version 1 | python3 "$api/collect.py" "$work/$1"
+}
+
+# Also checks the documentation's links. This is CI's only build without optional chain families, so the compiler's warnings fail it too.
+# Denying those with a flag would recompile every dependency.
+describe_public() {
+  describe now -D warnings
+  if grep -q -e '-->' "$work/now.log"; then cat "$work/now.log" >&2 && exit 1; fi
+}
+
+# cargo-semver-checks also needs the private items, which take rustdoc several times as long.
+describe_private() {
+  describe private --document-private-items --cap-lints=allow
 }
 
 snapshots() {
@@ -42,7 +54,7 @@ breaks() {
     name=$(basename "$crate" .json.gz) status=0
     gzip -dc "$crate" >"$work/then.json"
     "$tools/bin/cargo-semver-checks" semver-checks --color never --release-type minor \
-      --baseline-rustdoc "$work/then.json" --current-rustdoc "$work/now/$name.json" >"$work/said" 2>&1 || status=$?
+      --baseline-rustdoc "$work/then.json" --current-rustdoc "$work/private/$name.json" >"$work/said" 2>&1 || status=$?
     awk -v name="$name" '/^--- / { check = $2 == "failure" ? $3 : "" } check && sub(/^  /, "") && /^[^ ]/ { print name, check, $0 }' "$work/said" |
       sed -E 's/,? (previously )?in (file )?[^ ]+:[0-9]+$//' >"$work/found"
     # A failure without findings is one of the tool.
@@ -76,6 +88,7 @@ against_releases_if_changed() {
     echo "the API is unchanged since it passed cargo-semver-checks"
   else
     tool
+    describe_private
     against_releases
   fi
 }
@@ -104,7 +117,7 @@ refuse_growth() {
 
 case ${1:-check} in
   check)
-    describe
+    describe_public
     refuse_growth
     snapshots "$work/snapshots"
     if ! diff -ru -F '^[a-z]' "$api/snapshots" "$work/snapshots"; then
@@ -114,7 +127,7 @@ case ${1:-check} in
     against_releases_if_changed
     ;;
   write)
-    describe
+    describe_public
     refuse_growth
     snapshots "$api/snapshots"
     against_releases_if_changed
@@ -124,10 +137,10 @@ case ${1:-check} in
     mkdir "$work/tree"
     git archive "${2:?name a commit}" | tar -xm -C "$work/tree"
     # In a shared target folder cargo would take that tree's crates for today's.
-    (cd "$work/tree" && CARGO_TARGET_DIR=$CARGO_TARGET_DIR/released describe)
-    gzip -9n "$work"/now/*
+    (cd "$work/tree" && CARGO_TARGET_DIR=$CARGO_TARGET_DIR/released describe_private)
+    gzip -9n "$work"/private/*
     mkdir -p "$api/releases/$2"
-    cp "$work"/now/* "$api/releases/$2/"
+    cp "$work"/private/* "$api/releases/$2/"
     ;;
   *) echo "usage: .ci/api.sh [write | release COMMIT]" >&2 && exit 2 ;;
 esac

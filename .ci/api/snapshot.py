@@ -155,7 +155,7 @@ class Crate:
         ids = it if kind == "tuple" else it["fields"]
         public = [field for field in self.items(ids) if field["visibility"] in ("public", "default")]
         parts = [f"{field['name']}: " * (kind != "tuple" or COMPLETE) + show(field["inner"]["struct_field"]) for field in public]
-        parts += [".."] * (len(public) < len(ids))
+        parts += [".."] * (len(public) < len(ids) or (kind != "tuple" and it["has_stripped_fields"]))
         return f"({listed(parts)})" if kind == "tuple" else f" {{ {listed(parts)} }}"
 
     def members(self, ids):

@@ -18,7 +18,7 @@ pub fn unit(document: &Document, chain: Chain, asset: Asset) -> Option<(&str, u8
     }
 }
 
-/// Like [`unit`], but also knows the coins of other networks, unless the policy gives their symbol
+/// Like [`unit()`], but also knows the coins of other networks, unless the policy gives their symbol
 /// to a token. Version 2 of signed summaries uses it, so its results must not change.
 #[must_use]
 pub fn network_unit(document: &Document, chain: Chain, asset: Asset) -> Option<(&str, u8)> {
