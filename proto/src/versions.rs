@@ -188,7 +188,7 @@ mod tests {
     #[test]
     fn no_feature_is_disabled_at_the_highest_version() {
         assert_eq!(off_at(Versions::OURS.highest()).count(), 0);
-        assert_eq!(off_at(GREETING).count(), 8);
+        assert_eq!(off_at(GREETING).count(), 9);
     }
 
     #[test]
