@@ -152,7 +152,7 @@ async fn the_console_offers_approval_only_when_it_would_be_valid() {
     world.cluster.connected(2).await.expect("two are left");
     let id = waiting(&mut world, faulty::OTHER_RECIPIENT).await;
     let page = |id: &str| alice.send("GET", &format!("requests/{id}"), "");
-    assert!(page(&id).contains("2 of 3 nodes read") && page(&id).contains("id=\"approve\""));
+    assert!(page(&id).contains("Verified by 2 of 3 nodes") && page(&id).contains("id=\"approve\""));
     assert!(alice.send("GET", "nodes", "").contains("Not connected"));
     // The statement to sign includes everything that the page shows, even while a node is offline.
     let (_, worded) = alice.post("statements", &json!({"action": "approve", "subject": id}));

@@ -60,6 +60,9 @@ fn every_subcommand_that_signs_has_out() {
         "request blockhash",
         "request explain",
         "request status",
+        "rpc serve",
+        "transfer cancel",
+        "transfer retry",
     ];
     assert_eq!(lacking, expected);
 }
