@@ -171,6 +171,16 @@ fn the_reported_transaction_must_pay_the_transfer() {
 }
 
 #[test]
+fn an_attempt_whose_request_lags_behind_its_transfer_is_unverified() {
+    let signed = transfer(5, "k");
+    let (mut lagging, hash) = attempt(&signed, 5);
+    lagging.state = crate::State::Signing;
+    let status =
+        TransferStatus { transaction_hash: hash, ..status(&signed, "signed", "coordinator") };
+    assert_eq!(verify::check_attempt(&status, lagging, &wallet()), Ok(false));
+}
+
+#[test]
 fn a_transfer_is_never_a_signed_transaction() {
     let status = released(&transfer(5, "k"), Vec::new(), Vec::new());
     let refused = Released::check(status.id, status, &wallet());

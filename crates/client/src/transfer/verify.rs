@@ -81,12 +81,17 @@ impl Client {
 }
 
 /// Checks that an attempt is signed, has the status's transaction hash and pays the transfer.
-/// Returns false if the wallet has changed since, so that nothing can be checked.
+/// Returns false if nothing can be checked: the signature is not served yet, or the wallet has
+/// changed since.
 pub(super) fn check_attempt(
     transfer: &TransferStatus,
     attempt: Status,
     wallet: &Wallet,
 ) -> Result<bool, Error> {
+    // A coordinator reads transfers from its store, but open requests from memory, which can lag.
+    if matches!(attempt.state, State::Reserved | State::Signing) {
+        return Ok(false);
+    }
     let signed = SignedIntent::decode(&transfer.signed_intent).map_err(Error::wrong_answer)?;
     let intent = signed.intent();
     if (wallet.key_id, &wallet.chain) != (intent.key_id, &intent.chain) {
