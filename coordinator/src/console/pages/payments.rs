@@ -48,7 +48,7 @@ struct Row {
     payment: Payment,
     summary: Summary,
     state: Mark,
-    /// Who reports the state, if it describes the chain.
+    /// The source of an on-chain state, such as the relayer.
     source: Option<String>,
     obstacle: Option<String>,
     fee: Option<String>,

@@ -14,7 +14,7 @@ use crate::{
 
 /// Maximum transfers listed.
 const TRANSFERS: u32 = 10;
-/// How long a transfer is listed after its last change: 30 days. One that has expired may never be
+/// Maximum age of a listed transfer's last change: 30 days. An expired transfer may never be
 /// resolved.
 const LISTED_MS: u64 = 30 * 86_400_000;
 
