@@ -6,8 +6,8 @@
 //! ```
 //! `to` is 32 bytes of 0xFF for a broadcast. (Specification, 3.1.)
 //!
-//! The three rounds of a reshare have a second form, in which many messages share a signature: see
-//! [`sign_drafts`].
+//! The three rounds of a reshare, FROST's messages and the first round of ECDSA preprocessing have a
+//! second form, in which many messages share a signature: see [`sign_drafts`].
 
 mod batch;
 
@@ -121,8 +121,16 @@ impl Kind {
 
     /// Returns whether this build accepts the version byte for this kind.
     pub(crate) const fn has_version(self, version: u8) -> bool {
-        let is_batchable =
-            matches!(self, Self::ReshareRound1 | Self::ReshareRound2 | Self::ReshareRound3);
+        let is_batchable = matches!(
+            self,
+            Self::ReshareRound1
+                | Self::ReshareRound2
+                | Self::ReshareRound3
+                | Self::FrostCommitment
+                | Self::FrostShare
+                | Self::EcdsaCommit
+                | Self::EcdsaExtend
+        );
         version == VERSION || (version == BATCHED && is_batchable)
     }
 }
@@ -174,6 +182,14 @@ impl Header {
     /// `envh` of a message that is signed in a batch.
     pub(crate) fn leaf(&self, body: &[u8]) -> [u8; 32] {
         self.digest(BATCHED, body)
+    }
+
+    /// Encodes a draft for [`sign_drafts`] that its author does not keep.
+    pub(crate) fn draft(&self, body: &[u8]) -> Vec<u8> {
+        let mut out = Writer::default();
+        self.write(BATCHED, &mut out);
+        out.var(body);
+        out.finish()
     }
 
     fn write(&self, version: u8, out: &mut Writer) {
@@ -286,7 +302,10 @@ impl Envelope {
     }
 
     /// As [`Self::open`], without a copy of the bytes.
-    pub(crate) fn open_owned(roster: &Roster, bytes: Vec<u8>) -> Result<Self, Rejection> {
+    ///
+    /// # Errors
+    /// Those of [`Self::open`].
+    pub fn open_owned(roster: &Roster, bytes: Vec<u8>) -> Result<Self, Rejection> {
         Self::open_with(bytes, |node| roster.get(node).map(|member| member.identity))
     }
 

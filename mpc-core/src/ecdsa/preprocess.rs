@@ -154,6 +154,23 @@ impl Preprocessing {
         Self::start_unhedged(setup, identity, rng, now_ms, timeout_ms)
     }
 
+    /// As [`Self::start`], but the messages of the first step are drafts. Once the step has released
+    /// them, sign them with [`crate::envelope::sign_drafts`], together with those of other runs.
+    /// Earlier releases cannot read the result.
+    ///
+    /// # Errors
+    /// Those of [`Self::start`].
+    pub fn start_batched(
+        setup: Setup,
+        identity: Arc<IdentityKey>,
+        rng: &mut impl CryptoRng,
+        now_ms: u64,
+        timeout_ms: u64,
+    ) -> Result<(Self, Step<PoolEntry>), Error> {
+        let rng = &mut setup.hedge(&identity, None, rng);
+        Self::begin(setup, identity, rng, now_ms.saturating_add(timeout_ms), true)
+    }
+
     /// Starts a run with values drawn directly from `rng`, in this order: contribution, nonce,
     /// blind, zero shares, choices of every extension, factors of every multiplication. Peers are
     /// taken in ascending order.
@@ -163,6 +180,16 @@ impl Preprocessing {
         rng: &mut impl CryptoRng,
         now_ms: u64,
         timeout_ms: u64,
+    ) -> Result<(Self, Step<PoolEntry>), Error> {
+        Self::begin(setup, identity, rng, now_ms.saturating_add(timeout_ms), false)
+    }
+
+    fn begin(
+        setup: Setup,
+        identity: Arc<IdentityKey>,
+        rng: &mut impl CryptoRng,
+        deadline: u64,
+        is_batched: bool,
     ) -> Result<(Self, Step<PoolEntry>), Error> {
         let me = setup.me;
         checks::check_setup(&setup, &identity)?;
@@ -208,10 +235,10 @@ impl Preprocessing {
             extended: BTreeMap::new(),
             multiplies: BTreeMap::new(),
             phase: Phase::Finished,
-            deadline: now_ms.saturating_add(timeout_ms),
+            deadline,
         };
         let mut send = Vec::new();
-        run.broadcast(&commit, &mut send);
+        run.broadcast(&commit, is_batched, &mut send);
         let mut drawn = BTreeMap::new();
         for (peer, pair) in setup.pairs {
             let direction = run.direction(me, peer, &pair);
@@ -226,7 +253,11 @@ impl Preprocessing {
             };
             let to = Recipient::One(peer);
             let place = header(Kind::EcdsaExtend, first_name, me, to);
-            let bytes = Envelope::seal(&run.identity, &place, &body.encode());
+            let bytes = if is_batched {
+                place.draft(&body.encode())
+            } else {
+                Envelope::seal(&run.identity, &place, &body.encode())
+            };
             send.push(Outbound { to, bytes });
             let kept = PeerSecrets { pair, receiver: Some(receiver), factors: None, zero };
             drawn.insert(peer, kept);
@@ -270,6 +301,30 @@ impl Preprocessing {
         }
     }
 
+    /// As [`Session::handle`](session::Session::handle), for a caller that has already opened the
+    /// envelope, for example to store it. `from` is the authenticated sender on the channel.
+    ///
+    /// # Errors
+    /// Those of [`Session::handle`](session::Session::handle).
+    pub fn handle_opened(
+        &mut self,
+        from: NodeId,
+        envelope: Envelope,
+        now_ms: u64,
+    ) -> Result<Step<PoolEntry>, Error> {
+        self.check_running(now_ms)?;
+        self.take(from, envelope).map(Step::now)
+    }
+
+    fn check_running(&mut self, now_ms: u64) -> Result<(), Error> {
+        match &self.phase {
+            Phase::Failed(error) => Err(error.clone()),
+            Phase::Finished => Err(Rejection::Finished.into()),
+            Phase::Running(_) if now_ms >= self.deadline => Err(self.time_out()),
+            Phase::Running(_) => Ok(()),
+        }
+    }
+
     /// The initial session id (`ssid0`), which the replay cache stores.
     #[must_use]
     pub const fn first_name(&self) -> SessionId {
@@ -304,11 +359,15 @@ impl Preprocessing {
         Direction { receiver, sender, pair: pair.name() }
     }
 
-    fn broadcast(&mut self, commit: &Commit, send: &mut Vec<Outbound>) {
+    fn broadcast(&mut self, commit: &Commit, is_batched: bool, send: &mut Vec<Outbound>) {
         let place = header(Kind::EcdsaCommit, self.first_name, self.me, Recipient::Everyone);
-        let envelope = Envelope::sealed(&self.identity, place, &commit.encode());
+        let envelope = if is_batched {
+            Envelope::draft(&self.identity, place, &commit.encode())
+        } else {
+            Envelope::sealed(&self.identity, place, &commit.encode())
+        };
         for peer in peers(&self.signers, &self.me) {
-            send.push(Outbound { to: Recipient::One(peer), bytes: envelope.as_bytes().to_vec() });
+            send.push(Outbound { to: Recipient::One(peer), bytes: envelope.outgoing().to_vec() });
         }
         let message = commit.clone();
         self.commits.insert(self.me, Signed { envelope, message });
@@ -390,14 +449,7 @@ impl session::Session for Preprocessing {
     type Output = PoolEntry;
 
     fn handle(&mut self, input: Inbound, now_ms: u64) -> Result<Step<PoolEntry>, Error> {
-        match &self.phase {
-            Phase::Failed(error) => return Err(error.clone()),
-            Phase::Finished => return Err(Rejection::Finished.into()),
-            Phase::Running(_) => {}
-        }
-        if now_ms >= self.deadline {
-            return Err(self.time_out());
-        }
+        self.check_running(now_ms)?;
         let envelope = Envelope::open_owned(&self.roster, input.bytes)?;
         self.take(input.from, envelope).map(Step::now)
     }

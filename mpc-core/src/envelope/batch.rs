@@ -81,7 +81,9 @@ fn signed(root: &[u8; 32]) -> [u8; 32] {
 /// Signs this node's drafts among `messages`, with one signature per [`MAX_BATCH`] drafts. Other
 /// messages are left unchanged.
 ///
-/// Drafts come from sessions started with [`crate::reshare::Resharing::start_batched`].
+/// Drafts come from sessions started with [`crate::reshare::Resharing::start_batched`] or
+/// `ecdsa::Preprocessing::start_batched`, and from `draft_commitment` and `draft_share` in
+/// `frost::wire`.
 ///
 /// # Security
 /// Pass only messages that their sessions have released for sending. Anyone who sees one message of

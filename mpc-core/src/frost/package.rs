@@ -173,6 +173,10 @@ pub struct Package {
     facts: KeyFacts,
     request: SigningRequest,
     nodes: BTreeMap<PartyIndex, NodeId>,
+    /// The encodings of the stored group key and of the signers' verifying shares. Computing one
+    /// takes a field inversion.
+    encoded_key: Vec<u8>,
+    encoded_shares: BTreeMap<PartyIndex, Vec<u8>>,
     pub(crate) typed:
         Erased<Box<SuitePackage<Ed25519Sha512>>, Box<SuitePackage<Secp256k1Sha256Tr>>>,
 }
@@ -224,7 +228,21 @@ impl Package {
         } else {
             return Err(Error::Unreachable("a key of neither curve"));
         };
-        Ok(Self { facts: *key.facts(), request: request.clone(), nodes, typed })
+        let (encoded_key, shares) = key.encoded_points();
+        let shares = key.nodes().keys().zip(shares).filter(|(index, _)| nodes.contains_key(index));
+        Ok(Self {
+            facts: *key.facts(),
+            request: request.clone(),
+            encoded_key: encoded_key.to_vec(),
+            encoded_shares: shares.map(|(index, share)| (*index, share.clone())).collect(),
+            nodes,
+            typed,
+        })
+    }
+
+    /// The encodings of the stored group key and of a signer's verifying share.
+    pub(crate) fn encoded_points(&self, index: PartyIndex) -> Option<(&[u8], &[u8])> {
+        Some((&self.encoded_key, self.encoded_shares.get(&index)?))
     }
 
     /// The signing request.

@@ -16,10 +16,9 @@
 //! session id is the hash of the commitment, because a node publishes many and none contradicts
 //! another.
 
-use super::Erased;
 use super::aggregate::verify_share;
 use super::commitment::{Commitment, CommitmentPair};
-use super::package::{BoundCommitments, Package, SuitePackage};
+use super::package::{BoundCommitments, Package};
 use super::request::Tweak;
 use super::sign::SignatureShare;
 use super::suite::{Ed25519Sha512, Secp256k1Sha256Tr, Suite};
@@ -59,6 +58,29 @@ pub fn seal_commitment(
     boot_id: &[u8; 16],
     commitment: &Commitment,
 ) -> Vec<u8> {
+    let (header, body) = commitment_message(identity, key, boot_id, commitment);
+    Envelope::seal(identity, &header, &body)
+}
+
+/// As [`seal_commitment`], but returns a draft that [`crate::envelope::sign_drafts`] signs together
+/// with others.
+#[must_use]
+pub fn draft_commitment(
+    identity: &IdentityKey,
+    key: &PublicKeyPackage,
+    boot_id: &[u8; 16],
+    commitment: &Commitment,
+) -> Vec<u8> {
+    let (header, body) = commitment_message(identity, key, boot_id, commitment);
+    header.draft(&body)
+}
+
+fn commitment_message(
+    identity: &IdentityKey,
+    key: &PublicKeyPackage,
+    boot_id: &[u8; 16],
+    commitment: &Commitment,
+) -> (Header, Vec<u8>) {
     let mut body = Writer::default();
     body.bytes(key.key_id().as_bytes())
         .u32(key.epoch().0)
@@ -67,7 +89,7 @@ pub fn seal_commitment(
     body.bytes(&commitment.encode());
     let body = body.finish();
     let session = transcript::hash(Tag::FROST_COMMITMENT).field(&body).digest();
-    Envelope::seal(identity, &header(identity, Kind::FrostCommitment, session), &body)
+    (header(identity, Kind::FrostCommitment, session), body)
 }
 
 fn round_of(kind: Kind) -> u8 {
@@ -158,12 +180,37 @@ pub fn seal_share(
     attempt: Attempt,
     share: &SignatureShare,
 ) -> Result<Vec<u8>, Error> {
+    let header = share_header(identity, package, request, attempt)?;
+    Ok(Envelope::seal(identity, &header, &share.encode()))
+}
+
+/// As [`seal_share`], but returns a draft that [`crate::envelope::sign_drafts`] signs together with
+/// others. The signed envelope verifies, and serves as evidence, without the rest of its batch.
+///
+/// # Errors
+/// Those of [`seal_share`].
+pub fn draft_share(
+    identity: &IdentityKey,
+    package: &Package,
+    request: RequestId,
+    attempt: Attempt,
+    share: &SignatureShare,
+) -> Result<Vec<u8>, Error> {
+    Ok(share_header(identity, package, request, attempt)?.draft(&share.encode()))
+}
+
+fn share_header(
+    identity: &IdentityKey,
+    package: &Package,
+    request: RequestId,
+    attempt: Attempt,
+) -> Result<Header, Error> {
     let node = identity.public().node_id();
     let index = package
         .index_of(&node)
         .ok_or(Misuse::InvalidSigners("this node is not among the signers"))?;
     let session = session(&statement(package, index, request, attempt)?);
-    Ok(Envelope::seal(identity, &header(identity, Kind::FrostShare, session), &share.encode()))
+    Ok(header(identity, Kind::FrostShare, session))
 }
 
 /// Opens the share that a signer of the package signed for this request and attempt. Does not
@@ -252,10 +299,10 @@ fn statement(
     out.u8(purpose_code(package.purpose()))
         .bytes(package.key_id().as_bytes())
         .u32(package.epoch().0);
-    match &package.typed {
-        Erased::Ed25519(typed) => write_key(&mut out, typed, index)?,
-        Erased::Taproot(typed) => write_key(&mut out, typed, index)?,
-    }
+    let (group_key, share) = package
+        .encoded_points(index)
+        .ok_or(Error::Unreachable("a signer without a verifying share"))?;
+    out.bytes(group_key).u16(index.get()).bytes(share);
     let path = package.request().path().indices();
     out.u8(u8::try_from(path.len()).map_err(|_| Error::Unreachable("a path of over 16 steps"))?);
     for index in path {
@@ -283,22 +330,6 @@ fn statement(
     }
     out.bytes(request.as_bytes()).u32(attempt.0);
     Ok(out.finish())
-}
-
-fn write_key<S: Suite>(
-    out: &mut Writer,
-    typed: &SuitePackage<S>,
-    index: PartyIndex,
-) -> Result<(), Error> {
-    let points = &typed.points;
-    let share = points
-        .verifying_shares
-        .get(&index)
-        .ok_or(Error::Unreachable("a signer without a verifying share"))?;
-    out.bytes(points.group_key.encode().as_slice())
-        .u16(index.get())
-        .bytes(share.encode().as_slice());
-    Ok(())
 }
 
 /// Verifies [`Claim::FrostCommitment`]: the signed body is not a commitment.

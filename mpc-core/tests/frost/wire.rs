@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use curve25519_dalek::constants::EIGHT_TORSION;
 use curve25519_dalek::edwards::CompressedEdwardsY;
 use quorate_core::codec::{DecodeError, Problem};
-use quorate_core::envelope::{Envelope, Header, Kind, Recipient};
+use quorate_core::envelope::{Envelope, Header, Kind, Recipient, sign_drafts};
 use quorate_core::evidence::{self, Evidence, EvidenceError};
 use quorate_core::frost::wire::{self, Published};
 use quorate_core::frost::{self, Commitment, Package, Pool, SignatureShare};
@@ -311,6 +311,31 @@ fn order(purpose: Purpose) -> [u8; 32] {
         }
     };
     hex::decode(hex).unwrap().try_into().unwrap()
+}
+
+#[test]
+fn a_commitment_or_share_signed_in_a_batch_stands_alone() {
+    for purpose in FROST {
+        let signing = Signing::new(purpose, 10);
+        let Signing { committee, package, shares, .. } = &signing;
+        let identity = &committee.identities[&index(1)];
+        let commitment = package.commitment(index(1)).unwrap();
+        let draft = |share| wire::draft_share(identity, package, REQUEST, ATTEMPT, share).unwrap();
+        let mut drafts = [
+            wire::draft_commitment(identity, &committee.public, &BOOT, &commitment),
+            draft(&shares[&index(1)]),
+            draft(&shares[&index(2)]),
+        ];
+        assert!(signing.open(&drafts[1]).is_err(), "a draft is not signed");
+        sign_drafts(identity, &mut drafts);
+        let [published, right, wrong] = drafts;
+        let opened = wire::open_commitment(&committee.roster, &committee.public, &published);
+        assert_eq!(opened.unwrap().commitment, commitment);
+        assert_eq!(signing.open(&right).unwrap().1.encode(), shares[&index(1)].encode());
+        assert!(signing.convict(&right).is_err());
+        let abort = signing.convict(&wrong).unwrap();
+        assert_proven(committee, &abort, &abort.fault);
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use quorate_core::ecdsa::preprocess::recheck;
 use quorate_core::ecdsa::{Fused, Payload, Preprocessing, SigningRequest};
 use quorate_core::envelope::Kind::{self, EcdsaCommit, EcdsaExtend, EcdsaMultiply};
+use quorate_core::envelope::{Envelope, sign_drafts};
 use quorate_core::group::{Scalar, Secp256k1};
 use quorate_core::hd::DerivationPath;
 use quorate_core::id::{PoolId, Purpose, RequestId};
@@ -112,6 +113,32 @@ fn ends_once<S: Session>(start: fn(&Signers) -> Stage<S>) {
 fn both_sessions_time_out_at_their_deadline_and_keep_their_result() {
     ends_once(preprocessing);
     ends_once(fused);
+}
+
+#[test]
+fn a_first_round_signed_in_a_batch_gives_the_same_entry_at_both_ends() {
+    let (signers, rng) = (signers(), &mut rng(1));
+    let (set, committee) = (signers.set(&[1, 2]), &signers.committee);
+    let mut stage = Stage::new(set.clone());
+    for me in &set {
+        let (setup, identity) = (signers.setup(&set, *me, POOL), committee.identity_of(me));
+        let started = Preprocessing::start_batched(setup, Arc::clone(identity), rng, 0, TIMEOUT_MS);
+        let (run, step) = started.unwrap();
+        stage.enter(*me, run, step);
+        let own = stage.network.iter_mut().filter(|flight| flight.from == *me);
+        sign_drafts(identity, own.map(|flight| &mut flight.bytes));
+    }
+    let first = stage.network[0].clone();
+    let opened = || Envelope::open_owned(&committee.roster, first.bytes.clone()).unwrap();
+    let receiver = stage.sessions.get_mut(&first.to).unwrap();
+    let misdirected = receiver.handle_opened(committee.node(3), opened(), 0);
+    assert_eq!(misdirected.err(), Some(Rejection::WrongSender.into()));
+    receiver.handle_opened(first.from, opened(), 0).map(drop).unwrap();
+    stage.network.pop_front();
+    stage.run();
+    let names = stage.results.values().map(|entry| entry.as_ref().unwrap().name());
+    let [one, two] = Vec::from_iter(names)[..] else { panic!("not both have finished") };
+    assert_eq!(one, two);
 }
 
 #[test]

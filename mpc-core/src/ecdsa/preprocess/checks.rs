@@ -53,7 +53,7 @@ impl Preprocessing {
     fn accept_commit(&mut self, envelope: Envelope) -> Result<(), Error> {
         let from = envelope.header().from;
         if let Some(held) = self.commits.get(&from) {
-            if held.envelope.body() == envelope.body() {
+            if held.envelope.has_same_content(&envelope) {
                 return Ok(());
             }
             let fault = Fault::Equivocated { message: Kind::EcdsaCommit };
