@@ -1,14 +1,30 @@
 //! Ed25519 signatures of people and machines.
 
+use std::sync::OnceLock;
+
 use ed25519_dalek::{Signature, VerifyingKey};
 
 use crate::verified;
+
+/// Verifies a signature, given the key, the message and the signature.
+type Ed25519Verifier = fn(&[u8; 32], &[u8], &[u8; 64]) -> bool;
+
+static VERIFIER: OnceLock<Ed25519Verifier> = OnceLock::new();
 
 /// Verifies strict Ed25519: canonical signature, no small-order key or nonce point, cofactorless
 /// equation. The key's canonical encoding is checked when it is parsed, see
 /// [`CredentialKey::parse`](crate::credential::CredentialKey::parse).
 pub(crate) fn verify_ed25519(key: &[u8; 32], message: &[u8], signature: &[u8; 64]) -> bool {
-    verified::once(key, message, signature, || verify_uncached(key, message, signature))
+    let verify = VERIFIER.get().copied().unwrap_or(verify_uncached);
+    verified::once(key, message, signature, || verify(key, message, signature))
+}
+
+/// Sets the function with which this process verifies the Ed25519 signatures of initiators and
+/// approvers. The first call counts. Services pass one that precomputes tables for frequent keys.
+///
+/// For canonical keys, `verify` must give exactly the results of ed25519-dalek's `verify_strict`.
+pub fn use_ed25519_verifier(verify: Ed25519Verifier) {
+    VERIFIER.get_or_init(|| verify);
 }
 
 /// Verifies without the cache, for a one-time signature that would only evict a useful entry.

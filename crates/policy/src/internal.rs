@@ -27,6 +27,7 @@ pub use crate::chains::{
     token_address, token_at,
 };
 pub use crate::document::notation::{policy_needs_decoding, restriction_needs_decoding};
+pub use crate::ed25519::use_ed25519_verifier;
 pub use crate::evaluate::entry::explain_as;
 pub use crate::governance::classify::{UnsafeTightening, check_tightening};
 pub use crate::reading::units::{format_amount, network_unit};

@@ -1,6 +1,7 @@
 //! The released types that identify chains, addresses, assets and transfer kinds.
 
 mod address;
+mod base58;
 mod coin;
 mod spelling;
 

@@ -78,7 +78,7 @@ impl fmt::Display for Address {
         match self {
             Self::Bitcoin(address) => write!(f, "{address}"),
             Self::Ethereum(bytes) => write!(f, "0x{}", checksummed(bytes)),
-            Self::Solana(bytes) => f.write_str(&bs58::encode(bytes).into_string()),
+            Self::Solana(bytes) => f.write_str(&super::base58::encode(bytes)),
             #[cfg(feature = "extension-chains")]
             Self::Extension(address) => write!(f, "{address}"),
         }
