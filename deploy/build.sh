@@ -60,14 +60,17 @@ arch_of() {
 
 # Builds both binaries for an architecture and prints the path of quorate. Local paths are remapped.
 compile() {
-  local gnu triple folder=${CARGO_TARGET_DIR:-$source/target} home=${CARGO_HOME:-$HOME/.cargo}
+  local gnu triple flags folder=${CARGO_TARGET_DIR:-$source/target} home=${CARGO_HOME:-$HOME/.cargo}
   gnu=$(gnu_type "$1") || exit
   triple=${gnu/-/-unknown-}
   command -v "$gnu-gcc" >/dev/null || fail "$gnu-gcc is missing: install gcc-${gnu/_/-}"
   [ -d "$(rustc --print target-libdir --target "$triple")" ] || fail "Rust's library for $1 is missing: rustup target add $triple"
   folder=$(realpath -m "$folder")
+  flags="--remap-path-prefix=$home=/cargo"$'\x1f'"--remap-path-prefix=$folder=/target"
+  # These flags replace those of .cargo/config.toml.
+  if [[ $triple == x86_64-* ]]; then flags+=$'\x1f--cfg\x1fcurve25519_dalek_backend="avx512"'; fi
   cd "$source"
-  CARGO_ENCODED_RUSTFLAGS="--remap-path-prefix=$home=/cargo"$'\x1f'"--remap-path-prefix=$folder=/target" \
+  CARGO_ENCODED_RUSTFLAGS=$flags \
     CFLAGS="-ffile-prefix-map=$home=/cargo -ffile-prefix-map=$folder=/target" \
     cargo build --release --locked --bin quorate --bin quorate-node --target "$triple" --target-dir "$folder" \
     --config "target.$triple.linker='$gnu-gcc'" >&2 || exit
