@@ -35,7 +35,7 @@ use super::{
     identity::{Leaf, Peer, RoleKind, SpkiPin, common_name},
     registry::{Chain, Registration, Registry},
     reload::Reloader,
-    stream::Closable,
+    stream::{Closable, MAX_FRAME, buffered},
 };
 
 /// The pause after `accept` fails, for example for lack of file descriptors.
@@ -111,6 +111,7 @@ pub fn server() -> tonic::transport::Server {
         .load_shed(true)
         .initial_stream_window_size(1 << 20)
         .initial_connection_window_size(4 << 20)
+        .max_frame_size(MAX_FRAME)
         .http2_max_header_list_size(16 << 10)
         .http2_max_pending_accept_reset_streams(Some(20))
         .http2_keepalive_interval(Some(Duration::from_secs(10)))
@@ -291,10 +292,11 @@ async fn handshake(
     let limits = &shared.options.limits;
     tcp.set_nodelay(true).map_err(|error| Refusal::of_io(&error))?;
     let live = shared.live.load_full();
-    let tls = timeout(limits.handshake, TlsAcceptor::from(live.config.clone()).accept(tcp))
-        .await
-        .map_err(|_| Refusal::Deadline)?
-        .map_err(|error| Refusal::of_io(&error))?;
+    let tls =
+        timeout(limits.handshake, TlsAcceptor::from(live.config.clone()).accept(buffered(tcp)))
+            .await
+            .map_err(|_| Refusal::Deadline)?
+            .map_err(|error| Refusal::of_io(&error))?;
     let (_, session) = tls.get_ref();
     if session.alpn_protocol() != Some(ALPN) {
         return Err(Refusal::NoHttp2);
@@ -366,7 +368,7 @@ async fn watch(mut files: Reloader, shared: Arc<Shared>) {
 /// An accepted connection of an authenticated peer.
 #[derive(Debug)]
 pub struct Connection {
-    io: Closable<TlsStream<TcpStream>, Registration>,
+    io: Closable<TlsStream<tokio::io::BufReader<TcpStream>>, Registration>,
     peer: Peer,
 }
 

@@ -33,7 +33,7 @@ use super::{
     event::{Event, Events, Refusal},
     identity::{RoleKind, SpkiPin},
     reload::Reloader,
-    stream::Closable,
+    stream::{Closable, MAX_FRAME, buffered},
 };
 
 /// The coordinator to connect to, and how to authenticate it.
@@ -141,6 +141,7 @@ fn endpoint() -> Endpoint {
         .keep_alive_while_idle(true)
         .initial_stream_window_size(1 << 20)
         .initial_connection_window_size(4 << 20)
+        .max_frame_size(MAX_FRAME)
         .http2_max_header_list_size(16 << 10)
 }
 
@@ -186,7 +187,7 @@ pub fn disconnected() -> Channel {
     endpoint().connect_with_connector_lazy(tower::service_fn(refuse))
 }
 
-type Dialled = TokioIo<Closable<TlsStream<TcpStream>, DropGuard>>;
+type Dialled = TokioIo<Closable<TlsStream<tokio::io::BufReader<TcpStream>>, DropGuard>>;
 
 /// The failover state of one channel.
 struct Route {
@@ -263,7 +264,7 @@ async fn dial_now(target: &Arc<Target>) -> Result<Dialled, DialError> {
         .map_err(|error| DialError::Connect { addr: target.addr.clone(), kind: error.kind() })?;
     let refused = |why| DialError::Refused { addr: target.addr.clone(), why };
     let tls = connector
-        .connect(name.clone(), tcp)
+        .connect(name.clone(), buffered(tcp))
         .await
         .map_err(|error| refused(Refusal::of_io(&error)))?;
     let (_, session) = tls.get_ref();

@@ -5,8 +5,20 @@ use std::{
     task::{Context, Poll},
 };
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, BufReader, ReadBuf},
+    net::TcpStream,
+};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
+
+/// The largest HTTP/2 frame that either side accepts. Each frame takes a write of its own, and an
+/// ECDSA preprocessing message has 74 kB.
+pub(crate) const MAX_FRAME: u32 = 128 << 10;
+
+/// Buffers the reads below TLS, because rustls asks for only 4 KiB at a time.
+pub(crate) fn buffered(tcp: TcpStream) -> BufReader<TcpStream> {
+    BufReader::with_capacity(32 << 10, tcp)
+}
 
 /// Reads and writes go to `io` until `close` is cancelled; after that both fail and the peer sees
 /// the end of the connection. `held` lives as long as the stream.
