@@ -86,6 +86,8 @@ pub struct Limits {
     pub live_requests: usize,
     /// Maximum number of transfers that accept attempts.
     pub(crate) open_transfers: usize,
+    /// Maximum number of requests that are being signed.
+    pub(crate) signing_requests: usize,
     /// Maximum number of concurrent calls.
     pub concurrent_calls: usize,
     /// Open connections, nodes included.
@@ -207,6 +209,7 @@ impl Default for Limits {
             burst: 400,
             live_requests: 10_000,
             open_transfers: 50_000,
+            signing_requests: 512,
             concurrent_calls: 1_024,
             connections: 256,
             watchers: 1_024,
@@ -468,6 +471,7 @@ fn read_limits(reader: &mut Reader<'_>) -> Option<Limits> {
     let burst = rate(reader, "burst", base.burst);
     let live = count(reader, "limits", "live_requests", base.live_requests, 1, 1_000_000);
     let transfers = count(reader, "limits", "open_transfers", base.open_transfers, 1, 1_000_000);
+    let signing = count(reader, "limits", "signing_requests", base.signing_requests, 1, 65_536);
     let calls = count(reader, "limits", "concurrent_calls", base.concurrent_calls, 1, 65_536);
     let connections = count(reader, "limits", "connections", base.connections, 4, 65_536);
     let watchers = count(reader, "limits", "watchers", base.watchers, 1, 65_536);
@@ -481,6 +485,7 @@ fn read_limits(reader: &mut Reader<'_>) -> Option<Limits> {
         burst: burst?,
         live_requests: live?,
         open_transfers: transfers?,
+        signing_requests: signing?,
         concurrent_calls: calls?,
         connections: connections?,
         watchers: watchers?,

@@ -48,6 +48,7 @@ mod deadlines;
 mod governance;
 mod key_lifecycle;
 mod queries;
+mod released;
 mod requests;
 mod resources;
 mod supervisor;
@@ -98,6 +99,7 @@ impl Engine {
             links,
             signing: Arc::new(signing),
             deadlines: Arc::default(),
+            released: Arc::default(),
             tasks,
             stopping,
         };

@@ -21,6 +21,7 @@ use tokio::sync::{Semaphore, mpsc};
 
 use crate::config;
 
+mod batches;
 mod handshake;
 mod link;
 mod relay;

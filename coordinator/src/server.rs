@@ -68,6 +68,7 @@ pub async fn run_with_ready(
     shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), RunError> {
     quorate_core::verify::remember_valid_signatures();
+    quorate_policy::internal::use_ed25519_verifier(quorate_core::verify::ed25519_verify_recurring);
     quorate_keystore::use_for_tls(&config.tls.key);
     start(config, ready, Box::pin(shutdown)).await
 }

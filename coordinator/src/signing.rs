@@ -8,13 +8,14 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
         Arc, Mutex, PoisonError,
-        atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering},
+        atomic::{AtomicU32, AtomicUsize, Ordering},
     },
+    time::Duration,
 };
 
-use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream};
+use futures_util::{FutureExt as _, future::join_all};
 use prost::bytes::Bytes;
-use quorate_core::id::Purpose;
+use quorate_core::{envelope, id::Purpose};
 use quorate_policy::{
     evaluate::Approved,
     transaction::{Scheme, Task},
@@ -24,9 +25,10 @@ use quorate_proto::{
         reshare::{sharing_of, sharing_to_wire},
         wallet_keys::PackageKeys,
     },
+    internal::batch::MAX_CALLS,
     v1::{self, coordinator_frame, node_frame},
 };
-use tokio::sync::{Notify, futures::Notified};
+use tokio::sync::{Notify, Semaphore, futures::Notified};
 use tokio_util::task::TaskTracker;
 
 use crate::{
@@ -52,11 +54,14 @@ use entries::Entries;
 use pools::Pools;
 pub(crate) use reservations::{MissingProofs, meter_to_wire};
 
-/// Maximum signatures of one request that are produced concurrently.
-const TASKS_AT_ONCE: usize = 4;
+/// Signatures of one request that are produced concurrently, unless they fill whole batches.
+const SMALL_GROUP: usize = 4;
 
-/// Maximum commitments per call, to keep the answer below its size limit.
-const PREPARE_MAX: usize = 256;
+/// Maximum number of larger groups at a time, which bounds the nonces that they hold.
+const LARGE_GROUPS: usize = 2;
+
+/// Maximum commitments per call, so that they fit under one batch signature and into one answer.
+const PREPARE_MAX: usize = MAX_CALLS;
 
 /// Attempt numbers that one run may use.
 const ATTEMPTS_PER_RUN: u32 = 64;
@@ -93,6 +98,8 @@ pub(crate) struct SigningJob {
     pub(crate) turn: u32,
     /// Whether this is the first of the coordinators that share a store.
     pub(crate) leads: bool,
+    /// Whether an earlier attempt to sign it has failed.
+    pub(crate) is_retry: bool,
 }
 
 impl SigningJob {
@@ -231,6 +238,7 @@ pub(crate) struct Signing {
     /// The time until which a node without remaining quota is deprioritised for a wallet, in Unix
     /// milliseconds.
     out_of_quota: Mutex<BTreeMap<(String, u16), u64>>,
+    large_groups: Semaphore,
     next_attempt: AtomicU32,
     turn: AtomicUsize,
 }
@@ -258,6 +266,7 @@ impl Signing {
             told_behind: Notify::new(),
             blamed: Mutex::default(),
             out_of_quota: Mutex::default(),
+            large_groups: Semaphore::new(LARGE_GROUPS),
             next_attempt: AtomicU32::new(low_bits << 20),
             turn: AtomicUsize::new(0),
         }
@@ -316,52 +325,93 @@ impl Signing {
         blamed.iter().copied().collect()
     }
 
-    /// Produces all signatures of a request. No task starts after one has failed, but running tasks
-    /// finish, so that their observations about nodes are kept.
+    /// Produces all signatures of a request, a group of tasks at a time. No group starts after a
+    /// task has failed, but the tasks of a group finish, so that their observations about nodes are
+    /// kept.
     pub(crate) async fn sign(self: &Arc<Self>, job: &SigningJob) -> Outcome {
-        let failed = AtomicBool::new(false);
-        let failed = &failed;
-        let runs: Vec<BoxFuture<'_, Option<TaskOutcome>>> = (0_u32..)
-            .zip(job.approved.tasks())
-            .map(|(number, task)| {
-                let run = async move {
-                    if failed.load(Ordering::Relaxed) {
-                        return None;
-                    }
-                    let outcome = self.sign_task(job, number, task).await;
-                    failed.fetch_or(outcome.result.is_err(), Ordering::Relaxed);
-                    Some(outcome)
-                };
-                run.boxed()
-            })
-            .collect();
-        let ended: Vec<Option<TaskOutcome>> =
-            stream::iter(runs).buffered(TASKS_AT_ONCE).collect().await;
+        let tasks: Vec<(u32, &Task)> = (0..).zip(job.approved.tasks()).collect();
+        // A retry takes small groups in case a large one was too much for a node.
+        let is_large =
+            tasks.len() > SMALL_GROUP && !job.is_retry && self.all_take_batches(&job.key);
+        let mut ended = Vec::with_capacity(tasks.len());
+        let (mut rest, mut patience) = (tasks.as_slice(), self.config.answer_timeout);
+        while !rest.is_empty() {
+            // Other large requests may be stalled, so wait for them at most once in vain.
+            let turn = tokio::time::timeout(patience, self.large_groups.acquire());
+            let turn = if is_large { turn.await.ok() } else { None };
+            if turn.is_none() {
+                patience = Duration::ZERO;
+            }
+            let size = if turn.is_some() { MAX_CALLS } else { SMALL_GROUP };
+            let group = rest.split_off(..size.min(rest.len())).unwrap_or_default();
+            ended.extend(self.sign_group(job, group).await);
+            if ended.iter().any(|outcome| outcome.result.is_err()) {
+                break;
+            }
+        }
         merge(ended)
     }
 
-    async fn sign_task(
+    fn all_take_batches(&self, key: &Key) -> bool {
+        self.members(key).iter().all(|link| link.takes_batches())
+    }
+
+    /// Runs tasks concurrently with the same signers. Their nonces are gathered first and their
+    /// calls leave together, so the request travels to each signer, and is evaluated there, once.
+    async fn sign_group(
         self: &Arc<Self>,
         job: &SigningJob,
-        number: u32,
-        task: &Task,
-    ) -> TaskOutcome {
-        let base = self.next_attempt.fetch_add(ATTEMPTS_PER_RUN, Ordering::Relaxed);
-        let mut outcome = match task.scheme {
-            Scheme::Ecdsa => ecdsa::Run::new(self, job, number, task, base).finish().await,
-            Scheme::Bip340 | Scheme::Ed25519 => {
-                frost::Run::new(self, job, number, task, base).finish().await
+        group: &[(u32, &Task)],
+    ) -> Vec<TaskOutcome> {
+        let ranked = self.rank_members(job);
+        let (mut frost, mut ecdsa) = (Vec::new(), Vec::new());
+        for task in group {
+            let base = self.next_attempt.fetch_add(ATTEMPTS_PER_RUN, Ordering::Relaxed);
+            match task.1.scheme {
+                Scheme::Ecdsa => ecdsa.push(ecdsa::Run::new(self, job, &ranked, *task, base)),
+                Scheme::Bip340 | Scheme::Ed25519 => {
+                    frost.push(frost::Run::new(self, job, &ranked, *task, base));
+                }
             }
+        }
+        if group.len() > SMALL_GROUP {
+            ecdsa::gather_entries(&mut ecdsa).await;
+            self.gather_commitments(&job.key, &ranked, frost.len()).await;
+        }
+        // All tasks of a request have the scheme of its key, so the order is kept.
+        let frost = frost.into_iter().map(|run| run.finish().boxed());
+        let mut runs: Vec<_> =
+            frost.chain(ecdsa.into_iter().map(|run| run.finish().boxed())).collect();
+        let mut ended = match runs.as_mut_slice() {
+            [only] => vec![only.await],
+            _ => calling_together(&ranked, join_all(runs)).await,
         };
         // Final check before release: verify with independent libraries, under the wallet's key,
         // over exactly the bytes that the verdict covers.
         let keys = PackageKeys(&job.key.package);
-        let holds = |signed: &TaskSigned| task.is_signed_by(&keys, &signed.signature);
-        if outcome.result.as_ref().is_ok_and(|signed| !holds(signed)) {
-            let message = "the assembled signature does not verify";
-            outcome.result = Err(SigningFailure::internal(message));
+        for (outcome, (_, task)) in ended.iter_mut().zip(group) {
+            let holds = |signed: &TaskSigned| task.is_signed_by(&keys, &signed.signature);
+            if outcome.result.as_ref().is_ok_and(|signed| !holds(signed)) {
+                let message = "the assembled signature does not verify";
+                outcome.result = Err(SigningFailure::internal(message));
+            }
         }
-        outcome
+        ended
+    }
+
+    /// Fills the pools of the best-ranked signers up to `count` commitments. After a failure each
+    /// task asks for its own.
+    async fn gather_commitments(&self, key: &Key, ranked: &[Arc<Link>], count: usize) {
+        let signers = ranked.iter().take(key.package.params().threshold().into());
+        let fetches = signers.map(|link| async move {
+            let missing = count.saturating_sub(self.pools.depth(key, link));
+            if missing > 0
+                && let Err(error) = self.prepare(key, link, missing).await
+            {
+                tracing::debug!(node = link.index(), %error, "failed to fetch nonce commitments");
+            }
+        });
+        join_all(fetches).await;
     }
 
     /// Prefetches commitments for a request that is waiting for approvals.
@@ -409,6 +459,8 @@ impl Signing {
         link: &Link,
     ) -> Result<pools::PooledCommitment, CallError> {
         let envelope = self.fetch(key, link, 1).await?.into_iter().next();
+        // Signers of an older build cannot read a batch-signed one.
+        let envelope = envelope.filter(|bytes| bytes.first() == Some(&envelope::VERSION));
         let ready = envelope.and_then(|bytes| pools::open(self.links.roster(), key, link, bytes));
         ready.ok_or(CallError::WrongKind)
     }
@@ -429,7 +481,7 @@ impl Signing {
         Ok(answer.envelopes)
     }
 
-    /// Verifies commitments and adds them to the pool, yielding to other tasks in between.
+    /// Verifies commitments and adds them to the pool, yielding to other tasks now and then.
     async fn pool_commitments(&self, key: &Key, link: &Link, envelopes: Vec<Bytes>) {
         for envelope in envelopes.into_iter().take(PREPARE_MAX) {
             match pools::open(self.links.roster(), key, link, envelope) {
@@ -442,20 +494,31 @@ impl Signing {
                     return;
                 }
             }
-            tokio::task::yield_now().await;
+            tokio::task::consume_budget().await;
         }
     }
 }
 
+/// Runs `work` so that the signing calls of each of its steps leave together.
+async fn calling_together<T>(links: &[Arc<Link>], work: impl Future<Output = T>) -> T {
+    // The runtime's budget would end a step after a part of the calls.
+    let mut work = core::pin::pin!(tokio::task::unconstrained(work));
+    core::future::poll_fn(|context| {
+        let _holds: Vec<_> = links.iter().map(|link| link.hold_batches()).collect();
+        work.as_mut().poll(context)
+    })
+    .await
+}
+
 /// Merges the outcomes of all tasks. A permanent failure takes precedence over a retryable one.
-fn merge(ended: Vec<Option<TaskOutcome>>) -> Outcome {
+fn merge(ended: Vec<TaskOutcome>) -> Outcome {
     let mut signed = Signed {
         signatures: Vec::with_capacity(ended.len()),
         signers: Vec::new(),
         timings_us: BTreeMap::new(),
     };
     let (mut failure, mut found) = (None, Observations::default());
-    for outcome in ended.into_iter().flatten() {
+    for outcome in ended {
         found.culprits.extend(outcome.found.culprits);
         found.alarms.extend(outcome.found.alarms);
         found.unexplained.extend(outcome.found.unexplained);

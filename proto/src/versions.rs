@@ -40,8 +40,12 @@ pub const DECODING: u32 = 8;
 /// several statements.
 pub const TRANSFERS: u32 = 9;
 
+/// Adds batches of signing calls, batch-signed FROST messages, and preprocessing runs that make
+/// several entries.
+pub const SIGNING_BATCHES: u32 = 10;
+
 /// The software name and version that services report, with the highest supported frame version.
-pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.9");
+pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.10");
 
 /// The feature that each version adds.
 const ADDED: &[(u32, &str)] = &[
@@ -60,6 +64,7 @@ const ADDED: &[(u32, &str)] = &[
         "version 2 of transaction summaries, deposit addresses and rules with function signatures",
     ),
     (TRANSFERS, "transfers, relayers and approving several requests with one passkey prompt"),
+    (SIGNING_BATCHES, "signing in batches, which is faster under load"),
 ];
 
 /// Returns the features that are unavailable with a peer whose highest version is `version`.
@@ -77,7 +82,7 @@ pub struct Versions {
 
 impl Versions {
     /// The versions that this build supports.
-    pub const OURS: Self = Self { lowest: GREETING, highest: TRANSFERS };
+    pub const OURS: Self = Self { lowest: GREETING, highest: SIGNING_BATCHES };
 
     /// Normalises a range that a peer announced. Zero means [`GREETING`], and `highest` is raised
     /// to at least `lowest`.
@@ -188,7 +193,7 @@ mod tests {
     #[test]
     fn no_feature_is_disabled_at_the_highest_version() {
         assert_eq!(off_at(Versions::OURS.highest()).count(), 0);
-        assert_eq!(off_at(GREETING).count(), 9);
+        assert_eq!(off_at(GREETING).count(), 10);
     }
 
     #[test]

@@ -30,7 +30,7 @@
 //! | 12 | `outboxes` | `Peers` | the queues to coordinators |
 //!
 //! No other lock is taken while one of these is held: `HostTime`'s witnesses, an `ActiveShare`'s
-//! nonces, the archive's cache and `Resharer`'s statement cache.
+//! nonces, the archive's cache, the store's queue and `Resharer`'s statement cache.
 
 pub(crate) mod active_share;
 mod announcements;
@@ -67,6 +67,7 @@ pub(crate) mod time;
 use core::fmt;
 use std::convert::Infallible;
 use std::sync::{Arc, RwLock};
+use std::time::Instant;
 
 use quorate_core::id::{NodeId, PartyIndex};
 use quorate_policy::cluster::ClusterFile;
@@ -109,9 +110,10 @@ use self::pairs::Pairs;
 use self::peers::versions::VERSIONS;
 use self::peers::{Peers, Received};
 use self::pools::Pools;
-use self::pools::wire::{BOOT, Greeting, RUN};
+use self::pools::wire::{BOOT, BULK_RUN, Greeting, RUN};
 use self::reservations::Reservations;
 use self::shared::{LockedState, SharedState};
+use self::signing::batch::BatchSigner;
 use self::signing::ecdsa::EcdsaSigner;
 use self::signing::frost::FrostSigner;
 use self::signing::preprocessing::Preprocessor;
@@ -153,6 +155,7 @@ struct Components {
     settlements: Arc<ClockSettlements>,
     frost: Arc<FrostSigner>,
     ecdsa: Arc<EcdsaSigner>,
+    signer: Arc<BatchSigner>,
     preprocessor: Arc<Preprocessor>,
     sessions: Arc<SessionRunner>,
     key_generator: Arc<KeyGenerator>,
@@ -162,6 +165,33 @@ struct Components {
     /// Declared last, here and in every component, so that the audit log is released before the
     /// store.
     state: Arc<SharedState>,
+}
+
+/// The data of a call that is needed once it has been handled.
+struct OpenCall {
+    call_id: u64,
+    /// The version of the response.
+    version: u32,
+    begun: Option<(TimedCall, Instant)>,
+    summary: CallSummary,
+}
+
+impl OpenCall {
+    /// Also returns the frame's body, unless the frame is refused.
+    fn of(frame: CoordinatorFrame) -> (Self, Result<coordinator_frame::Body, Refusal>) {
+        let is_supported = Versions::OURS.include(frame.version);
+        let call = Self {
+            call_id: frame.call_id,
+            version: if is_supported { frame.version } else { FRAME_VERSION },
+            begun: TimedCall::begin(frame.body.as_ref()),
+            summary: CallSummary::of(frame.body.as_ref()),
+        };
+        let body = match frame.body {
+            _ if !is_supported => Err(Refusal::version(frame.version)),
+            body => body.ok_or_else(|| Refusal::malformed("a frame without a body")),
+        };
+        (call, body)
+    }
 }
 
 /// A signer node without its connection; cheap to clone.
@@ -244,8 +274,9 @@ impl Engine {
         let submissions =
             HostSubmissions::new(folder(&config.store), &local, &governance, &replication, &state);
         let settlements = ClockSettlements::new(folder(&config.store), &local, &audit, &state);
-        let frost = FrostSigner::new(&local, &limits, &time, &audit, &state);
+        let frost = FrostSigner::new(&local, &limits, &time, &audit, &peers, &state);
         let ecdsa = EcdsaSigner::new(&local, &time, &audit, &pools, &pairs, &state);
+        let signer = BatchSigner::new(&audit, &pools, &frost, &ecdsa, &state);
         let preprocessor = Preprocessor::new(
             &local, &limits, &vault, &time, &peers, &pools, &pairs, &dialer, &state,
         );
@@ -290,6 +321,7 @@ impl Engine {
             settlements,
             frost,
             ecdsa,
+            signer,
             preprocessor,
             sessions,
             key_generator,
@@ -431,29 +463,36 @@ impl Engine {
 
     /// Like [`Self::call`], for a frame received over the given link.
     pub async fn call_over(&self, link: u32, frame: CoordinatorFrame) -> Option<NodeFrame> {
-        let (call_id, asked) = (frame.call_id, frame.version);
-        let spoken = Versions::OURS.include(asked);
-        let begun = TimedCall::begin(frame.body.as_ref());
-        let called = CallSummary::of(frame.body.as_ref());
-        let outcome = match frame.body {
-            _ if !spoken => Err(Refusal::version(asked)),
-            Some(body) => self.dispatch(link, body).await,
-            None => Err(Refusal::malformed("a frame without a body")),
+        let (call, body) = OpenCall::of(frame);
+        let outcome = match body {
+            Ok(body) => self.dispatch(link, body).await,
+            Err(refusal) => Err(refusal),
         };
-        self.0.metrics.end_call(begun, outcome.as_ref().err());
-        let body = match outcome {
-            Ok(body) => body,
-            Err(refusal) => {
-                tracing::info!(call_id, code = ?refusal.code(), reason = ?refusal.to_string(), "call refused");
-                self.0.audit.note_refusal(&called, &refusal);
-                Some(node_frame::Body::Failure(refusal.into()))
-            }
-        };
-        body.filter(|_| call_id != 0).map(|body| NodeFrame {
-            version: if spoken { asked } else { FRAME_VERSION },
-            call_id,
-            body: Some(body),
-        })
+        self.conclude(&call, outcome)
+    }
+
+    /// Handles signing calls as one batch. Returns the responses in the order of the calls.
+    pub(crate) async fn call_batch(&self, frames: Vec<CoordinatorFrame>) -> Vec<NodeFrame> {
+        let (calls, bodies): (Vec<_>, Vec<_>) = frames.into_iter().map(OpenCall::of).unzip();
+        let outcomes = self.0.signer.answer(bodies).await;
+        let calls = calls.iter().zip(outcomes);
+        calls.filter_map(|(call, outcome)| self.conclude(call, outcome.map(Some))).collect()
+    }
+
+    /// Records the outcome of a call, and builds its response if one is expected.
+    fn conclude(
+        &self,
+        call: &OpenCall,
+        outcome: Result<Option<node_frame::Body>, Refusal>,
+    ) -> Option<NodeFrame> {
+        let OpenCall { call_id, version, .. } = *call;
+        self.0.metrics.end_call(call.begun, outcome.as_ref().err());
+        let body = outcome.unwrap_or_else(|refusal| {
+            tracing::info!(call_id, code = ?refusal.code(), reason = ?refusal.to_string(), "call refused");
+            self.0.audit.note_refusal(&call.summary, &refusal);
+            Some(node_frame::Body::Failure(refusal.into()))
+        });
+        body.filter(|_| call_id != 0).map(|body| NodeFrame { version, call_id, body: Some(body) })
     }
 
     async fn dispatch(
@@ -472,7 +511,9 @@ impl Engine {
                 Answer::Receipt(Box::pin(self.0.announcements.announce(&call)).await?)
             }
             Call::Prepare(call) => Answer::Commitments(self.0.frost.prepare(&call)?),
-            Call::Sign(call) => Answer::Share(Box::pin(self.0.frost.sign(&call)).await?),
+            call @ (Call::Sign(_) | Call::EcdsaOpen(_) | Call::EcdsaFinish(_)) => {
+                return Box::pin(self.0.signer.answer(vec![Ok(call)])).await.pop().transpose();
+            }
             Call::StartDkg(call) => {
                 Answer::DkgProgress(Box::pin(self.0.key_generator.start_dkg(call)).await?)
             }
@@ -510,12 +551,6 @@ impl Engine {
             Call::Tunnel(frame) => {
                 self.on_tunnel(link, &frame);
                 return Ok(None);
-            }
-            Call::EcdsaOpen(call) => {
-                Answer::EcdsaRound1(Box::pin(self.0.ecdsa.ecdsa_open(&call)).await?)
-            }
-            Call::EcdsaFinish(call) => {
-                Answer::EcdsaRound2(Box::pin(self.0.ecdsa.ecdsa_finish(&call)).await?)
             }
             Call::EcdsaExplain(call) => {
                 Answer::EcdsaExplanation(self.0.ecdsa.ecdsa_explain(&call)?)
@@ -561,7 +596,7 @@ impl Engine {
         let node = &self.0;
         match message.first() {
             Some(&CEREMONY) => node.sessions.on_message(from, message),
-            Some(&RUN) => node.preprocessor.on_run_message(from, message),
+            Some(&(RUN | BULK_RUN)) => node.preprocessor.on_run_message(from, message),
             Some(&RECORDS) => {
                 node.state.lock().governance.note_replicating_peer(from);
                 match message {

@@ -24,6 +24,8 @@ mod failure;
 pub mod fuzzing;
 pub mod harden;
 pub mod init;
+#[doc(hidden)]
+pub mod internal;
 pub mod link;
 mod release;
 pub mod seal;
@@ -35,6 +37,7 @@ use core::future::Future;
 use core::pin::Pin;
 use std::sync::{Arc, OnceLock};
 
+use quorate_policy::internal::use_ed25519_verifier;
 use tokio::sync::oneshot;
 
 pub use codec::Malformed;
@@ -99,6 +102,7 @@ fn serve(
             tracing::warn!(%missing, "hardening incomplete");
         }
         quorate_core::verify::remember_valid_signatures();
+        use_ed25519_verifier(quorate_core::verify::ed25519_verify_recurring);
         check_namespace().map_err(OpenError::from)?;
         let boot = Reading::kernel_boot();
         let engine = Engine::open(&config, Arc::new(move || Reading::take(boot)))?;

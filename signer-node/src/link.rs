@@ -1,9 +1,9 @@
 //! The connection to each coordinator. The node dials it, authenticates with its identity key, and
 //! reconnects indefinitely.
 //!
-//! A coordinator is not trusted, and losing it is normal. Calls run concurrently up to a limit,
-//! each with a deadline. Tunnel frames are handled in arrival order.
+//! A coordinator is not trusted, and losing it is normal.
 
+mod calls;
 mod reader;
 mod witness;
 
@@ -21,8 +21,7 @@ use quorate_proto::channel::identity::SpkiPin;
 use quorate_proto::limits;
 use quorate_proto::v1::node_link_client::NodeLinkClient;
 use quorate_proto::v1::{
-    Challenge, CoordinatorFrame, Failure, Hello, HelloProof, NodeFrame, coordinator_frame,
-    node_frame,
+    Challenge, Failure, Hello, HelloProof, NodeFrame, coordinator_frame, node_frame,
 };
 use quorate_proto::versions::{TooFarApart, Versions};
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -32,9 +31,9 @@ use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
+use self::calls::CallReceiver;
 use crate::config::Config;
 use crate::engine::{Engine, FRAME_VERSION, SOFTWARE};
-use crate::failure::Refusal;
 use crate::seal::random;
 
 /// Capacity of the queue of outgoing frames.
@@ -288,12 +287,13 @@ impl CoordinatorLink {
         .map_err(|_| DisconnectReason::Silent)??;
         tracing::info!(coordinator = self.addr, version, "link up");
         let mut unasked = engine.attach_link(self.number, version);
+        let mut calls = CallReceiver::new(self, &outgoing, version);
         let mut heartbeat = ticks(config);
         loop {
             tokio::select! {
                 frame = incoming.next() => {
                     let frame = frame.ok_or(DisconnectReason::Closed)??;
-                    self.take(&outgoing, version, frame).await?;
+                    calls.take(frame).await?;
                 }
                 frame = unasked.recv() => {
                     // Another connection took over.
@@ -305,64 +305,6 @@ impl CoordinatorLink {
                 }
             }
         }
-    }
-
-    async fn take(
-        &self,
-        outgoing: &mpsc::Sender<NodeFrame>,
-        version: u32,
-        frame: CoordinatorFrame,
-    ) -> Result<(), DisconnectReason> {
-        let call_id = frame.call_id;
-        let refuse = move |refusal: Refusal| NodeFrame {
-            version,
-            call_id,
-            body: Some(node_frame::Body::Failure(refusal.into())),
-        };
-        let good = match limits::coordinator_frame(&frame) {
-            _ if frame.version != version => Err(Refusal::version(frame.version)),
-            checked => checked.map_err(Refusal::malformed),
-        };
-        if let Err(refusal) = good {
-            tracing::warn!(reason = %refusal, "a frame of the coordinator was refused");
-            return outgoing.send(refuse(refusal)).await.map_err(|_| DisconnectReason::Closed);
-        }
-        if matches!(frame.body, Some(coordinator_frame::Body::Tunnel(_))) {
-            // Handled inline to preserve the order; this never waits.
-            let _ = self.engine.call_over(self.number, frame).await;
-            return Ok(());
-        }
-        let Ok(permit) = Arc::clone(&self.calls).try_acquire_owned() else {
-            let busy = Refusal::unavailable(
-                "send fewer concurrent calls",
-                "send fewer calls side by side",
-            );
-            return outgoing.send(refuse(busy)).await.map_err(|_| DisconnectReason::Closed);
-        };
-        let (engine, number, outgoing) = (self.engine.clone(), self.number, outgoing.clone());
-        let deadline = Duration::from_millis(self.config.limits.call_deadline_ms);
-        // A started call runs to completion even if nobody waits: whatever it has stored must also
-        // be applied in memory.
-        let work = tokio::spawn(async move {
-            let answer = engine.call_over(number, frame).await;
-            drop(permit);
-            answer
-        });
-        tokio::spawn(async move {
-            let answer = match timeout(deadline, work).await {
-                Ok(Ok(answer)) => answer,
-                Ok(Err(_)) => Some(refuse(Refusal::internal("the call's task failed"))),
-                Err(_) => Some(refuse(Refusal::unavailable(
-                    "the call took too long",
-                    "ask for the node's status before asking again",
-                ))),
-            };
-            if let Some(answer) = answer {
-                // If the link is gone, the answer is dropped and the caller retries.
-                let _ = outgoing.send(answer).await;
-            }
-        });
-        Ok(())
     }
 
     fn target(&self) -> Option<Target> {

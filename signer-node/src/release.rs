@@ -21,6 +21,7 @@ use rand_core::UnwrapErr;
 use sha2::{Digest as _, Sha256};
 
 use crate::codec::Writer;
+use crate::engine::active_share::EnvelopeForm;
 use crate::engine::state::limits::ledger::row::share_key;
 use crate::failure::Refusal;
 use crate::store::{Change, Receipt, Table};
@@ -43,13 +44,14 @@ pub(crate) fn package_digest(task: u32, package: &Package) -> [u8; 32] {
     Sha256::digest(writer.finish()).into()
 }
 
-/// Creates a signature share. The nonces are consumed, whatever the outcome.
+/// Creates a signature share. The nonces are consumed, whatever the outcome. In the batched form
+/// the envelope is a draft, which the caller signs.
 ///
 /// # Errors
 /// [`Refusal`] if the commit token is for another row or the arguments do not match. Both indicate
 /// a bug in this node.
 pub(crate) fn release_share(
-    identity: &IdentityKey,
+    (identity, form): (&IdentityKey, EnvelopeForm),
     (approved, task): (&Approved, u32),
     nonces: Nonces,
     share: &KeyShare,
@@ -67,7 +69,11 @@ pub(crate) fn release_share(
         return Err(Refusal::internal("the package is not for the approved message"));
     }
     let signed = frost::sign(nonces, share, package).map_err(Refusal::internal)?;
-    wire::seal_share(identity, package, RequestId::from_bytes(*approved.digest()), attempt, &signed)
+    let encode = match form {
+        EnvelopeForm::Single => wire::seal_share,
+        EnvelopeForm::Batched => wire::draft_share,
+    };
+    encode(identity, package, RequestId::from_bytes(*approved.digest()), attempt, &signed)
         .map_err(Refusal::internal)
 }
 

@@ -41,7 +41,7 @@ mod writer;
 
 use core::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_service::metrics::Writes;
 use tokio::sync::oneshot;
@@ -361,6 +361,8 @@ pub struct Store {
     // log into the database file.
     reader: Arc<reader::Reader>,
     jobs: std::sync::mpsc::Sender<writer::Command>,
+    /// Jobs that wait for the next flush. Every job passes through here, which keeps their order.
+    queued: Arc<Mutex<Vec<writer::Job>>>,
     writes: Arc<Writes>,
     directory: PathBuf,
 }
@@ -380,10 +382,31 @@ impl Store {
     ///
     /// `mark` is the time of the change; the stored witnessed time never decreases.
     pub fn commit(&self, changes: Vec<Change>, mark: Mark) -> Pending {
+        let pending = self.queue(changes, mark);
+        self.flush();
+        pending
+    }
+
+    /// Like [`Self::commit`], but the changes wait for the next commit or [`Self::flush`], and share
+    /// its transaction.
+    pub(crate) fn queue(&self, changes: Vec<Change>, mark: Mark) -> Pending {
         let (reply, answer) = oneshot::channel();
-        // A failed send drops the reply channel, so the result reports that the writer has stopped.
-        let _ = self.jobs.send(writer::Command::Write(writer::Job { changes, mark, reply }));
+        self.queued().push(writer::Job { changes, mark, reply });
         Pending(answer)
+    }
+
+    /// Hands the queued changes to the writer.
+    pub(crate) fn flush(&self) {
+        let mut queued = self.queued();
+        if !queued.is_empty() {
+            // A failed send drops the reply channels, so the results report that the writer has
+            // stopped.
+            let _ = self.jobs.send(writer::Command::Write(core::mem::take(&mut queued)));
+        }
+    }
+
+    fn queued(&self) -> MutexGuard<'_, Vec<writer::Job>> {
+        self.queued.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Reads the body of a row of a keyed table from disk, in about ten microseconds. Changes whose
@@ -408,6 +431,7 @@ impl Store {
     /// Later changes are refused.
     pub async fn close(&self) {
         let (reply, closed) = oneshot::channel();
+        self.flush();
         self.reader.close();
         if self.jobs.send(writer::Command::Close(reply)).is_ok() {
             // The writer either replies or has already stopped.

@@ -285,7 +285,7 @@ async fn a_node_speaks_the_version_that_the_coordinator_chose_and_no_other() {
     for (chosen, spoken) in [(0, 1), (1, 1), (2, 2)] {
         let mut link = fixture.next().await;
         let hello = link.greet_in(&identity, chosen).await;
-        assert_eq!((hello.lowest_version, hello.highest_version), (1, 9));
+        assert_eq!((hello.lowest_version, hello.highest_version), (1, 10));
         link.send(5, Call::StatusQuery(v1::StatusQuery {})).await;
         let answer = link.answer().await;
         assert_eq!(answer.version, spoken);
@@ -301,7 +301,7 @@ async fn a_node_speaks_the_version_that_the_coordinator_chose_and_no_other() {
     let mut link = fixture.next().await;
     link.receive().await.unwrap();
     let nonce = vec![1; 32].into();
-    link.send(0, Call::Challenge(v1::Challenge { nonce, version: 10 })).await;
+    link.send(0, Call::Challenge(v1::Challenge { nonce, version: 11 })).await;
     assert!(link.receive().await.is_none());
     fixture.end().await;
 }
@@ -335,6 +335,31 @@ async fn a_lost_link_reconnects_with_the_same_boot_id_and_a_bad_handshake_is_dro
     assert!(third.receive().await.is_none(), "no proof over a short nonce");
     let mut fourth = fixture.next().await;
     fourth.greet(&identity).await;
+    fixture.end().await;
+}
+
+#[tokio::test]
+async fn a_batch_is_answered_when_it_is_complete_and_counts_as_one_call() {
+    let mut fixture = start("[limits]\nconcurrent_calls = 1\n").await;
+    let identity = fixture.identity;
+    let mut link = fixture.next().await;
+    link.greet_in(&identity, 10).await;
+    let call = || Call::Sign(v1::Sign { signed_intent: vec![7; 9].into(), ..v1::Sign::default() });
+    // The first batch ends with a call without the flag, the second because it is full.
+    for (count, last_flag) in [(3, 0), (128, 1 << 63)] {
+        let ids = Vec::from_iter((1..count).map(|id| id | 1 << 63).chain([count | last_flag]));
+        let (last, others) = ids.split_last().unwrap();
+        for id in others {
+            link.send(*id, call()).await;
+        }
+        link.send(500, Call::StatusQuery(v1::StatusQuery {})).await;
+        assert_eq!(link.answer().await.call_id, 500, "other calls overtake an incomplete batch");
+        link.send(*last, call()).await;
+        for id in &ids {
+            let answer = link.answer().await;
+            assert_eq!((answer.call_id, failure(answer)), (*id, FailureCode::Malformed));
+        }
+    }
     fixture.end().await;
 }
 

@@ -136,7 +136,7 @@ impl Calls {
     }
 
     /// Returns a snapshot of the governance records.
-    pub(crate) fn governance_records(&self) -> Book {
+    pub(crate) fn governance_records(&self) -> Arc<Book> {
         self.api.engine.governance.book()
     }
 

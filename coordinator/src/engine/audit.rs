@@ -15,7 +15,7 @@ use tokio::sync::{
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use super::resources::Resources;
+use super::{released::ReleasedRequests, resources::Resources};
 use crate::{
     clock,
     config::Config,
@@ -62,6 +62,7 @@ pub(crate) struct Audit {
     config: Arc<Config>,
     store: Arc<dyn Store>,
     transfers: TransferStore,
+    released: Arc<ReleasedRequests>,
     links: Arc<Links>,
     tasks: TaskTracker,
     stopping: CancellationToken,
@@ -80,6 +81,7 @@ impl Audit {
             config: Arc::clone(&resources.config),
             store: Arc::clone(&resources.store),
             transfers: resources.transfers.clone(),
+            released: Arc::clone(&resources.released),
             links: Arc::clone(&resources.links),
             tasks: resources.tasks.clone(),
             stopping: resources.stopping.clone(),

@@ -22,6 +22,7 @@ use super::{
     deadlines::{Deadlines, Wake},
     governance::Governance,
     key_lifecycle::KeyLifecycle,
+    released::ReleasedRequests,
     resources::Resources,
 };
 use crate::{
@@ -41,6 +42,7 @@ mod announce;
 mod approve;
 mod decide;
 mod expiry;
+mod load;
 mod metrics;
 mod peers;
 mod quota_usage;
@@ -89,6 +91,8 @@ pub(crate) struct Requests {
     live_transfers: AtomicUsize,
     /// For each wallet, the earliest time at which all its transfers are evaluated again.
     next_wallet_check: Mutex<BTreeMap<String, Instant>>,
+    load: load::SigningLoad,
+    released: Arc<ReleasedRequests>,
     metrics: metrics::RequestMetrics,
     /// Serialises refund passes.
     refunding: tokio::sync::Mutex<()>,
@@ -133,6 +137,8 @@ impl Requests {
             live: Mutex::default(),
             live_transfers: AtomicUsize::new(0),
             next_wallet_check: Mutex::default(),
+            load: load::SigningLoad::default(),
+            released: Arc::clone(&resources.released),
             metrics: metrics::RequestMetrics::default(),
             refunding: tokio::sync::Mutex::default(),
             draining: AtomicBool::new(false),

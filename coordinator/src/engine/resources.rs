@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorate_policy::cluster::ClusterFile;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use super::deadlines::Deadlines;
+use super::{deadlines::Deadlines, released::ReleasedRequests};
 use crate::{
     config::Config,
     links::Links,
@@ -22,6 +22,7 @@ pub(super) struct Resources {
     pub(super) links: Arc<Links>,
     pub(super) signing: Arc<Signing>,
     pub(super) deadlines: Arc<Deadlines>,
+    pub(super) released: Arc<ReleasedRequests>,
     pub(super) tasks: TaskTracker,
     pub(super) stopping: CancellationToken,
 }

@@ -13,14 +13,19 @@ use std::{
 
 use quorate_core::id::NodeId;
 use quorate_proto::{
+    internal::batch::CONTINUES,
     v1::{self, coordinator_frame, node_frame},
-    versions::Versions,
+    versions::{SIGNING_BATCHES, Versions},
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-use super::{frame, handshake::Authenticated};
+use super::{
+    batches::{BatchHold, Batches, MAX_UNANSWERED_CALLS},
+    frame,
+    handshake::Authenticated,
+};
 use crate::clock;
 
 /// The failure of a call to a node.
@@ -62,12 +67,17 @@ pub(crate) struct Link {
     out: Outgoing,
     calls: Mutex<BTreeMap<u64, oneshot::Sender<node_frame::Body>>>,
     next_call: AtomicU64,
+    batches: Batches,
+    /// Held while a batch is queued, so that the calls of two never mix.
+    sending_batch: Mutex<()>,
     closed: CancellationToken,
     status: Mutex<Option<Arc<v1::NodeStatus>>>,
     /// The epoch and attempt that the node last acknowledged on this link, per key.
     acknowledged: Mutex<BTreeMap<[u8; 32], (u32, u32)>>,
     in_flight: AtomicUsize,
     rtt_us: AtomicU64,
+    /// The shortest round trip so far, which load does not inflate.
+    least_rtt_us: AtomicU64,
     offset_ms: AtomicI64,
     /// The time until which the node is deprioritised, in Unix milliseconds.
     deprioritised_until_ms: AtomicU64,
@@ -84,10 +94,30 @@ impl fmt::Debug for Link {
     }
 }
 
-/// Removes a call from the pending table when dropped.
-struct PendingCall<'l> {
+/// A call that awaits its answer. It leaves the pending table when dropped.
+pub(super) struct PendingCall<'l> {
     link: &'l Link,
     call_id: u64,
+    receiver: oneshot::Receiver<node_frame::Body>,
+}
+
+impl PendingCall<'_> {
+    /// Waits for the answer until `deadline`. A later answer is dropped.
+    pub(super) async fn answer(
+        mut self,
+        deadline: tokio::time::Instant,
+    ) -> Result<node_frame::Body, CallError> {
+        tokio::select! {
+            biased;
+            answer = &mut self.receiver => match answer {
+                Ok(node_frame::Body::Failure(failure)) => Err(CallError::Refused(failure)),
+                Ok(answer) => Ok(answer),
+                Err(_) => Err(CallError::Gone),
+            },
+            () = self.link.closed.cancelled() => Err(CallError::Gone),
+            () = tokio::time::sleep_until(deadline) => Err(CallError::TimedOut),
+        }
+    }
 }
 
 impl Drop for PendingCall<'_> {
@@ -110,11 +140,14 @@ impl Link {
             out,
             calls: Mutex::new(BTreeMap::new()),
             next_call: AtomicU64::new(1),
+            batches: Batches::default(),
+            sending_batch: Mutex::default(),
             closed: CancellationToken::new(),
             status: Mutex::new(None),
             acknowledged: Mutex::default(),
             in_flight: AtomicUsize::new(0),
             rtt_us: AtomicU64::new(0),
+            least_rtt_us: AtomicU64::new(u64::MAX),
             offset_ms: AtomicI64::new(0),
             deprioritised_until_ms: AtomicU64::new(0),
             mute: AtomicBool::new(false),
@@ -164,6 +197,11 @@ impl Link {
     /// Smoothed round-trip time in microseconds; 0 before the first heartbeat.
     pub(crate) fn rtt_us(&self) -> u64 {
         self.rtt_us.load(Ordering::Relaxed)
+    }
+
+    /// The shortest round-trip time so far; very long before the first heartbeat.
+    pub(super) fn least_round_trip(&self) -> Duration {
+        Duration::from_micros(self.least_rtt_us.load(Ordering::Relaxed))
     }
 
     /// The offset of the node's clock from the coordinator's, in milliseconds; positive if ahead.
@@ -228,6 +266,10 @@ impl Link {
         self.closed.cancel();
     }
 
+    pub(crate) fn is_closed(&self) -> bool {
+        self.closed.is_cancelled()
+    }
+
     pub(super) const fn closed(&self) -> &CancellationToken {
         &self.closed
     }
@@ -244,8 +286,17 @@ impl Link {
         self.send(frame(self.version, 0, body))
     }
 
+    /// Queues a frame that is not part of a batch, without using the room reserved for batches.
     fn send(&self, frame: v1::CoordinatorFrame) -> Result<(), CallError> {
-        if self.closed.is_cancelled() {
+        let reserved = MAX_UNANSWERED_CALLS.saturating_sub(self.batches.unanswered_calls());
+        if self.out.capacity() <= reserved && !self.is_closed() {
+            return Err(CallError::Busy);
+        }
+        self.enqueue(frame)
+    }
+
+    fn enqueue(&self, frame: v1::CoordinatorFrame) -> Result<(), CallError> {
+        if self.is_closed() {
             return Err(CallError::Gone);
         }
         self.out.try_send(Ok(frame)).map_err(|error| match error {
@@ -263,21 +314,74 @@ impl Link {
         body: coordinator_frame::Body,
         deadline: Duration,
     ) -> Result<node_frame::Body, CallError> {
-        let call_id = self.next_call.fetch_add(1, Ordering::Relaxed);
+        let pending = self.expect_answer(0);
+        self.send(frame(self.version, pending.call_id, body))?;
+        let now = tokio::time::Instant::now();
+        pending.answer(now.checked_add(deadline).unwrap_or(now)).await
+    }
+
+    /// Registers a new call, whose id has these `flags`.
+    fn expect_answer(&self, flags: u64) -> PendingCall<'_> {
+        let call_id = self.next_call.fetch_add(1, Ordering::Relaxed) | flags;
         let (sender, receiver) = oneshot::channel();
         self.table().insert(call_id, sender);
         self.in_flight.fetch_add(1, Ordering::Relaxed);
-        let _waiting = PendingCall { link: self, call_id };
-        self.send(frame(self.version, call_id, body))?;
-        tokio::select! {
-            answer = receiver => match answer {
-                Ok(node_frame::Body::Failure(failure)) => Err(CallError::Refused(failure)),
-                Ok(answer) => Ok(answer),
-                Err(_) => Err(CallError::Gone),
-            },
-            () = self.closed.cancelled() => Err(CallError::Gone),
-            () = tokio::time::sleep(deadline) => Err(CallError::TimedOut),
+        PendingCall { link: self, call_id, receiver }
+    }
+
+    /// Returns whether the node takes signing calls in batches.
+    pub(crate) const fn takes_batches(&self) -> bool {
+        self.version >= SIGNING_BATCHES
+    }
+
+    /// Like [`Self::call`], for a call that can be part of a batch. It may wait to be sent for as
+    /// long as a full batch may take, and the deadline counts from then.
+    ///
+    /// # Errors
+    /// Those of [`Self::call`].
+    pub(crate) async fn call_to_sign(
+        &self,
+        body: coordinator_frame::Body,
+        deadline: Duration,
+    ) -> Result<node_frame::Body, CallError> {
+        if !self.takes_batches() {
+            return self.call(body, deadline).await;
         }
+        tokio::select! {
+            biased;
+            answer = self.batches.call(body, deadline) => answer,
+            () = self.closed.cancelled() => Err(CallError::Gone),
+        }
+    }
+
+    /// Returns whether a signing call that has waited for `late_after` waits because the node is
+    /// slow, and not merely for its turn.
+    pub(crate) fn is_late(&self, late_after: Duration) -> bool {
+        !self.takes_batches() || self.batches.is_overdue(late_after)
+    }
+
+    /// Makes the signing calls that are made until the guard is dropped leave together.
+    pub(crate) fn hold_batches(&self) -> BatchHold<'_> {
+        self.batches.hold()
+    }
+
+    pub(super) const fn batches(&self) -> &Batches {
+        &self.batches
+    }
+
+    /// Sends signing calls as one batch. A batch that cannot be queued whole ends the link, because
+    /// the node would take the next one for its remainder.
+    pub(super) fn send_batch(
+        &self,
+        bodies: Vec<coordinator_frame::Body>,
+    ) -> Result<Vec<PendingCall<'_>>, CallError> {
+        let _alone = self.sending_batch.lock().unwrap_or_else(PoisonError::into_inner);
+        let count = bodies.len();
+        let send = |(number, body)| {
+            let call = self.expect_answer(if number < count { CONTINUES } else { 0 });
+            self.enqueue(frame(self.version, call.call_id, body)).map(|()| call)
+        };
+        (1..).zip(bodies).map(send).collect::<Result<_, _>>().inspect_err(|_| self.close())
     }
 
     /// Delivers an answer to its pending call. Returns false if there is none.
@@ -307,6 +411,7 @@ impl Link {
             old_us.saturating_mul(7).saturating_add(took_us) / 8
         };
         self.rtt_us.store(smooth_us, Ordering::Relaxed);
+        self.least_rtt_us.fetch_min(took_us, Ordering::Relaxed);
         // A node that does not trust its clock reports 0.
         if status.clock_ms > 0 {
             let middle_ms = start_ms.saturating_add(took_us / 2_000);

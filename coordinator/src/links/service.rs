@@ -14,7 +14,7 @@ use tokio_util::task::TaskTracker;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
-    LinkEvent, Links, handshake,
+    LinkEvent, Links, batches, handshake,
     link::{self, Link, Outgoing},
     relay,
 };
@@ -51,7 +51,8 @@ impl NodeLink for LinkService {
                 Failure::new(FailureCode::Unavailable, "too many handshakes are in progress");
             Status::from(failure.hint("dial again in a second"))
         })?;
-        let (out, outgoing) = mpsc::channel(self.links.config.queue);
+        let (out, outgoing) =
+            mpsc::channel(self.links.config.queue.saturating_add(batches::MAX_UNANSWERED_CALLS));
         let links = Arc::clone(&self.links);
         self.tasks.spawn(run(links, certificate, connection, request.into_inner(), out, permit));
         Ok(Response::new(ReceiverStream::new(outgoing)))
@@ -97,10 +98,12 @@ async fn run(
         links.config.heartbeat,
         links.config.heartbeat_timeout,
     ));
+    let sender = tokio::spawn(batches::send_batches(Arc::clone(&link)));
     links.report(LinkEvent::Connected(Arc::clone(&link))).await;
     listen(&links, &link, &mut stream).await;
     link.close();
     beats.abort();
+    sender.abort();
     links.remove(&link);
     tracing::info!(node = link.index(), "node disconnected");
     links.report(LinkEvent::Disconnected(link)).await;

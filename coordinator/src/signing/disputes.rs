@@ -10,11 +10,17 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
 use super::entries::SignerSet;
 use crate::{links::Link, store::FailedSet};
 
 /// The number of invalid signatures after which a set is stopped.
 const FAILURES: u32 = 3;
+
+/// Maximum number of a set's signatures that are in their second round or being verified. A cheater
+/// can make all of them fail before the set is stopped.
+const UNVERIFIED: usize = 32;
 
 /// Maximum stored accusations by one node against another, per process start.
 const MAX_ACCUSATIONS: u32 = 16;
@@ -32,6 +38,7 @@ struct DisputeState {
     /// The number of new accusations by each node against each peer.
     told: BTreeMap<(u16, u16), u32>,
     failures: BTreeMap<SignerSet, Failures>,
+    unverified: BTreeMap<SignerSet, Arc<Semaphore>>,
 }
 
 /// A set's count of invalid signatures, and the time of the last one in Unix milliseconds.
@@ -91,6 +98,18 @@ impl Disputes {
             failures.at_ms = now_ms;
             failures.count == FAILURES
         })
+    }
+
+    /// Waits until another signature of a set may enter its second round. Keep the permit until its
+    /// outcome is counted. Returns `None` if the set has been stopped meanwhile.
+    pub(super) async fn admit_second_round(&self, set: &SignerSet) -> Option<OwnedSemaphorePermit> {
+        let permits = self.with(|known| {
+            let new = || Arc::new(Semaphore::new(UNVERIFIED));
+            Arc::clone(known.unverified.entry(set.clone()).or_insert_with(new))
+        });
+        let permit = permits.acquire_owned().await.ok()?;
+        let failures = self.with(|known| known.failures.get(set).map_or(0, |it| it.count));
+        (failures < FAILURES).then_some(permit)
     }
 
     /// Restores a stored count.
@@ -203,7 +222,25 @@ impl Exclusions {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt as _;
+
     use super::*;
+
+    #[tokio::test]
+    async fn second_rounds_that_wait_do_not_start_once_their_set_is_stopped() {
+        let (disputes, set) = (Disputes::default(), vec![1, 2]);
+        let admit = || disputes.admit_second_round(&set).now_or_never().flatten();
+        let admitted: Vec<_> = core::iter::from_fn(admit).collect();
+        assert_eq!(admitted.len(), 32);
+        assert!(disputes.admit_second_round(&vec![1, 3]).await.is_some());
+        let fail = async {
+            for permit in admitted {
+                disputes.failed(&set, 0);
+                drop(permit);
+            }
+        };
+        assert!(tokio::join!(disputes.admit_second_round(&set), fail).0.is_none());
+    }
 
     fn exclusions(pairs: &[(u16, u16)], stopped: &[&[u16]]) -> Exclusions {
         Exclusions {

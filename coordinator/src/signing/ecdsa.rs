@@ -13,7 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures_util::future::join_all;
+use futures_util::{FutureExt as _, future::join_all};
 use prost::bytes::Bytes;
 use quorate_core::{
     Abort, Error,
@@ -30,9 +30,12 @@ use quorate_proto::{
     convert::reshare::{sharing_of, sharing_to_wire},
     v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
 };
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::{
-    Signing, SigningFailure, SigningJob, TaskOutcome, TaskSigned, entries::SignerSet, tally::Tally,
+    Signing, SigningFailure, SigningJob, TaskOutcome, TaskSigned,
+    entries::{FILL_INTERVAL, FillRequest, SignerSet},
+    tally::Tally,
 };
 use crate::{
     clock,
@@ -42,17 +45,11 @@ use crate::{
 /// Maximum entries that one run may spend.
 const TRIES: usize = 8;
 
-/// Time that a run waits for preprocessing when a pool is empty.
+/// Time that a run waits for preprocessing when a pool is empty, and for its turn in round 2.
 const FILL_TIMEOUT: Duration = Duration::from_secs(15);
-
-/// Interval between requests for entries during that wait.
-const FILL_RETRY: Duration = Duration::from_secs(2);
 
 /// With fewer entries than this, more are requested in the background.
 const ENTRIES_LOW: usize = 2;
-
-/// Entries requested at a time.
-const ENTRIES_WANTED: u32 = 4;
 
 /// The outcome of one attempt.
 enum AttemptOutcome {
@@ -76,6 +73,10 @@ pub(super) struct Run<'a> {
     start: Instant,
     links: BTreeMap<u16, Arc<Link>>,
     ranked: Vec<u16>,
+    /// The entry for the first attempt, if it was taken together with those of other tasks.
+    gathered: Option<(SignerSet, SessionId)>,
+    /// The nodes that were blamed before this run began.
+    blamed: Vec<u16>,
     /// Nodes that are not asked again in this run.
     out: BTreeSet<u16>,
     /// Sets that are not asked again in this run.
@@ -84,15 +85,33 @@ pub(super) struct Run<'a> {
     timings_us: BTreeMap<String, u64>,
 }
 
+/// Takes the entries for the first attempts of these runs at once, all of one set. A run that gets
+/// none finds its own.
+pub(super) async fn gather_entries(runs: &mut [Run<'_>]) {
+    let count = runs.len();
+    let Some((set, first)) = runs.first_mut().and_then(|first| Some((first.choose()?, first)))
+    else {
+        return;
+    };
+    let entries = first.entries(&set, count).await;
+    if entries.is_empty() {
+        for run in runs.iter_mut() {
+            run.barred.insert(set.clone());
+        }
+    }
+    for (run, entry) in runs.iter_mut().zip(entries) {
+        run.gathered = Some((set.clone(), entry));
+    }
+}
+
 impl<'a> Run<'a> {
     pub(super) fn new(
         signing: &'a Arc<Signing>,
         job: &'a SigningJob,
-        number: u32,
-        task: &'a Task,
+        ranked: &[Arc<Link>],
+        (number, task): (u32, &'a Task),
         base: u32,
     ) -> Self {
-        let order = signing.rank_members(job);
         Self {
             signing,
             job,
@@ -100,8 +119,10 @@ impl<'a> Run<'a> {
             task,
             base,
             start: Instant::now(),
-            ranked: order.iter().map(|link| link.index()).collect(),
-            links: order.into_iter().map(|link| (link.index(), link)).collect(),
+            ranked: ranked.iter().map(|link| link.index()).collect(),
+            links: ranked.iter().map(|link| (link.index(), Arc::clone(link))).collect(),
+            gathered: None,
+            blamed: signing.blamed_nodes(),
             out: BTreeSet::new(),
             barred: BTreeSet::new(),
             tally: Tally::default(),
@@ -118,10 +139,15 @@ impl<'a> Run<'a> {
     async fn work(&mut self) -> Result<TaskSigned, SigningFailure> {
         let mut attempt = self.base;
         for _ in 0..TRIES {
-            let Some(set) = self.choose() else {
-                break;
+            let (set, entry) = match (self.gathered.take(), self.choose()) {
+                (Some((set, entry)), _) => (set, Some(entry)),
+                (None, Some(set)) => {
+                    let entry = self.entries(&set, 1).await.pop();
+                    (set, entry)
+                }
+                (None, None) => break,
             };
-            let Some(entry) = self.entry(&set).await else {
+            let Some(entry) = entry else {
                 tracing::warn!(request = %self.job.id, signers = ?set, "timed out waiting for a pool entry");
                 self.barred.insert(set);
                 continue;
@@ -179,48 +205,42 @@ impl<'a> Run<'a> {
         ready.map(|(_, set)| set).or_else(|| exclusions.pick(free, size))
     }
 
-    /// Takes an entry, or asks the nodes to create one and waits for it.
-    async fn entry(&mut self, set: &SignerSet) -> Option<SessionId> {
-        let signing = self.signing;
-        if let Some(entry) = signing.entries.take(set, &self.links, self.job.leads) {
-            if signing.entries.depth(set, &self.links) < ENTRIES_LOW {
-                signing.fill(set, &self.links);
+    /// Takes `count` entries of a set in turn with other signatures, and has the nodes make them if
+    /// necessary. Returns fewer if a node fails or the time runs out.
+    async fn entries(&mut self, set: &SignerSet, count: usize) -> Vec<SessionId> {
+        let (signing, links) = (self.signing, &self.links);
+        let (mut waiter, mut taken) = (signing.entries.wait_for(set, count), Vec::new());
+        // Other waiters may have a node's new link, and must not share a request over the old one.
+        let closed = || set.iter().find(|index| links.get(index).is_some_and(|it| it.is_closed()));
+        let refill = async {
+            loop {
+                if let Some(index) = closed() {
+                    return vec![(*index, CallError::Gone)];
+                }
+                let failures = signing.fill(set, links).await;
+                if !failures.is_empty() {
+                    return failures;
+                }
+                tokio::time::sleep(FILL_INTERVAL).await;
             }
-            return Some(entry);
+        };
+        let failures = tokio::select! {
+            biased;
+            () = waiter.take(links, self.job.leads, &mut taken) => Vec::new(),
+            failures = refill => failures,
+            () = tokio::time::sleep(FILL_TIMEOUT) => Vec::new(),
+        };
+        drop(waiter);
+        let is_low = taken.len() == count && signing.entries.depth(set, links) < ENTRIES_LOW;
+        if is_low && closed().is_none() {
+            drop(signing.fill(set, links));
         }
-        let members = set.iter().filter_map(|index| self.links.get(index).cloned());
-        let asked = members.map(|link| async move {
-            let answer = signing.ask_entries(&link, set).await;
-            (link, answer)
-        });
-        let mut all = true;
-        for (link, answer) in join_all(asked).await {
-            if let Err(error) = answer {
-                all = false;
+        for (index, error) in failures {
+            if let Some(link) = self.links.get(&index).cloned() {
                 self.lost(set, &link, &error);
             }
         }
-        if !all {
-            return None;
-        }
-        let end = tokio::time::sleep(FILL_TIMEOUT);
-        tokio::pin!(end);
-        let mut again = tokio::time::interval(FILL_RETRY);
-        again.reset();
-        loop {
-            let changed = signing.entries.changed();
-            tokio::pin!(changed);
-            changed.as_mut().enable();
-            if let Some(entry) = signing.entries.take(set, &self.links, self.job.leads) {
-                return Some(entry);
-            }
-            tokio::select! {
-                () = changed => {}
-                // A list of entries may have been lost in transit.
-                _ = again.tick() => signing.fill(set, &self.links),
-                () = &mut end => return None,
-            }
-        }
+        taken
     }
 
     fn request(&self, set: &SignerSet) -> Result<SigningRequest, SigningFailure> {
@@ -275,12 +295,16 @@ impl<'a> Run<'a> {
             Ok(openings) => openings,
             Err(Incomplete { untouched }) => {
                 if untouched {
-                    self.signing.entries.restore(entry);
+                    self.signing.entries.restore(set, entry);
                 }
                 return AttemptOutcome::Burned;
             }
         };
         let opened_us = clock::micros_since(self.start);
+        let Some(_unverified) = self.admit_second_round(set).await else {
+            self.barred.insert(set.clone());
+            return AttemptOutcome::Burned;
+        };
         let finish = v1::EcdsaFinish { entry: name(entry), round1: openings.clone() };
         let body = |_| coordinator_frame::Body::EcdsaFinish(finish.clone());
         let Ok(responses) = self.round(set, entry, body, Kind::EcdsaRespond).await else {
@@ -303,12 +327,27 @@ impl<'a> Run<'a> {
                 Some(EcdsaHash::DoubleSha256) | None => signature.to_bytes().to_vec(),
             }),
             Err(error) => {
-                if !self.is_explained(set, entry, request, &rounds, &error).await {
+                if self.are_authentic(set, responses)
+                    && !self.is_explained(set, entry, request, &rounds, &error).await
+                {
                     self.failed(set, &error);
                 }
                 AttemptOutcome::Burned
             }
         }
+    }
+
+    /// Waits for the set's turn in round 2. Returns `None` if a signer has cheated in another
+    /// signature, or has stopped answering while this one waited.
+    async fn admit_second_round(&self, set: &SignerSet) -> Option<OwnedSemaphorePermit> {
+        let silent = || {
+            let links = set.iter().filter_map(|index| self.links.get(index));
+            links.filter(|link| link.is_deprioritised(clock::now_ms())).count()
+        };
+        let (before, admission) = (silent(), self.signing.disputes.admit_second_round(set));
+        let permit = tokio::time::timeout(FILL_TIMEOUT, admission).await.ok()??;
+        let cheats = |index: &u16| self.signing.is_blamed(*index) && !self.blamed.contains(index);
+        (silent() <= before && !set.iter().any(cheats)).then_some(permit)
     }
 
     /// Calls all signers concurrently. Returns their envelopes if every one is valid.
@@ -323,7 +362,7 @@ impl<'a> Run<'a> {
         let calls = set.iter().filter_map(|index| self.links.get(index)).map(|link| {
             let (link, body) = (Arc::clone(link), body(link.index()));
             async move {
-                let answer = link.call(body, deadline).await;
+                let answer = link.call_to_sign(body, deadline).await;
                 (link, answer)
             }
         });
@@ -336,7 +375,8 @@ impl<'a> Run<'a> {
         for (link, answer) in answers {
             match answer.and_then(|body| envelope_of(body, entry, kind)) {
                 Ok(envelope) => {
-                    if self.is_by(&link, kind, &envelope) {
+                    // A valid signature authenticates the responses; see `attempt`.
+                    if kind == Kind::EcdsaRespond || self.is_by(&link, kind, &envelope) {
                         self.tally.gave(link.index());
                         envelopes.push(envelope);
                     }
@@ -347,8 +387,15 @@ impl<'a> Run<'a> {
         if envelopes.len() == set.len() { Ok(envelopes) } else { Err(Incomplete { untouched }) }
     }
 
+    /// Checks each signer's response with [`Self::is_by`].
+    fn are_authentic(&mut self, set: &SignerSet, responses: &[Vec<u8>]) -> bool {
+        let links: Vec<_> = set.iter().filter_map(|index| self.links.get(index).cloned()).collect();
+        let sent = links.iter().zip(responses);
+        sent.filter(|(link, response)| !self.is_by(link, Kind::EcdsaRespond, response)).count() == 0
+    }
+
     /// Returns whether an envelope belongs to this round and is signed by the node that sent it.
-    fn is_by(&mut self, link: &Link, kind: Kind, envelope: &Bytes) -> bool {
+    fn is_by(&mut self, link: &Link, kind: Kind, envelope: &[u8]) -> bool {
         let opened = Envelope::open(self.signing.links.roster(), envelope);
         let good = opened.is_ok_and(|opened| {
             opened.header().kind == kind && opened.header().from == link.node()
@@ -455,32 +502,47 @@ fn envelope_of(body: node_frame::Body, entry: &SessionId, kind: Kind) -> Result<
 }
 
 impl Signing {
-    /// Asks the nodes of a set for entries. They report them unsolicited once they are ready.
-    pub(super) fn fill(self: &Arc<Self>, set: &SignerSet, links: &BTreeMap<u16, Arc<Link>>) {
-        for link in set.iter().filter_map(|index| links.get(index)) {
-            let (signing, link, set) = (Arc::clone(self), Arc::clone(link), set.clone());
-            self.tasks.spawn(async move {
-                if let Err(error) = signing.ask_entries(&link, &set).await {
-                    tracing::info!(node = link.index(), %error, "failed to request preprocessing");
-                }
-            });
-        }
+    /// Asks the nodes of a set for entries, unless a recent request is enough. They report them
+    /// unsolicited once they are ready. The request runs even if the result is dropped.
+    fn fill(self: &Arc<Self>, set: &SignerSet, links: &BTreeMap<u16, Arc<Link>>) -> FillRequest {
+        self.entries.fill(set, |count| {
+            let members: Vec<_> =
+                set.iter().filter_map(|index| links.get(index).cloned()).collect();
+            let (signing, set) = (Arc::clone(self), set.clone());
+            let calls = async move {
+                let calls = members.iter().map(|link| signing.ask_entries(link, &set, count));
+                let answers = members.iter().zip(join_all(calls).await);
+                answers.filter_map(|(link, answer)| Some((link.index(), answer.err()?))).collect()
+            };
+            let request: FillRequest = calls.boxed().shared();
+            self.tasks.spawn(request.clone());
+            request
+        })
     }
 
-    /// Asks one node for entries of a set, and records those that it already has.
-    async fn ask_entries(&self, link: &Link, set: &SignerSet) -> Result<(), CallError> {
+    /// Asks one node for more entries of a set, and records those that it already has.
+    async fn ask_entries(
+        &self,
+        link: &Link,
+        set: &SignerSet,
+        count: usize,
+    ) -> Result<(), CallError> {
         let fill = v1::FillPool {
             signers: set.iter().map(|index| u32::from(*index)).collect(),
-            count: ENTRIES_WANTED,
+            count: u32::try_from(count).unwrap_or(u32::MAX),
         };
+        let lists = self.entries.lists(set, link.index());
         let body = coordinator_frame::Body::FillPool(fill);
-        match link.call(body, self.config.answer_timeout).await? {
-            node_frame::Body::PoolEntries(list) => {
-                self.record_entries(link, &list);
-                Ok(())
-            }
-            _ => Err(CallError::WrongKind),
+        let node_frame::Body::PoolEntries(list) =
+            link.call(body, self.config.answer_timeout).await?
+        else {
+            return Err(CallError::WrongKind);
+        };
+        // A list that has arrived meanwhile may be the newer one.
+        if self.entries.lists(set, link.index()) == lists {
+            self.record_entries(link, &list);
         }
+        Ok(())
     }
 
     /// Records the entries of a set that a node holds.

@@ -1,18 +1,21 @@
 //! The preprocessing entries that nodes report, per signer set.
 //!
 //! An entry is usable while every node of its set lists it under its current boot id. It is handed
-//! out once; the nodes also enforce that an entry is opened only once.
+//! out once; the nodes also enforce that an entry is opened only once. Signatures that find no
+//! entry are served in the order of their arrival.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
 };
 
+use futures_util::future::{BoxFuture, Shared};
 use quorate_core::id::SessionId;
 use quorate_proto::v1;
 use tokio::sync::{Notify, futures::Notified};
 
-use crate::links::Link;
+use crate::links::{CallError, Link};
 
 /// Maximum signer sets that one node may report.
 const SETS_PER_NODE: usize = 256;
@@ -20,19 +23,85 @@ const SETS_PER_NODE: usize = 256;
 /// The number of taken entries remembered, so that a list in transit does not bring one back.
 const REMEMBERED: usize = 4_096;
 
+/// Interval between requests for entries while signatures wait for them. A list of entries may have
+/// been lost in transit.
+pub(super) const FILL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Entries requested beyond those that signatures wait for.
+const SPARE: usize = 4;
+
 /// Party indices of the signers, ascending.
 pub(super) type SignerSet = Vec<u16>;
 
+/// A request for entries to all nodes of a set. It resolves to the calls that failed.
+pub(super) type FillRequest = Shared<BoxFuture<'static, Vec<(u16, CallError)>>>;
+
 /// One node's reported entries for one set.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct ReportedEntries {
     boot_id: [u8; 16],
     entries: BTreeSet<[u8; 32]>,
+    /// The number of lists received.
+    lists: u64,
+}
+
+/// The latest [`FillRequest`] of a set.
+#[derive(Debug)]
+struct LastFill {
+    request: FillRequest,
+    at: Instant,
+    /// The entries that it asked for, less those taken since.
+    expected: usize,
+}
+
+impl LastFill {
+    /// Returns whether it also serves signatures that wait for this many entries now.
+    fn covers(&self, waiting: usize) -> bool {
+        let Some(failures) = self.request.peek() else {
+            return true;
+        };
+        let is_enough = self.expected > waiting / 2;
+        failures.is_empty() && is_enough && self.at.elapsed() < FILL_INTERVAL
+    }
+}
+
+/// The entries of one set, and the signatures that wait for them.
+#[derive(Debug, Default)]
+struct Pool {
+    told: BTreeMap<u16, ReportedEntries>,
+    /// The entries that all nodes list and that were not taken.
+    ready: BTreeSet<[u8; 32]>,
+    /// Only its holder takes entries. Tokio's mutex serves waiters in order.
+    turn: Arc<tokio::sync::Mutex<()>>,
+    /// The number of entries that the holder and the waiters still need.
+    waiting: usize,
+    fill: Option<LastFill>,
+}
+
+impl Pool {
+    fn update(&mut self, set: &[u16], taken: &BTreeSet<[u8; 32]>) {
+        let lists: Option<Vec<_>> = set.iter().map(|index| self.told.get(index)).collect();
+        self.ready = match lists.as_deref() {
+            Some([first, others @ ..]) => {
+                let is_shared =
+                    |entry: &&[u8; 32]| others.iter().all(|it| it.entries.contains(*entry));
+                first.entries.difference(taken).filter(is_shared).copied().collect()
+            }
+            _ => BTreeSet::new(),
+        };
+    }
+
+    /// Returns whether all lists are from the nodes' current starts.
+    fn is_current(&self, links: &BTreeMap<u16, Arc<Link>>) -> bool {
+        self.told.iter().all(|(index, told)| {
+            links.get(index).is_some_and(|link| told.boot_id == *link.boot_id())
+        })
+    }
 }
 
 #[derive(Debug, Default)]
 struct Table {
-    told: BTreeMap<SignerSet, BTreeMap<u16, ReportedEntries>>,
+    pools: BTreeMap<SignerSet, Pool>,
     taken: BTreeSet<[u8; 32]>,
     order: VecDeque<[u8; 32]>,
 }
@@ -44,33 +113,59 @@ pub(super) struct Entries {
     changed: Notify,
 }
 
-impl Table {
-    /// Returns the unused entries that all nodes of a set list under their current boot ids.
-    fn shared(&self, set: &[u16], links: &BTreeMap<u16, Arc<Link>>) -> BTreeSet<[u8; 32]> {
-        let Some(told) = self.told.get(set) else {
-            return BTreeSet::new();
-        };
-        let mut lists = set.iter().map(|index| {
-            let (told, link) = (told.get(index)?, links.get(index)?);
-            (told.boot_id == *link.boot_id()).then_some(&told.entries)
-        });
-        let Some(Some(first)) = lists.next() else {
-            return BTreeSet::new();
-        };
-        let mut shared: BTreeSet<_> = first.difference(&self.taken).copied().collect();
-        for list in lists {
-            match list {
-                Some(list) => shared.retain(|entry| list.contains(entry)),
-                None => return BTreeSet::new(),
+/// A place in the queue for the entries of a set. Dropping it leaves the queue.
+pub(super) struct Waiter<'e> {
+    entries: &'e Entries,
+    set: &'e [u16],
+    turn: Arc<tokio::sync::Mutex<()>>,
+    /// The number of entries that it still needs.
+    missing: usize,
+}
+
+impl Waiter<'_> {
+    /// Waits until all earlier waiters have left, then takes entries into `taken` as they arrive,
+    /// until it has all.
+    pub(super) async fn take(
+        &mut self,
+        links: &BTreeMap<u16, Arc<Link>>,
+        leads: bool,
+        taken: &mut Vec<SessionId>,
+    ) {
+        let _turn = self.turn.lock().await;
+        loop {
+            let changed = self.entries.changed();
+            tokio::pin!(changed);
+            changed.as_mut().enable();
+            let next = core::iter::from_fn(|| self.entries.take(self.set, links, leads));
+            for entry in next.take(self.missing) {
+                taken.push(entry);
+                self.missing = self.missing.saturating_sub(1);
             }
+            if self.missing == 0 {
+                return;
+            }
+            changed.await;
         }
-        shared
+    }
+}
+
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
+        if let Some(pool) = self.entries.lock().pools.get_mut(self.set) {
+            pool.waiting = pool.waiting.saturating_sub(self.missing);
+        }
     }
 }
 
 impl Entries {
     fn lock(&self) -> MutexGuard<'_, Table> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the number of lists that a node has sent for a set.
+    pub(super) fn lists(&self, set: &[u16], node: u16) -> u64 {
+        let table = self.lock();
+        table.pools.get(set).and_then(|pool| pool.told.get(&node)).map_or(0, |told| told.lists)
     }
 
     /// Replaces a node's list for one set. Returns false if the list is invalid for this node.
@@ -89,36 +184,54 @@ impl Entries {
             return false;
         }
         let mut table = self.lock();
-        let known = table.told.values().filter(|told| told.contains_key(&link.index()));
-        let is_new = !table.told.get(&set).is_some_and(|told| told.contains_key(&link.index()));
-        if is_new && known.count() >= SETS_PER_NODE {
+        let Table { pools, taken, .. } = &mut *table;
+        let has_told = |pool: &&Pool| pool.told.contains_key(&link.index());
+        let is_new = pools.get(&set).filter(has_told).is_none();
+        if is_new && pools.values().filter(has_told).count() >= SETS_PER_NODE {
             return false;
         }
-        let boot_id = *link.boot_id();
-        let told = ReportedEntries { boot_id, entries };
-        table.told.entry(set).or_default().insert(link.index(), told);
+        let pool = pools.entry(set.clone()).or_default();
+        let told = pool.told.entry(link.index()).or_default();
+        *told = ReportedEntries {
+            boot_id: *link.boot_id(),
+            entries,
+            lists: told.lists.wrapping_add(1),
+        };
+        pool.update(&set, taken);
         drop(table);
         self.changed.notify_waiters();
         true
     }
 
-    /// Resolves when the next list arrives.
-    pub(super) fn changed(&self) -> Notified<'_> {
+    /// Resolves when entries may have become available.
+    fn changed(&self) -> Notified<'_> {
         self.changed.notified()
+    }
+
+    /// Joins the queue for `count` entries of a set.
+    pub(super) fn wait_for<'e>(&'e self, set: &'e [u16], count: usize) -> Waiter<'e> {
+        let mut table = self.lock();
+        let pool = table.pools.entry(set.to_vec()).or_default();
+        pool.waiting = pool.waiting.saturating_add(count);
+        Waiter { entries: self, set, turn: Arc::clone(&pool.turn), missing: count }
     }
 
     /// Takes an entry of exactly this set; it is never handed out again. Nodes report the same
     /// entries to every coordinator, so the first coordinator takes from the front and the others
     /// from the back, which makes collisions rare.
-    pub(super) fn take(
+    fn take(
         &self,
         set: &[u16],
         links: &BTreeMap<u16, Arc<Link>>,
         leads: bool,
     ) -> Option<SessionId> {
         let mut table = self.lock();
-        let mut shared = table.shared(set, links);
-        let entry = if leads { shared.pop_first()? } else { shared.pop_last()? };
+        let pool = table.pools.get_mut(set).filter(|pool| pool.is_current(links))?;
+        let entry = if leads { pool.ready.pop_first()? } else { pool.ready.pop_last()? };
+        pool.waiting = pool.waiting.saturating_sub(1);
+        if let Some(fill) = &mut pool.fill {
+            fill.expected = fill.expected.saturating_sub(1);
+        }
         table.taken.insert(entry);
         table.order.push_back(entry);
         if table.order.len() > REMEMBERED
@@ -130,17 +243,89 @@ impl Entries {
     }
 
     /// Makes an entry available again after all its signers refused to open it.
-    pub(super) fn restore(&self, entry: &SessionId) {
-        self.lock().taken.remove(entry.as_bytes());
+    pub(super) fn restore(&self, set: &[u16], entry: &SessionId) {
+        let mut table = self.lock();
+        let Table { pools, taken, .. } = &mut *table;
+        taken.remove(entry.as_bytes());
+        if let Some(pool) = pools.get_mut(set) {
+            pool.update(set, taken);
+        }
+        drop(table);
+        self.changed.notify_waiters();
     }
 
-    /// Returns the number of usable entries of a set.
+    /// Returns the number of usable entries of a set that nobody waits for.
     pub(super) fn depth(&self, set: &[u16], links: &BTreeMap<u16, Arc<Link>>) -> usize {
-        self.lock().shared(set, links).len()
+        let table = self.lock();
+        let pool = table.pools.get(set).filter(|pool| pool.is_current(links));
+        pool.map_or(0, |pool| pool.ready.len().saturating_sub(pool.waiting))
     }
 
-    /// Returns the sets that nodes have reported.
+    /// Returns the sets that nodes have reported, or that were asked for.
     pub(super) fn sets(&self) -> Vec<SignerSet> {
-        self.lock().told.keys().cloned().collect()
+        self.lock().pools.keys().cloned().collect()
+    }
+
+    /// Returns the request for entries that serves a set's waiters. If there is none, `start` makes
+    /// one for the given number of entries.
+    pub(super) fn fill(
+        &self,
+        set: &[u16],
+        start: impl FnOnce(usize) -> FillRequest,
+    ) -> FillRequest {
+        let mut table = self.lock();
+        let pool = table.pools.entry(set.to_vec()).or_default();
+        if let Some(last) = pool.fill.as_ref().filter(|last| last.covers(pool.waiting)) {
+            return last.request.clone();
+        }
+        // Nodes put off a last, small run while their pool is in use, so ask for more than is needed.
+        let expected = pool.waiting.saturating_add(pool.waiting / 4).saturating_add(SPARE);
+        let request = start(expected);
+        pool.fill = Some(LastFill { request: request.clone(), at: Instant::now(), expected });
+        request
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn waiters_get_entries_in_the_order_of_their_arrival() {
+        let (entries, set, links) = (Entries::default(), [1, 2], BTreeMap::new());
+        let wait = |count| {
+            let (mut waiter, links) = (entries.wait_for(&set, count), &links);
+            Box::pin(async move {
+                let mut taken = Vec::new();
+                waiter.take(links, true, &mut taken).await;
+                Vec::from_iter(taken.iter().map(|entry| entry.as_bytes()[0]))
+            })
+        };
+        let arrive = |name: u8| {
+            entries.lock().pools.get_mut(&set[..]).unwrap().ready.insert([name; 32]);
+            entries.changed.notify_waiters();
+        };
+        let [mut first, mut abandoned, mut last] = [2, 1, 1].map(wait);
+        for waiter in [&mut first, &mut abandoned, &mut last] {
+            assert_eq!(waiter.now_or_never(), None);
+        }
+        arrive(1);
+        assert_eq!(entries.depth(&set, &links), 0, "a newcomer is not offered it");
+        assert_eq!((&mut last).now_or_never(), None, "it is woken first, but came later");
+        drop(abandoned);
+        assert_eq!((&mut first).now_or_never(), None);
+        let mut requested = 0;
+        drop(entries.fill(&set, |count| {
+            requested = count;
+            async { Vec::new() }.boxed().shared()
+        }));
+        assert_eq!(requested, 2 + SPARE, "the entry that was taken is not requested again");
+        arrive(2);
+        arrive(3);
+        assert_eq!((&mut last).now_or_never(), None);
+        assert_eq!(first.now_or_never(), Some(vec![1, 2]));
+        assert_eq!(last.now_or_never(), Some(vec![3]));
     }
 }

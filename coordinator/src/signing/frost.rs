@@ -1,14 +1,18 @@
 //! One FROST signature: drives the robust coordinator with commitments from the pools and shares
 //! from the links.
 
-use std::{collections::BTreeMap, sync::Arc, time::Instant};
+use std::{
+    collections::BTreeMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use prost::bytes::Bytes;
 use quorate_core::{
     Error, Misuse, Rejection,
     frost::{
-        Package, SigningRequest, Tweak,
+        Package, SignatureShare, SigningRequest, Tweak, aggregate,
         robust::{Action, Coordinator},
         wire,
     },
@@ -73,6 +77,9 @@ pub(super) struct Run<'a> {
     offered: BTreeMap<Vec<u8>, (u16, PooledCommitment)>,
     asked: BTreeMap<Attempt, PendingAttempt>,
     shares: BTreeMap<(Attempt, u16), Bytes>,
+    /// The shares of the first attempt while nothing has gone wrong. If they add up to a valid
+    /// signature, none needs a check of its own.
+    unchecked: Option<BTreeMap<PartyIndex, SignatureShare>>,
     next: Vec<(u16, Vec<Bytes>)>,
     events: FuturesUnordered<BoxFuture<'static, RunEvent>>,
     /// The number of outstanding calls, not counting lateness timers.
@@ -86,15 +93,16 @@ impl<'a> Run<'a> {
     pub(super) fn new(
         signing: &'a Arc<Signing>,
         job: &'a SigningJob,
-        number: u32,
-        task: &'a Task,
+        ranked: &[Arc<Link>],
+        (number, task): (u32, &'a Task),
         base: u32,
     ) -> Self {
         // From here on nodes are identified by their index in the key.
-        let order: Vec<(u16, Arc<Link>)> = signing
-            .rank_members(job)
-            .into_iter()
-            .filter_map(|link| Some((job.key.package.index_of(&link.node())?.get(), link)))
+        let order: Vec<(u16, Arc<Link>)> = ranked
+            .iter()
+            .filter_map(|link| {
+                Some((job.key.package.index_of(&link.node())?.get(), Arc::clone(link)))
+            })
             .collect();
         let links: BTreeMap<_, _> =
             order.iter().map(|(index, link)| (*index, Arc::clone(link))).collect();
@@ -111,6 +119,7 @@ impl<'a> Run<'a> {
             offered: BTreeMap::new(),
             asked: BTreeMap::new(),
             shares: BTreeMap::new(),
+            unchecked: Some(BTreeMap::new()),
             next: Vec::new(),
             events: FuturesUnordered::new(),
             open: 0,
@@ -183,7 +192,8 @@ impl<'a> Run<'a> {
             return Ok(());
         };
         self.states.insert(index, SignerState::Offered);
-        let ready = self.signing.pools.take(&self.job.key, &link);
+        let all_read_batches = self.links.values().all(|link| link.takes_batches());
+        let ready = self.signing.pools.take(&self.job.key, &link, all_read_batches);
         self.signing.refill(&self.job.key, &link);
         if let Some(ready) = ready {
             return self.give(robust, index, ready);
@@ -271,21 +281,19 @@ impl<'a> Run<'a> {
             self.open = self.open.saturating_add(1);
             self.events.push(
                 async move {
-                    let result = Box::new(link.call(frame, deadline).await);
+                    let result = Box::new(link.call_to_sign(frame, deadline).await);
                     RunEvent::Answer { index, attempt, result }
                 }
                 .boxed(),
             );
         }
-        let late_after = self.signing.config.late_after;
-        self.events.push(
-            async move {
-                tokio::time::sleep(late_after).await;
-                RunEvent::Late { attempt }
-            }
-            .boxed(),
-        );
+        self.check_later(attempt, self.signing.config.late_after);
         self.asked.insert(attempt, PendingAttempt { package, signers });
+    }
+
+    fn check_later(&self, attempt: Attempt, pause: Duration) {
+        self.events
+            .push(tokio::time::sleep(pause).map(move |()| RunEvent::Late { attempt }).boxed());
     }
 
     fn share(
@@ -305,25 +313,25 @@ impl<'a> Run<'a> {
             Ok((party, value)) if party.get() == index => {
                 self.shares.insert((attempt, index), share.envelope);
                 self.tally.gave(self.number_of(index));
-                self.states.insert(index, SignerState::Answered);
                 let before = clock::micros_since(self.start);
-                match robust.on_share(party, attempt, value) {
-                    // One cheater too many: the robust coordinator has aborted.
-                    Err(Error::Aborted(_)) => self.exclude(index, attempt),
-                    actions => self.follow(actions)?,
+                match &mut self.unchecked {
+                    Some(unchecked) => {
+                        unchecked.insert(party, value);
+                        if unchecked.len() == asked.signers.len() {
+                            let signature = aggregate(&asked.package, unchecked).ok();
+                            self.done = signature.map(|signature| *signature.as_bytes());
+                            self.check_held_shares(robust)?;
+                        }
+                    }
+                    None => self.check_share(robust, party, attempt, value)?,
                 }
                 if self.done.is_some() {
                     let after = clock::micros_since(self.start);
                     let asked_us = self.timings_us.get("commitments").copied().unwrap_or_default();
                     self.timings_us.insert("shares".into(), before.saturating_sub(asked_us));
                     self.timings_us.insert("aggregate".into(), after.saturating_sub(before));
-                    return Ok(());
                 }
-                if self.states.get(&index) == Some(&SignerState::Out) || !self.can_still_succeed() {
-                    self.offer_free_nodes(robust)
-                } else {
-                    Ok(())
-                }
+                Ok(())
             }
             Ok(_) => {
                 self.accuse(robust, index, "answered in another node's name".into(), Bytes::new())
@@ -343,6 +351,34 @@ impl<'a> Run<'a> {
                 Bytes::new(),
             ),
         }
+    }
+
+    /// Passes a share to the robust coordinator, which verifies it.
+    fn check_share(
+        &mut self,
+        robust: &mut Coordinator,
+        party: PartyIndex,
+        attempt: Attempt,
+        share: SignatureShare,
+    ) -> Result<(), Error> {
+        let index = party.get();
+        self.states.insert(index, SignerState::Answered);
+        match robust.on_share(party, attempt, share) {
+            // One cheater too many: the robust coordinator has aborted.
+            Err(Error::Aborted(_)) => self.exclude(index, attempt),
+            actions => self.follow(actions)?,
+        }
+        if self.states.get(&index) == Some(&SignerState::Out) || !self.can_still_succeed() {
+            self.offer_free_nodes(robust)?;
+        }
+        Ok(())
+    }
+
+    /// Verifies the unchecked shares, unless the signature is complete, and all later ones.
+    fn check_held_shares(&mut self, robust: &mut Coordinator) -> Result<(), Error> {
+        let held = self.unchecked.take().filter(|_| self.done.is_none()).unwrap_or_default();
+        held.into_iter()
+            .try_for_each(|(party, share)| self.check_share(robust, party, Attempt(0), share))
     }
 
     /// Returns whether some attempt can still succeed with the nodes that owe it a share.
@@ -416,6 +452,7 @@ impl<'a> Run<'a> {
     }
 
     fn drop_out(&mut self, robust: &mut Coordinator, index: u16) -> Result<(), Error> {
+        self.check_held_shares(robust)?;
         self.states.insert(index, SignerState::Out);
         let actions = robust.on_silence(PartyIndex::new(index)?);
         self.follow(actions)?;
@@ -423,15 +460,23 @@ impl<'a> Run<'a> {
     }
 
     fn late(&mut self, robust: &mut Coordinator, attempt: Attempt) -> Result<(), Error> {
+        self.check_held_shares(robust)?;
         let Some(asked) = self.asked.get(&attempt) else {
             return Ok(());
         };
-        let owing: Vec<u16> = asked
+        let late_after = self.signing.config.late_after;
+        // A node can keep a long queue by answering every batch just in time.
+        let is_overdue = self.start.elapsed() >= self.signing.config.answer_timeout;
+        let is_late = |link: &Arc<Link>| is_overdue || link.is_late(late_after);
+        let (owing, queued): (Vec<u16>, Vec<u16>) = asked
             .signers
             .iter()
-            .copied()
             .filter(|index| self.states.get(index) == Some(&SignerState::Owing))
-            .collect();
+            .partition(|index| self.links.get(index).is_none_or(is_late));
+        // Asking more signers because the links are busy would only add to the load.
+        if !queued.is_empty() {
+            self.check_later(attempt, late_after.div_f32(4.0));
+        }
         for index in &owing {
             if let Some(link) = self.links.get(index) {
                 link.deprioritise(clock::now_ms().saturating_add(LATE_MS));
@@ -486,16 +531,17 @@ impl<'a> Run<'a> {
                 self.signing.pools.restore(&self.job.key, link, ready);
             }
         }
-        let next = core::mem::take(&mut self.next);
-        for (index, envelopes) in next {
-            let Some(link) = self.links.get(&index).cloned() else {
-                continue;
-            };
-            let (signing, key) = (Arc::clone(self.signing), Arc::clone(&self.job.key));
-            self.signing.tasks.spawn(async move {
+        let next = core::mem::take(&mut self.next).into_iter();
+        let next = next.filter_map(|(index, envelopes)| {
+            Some((Arc::clone(self.links.get(&index)?), envelopes))
+        });
+        let next: Vec<_> = next.collect();
+        let (signing, key) = (Arc::clone(self.signing), Arc::clone(&self.job.key));
+        self.signing.tasks.spawn(async move {
+            for (link, envelopes) in next {
                 signing.pool_commitments(&key, &link, envelopes).await;
                 signing.refill(&key, &link);
-            });
-        }
+            }
+        });
     }
 }

@@ -8,6 +8,7 @@ use std::{
 
 use prost::bytes::Bytes;
 use quorate_core::{
+    envelope,
     frost::{Commitment, wire},
     lineage::Sharing,
     roster::Roster,
@@ -22,6 +23,10 @@ const IN_USE: Duration = Duration::from_secs(3_600);
 /// Maximum age of a pooled commitment. Nodes accept a nonce for 15 minutes after issuing its
 /// commitment; the remainder is for the request that takes it.
 const FRESH: Duration = Duration::from_secs(600);
+
+/// Room in a pool beyond its configured size. Every share comes with a new commitment, so a pool
+/// overflows when the load falls, and a dropped commitment occupies a nonce at its node.
+const RETURNING: usize = 256;
 
 /// A verified commitment and the envelope it came in.
 #[derive(Clone, Debug)]
@@ -91,10 +96,25 @@ impl Pools {
         work(pool)
     }
 
-    /// Takes the oldest commitment.
-    pub(super) fn take(&self, key: &Key, link: &Link) -> Option<PooledCommitment> {
+    /// Takes the oldest commitment. Batch-signed ones are dropped unless every signer can read them.
+    pub(super) fn take(
+        &self,
+        key: &Key,
+        link: &Link,
+        all_read_batches: bool,
+    ) -> Option<PooledCommitment> {
         self.want(key);
-        self.with(key, link, |pool| pool.ready.pop_front())
+        self.with(key, link, |pool| {
+            if !all_read_batches {
+                pool.ready.retain(|ready| ready.envelope.first() == Some(&envelope::VERSION));
+            }
+            pool.ready.pop_front()
+        })
+    }
+
+    /// Returns the number of a node's commitments for a key.
+    pub(super) fn depth(&self, key: &Key, link: &Link) -> usize {
+        self.with(key, link, |pool| pool.ready.len())
     }
 
     /// Returns a commitment that was never sent to a signer to the pool.
@@ -136,7 +156,7 @@ impl Pools {
     /// Adds a commitment unless the pool is full.
     pub(super) fn add(&self, key: &Key, link: &Link, ready: PooledCommitment, high: usize) {
         self.with(key, link, |pool| {
-            if pool.ready.len() < high.saturating_mul(2) {
+            if pool.ready.len() < high.saturating_add(RETURNING) {
                 pool.ready.push_back(ready);
             }
         });

@@ -41,6 +41,13 @@ const MIGRATIONS: &[&str] = &[
     include_str!("sqlite/transfers.sql"),
 ];
 
+/// Size of the writer's page cache. It holds the inner pages of all indexes of a large store.
+const CACHE_KIB: i64 = 32 << 10;
+
+/// Pages in the write-ahead log at which it is copied into the database. Every commit rewrites the
+/// same few dozen pages, and a checkpoint copies each only once.
+const CHECKPOINT_PAGES: i64 = 4_000;
+
 /// Maximum number of concurrent readers.
 const READERS: usize = 8;
 
@@ -193,6 +200,9 @@ fn connect(path: &Path) -> Result<Connection, StoreError> {
     connection.pragma_update(None, "journal_mode", "WAL")?;
     connection.pragma_update(None, "synchronous", "FULL")?;
     connection.pragma_update(None, "foreign_keys", true)?;
+    // A negative size is in KiB.
+    connection.pragma_update(None, "cache_size", -CACHE_KIB)?;
+    connection.pragma_update(None, "wal_autocheckpoint", CHECKPOINT_PAGES)?;
     connection.busy_timeout(Duration::from_secs(5))?;
     // Otherwise SQLite compiles a statement again for every value that is bound to an indexed
     // column.

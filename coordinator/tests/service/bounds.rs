@@ -147,3 +147,32 @@ async fn a75_a_caller_that_does_not_read_its_responses_gets_no_more() {
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn beyond_its_capacity_the_coordinator_says_busy_and_stores_nothing() {
+    let (cluster, running) = start("[limits]\nsigning_requests = 2\nsubmit_wait = \"10ms\"\n");
+    cluster.install_policy(&running).await;
+    let stalling = connect_all(&cluster, &running, [Script::Stalls; 3]).await;
+    let mut client = cluster.client(&running).await;
+    let requests = [1, 2, 3].map(|number| submission(cluster.intent(number, 1_000)));
+    for request in &requests[..2] {
+        client.submit(request.clone()).await.expect("accepted");
+    }
+    let busy = Failure::from(&client.submit(requests[2].clone()).await.expect_err("busy"));
+    assert_eq!(busy.code(), FailureCode::Unavailable);
+    assert!(busy.message.contains("busy") && busy.hint.contains("same bytes"), "{busy:?}");
+    let again = client.submit(requests[0].clone()).await.expect("an accepted request is reported");
+    assert_eq!(again.into_inner().state(), RequestState::Signing);
+    let stored = client.list_requests(v1::ListRequestsQuery::default()).await.expect("the list");
+    assert_eq!(stored.into_inner().requests.len(), 2);
+
+    drop(stalling);
+    let _nodes = connect_all(&cluster, &running, [Script::Honest; 3]).await;
+    for _ in 0..LOOKS {
+        if client.submit(requests[2].clone()).await.is_ok() {
+            return;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+    }
+    panic!("finished requests still count against the capacity");
+}

@@ -530,7 +530,8 @@ impl Actor {
         let mut share = frost::sign(nonces, &self.share, &package).expect("signs");
         if lies {
             let mut bytes = share.encode();
-            bytes[0] ^= 1;
+            // A byte of its own, so that the errors of two liars do not cancel.
+            bytes[usize::from(self.share.index().get())] ^= 1;
             share = SignatureShare::decode(Purpose::Ed25519, &bytes).expect("still a scalar");
         }
         let request = RequestId::from_bytes(intent.digest());

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use quorate_core::envelope::sign_drafts;
 use quorate_core::frost::{Commitment, Nonces, Pool, wire};
 use quorate_core::identity::IdentityKey;
 use quorate_core::keys::KeyShare;
@@ -19,6 +20,15 @@ const MAX_AGE_MS: u64 = 900_000;
 
 /// Nonces created within one minute form a batch.
 const BATCH_MS: u64 = 60_000;
+
+/// The way in which this node signs FROST envelopes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum EnvelopeForm {
+    /// One signature each, which every build can verify.
+    Single,
+    /// One signature for all that leave together.
+    Batched,
+}
 
 /// An active share. Its nonces exist only here: they are never stored, and a restart starts with
 /// none.
@@ -56,6 +66,7 @@ impl ActiveShare {
         boot_ms: u64,
         (count, limit): (usize, usize),
         (mut rng, losses): (impl CryptoRng, u64),
+        form: EnvelopeForm,
     ) -> Result<Vec<Vec<u8>>, Refusal> {
         let public = self.share.public();
         let mut batches = self.live(boot_ms);
@@ -80,8 +91,12 @@ impl ActiveShare {
         let made = batch.nonces.generate(&self.share, count.min(limit), &mut rng);
         let made =
             made.map_err(|error| Refusal::unavailable(error.to_string(), "see the node's log"))?;
-        let seal = |commitment| wire::seal_commitment(identity, public, boot, commitment);
-        let envelopes: Vec<_> = made.iter().map(seal).collect();
+        let encode = |commitment| match form {
+            EnvelopeForm::Single => wire::seal_commitment(identity, public, boot, commitment),
+            EnvelopeForm::Batched => wire::draft_commitment(identity, public, boot, commitment),
+        };
+        let mut envelopes: Vec<_> = made.iter().map(encode).collect();
+        sign_drafts(identity, &mut envelopes);
         batch.sealed.extend(envelopes.iter().cloned().zip(made));
         Ok(envelopes)
     }

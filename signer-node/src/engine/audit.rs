@@ -2,7 +2,7 @@
 
 mod decisions;
 pub(crate) mod imported;
-mod shares;
+pub(crate) mod shares;
 
 use std::path::PathBuf;
 use std::sync::Arc;

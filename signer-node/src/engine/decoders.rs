@@ -63,7 +63,7 @@ pub(crate) fn policy(bytes: &[u8]) -> Option<Vec<u8>> {
 
 pub(crate) fn run_message(bytes: &[u8]) -> Option<Vec<u8>> {
     let message = RunMessage::decode(bytes).ok()?;
-    Some(message.encode())
+    Some(message.run.encode(message.number, &message.envelope))
 }
 
 pub(crate) fn sharing(bytes: &[u8]) -> Option<Vec<u8>> {

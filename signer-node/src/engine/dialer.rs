@@ -56,7 +56,7 @@ impl Dialer {
     /// Resends to a peer everything that running sessions have sent to it.
     pub(crate) fn resend_to(&self, node: NodeId) {
         let messages = self.state.lock().ceremonies.messages_sent_to(node);
-        let again = self.pools.lock().messages_sent_to(&self.local, &node);
+        let again = self.pools.lock().resume_runs(&node);
         let first = [
             encode_versions(Versions::OURS),
             self.pairs.greeting_for(&node).encode(),

@@ -87,6 +87,19 @@ impl Peers {
         Versions::OURS.common(theirs).ok()
     }
 
+    /// Returns whether every node that is not retired and every coordinator has announced support
+    /// for this version.
+    pub(crate) fn all_support(&self, local: &NodeIdentity, version: u32) -> bool {
+        self.coordinators_support(local, version)
+            && self.others().iter().all(|peer| self.peer_version(peer) >= Some(version))
+    }
+
+    /// Returns whether every coordinator is connected and supports this version.
+    pub(crate) fn coordinators_support(&self, local: &NodeIdentity, version: u32) -> bool {
+        self.links_up().len() >= local.cluster.coordinator.addresses().count()
+            && self.version() >= version
+    }
+
     pub(crate) fn note_versions(&self, peer: &NodeId, versions: Versions) {
         self.tunnels().note_versions(peer, versions);
     }

@@ -79,7 +79,6 @@ impl Reservations {
             let public =
                 state.public_key_of(now, &signed, call.sharing.as_ref(), call.key.as_ref())?;
             let evidence = SigningEvidence {
-                signed_intent: &call.signed_intent,
                 approvals: &call.approvals,
                 receipts: &call.receipts,
                 epoch: public.epoch().0,
@@ -97,7 +96,7 @@ impl Reservations {
             };
             let (place, now) = (vouched.place, state.now()?);
             let audit_context = authorization.audit_context;
-            let (approved, effects) = state.reserve(authorization, None, Some(vouched), Vec::new());
+            let (approved, effects) = state.reserve(authorization, &[], Some(vouched), Vec::new());
             let pending = self.state.commit(&state, effects);
             let seen = state.requests.intents().get(approved.digest()).cloned();
             let seen = seen.ok_or_else(|| Refusal::internal("an intent was not recorded"))?;

@@ -44,6 +44,11 @@ impl SharedState {
         self.store.commit(effects.into().into_rows(), state.mark())
     }
 
+    /// Like [`Self::commit`], but the rows wait for the store's next commit or flush.
+    pub(crate) fn queue(&self, state: &LockedState, effects: impl Into<Effects>) -> Pending {
+        self.store.queue(effects.into().into_rows(), state.mark())
+    }
+
     /// Waits until the changes are durable.
     pub(crate) async fn commit_now(&self, changes: impl Into<Effects>) -> Result<(), Refusal> {
         let pending = {

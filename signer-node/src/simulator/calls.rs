@@ -40,7 +40,6 @@ impl PaymentCall<'_> {
     /// Returns the evidence without the intent and the approvals, which are passed decoded.
     const fn evidence(&self) -> SigningEvidence<'_> {
         SigningEvidence {
-            signed_intent: &[],
             approvals: &[],
             receipts: &[],
             epoch: self.sharing.epoch,
@@ -112,8 +111,7 @@ impl StateNode {
         let authorization = self.authorize(call, &public, LimitRole::Voucher(parts), now)?;
         let (key, place) = (*public.key_id().as_bytes(), place_of(&public));
         let vouched = Vouched { key, place, members: self.state.keyring.members_of(&public) };
-        let (approved, effects) =
-            self.state.reserve(authorization, None, Some(vouched), Vec::new());
+        let (approved, effects) = self.state.reserve(authorization, &[], Some(vouched), Vec::new());
         Ok((self.state.limits.voucher(now, &approved, place), effects))
     }
 

@@ -18,6 +18,13 @@ use crate::seal::{Label, Owner, SealError, Secret, UNLOCK, Vault};
 /// Capacity of a connection's statement cache, enough for all the store's statements.
 const STATEMENTS: usize = 128;
 
+/// Maximum size of a connection's page cache.
+const CACHE_KIB: i64 = 8 << 10;
+
+/// Pages in the write-ahead log at which it is copied into the database. A page that several commits
+/// have rewritten is copied once.
+const CHECKPOINT_PAGES: i64 = 4_000;
+
 /// One row of a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -161,7 +168,13 @@ impl Store {
         let tags = Arc::new(Mutex::new(tags));
         let reader = Reader::open(path, Arc::clone(&vault), Arc::clone(&tags))?;
         let (jobs, writes) = writer::start(connection, lock, path, Arc::clone(&vault), head, tags)?;
-        let store = Self { reader: Arc::new(reader), jobs, writes, directory: parent(path) };
+        let store = Self {
+            reader: Arc::new(reader),
+            jobs,
+            queued: Arc::default(),
+            writes,
+            directory: parent(path),
+        };
         Ok((store, contents, vault))
     }
 
@@ -257,6 +270,9 @@ pub(super) fn connect(path: &Path) -> Result<Connection, StoreError> {
         connection.pragma_update(None, "synchronous", "FULL")?;
         connection.pragma_update(None, "trusted_schema", false)?;
         connection.pragma_update(None, "secure_delete", true)?;
+        connection.pragma_update(None, "wal_autocheckpoint", CHECKPOINT_PAGES)?;
+        // A negative size is in KiB.
+        connection.pragma_update(None, "cache_size", -CACHE_KIB)?;
         connection.busy_timeout(core::time::Duration::from_secs(5))?;
         // Otherwise SQLite compiles a statement again for every value that is bound to an indexed
         // column.

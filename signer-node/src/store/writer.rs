@@ -18,7 +18,7 @@ use super::{Change, Receipt, StoreError, wal};
 use crate::clock::Mark;
 use crate::seal::{Kind, Vault};
 
-/// Maximum number of jobs per transaction, which bounds their latency.
+/// A transaction with this many jobs takes no more, which bounds their latency.
 const MAX_GROUP: usize = 256;
 
 /// An atomic set of changes, with its reply channel.
@@ -30,7 +30,7 @@ pub(super) struct Job {
 
 /// A message to the writer.
 pub(super) enum Command {
-    Write(Job),
+    Write(Vec<Job>),
     /// Writes the earlier jobs and releases the store.
     Close(oneshot::Sender<()>),
 }
@@ -82,15 +82,14 @@ impl Writer {
         while closed.is_none()
             && let Ok(first) = commands.recv()
         {
-            let more = commands.try_iter().take(MAX_GROUP.saturating_sub(1));
             let mut group = Vec::new();
-            for command in core::iter::once(first).chain(more) {
+            for command in core::iter::once(first).chain(commands.try_iter()) {
                 match command {
-                    Command::Write(job) => group.push(job),
-                    Command::Close(reply) => {
-                        closed = Some(reply);
-                        break;
-                    }
+                    Command::Write(jobs) => group.extend(jobs),
+                    Command::Close(reply) => closed = Some(reply),
+                }
+                if closed.is_some() || group.len() >= MAX_GROUP {
+                    break;
                 }
             }
             if !group.is_empty() {

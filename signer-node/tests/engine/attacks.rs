@@ -545,18 +545,11 @@ async fn lists_of_commitments_are_checked() {
     assert_eq!((next.node, next.boot_id), (cluster.engine(0).node(), cluster.engine(0).boot()));
 }
 
-/// Blocks a node's store writer until the result is dropped.
-fn block_disk(cluster: &Cluster, node: usize) -> rusqlite::Connection {
-    let store = rusqlite::Connection::open(cluster.config(node).store).unwrap();
-    store.execute_batch("BEGIN IMMEDIATE").unwrap();
-    store
-}
-
 #[tokio::test]
 async fn a86_a_freeze_during_the_write_withholds_the_share() {
     let (cluster, _, signed, approval) = setting().await;
     let request = cluster.request(&[0, 1], &signed, &[approval]).await;
-    let blocked = block_disk(&cluster, 0);
+    let blocked = cluster.block_disk(0);
     let pause = |ms| tokio::time::sleep(core::time::Duration::from_millis(ms));
     let (share, order, ()) = tokio::join!(
         cluster.share(0, &request),

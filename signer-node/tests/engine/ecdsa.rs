@@ -21,6 +21,7 @@ use quorate_proto::v1::{
     self, Failure, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
 
+mod batches;
 mod blame;
 mod decoy;
 mod hostile;

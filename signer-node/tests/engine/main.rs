@@ -6,6 +6,7 @@ mod address_book;
 mod age;
 mod attacks;
 mod audit_log;
+mod batches;
 mod blockhash;
 mod clock;
 mod cluster;

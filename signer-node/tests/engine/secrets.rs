@@ -77,7 +77,7 @@ async fn a80_the_most_verbose_log_contains_no_secret() {
     let talk =
         format!("{:?} {:?} {:?}", cluster.engine(0), cluster.config(0), cluster.engine(0).status());
     let mut texts = vec![talk, String::from_utf8(log.0.lock().unwrap().clone()).unwrap()];
-    assert!(texts[1].contains("share released"), "the log was not captured");
+    assert!(texts[1].contains("shares released"), "the log was not captured");
     for node in 0..3 {
         let entries = cluster.recorded(node).await;
         let lines = entries.iter().map(quorate_audit::Entry::to_bytes);

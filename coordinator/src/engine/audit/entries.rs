@@ -11,7 +11,7 @@ use sha2::{Digest as _, Sha256};
 use super::event_copy::short_hash;
 use crate::{
     config::Config,
-    engine::conflicts,
+    engine::{conflicts, released::ReleasedRequests},
     store::{EventRow, Record, RequestId, Store, StoreError, versions::ConflictQuery},
 };
 
@@ -37,14 +37,19 @@ fn kind(word: &str) -> Kind {
 /// Builds the entries of one batch of rows, reading each request at most once.
 pub(super) struct EntryBuilder<'e> {
     store: &'e dyn Store,
+    released: &'e ReleasedRequests,
     config: &'e Config,
     /// `None` for a request that the store has archived or deleted.
     requests: BTreeMap<RequestId, Option<Arc<Record>>>,
 }
 
 impl<'e> EntryBuilder<'e> {
-    pub(super) const fn new(store: &'e dyn Store, config: &'e Config) -> Self {
-        Self { store, config, requests: BTreeMap::new() }
+    pub(super) const fn new(
+        store: &'e dyn Store,
+        released: &'e ReleasedRequests,
+        config: &'e Config,
+    ) -> Self {
+        Self { store, released, config, requests: BTreeMap::new() }
     }
 
     pub(super) async fn entry(&mut self, row: &EventRow) -> Result<Entry, StoreError> {
@@ -70,7 +75,12 @@ impl<'e> EntryBuilder<'e> {
         let store = self.store;
         Ok(match (word, row.request) {
             ("submit" | "release", Some(id)) => match self.request(id).await? {
-                Some(record) => about_request(entry, word, &record),
+                Some(record) => {
+                    if word == "release" {
+                        self.released.remove(id);
+                    }
+                    about_request(entry, word, &record)
+                }
                 None => entry,
             },
             ("deny" | "cancel" | "expire" | "fail", Some(id)) => match self.request(id).await? {
@@ -124,10 +134,13 @@ impl<'e> EntryBuilder<'e> {
     }
 
     async fn request(&mut self, id: RequestId) -> Result<Option<Arc<Record>>, StoreError> {
+        if let Some(released) = self.released.get(id) {
+            return Ok(Some(released));
+        }
         if let Some(known) = self.requests.get(&id) {
             return Ok(known.clone());
         }
-        // Read from the store, because the copy in memory may be older than the row.
+        // Read from the store, because a live request's copy in memory may be older than the row.
         let record = match self.store.request(id).await {
             Ok(record) => Some(Arc::new(record)),
             Err(error @ StoreError::Unavailable(_)) => return Err(error),

@@ -107,13 +107,12 @@ impl Audit {
                     .with("until", until);
                 self.recorder.note_folded(entry);
             }
-            let mut sources = EntryBuilder::new(&*self.store, &self.config);
+            let mut sources = EntryBuilder::new(&*self.store, &self.released, &self.config);
             for row in &rows {
-                let entry = sources.entry(row).await?;
-                if log.append_marked(entry.clone(), mark(row)).is_err() {
+                if log.append_marked(sources.entry(row).await?, mark(row)).is_err() {
                     // A long event table is read faster than the log can write it.
                     log.flush().await?;
-                    drop(log.append_marked(entry, mark(row))?);
+                    drop(log.append_marked(sources.entry(row).await?, mark(row))?);
                 }
             }
             if u32::try_from(rows.len()).is_ok_and(|count| count < BATCH.saturating_sub(1)) {

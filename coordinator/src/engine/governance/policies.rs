@@ -53,7 +53,7 @@ pub(super) struct RecordCache(RwLock<CacheState>);
 
 #[derive(Debug)]
 struct CacheState {
-    records: records::Book,
+    records: Arc<records::Book>,
     /// Cache of the policy in force. Reset when another policy takes effect or a credential is
     /// suspended.
     current: Option<Arc<Installed>>,
@@ -196,7 +196,7 @@ impl RecordCache {
             return Err(mismatch(format!("they are for cluster {found}, this is {expected}")));
         }
         let mut state = CacheState {
-            records,
+            records: Arc::new(records),
             current: None,
             rows: rows
                 .into_iter()
@@ -259,9 +259,9 @@ impl RecordCache {
         Ok(current)
     }
 
-    /// Returns a copy of the current records.
-    pub(super) fn records(&self) -> records::Book {
-        self.state().records.clone()
+    /// Returns the current records.
+    pub(super) fn records(&self) -> Arc<records::Book> {
+        Arc::clone(&self.state().records)
     }
 
     /// Returns the digest of the records. Nodes with the same records report the same digest.
@@ -281,7 +281,7 @@ impl RecordCache {
     /// Replaces the records and adds the rows of new policies.
     fn replace(&self, records: records::Book, rows: Vec<PolicyRow>) {
         let mut state = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        state.records = records;
+        state.records = Arc::new(records);
         state.rows.retain(|old| rows.iter().all(|new| new.hash != old.hash));
         state.rows.extend(rows);
         state.follow();
@@ -444,7 +444,7 @@ impl Governance {
         let now = Moment::of_wall(now_ms);
         let (policies, rows) = {
             let state = self.policies.state();
-            (state.records.clone(), state.rows.clone())
+            (Arc::clone(&state.records), state.rows.clone())
         };
         let active = policies.in_force(&now).ok_or_else(no_policy)?;
         let wanted = if version == 0 { active.document().version() } else { version };

@@ -25,6 +25,8 @@ pub(super) struct SigningPlan {
     pub(super) approved: Box<Approved>,
     /// The division of the request among the quota holders.
     pub(super) plan: Plan,
+    /// The decoded request, if the verdict is that of its submission.
+    pub(super) intake: Option<Intake>,
 }
 
 impl Requests {
@@ -35,18 +37,20 @@ impl Requests {
     }
 
     /// Applies a stored decision: updates the live table, then schedules, signs or withdraws the
-    /// request.
+    /// request. For a submission, `submitted` has its time of arrival and the decoded request.
     pub(super) fn apply_decision(
         self: &Arc<Self>,
         decided: Decided,
-        arrived: Option<Instant>,
+        submitted: Option<(Instant, Intake)>,
     ) -> Arc<Record> {
+        let (arrived, intake) = submitted.unzip();
         let Decided { record, changed, token, plan } = decided;
         // A new policy can add approvals or a delay to a transfer that was never announced.
         let is_unannounced = || self.peek(record.id).is_some_and(|it| !needs_announcement(&it));
         let must_announce = changed && record.state == State::Announced && is_unannounced();
         let signing_plan = token.zip(plan);
-        let signing_plan = signing_plan.map(|(approved, plan)| SigningPlan { approved, plan });
+        let signing_plan =
+            signing_plan.map(|(approved, plan)| SigningPlan { approved, plan, intake });
         let record = match (changed, arrived) {
             (true, Some(_)) => self.admit(record, arrived),
             (true, None) => self.update_or_admit(record),

@@ -98,7 +98,8 @@ impl Requests {
         match self.store.advance(job.id, step).await {
             Ok(record) => {
                 let record = self.update(record);
-                tracing::info!(request = %record.id, signers = ?record.status.signers, "signature released");
+                self.released.add(&record);
+                tracing::info!(request = %record.id, wallet = record.status.wallet, signers = ?record.status.signers, "signature released");
                 AttemptOutcome::Ended
             }
             // No signature has left the coordinator. The same bytes are signed again with fresh

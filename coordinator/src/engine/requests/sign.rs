@@ -86,9 +86,10 @@ impl Requests {
             }
             live.is_signing = true;
         }
-        let requests = Arc::clone(self);
+        let (requests, load) = (Arc::clone(self), self.load.add());
         self.tasks.spawn(async move {
             let outcome = Box::pin(requests.attempt(id, signing_plan)).await;
+            drop(load);
             requests.finish_attempt(id, outcome);
             requests.attempt_ended.notify_waiters();
         });
@@ -122,7 +123,7 @@ impl Requests {
     async fn attempt(
         self: &Arc<Self>,
         id: RequestId,
-        signing_plan: Option<SigningPlan>,
+        mut signing_plan: Option<SigningPlan>,
     ) -> AttemptOutcome {
         let Some(mut record) = self.peek(id) else {
             return AttemptOutcome::Ended;
@@ -130,13 +131,13 @@ impl Requests {
         if let Err(failure) = clock::believed() {
             return self.retry_or_expire(&record, failure).await;
         }
-        let mut intake = match self.parse_stored(&record) {
-            Ok((intake, _)) => intake,
-            Err(failure) => return self.retry_or_expire(&record, failure).await,
+        let intake = match signing_plan.as_mut().and_then(|it| it.intake.take()) {
+            Some(intake) => intake,
+            None => match self.load_intake(&record).await {
+                Ok(intake) => intake,
+                Err(failure) => return self.retry_or_expire(&record, failure).await,
+            },
         };
-        if let Err(failure) = self.load_embedded(&mut intake).await {
-            return self.retry_or_expire(&record, failure).await;
-        }
         let mut avoid = BTreeSet::new();
         let signing_plan = match signing_plan {
             Some(signing_plan) => signing_plan,
@@ -175,6 +176,7 @@ impl Requests {
             vouchers: BTreeMap::new(),
             turn,
             leads: self.store.leads(),
+            is_retry: self.live().get(&id).is_some_and(|live| live.tries > 0),
         };
         let mut last = None;
         for _ in 0..MAX_DIVISIONS {
@@ -197,6 +199,12 @@ impl Requests {
         }
         let failure = last.unwrap_or_else(|| no_longer_allowed(Vec::new()));
         self.retry_or_expire(&record, failure).await
+    }
+
+    async fn load_intake(&self, record: &Record) -> Result<Intake, Failure> {
+        let (mut intake, _) = self.parse_stored(record)?;
+        self.load_embedded(&mut intake).await?;
+        Ok(intake)
     }
 
     /// Collects the approvals and first-seen acknowledgements for the nodes: the request's own, those
@@ -264,7 +272,9 @@ impl Requests {
         self.report_unexplained(job.id, found.unexplained).await;
         match outcome.result {
             Ok(mut signed) => {
-                self.tasks.spawn(self.refresh_after_refusal(job, found.full));
+                if !found.full.is_empty() {
+                    self.tasks.spawn(self.refresh_after_refusal(job, found.full));
+                }
                 let vouched = vouched_us.map(|us| ("vouchers".to_owned(), us));
                 signed.timings_us.extend(vouched);
                 Ok(signed)
@@ -376,7 +386,7 @@ impl Requests {
             let plan = divided.plan;
             let reasons = match (divided.judgement.decision, divided.judgement.token) {
                 (Decision::Approve(..), Some(approved)) => {
-                    return Ok(SigningPlan { approved, plan });
+                    return Ok(SigningPlan { approved, plan, intake: None });
                 }
                 (Decision::Approve(..), None) => Vec::new(),
                 (Decision::Wait(reasons, _), _) => reasons,

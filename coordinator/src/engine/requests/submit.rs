@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use quorate_policy::internal::transfers::PayloadKind;
 use quorate_proto::v1::{self, Failure};
 
 use super::{Requests, release};
@@ -26,7 +27,7 @@ impl Requests {
     ///
     /// # Errors
     /// Those of [`intake::read`]; `CONFLICT` for a used idempotency key; `LIMIT` if too many
-    /// requests are live.
+    /// requests are live; `UNAVAILABLE` if too many are being signed.
     pub(crate) async fn submit(
         self: &Arc<Self>,
         bytes: prost::bytes::Bytes,
@@ -43,6 +44,17 @@ impl Requests {
                 // them.
                 Err(failure) => return self.earlier_submission(&bytes).await.ok_or(failure),
             };
+        // Transfers and retries are not signed themselves.
+        let is_signed = matches!(intake.kind, None | Some(PayloadKind::Attempt));
+        let load = is_signed.then(|| self.load.admit(self.config.limits.signing_requests));
+        let load = match load.transpose() {
+            Ok(load) => load,
+            // A denial may be outdated: one during a freeze is evaluated again.
+            Err(busy) => {
+                let earlier = self.earlier_submission(&bytes).await;
+                return earlier.filter(|it| it.state() != v1::RequestState::Denied).ok_or(busy);
+            }
+        };
         self.load_embedded(&mut intake).await?;
         let judge = self.evaluator(&policy, &intake, Stage::New, self.nodes(&intake));
         let decided = if intake.kind.is_some() {
@@ -52,13 +64,15 @@ impl Requests {
             let decided = self.store.submit(row, judge, self.reach(&intake.key), now_ms);
             decided.await.map_err(from_store)?
         };
-        let fresh = decided.changed;
-        let record = self.apply_decision(decided, Some(arrived));
-        if fresh {
+        let (fresh, key) = (decided.changed, Arc::clone(&intake.key));
+        let record = self.apply_decision(decided, Some((arrived, intake)));
+        drop(load);
+        // A request that is signed at once is logged when it ends.
+        if fresh && record.state != State::Signing {
             tracing::info!(request = %record.id, wallet = record.status.wallet, state = %record.state, "request accepted");
             if record.state == State::Announced {
                 self.announce(&record);
-                self.signing.prefetch_commitments(&intake.key);
+                self.signing.prefetch_commitments(&key);
             }
         }
         if matches!(record.state, State::Reserved | State::Signing) {

@@ -165,13 +165,14 @@ pub(super) fn book(
             "INSERT INTO meter (name, since_ms) VALUES (?, ?) ON CONFLICT DO NOTHING",
             params![meter, to_sql(now_ms)?],
         )?;
+        let is_first = version == *id.as_bytes() || counted(db, &version, &meter)?.is_empty();
         let whole = (EVERYBODY, Part::of(division.asked, 1));
         let parts = division.parts.iter().map(|(node, part)| (*node, *part));
         for (node, part) in parts.chain([whole]) {
             let entry = Entry::new(&division.meter, now_ms, part);
             let place = TotalKey { meter, node };
-            // Fast path: most requests are reserved once and have no other version.
-            if version == *id.as_bytes() && insert(db, id, place, &version, entry, NEW)? {
+            // Fast path: most requests are reserved once and are the first of their version.
+            if is_first && insert(db, id, place, &version, entry, NEW)? {
                 place.add(db, entry)?;
                 continue;
             }

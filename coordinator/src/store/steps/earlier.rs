@@ -57,6 +57,7 @@ impl View<'_> {
         // predecessor.
         let newest = match newest {
             Some((id, _)) => Some(id),
+            None if self.is_new => None,
             None => match requests::load(self.db, self.own) {
                 Ok(own) => replaced_by(&own),
                 Err(StoreError::NotFound) => None,

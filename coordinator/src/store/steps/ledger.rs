@@ -18,6 +18,8 @@ use crate::store::bookings::Plan;
 pub(super) struct View<'c> {
     pub(super) db: &'c dyn Database,
     pub(super) own: RequestId,
+    /// Whether the request is being submitted, so that its record names no predecessor.
+    pub(super) is_new: bool,
     /// The judge's split of the request.
     pub(super) plan: RefCell<Option<Plan>>,
     /// The request that this one replaces, if the judge looked it up.
@@ -42,11 +44,17 @@ impl<'c> View<'c> {
         Self {
             db,
             own,
+            is_new: false,
             plan: RefCell::new(None),
             replaces: RefCell::new(None),
             conflict_keys: RefCell::new(Vec::new()),
             failure: RefCell::new(None),
         }
+    }
+
+    /// Like [`Self::new`], for a request that is being submitted.
+    pub(super) fn of_new(db: &'c dyn Database, own: RequestId) -> Self {
+        Self { is_new: true, ..Self::new(db, own) }
     }
 
     /// Returns the judge's findings, or the first error that occurred while the view was used.
@@ -85,6 +93,9 @@ impl<'c> View<'c> {
         let before = minus(Amount::from_be_bytes(total), Amount::from_be_bytes(amount))?;
         let mut sum = minus(last.total, before)?;
         let mut entries = last.seq.saturating_add(1).checked_sub(first_seq).ok_or(BACKWARDS)?;
+        if self.is_new {
+            return Ok((sum, entries));
+        }
         let own = self.db.rows(
             "SELECT amount FROM debit WHERE request = ? AND scope = ? AND at_ms >= ?",
             params![self.own.as_bytes(), scope, since],

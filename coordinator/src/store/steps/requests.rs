@@ -82,8 +82,11 @@ pub(in crate::store) fn submit(
         };
         return Err(StoreError::Full { what, bound: new.live_bound });
     }
-    insert(db, &row)?;
-    let verdict = ask(db, new.id, judge, (now_ms, now_ms), &[], false)?;
+    // Most requests go straight to signing. Inserted in that state, they enter each index once.
+    let expected =
+        if payload.is_none() && reach == Reach::Sign { State::Signing } else { State::Announced };
+    insert(db, &row, expected)?;
+    let verdict = ask(View::of_new(db, new.id), judge, (now_ms, now_ms), &[], false)?;
     if let Some(reasons) = payload.and_then(|it| admission::refusal(it, &verdict.0.decision)) {
         delete(db, new.id)?;
         return Ok(refused(row.record, reasons.to_vec()));
@@ -94,8 +97,10 @@ pub(in crate::store) fn submit(
         admission::insert(db, &row.record, payload, amount_text)?;
     }
     let (changed, token, plan) = settle(db, &mut row, payload, verdict, reach, now_ms)?;
-    if changed {
+    if row.record.state != expected {
         save(db, &mut row.record, now_ms)?;
+    } else if changed {
+        save_detail(db, &mut row.record)?;
     }
     transfers::on_request_changed(db, &row.record, payload, now_ms)?;
     Ok(Decided { record: row.record, changed: true, token, plan })
@@ -146,7 +151,7 @@ pub(super) fn decide(
     let is_reserved =
         matches!(payload, Some(Payload::Transfer(_))) && transfers::is_reserved(db, id)?;
     let times = (row.record.status.created_ms, now_ms);
-    let verdict = ask(db, id, judge, times, &row.record.approvals, is_reserved)?;
+    let verdict = ask(View::new(db, id), judge, times, &row.record.approvals, is_reserved)?;
     let (settled, token, plan) = settle(db, &mut row, payload, verdict, reach, now_ms)?;
     let changed = added || settled;
     if changed {
@@ -222,14 +227,12 @@ pub(super) fn delete(db: &dyn Database, id: RequestId) -> Result<(), StoreError>
 /// Runs a judge against the current ledger and reservations. A transfer that `is_reserved` through
 /// its attempt sees no reservations.
 fn ask(
-    db: &dyn Database,
-    id: RequestId,
+    view: View<'_>,
     judge: &Judge,
     (first_seen_ms, now_ms): (u64, u64),
     approvals: &[Bytes],
     is_reserved: bool,
 ) -> Result<(Judgement, Findings), StoreError> {
-    let view = View::new(db, id);
     let books: &dyn Books = if is_reserved { &bookings::NoReservations } else { &view };
     let judgement = judge(&Case { now_ms, first_seen_ms, approvals, ledger: &view, books });
     Ok((judgement, view.finish()?))
@@ -246,7 +249,8 @@ pub(super) fn weigh(
         Err(StoreError::NotFound) => (now_ms, Vec::new()),
         Err(error) => return Err(error),
     };
-    let (judgement, ..) = ask(db, id, judge, (first_seen_ms, now_ms), &approvals, false)?;
+    let (judgement, ..) =
+        ask(View::new(db, id), judge, (first_seen_ms, now_ms), &approvals, false)?;
     Ok(judgement)
 }
 
@@ -263,7 +267,8 @@ pub(super) fn divide(
     }
     ownership::take(db, id)?;
     let times = (record.status.created_ms, now_ms);
-    let (judgement, Findings { plan, .. }) = ask(db, id, judge, times, &record.approvals, false)?;
+    let (judgement, Findings { plan, .. }) =
+        ask(View::new(db, id), judge, times, &record.approvals, false)?;
     let approved = matches!(judgement.decision, Decision::Approve(..));
     let plan = plan.filter(|_| approved).unwrap_or_default();
     if approved {
@@ -428,7 +433,7 @@ fn detail(status: &v1::RequestStatus) -> Vec<u8> {
     slim.encode_to_vec()
 }
 
-fn insert(db: &dyn Database, row: &Row) -> Result<(), StoreError> {
+fn insert(db: &dyn Database, row: &Row, state: State) -> Result<(), StoreError> {
     let record = &row.record;
     db.change(
         "INSERT INTO request (id, initiator, idempotency_key, wallet, state, created_ms, updated_ms, expires_ms, signed_intent, detail, raw_hash) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
@@ -437,7 +442,7 @@ fn insert(db: &dyn Database, row: &Row) -> Result<(), StoreError> {
             record.initiator,
             record.status.idempotency_key,
             record.status.wallet,
-            record.state.as_str(),
+            state.as_str(),
             to_sql(record.status.created_ms)?,
             to_sql(record.status.updated_ms)?,
             to_sql(record.expires_ms)?,
@@ -446,6 +451,14 @@ fn insert(db: &dyn Database, row: &Row) -> Result<(), StoreError> {
             row.raw_hash
         ],
     )?;
+    Ok(())
+}
+
+/// Like [`save`], for a row that already has the record's state and time.
+fn save_detail(db: &dyn Database, record: &mut Record) -> Result<(), StoreError> {
+    record.status.state = record.state.wire().into();
+    let sql = "UPDATE request SET detail = ? WHERE id = ?";
+    db.change(sql, params![detail(&record.status), record.id.as_bytes()])?;
     Ok(())
 }
 

@@ -11,7 +11,7 @@ use cli::{
 };
 use quorate_client::{Client, Released, State};
 use quorate_proto::v1::FailureCode;
-use tokio::sync::mpsc;
+use tokio::{sync::mpsc, task::JoinSet};
 
 use crate::world::{TestCluster, WAIT_TIMEOUT, start_cluster_with};
 
@@ -193,6 +193,41 @@ async fn a96_a_crash_while_signing_changes_no_answer_and_reuses_no_nonce() {
         record(&mut seen, &end);
     }
     assert_eq!(seen.len(), 8, "eight payments, eight nonces");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_crash_under_load_loses_no_payment_and_reuses_no_nonce() {
+    const IN_FLIGHT: usize = 48;
+    let mut world = TestCluster::new(1_000_000_000, 1_000_000_000).await;
+    let mut seen = SeenNonces::new();
+    for victim in ALL_SERVICES {
+        let mut payments = Vec::new();
+        for number in 0..IN_FLIGHT {
+            payments.push(world.order(&format!("{victim:?} {number}"), 1000).await);
+        }
+        let mut submissions = JoinSet::new();
+        for prepared in payments.clone() {
+            let client = world.client.clone();
+            submissions.spawn(async move { client.submit(&prepared).await.map(|it| it.id) });
+        }
+        // The first answer means that later batches are under way.
+        let first = submissions.join_next().await.expect("a submission").expect("no panic");
+        victim.crash(&mut world.cluster);
+        victim.start(&mut world.cluster);
+        let answers = submissions.join_all().await;
+        world.cluster.connected(3).await.expect("all nodes reconnect");
+        for id in answers.into_iter().chain([first]).flatten() {
+            let end = world.client.wait(id, WAIT_TIMEOUT).await;
+            record(&mut seen, &end.unwrap_or_else(|e| panic!("{victim:?}: accepted, but {e}")));
+        }
+        for prepared in &payments {
+            world.client.submit(prepared).await.expect("resubmission is accepted");
+            let end = world.client.wait(prepared.id(), WAIT_TIMEOUT).await.expect("released");
+            world.assert_signed(&end);
+            record(&mut seen, &end);
+        }
+    }
+    assert_eq!(seen.len(), ALL_SERVICES.len() * IN_FLIGHT, "one signature for each payment");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -17,6 +17,13 @@ use super::decisions::approver_names;
 use crate::engine::state::authorize::AuditContext;
 use crate::failure::Refusal;
 
+/// Identifies a signature share among those of its request.
+pub(crate) struct ShareLabel {
+    pub(crate) task: u32,
+    pub(crate) attempt: u32,
+    pub(crate) signers: Vec<NodeId>,
+}
+
 fn unwritable(error: &quorate_audit::Error) -> Refusal {
     Refusal::unavailable(
         format!("this node's audit log cannot be written: {error}"),
@@ -74,28 +81,32 @@ impl AuditLog {
         self.recorder().note(with_summary(entry, approved));
     }
 
-    /// Appends the entry of a share; `scheme` is its event.
-    pub(crate) fn attest_share(
+    /// Appends an entry for each of a request's shares; `scheme` is their event.
+    pub(crate) fn attest_shares<'a>(
         &self,
         scheme: &str,
         (approved, audit_context): (&Approved, AuditContext),
-        (task, attempt): (u32, u32),
-        signers: &[NodeId],
-    ) -> Promise {
-        let mut signers = self.local.indices(signers);
-        signers.sort_unstable();
-        let mut entry = self
+        shares: impl ExactSizeIterator<Item = &'a ShareLabel>,
+    ) -> Vec<Promise> {
+        let common = self
             .verdict_entry((Kind::SHARE, scheme), approved, audit_context)
-            .with("task", task)
-            .with("tasks", approved.tasks().len())
-            .with("attempt", attempt)
-            .with("signers", signers);
-        // A transaction with hundreds of inputs has as many shares; do not repeat its details in
-        // each.
-        if task == 0 || audit_context.is_first {
-            entry = with_summary(entry, approved);
-        }
-        self.recorder().promise(entry)
+            .with("tasks", approved.tasks().len());
+        let entries = core::iter::repeat_n(common, shares.len());
+        let attest = |(position, (share, entry)): (usize, (&ShareLabel, Entry))| {
+            let mut signers = self.local.indices(&share.signers);
+            signers.sort_unstable();
+            let mut entry = entry
+                .with("task", share.task)
+                .with("attempt", share.attempt)
+                .with("signers", signers);
+            // A transaction with hundreds of inputs has as many shares; do not repeat its details in
+            // each.
+            if share.task == 0 || (audit_context.is_first && position == 0) {
+                entry = with_summary(entry, approved);
+            }
+            self.recorder().promise(entry)
+        };
+        shares.zip(entries).enumerate().map(attest).collect()
     }
 
     /// Appends the entry of an exported key share.

@@ -223,11 +223,7 @@ impl Resharer {
     /// for this version. Non-participants count too, because the certificate stays in the key's
     /// chain and they may have to verify it.
     fn cluster_supports(&self, version: u32) -> bool {
-        let local = &self.local;
-        let mut peers = self.peers.others().into_iter();
-        self.peers.links_up().len() >= local.cluster.coordinator.addresses().count()
-            && self.peers.version() >= version
-            && peers.all(|peer| self.peers.peer_version(&peer) >= Some(version))
+        self.peers.all_support(&self.local, version)
     }
 
     /// Refuses a request that omits proofs of possession without need, and a key's first request

@@ -15,6 +15,7 @@ use quorate_proto::channel::nested::{Fed, Tunnel, TunnelError, TunnelIdentity};
 use quorate_proto::limits::TUNNEL_DATA;
 use quorate_proto::v1;
 use quorate_proto::versions::Versions;
+use tonic::codegen::Bytes;
 use zeroize::Zeroizing;
 
 use crate::seal::random;
@@ -143,7 +144,7 @@ impl Tunnels {
             random(&mut connection).ok()?;
             let (tunnel, first) = Tunnel::dial(identity, &peer.key).ok()?;
             let live = peer.live.insert(PeerSession::new(link, connection, tunnel));
-            Some((*node, live.frames(me, *node, &first)))
+            Some((*node, live.frames(me, *node, first)))
         })
         .collect()
     }
@@ -171,7 +172,10 @@ impl Tunnels {
         };
         let records = messages.iter().map(|one| live.tunnel.send(one.as_ref()));
         match records.collect::<Result<Vec<_>, _>>() {
-            Ok(records) => live.frames(me, *to, &records.concat()),
+            Ok(mut records) if records.len() == 1 => {
+                live.frames(me, *to, records.pop().unwrap_or_default())
+            }
+            Ok(records) => live.frames(me, *to, records.concat()),
             Err(error) => {
                 tracing::warn!(peer = %to, %error, "a message to a peer could not be sent");
                 peer.live = None;
@@ -246,7 +250,7 @@ impl Tunnels {
         let fed = live.feed(frame);
         match fed {
             Ok(fed) => {
-                let frames = live.frames(me, from, &fed.send);
+                let frames = live.frames(me, from, fed.send);
                 if fed.closed {
                     peer.live = None;
                 }
@@ -254,7 +258,7 @@ impl Tunnels {
             }
             Err((error, last)) => {
                 tracing::warn!(peer = %from, %error, "the session with a peer broke");
-                let mut frames = live.frames(me, from, &last);
+                let mut frames = live.frames(me, from, last);
                 frames.push(reset_frame(link, me, from, connection));
                 peer.live = None;
                 Some((from, ReceiveOutcome { frames, ..ReceiveOutcome::default() }))
@@ -276,7 +280,8 @@ impl PeerSession {
         self.tunnel.feed(&frame.data).map_err(|failed| (failed.error, failed.send))
     }
 
-    fn frames(&mut self, me: NodeId, to: NodeId, bytes: &[u8]) -> Vec<TunnelFrame> {
+    fn frames(&mut self, me: NodeId, to: NodeId, bytes: Vec<u8>) -> Vec<TunnelFrame> {
+        let bytes = Bytes::from(bytes);
         let cut = bytes.chunks(TUNNEL_DATA).map(|outgoing| {
             let seq = self.sent;
             self.sent = self.sent.saturating_add(1);
@@ -285,7 +290,7 @@ impl PeerSession {
                 to: to.as_bytes().to_vec().into(),
                 connection: self.connection.to_vec().into(),
                 seq,
-                data: outgoing.to_vec().into(),
+                data: bytes.slice_ref(outgoing),
                 reset: false,
             };
             TunnelFrame { link: self.link, frame }

@@ -7,13 +7,12 @@ use std::time::Instant;
 
 use quorate_core::ecdsa::{Opened, PoolEntry, Responded};
 use quorate_core::id::{NodeId, PairId, SessionId};
-use quorate_core::session::{Inbound, Outbound, Recipient};
 use quorate_policy::evaluate::Approved;
 use quorate_proto::v1::{PoolEntries, PoolState};
 use tokio::sync::{Notify, mpsc};
 
 use super::signers::{Committee, is_quorum, leader, leads};
-use super::wire::{Greeting, RunMessage, signer_mask, signers_of_mask};
+use super::wire::{Greeting, MAX_BULK, RunHeader, RunMessage, signers_of_mask};
 use crate::engine::active_share::ActiveShare;
 use crate::engine::identity::NodeIdentity;
 
@@ -23,6 +22,9 @@ const OWN_RUNS: usize = 4;
 /// Maximum number of those for one set. Concurrent runs share their disk waits.
 const RUNS_PER_SET: usize = 2;
 
+/// The size of runs while few signatures are in flight.
+const LIGHT_BULK: u8 = 4;
+
 /// Maximum number of concurrent runs in total.
 const MAX_RUNS: usize = 64;
 
@@ -30,8 +32,12 @@ const MAX_RUNS: usize = 64;
 /// runs that it abandoned may still be waiting here.
 const RUNS_PER_LEADER: usize = 4 * OWN_RUNS;
 
-/// Maximum number of buffered messages per peer for runs that have not started here.
-const MAX_EARLY: usize = 16;
+/// Maximum number of buffered messages per peer for runs that have not started here: the first
+/// round of [`OWN_RUNS`] full runs, twice.
+const MAX_EARLY: usize = 256;
+
+/// Maximum total size of those messages, in bytes.
+const MAX_EARLY_BYTES: usize = 16 << 20;
 
 /// Age in milliseconds at which an unused entry is replaced, because peers may have lost theirs.
 const MAX_AGE_MS: u64 = 900_000;
@@ -72,22 +78,46 @@ struct Pool {
     wanted: usize,
     /// The number of the last run that this node has started for the set.
     turn: u64,
+    /// Whether an entry was taken since the last periodic maintenance.
+    is_in_use: bool,
+    /// Whether none was taken between the last two.
+    is_idle: bool,
+    /// The amount by which failures have lowered the size of this node's runs below [`MAX_BULK`].
+    reduction: u8,
+}
+
+/// A message for a run's task.
+pub(crate) struct RunInput {
+    pub(crate) from: NodeId,
+    /// The entry that it is for.
+    pub(crate) number: u8,
+    pub(crate) envelope: Vec<u8>,
 }
 
 /// A preprocessing run in progress.
 struct Run {
     signers: BTreeSet<NodeId>,
+    header: RunHeader,
     own: bool,
-    inbox: mpsc::Sender<Inbound>,
-    /// All messages sent so far, resent when a peer session is replaced.
-    sent: Vec<Outbound>,
+    inbox: mpsc::Sender<RunInput>,
+    /// The messages that a run for one entry has sent, resent when a peer session is replaced.
+    sent: Vec<(NodeId, Vec<u8>)>,
+}
+
+impl Run {
+    fn deliver(&self, from: NodeId, message: RunMessage) {
+        let input = RunInput { from, number: message.number, envelope: message.envelope };
+        if message.run == self.header && self.inbox.try_send(input).is_err() {
+            tracing::warn!(peer = %from, "preprocessing message queue is full");
+        }
+    }
 }
 
 /// A signature between its two online rounds.
 pub(crate) struct OpenedSignature {
     pub(crate) opened: Opened,
     /// The policy's verdict, rechecked before the second message is released.
-    pub(crate) approved: Box<Approved>,
+    pub(crate) approved: Arc<Approved>,
     /// The share it was opened with.
     pub(crate) key: Arc<ActiveShare>,
     pub(crate) pairs: BTreeMap<NodeId, PairId>,
@@ -110,6 +140,8 @@ pub(crate) struct PoolTable {
     runs: BTreeMap<[u8; 32], Run>,
     early: VecDeque<(NodeId, RunMessage)>,
     opened: BTreeMap<SessionId, OpenedSignature>,
+    /// The most signatures opened at once since the last periodic maintenance, and before it.
+    peak_opened: [usize; 2],
     answered: BTreeMap<SessionId, AnsweredSignature>,
     /// Boot-clock times of the latest explanations.
     explained: VecDeque<u64>,
@@ -193,7 +225,8 @@ impl PoolTable {
 
     fn size(&self, signers: &BTreeSet<NodeId>) -> usize {
         let entries = self.pools.get(signers).map_or(0, |pool| pool.entries.len());
-        entries.saturating_add(self.running(signers))
+        let runs = self.runs.values().filter(|run| run.signers == *signers);
+        runs.fold(entries, |size, run| size.saturating_add(run.header.count.into()))
     }
 
     fn running(&self, signers: &BTreeSet<NodeId>) -> usize {
@@ -243,6 +276,7 @@ impl PoolTable {
         let mut pools = self.pools.iter_mut();
         let (set, kept) =
             pools.find_map(|(set, pool)| Some((set.clone(), pool.entries.remove(name)?)))?;
+        self.pool(&set).is_in_use = true;
         self.changed.insert(set);
         self.moved.notify_one();
         Some(kept.entry)
@@ -252,6 +286,8 @@ impl PoolTable {
     pub(crate) fn keep_opened(&mut self, name: SessionId, waiting: OpenedSignature) {
         make_room(&mut self.opened, MAX_OPENED, |held| held.since_ms);
         self.opened.insert(name, waiting);
+        let [peak, _] = &mut self.peak_opened;
+        *peak = self.opened.len().max(*peak);
     }
 
     /// Keeps the data needed to explain a response if the signature fails to verify.
@@ -292,9 +328,12 @@ impl PoolTable {
         self.opened.remove(name)
     }
 
-    /// Drops expired entries and signatures.
+    /// Drops expired entries and signatures, and notes which pools are idle.
     pub(crate) fn age(&mut self, now_ms: u64) {
+        let [peak, _] = self.peak_opened;
+        self.peak_opened = [0, peak];
         for (set, pool) in &mut self.pools {
+            pool.is_idle = !core::mem::take(&mut pool.is_in_use);
             let before = pool.entries.len();
             pool.entries.retain(|_, kept| now_ms.saturating_sub(kept.at_ms) < MAX_AGE_MS);
             if pool.entries.len() != before {
@@ -314,21 +353,12 @@ impl PoolTable {
         }
     }
 
-    /// Returns every message that the current runs have sent to a node.
-    pub(crate) fn messages_sent_to(&self, local: &NodeIdentity, node: &NodeId) -> Vec<Vec<u8>> {
-        let mut messages = Vec::new();
-        for (pool, run) in &self.runs {
-            let mine = run.sent.iter().filter(|sent| sent.to == Recipient::One(*node));
-            messages.extend(mine.map(|sent| {
-                RunMessage {
-                    pool: *pool,
-                    signers: signer_mask(&local.roster, &run.signers),
-                    envelope: sent.bytes.clone(),
-                }
-                .encode()
-            }));
-        }
-        messages
+    /// Returns the messages to send again in a new session with a node. Runs for several entries
+    /// are cancelled instead: their messages exceed what a session buffers during its handshake.
+    pub(crate) fn resume_runs(&mut self, node: &NodeId) -> Vec<Vec<u8>> {
+        self.runs.retain(|_, run| run.header.count == 1 || !run.signers.contains(node));
+        let sent = self.runs.values().flat_map(|run| &run.sent);
+        sent.filter(|(to, _)| to == node).map(|(_, message)| message.clone()).collect()
     }
 
     pub(crate) fn is_idle(&self) -> bool {
@@ -373,7 +403,8 @@ impl PoolTable {
     }
 
     /// Chooses the sets for which this node starts a run now, among `all` and those that have a
-    /// pool. Also returns the peers for which `mismatched` holds a run back.
+    /// pool, each with the number of entries to make. Also returns the peers for which `mismatched`
+    /// holds a run back.
     pub(crate) fn plan_runs(
         &mut self,
         local: &NodeIdentity,
@@ -381,46 +412,65 @@ impl PoolTable {
         mut all: BTreeSet<BTreeSet<NodeId>>,
         target: usize,
         mismatched: impl Fn(&Self, &BTreeSet<NodeId>) -> Vec<NodeId>,
-    ) -> (Vec<BTreeSet<NodeId>>, BTreeSet<NodeId>) {
-        let (mut due, mut disagreeing) = (Vec::new(), BTreeSet::new());
+        supports_bulk: impl Fn(&BTreeSet<NodeId>) -> bool,
+    ) -> (Vec<(BTreeSet<NodeId>, u8)>, BTreeSet<NodeId>) {
+        let (mut counts, mut disagreeing) = (BTreeMap::new(), BTreeSet::new());
         let pooled = self.pools.keys();
         all.extend(pooled.filter(|set| is_quorum(committees, set)).cloned());
         let room = OWN_RUNS.saturating_sub(self.runs.values().filter(|run| run.own).count());
+        let opened = self.peak_opened.into_iter().max().unwrap_or_default();
         for signers in all {
             let size = self.size(&signers);
-            let goal = target.max(self.pool(&signers).wanted);
-            if size < goal && leads(local, &signers) {
+            let pool = self.pool(&signers);
+            let (goal, is_idle) = (target.max(pool.wanted), pool.is_idle && !pool.is_in_use);
+            if size >= goal {
+                pool.wanted = 0;
+            } else if leads(local, &signers) {
+                let bulk = bulk_size(opened.max(pool.wanted / 2), pool.reduction);
                 let apart = mismatched(self, &signers);
-                if apart.is_empty() {
-                    due.push(signers);
-                } else {
+                let largest = if supports_bulk(&signers) { bulk } else { 1 };
+                if !apart.is_empty() {
                     disagreeing.extend(apart);
+                } else if let Some(count) = run_size(size, goal, largest, is_idle) {
+                    counts.insert(signers, count);
                 }
-            } else if size >= goal {
-                self.pool(&signers).wanted = 0;
             }
         }
+        let mut due = counts.keys().cloned().collect();
         self.select_runs(&mut due, room);
-        (due, disagreeing)
+        (due.iter().filter_map(|signers| counts.remove_entry(signers)).collect(), disagreeing)
     }
 
-    /// Returns the runs whose early messages are waiting and that can be joined now.
+    /// Adapts the size of a set's runs to the outcome of one that this node started. Over a slow
+    /// link a large run never meets its deadline.
+    pub(crate) fn note_outcome(&mut self, signers: &BTreeSet<NodeId>, count: u8, has_failed: bool) {
+        let pool = self.pool(signers);
+        pool.reduction = if has_failed {
+            pool.reduction.max(MAX_BULK.saturating_sub(count.div_ceil(2)))
+        } else {
+            pool.reduction.saturating_sub(1)
+        };
+    }
+
+    /// Returns the runs whose early messages are waiting and of which one can be joined now. The
+    /// newest come first, because the others may have timed out.
     pub(crate) fn joinable(
         &self,
         local: &NodeIdentity,
         committees: &BTreeSet<Committee>,
         most: usize,
-    ) -> BTreeMap<[u8; 32], BTreeSet<NodeId>> {
-        let held = self.early.iter().filter_map(|(from, message)| {
-            let signers = signers_of_mask(&local.roster, message.signers)?;
-            self.may_join(local, committees, &signers, from, most)
-                .then_some((message.pool, signers))
+    ) -> Vec<(RunHeader, BTreeSet<NodeId>)> {
+        let mut listed = BTreeSet::new();
+        let held = self.early.iter().rev().filter_map(|(from, message)| {
+            let signers = signers_of_mask(&local.roster, message.run.signers)?;
+            let may_join = self.may_join(local, committees, &signers, from, most);
+            (may_join && listed.insert(message.run.id)).then_some((message.run, signers))
         });
         held.collect()
     }
 
     /// Returns whether this node should join another node's run now.
-    fn may_join(
+    pub(crate) fn may_join(
         &self,
         local: &NodeIdentity,
         committees: &BTreeSet<Committee>,
@@ -431,65 +481,74 @@ impl PoolTable {
         leader(local, signers) == Some(*from)
             && *from != local.node
             && is_quorum(committees, signers)
-            && self.has_room(|set| leader(local, set) == Some(*from))
-            && self.size(signers) < most
+            && self.has_capacity(local, signers, most)
     }
 
-    /// Passes a message to its run, or keeps it until the run starts. Returns the run if it should
-    /// be joined now.
-    pub(crate) fn deliver(
-        &mut self,
+    /// Returns whether the limits on runs and entries allow another run of a set's leader.
+    pub(crate) fn has_capacity(
+        &self,
         local: &NodeIdentity,
-        committees: &BTreeSet<Committee>,
         signers: &BTreeSet<NodeId>,
-        from: NodeId,
-        message: RunMessage,
         most: usize,
-    ) -> Option<[u8; 32]> {
-        if let Some(run) = self.runs.get(&message.pool) {
-            let inbound = Inbound { from, bytes: message.envelope };
-            if run.signers == *signers && run.inbox.try_send(inbound).is_err() {
-                tracing::warn!(peer = %from, "preprocessing message queue is full");
-            }
-            return None;
-        }
-        let may_join = self.may_join(local, committees, signers, &from, most);
-        let pool = message.pool;
-        let of_sender = self.early.iter().filter(|(sender, _)| *sender == from);
-        if of_sender.count() >= MAX_EARLY {
-            let oldest = self.early.iter().position(|(sender, _)| *sender == from);
-            oldest.and_then(|oldest| self.early.remove(oldest));
+    ) -> bool {
+        let starter = leader(local, signers);
+        self.has_room(|set| leader(local, set) == starter) && self.size(signers) < most
+    }
+
+    /// Passes a message to its run, or keeps it until the run starts.
+    pub(crate) fn deliver(&mut self, from: NodeId, message: RunMessage) -> Delivery {
+        if let Some(run) = self.runs.get(&message.run.id) {
+            run.deliver(from, message);
+            return Delivery::Passed;
         }
         self.early.push_back((from, message));
-        may_join.then_some(pool)
+        let (mut count, mut bytes) = (0_usize, 0_usize);
+        let mut kept = core::mem::take(&mut self.early);
+        // The newest messages of the sender are kept.
+        while let Some((sender, message)) = kept.pop_back() {
+            if sender == from {
+                count = count.saturating_add(1);
+                bytes = bytes.saturating_add(message.envelope.len());
+            }
+            if sender != from || (count <= MAX_EARLY && bytes <= MAX_EARLY_BYTES) {
+                self.early.push_front((sender, message));
+            }
+        }
+        Delivery::Kept
     }
 
     /// Registers a run and passes it its early messages. Returns false if it is already under way.
     pub(crate) fn begin_run(
         &mut self,
-        pool: [u8; 32],
+        header: RunHeader,
         signers: &BTreeSet<NodeId>,
         own: bool,
-        sender: mpsc::Sender<Inbound>,
+        inbox: mpsc::Sender<RunInput>,
     ) -> bool {
-        if self.runs.contains_key(&pool) {
+        if self.runs.contains_key(&header.id) {
             return false;
         }
-        let early = core::mem::take(&mut self.early);
-        let (mine, rest) = early.into_iter().partition(|(_, held)| held.pool == pool);
-        self.early = rest;
-        let mine: VecDeque<(NodeId, RunMessage)> = mine;
-        for (from, message) in mine {
-            let _ = sender.try_send(Inbound { from, bytes: message.envelope });
+        let run = Run { signers: signers.clone(), header, own, inbox, sent: Vec::new() };
+        for (from, message) in core::mem::take(&mut self.early) {
+            if message.run.id == header.id {
+                run.deliver(from, message);
+            } else {
+                self.early.push_back((from, message));
+            }
         }
-        let run = Run { signers: signers.clone(), own, inbox: sender, sent: Vec::new() };
-        self.runs.insert(pool, run);
+        self.runs.insert(header.id, run);
         true
     }
 
-    /// Keeps a run's message, to send it again in a new session. Returns false if the run is gone.
-    pub(crate) fn note_sent(&mut self, pool: &[u8; 32], message: Outbound) -> bool {
-        self.runs.get_mut(pool).map(|run| run.sent.push(message)).is_some()
+    /// Notes messages that a run sends to a node. Returns false if the run is gone.
+    pub(crate) fn note_sent(&mut self, id: &[u8; 32], to: NodeId, messages: &[Vec<u8>]) -> bool {
+        let Some(run) = self.runs.get_mut(id) else {
+            return false;
+        };
+        if run.header.count == 1 {
+            run.sent.extend(messages.iter().map(|message| (to, message.clone())));
+        }
+        true
     }
 
     /// Removes a run whose task has ended. A newer run under the same name stays.
@@ -498,12 +557,37 @@ impl PoolTable {
     }
 }
 
-/// Evicts the oldest item if the map is full.
+/// The fate of a run's message.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Delivery {
+    /// Its run is under way.
+    Passed,
+    /// Its run has not started here.
+    Kept,
+}
+
+/// Returns the size of a full run while this many signatures are in flight. A larger run saves
+/// commits, but delays the signatures that wait for it or share the processor with it.
+fn bulk_size(in_flight: usize, reduction: u8) -> u8 {
+    let in_flight = u8::try_from(in_flight).unwrap_or(u8::MAX);
+    in_flight.max(LIGHT_BULK).min(MAX_BULK.saturating_sub(reduction))
+}
+
+/// Returns the number of entries to make now for a pool that is below its goal. While the pool is
+/// in use and at least half full, it waits until a run of the `largest` size fits.
+fn run_size(size: usize, goal: usize, largest: u8, is_idle: bool) -> Option<u8> {
+    let missing = goal.saturating_sub(size);
+    let count = u8::try_from(missing).unwrap_or(u8::MAX).min(largest);
+    (count == largest || missing >= size || is_idle).then_some(count)
+}
+
+/// Evicts the oldest sixteenth of a full map, so that the search for them is rare.
 fn make_room<T>(held: &mut BTreeMap<SessionId, T>, most: usize, since_ms: impl Fn(&T) -> u64) {
     if held.len() >= most {
-        let oldest = held.iter().min_by_key(|(_, item)| since_ms(item));
-        if let Some(oldest) = oldest.map(|(name, _)| *name) {
-            held.remove(&oldest);
+        let mut by_age: Vec<_> = held.iter().map(|(name, item)| (since_ms(item), *name)).collect();
+        by_age.sort_unstable();
+        for (_, name) in by_age.iter().take(most.div_ceil(16)) {
+            held.remove(name);
         }
     }
 }
@@ -530,6 +614,7 @@ mod tests {
             if pools.has_room(|set| set.contains(&hostile)) {
                 let run = Run {
                     signers: [hostile, me].into(),
+                    header: RunHeader { id: [name; 32], signers: 5, count: 1 },
                     own: false,
                     inbox: inbox.clone(),
                     sent: Vec::new(),
@@ -542,12 +627,68 @@ mod tests {
     }
 
     #[test]
+    fn a_pool_in_use_is_refilled_in_full_runs_and_never_runs_dry() {
+        let cases = [
+            // Size, goal, largest run, idle, and the expected run.
+            (31, 32, 16, false, None),
+            (17, 32, 16, false, None),
+            (16, 32, 16, false, Some(16)),
+            (0, 300, 16, false, Some(16)),
+            (31, 32, 16, true, Some(1)),
+            (1, 2, 16, false, Some(1)),
+            (0, 5, 16, false, Some(5)),
+            // A signer of an older build.
+            (31, 32, 1, false, Some(1)),
+        ];
+        for (size, goal, largest, is_idle, expected) in cases {
+            assert_eq!(run_size(size, goal, largest, is_idle), expected, "{size} of {goal}");
+        }
+    }
+
+    #[test]
+    fn runs_grow_with_the_load() {
+        assert_eq!([0, 1, 9, 16, 1_000].map(|load| bulk_size(load, 0)), [4, 4, 9, 16, 16]);
+        assert_eq!([0, 1_000].map(|load| bulk_size(load, 15)), [1, 1]);
+    }
+
+    #[test]
+    fn runs_are_halved_after_a_failure_and_grow_back_slowly() {
+        let (mut pools, signers) = (PoolTable::default(), BTreeSet::new());
+        let mut next = |count, has_failed| {
+            pools.note_outcome(&signers, count, has_failed);
+            MAX_BULK - pools.pool(&signers).reduction
+        };
+        let outcomes = [(16, false), (16, true), (8, true), (16, true), (1, true), (1, false)];
+        assert_eq!(outcomes.map(|(count, failed)| next(count, failed)), [16, 8, 4, 4, 1, 2]);
+    }
+
+    #[test]
+    fn early_messages_are_bounded_for_each_sender() {
+        let [flooder, honest] = [1, 2].map(|byte| NodeId::from_bytes([byte; 32]));
+        let message = |length: usize| RunMessage {
+            run: RunHeader { id: [0; 32], signers: 3, count: 1 },
+            number: 0,
+            envelope: vec![0; length],
+        };
+        for (length, kept) in [(1, 256), (1 << 20, 16)] {
+            let mut pools = PoolTable::default();
+            pools.deliver(honest, message(1));
+            for _ in 0..kept + 3 {
+                pools.deliver(flooder, message(length));
+            }
+            let of = |node| pools.early.iter().filter(|(from, _)| *from == node).count();
+            assert_eq!((of(honest), of(flooder)), (1, kept));
+        }
+    }
+
+    #[test]
     fn runs_with_an_absent_node_do_not_starve_other_sets() {
         let set = |other: u8| [1, other].map(|byte| NodeId::from_bytes([byte; 32])).into();
         let (gone, here): (BTreeSet<NodeId>, BTreeSet<NodeId>) = (set(2), set(3));
         let mut pools = PoolTable::default();
         let (inbox, _messages) = mpsc::channel(1);
-        let run = Run { signers: gone.clone(), own: true, inbox, sent: Vec::new() };
+        let header = RunHeader { id: [9; 32], signers: 3, count: 1 };
+        let run = Run { signers: gone.clone(), header, own: true, inbox, sent: Vec::new() };
         pools.runs.insert([9; 32], run);
         let mut due = vec![gone.clone(), here.clone()];
         pools.select_runs(&mut due, 1);

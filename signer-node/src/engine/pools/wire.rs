@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! 2 | pool id 32 | set of signers 4 (bit i: index i + 1) | envelope     a preprocessing message
+//! 7 | run id 32 | set of signers 4 | u8 entries, 2 to 16 | u8 number of the entry | envelope
 //! 3 | boot id 16 | setup id 32 | u32be last generation                  a greeting
 //! ```
 
@@ -9,6 +10,7 @@ use std::collections::BTreeSet;
 
 use quorate_core::id::NodeId;
 use quorate_core::roster::Roster;
+use sha2::{Digest as _, Sha256};
 
 use crate::codec::{Malformed, Reader, Writer};
 
@@ -18,31 +20,75 @@ pub(crate) const RUN: u8 = 2;
 /// First byte of a greeting.
 pub(crate) const BOOT: u8 = 3;
 
+/// First byte of a message of a run that makes several entries.
+pub(crate) const BULK_RUN: u8 = 7;
+
+/// Maximum number of entries that one run makes.
+pub(crate) const MAX_BULK: u8 = 16;
+
+/// Maximum size of an envelope in a run. The largest, a multiplication, has 73 KiB.
+const MAX_ENVELOPE: usize = 96 << 10;
+
+/// The parameters of a run, which all its messages repeat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct RunHeader {
+    /// Chosen at random by the node that starts the run.
+    pub(crate) id: [u8; 32],
+    /// The [`signer_mask`] of its signers.
+    pub(crate) signers: u32,
+    /// The number of entries that it makes, each in a session of its own.
+    pub(crate) count: u8,
+}
+
+impl RunHeader {
+    /// Returns the pool id of each entry's session.
+    pub(crate) fn pool_ids(self) -> impl Iterator<Item = [u8; 32]> {
+        (0..self.count).map(move |number| match self.count {
+            1 => self.id,
+            _ => {
+                let name = Writer::new().bytes(b"quorate/bulk-run/v1").fixed(&self.id).u8(number);
+                Sha256::digest(name.finish()).into()
+            }
+        })
+    }
+
+    /// Encodes the message with an envelope of the entry `number`.
+    pub(crate) fn encode(self, number: u8, envelope: &[u8]) -> Vec<u8> {
+        let start = |kind| Writer::new().u8(kind).fixed(&self.id).u32(self.signers);
+        let start = match self.count {
+            1 => start(RUN),
+            count => start(BULK_RUN).u8(count).u8(number),
+        };
+        start.bytes(envelope).finish()
+    }
+}
+
 /// A message of a preprocessing run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RunMessage {
-    pub(crate) pool: [u8; 32],
-    pub(crate) signers: u32,
+    pub(crate) run: RunHeader,
+    /// The entry that it is for, below `run.count`.
+    pub(crate) number: u8,
     pub(crate) envelope: Vec<u8>,
 }
 
 impl RunMessage {
-    pub(crate) fn encode(&self) -> Vec<u8> {
-        Writer::new().u8(RUN).fixed(&self.pool).u32(self.signers).bytes(&self.envelope).finish()
-    }
-
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
-        let mut reader = Reader::new("message of a run", bytes);
-        if reader.u8()? != RUN {
-            return Err(Malformed("message of a run"));
-        }
-        let message = Self {
-            pool: reader.array()?,
-            signers: reader.u32()?,
-            envelope: reader.bytes()?.to_vec(),
+        const BAD: Malformed = Malformed("message of a run");
+        let mut reader = Reader::new(BAD.0, bytes);
+        let (kind, id, signers) = (reader.u8()?, reader.array()?, reader.u32()?);
+        let [count, number] = match kind {
+            RUN => [1, 0],
+            BULK_RUN => reader.array()?,
+            _ => return Err(BAD),
         };
+        let envelope = reader.bytes()?;
+        let is_valid = (2..=MAX_BULK).contains(&count) && number < count;
+        if (kind == BULK_RUN && !is_valid) || envelope.len() > MAX_ENVELOPE {
+            return Err(BAD);
+        }
         reader.finish()?;
-        Ok(message)
+        Ok(Self { run: RunHeader { id, signers, count }, number, envelope: envelope.to_vec() })
     }
 }
 
@@ -100,8 +146,10 @@ mod tests {
 
     #[test]
     fn messages_have_one_encoding_and_their_lengths_are_checked() {
-        let message = RunMessage { pool: [7; 32], signers: 5, envelope: vec![1, 2, 3] };
-        let bytes = message.encode();
+        let run = RunHeader { id: [7; 32], signers: 5, count: 1 };
+        let message = RunMessage { run, number: 0, envelope: vec![1, 2, 3] };
+        let bytes = [&[2][..], &[7; 32], &[0, 0, 0, 5], &[0, 0, 0, 3, 1, 2, 3]].concat();
+        assert_eq!(run.encode(0, &message.envelope), bytes);
         assert_eq!(RunMessage::decode(&bytes).as_ref(), Ok(&message));
         let greeting = Greeting { boot: [9; 16], name: [8; 32], last: 7 };
         let boot = greeting.encode();
@@ -113,5 +161,22 @@ mod tests {
             assert!(Greeting::decode(&boot[..end]).is_err());
         }
         assert!(RunMessage::decode(&boot).is_err() && Greeting::decode(&bytes).is_err());
+    }
+
+    #[test]
+    fn a_bulk_message_names_one_of_2_to_16_entries() {
+        let bytes = |count: u8, number: u8| {
+            [&[7][..], &[9; 32], &[0, 0, 0, 5, count, number], &[0, 0, 0, 1, 42]].concat()
+        };
+        for (count, number) in [(2, 0), (2, 1), (16, 15)] {
+            let run = RunHeader { id: [9; 32], signers: 5, count };
+            let message = RunMessage { run, number, envelope: vec![42] };
+            assert_eq!(RunMessage::decode(&bytes(count, number)), Ok(message));
+            assert_eq!(run.encode(number, &[42]), bytes(count, number));
+            assert_eq!(run.pool_ids().collect::<BTreeSet<_>>().len(), usize::from(count));
+        }
+        for (count, number) in [(0, 0), (1, 0), (2, 2), (17, 0)] {
+            assert!(RunMessage::decode(&bytes(count, number)).is_err(), "{number} of {count}");
+        }
     }
 }

@@ -21,17 +21,17 @@ impl LockedState {
     /// Used for every signature scheme.
     pub(crate) fn authorize_signer(
         &mut self,
+        signed: &SignedIntent,
         evidence: &SigningEvidence<'_>,
         vouchers: &[Bytes],
     ) -> Result<(Arc<ActiveShare>, Authorization), Refusal> {
-        let signed = SignedIntent::decode(evidence.signed_intent).map_err(Refusal::malformed)?;
-        let key = self.key_for(&signed, evidence)?;
+        let key = self.key_for(signed, evidence)?;
         let public = key.share.public();
         let vouchers = self.at_current_time(|state, now, peer_times| {
-            state.limits.open_vouchers(now, &signed, public, vouchers, peer_times)
+            state.limits.open_vouchers(now, signed, public, vouchers, peer_times)
         })?;
         let authorization =
-            self.authorize_as(LimitRole::Signer(&vouchers), &signed, evidence, public)?;
+            self.authorize_as(LimitRole::Signer(&vouchers), signed, evidence, public)?;
         self.requests.note_turn(signed.digest(), evidence.turn);
         Ok((key, authorization))
     }

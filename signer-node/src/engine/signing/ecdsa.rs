@@ -1,46 +1,66 @@
 //! The two online rounds of an ECDSA signature. Each pool entry is spent once, on an approved
 //! request.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_core::Error;
+use quorate_core::ecdsa::Responded;
 use quorate_core::id::{NodeId, PairId, SessionId};
-use quorate_policy::evaluate::Approved;
+use quorate_policy::intent::SignedIntent;
 use quorate_proto::convert::array;
+use quorate_proto::v1::node_frame::Body as Answer;
 use quorate_proto::v1::{
     EcdsaExplain, EcdsaExplanation, EcdsaFinish, EcdsaOpen, EcdsaRound1, EcdsaRound2, FailureCode,
 };
 use rand_core::UnwrapErr;
 use tonic::codegen::Bytes;
 
-use crate::engine::active_share::ActiveShare;
+use super::request::{
+    AuthorizedRequest, DurableShares, PendingShares, PresentedRequest, SpentNonce, Verdict,
+};
 use crate::engine::audit::AuditLog;
-use crate::engine::clone_detection::confirmations::PendingConfirmation;
+use crate::engine::audit::shares::ShareLabel;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::pairs::Pairs;
 use crate::engine::pools::Pools;
 use crate::engine::pools::signers::signer_set;
 use crate::engine::pools::table::OpenedSignature;
 use crate::engine::shared::SharedState;
-use crate::engine::state::authorize::{AuditContext, SigningEvidence};
+use crate::engine::state::authorize::SigningEvidence;
 use crate::engine::time::HostTime;
 use crate::failure::Refusal;
 use crate::release::{Spend, ecdsa_request, opening_digest, spend};
-use crate::store::{Pending, Table};
+use crate::store::Table;
 
-/// A spent pool entry whose debit is being written to disk.
-struct SpentEntry {
+/// A spent pool entry whose opening is held back.
+pub(super) struct HeldOpening {
+    name: SessionId,
     spend: Spend,
-    pending: Pending,
-    approved: Box<Approved>,
-    audit_context: AuditContext,
-    signers: Vec<NodeId>,
-    key: Arc<ActiveShare>,
     pairs: BTreeMap<NodeId, PairId>,
-    confirmation: PendingConfirmation,
-    /// The nonce reset count when the entry was spent.
-    losses: u64,
+}
+
+/// An opened signature with the openings of all its signers.
+pub(super) struct SecondRound {
+    name: SessionId,
+    waiting: OpenedSignature,
+    openings: Vec<Vec<u8>>,
+}
+
+/// A response that is held back until its whole batch has been checked.
+pub(super) struct HeldResponse {
+    name: SessionId,
+    envelope: Vec<u8>,
+    responded: Responded,
+    verdict: Verdict,
+    pairs: BTreeMap<NodeId, PairId>,
+    since_ms: u64,
+}
+
+/// The answer of either round, which leaves only while its pairs work.
+pub(super) struct RoundAnswer {
+    pub(super) answer: Box<Answer>,
+    pairs: BTreeMap<NodeId, PairId>,
 }
 
 /// Runs the online rounds of ECDSA signatures.
@@ -72,71 +92,58 @@ impl EcdsaSigner {
         })
     }
 
-    pub(crate) async fn ecdsa_open(&self, call: &EcdsaOpen) -> Result<EcdsaRound1, Refusal> {
-        let name = SessionId::from_bytes(array("entry", &call.entry).map_err(Refusal::malformed)?);
-        self.audit.ensure_writable().await?;
-        let spent = self.spend_entry(call, name)?;
-        let entry = self.audit.attest_share(
-            "ecdsa",
-            (&spent.approved, spent.audit_context),
-            (call.task, call.attempt),
-            &spent.signers,
-        );
-        let (receipt, attested) =
-            tokio::join!(spent.pending.durable(), AuditLog::wait_until_durable(entry));
-        self.pools.announce();
-        let receipt = receipt?;
-        self.state.lock().spent.remove(name.as_bytes());
-        attested?;
-        self.state.await_confirmation(spent.confirmation).await?;
-        self.state.lock().still_allowed(&spent.approved, &spent.key, spent.losses)?;
-        let intent = *spent.approved.digest();
-        let since_ms = self.time.boot_ms()?;
-        let guard = self.pairs.read();
-        if !guard.are_live(&spent.pairs) {
-            return Err(Refusal::stale("a pair has changed; the entry is spent"));
-        }
-        let (opened, envelope) = spent.spend.release(&receipt)?;
-        let waiting = OpenedSignature {
-            opened,
-            approved: spent.approved,
-            key: spent.key,
-            pairs: spent.pairs,
-            since_ms,
-            losses: spent.losses,
+    /// Decides the first-round calls of one request, which `first` presents.
+    pub(super) fn decide(
+        &self,
+        first: &EcdsaOpen,
+        others: &[EcdsaOpen],
+        space: &Result<(), Refusal>,
+    ) -> Result<PendingShares<HeldOpening>, Refusal> {
+        let request = PresentedRequest {
+            scheme: "ecdsa",
+            signed: SignedIntent::decode(&first.signed_intent).map_err(Refusal::malformed)?,
+            evidence: SigningEvidence {
+                approvals: &first.approvals,
+                receipts: &first.receipts,
+                epoch: first.epoch,
+                sharing: first.sharing.as_ref(),
+                replaced: &first.replaced,
+                turn: first.turn,
+            },
+            vouchers: &first.vouchers,
+            space,
         };
-        self.pools.lock().keep_opened(name, waiting);
-        drop(guard);
-        tracing::info!(
-            request = %hex::encode(intent), entry = %name, task = call.task, attempt = call.attempt, "entry opened"
-        );
-        Ok(EcdsaRound1 { entry: call.entry.clone(), envelope: envelope.into() })
+        let calls = [first].into_iter().chain(others).map(|call| {
+            Ok((call, entry_name(&call.entry)?, signer_set(&self.local, &call.signers)?))
+        });
+        let spend = |request: &mut AuthorizedRequest<'_>, (call, name, signers)| {
+            self.spend_entry(request, call, name, &signers)
+        };
+        Ok(PendingShares::decide(&self.state, &self.audit, &request, calls.collect(), spend))
     }
 
-    fn spend_entry(&self, call: &EcdsaOpen, name: SessionId) -> Result<SpentEntry, Refusal> {
-        let signers = signer_set(&self.local, &call.signers)?;
-        let evidence = SigningEvidence {
-            signed_intent: &call.signed_intent,
-            approvals: &call.approvals,
-            receipts: &call.receipts,
-            epoch: call.epoch,
-            sharing: call.sharing.as_ref(),
-            replaced: &call.replaced,
-            turn: call.turn,
-        };
-        let mut state = self.state.lock();
-        if state.spent.contains(name.as_bytes()) {
+    fn spend_entry(
+        &self,
+        request: &mut AuthorizedRequest<'_>,
+        call: &EcdsaOpen,
+        name: SessionId,
+        signers: &BTreeSet<NodeId>,
+    ) -> Result<SpentNonce<HeldOpening>, Refusal> {
+        if request.state.spent.contains(name.as_bytes()) {
             return Err(entry_already_spent());
         }
-        let (key, authorization) = state.authorize_signer(&evidence, &call.vouchers)?;
-        let share = &key.share;
-        let request = ecdsa_request(&authorization.approved, call.task, share, &signers)?;
-        state.check_acknowledged(&authorization, &call.receipts, signers.iter().copied())?;
-        self.state.check_space()?;
+        let (share, approved) = (&request.key.share, request.approved());
+        let digest = opening_digest(&name, &ecdsa_request(approved, call.task, share, signers)?);
+        let label = ShareLabel {
+            task: call.task,
+            attempt: call.attempt,
+            signers: signers.iter().copied().collect(),
+        };
+        request.check_signers(&label.signers)?;
         let pairs = self.pairs.read();
         let mut pools = self.pools.lock();
         let entry = pools.entry(&name).ok_or_else(|| self.missing_entry(&name))?;
-        if *entry.signers() != signers {
+        if entry.signers() != signers {
             return Err(Refusal::malformed("the entry is for other signers"));
         }
         let names = entry.pairs().collect();
@@ -146,63 +153,98 @@ impl EcdsaSigner {
         // From here on the entry is spent, whatever happens.
         let entry =
             pools.take(&name).ok_or_else(|| Refusal::stale("this node has no such entry"))?;
-        state.spent.insert(*name.as_bytes());
+        request.state.spent.insert(*name.as_bytes());
         drop(pools);
         drop(pairs);
-        let local = &self.local;
-        let spend = spend(&local.identity, (&authorization.approved, call.task), entry, share)?;
-        let digest = opening_digest(&name, &request);
-        let burn = vec![spend.burn()];
-        let losses = state.clones.losses();
-        let confirmation = state.clones.request_confirmation(&[&digest])?;
-        let audit_context = authorization.audit_context;
-        let (approved, effects) = state.reserve(authorization, Some(digest), None, burn);
-        let pending = self.state.commit(&state, effects);
-        Ok(SpentEntry {
-            audit_context,
-            signers: signers.into_iter().collect(),
-            confirmation,
-            losses,
-            spend,
-            pending,
-            approved,
-            key,
-            pairs: names,
+        let spend = spend(&self.local.identity, (approved, call.task), entry, share)?;
+        let burn = Some((*name.as_bytes(), spend.burn()));
+        Ok(SpentNonce { secret: HeldOpening { name, spend, pairs: names }, digest, burn, label })
+    }
+
+    /// Returns the openings of a request, and keeps its signatures for their second round.
+    pub(super) fn open(
+        &self,
+        openings: DurableShares<HeldOpening>,
+    ) -> Vec<Result<(RoundAnswer, Verdict), Refusal>> {
+        openings.compute(|verdict, receipt, HeldOpening { name, spend, pairs }| {
+            let since_ms = self.time.boot_ms()?;
+            let guard = self.pairs.read();
+            if !guard.are_live(&pairs) {
+                return Err(pair_changed());
+            }
+            let (opened, envelope) = spend.release(receipt)?;
+            let Verdict { approved, key, losses } = verdict.clone();
+            let (entry, envelope) = (name.as_bytes().to_vec().into(), envelope.into());
+            let answer = Answer::EcdsaRound1(EcdsaRound1 { entry, envelope }).into();
+            let answer = RoundAnswer { answer, pairs: pairs.clone() };
+            let waiting = OpenedSignature { opened, approved, key, pairs, since_ms, losses };
+            self.pools.lock().keep_opened(name, waiting);
+            drop(guard);
+            Ok(answer)
         })
     }
 
-    pub(crate) async fn ecdsa_finish(&self, call: &EcdsaFinish) -> Result<EcdsaRound2, Refusal> {
-        let name = SessionId::from_bytes(array("entry", &call.entry).map_err(Refusal::malformed)?);
+    /// Takes the signature that awaits its second round, and waits until the peers have confirmed
+    /// this use of it. It is removed whatever the outcome.
+    pub(super) async fn take_opened(&self, call: EcdsaFinish) -> Result<SecondRound, Refusal> {
+        let name = entry_name(&call.entry)?;
         let openings: Vec<Vec<u8>> = call.round1.iter().map(|bytes| bytes.to_vec()).collect();
-        let waiting = self.take_opened(&name, &openings).await?;
-        let local = &self.local;
-        let response =
-            waiting.opened.respond_accountably(&local.roster, &local.identity, &openings);
-        let (envelope, responded) = match response {
-            Ok(answered) => answered,
-            Err(error) => {
-                return Err(self
-                    .pairs
-                    .handle_failure(&error, *name.as_bytes(), &waiting.pairs, Vec::new())
-                    .await);
-            }
-        };
-        let guard = self.pairs.read();
-        if !guard.are_live(&waiting.pairs) {
-            return Err(Refusal::stale("a pair has changed; the entry is spent"));
+        let waiting =
+            self.pools.lock().take_opened(&name).ok_or_else(|| {
+                Refusal::stale("no signature awaits its second round for that entry")
+            })?;
+        // Two responses to different openings leak as much as two responses for different requests.
+        let mut about = vec![name.as_bytes().as_slice()];
+        about.extend(openings.iter().map(Vec::as_slice));
+        let confirmation = self.state.lock().clones.request_confirmation(&about)?;
+        self.state.await_confirmation(confirmation).await?;
+        Ok(SecondRound { name, waiting, openings })
+    }
+
+    /// Checks the other signers' openings and computes the response. A failed check has poisoned
+    /// its pair when this returns, so no later call of the batch makes another.
+    pub(super) async fn respond(&self, round: SecondRound) -> Result<HeldResponse, Refusal> {
+        let SecondRound { name, waiting, openings } = round;
+        let OpenedSignature { opened, approved, key, pairs, since_ms, losses } = waiting;
+        let verdict = Verdict { approved, key, losses };
+        verdict.recheck(&mut self.state.lock())?;
+        if !self.pairs.read().are_live(&pairs) {
+            return Err(pair_changed());
         }
-        tracing::info!(request = %hex::encode(waiting.approved.digest()), entry = %name, "entry answered");
-        let answer = EcdsaRound2 { entry: call.entry.clone(), envelope: envelope.into() };
-        self.pools.lock().keep_answered(name, responded, waiting.pairs, waiting.since_ms);
+        match opened.respond_accountably(&self.local.roster, &self.local.identity, &openings) {
+            Ok((envelope, responded)) => {
+                Ok(HeldResponse { name, envelope, responded, verdict, pairs, since_ms })
+            }
+            Err(error) => {
+                Err(self.pairs.handle_failure(&error, *name.as_bytes(), &pairs, Vec::new()).await)
+            }
+        }
+    }
+
+    /// Returns a response if its pairs still work, and keeps the data to explain it.
+    pub(super) fn finish(&self, held: HeldResponse) -> Result<(RoundAnswer, Verdict), Refusal> {
+        let guard = self.pairs.read();
+        if !guard.are_live(&held.pairs) {
+            return Err(pair_changed());
+        }
+        let HeldResponse { name, envelope, responded, verdict, pairs, since_ms } = held;
+        self.pools.lock().keep_answered(name, responded, pairs.clone(), since_ms);
         drop(guard);
-        Ok(answer)
+        let (entry, envelope) = (name.as_bytes().to_vec().into(), envelope.into());
+        let answer = Answer::EcdsaRound2(EcdsaRound2 { entry, envelope }).into();
+        Ok((RoundAnswer { answer, pairs }, verdict))
+    }
+
+    /// Refuses an answer whose pair has been poisoned or replaced since it was computed.
+    pub(super) fn check_pairs(&self, round: &RoundAnswer) -> Result<(), Refusal> {
+        if self.pairs.read().are_live(&round.pairs) { Ok(()) } else { Err(pair_changed()) }
     }
 
     /// Explains, once, this node's response in a signature that failed to verify. The explanation
     /// reveals only group elements of a spent session. It requires the responses of all signers,
     /// which prove that the signature fails with this node's response.
     pub(crate) fn ecdsa_explain(&self, call: &EcdsaExplain) -> Result<EcdsaExplanation, Refusal> {
-        let name = SessionId::from_bytes(array("entry", &call.entry).map_err(Refusal::malformed)?);
+        let name = entry_name(&call.entry)?;
         let plain =
             |list: &[Bytes]| -> Vec<Vec<u8>> { list.iter().map(|bytes| bytes.to_vec()).collect() };
         let (openings, responses) = (plain(&call.round1), plain(&call.round2));
@@ -225,7 +267,7 @@ impl EcdsaSigner {
         let envelope = explained.map_err(|error| self.no_explanation(&error))?;
         let guard = self.pairs.read();
         if !guard.are_live(&pairs) {
-            return Err(Refusal::stale("a pair has changed; the entry is spent"));
+            return Err(pair_changed());
         }
         tracing::warn!(entry = %name, "alert: a signature did not verify; this node has explained its part");
         let reason = format!("the signature of entry {name} did not verify");
@@ -241,29 +283,6 @@ impl EcdsaSigner {
         Refusal::new(FailureCode::Denied, error.to_string(), hint).with_culprits(culprits)
     }
 
-    /// Takes the signature that awaits its second round, if it may still be answered. It is removed
-    /// in either case.
-    async fn take_opened(
-        &self,
-        name: &SessionId,
-        openings: &[Vec<u8>],
-    ) -> Result<OpenedSignature, Refusal> {
-        let waiting =
-            self.pools.lock().take_opened(name).ok_or_else(|| {
-                Refusal::stale("no signature awaits its second round for that entry")
-            })?;
-        // Two responses to different openings leak as much as two responses for different requests.
-        let mut about = vec![name.as_bytes().as_slice()];
-        about.extend(openings.iter().map(Vec::as_slice));
-        let confirmation = self.state.lock().clones.request_confirmation(&about)?;
-        self.state.await_confirmation(confirmation).await?;
-        self.state.lock().still_allowed(&waiting.approved, &waiting.key, waiting.losses)?;
-        if self.state.lock().requests.intents().withdrawn(waiting.approved.digest()) {
-            return Err(Refusal::denied("the request was withdrawn"));
-        }
-        Ok(waiting)
-    }
-
     /// Returns the refusal for a missing pool entry, which may be spent or unknown.
     fn missing_entry(&self, name: &SessionId) -> Refusal {
         match self.state.store().lookup(Table::Entries, name.as_bytes()) {
@@ -272,6 +291,14 @@ impl EcdsaSigner {
             Err(error) => error.into(),
         }
     }
+}
+
+fn entry_name(bytes: &Bytes) -> Result<SessionId, Refusal> {
+    Ok(SessionId::from_bytes(array("entry", bytes).map_err(Refusal::malformed)?))
+}
+
+fn pair_changed() -> Refusal {
+    Refusal::stale("a pair has changed; the entry is spent")
 }
 
 fn entry_already_spent() -> Refusal {

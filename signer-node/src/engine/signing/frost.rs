@@ -4,45 +4,65 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorate_core::frost::{Nonces, Package, SigningRequest, Tweak, wire};
+use quorate_core::envelope::sign_drafts;
+use quorate_core::frost::{Commitment, Nonces, Package, SigningRequest, Tweak, wire};
 use quorate_core::hd::DerivationPath;
-use quorate_core::id::Attempt;
+use quorate_core::id::{Attempt, NodeId, PartyIndex};
 use quorate_core::{Error, Rejection};
 use quorate_policy::evaluate::Approved;
+use quorate_policy::intent::SignedIntent;
 use quorate_policy::transaction;
 use quorate_proto::convert::array;
+use quorate_proto::internal::batch::MAX_CALLS;
 use quorate_proto::v1::{Commitments, FailureCode, Prepare, Share, Sign};
+use quorate_proto::versions::SIGNING_BATCHES;
 use tonic::codegen::Bytes;
 
+use super::request::{
+    AuthorizedRequest, DurableShares, PendingShares, PresentedRequest, SpentNonce, Verdict,
+};
 use crate::config::Limits;
-use crate::engine::active_share::ActiveShare;
+use crate::engine::active_share::{ActiveShare, EnvelopeForm};
 use crate::engine::audit::AuditLog;
-use crate::engine::clone_detection::confirmations::PendingConfirmation;
+use crate::engine::audit::shares::ShareLabel;
 use crate::engine::identity::NodeIdentity;
+use crate::engine::peers::Peers;
 use crate::engine::shared::SharedState;
-use crate::engine::state::authorize::{AuditContext, SigningEvidence};
+use crate::engine::state::authorize::SigningEvidence;
 use crate::engine::state::keyring::known_key::sharing_of;
 use crate::engine::time::HostTime;
 use crate::failure::Refusal;
 use crate::release::{package_digest, release_share, task_of};
-use crate::store::Pending;
 
 /// Maximum number of commitments in one answer, to stay within the frame size limit.
 const MAX_COUNT: usize = 256;
 
-/// An authorised and debited share whose rows are being written to disk.
-struct PendingShare {
-    approved: Box<Approved>,
-    audit_context: AuditContext,
+/// The commitments of all signers of one signature.
+type CommitmentList = BTreeMap<PartyIndex, Commitment>;
+
+/// The spent nonces of a share, with the package that they may sign.
+pub(super) struct HeldShare {
     nonces: Nonces,
-    key: Arc<ActiveShare>,
     package: Package,
     attempt: Attempt,
     task: u32,
-    pending: Pending,
-    confirmation: PendingConfirmation,
-    /// The nonce reset count when the nonces were spent.
-    losses: u64,
+}
+
+/// A share that leaves if its verdict still holds.
+pub(super) struct ComputedShare {
+    /// A draft in the batched form, until [`FrostSigner::sign_envelopes`].
+    envelope: Vec<u8>,
+    key: Arc<ActiveShare>,
+    next_commitment: Option<Vec<u8>>,
+}
+
+impl From<ComputedShare> for Share {
+    fn from(share: ComputedShare) -> Self {
+        Self {
+            envelope: share.envelope.into(),
+            next_commitments: share.next_commitment.into_iter().map(Into::into).collect(),
+        }
+    }
 }
 
 /// Makes FROST commitments and signature shares.
@@ -51,6 +71,7 @@ pub(crate) struct FrostSigner {
     limits: Arc<Limits>,
     time: Arc<HostTime>,
     audit: Arc<AuditLog>,
+    peers: Arc<Peers>,
     state: Arc<SharedState>,
 }
 
@@ -60,6 +81,7 @@ impl FrostSigner {
         limits: &Arc<Limits>,
         time: &Arc<HostTime>,
         audit: &Arc<AuditLog>,
+        peers: &Arc<Peers>,
         state: &Arc<SharedState>,
     ) -> Arc<Self> {
         Arc::new(Self {
@@ -67,69 +89,56 @@ impl FrostSigner {
             limits: Arc::clone(limits),
             time: Arc::clone(time),
             audit: Arc::clone(audit),
+            peers: Arc::clone(peers),
             state: Arc::clone(state),
         })
     }
 
-    pub(crate) async fn sign(&self, call: &Sign) -> Result<Share, Refusal> {
-        self.audit.ensure_writable().await?;
-        let ready = self.decide(call)?;
-        let signers = ready.package.signers().keys();
-        let signers = signers.filter_map(|index| ready.key.share.public().node(*index));
-        let entry = self.audit.attest_share(
-            "frost",
-            (&ready.approved, ready.audit_context),
-            (call.task, call.attempt),
-            &signers.collect::<Vec<_>>(),
-        );
-        let (receipt, attested) =
-            tokio::join!(ready.pending.durable(), AuditLog::wait_until_durable(entry));
-        let receipt = receipt?;
-        attested?;
-        self.state.await_confirmation(ready.confirmation).await?;
-        self.state.lock().still_allowed(&ready.approved, &ready.key, ready.losses)?;
-        let local = &self.local;
-        let (key, package) = (&ready.key, &ready.package);
-        let envelope = release_share(
-            &local.identity,
-            (&ready.approved, ready.task),
-            ready.nonces,
-            &key.share,
-            package,
-            ready.attempt,
-            &receipt,
-        )?;
-        tracing::info!(
-            request = %hex::encode(ready.approved.digest()),
-            policy = %ready.approved.policy(),
-            attempt = ready.attempt.0,
-            signers = package.signers().len(),
-            "share released"
-        );
-        let limit = usize::try_from(self.limits.nonces_per_key).unwrap_or(usize::MAX);
-        let next_commitments = self.commitments(key, (1, limit))?;
-        Ok(Share {
-            envelope: envelope.into(),
-            next_commitments: next_commitments.into_iter().map(Into::into).collect(),
-        })
+    /// Decides the calls of one request, which `first` presents.
+    pub(super) fn decide(
+        &self,
+        first: &Sign,
+        others: &[Sign],
+        space: &Result<(), Refusal>,
+    ) -> Result<PendingShares<HeldShare>, Refusal> {
+        let request = PresentedRequest {
+            scheme: "frost",
+            signed: SignedIntent::decode(&first.signed_intent).map_err(Refusal::malformed)?,
+            evidence: SigningEvidence {
+                approvals: &first.approvals,
+                receipts: &first.receipts,
+                epoch: first.epoch,
+                sharing: first.sharing.as_ref(),
+                replaced: &first.replaced,
+                turn: first.turn,
+            },
+            vouchers: &first.vouchers,
+            space,
+        };
+        // Commitments are verified outside the lock. The policy's refusal still takes precedence.
+        let key = self.state.lock().key_for(&request.signed, &request.evidence)?;
+        let calls = [first].into_iter().chain(others);
+        let calls = calls.map(|call| Ok((call, self.open_commitments(&key, &call.commitments))));
+        let spend = |request: &mut AuthorizedRequest<'_>,
+                     (call, commitments): (_, Result<_, _>)| {
+            if !Arc::ptr_eq(request.key, &key) {
+                return Err(Refusal::stale("another sharing became active meanwhile"));
+            }
+            self.spend_nonces(request, call, commitments?)
+        };
+        Ok(PendingShares::decide(&self.state, &self.audit, &request, calls.collect(), spend))
     }
 
-    fn decide(&self, call: &Sign) -> Result<PendingShare, Refusal> {
-        let evidence = SigningEvidence {
-            signed_intent: &call.signed_intent,
-            approvals: &call.approvals,
-            receipts: &call.receipts,
-            epoch: call.epoch,
-            sharing: call.sharing.as_ref(),
-            replaced: &call.replaced,
-            turn: call.turn,
-        };
-        let mut state = self.state.lock();
-        let (key, authorization) = state.authorize_signer(&evidence, &call.vouchers)?;
-        let approved = &authorization.approved;
-        let package = self.package(&key, approved, call.task, &call.commitments)?;
+    fn spend_nonces(
+        &self,
+        request: &mut AuthorizedRequest<'_>,
+        call: &Sign,
+        commitments: CommitmentList,
+    ) -> Result<SpentNonce<HeldShare>, Refusal> {
+        let (key, approved) = (request.key, request.approved());
+        let package = package(key, approved, call.task, commitments)?;
         let digest = package_digest(call.task, &package);
-        if state.limits.ledger().released(approved.digest(), &digest) {
+        if request.state.limits.ledger().released(approved.digest(), &digest) {
             let message = "a share for exactly these commitments was released before";
             return Err(Refusal::new(
                 FailureCode::Replayed,
@@ -137,11 +146,9 @@ impl FrostSigner {
                 "start another attempt with fresh commitments",
             ));
         }
-        let signers = package.signers().keys();
-        let signers = signers.filter_map(|index| key.share.public().node(*index));
-        state.check_acknowledged(&authorization, &call.receipts, signers)?;
-        self.state.check_space()?;
-        let (boot_ms, losses) = (self.time.boot_ms()?, state.clones.losses());
+        let signers: Vec<NodeId> = package.signers().values().copied().collect();
+        request.check_signers(&signers)?;
+        let (boot_ms, losses) = (self.time.boot_ms()?, request.state.clones.losses());
         // From here on these nonces are spent, whatever happens.
         let own = package
             .commitment(key.share.index())
@@ -149,31 +156,69 @@ impl FrostSigner {
         let nonces = own.ok_or_else(|| {
             Refusal::stale("this node no longer has the nonces of its commitment")
         })?;
-        let confirmation = state.clones.request_confirmation(&[&digest])?;
-        let audit_context = authorization.audit_context;
-        let (approved, effects) = state.reserve(authorization, Some(digest), None, Vec::new());
-        let pending = self.state.commit(&state, effects);
-        Ok(PendingShare {
-            audit_context,
-            confirmation,
-            losses,
-            approved,
-            nonces,
-            key,
-            package,
-            attempt: Attempt(call.attempt),
-            task: call.task,
-            pending,
+        let Sign { task, attempt, .. } = *call;
+        Ok(SpentNonce {
+            secret: HeldShare { nonces, package, attempt: Attempt(attempt), task },
+            digest,
+            burn: None,
+            label: ShareLabel { task, attempt, signers },
         })
     }
 
-    fn package(
+    /// Computes the shares of a request.
+    pub(super) fn compute(
+        &self,
+        shares: DurableShares<HeldShare>,
+        form: EnvelopeForm,
+    ) -> Vec<Result<(ComputedShare, Verdict), Refusal>> {
+        shares.compute(|verdict, receipt, held| {
+            let envelope = release_share(
+                (&self.local.identity, form),
+                (&verdict.approved, held.task),
+                held.nonces,
+                &verdict.key.share,
+                &held.package,
+                held.attempt,
+                receipt,
+            )?;
+            Ok(ComputedShare { envelope, key: Arc::clone(&verdict.key), next_commitment: None })
+        })
+    }
+
+    /// Signs the drafts among these shares.
+    pub(super) fn sign_envelopes(&self, shares: Vec<&mut ComputedShare>) {
+        sign_drafts(&self.local.identity, shares.into_iter().map(|share| &mut share.envelope));
+    }
+
+    /// Adds a fresh commitment to each share.
+    pub(super) fn add_commitments(&self, mut shares: Vec<&mut ComputedShare>) {
+        shares.sort_by_key(|share| Arc::as_ptr(&share.key));
+        for of_key in shares.chunk_by_mut(|one, other| Arc::ptr_eq(&one.key, &other.key)) {
+            let made = of_key.first().map(|first| self.commitments(&first.key, of_key.len()));
+            // After a failure the coordinator asks for commitments separately.
+            let made = made.and_then(Result::ok).unwrap_or_default();
+            for (share, commitment) in of_key.iter_mut().zip(made) {
+                share.next_commitment = Some(commitment);
+            }
+        }
+    }
+
+    /// Returns the form for this many envelopes that leave together. Signers of an older build
+    /// could not read a batch-signed commitment, nor could they check evidence that has a share.
+    pub(super) fn form(&self, count: usize) -> EnvelopeForm {
+        let is_batch = (2..=MAX_CALLS).contains(&count);
+        if is_batch && self.peers.all_support(&self.local, SIGNING_BATCHES) {
+            EnvelopeForm::Batched
+        } else {
+            EnvelopeForm::Single
+        }
+    }
+
+    fn open_commitments(
         &self,
         key: &ActiveShare,
-        approved: &Approved,
-        task: u32,
         envelopes: &[Bytes],
-    ) -> Result<Package, Refusal> {
+    ) -> Result<CommitmentList, Refusal> {
         let (local, public) = (&self.local, key.share.public());
         let mut commitments = BTreeMap::new();
         for bytes in envelopes {
@@ -204,40 +249,22 @@ impl FrostSigner {
             }
             commitments.insert(opened.index, opened.commitment);
         }
-        let task = task_of(approved, task)?;
-        if public.purpose().needs_pairs() {
-            return Err(Refusal::denied(
-                "this call does not support the requested signature scheme",
-            ));
-        }
-        let tweak = match task.tweak {
-            transaction::Tweak::None => Tweak::None,
-            transaction::Tweak::TaprootKeyPath => Tweak::TaprootKeyPath { merkle_root: None },
-        };
-        let request = SigningRequest::new(public.purpose(), task.message.clone(), tweak);
-        let path = DerivationPath::new(task.path.clone()).map_err(Refusal::malformed)?;
-        let request = request.map_err(Refusal::malformed)?.with_path(path);
-        Package::new(public, commitments, &request).map_err(|error| {
-            Refusal::new(
-                FailureCode::Malformed,
-                error.to_string(),
-                "fetch fresh commitments of enough signers",
-            )
-        })
+        Ok(commitments)
+    }
+
+    fn nonce_limit(&self) -> usize {
+        usize::try_from(self.limits.nonces_per_key).unwrap_or(usize::MAX)
     }
 
     /// Calls [`ActiveShare::commitments`] with hedged randomness, which differs in a clone that has
     /// detected a resume.
-    fn commitments(
-        &self,
-        key: &ActiveShare,
-        amount: (usize, usize),
-    ) -> Result<Vec<Vec<u8>>, Refusal> {
+    fn commitments(&self, key: &ActiveShare, count: usize) -> Result<Vec<Vec<u8>>, Refusal> {
         let mut state = self.state.lock();
         let boot_ms = state.read_clocks()?.boot_ms;
         let rng = (state.clones.randomness(&[b"frost"])?, state.clones.losses());
         drop(state);
-        key.commitments(&self.local.identity, &self.local.boot, boot_ms, amount, rng)
+        let (local, amount) = (&self.local, (count, self.nonce_limit()));
+        key.commitments(&local.identity, &local.boot, boot_ms, amount, rng, self.form(count))
     }
 
     pub(crate) fn prepare(&self, call: &Prepare) -> Result<Commitments, Refusal> {
@@ -245,8 +272,7 @@ impl FrostSigner {
         let key =
             self.state.lock().keyring.signing_share(&key_id, call.epoch, call.sharing.as_ref())?;
         let count = usize::try_from(call.count).unwrap_or(usize::MAX);
-        let limit = usize::try_from(self.limits.nonces_per_key).unwrap_or(usize::MAX);
-        if count == 0 || count > MAX_COUNT.min(limit) {
+        if count == 0 || count > MAX_COUNT.min(self.nonce_limit()) {
             let message = format!("{count} commitments were asked for");
             return Err(Refusal::new(
                 FailureCode::Malformed,
@@ -255,7 +281,7 @@ impl FrostSigner {
             ));
         }
         let local = &self.local;
-        let envelopes = self.commitments(&key, (count, limit))?;
+        let envelopes = self.commitments(&key, count)?;
         Ok(Commitments {
             key_id: call.key_id.clone(),
             epoch: call.epoch,
@@ -264,4 +290,31 @@ impl FrostSigner {
             envelopes: envelopes.into_iter().map(Into::into).collect(),
         })
     }
+}
+
+/// Builds the signing package of an approved task.
+fn package(
+    key: &ActiveShare,
+    approved: &Approved,
+    task: u32,
+    commitments: CommitmentList,
+) -> Result<Package, Refusal> {
+    let (public, task) = (key.share.public(), task_of(approved, task)?);
+    if public.purpose().needs_pairs() {
+        return Err(Refusal::denied("this call does not support the requested signature scheme"));
+    }
+    let tweak = match task.tweak {
+        transaction::Tweak::None => Tweak::None,
+        transaction::Tweak::TaprootKeyPath => Tweak::TaprootKeyPath { merkle_root: None },
+    };
+    let request = SigningRequest::new(public.purpose(), task.message.clone(), tweak);
+    let path = DerivationPath::new(task.path.clone()).map_err(Refusal::malformed)?;
+    let request = request.map_err(Refusal::malformed)?.with_path(path);
+    Package::new(public, commitments, &request).map_err(|error| {
+        Refusal::new(
+            FailureCode::Malformed,
+            error.to_string(),
+            "fetch fresh commitments of enough signers",
+        )
+    })
 }

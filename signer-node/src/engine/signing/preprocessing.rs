@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quorate_core::id::NodeId;
+use quorate_proto::internal::batch::MAX_CALLS;
 use quorate_proto::v1::{FillPool, PoolEntries};
+use quorate_proto::versions::SIGNING_BATCHES;
 
 use crate::config::Limits;
 use crate::engine::dialer::Dialer;
@@ -16,12 +18,15 @@ use crate::engine::pairs::table::PairTable;
 use crate::engine::peers::Peers;
 use crate::engine::pools::Pools;
 use crate::engine::pools::signers::{Committee, committees, is_quorum, signer_set, signer_sets};
-use crate::engine::pools::table::PoolTable;
-use crate::engine::pools::wire::{RunMessage, signers_of_mask};
+use crate::engine::pools::table::{Delivery, PoolTable};
+use crate::engine::pools::wire::{RunHeader, RunMessage, signer_mask, signers_of_mask};
 use crate::engine::shared::SharedState;
 use crate::engine::time::HostTime;
 use crate::failure::Refusal;
 use crate::seal::Vault;
+
+/// Maximum size of a pool. With one more run, the list of its entries still fits into a frame.
+const MAX_POOL: usize = 1_800;
 
 /// Starts and joins the runs that make pool entries.
 pub(crate) struct Preprocessor {
@@ -85,7 +90,8 @@ impl Preprocessor {
         let count = usize::try_from(call.count).unwrap_or(usize::MAX);
         let most = self.max_entries();
         let list = self.pools.lock().request(&self.local, &signers, count, most);
-        self.fill_pools();
+        self.dialer.redial();
+        self.refill_pools();
         Ok(list)
     }
 
@@ -93,9 +99,10 @@ impl Preprocessor {
         usize::try_from(self.limits.pool_entries).unwrap_or(usize::MAX)
     }
 
-    /// The maximum number of entries of one set, however many are requested.
+    /// The number of entries of one set above which no run starts, however many are requested. Two
+    /// coordinators can each gather those of a full batch.
     fn max_entries(&self) -> usize {
-        self.target().saturating_mul(4).max(64)
+        self.target().saturating_mul(4).clamp(2 * MAX_CALLS, MAX_POOL)
     }
 
     /// Like [`Self::fill_pools`], without dialling or dropping, so that it is cheap enough to run
@@ -112,22 +119,31 @@ impl Preprocessor {
         let all: BTreeSet<BTreeSet<NodeId>> =
             committees.iter().flat_map(|committee| signer_sets(local, committee)).collect();
         self.join_early(&committees);
+        // Every coordinator must be able to verify the evidence of a run.
+        let is_verifiable = self.peers.coordinators_support(local, SIGNING_BATCHES);
+        let is_current =
+            |peer: &NodeId| is_verifiable && self.peers.peer_version(peer) >= Some(SIGNING_BATCHES);
+        let current: BTreeSet<NodeId> =
+            local.roster.nodes().filter(|node| *node == local.node || is_current(node)).collect();
         let (due, disagreeing) = {
             let pairs = self.pairs.read();
             let mismatched = |pools: &PoolTable, signers: &BTreeSet<NodeId>| {
                 self.mismatched_peers(&pairs, pools, signers)
             };
-            self.pools.lock().plan_runs(local, &committees, all, self.target(), mismatched)
+            let supports_bulk = |signers: &BTreeSet<NodeId>| signers.is_subset(&current);
+            let mut pools = self.pools.lock();
+            pools.plan_runs(local, &committees, all, self.target(), mismatched, supports_bulk)
         };
         for peer in disagreeing {
             if self.pools.lock().should_greet_again(peer) {
                 self.pairs.greet(&peer);
             }
         }
-        for signers in due {
-            let mut pool = [0; 32];
-            if crate::seal::random(&mut pool).is_ok() {
-                self.start_run(&signers, pool, true);
+        for (signers, count) in due {
+            let mut run =
+                RunHeader { id: [0; 32], signers: signer_mask(&local.roster, &signers), count };
+            if crate::seal::random(&mut run.id).is_ok() {
+                self.start_run(&signers, run, true);
             }
         }
         self.pools.announce();
@@ -153,8 +169,8 @@ impl Preprocessor {
     fn join_early(self: &Arc<Self>, committees: &BTreeSet<Committee>) {
         let local = &self.local;
         let due = self.pools.lock().joinable(local, committees, self.max_entries());
-        for (pool, signers) in due {
-            self.start_run(&signers, pool, false);
+        for (run, signers) in due {
+            self.start_run(&signers, run, false);
         }
     }
 
@@ -165,22 +181,18 @@ impl Preprocessor {
             tracing::warn!(peer = %from, "a peer's message was malformed");
             return;
         };
-        let Some(signers) = signers_of_mask(&local.roster, message.signers)
+        let run = message.run;
+        let Some(signers) = signers_of_mask(&local.roster, run.signers)
             .filter(|set| set.contains(&local.node) && set.contains(&from))
         else {
             return;
         };
+        if self.pools.lock().deliver(from, message) == Delivery::Passed {
+            return;
+        }
         let committees = committees(&self.state.lock().keyring);
-        let join = self.pools.lock().deliver(
-            local,
-            &committees,
-            &signers,
-            from,
-            message,
-            self.max_entries(),
-        );
-        if let Some(pool) = join {
-            self.start_run(&signers, pool, false);
+        if self.pools.lock().may_join(local, &committees, &signers, &from, self.max_entries()) {
+            self.start_run(&signers, run, false);
         }
     }
 }

@@ -5,7 +5,7 @@ mod retired_nodes;
 mod transfers;
 mod waivers;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_core::id::{NodeId, Purpose};
@@ -30,7 +30,7 @@ use super::State;
 use super::effects::{Effects, PeerTimes};
 use super::keyring::known_key::KnownKey;
 use super::limits::ledger::check::{LimitCheck, LimitRole};
-use super::limits::ledger::row::{LedgerRow, Reservation, Vouched};
+use super::limits::ledger::row::{Reservation, Vouched};
 use super::requests::attempts::AttemptFacts;
 use super::requests::idempotency::Quorum;
 use super::requests::intents::SeenIntent;
@@ -46,7 +46,6 @@ const MAX_EVIDENCE: usize = 256;
 
 /// The evidence that a coordinator presents for a signature.
 pub(crate) struct SigningEvidence<'a> {
-    pub(crate) signed_intent: &'a [u8],
     pub(crate) approvals: &'a [Bytes],
     pub(crate) receipts: &'a [Bytes],
     pub(crate) epoch: u32,
@@ -238,12 +237,12 @@ impl State {
         }))
     }
 
-    /// Reserves a request's quota. The effects include every row that must be durable before
-    /// anything is released for it.
+    /// Reserves a request's quota, for a share of each of `packages` or else for a reservation
+    /// proof. The effects include every row that must be durable before anything is released for it.
     pub(crate) fn reserve(
         &mut self,
         authorization: Authorization,
-        package: Option<[u8; 32]>,
+        packages: &[[u8; 32]],
         vouched: Option<Vouched>,
         also: Vec<Change>,
     ) -> (Box<Approved>, Effects) {
@@ -258,7 +257,7 @@ impl State {
         let entry = Reservation {
             intent: digest,
             number: self.limits.ledger().next_number(&digest),
-            package,
+            package: None,
             at_ms,
             expires_ms: approved.intent().expires_ms,
             raw: *approved.raw_digest(),
@@ -270,13 +269,14 @@ impl State {
             vouched,
         };
         let mut rows = also;
-        let row = LedgerRow::Booked(entry);
-        rows.push(row.append());
-        self.limits.record(&row);
+        for row in entry.into_rows(packages) {
+            rows.push(row.append());
+            self.limits.record(&row);
+        }
         rows.extend(
             self.requests.bind(&self.limits, digest, authorization.unannounced).into_rows(),
         );
-        let is_share = package.is_some();
+        let is_share = !packages.is_empty();
         rows.extend(self.requests.bind_attempt(&self.limits, authorization.attempt, is_share));
         (approved, rows.into())
     }
@@ -337,16 +337,16 @@ impl State {
     pub(crate) fn check_acknowledged(
         &self,
         authorization: &Authorization,
-        receipts: &[Bytes],
+        receipt_signers: &BTreeSet<u16>,
         signers: impl Iterator<Item = NodeId>,
     ) -> Result<(), Refusal> {
-        let (now, digest) = (authorization.now, authorization.approved.digest());
+        let now = authorization.now;
         let quorum = authorization.quorum.ok_or_else(|| Refusal::internal("not a signer"))?;
         let signers: Vec<NodeId> = signers.collect();
         self.check_not_retired(now, signers.iter().copied())?;
         let Self { requests, governance, limits, .. } = self;
         let nodes =
-            requests.acknowledging_nodes(governance, limits, now, digest, receipts, &signers);
+            requests.acknowledging_nodes(governance, limits, now, receipt_signers, &signers);
         quorum.check(limits, now, &nodes)
     }
 

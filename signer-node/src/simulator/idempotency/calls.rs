@@ -29,7 +29,6 @@ pub(super) fn sign(
     now: Now,
 ) -> Result<(), Refusal> {
     let evidence = &SigningEvidence {
-        signed_intent: &[],
         approvals: &[],
         receipts,
         epoch: 0,
@@ -40,10 +39,11 @@ pub(super) fn sign(
     let role = LimitRole::Signer(&[]);
     let candidate = Candidate { signed, approvals: &[], evidence, public, role };
     let authorization = node.state.authorize(candidate, now, &mut Vec::new())?;
-    node.state.check_acknowledged(&authorization, receipts, signers.iter().copied())?;
+    let receipts = node.state.requests.receipt_signers(authorization.approved.digest(), receipts);
+    node.state.check_acknowledged(&authorization, &receipts, signers.iter().copied())?;
     let mut package = [0; 32];
     package[..8].copy_from_slice(&attempt.to_be_bytes());
-    let (_, effects) = node.state.reserve(authorization, Some(package), None, Vec::new());
+    let (_, effects) = node.state.reserve(authorization, &[package], None, Vec::new());
     node.commit(effects);
     Ok(())
 }

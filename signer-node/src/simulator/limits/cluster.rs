@@ -19,6 +19,7 @@ use tonic::codegen::Bytes;
 
 use super::policy::{Limit, METERS, Request, UNIT};
 use crate::clock::{Now, Reading};
+use crate::engine::active_share::EnvelopeForm;
 use crate::engine::backup;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::state::governance::decision::Decision;
@@ -256,7 +257,9 @@ impl Cluster {
         let key_id = sharing.public.key_id();
         let key = state.keyring.signing_share(key_id.as_bytes(), sharing.epoch(), None).ok()?;
         let (count, rng) = ((1, usize::MAX), (&mut self.rng, 0));
-        let envelopes = key.commitments(&local.identity, &local.boot, boot_ms, count, rng).unwrap();
+        let envelopes = key
+            .commitments(&local.identity, &local.boot, boot_ms, count, rng, EnvelopeForm::Single)
+            .unwrap();
         key.own_commitment(&envelopes[0])
     }
 
@@ -286,8 +289,7 @@ impl Cluster {
         if key.take(commitment, boot_ms, 0).is_none() {
             return false;
         }
-        let (approved, effects) =
-            real.state.reserve(authorization, Some(package), None, Vec::new());
+        let (approved, effects) = real.state.reserve(authorization, &[package], None, Vec::new());
         real.commit(effects);
         let is_released = real.state.check_unchanged(&approved, &key, now).is_ok();
         self.released += 1;

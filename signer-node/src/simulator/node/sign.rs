@@ -18,6 +18,7 @@ use tonic::codegen::Bytes;
 
 use super::{AfterSync, Context, Node, NodeEffect, NodeEvent, Released};
 use crate::engine::active_share::ActiveShare;
+use crate::engine::active_share::EnvelopeForm::Single;
 use crate::engine::state::effects::Effects;
 use crate::engine::state::limits::ledger::check::LimitRole;
 use crate::engine::state::limits::ledger::row::share_key;
@@ -65,7 +66,8 @@ impl Node {
         let epoch = keyring.get(key.as_bytes()).map_or(0, |known| known.lineage.active().epoch().0);
         if let Ok(share) = keyring.signing_share(key.as_bytes(), epoch, None) {
             let (count, rng) = ((1, usize::MAX), (&mut memory.nonces, 0));
-            let list = share.commitments(&local.identity, &memory.boot, boot_ms, count, rng);
+            let list =
+                share.commitments(&local.identity, &memory.boot, boot_ms, count, rng, Single);
             context.tell(Body::Commitments { key, digest, list: list.expect("fresh nonces") });
         }
     }
@@ -136,7 +138,7 @@ impl Node {
         let own = package.commitment(key.share.index());
         let nonces = own.and_then(|commitment| key.take(&commitment, boot_ms, 0));
         let nonces = nonces.ok_or_else(|| Refusal::stale("nonces not found"))?;
-        let (approved, rows) = real.state.reserve(authorization, Some(digest), None, Vec::new());
+        let (approved, rows) = real.state.reserve(authorization, &[digest], None, Vec::new());
         Ok((PendingShare { approved, nonces, key, package, attempt: call.attempt }, rows))
     }
 

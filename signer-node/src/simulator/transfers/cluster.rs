@@ -221,7 +221,6 @@ impl Cluster {
     ) -> Result<Authorization, Refusal> {
         let signers: Vec<_> = call.signers.iter().map(|it| self.nodes[*it].local.node).collect();
         let evidence = &SigningEvidence {
-            signed_intent: &[],
             approvals: &[],
             receipts: call.receipts,
             epoch: self.sharing.epoch(),
@@ -237,7 +236,9 @@ impl Cluster {
         let authorization = real.state.authorize(candidate, now, &mut peer_times);
         self.verified_times += peer_times.len();
         let (authorization, state) = (authorization?, &self.nodes[node].state);
-        state.check_acknowledged(&authorization, call.receipts, signers.into_iter())?;
+        let receipts =
+            state.requests.receipt_signers(authorization.approved.digest(), call.receipts);
+        state.check_acknowledged(&authorization, &receipts, signers.into_iter())?;
         state.check_unchanged(&authorization.approved, &key, now)?;
         Ok(authorization)
     }
@@ -252,7 +253,7 @@ impl Cluster {
         let mut package = [0; 32];
         package[..8].copy_from_slice(&self.serial.to_be_bytes());
         let real = &mut self.nodes[node];
-        let (_, effects) = real.state.reserve(authorization, Some(package), None, Vec::new());
+        let (_, effects) = real.state.reserve(authorization, &[package], None, Vec::new());
         real.commit(effects);
         Ok(())
     }

@@ -31,6 +31,13 @@ impl Cluster {
         (contents, vault)
     }
 
+    /// Blocks a node's store writer until the result is dropped.
+    pub(crate) fn block_disk(&self, node: usize) -> rusqlite::Connection {
+        let store = rusqlite::Connection::open(self.config(node).store).unwrap();
+        store.execute_batch("BEGIN IMMEDIATE").unwrap();
+        store
+    }
+
     fn owner(&self, node: usize) -> Owner {
         Owner::new("c-01", *self.id(node).as_bytes())
     }
@@ -387,13 +394,6 @@ async fn a29_an_entry_is_opened_once_whatever_happens_then() {
     assert_eq!(cluster.engine(0).status().ledger_entries, 1);
 }
 
-/// Blocks a node's store writer until the result is dropped.
-fn block_disk(cluster: &Cluster, node: usize) -> rusqlite::Connection {
-    let store = rusqlite::Connection::open(cluster.config(node).store).unwrap();
-    store.execute_batch("BEGIN IMMEDIATE").unwrap();
-    store
-}
-
 #[tokio::test]
 async fn a86_a_freeze_while_an_entry_is_burned_withholds_the_opening() {
     let (cluster, policy) = ready().await;
@@ -408,7 +408,7 @@ async fn a86_a_freeze_while_an_entry_is_burned_withholds_the_opening() {
         round1.push(cluster.open_entry(node, &early).await.unwrap());
     }
     let late = cluster.open_call(&quorum, &signed, &approval, &entries[1]);
-    let blocked = block_disk(&cluster, 0);
+    let blocked = cluster.block_disk(0);
     let pause = |ms| tokio::time::sleep(Duration::from_millis(ms));
     let (opened, order, ()) = tokio::join!(
         cluster.open_entry(0, &late),

@@ -27,7 +27,7 @@ pub(crate) struct AddressRecordOutcome {
 
 impl Governance {
     /// Returns a snapshot of the governance records.
-    pub(crate) fn book(&self) -> Book {
+    pub(crate) fn book(&self) -> Arc<Book> {
         self.policies.records()
     }
 

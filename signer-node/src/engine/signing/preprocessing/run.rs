@@ -1,5 +1,9 @@
 //! The task of one preprocessing run. It stores each check before performing it, and rechecks the
 //! pairs before every message.
+//!
+//! Each entry of a run has its own session, exactly as if it were made alone. The sessions share
+//! their commits: one for their ids, and one for each peer's checks. They also share the signature
+//! of their first round. The first failure ends them all.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,15 +11,16 @@ use std::sync::Arc;
 
 use quorate_core::Error;
 use quorate_core::ecdsa::{PoolEntry, Preprocessing, Setup};
-use quorate_core::envelope::{Envelope, Kind as Message, Recipient as To};
+use quorate_core::envelope::{Envelope, Kind as Message, Recipient as To, sign_drafts};
 use quorate_core::id::{NodeId, PairId, PoolId};
-use quorate_core::session::{Effects, Inbound, Outbound, Ready, Recipient, Session as _, Step};
+use quorate_core::session::{Outbound, Ready, Recipient, Session as _, Step};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::mpsc;
 
 use super::Preprocessor;
 use crate::engine::pairs::checks::{PendingCheck, check_label};
-use crate::engine::pools::wire::{RunMessage, signer_mask};
+use crate::engine::pools::table::RunInput;
+use crate::engine::pools::wire::RunHeader;
 use crate::failure::Refusal;
 use crate::seal::Label;
 use crate::store::{Change, StoreError, Table};
@@ -26,26 +31,39 @@ const TIMEOUT_MS: u64 = 10_000;
 /// Interval between deadline checks.
 const TICK: Duration = Duration::from_millis(500);
 
-/// Capacity of a run's message queue.
-const INBOX: usize = 256;
+/// Capacity of a run's message queue, for each signer and entry. A peer sends three messages.
+const INBOX: usize = 8;
 
 /// The cause of a run's early end.
 enum PreprocessingError {
-    Protocol(Error),
+    /// The session with this id has failed.
+    Protocol(Box<Error>, [u8; 32]),
     Refused(Refusal),
     /// A pair has changed since the run started, so nothing more is sent.
     PairsChanged,
 }
 
+impl From<Refusal> for PreprocessingError {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
 /// The state of a run's task.
 struct PreprocessingTask {
-    pool: [u8; 32],
+    run: RunHeader,
     signers: BTreeSet<NodeId>,
     pairs: BTreeMap<NodeId, PairId>,
-    session: Preprocessing,
-    inbox: mpsc::Receiver<Inbound>,
-    /// First messages of round 1, by peer: needed to repeat the check of the second.
-    commits: BTreeMap<NodeId, Vec<u8>>,
+    /// The unfinished sessions, by the number of their entry.
+    sessions: BTreeMap<u8, Preprocessing>,
+    entries: Vec<PoolEntry>,
+    inbox: mpsc::Receiver<RunInput>,
+    /// First messages of round 1, by peer and entry: needed to repeat the check of the second.
+    commits: BTreeMap<(NodeId, u8), Vec<u8>>,
+    /// Each peer's second messages, with their checks, until it has sent those of all entries.
+    unchecked: BTreeMap<NodeId, BTreeMap<u8, (Envelope, PendingCheck)>>,
+    /// The peers whose checks are stored.
+    checked: BTreeSet<NodeId>,
     /// The labels of the stored checks.
     checks: Vec<Label>,
     /// Running hash of all received messages.
@@ -53,11 +71,11 @@ struct PreprocessingTask {
 }
 
 impl Preprocessor {
-    /// Starts a run, or joins the one with this id.
+    /// Starts a run, or joins it.
     pub(super) fn start_run(
         self: &Arc<Self>,
         signers: &BTreeSet<NodeId>,
-        pool: [u8; 32],
+        run: RunHeader,
         own: bool,
     ) {
         let local = &self.local;
@@ -72,63 +90,62 @@ impl Preprocessor {
                 return;
             }
         }
-        let names = records.iter().map(|(peer, record)| (*peer, record.name())).collect();
-        let (sender, inbox) = mpsc::channel(INBOX);
-        if !self.pools.lock().begin_run(pool, signers, own, sender) {
+        let capacity = INBOX.saturating_mul(run.count.into()).saturating_mul(signers.len());
+        let (sender, inbox) = mpsc::channel(capacity.max(1));
+        let mut pools = self.pools.lock();
+        let has_capacity = own || pools.has_capacity(local, signers, self.max_entries());
+        if !has_capacity || !pools.begin_run(run, signers, own, sender) {
             return;
         }
-        let setup = Setup {
+        drop(pools);
+        let task = PreprocessingTask {
+            run,
+            signers: signers.clone(),
+            pairs: records.iter().map(|(peer, record)| (*peer, record.name())).collect(),
+            sessions: BTreeMap::new(),
+            entries: Vec::new(),
+            inbox,
+            commits: BTreeMap::new(),
+            unchecked: BTreeMap::new(),
+            checked: BTreeSet::new(),
+            checks: Vec::new(),
+            heard: Sha256::new(),
+        };
+        let setup = |pool| Setup {
             roster: local.roster.clone(),
             me: local.node,
             signers: signers.clone(),
             pool_id: PoolId::from_bytes(pool),
-            pairs: records,
+            pairs: records.clone(),
         };
-        let this = Arc::clone(self);
+        let (this, setups) = (Arc::clone(self), run.pool_ids().map(setup).collect());
+        let signers = signers.clone();
         tokio::spawn(async move {
-            if let Err(end) = this.preprocess(setup, pool, names, inbox).await {
+            let outcome = this.preprocess(task, setups).await;
+            if let Err(end) = &outcome {
                 tracing::warn!(reason = %end, "a run of preprocessing ended without an entry");
             }
-            this.pools.lock().end_run(&pool);
+            if own {
+                this.pools.lock().note_outcome(&signers, run.count, outcome.is_err());
+            }
+            this.pools.lock().end_run(&run.id);
             this.pools.announce();
         });
     }
 
     async fn preprocess(
         &self,
-        setup: Setup,
-        pool: [u8; 32],
-        pairs: BTreeMap<NodeId, PairId>,
-        inbox: mpsc::Receiver<Inbound>,
+        mut task: PreprocessingTask,
+        setups: Vec<Setup>,
     ) -> Result<(), Refusal> {
-        let signers = setup.signers.clone();
-        let (now_ms, mut rng) = {
-            let mut state = self.state.lock();
-            let now_ms = state.read_clocks()?.boot_ms;
-            let set = signer_mask(&self.local.roster, &signers).to_be_bytes();
-            (now_ms, state.clones.randomness(&[b"run", &pool, &set])?)
-        };
-        let identity = Arc::clone(&self.local.identity);
-        let started = Preprocessing::start(setup, identity, &mut rng, now_ms, TIMEOUT_MS);
-        drop(rng);
-        let (session, step) = started.map_err(Refusal::internal)?;
-        let mut task = PreprocessingTask {
-            pool,
-            signers,
-            pairs,
-            session,
-            inbox,
-            commits: BTreeMap::new(),
-            checks: Vec::new(),
-            heard: Sha256::new(),
-        };
-        let outcome = self.run_rounds(&mut task, step).await;
+        let outcome = self.run_rounds(&mut task, setups).await;
         let erase: Vec<Change> =
             task.checks.iter().map(|label| Change::Erase { label: *label }).collect();
-        let name = *task.session.first_name().as_bytes();
         match outcome {
-            Ok(entry) => {
-                self.pairs.write_later(erase).await;
+            Ok(()) => {
+                // The erasure joins the next commit. If it is lost, the next start repeats the
+                // checks, which pass again, and erases them.
+                drop(self.state.queue(&self.state.lock(), erase));
                 let at_ms = self.time.boot_ms()?;
                 // Under the guard, so that a poisoned pair or a cancelled run leaves no entry.
                 // Check the inbox, not the id: a peer may have started another run with the same
@@ -136,14 +153,16 @@ impl Preprocessor {
                 let guard = self.pairs.read();
                 let mut pools = self.pools.lock();
                 if guard.are_live(&task.pairs) && !task.inbox.is_closed() {
-                    pools.keep(entry, at_ms);
+                    task.inbox.close();
+                    pools.end_run(&task.run.id);
+                    task.entries.into_iter().for_each(|entry| pools.keep(entry, at_ms));
                 }
                 drop(pools);
                 drop(guard);
                 Ok(())
             }
-            Err(PreprocessingError::Protocol(error)) => {
-                Err(self.pairs.handle_failure(&error, name, &task.pairs, erase).await)
+            Err(PreprocessingError::Protocol(error, session)) => {
+                Err(self.pairs.handle_failure(&error, session, &task.pairs, erase).await)
             }
             Err(PreprocessingError::Refused(refusal)) => {
                 self.pairs.write_later(erase).await;
@@ -159,51 +178,206 @@ impl Preprocessor {
     async fn run_rounds(
         &self,
         task: &mut PreprocessingTask,
-        first: Step<PoolEntry>,
-    ) -> Result<PoolEntry, PreprocessingError> {
-        if let Some(entry) = self.persist_and_send(task, first).await? {
-            return Ok(entry);
-        }
+        setups: Vec<Setup>,
+    ) -> Result<(), PreprocessingError> {
+        self.start_sessions(task, setups).await?;
         let mut ticks = tokio::time::interval(TICK);
-        loop {
-            let input = tokio::select! {
-                input = task.inbox.recv() => match input {
-                    Some(input) => Some(input),
-                    // The run was cancelled: a pair is poisoned, or a peer has restarted.
-                    None => return Err(PreprocessingError::PairsChanged),
-                },
-                _ = ticks.tick() => None,
-            };
-            let now_ms = self.time.boot_ms().map_err(PreprocessingError::Refused)?;
-            let step = match input {
-                Some(input) => {
-                    if !self.write_check(task, &input).await? {
-                        continue;
+        while !task.sessions.is_empty() {
+            tokio::select! {
+                input = task.inbox.recv() => {
+                    // Without a sender the run was cancelled: a pair is poisoned, or a peer has
+                    // restarted.
+                    self.receive(task, input.ok_or(PreprocessingError::PairsChanged)?).await?;
+                }
+                _ = ticks.tick() => {
+                    let now_ms = self.time.boot_ms()?;
+                    for session in task.sessions.values_mut() {
+                        let name = *session.first_name().as_bytes();
+                        let idle = session.tick(now_ms);
+                        drop(idle.map_err(|error| PreprocessingError::Protocol(error.into(), name))?);
                     }
-                    self.bind_to_transcript(task).await.map_err(PreprocessingError::Refused)?;
-                    task.session.handle(input, now_ms)
                 }
-                None => task.session.tick(now_ms),
-            };
-            let step = match step {
-                Ok(step) => step,
-                Err(Error::Rejected(rejection)) => {
-                    tracing::debug!(%rejection, "a message of a run was dropped");
-                    continue;
-                }
-                Err(error) => return Err(PreprocessingError::Protocol(error)),
-            };
-            if let Some(entry) = self.persist_and_send(task, step).await? {
-                return Ok(entry);
             }
         }
+        Ok(())
     }
 
-    /// Binds the run's next step to all messages received so far, because a clone may receive
+    /// Starts the sessions, and sends their first round once their ids are durable.
+    ///
+    /// Every id gets its own row. With one row for the run, a peer could repeat one of its sessions
+    /// as a run for a single entry.
+    async fn start_sessions(
+        &self,
+        task: &mut PreprocessingTask,
+        setups: Vec<Setup>,
+    ) -> Result<(), PreprocessingError> {
+        let (mut rows, mut waiting) = (Vec::new(), Vec::new());
+        for (number, setup) in (0..).zip(setups) {
+            let pool = *setup.pool_id.as_bytes();
+            let (now_ms, mut rng) = {
+                let mut state = self.state.lock();
+                let now_ms = state.read_clocks().map_err(Refusal::from)?.boot_ms;
+                let set = task.run.signers.to_be_bytes();
+                (now_ms, state.clones.randomness(&[b"run", &pool, &set])?)
+            };
+            let identity = Arc::clone(&self.local.identity);
+            let start = if task.run.count == 1 {
+                Preprocessing::start
+            } else {
+                Preprocessing::start_batched
+            };
+            let started = start(setup, identity, &mut rng, now_ms, TIMEOUT_MS);
+            drop(rng);
+            let (session, step) = started.map_err(Refusal::internal)?;
+            let Ready::AfterWrite(write, held) = step.split() else {
+                return Err(Refusal::internal("a session started without its id").into());
+            };
+            let (table, key) = (Table::Replay, write.bytes().to_vec());
+            // The commit decides; this only spares a repeated run the cost of its other sessions.
+            let is_first_of_many = number == 0 && task.run.count > 1;
+            if is_first_of_many && matches!(self.state.store().lookup(table, &key), Ok(Some(_))) {
+                return Err(Refusal::stale("the run was started before").into());
+            }
+            rows.push(Change::Append { table, key, body: pool.to_vec() });
+            waiting.push((number, write, held));
+            task.sessions.insert(number, session);
+        }
+        self.state.commit_now(rows).await?;
+        let mut send = Vec::new();
+        for (number, write, held) in waiting {
+            let effects = held.release(write.stored()).map_err(Refusal::internal)?;
+            send.extend(effects.send.into_iter().map(|outbound| (number, outbound)));
+        }
+        sign_drafts(&self.local.identity, send.iter_mut().map(|(_, outbound)| &mut outbound.bytes));
+        self.send_messages(task, send)
+    }
+
+    /// Handles a peer's message, or drops it if it is unusable.
+    async fn receive(
+        &self,
+        task: &mut PreprocessingTask,
+        RunInput { from, number, envelope }: RunInput,
+    ) -> Result<(), PreprocessingError> {
+        let opened = Envelope::open_owned(&self.local.roster, envelope);
+        let (Ok(envelope), Some(session)) = (opened, task.sessions.get(&number)) else {
+            return Ok(());
+        };
+        // An authentic message of another session, or for another node, must not replace the one
+        // being checked.
+        let (place, name) = (*envelope.header(), session.first_name());
+        let to = match place.kind {
+            Message::EcdsaExtend => Some(To::One(self.local.node)),
+            Message::EcdsaCommit => Some(To::Everyone),
+            _ => None,
+        };
+        let of_session = place.session == name && place.round == 1;
+        if place.from != from || to.is_some_and(|to| !of_session || place.to != to) {
+            return Ok(());
+        }
+        task.heard.update(envelope.digest());
+        match place.kind {
+            Message::EcdsaCommit => {
+                task.commits.entry((from, number)).or_insert_with(|| envelope.as_bytes().to_vec());
+            }
+            Message::EcdsaExtend if !task.checked.contains(&from) => {
+                // The sender sends both in order; without the first, the check could not be
+                // repeated.
+                let (Some(commit), Some(pair)) =
+                    (task.commits.get(&(from, number)), task.pairs.get(&from))
+                else {
+                    return Ok(());
+                };
+                let check = PendingCheck {
+                    session: *name.as_bytes(),
+                    peer: from,
+                    pair: *pair.as_bytes(),
+                    signers: task.signers.clone(),
+                    commit: commit.clone(),
+                    extend: envelope.as_bytes().to_vec(),
+                };
+                let unchecked = task.unchecked.entry(from).or_default();
+                unchecked.entry(number).or_insert((envelope, check));
+                if unchecked.len() == usize::from(task.run.count) {
+                    self.check_extensions(task, from).await?;
+                }
+                return Ok(());
+            }
+            _ => {}
+        }
+        self.advance(task, number, from, envelope).await
+    }
+
+    /// Stores the inputs of all checks of a peer before the first runs, so that a crash during a
+    /// check cannot evade poisoning. Then passes the messages to their sessions.
+    async fn check_extensions(
+        &self,
+        task: &mut PreprocessingTask,
+        peer: NodeId,
+    ) -> Result<(), PreprocessingError> {
+        let index = self.local.roster.index(&peer).ok_or(PreprocessingError::PairsChanged)?;
+        let unchecked = task.unchecked.remove(&peer).unwrap_or_default();
+        let (mut labels, mut records) = (Vec::new(), Vec::new());
+        for (envelope, check) in unchecked.values() {
+            let label = check_label(envelope.header().session, index);
+            let record = self.vault.seal(&label, &check.encode());
+            let record = record.map_err(|error| Refusal::from(StoreError::from(error)))?;
+            records.push(Change::Seal { label, record });
+            labels.push(label);
+        }
+        self.state.commit_now(records).await?;
+        task.checks.extend(labels);
+        task.checked.insert(peer);
+        for (number, (envelope, _)) in unchecked {
+            self.advance(task, number, peer, envelope).await?;
+        }
+        Ok(())
+    }
+
+    /// Passes a message to its session, and sends the session's answer.
+    async fn advance(
+        &self,
+        task: &mut PreprocessingTask,
+        number: u8,
+        from: NodeId,
+        envelope: Envelope,
+    ) -> Result<(), PreprocessingError> {
+        self.bind_to_transcript(task, number).await?;
+        let now_ms = self.time.boot_ms()?;
+        let Some(session) = task.sessions.get_mut(&number) else {
+            return Ok(());
+        };
+        let effects = match session.handle_opened(from, envelope, now_ms).map(Step::split) {
+            Ok(Ready::Now(effects)) => effects,
+            Ok(Ready::AfterWrite(..)) => {
+                return Err(Refusal::internal("a session asked for a second write").into());
+            }
+            Err(Error::Rejected(rejection)) => {
+                tracing::debug!(%rejection, "a message of a run was dropped");
+                return Ok(());
+            }
+            Err(error) => {
+                return Err(PreprocessingError::Protocol(
+                    error.into(),
+                    *session.first_name().as_bytes(),
+                ));
+            }
+        };
+        if let Some(entry) = effects.output {
+            task.sessions.remove(&number);
+            task.entries.push(entry);
+        }
+        self.send_messages(task, effects.send.into_iter().map(|it| (number, it)).collect())
+    }
+
+    /// Binds a session's next step to all messages received so far, because a clone may receive
     /// different ones.
-    async fn bind_to_transcript(&self, task: &mut PreprocessingTask) -> Result<(), Refusal> {
+    async fn bind_to_transcript(
+        &self,
+        task: &mut PreprocessingTask,
+        number: u8,
+    ) -> Result<(), Refusal> {
         let heard = task.heard.clone().finalize();
-        let about = [b"heard".as_slice(), &task.pool, &heard];
+        let about = [b"heard".as_slice(), &task.run.id, &[number], &heard];
         let (mut rng, confirmation) = {
             let mut state = self.state.lock();
             state.read_clocks()?;
@@ -212,7 +386,9 @@ impl Preprocessor {
                 state.clones.request_confirmation_if_required(&about)?,
             )
         };
-        task.session.redraw(&mut rng);
+        if let Some(session) = task.sessions.get_mut(&number) {
+            session.redraw(&mut rng);
+        }
         self.state.await_confirmation(confirmation).await?;
         if task.inbox.is_closed() {
             return Err(Refusal::stale("the run was dropped meanwhile"));
@@ -220,116 +396,30 @@ impl Preprocessor {
         Ok(())
     }
 
-    /// Stores the input of a check before it runs, so that a crash during the check cannot evade
-    /// poisoning. Returns false for an unusable message.
-    async fn write_check(
-        &self,
-        task: &mut PreprocessingTask,
-        input: &Inbound,
-    ) -> Result<bool, PreprocessingError> {
-        let roster = &self.local.roster;
-        let Ok(envelope) = Envelope::open(roster, &input.bytes) else {
-            return Ok(false);
-        };
-        // An authentic message of another session, or for another node, must not replace the one
-        // being checked.
-        let place = envelope.header();
-        let to = match place.kind {
-            Message::EcdsaExtend => Some(To::One(self.local.node)),
-            Message::EcdsaCommit => Some(To::Everyone),
-            _ => None,
-        };
-        let of_run = place.session == task.session.first_name() && place.round == 1;
-        if place.from != input.from || to.is_some_and(|to| !of_run || place.to != to) {
-            return Ok(false);
-        }
-        task.heard.update(envelope.digest());
-        match envelope.header().kind {
-            Message::EcdsaCommit => {
-                task.commits.entry(input.from).or_insert_with(|| input.bytes.clone());
-                Ok(true)
-            }
-            Message::EcdsaExtend => {
-                let (Some(commit), Some(index), Some(pair)) = (
-                    task.commits.get(&input.from),
-                    roster.index(&input.from),
-                    task.pairs.get(&input.from),
-                ) else {
-                    // The sender sends both in order; without the first, the check could not be
-                    // repeated.
-                    return Ok(false);
-                };
-                let label = check_label(task.session.first_name(), index);
-                if task.checks.contains(&label) {
-                    return Ok(true);
-                }
-                let check = PendingCheck {
-                    session: *task.session.first_name().as_bytes(),
-                    peer: input.from,
-                    pair: *pair.as_bytes(),
-                    signers: task.signers.clone(),
-                    commit: commit.clone(),
-                    extend: input.bytes.clone(),
-                };
-                let record = self.vault.seal(&label, &check.encode());
-                let record = record
-                    .map_err(|error| PreprocessingError::Refused(StoreError::from(error).into()))?;
-                self.state
-                    .commit_now(vec![Change::Seal { label, record }])
-                    .await
-                    .map_err(PreprocessingError::Refused)?;
-                task.checks.push(label);
-                Ok(true)
-            }
-            _ => Ok(true),
-        }
-    }
-
-    async fn persist_and_send(
-        &self,
-        task: &PreprocessingTask,
-        step: Step<PoolEntry>,
-    ) -> Result<Option<PoolEntry>, PreprocessingError> {
-        let effects = match step.split() {
-            Ready::Now(effects) => effects,
-            Ready::AfterWrite(write, held) => {
-                let append = Change::Append {
-                    table: Table::Replay,
-                    key: write.bytes().to_vec(),
-                    body: task.pool.to_vec(),
-                };
-                self.state.commit_now(vec![append]).await.map_err(PreprocessingError::Refused)?;
-                held.release(write.stored()).map_err(PreprocessingError::Protocol)?
-            }
-        };
-        let Effects { send, output } = effects;
-        self.send_messages(task, send)?;
-        Ok(output)
-    }
-
     /// Rechecks the pairs and sends while holding their guard.
     fn send_messages(
         &self,
         task: &PreprocessingTask,
-        send: Vec<Outbound>,
+        send: Vec<(u8, Outbound)>,
     ) -> Result<(), PreprocessingError> {
+        let mut by_peer: BTreeMap<NodeId, Vec<Vec<u8>>> = BTreeMap::new();
+        for (number, outbound) in send {
+            if let Recipient::One(to) = outbound.to {
+                by_peer.entry(to).or_default().push(task.run.encode(number, &outbound.bytes));
+            }
+        }
         let guard = self.pairs.read();
         if !guard.are_live(&task.pairs) {
             return Err(PreprocessingError::PairsChanged);
         }
-        let signers = signer_mask(&self.local.roster, &task.signers);
-        for outbound in send {
-            let Recipient::One(to) = outbound.to else {
-                continue;
-            };
-            let message = RunMessage { pool: task.pool, signers, envelope: outbound.bytes.clone() };
+        for (to, messages) in by_peer {
             {
                 let mut pools = self.pools.lock();
-                if task.inbox.is_closed() || !pools.note_sent(&task.pool, outbound) {
+                if task.inbox.is_closed() || !pools.note_sent(&task.run.id, to, &messages) {
                     return Err(PreprocessingError::PairsChanged);
                 }
             }
-            self.peers.send_to_peer(&to, &message.encode());
+            self.peers.send_batch(&to, &messages);
         }
         drop(guard);
         Ok(())

@@ -224,21 +224,11 @@ impl Requests {
         since_ms == 0 || told_ms >= governance.key_retention_ms(now) || has_copied()
     }
 
-    /// Returns the nodes that are known to have recorded the idempotency key of a request, and the
-    /// bindings of an attempt. Signers count, because each records them before it releases a share.
-    pub(crate) fn acknowledging_nodes(
-        &self,
-        governance: &Governance,
-        limits: &LimitState,
-        now: Now,
-        digest: &[u8; 32],
-        receipts: &[Bytes],
-        signers: &[NodeId],
-    ) -> BTreeSet<u16> {
+    /// Returns the nodes that have signed one of these receipts for a request.
+    pub(crate) fn receipt_signers(&self, digest: &[u8; 32], receipts: &[Bytes]) -> BTreeSet<u16> {
         let local = &self.local;
-        let number = |node: &NodeId| local.roster.index(node).map(|index| index.get());
         let cluster = local.cluster.cluster_id.as_str();
-        let noted = receipts.iter().filter_map(|bytes| {
+        let signers = receipts.iter().filter_map(|bytes| {
             let receipt = Receipt::decode(bytes).filter(|receipt| receipt.intent == *digest)?;
             let member = local.roster.get(&NodeId::from_bytes(receipt.node_id))?;
             let signed =
@@ -246,7 +236,23 @@ impl Requests {
             let is_signed = member.identity.verify(&signed, &receipt.signature);
             is_signed.then(|| member.index.get())
         });
-        let mut known: BTreeSet<u16> = noted.chain(signers.iter().filter_map(number)).collect();
+        signers.collect()
+    }
+
+    /// Returns the nodes that are known to have recorded the idempotency key of a request, and the
+    /// bindings of an attempt. Signers count, because each records them before it releases a share.
+    pub(crate) fn acknowledging_nodes(
+        &self,
+        governance: &Governance,
+        limits: &LimitState,
+        now: Now,
+        receipt_signers: &BTreeSet<u16>,
+        signers: &[NodeId],
+    ) -> BTreeSet<u16> {
+        let local = &self.local;
+        let number = |node: &NodeId| local.roster.index(node).map(|index| index.get());
+        let mut known = receipt_signers.clone();
+        known.extend(signers.iter().filter_map(number));
         if !self.knows_all_keys(governance, limits, now) {
             known.remove(&local.index.get());
         }

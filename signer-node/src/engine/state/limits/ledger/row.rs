@@ -169,6 +169,36 @@ fn numbered(kind: u8, intent: &[u8; 32], number: u32) -> Vec<u8> {
 }
 
 impl Reservation {
+    /// Returns one row for each package, or one row if there is none. They must be committed
+    /// together, in this order.
+    ///
+    /// The ledger takes a request's conflict keys from its first row and its amounts from the last.
+    /// The rows between omit both, or a transaction's rows would grow with the square of its inputs.
+    pub(crate) fn into_rows(self, packages: &[[u8; 32]]) -> Vec<LedgerRow> {
+        let Some((last, others)) = packages.split_last() else {
+            return vec![LedgerRow::Booked(self)];
+        };
+        let brief = |package: &[u8; 32]| Self {
+            package: Some(*package),
+            conflicts: Vec::new(),
+            debits: Vec::new(),
+            parts: BTreeMap::new(),
+            vouched: None,
+            ..self
+        };
+        let mut rows: Vec<Self> = others.iter().map(brief).collect();
+        if let Some(first) = rows.first_mut() {
+            *first = Self { package: first.package, ..self.clone() };
+        }
+        let first_number = self.number;
+        rows.push(Self { package: Some(*last), ..self });
+        let numbered = (0..).zip(rows).map(|(offset, row): (u32, Self)| Self {
+            number: first_number.saturating_add(offset),
+            ..row
+        });
+        numbered.map(LedgerRow::Booked).collect()
+    }
+
     /// Returns the reservation as it counts towards limits.
     pub(crate) fn booking(&self) -> Booking {
         let shares = match self.threshold {

@@ -1,0 +1,236 @@
+//! The steps that both signature schemes take for the shares of one request: one evaluation, one
+//! debit, and the wait until its rows and audit entries are durable.
+//!
+//! Each call keeps its own result. A refusal of the request is the result of all its calls.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use quorate_core::id::NodeId;
+use quorate_policy::evaluate::Approved;
+use quorate_policy::intent::SignedIntent;
+use quorate_service::record::Promise;
+use tonic::codegen::Bytes;
+
+use crate::engine::active_share::ActiveShare;
+use crate::engine::audit::AuditLog;
+use crate::engine::audit::shares::ShareLabel;
+use crate::engine::clone_detection::confirmations::PendingConfirmation;
+use crate::engine::shared::{LockedState, SharedState};
+use crate::engine::state::authorize::{Authorization, SigningEvidence};
+use crate::failure::Refusal;
+use crate::store::{Change, Pending, Receipt};
+
+/// A request as a coordinator presents it to a signer.
+pub(super) struct PresentedRequest<'a> {
+    /// The event of its shares' audit entries.
+    pub(super) scheme: &'static str,
+    pub(super) signed: SignedIntent,
+    pub(super) evidence: SigningEvidence<'a>,
+    pub(super) vouchers: &'a [Bytes],
+    /// Whether the store has space, checked once for the batch.
+    pub(super) space: &'a Result<(), Refusal>,
+}
+
+/// A request that the policy has approved, while the state is still locked.
+pub(super) struct AuthorizedRequest<'a> {
+    pub(super) state: &'a mut LockedState,
+    pub(super) key: &'a Arc<ActiveShare>,
+    authorization: &'a Authorization,
+    space: &'a Result<(), Refusal>,
+    /// The nodes whose receipts came with the request, verified once for all its calls.
+    receipt_signers: BTreeSet<u16>,
+    /// The signer sets that have passed [`Self::check_signers`].
+    checked: Vec<Vec<NodeId>>,
+}
+
+impl<'a> AuthorizedRequest<'a> {
+    pub(super) fn approved(&self) -> &'a Approved {
+        &self.authorization.approved
+    }
+
+    /// Makes the last checks before a nonce is spent on a share with these signers.
+    pub(super) fn check_signers(&mut self, signers: &[NodeId]) -> Result<(), Refusal> {
+        if !self.checked.iter().any(|checked| checked == signers) {
+            let receipts = &self.receipt_signers;
+            self.state.check_acknowledged(self.authorization, receipts, signers.iter().copied())?;
+            self.checked.push(signers.to_vec());
+        }
+        self.space.clone()
+    }
+}
+
+/// A nonce that has been spent on one share.
+pub(super) struct SpentNonce<T> {
+    /// The scheme's state, from which the share is released.
+    pub(super) secret: T,
+    /// The share's id in the ledger.
+    pub(super) digest: [u8; 32],
+    /// The name of its pool entry, and the row that marks the entry as spent.
+    pub(super) burn: Option<([u8; 32], Change)>,
+    pub(super) label: ShareLabel,
+}
+
+/// The conditions under which a request's shares were authorised.
+#[derive(Clone)]
+pub(super) struct Verdict {
+    pub(super) approved: Arc<Approved>,
+    pub(super) key: Arc<ActiveShare>,
+    /// The nonce reset count when the nonces were spent.
+    pub(super) losses: u64,
+}
+
+impl Verdict {
+    /// Checks that the verdict still holds. Nothing may be awaited between this and the release.
+    pub(super) fn recheck(&self, state: &mut LockedState) -> Result<(), Refusal> {
+        state.still_allowed(&self.approved, &self.key, self.losses)?;
+        if state.requests.intents().withdrawn(self.approved.digest()) {
+            return Err(Refusal::denied("the request was withdrawn"));
+        }
+        Ok(())
+    }
+}
+
+/// A share whose audit entry and confirmation are outstanding.
+struct PendingShare<T> {
+    secret: T,
+    entry: Promise,
+    confirmation: PendingConfirmation,
+}
+
+/// The shares of a request whose rows are queued at the store.
+pub(super) struct PendingShares<T> {
+    /// `None` if every call was refused.
+    debit: Option<(Verdict, Pending)>,
+    /// The pool entries that count as spent in memory until their rows are durable.
+    entries: Vec<[u8; 32]>,
+    calls: Vec<Result<PendingShare<T>, Refusal>>,
+}
+
+/// The shares of a request after the wait for the disk.
+pub(super) struct DurableShares<T> {
+    /// `None` if every call was refused.
+    debit: Option<(Verdict, Receipt)>,
+    calls: Vec<Result<T, Refusal>>,
+}
+
+impl<T> PendingShares<T> {
+    /// Refuses all calls of a request.
+    pub(super) fn refused(calls: usize, refusal: &Refusal) -> Self {
+        Self::without_debit((0..calls).map(|_| refusal.clone()))
+    }
+
+    fn without_debit(refusals: impl Iterator<Item = Refusal>) -> Self {
+        Self { debit: None, entries: Vec::new(), calls: refusals.map(Err).collect() }
+    }
+
+    /// Evaluates a request, lets `spend` take a nonce for each call, and debits the request if any
+    /// call got one. The rows are only queued: the caller flushes the store.
+    pub(super) fn decide<C>(
+        shared: &SharedState,
+        audit: &AuditLog,
+        request: &PresentedRequest<'_>,
+        calls: Vec<Result<C, Refusal>>,
+        mut spend: impl FnMut(&mut AuthorizedRequest<'_>, C) -> Result<SpentNonce<T>, Refusal>,
+    ) -> Self {
+        let mut state = shared.lock();
+        let (key, authorization) =
+            match state.authorize_signer(&request.signed, &request.evidence, request.vouchers) {
+                Ok(authorized) => authorized,
+                Err(refusal) => {
+                    let refuse = |call: Result<C, _>| call.err().unwrap_or_else(|| refusal.clone());
+                    return Self::without_debit(calls.into_iter().map(refuse));
+                }
+            };
+        let losses = state.clones.losses();
+        let digest = authorization.approved.digest();
+        let mut authorized = AuthorizedRequest {
+            receipt_signers: state.requests.receipt_signers(digest, request.evidence.receipts),
+            state: &mut state,
+            key: &key,
+            authorization: &authorization,
+            space: request.space,
+            checked: Vec::new(),
+        };
+        let spend_one = |call: Result<C, Refusal>| {
+            let spent = spend(&mut authorized, call?)?;
+            let confirmation = authorized.state.clones.request_confirmation(&[&spent.digest])?;
+            Ok((spent, confirmation))
+        };
+        let mut spent: Vec<Result<_, Refusal>> = calls.into_iter().map(spend_one).collect();
+        let digests: Vec<[u8; 32]> = spent.iter().flatten().map(|(it, _)| it.digest).collect();
+        if digests.is_empty() {
+            return Self::without_debit(spent.into_iter().filter_map(Result::err));
+        }
+        let (names, burns) =
+            spent.iter_mut().flatten().filter_map(|(it, _)| it.burn.take()).unzip();
+        let audit_context = authorization.audit_context;
+        let (approved, effects) = state.reserve(authorization, &digests, None, burns);
+        let pending = shared.queue(&state, effects);
+        drop(state);
+        let labels: Vec<&ShareLabel> = spent.iter().flatten().map(|(it, _)| &it.label).collect();
+        let entries =
+            audit.attest_shares(request.scheme, (&approved, audit_context), labels.into_iter());
+        let mut entries = entries.into_iter();
+        let calls = spent.into_iter().map(|call| {
+            let (SpentNonce { secret, .. }, confirmation) = call?;
+            let entry = entries.next().ok_or_else(|| Refusal::internal("no audit entry"))?;
+            Ok(PendingShare { secret, entry, confirmation })
+        });
+        let verdict = Verdict { approved: approved.into(), key, losses };
+        Self { debit: Some((verdict, pending)), entries: names, calls: calls.collect() }
+    }
+
+    /// Waits for the store, the audit log and the peers' confirmations.
+    pub(super) async fn settle(self, shared: &SharedState) -> DurableShares<T> {
+        let stored = async {
+            let (verdict, pending) = self.debit?;
+            Some(pending.durable().await.map(|receipt| (verdict, receipt)).map_err(Refusal::from))
+        };
+        let calls = self.calls.into_iter().map(|call| async {
+            let PendingShare { secret, entry, confirmation } = call?;
+            AuditLog::wait_until_durable(entry).await?;
+            shared.await_confirmation(confirmation).await?;
+            Ok(secret)
+        });
+        let (stored, calls) = tokio::join!(stored, futures_util::future::join_all(calls));
+        if matches!(stored, Some(Ok(_))) && !self.entries.is_empty() {
+            let mut state = shared.lock();
+            for name in &self.entries {
+                state.spent.remove(name);
+            }
+        }
+        match stored.transpose() {
+            Ok(debit) => DurableShares { debit, calls },
+            Err(refusal) => DurableShares::refused(calls, &refusal),
+        }
+    }
+}
+
+impl<T> DurableShares<T> {
+    fn refused(calls: Vec<Result<T, Refusal>>, refusal: &Refusal) -> Self {
+        let calls = calls.into_iter().map(|call| call.and(Err(refusal.clone())));
+        Self { debit: None, calls: calls.collect() }
+    }
+
+    /// Returns the number of shares whose rows are durable.
+    pub(super) fn count(&self) -> usize {
+        self.calls.iter().flatten().count()
+    }
+
+    /// Passes each durable share to `compute`. Its result may leave only after
+    /// [`Verdict::recheck`].
+    pub(super) fn compute<A>(
+        self,
+        mut compute: impl FnMut(&Verdict, &Receipt, T) -> Result<A, Refusal>,
+    ) -> Vec<Result<(A, Verdict), Refusal>> {
+        let compute_one = |call: Result<T, Refusal>| {
+            let secret = call?;
+            let debit = self.debit.as_ref();
+            let (verdict, receipt) =
+                debit.ok_or_else(|| Refusal::internal("a share has no debit"))?;
+            Ok((compute(verdict, receipt, secret)?, verdict.clone()))
+        };
+        self.calls.into_iter().map(compute_one).collect()
+    }
+}
