@@ -96,8 +96,9 @@ check_python() {
   uv build --quiet --no-build-isolation
   uv pip install --quiet dist/*.whl
   mypy --cache-dir /dev/null src tests "$example" "$exchange"
-  # The SBOM scripts, the differential tests and the chain models share these tools.
-  for script in "$root"/{deploy,.ci}/sbom.py "$root"/.ci/{evm_differential,solana_differential,json_server,solana_rpc,tron_api}.py; do
+  # The SBOM scripts, the benchmarks, the differential tests and the chain models share these tools.
+  for script in "$root"/{deploy,.ci}/sbom.py "$root"/benches/*.py \
+    "$root"/.ci/{evm_differential,solana_differential,json_server,solana_rpc,tron_api}.py; do
     ruff check --isolated --no-cache "$script"
     mypy --config-file '' --cache-dir /dev/null --strict --ignore-missing-imports "$script"
   done

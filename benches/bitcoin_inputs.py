@@ -1,0 +1,183 @@
+#!/usr/bin/env python3
+"""Measures the processor time of all services for one Bitcoin payment with many inputs.
+
+Each build runs a trial cluster, and the builds take turns. The time includes refilling
+the pools. Prints a Markdown table of medians. Requires Linux.
+"""
+
+import argparse
+import hashlib
+import json
+import os
+import socket
+import statistics
+import struct
+import subprocess
+import sys
+import tempfile
+import time
+from collections import defaultdict
+from contextlib import ExitStack
+from itertools import product
+from pathlib import Path
+from typing import Any
+
+SCHEMES = {"bip340": "P2TR", "ecdsa": "P2WPKH"}
+CHAIN = "bitcoin:mainnet"
+# The first example of BIP 173, and its alphabet.
+RECIPIENT = "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4"
+BECH32 = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
+INPUT_VALUE, FEE_PER_INPUT = 100_000, 500
+
+WALLET = """
+[[wallet]]
+id = "{name}"
+key_id = "{key}"
+chain = "{chain}"
+kinds = ["transfer"]
+max_fee = "10000000"
+
+[[rule]]
+id = "{name}"
+effect = "allow"
+match = {{ wallet = "{name}", to = "allowlist", initiator = ["backend"] }}
+"""
+ADDRESS = f"""
+[[address]]
+label = "recipient"
+chain = "{CHAIN}"
+to = "{RECIPIENT}"
+assets = ["native"]
+added = "2020-01-01T00:00:00Z"
+usable_after = "2020-02-01T00:00:00Z"
+"""
+
+
+def compact_size(number: int) -> bytes:
+    return bytes([number]) if number < 0xFD else struct.pack("<BH", 0xFD, number)
+
+
+def sized(data: bytes) -> bytes:
+    return compact_size(len(data)) + data
+
+
+def output(value: int, address: str) -> bytes:
+    """Encodes a transaction output that pays a segregated witness address."""
+    version, *groups = (BECH32.index(letter) for letter in address[3:-6])
+    bits = "".join(f"{group:05b}" for group in groups)
+    program = bytes(int(bits[at : at + 8], 2) for at in range(0, len(bits) - 7, 8))
+    script = bytes([0x50 + version if version else 0]) + sized(program)
+    return struct.pack("<Q", value) + sized(script)
+
+
+def transaction(spent: list[bytes], paid: bytes) -> bytes:
+    """Encodes a transaction that spends the first output of each of these transactions."""
+    inputs = b"".join(txid + struct.pack("<IBI", 0, 0, 0xFFFFFFFD) for txid in spent)
+    return struct.pack("<I", 2) + compact_size(len(spent)) + inputs + b"\1" + paid + bytes(4)
+
+
+def psbt(address: str, count: int, is_taproot: bool) -> bytes:
+    """Encodes a PSBT (BIP 174) that spends `count` invented outputs of an address."""
+    owned = output(INPUT_VALUE, address)
+    previous = [transaction([os.urandom(32)], owned) for _ in range(count)]
+    txids = [hashlib.sha256(hashlib.sha256(it).digest()).digest() for it in previous]
+    unsigned = transaction(txids, output(count * (INPUT_VALUE - FEE_PER_INPUT), RECIPIENT))
+    maps = [sized(b"\0") + sized(unsigned)]
+    for whole in previous:
+        non_witness = b"" if is_taproot else sized(b"\0") + sized(whole)
+        maps.append(non_witness + sized(b"\1") + sized(owned))
+    return b"psbt\xff" + b"".join(entries + b"\0" for entries in [*maps, b""])
+
+
+class TrialCluster:
+    """Three nodes and a coordinator, with one Bitcoin wallet for each scheme."""
+
+    def __init__(self, program: str, cleanup: ExitStack) -> None:
+        self.program = str(Path(program).resolve())
+        self.folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
+        with socket.create_server(("127.0.0.1", 0)) as free:
+            listen = f"127.0.0.1:{free.getsockname()[1]}"
+        self.run(f"cluster init --dir . --nodes 3 --threshold 2 --listen {listen}")
+        self.services = []
+        for name in ["coordinator", "node-1", "node-2", "node-3"]:
+            kind = name.split("-")[0]
+            command = [self.program, kind, "run", "--config", f"{name}/{kind}.toml"]
+            service = subprocess.Popen(command, cwd=self.folder, stderr=subprocess.DEVNULL)
+            cleanup.enter_context(service)
+            cleanup.callback(service.kill)
+            self.services.append(service)
+        time.sleep(3)
+        self.addresses = self.create_wallets()
+
+    def run(self, arguments: str) -> Any:
+        command = [self.program, *arguments.split(), "--json", "--quiet"]
+        run = subprocess.run(command, cwd=self.folder, capture_output=True, text=True, check=False)
+        if run.returncode != 0:
+            sys.exit(f"{' '.join(command)} failed:\n{run.stdout}{run.stderr}")
+        return json.loads(run.stdout)
+
+    def create_wallets(self) -> dict[str, str]:
+        addresses = {}
+        with (self.folder / "policy.toml").open("a") as policy:
+            policy.write(ADDRESS)
+            for scheme in SCHEMES:
+                key = self.run(f"key create {scheme} --scheme {scheme}")["key_id"]
+                policy.write(WALLET.format(name=scheme, key=key, chain=CHAIN))
+                derived = self.run(f"key address {scheme} --chain {CHAIN}")
+                addresses[scheme] = derived["addresses"][0]["address"]
+        for person in ["alice", "bob"]:
+            signer = f"--person {person} --credential key --key people/{person}.key"
+            self.run(f"policy sign policy.toml {signer} --out {person} --yes")
+        self.run("policy activate policy.toml --statement alice --statement bob")
+        return addresses
+
+    def seconds_when_idle(self) -> float:
+        """Waits until the services are idle, and returns their processor time so far."""
+        before = -1.0
+        while True:
+            stats = (Path(f"/proc/{it.pid}/stat").read_text() for it in self.services)
+            fields = (stat.rpartition(")")[2].split() for stat in stats)
+            now = sum(int(it[11]) + int(it[12]) for it in fields) / os.sysconf("SC_CLK_TCK")
+            if now - before < 0.02:
+                return now
+            before = now
+            time.sleep(0.3)
+
+    def pay(self, scheme: str, inputs: int) -> float:
+        """Has a payment signed, and returns the processor time that it took."""
+        payment = psbt(self.addresses[scheme], inputs, is_taproot=scheme == "bip340")
+        (self.folder / "payment.psbt").write_bytes(payment)
+        before = self.seconds_when_idle()
+        self.run(
+            f"request submit --wallet {scheme} --tx payment.psbt --wait 120 "
+            f"--idempotency-key {os.urandom(8).hex()} "
+            "--initiator backend --initiator-key client/initiator.key"
+        )
+        return self.seconds_when_idle() - before
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("builds", nargs="+", metavar="NAME=PROGRAM")
+    parser.add_argument("--inputs", type=int, nargs="+", default=[100, 400])
+    parser.add_argument("--runs", type=int, default=5)
+    options = parser.parse_args()
+    if not all("=" in build for build in options.builds):
+        parser.error("name each build, such as new=target/release/quorate")
+    samples: dict[tuple[str, int, str], list[float]] = defaultdict(list)
+    with ExitStack() as cleanup:
+        builds = (build.split("=", 1) for build in options.builds)
+        clusters = {name: TrialCluster(program, cleanup) for name, program in builds}
+        # Equal payments follow each other, because each may use entries that the last has left.
+        for scheme, inputs, run in product(SCHEMES, options.inputs, range(options.runs)):
+            for name, cluster in clusters.items():
+                took = cluster.pay(scheme, inputs)
+                print(f"run {run + 1}: {inputs} {scheme} {name}: {took:.2f} s", file=sys.stderr)
+                samples[SCHEMES[scheme], inputs, name].append(took)
+    print("| type | inputs | build | processor time |\n|---|---|---|---|")
+    for (kind, inputs, name), taken in samples.items():
+        print(f"| {kind} | {inputs} | {name} | {statistics.median(taken):.2f} s |")
+
+
+if __name__ == "__main__":
+    main()
