@@ -5,6 +5,7 @@
 //! runs until the pool has its configured size. The others join while their own pool has capacity.
 //! Coordinators learn the ids of all entries, and request one of them from all signers of its set.
 
+mod run_size;
 pub(crate) mod signers;
 pub(crate) mod table;
 pub(crate) mod wire;

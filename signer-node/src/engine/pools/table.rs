@@ -11,6 +11,7 @@ use quorate_policy::evaluate::Approved;
 use quorate_proto::v1::{PoolEntries, PoolState};
 use tokio::sync::{Notify, mpsc};
 
+use super::run_size::{bulk_size, run_size};
 use super::signers::{Committee, is_quorum, leader, leads};
 use super::wire::{Greeting, MAX_BULK, RunHeader, RunMessage, signers_of_mask};
 use crate::engine::active_share::ActiveShare;
@@ -21,9 +22,6 @@ const OWN_RUNS: usize = 4;
 
 /// Maximum number of those for one set. Concurrent runs share their disk waits.
 const RUNS_PER_SET: usize = 2;
-
-/// The size of runs while few signatures are in flight.
-const LIGHT_BULK: u8 = 4;
 
 /// Maximum number of concurrent runs in total.
 const MAX_RUNS: usize = 64;
@@ -566,21 +564,6 @@ pub(crate) enum Delivery {
     Kept,
 }
 
-/// Returns the size of a full run while this many signatures are in flight. A larger run saves
-/// commits, but delays the signatures that wait for it or share the processor with it.
-fn bulk_size(in_flight: usize, reduction: u8) -> u8 {
-    let in_flight = u8::try_from(in_flight).unwrap_or(u8::MAX);
-    in_flight.max(LIGHT_BULK).min(MAX_BULK.saturating_sub(reduction))
-}
-
-/// Returns the number of entries to make now for a pool that is below its goal. While the pool is
-/// in use and at least half full, it waits until a run of the `largest` size fits.
-fn run_size(size: usize, goal: usize, largest: u8, is_idle: bool) -> Option<u8> {
-    let missing = goal.saturating_sub(size);
-    let count = u8::try_from(missing).unwrap_or(u8::MAX).min(largest);
-    (count == largest || missing >= size || is_idle).then_some(count)
-}
-
 /// Evicts the oldest sixteenth of a full map, so that the search for them is rare.
 fn make_room<T>(held: &mut BTreeMap<SessionId, T>, most: usize, since_ms: impl Fn(&T) -> u64) {
     if held.len() >= most {
@@ -624,31 +607,6 @@ mod tests {
         }
         assert!(pools.runs.len() >= OWN_RUNS);
         assert!(pools.has_room(|set| set.contains(&honest)));
-    }
-
-    #[test]
-    fn a_pool_in_use_is_refilled_in_full_runs_and_never_runs_dry() {
-        let cases = [
-            // Size, goal, largest run, idle, and the expected run.
-            (31, 32, 16, false, None),
-            (17, 32, 16, false, None),
-            (16, 32, 16, false, Some(16)),
-            (0, 300, 16, false, Some(16)),
-            (31, 32, 16, true, Some(1)),
-            (1, 2, 16, false, Some(1)),
-            (0, 5, 16, false, Some(5)),
-            // A signer of an older build.
-            (31, 32, 1, false, Some(1)),
-        ];
-        for (size, goal, largest, is_idle, expected) in cases {
-            assert_eq!(run_size(size, goal, largest, is_idle), expected, "{size} of {goal}");
-        }
-    }
-
-    #[test]
-    fn runs_grow_with_the_load() {
-        assert_eq!([0, 1, 9, 16, 1_000].map(|load| bulk_size(load, 0)), [4, 4, 9, 16, 16]);
-        assert_eq!([0, 1_000].map(|load| bulk_size(load, 15)), [1, 1]);
     }
 
     #[test]
