@@ -94,7 +94,7 @@ fn collect_votes(reshare: &BatchedReshare, script: &mut Script<'_>) {
                 script.change(&mut changed);
                 votes.push(changed);
             }
-            4 => votes.push(reshare.round(batch::KINDS[script.below(3)])[script.below(4)].clone()),
+            4 => votes.push(reshare.round(batch::RESHARE_ROUNDS[script.below(3)])[script.below(4)].clone()),
             5.. if open(vote).0.from == adversary() => votes.push(lie(vote, script)),
             _ => votes.push(vote.clone()),
         }
@@ -123,14 +123,14 @@ fn accuse(reshare: &BatchedReshare, script: &mut Script<'_>) {
         context.clear();
     }
     let mut messages = Vec::new();
-    for kind in &batch::KINDS[..script.below(3)] {
+    for kind in &batch::RESHARE_ROUNDS[..script.below(3)] {
         for genuine in reshare.round(*kind) {
             let lies = open(&genuine).0.from == adversary() && script.byte() % 2 == 1;
             messages.push(if lies { lie(&genuine, script) } else { genuine });
         }
     }
     for _ in 0..script.below(3) {
-        let kind = batch::KINDS[script.below(3)];
+        let kind = batch::RESHARE_ROUNDS[script.below(3)];
         let author = nodes().node(1 + u16::from(script.byte() % 4));
         let genuine = &reshare.messages[&(kind, author)];
         messages.push(match author == adversary() {

@@ -1,4 +1,4 @@
-//! Batched signatures of reshare messages (specification, 9.1.1).
+//! Batch-signed envelopes (specification, 3.3), and a reshare that uses them (9.1.1).
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -19,8 +19,20 @@ use crate::sharings::{RESHARE_PARAMS, nodes, request, shares, start};
 /// The first byte of a batched envelope.
 const VERSION: u8 = 0x81;
 
+/// The messages of a reshare.
+pub const RESHARE_ROUNDS: [Kind; 3] =
+    [Kind::ReshareRound1, Kind::ReshareRound2, Kind::ReshareRound3];
+
 /// The only messages that may be batched.
-pub const KINDS: [Kind; 3] = [Kind::ReshareRound1, Kind::ReshareRound2, Kind::ReshareRound3];
+pub const KINDS: [Kind; 7] = [
+    Kind::ReshareRound1,
+    Kind::ReshareRound2,
+    Kind::ReshareRound3,
+    Kind::FrostCommitment,
+    Kind::FrostShare,
+    Kind::EcdsaCommit,
+    Kind::EcdsaExtend,
+];
 
 /// The longest path of a seal.
 pub const MAX_DEPTH: usize = 8;
