@@ -35,6 +35,7 @@ use crate::{
 };
 
 pub(crate) mod addresses;
+pub(crate) mod allowances;
 mod audit;
 mod calls;
 mod console;

@@ -1,7 +1,8 @@
 //! The web console: its pages, and the calls behind their buttons.
 //!
 //! The console is not trusted. A session only allows reading and proposing; every action with an
-//! effect is a statement signed by a passkey, which each node verifies itself.
+//! effect is a statement signed by a passkey, which each node verifies itself. A revocation is a
+//! proposal too: the watcher submits it as a request under the policy.
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -91,6 +92,8 @@ pub(crate) fn pages(site: &Site) -> Pages {
         ("payments.csv", page(export::csv)),
         ("payments.json", page(export::json)),
         ("wallets", page(pages::wallets::show)),
+        ("allowances", page(pages::allowances::show)),
+        ("allowances/revoke", call(pages::allowances::revoke)),
         ("addresses", page(pages::addresses::show)),
         ("addresses/add", call(addresses::add)),
         ("addresses/import", call(addresses::import)),

@@ -14,12 +14,13 @@ use quorate_proto::{
     internal::bounded,
     limits,
     v1::{
-        address_book_server::AddressBookServer, audit_server::AuditServer,
-        node_link_server::NodeLinkServer, node_reader_server::NodeReaderServer,
-        node_witness_server::NodeWitnessServer, operator_server::OperatorServer,
-        proposals_server::ProposalsServer, quorate_server::QuorateServer,
-        readiness_server::ReadinessServer, readings_server::ReadingsServer,
-        restrictions_server::RestrictionsServer, transfers_server::TransfersServer,
+        address_book_server::AddressBookServer, allowances_server::AllowancesServer,
+        audit_server::AuditServer, node_link_server::NodeLinkServer,
+        node_reader_server::NodeReaderServer, node_witness_server::NodeWitnessServer,
+        operator_server::OperatorServer, proposals_server::ProposalsServer,
+        quorate_server::QuorateServer, readiness_server::ReadinessServer,
+        readings_server::ReadingsServer, restrictions_server::RestrictionsServer,
+        transfers_server::TransfersServer,
     },
 };
 use tokio::{net::TcpListener, sync::oneshot};
@@ -146,6 +147,10 @@ async fn serve(
         .add_service(
             NodeWitnessServer::new(engine.audit.witnesses())
                 .max_decoding_message_size(quorate_service::record::MESSAGE_BYTES),
+        )
+        .add_service(
+            AllowancesServer::new(api.clone())
+                .max_decoding_message_size(crate::api::allowances::MAX_REPORT),
         )
         .add_service(ReadinessServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
         .add_service(ReadingsServer::new(api.clone()).max_decoding_message_size(limits::SMALL))

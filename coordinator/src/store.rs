@@ -23,6 +23,7 @@ use quorate_proto::v1;
 
 use crate::state::{Event, State};
 
+pub(crate) mod allowances;
 pub mod bookings;
 pub mod lists;
 pub mod postgres;

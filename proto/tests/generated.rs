@@ -31,6 +31,7 @@ fn generate(into: &Path) -> Result<(), Box<dyn Error>> {
             "quorate/v1/proposals.proto",
             "quorate/v1/addresses.proto",
             "quorate/v1/transfers.proto",
+            "quorate/v1/allowances.proto",
         ])?
         .encode_file_descriptor_set();
     fs::write(into.join("descriptor.bin"), &descriptors)?;
@@ -88,6 +89,7 @@ fn no_type_is_shadowed_by_a_method_name() -> Result<(), Box<dyn Error>> {
         "readings.proto",
         "restrictions.proto",
         "transfers.proto",
+        "allowances.proto",
     ] {
         let text = fs::read_to_string(here("proto/quorate/v1").join(file))?;
         let lines = || text.lines().filter_map(|line| line.trim().strip_prefix("rpc "));

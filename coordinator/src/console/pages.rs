@@ -1,6 +1,7 @@
 //! The pages that need a session. Each module collects the data for its template.
 
 pub(super) mod addresses;
+pub(super) mod allowances;
 pub(super) mod batch;
 mod chart;
 pub(super) mod freeze;

@@ -39,6 +39,7 @@ const MIGRATIONS: &[&str] = &[
     include_str!("sqlite/proposals.sql"),
     include_str!("sqlite/replacements.sql"),
     include_str!("sqlite/transfers.sql"),
+    include_str!("sqlite/allowances.sql"),
 ];
 
 /// Size of the writer's page cache. It holds the inner pages of all indexes of a large store.

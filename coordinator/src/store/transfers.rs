@@ -131,14 +131,18 @@ impl TransferStore {
         (requests, Self(store))
     }
 
+    pub(super) fn runner(&self) -> &super::runner::Runner {
+        self.0.runner()
+    }
+
     /// Records that a new store, or a restored copy, has no attempts from before this time.
     pub(crate) async fn begin_history(&self, now_ms: u64) -> Result<(), StoreError> {
-        self.0.runner().write(move |db| history::begin(db, now_ms)).await
+        self.runner().write(move |db| history::begin(db, now_ms)).await
     }
 
     /// Records that attempts from before this time may be lost.
     pub(crate) async fn restart_history(&self, now_ms: u64) -> Result<(), StoreError> {
-        self.0.runner().write(move |db| history::restart(db, now_ms)).await
+        self.runner().write(move |db| history::restart(db, now_ms)).await
     }
 
     /// Like [`Store::submit`], for a transfer, attempt or retry.
@@ -153,7 +157,7 @@ impl TransferStore {
         judge: Judge,
         now_ms: u64,
     ) -> Result<Decided, StoreError> {
-        let runner = self.0.runner();
+        let runner = self.runner();
         runner
             .write(move |db| requests::submit(db, &new, &amount_text, &judge, Reach::Sign, now_ms))
             .await
@@ -161,7 +165,7 @@ impl TransferStore {
 
     /// Returns a transfer by its id or by the id of one of its retries.
     pub async fn transfer(&self, id: RequestId) -> Result<TransferRecord, StoreError> {
-        self.0.runner().read(move |db| lists::by_id(db, id)).await
+        self.runner().read(move |db| lists::by_id(db, id)).await
     }
 
     /// Returns the transfer that has an idempotency key.
@@ -170,7 +174,7 @@ impl TransferStore {
         initiator: String,
         key: String,
     ) -> Result<TransferRecord, StoreError> {
-        self.0.runner().read(move |db| lists::by_key(db, &initiator, &key)).await
+        self.runner().read(move |db| lists::by_key(db, &initiator, &key)).await
     }
 
     /// Returns the transfers among these requests.
@@ -178,7 +182,7 @@ impl TransferStore {
         &self,
         ids: Vec<RequestId>,
     ) -> Result<Vec<TransferRecord>, StoreError> {
-        self.0.runner().read(move |db| lists::among(db, &ids)).await
+        self.runner().read(move |db| lists::among(db, &ids)).await
     }
 
     /// Returns one page of transfers, newest first.
@@ -188,7 +192,7 @@ impl TransferStore {
         bounds: PageBounds,
         now_ms: u64,
     ) -> Result<TransferPage, StoreError> {
-        self.0.runner().read(move |db| lists::list(db, &filter, bounds, now_ms)).await
+        self.runner().read(move |db| lists::list(db, &filter, bounds, now_ms)).await
     }
 
     /// Returns one page of these wallets' transfers, with the intents of their attempts: those that
@@ -200,22 +204,22 @@ impl TransferStore {
         bounds: PageBounds,
         now_ms: u64,
     ) -> Result<TransferPage, StoreError> {
-        self.0.runner().read(move |db| lists::poll(db, &wallets, since, bounds, now_ms)).await
+        self.runner().read(move |db| lists::poll(db, &wallets, since, bounds, now_ms)).await
     }
 
     /// Returns the current change counter.
     pub(crate) async fn change_counter(&self) -> Result<u64, StoreError> {
-        self.0.runner().read(steps::change_counter).await
+        self.runner().read(steps::change_counter).await
     }
 
     /// Returns the changes after the counter `since`, and the current counter.
     pub(crate) async fn changes(&self, since: u64) -> Result<(Vec<Change>, u64), StoreError> {
-        self.0.runner().read(move |db| lists::changes(db, since)).await
+        self.runner().read(move |db| lists::changes(db, since)).await
     }
 
     /// Counts the open transfers by state.
     pub(crate) async fn open_counts(&self, now_ms: u64) -> Result<Vec<OpenCount>, StoreError> {
-        self.0.runner().read(move |db| lists::open_counts(db, now_ms)).await
+        self.runner().read(move |db| lists::open_counts(db, now_ms)).await
     }
 
     /// Gives an instance the relayer's lease until at least `until_ms`. Returns false while another
@@ -228,7 +232,7 @@ impl TransferStore {
         now_ms: u64,
     ) -> Result<bool, StoreError> {
         let lease = reports::Lease { relayer, instance, until_ms, now_ms };
-        let (runner, known) = (self.0.runner(), lease.clone());
+        let (runner, known) = (self.runner(), lease.clone());
         match runner.read(move |db| known.check(db)).await? {
             Some(is_held) => Ok(is_held),
             None => runner.write(move |db| lease.take(db)).await,
@@ -237,13 +241,13 @@ impl TransferStore {
 
     /// Stores a report. Returns the ids of the transfers whose part of it was ignored.
     pub async fn report(&self, report: NewReport, now_ms: u64) -> Result<Vec<Bytes>, StoreError> {
-        self.0.runner().write(move |db| reports::store(db, &report, now_ms)).await
+        self.runner().write(move |db| reports::store(db, &report, now_ms)).await
     }
 
     /// Returns the balances of a wallet and its funded deposit addresses, or for `None` those of
     /// every main address.
     pub async fn balances(&self, wallet: Option<String>) -> Result<Vec<v1::Balance>, StoreError> {
-        self.0.runner().read(move |db| balances::list(db, wallet.as_deref())).await
+        self.runner().read(move |db| balances::list(db, wallet.as_deref())).await
     }
 
     /// Stores a verified observation, and ends its round if `is_enough` says so. `is_valid` selects
@@ -256,7 +260,7 @@ impl TransferStore {
         is_enough: impl Fn(&[SignedObservation]) -> bool + Send + 'static,
         now_ms: u64,
     ) -> Result<bool, StoreError> {
-        let runner = self.0.runner();
+        let runner = self.runner();
         runner
             .write(move |db| rounds::observe(db, &observation, &is_valid, &is_enough, now_ms))
             .await
@@ -271,12 +275,12 @@ impl TransferStore {
         waivers: Vec<Bytes>,
         now_ms: u64,
     ) -> Result<(), StoreError> {
-        self.0.runner().write(move |db| rounds::waive(db, id, round, &waivers, now_ms)).await
+        self.runner().write(move |db| rounds::waive(db, id, round, &waivers, now_ms)).await
     }
 
     /// Returns the transfers that ended unsigned and that the nodes can still confirm.
     pub(crate) async fn unwaived(&self, now_ms: u64) -> Result<Vec<RequestId>, StoreError> {
-        self.0.runner().read(move |db| rounds::unwaived(db, now_ms)).await
+        self.runner().read(move |db| rounds::unwaived(db, now_ms)).await
     }
 
     /// Records the nodes' answer about a transfer that ended unsigned.
@@ -286,7 +290,7 @@ impl TransferStore {
         answer: NodeConfirmation,
         now_ms: u64,
     ) -> Result<(), StoreError> {
-        let runner = self.0.runner();
+        let runner = self.runner();
         runner.write(move |db| rounds::waive_transfer(db, id, &answer, now_ms)).await
     }
 }

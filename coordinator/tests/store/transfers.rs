@@ -522,7 +522,8 @@ pub(super) async fn a_raw_request_is_found_by_its_hash(backend: &dyn Backend) {
     }
 }
 
-const TABLES: &str = "DROP TABLE transfer; DROP TABLE transfer_link; DROP TABLE request_hash; DROP TABLE relayer_lease; DROP TABLE balance;";
+const TABLES: &str = "DROP TABLE transfer; DROP TABLE transfer_link; DROP TABLE request_hash; DROP TABLE relayer_lease; DROP TABLE balance; \
+    DROP TABLE allowance_report; DROP TABLE revocation;";
 
 /// Stores a raw request, has `downgrade` remove the tables of transfers, and opens the store again.
 async fn is_migrated(backend: &dyn Backend, downgrade: impl FnOnce()) {

@@ -85,6 +85,10 @@ kinds! {
     INCIDENT = "incident";
     /// Entries were lost before they reached the disk.
     LOSS = "loss";
+    /// The watcher saw a deposit on a chain.
+    DEPOSIT = "deposit";
+    /// The watcher found an outflow, an account or an RPC endpoint that needs attention.
+    ALERT = "alert";
 }
 
 impl Kind {

@@ -51,6 +51,14 @@ impl LogKey {
         Self::derive(seed, cluster, Party::Coordinator)
     }
 
+    /// Derives a watcher's key. It has no endorsement.
+    ///
+    /// # Errors
+    /// `cluster` is not a valid cluster name.
+    pub fn watcher(seed: &[u8; 32], cluster: &str) -> Result<Arc<Self>, Invalid> {
+        Self::derive(seed, cluster, Party::Watcher)
+    }
+
     fn derive(seed: &[u8; 32], cluster: &str, party: Party) -> Result<Arc<Self>, Invalid> {
         let name = Name::new(cluster, party).ok_or(Invalid::Malformed("the name of a cluster"))?;
         // A cosignature does not cover its signer's name, so each name needs a key of its own.

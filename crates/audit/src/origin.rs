@@ -13,15 +13,17 @@ pub enum Party {
     Node(u16),
     /// A coordinator.
     Coordinator,
+    /// A watcher. No node cosigns its log, so no [`Trust`](crate::Trust) admits it.
+    Watcher,
 }
 
 impl Party {
     fn parse(word: &str) -> Option<Self> {
-        if word == "coordinator" {
-            return Some(Self::Coordinator);
+        match word {
+            "coordinator" => Some(Self::Coordinator),
+            "watcher" => Some(Self::Watcher),
+            _ => text::number(word.strip_prefix("node-")?)?.try_into().ok().map(Self::Node),
         }
-        let index = text::number(word.strip_prefix("node-")?)?;
-        index.try_into().ok().map(Self::Node)
     }
 }
 
@@ -30,6 +32,7 @@ impl fmt::Display for Party {
         match self {
             Self::Node(index) => write!(f, "node-{index}"),
             Self::Coordinator => f.write_str("coordinator"),
+            Self::Watcher => f.write_str("watcher"),
         }
     }
 }

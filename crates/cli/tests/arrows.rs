@@ -34,6 +34,7 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
         (
             "quorate-relayer",
             BTreeSet::from([
+                "quorate-audit",
                 "quorate-client",
                 "quorate-policy",
                 "quorate-proto",

@@ -24,9 +24,9 @@ use quorate_proto::{
     },
     internal::{bounded, summary_version},
     v1::{
-        self, operator_client::OperatorClient, quorate_client::QuorateClient,
-        readings_client::ReadingsClient, restrictions_client::RestrictionsClient,
-        transfers_client::TransfersClient,
+        self, allowances_client::AllowancesClient, operator_client::OperatorClient,
+        quorate_client::QuorateClient, readings_client::ReadingsClient,
+        restrictions_client::RestrictionsClient, transfers_client::TransfersClient,
     },
 };
 use tonic::transport::Channel;
@@ -160,6 +160,10 @@ impl Client {
 
     pub(crate) fn transfers_api(&self) -> TransfersClient<Channel> {
         TransfersClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
+    }
+
+    pub(crate) fn allowances_api(&self) -> AllowancesClient<Channel> {
+        AllowancesClient::new(self.channel.clone())
     }
 
     /// Calls the transfers service, with the timeout.

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use quorate_proto::v1::transfers_client::TransfersClient;
+use quorate_proto::v1::{allowances_client::AllowancesClient, transfers_client::TransfersClient};
 use tonic::transport::Channel;
 
 use crate::{
-    connect::Client,
+    connect::{Client, ClusterState},
     error::Error,
     requests::deadline_after,
     status::{RequestId, Status},
@@ -17,6 +17,26 @@ use crate::{
 #[must_use]
 pub fn transfers(client: &Client) -> TransfersClient<Channel> {
     client.transfers_api()
+}
+
+/// Returns the gRPC client of the allowances service, on the client's failover channel.
+#[must_use]
+pub fn allowances(client: &Client) -> AllowancesClient<Channel> {
+    client.allowances_api()
+}
+
+/// Fetches only the state that an offline approver needs for one request.
+///
+/// # Errors
+/// As [`Client::cluster_state`].
+pub async fn request_state(client: &Client, id: RequestId) -> Result<ClusterState, Error> {
+    client.request_state(id).await
+}
+
+/// Returns the ids of the requests in a saved state.
+#[must_use]
+pub fn saved_requests(state: &ClusterState) -> Vec<RequestId> {
+    state.request_ids().collect()
 }
 
 /// Awaits a gRPC call for the client's timeout plus `extra`, the wait of a long poll.

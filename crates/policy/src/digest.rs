@@ -75,6 +75,8 @@ impl Tag {
     pub(crate) const TRANSFER_ROUND: Self = Self("transfer/round");
     /// A verified key, message and signature. The hash never leaves the process.
     pub(crate) const VERIFIED: Self = Self("verified");
+    /// The message that a guardian signs for a report of allowances.
+    pub(crate) const ALLOWANCE_REPORT: Self = Self("allowance/report");
     /// The entry under which a governance attestation reports a pending record.
     pub(crate) const WAITING: Self = Self("testimony/waiting");
 

@@ -88,3 +88,11 @@ pub mod summary {
         Summaries, Summary, SummaryError, accepts_v1, decode_intent, details, version_of,
     };
 }
+
+/// Items for the watcher and its reports.
+pub mod watcher {
+    #[cfg(feature = "ethereum")]
+    pub use crate::chains::evm::calls::token::PERMIT2;
+    pub use crate::chains::solana::signed::split as split_solana_transaction;
+    pub use crate::transfers::report::{allowance_report_hash, is_allowance_report_signed_by};
+}

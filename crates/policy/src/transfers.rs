@@ -16,7 +16,7 @@ mod decode;
 mod initiator;
 mod intent;
 mod observation;
-mod report;
+pub(crate) mod report;
 mod retry;
 mod rounds;
 mod terms;

@@ -90,6 +90,10 @@ const DEEDS = {
     }
     await postAndGo("proposals", { document: text });
   },
+  async revoke({ wallet, allowance }) {
+    notify((await post("allowances/revoke", { wallet, allowance })).message);
+    await refresh();
+  },
   withdraw: () => postAndGo("withdrawals", {}),
   discard: ({ subject }) => postAndGo(`proposals/${subject}/discard`, {}),
   async copy({ from = "" }) {

@@ -106,8 +106,7 @@ fn why(t: Text, record: &Record, is_raw: bool) -> Vec<Fact> {
         } else {
             &reason.message
         };
-        // Missing approvals without named approvers are a demand of the risk gate.
-        if is(Code::ApprovalsMissing) && reason.remedy.is_empty() {
+        if super::review::is_from_gate(reason) {
             return Some(Fact::new(t.say("request.gate"), detail));
         }
         let outdated = is(Code::ApprovalIgnored)

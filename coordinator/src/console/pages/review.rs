@@ -2,6 +2,7 @@
 
 use quorate_policy::{
     chain::{Asset, Chain},
+    evaluate::Code,
     intent::{Intent, SignedIntent},
     internal::{
         SummaryVersion, format_amount,
@@ -12,6 +13,7 @@ use quorate_policy::{
     reading::Labels,
     transaction::Transaction,
 };
+use quorate_proto::v1;
 
 use super::reading::Reading;
 use crate::{
@@ -39,6 +41,8 @@ pub(super) struct Review {
     /// The network and the fee, worded as at the end of a transfer's headline.
     terms: String,
     pub(super) rows: Vec<Row>,
+    /// The reason for which the risk gate asks for approvals.
+    pub(super) gate_reason: Option<String>,
     /// Whether the headline and the rows describe the whole effect, so that the signed details can
     /// be folded away.
     pub(super) is_plain: bool,
@@ -68,6 +72,11 @@ async fn reading(visit: &Visit, record: &Record) -> Result<Reading, Problem> {
         // It does not decode, or its wallet or initiator is no longer in the policy.
         Err(_) => Reading { details: record.status.intent_lines.clone(), ..Reading::default() },
     })
+}
+
+/// Missing approvals without named approvers are a demand of the risk gate.
+pub(super) fn is_from_gate(reason: &v1::Reason) -> bool {
+    reason.code == Code::ApprovalsMissing.as_str() && reason.remedy.is_empty()
 }
 
 /// Returns the transfer that a payload asks for or retries.
@@ -133,6 +142,12 @@ impl Review {
                 .map_or_else(|| Summary::unknown(t), |it| Summary::of(t, document, &labels, it)),
             terms,
             rows: rows.collect(),
+            gate_reason: record
+                .status
+                .reasons
+                .iter()
+                .find(|it| is_from_gate(it))
+                .map(|it| it.message.clone()),
             payment,
             payload,
             reading,

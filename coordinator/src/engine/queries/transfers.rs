@@ -11,7 +11,7 @@ use crate::{
     error::from_store,
     store::{
         RequestId,
-        transfers::{PageBounds, TransferFilter, TransferPage, TransferRecord},
+        transfers::{PageBounds, TransferFilter, TransferPage, TransferRecord, TransferStore},
     },
 };
 
@@ -61,6 +61,11 @@ impl Queries {
         bounds: PageBounds,
     ) -> Result<TransferPage, Failure> {
         self.transfers.list(filter, bounds, clock::now_ms()).await.map_err(from_store)
+    }
+
+    /// Returns the store of transfers, which also holds the reports of watchers.
+    pub(crate) const fn transfer_store(&self) -> &TransferStore {
+        &self.transfers
     }
 
     /// Returns the reported balances of one wallet, or of all.

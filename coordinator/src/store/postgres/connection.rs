@@ -35,6 +35,7 @@ const ADDITIONS: &[(&str, &str)] = &[
     ("proposal", include_str!("proposals.sql")),
     ("request_conflict", include_str!("replacements.sql")),
     ("transfer", include_str!("transfers.sql")),
+    ("allowance_report", include_str!("allowances.sql")),
 ];
 
 /// The advisory lock held by the writing coordinator: `quorate1` in ASCII.

@@ -49,7 +49,7 @@ fn classify<'a>(origin: &Origin, entry: &'a Entry, uid: &str, message: &str) -> 
         let activity = if out { (2, "Logoff") } else { (1, "Logon") };
         let own = json!({"user": user, "service": {"name": party}, "src_endpoint": source});
         (IDENTITY, (3002, "Authentication"), activity, own)
-    } else if is(&[Kind::EVIDENCE, Kind::LOSS, Kind::INCIDENT]) {
+    } else if is(&[Kind::EVIDENCE, Kind::LOSS, Kind::INCIDENT, Kind::ALERT]) {
         let own = json!({"finding_info": {"uid": uid, "title": message}});
         (FINDINGS, (2004, "Detection Finding"), (1, "Create"), own)
     } else if is(&[

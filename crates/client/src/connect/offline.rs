@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorate_policy::cluster::ClusterFile;
-use quorate_policy::internal::SummaryVersion;
+use quorate_policy::internal::{SummaryVersion, deposit::wallet_id};
 use quorate_proto::{channel::dial, v1};
 
 use super::{Client, DEFAULT_TIMEOUT};
@@ -71,6 +71,11 @@ impl ClusterState {
         found.ok_or_else(|| missing(&format!("request {id}; name the request when you save it")))
     }
 
+    pub(crate) fn request_ids(&self) -> impl Iterator<Item = RequestId> {
+        let ids = self.requests.iter().map(|saved| saved.status.request_id.as_ref().try_into());
+        ids.flatten().map(RequestId::from_bytes)
+    }
+
     pub(crate) fn status(&self, id: RequestId) -> Result<v1::RequestStatus, Error> {
         Ok(self.request(id.as_bytes())?.status.clone())
     }
@@ -116,9 +121,7 @@ impl Client {
             Err(Error::Ask(_)) if requests.is_empty() => return Ok(state),
             policy => Some(policy?),
         };
-        let wallets =
-            self.call(|mut api| async move { api.list_wallets(v1::ListWalletsQuery {}).await });
-        state.wallets = wallets.await?.wallets;
+        state.wallets = self.wallet_list().await?;
         for listed in self.restrictions().await? {
             state.restrictions.push(v1::RestrictionInfo {
                 document: listed.document.into(),
@@ -127,12 +130,38 @@ impl Client {
             });
         }
         for &id in requests {
-            let status = self.call(|mut api| async move { api.get_request(query(id)).await });
-            state.requests.push(SavedRequest {
-                status: status.await?,
-                readings: self.call_readings(query(id), SummaryVersion::V2).await?,
-            });
+            state.requests.push(self.saved_request(id).await?);
         }
         Ok(state)
+    }
+
+    /// Like [`Self::cluster_state`], without the parts that a review of this request does not read.
+    pub(crate) async fn request_state(&self, id: RequestId) -> Result<ClusterState, Error> {
+        let request = self.saved_request(id).await?;
+        let mut wallets = self.wallet_list().await?;
+        wallets.retain(|wallet| wallet.id == wallet_id(&request.status.wallet));
+        let cluster_id = self.cluster_id().to_owned();
+        let policy = self.policy(0).await?;
+        Ok(ClusterState {
+            cluster: Some(v1::ClusterInfo { cluster_id, ..Default::default() }),
+            policy: Some(v1::PolicyInfo { signatures: Vec::new(), nodes: Vec::new(), ..policy }),
+            wallets,
+            requests: vec![request],
+            ..ClusterState::default()
+        })
+    }
+
+    async fn wallet_list(&self) -> Result<Vec<v1::WalletInfo>, Error> {
+        let list =
+            self.call(|mut api| async move { api.list_wallets(v1::ListWalletsQuery {}).await });
+        Ok(list.await?.wallets)
+    }
+
+    async fn saved_request(&self, id: RequestId) -> Result<SavedRequest, Error> {
+        let status = self.call(|mut api| async move { api.get_request(query(id)).await }).await?;
+        Ok(SavedRequest {
+            status,
+            readings: self.call_readings(query(id), SummaryVersion::V2).await?,
+        })
     }
 }

@@ -52,7 +52,7 @@ mod open;
 mod program;
 mod refusal;
 mod render;
-mod signed;
+pub(crate) mod signed;
 mod wire;
 
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! The signature on a relayer's report.
+//! The signatures on the reports of relayers and watchers.
 
 use crate::digest::{self, Tag};
 use crate::ed25519::verify_ed25519;
@@ -13,4 +13,16 @@ pub fn report_hash(report: &[u8]) -> [u8; 32] {
 #[must_use]
 pub fn is_report_signed_by(report: &[u8], signature: &[u8; 64], key: &[u8; 32]) -> bool {
     verify_ed25519(key, &report_hash(report), signature)
+}
+
+/// Returns the 32 bytes that a watcher signs for an encoded report of allowances.
+#[must_use]
+pub fn allowance_report_hash(report: &[u8]) -> [u8; 32] {
+    digest::hash(Tag::ALLOWANCE_REPORT, &[report])
+}
+
+/// Returns whether this Ed25519 key signed an encoded report of allowances.
+#[must_use]
+pub fn is_allowance_report_signed_by(report: &[u8], signature: &[u8; 64], key: &[u8; 32]) -> bool {
+    verify_ed25519(key, &allowance_report_hash(report), signature)
 }

@@ -13,11 +13,14 @@ const MAX_VALUE: usize = 300;
 const FULLWIDTH_OFFSET: u32 = 0xfee0;
 
 /// The members of an event's data that a message shows, with their labels.
-const LINES: [(&str, &str); 15] = [
+const LINES: [(&str, &str); 19] = [
     ("Amount", "amount_text"),
     ("Recipient", "recipient"),
+    ("Sender", "sender"),
+    ("Marks", "marks"),
     ("Summary", "lines"),
     ("Wallet", "wallet"),
+    ("Address", "address"),
     ("Network", "chain"),
     ("Initiator", "initiator"),
     ("Reference", "idempotency_key"),
@@ -25,6 +28,7 @@ const LINES: [(&str, &str); 15] = [
     ("Approvers", "groups"),
     ("Status", "detail"),
     ("Reported by", "vouched_by"),
+    ("RPC endpoints", "endpoints"),
     ("Next step", "next_step"),
     ("Transaction", "transaction_hash"),
     ("ID", "id"),

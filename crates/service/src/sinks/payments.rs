@@ -1,4 +1,4 @@
-//! Payment events: the coordinator's audit entries that backends and approvers act on.
+//! Payment events: the audit entries of coordinators and watchers that backends and people act on.
 
 use quorate_audit::{Entry, Kind, Origin, Record, export::printable};
 use quorate_proto::settings::Reader;
@@ -31,7 +31,7 @@ const fn event_type(
 
 const SUBMIT: &str = "submit";
 
-static EVENT_TYPES: [EventType; 9] = [
+static EVENT_TYPES: [EventType; 18] = [
     event_type("request.needs_approval", SUBMIT, "Request needs approval", true),
     event_type(
         "transfer.needs_approval",
@@ -51,10 +51,19 @@ static EVENT_TYPES: [EventType; 9] = [
         "Transfer outcome unknown; do not pay it again",
         true,
     ),
+    event_type("deposit.seen", "deposit-seen", "Deposit seen; not final yet", false),
+    event_type("deposit.confirmed", "deposit-confirmed", "Deposit confirmed", false),
+    event_type("deposit.reverted", "deposit-reverted", "Deposit removed by a reorg", false),
+    event_type("outflow.unsigned", "outflow-unsigned", "Outflow not signed by the cluster", true),
+    event_type("outflow.unverified", "outflow-unverified", "Outflow not verified", true),
+    event_type("outflow.verified", "outflow-verified", "Outflow verified after a delay", true),
+    event_type("watcher.froze", "watcher-froze", "Signing frozen by the watcher", true),
+    event_type("account.delegated", "account-delegated", "Wallet runs delegated code", true),
+    event_type("endpoints.disagree", "endpoints-disagree", "RPC endpoints disagree", true),
 ];
 
 /// The members of an event's `data`, each with the detail of the audit entry that it comes from.
-const MEMBERS: [(&str, &str); 22] = [
+const MEMBERS: [(&str, &str); 30] = [
     ("idempotency_key", "key"),
     ("initiator", "initiator"),
     ("wallet", "wallet"),
@@ -77,6 +86,14 @@ const MEMBERS: [(&str, &str); 22] = [
     ("fee", "fee"),
     ("groups", "groups"),
     ("retry_id", "retry"),
+    ("movement_id", "movement"),
+    ("address", "address"),
+    ("sender", "sender"),
+    ("block_hash", "block_hash"),
+    ("confirmations", "confirmations"),
+    ("marks", "marks"),
+    ("resembles", "resembles"),
+    ("endpoints", "endpoints"),
 ];
 
 /// The settings of a webhook sink that sends payment events instead of audit entries.
@@ -109,7 +126,8 @@ impl PaymentFormat {
 
     /// Returns the type of the entry's event, or `None` if this sink does not send the entry.
     pub(super) fn type_of(&self, entry: &Entry) -> Option<&'static EventType> {
-        let event = entry.text("event").filter(|_| entry.kind == Kind::REQUEST)?;
+        let has_events = [Kind::REQUEST, Kind::DEPOSIT, Kind::ALERT].contains(&entry.kind);
+        let event = entry.text("event").filter(|_| has_events)?;
         let groups = entry.details.get("groups").and_then(Value::as_array);
         if event == SUBMIT && groups.is_none_or(Vec::is_empty) {
             return None;

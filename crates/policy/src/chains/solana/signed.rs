@@ -15,7 +15,8 @@ pub(super) fn join(raw: &[u8], signatures: &[[u8; SIGNATURE]]) -> Vec<u8> {
 }
 
 /// Returns the message and the signatures of a transaction.
-pub(super) fn split(signed: &[u8]) -> Option<(&[u8], &[u8])> {
+#[must_use]
+pub fn split(signed: &[u8]) -> Option<(&[u8], &[u8])> {
     let size = |count: &u8| usize::from(*count).checked_mul(SIGNATURE);
     match signed {
         [v1::PREFIX, count, ..] => signed.split_at_checked(signed.len().checked_sub(size(count)?)?),

@@ -1,0 +1,15 @@
+-- The latest report of a watcher about each wallet's allowances.
+CREATE TABLE allowance_report (
+    wallet TEXT PRIMARY KEY,
+    issued_ms INTEGER NOT NULL,
+    report BLOB NOT NULL
+) STRICT;
+
+-- The allowances that console users have asked a watcher to revoke.
+CREATE TABLE revocation (
+    wallet TEXT NOT NULL,
+    allowance TEXT NOT NULL,
+    person TEXT NOT NULL,
+    requested_ms INTEGER NOT NULL,
+    PRIMARY KEY (wallet, allowance)
+) STRICT;
