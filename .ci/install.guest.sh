@@ -155,7 +155,7 @@ quietly quorate policy activate custody/policy.toml --statement alice.statement 
 pay 1
 
 say "a scrape and an alert"
-cp /usr/share/quorate/ops/prometheus/{prometheus,alerts,relayer-alerts}.yml /etc/prometheus
+cp /usr/share/quorate/ops/prometheus/{prometheus,alerts,relayer-alerts,watcher-alerts}.yml /etc/prometheus
 sed -i 's/_interval: 15s/_interval: 1s/' /etc/prometheus/prometheus.yml
 jq -n '[{targets: [range(9464; 9468) | "127.0.0.1:\(.)"]}]' >/etc/prometheus/prometheus-targets.json
 systemctl restart prometheus

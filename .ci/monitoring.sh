@@ -14,8 +14,8 @@ finish() {
 }
 trap finish EXIT
 
-promtool check rules "$deploy"/prometheus/{,relayer-}alerts.yml
-promtool test rules "$deploy"/prometheus/{,relayer-}alerts.test.yml
+promtool check rules "$deploy"/prometheus/{,relayer-,watcher-}alerts.yml
+promtool test rules "$deploy"/prometheus/{,relayer-,watcher-}alerts.test.yml
 
 connection=${2:-$work/connection.toml}
 setting() { sed -n "s/^$1 = \"\(.*\)\"/\1/p" "$connection"; }
@@ -24,7 +24,7 @@ if [ $# -lt 2 ]; then
   read -ra started <<<"$(setting pids)"
 fi
 
-cp "$deploy"/prometheus/{,relayer-}alerts.yml "$(setting metrics_targets)" "$work"
+cp "$deploy"/prometheus/{,relayer-,watcher-}alerts.yml "$(setting metrics_targets)" "$work"
 sed 's/15s/1s/' "$deploy/prometheus/prometheus.yml" >"$work/prometheus.yml"
 services=$(jq length "$work/prometheus-targets.json")
 port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])')

@@ -5,6 +5,7 @@ global:
 rule_files:
   - alerts.yml
   - relayer-alerts.yml
+  - watcher-alerts.yml
 scrape_configs:
   - job_name: quorate
     file_sd_configs:
