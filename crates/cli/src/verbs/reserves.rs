@@ -1,0 +1,216 @@
+//! `quorate reserves`: creates and verifies proofs of reserves.
+
+use std::{io, time::Duration};
+
+use quorate_policy::{chain::Chain, internal::Units};
+use quorate_relayer::internal::{
+    ChainReserves, FundedAddresses, Initiator, PendingSignature, ProofOutcome, RESERVES_STATEMENT,
+    ReserveProof, ReserveReport, is_provable,
+};
+use serde_json::{Value, json};
+
+use super::transfer::{active_policy, open_initiator};
+use crate::{
+    args::reserves::{ReservesCommand, ReservesProveArgs, ReservesVerifyArgs},
+    bounded,
+    context::Context,
+    disk, endpoints,
+    fail::{Exit, Fail},
+    output::{Reply, printable},
+};
+
+/// The size limit of a proof.
+const PROOF_FILE: u64 = 256 << 20;
+/// The most problems or requests in the text output. The JSON output has all.
+const MAX_LISTED: usize = 20;
+
+pub(super) async fn run(context: &Context, command: ReservesCommand) -> Result<Reply, Fail> {
+    match command {
+        ReservesCommand::Prove(args) => prove(context, &args).await,
+        ReservesCommand::Verify(args) => verify(context, &args).await,
+    }
+}
+
+async fn prove(context: &Context, args: &ReservesProveArgs) -> Result<Reply, Fail> {
+    if args.out.symlink_metadata().is_ok() {
+        return Err(Fail::write(&args.out, &io::ErrorKind::AlreadyExists.into()));
+    }
+    let (id, key) = open_initiator(&args.initiator)?;
+    let (initiator, client) = (Initiator { id, key }, context.connect("client").await?);
+    let funded = find_funded(context, &client, args).await?;
+    let steps = u64::try_from(funded.count()).unwrap_or(u64::MAX).saturating_mul(2);
+    let bar = context.output.bar(steps, "signing");
+    let request = (args.challenge.as_str(), Duration::from_secs(args.wait));
+    let outcome = funded.sign(&client, &initiator, request, &|| bar.step()).await?;
+    drop(bar);
+    let reply = match outcome {
+        ProofOutcome::Complete(proof) => save(&proof, args)?,
+        ProofOutcome::Pending(pending) => waiting(&pending, funded.count()),
+        ProofOutcome::Denied(wallet, error) => {
+            let message = format!("the ownership message of {wallet} was not signed: {error}");
+            return Err(Fail::new(Exit::Denied, message).hint(
+                "the wallet needs `message` in its `kinds` and a rule that allows that kind; or select other wallets with --wallet",
+            ));
+        }
+    };
+    let notes = omissions(&funded, args);
+    let left_out = funded.left_out.iter().map(|(id, why)| json!({"wallet": id, "reason": why}));
+    let reply = reply.field("left_out", left_out.collect());
+    let reply = reply.field("partly_read", json!(funded.partly_read));
+    Ok(notes.iter().fold(reply, |reply, note| reply.line(note)))
+}
+
+async fn find_funded(
+    context: &Context,
+    client: &quorate_client::Client,
+    args: &ReservesProveArgs,
+) -> Result<FundedAddresses, Fail> {
+    let (policy, mut wallets) = (active_policy(client).await?, Vec::new());
+    for id in &args.wallets {
+        wallets.push(client.wallet(id).await?);
+    }
+    if wallets.is_empty() {
+        wallets = client.wallets().await?;
+    }
+    let chains = wallets.iter().filter_map(|wallet| Chain::parse(&wallet.chain).ok());
+    let access = endpoints::open(&args.endpoints, &chains.filter(|it| is_provable(*it)).collect())?;
+    let spinner = context.output.spinner("deriving addresses");
+    let on_chain = |chain, count| spinner.message(&format!("reading {count} addresses on {chain}"));
+    let selection =
+        (wallets.as_slice(), usize::try_from(args.deposit_addresses).unwrap_or(usize::MAX));
+    let funded = FundedAddresses::read(client, &policy, &access, selection, &on_chain).await;
+    let funded = funded.map_err(endpoints::failure)?;
+    if funded.count() == 0 {
+        let mut causes = omissions(&funded, args);
+        causes.push("on EVM chains and Solana, funds count once their block is final".to_owned());
+        return Err(Fail::invalid("no funded address found").hint(causes.join("; ")));
+    }
+    Ok(funded)
+}
+
+fn omissions(funded: &FundedAddresses, args: &ReservesProveArgs) -> Vec<String> {
+    let left_out = funded.left_out.iter().map(|(id, why)| format!("left out wallet {id}: {why}"));
+    let count = args.deposit_addresses;
+    let partly_read = funded.partly_read.iter().map(|id| {
+        format!("read only the first {count} deposit addresses of {id} (--deposit-addresses)")
+    });
+    left_out.chain(partly_read).collect()
+}
+
+fn save(proof: &ReserveProof, args: &ReservesProveArgs) -> Result<Reply, Fail> {
+    let report = ReserveReport::offline(proof, Some(&args.challenge));
+    if let Some(problem) = report.problems.first() {
+        return Err(Fail::new(
+            Exit::CheckFailed,
+            format_args!("the new proof is invalid: {problem}"),
+        )
+        .hint("check that the RPC endpoints are in sync, then try again"));
+    }
+    let mut bytes = serde_json::to_vec_pretty(proof).map_err(Fail::failed)?;
+    bytes.push(b'\n');
+    if !u64::try_from(bytes.len()).is_ok_and(|size| size <= PROOF_FILE) {
+        return Err(Fail::invalid("the proof is larger than a verifier accepts")
+            .hint("select fewer wallets with --wallet"));
+    }
+    disk::write_new(&args.out, &bytes)?;
+    let file = args.out.display().to_string();
+    let reply = summary(format!("wrote {file}"), proof, &report).field("file", file.into());
+    Ok(reply.field("complete", true.into()))
+}
+
+fn waiting(pending: &[PendingSignature], total: usize) -> Reply {
+    let lines: Vec<_> = pending.iter().map(|it| format!("{}  {}", it.request, it.wallet)).collect();
+    let human = format!(
+        "{} of {total} messages are not signed yet:\n{}\nno file was written; once they are approved, run the same command again to continue",
+        pending.len(),
+        listed(&lines)
+    );
+    let object =
+        |it: &PendingSignature| json!({"request_id": it.request.to_string(), "wallet": it.wallet});
+    let pending: Value = pending.iter().map(object).collect();
+    Reply::new(human, json!({"complete": false, "pending": pending})).exit(Exit::Waiting)
+}
+
+async fn verify(context: &Context, args: &ReservesVerifyArgs) -> Result<Reply, Fail> {
+    let text = quorate_client::input::text(&bounded::read(&args.file, PROOF_FILE)?);
+    let proof =
+        text.ok_or_else(|| "it is not text".to_owned()).and_then(|it| ReserveProof::parse(&it));
+    let proof = proof.map_err(|cause| {
+        let (file, cause) = (args.file.display(), printable(&cause));
+        Fail::invalid(format_args!("{file} is not a proof of reserves: {cause}"))
+            .hint("pass the file that `quorate reserves prove` wrote")
+    })?;
+    let spinner = context.output.spinner("verifying signatures");
+    let mut report = ReserveReport::offline(&proof, args.challenge.as_deref());
+    let checks_balances = report.problems.is_empty() && !args.signatures_only;
+    if checks_balances {
+        let access = endpoints::open(&args.endpoints, &report.chains.keys().copied().collect())?;
+        let on_chain = |chain| spinner.message(&format!("verifying balances on {chain}"));
+        report.compare(&access, &on_chain).await.map_err(endpoints::failure)?;
+    }
+    let reply = if !report.problems.is_empty() {
+        let human = format!("the proof is NOT valid:\n{}", listed(&report.problems));
+        Reply::new(human, json!({"challenge": proof.challenge()})).exit(Exit::CheckFailed)
+    } else if checks_balances {
+        summary("the signatures and balances are valid".to_owned(), &proof, &report)
+    } else {
+        let headline =
+            "the signatures are valid; the balances below are claims and were NOT verified";
+        summary(headline.to_owned(), &proof, &report)
+    };
+    let reply = reply
+        .field("valid", report.problems.is_empty().into())
+        .field("balances_checked", checks_balances.into())
+        .field("challenge_checked", args.challenge.is_some().into())
+        .field("problems", json!(report.problems));
+    if args.challenge.is_none() && report.problems.is_empty() {
+        return Ok(reply.line("Compare the challenge with yours: an old proof also verifies."));
+    }
+    Ok(reply)
+}
+
+fn summary(headline: String, proof: &ReserveProof, report: &ReserveReport) -> Reply {
+    let mut lines = vec![headline, format!("challenge: {}", printable(proof.challenge()))];
+    let mut chains = Vec::new();
+    for (chain, reserves) in &report.chains {
+        lines.push(format!("{chain}: {}", position(reserves)));
+        let (units, mut totals) = (Units::new(&[], [*chain]), Vec::new());
+        for (asset, amount) in &reserves.totals {
+            lines.push(format!("  {}", units.format(*asset, *amount)));
+            totals.push(json!({"asset": asset.to_string(), "amount": amount.to_string()}));
+        }
+        chains.push(json!({
+            "chain": chain.to_string(), "addresses": reserves.addresses(), "block": reserves.block(),
+            "block_hash": reserves.block_hash(), "newest_block": reserves.newest_block, "totals": totals,
+        }));
+    }
+    lines.push(RESERVES_STATEMENT.to_owned());
+    let object =
+        json!({"challenge": proof.challenge(), "statement": RESERVES_STATEMENT, "chains": chains});
+    Reply::new(lines.join("\n"), object)
+}
+
+/// Describes the addresses and the block of a chain's totals.
+fn position(reserves: &ChainReserves) -> String {
+    let (count, block) = (reserves.addresses(), reserves.block());
+    let addresses = if count == 1 { "1 address".to_owned() } else { format!("{count} addresses") };
+    match (reserves.block_hash(), reserves.newest_block) {
+        (Some(hash), Some(newest)) => {
+            format!("{addresses} at block {block} ({hash}); the newest block is {newest}")
+        }
+        (Some(hash), None) => format!("{addresses} at block {block} ({hash})"),
+        (None, Some(newest)) => format!(
+            "{addresses} with at least these balances now (slot {newest}); past balances (slot {block}) cannot be verified"
+        ),
+        (None, None) => format!("{addresses} at slot {block}"),
+    }
+}
+
+fn listed(items: &[String]) -> String {
+    let mut lines: Vec<String> =
+        items.iter().take(MAX_LISTED).map(|it| format!("  {it}")).collect();
+    if let Some(more @ 1..) = items.len().checked_sub(MAX_LISTED) {
+        lines.push(format!("  and {more} more; --json lists all"));
+    }
+    lines.join("\n")
+}
