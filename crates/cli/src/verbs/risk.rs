@@ -1,0 +1,140 @@
+//! `quorate risk`.
+
+use std::{path::Path, time::Duration};
+
+use quorate_node_cli::{config::ConfigFile, service};
+use quorate_policy::time::format_utc;
+use quorate_relayer::internal::{
+    AnomalyRule, FlaggedRequest, RiskGate, RiskGateError, RiskGateSettings, RiskReplay,
+    RiskReplayQuery, RiskRules,
+};
+use serde_json::{Map, Value, json};
+
+use super::now_ms;
+use crate::{
+    args::risk::{RiskCommand, RiskReplayArgs, RiskServeArgs},
+    context::Context,
+    device_key,
+    fail::Fail,
+    output::{self, Reply},
+    people,
+};
+
+const LOADING: &str = "loading the history";
+/// The number of flagged payments that the text output lists.
+const MAX_LISTED: usize = 50;
+
+pub(super) async fn run(context: &Context, command: RiskCommand) -> Result<Reply, Fail> {
+    match command {
+        RiskCommand::Serve(args) => {
+            let stop =
+                service::shutdown_signal(false, Duration::ZERO).map_err(Fail::from_shared)?;
+            tokio::select! {
+                served = serve(context, args) => served?,
+                () = stop => {}
+            }
+            output::from_shared(Ok(service::stopped()))
+        }
+        RiskCommand::Replay(args) => replay(context, args).await,
+    }
+}
+
+fn read_rules(path: Option<&Path>) -> Result<RiskRules, Fail> {
+    let Some(path) = path else {
+        let (defaults, _) = RiskRules::examine_text(Path::new(""), "");
+        return defaults.ok_or_else(|| Fail::failed("the default rules are invalid"));
+    };
+    let rules = ConfigFile::trusted(path).and_then(|file| file.strict(RiskRules::examine_text));
+    rules.map_err(Fail::from_shared)
+}
+
+async fn serve(context: &Context, args: RiskServeArgs) -> Result<(), Fail> {
+    device_key::forbid_core_files()?;
+    let rules = read_rules(args.rules.rules.as_deref())?;
+    let key = people::read_key(&args.gate_key)?;
+    let public = hex::encode(key.verifying_key());
+    let settings =
+        RiskGateSettings { listen: args.listen, key, rules, history_ms: args.rules.history_ms };
+    let client = context.connect("client").await?;
+    service::start_logging(if context.common.quiet { "warn" } else { "info" })
+        .map_err(Fail::from_shared)?;
+    let spinner = context.output.spinner(LOADING);
+    let progress = |count| spinner.message(&format!("{LOADING}: {count} requests"));
+    let gate = RiskGate::bind(client, settings, progress).await.map_err(failure)?;
+    drop(spinner);
+    if !gate.is_in_policy() {
+        context.output.must_see(&format!(
+            "the active policy does not name this gate; set key = \"{public}\" in its [gate] table"
+        ));
+    }
+    context.output.note(&format!("listening on http://{}", gate.address()));
+    gate.serve().await;
+    Ok(())
+}
+
+fn failure(error: RiskGateError) -> Fail {
+    match error {
+        RiskGateError::Settings(message) => Fail::invalid(message),
+        RiskGateError::Cluster(error) => error.into(),
+        RiskGateError::Listen(..) => Fail::failed(error).hint("choose another port with --listen"),
+    }
+}
+
+async fn replay(context: &Context, args: RiskReplayArgs) -> Result<Reply, Fail> {
+    let rules = read_rules(args.rules.rules.as_deref())?;
+    let since_ms = args.since.ms(now_ms()?);
+    let query =
+        RiskReplayQuery { since_ms, history_ms: args.rules.history_ms, wallet: args.wallet };
+    let client = context.connect("client").await?;
+    let spinner = context.output.spinner(LOADING);
+    let progress = |count| spinner.message(&format!("{LOADING}: {count} requests"));
+    let replay = RiskReplay::run(&client, &rules, &query, progress).await?;
+    drop(spinner);
+
+    let counts = AnomalyRule::ALL.map(|it| (it.as_str().to_owned(), json!(replay.count(it))));
+    let json = json!({
+        "since_ms": since_ms,
+        "payments": replay.payments,
+        "rules": Map::from_iter(counts),
+        "flagged": replay.flagged.iter().map(flagged_json).collect::<Vec<_>>(),
+        "skipped": replay.skipped,
+        "truncated": replay.is_truncated,
+    });
+    Ok(Reply::new(report(&replay, since_ms), json))
+}
+
+fn flagged_json(request: &FlaggedRequest) -> Value {
+    let reasons = request.reasons.iter();
+    let reasons = reasons.map(|(rule, reason)| json!({ "rule": rule.as_str(), "reason": reason }));
+    json!({
+        "request": request.id.to_string(),
+        "wallet": request.wallet,
+        "created_ms": request.created_ms,
+        "state": request.state.as_str(),
+        "amounts": request.amounts,
+        "reasons": reasons.collect::<Vec<_>>(),
+    })
+}
+
+fn report(replay: &RiskReplay, since_ms: u64) -> String {
+    let (mut lines, flagged) = (Vec::new(), replay.flagged.len());
+    for request in replay.flagged.iter().skip(flagged.saturating_sub(MAX_LISTED)) {
+        let FlaggedRequest { id, wallet, created_ms, state, amounts, reasons } = request;
+        let (time, amounts) = (format_utc(*created_ms), amounts.join(", "));
+        lines.push(format!("{time}  {wallet}  {amounts}  {state}  {id}"));
+        lines.extend(reasons.iter().map(|(rule, text)| format!("  {}: {text}", rule.as_str())));
+    }
+    if flagged > MAX_LISTED {
+        lines.push(format!("These are the newest {MAX_LISTED}; --json lists all."));
+    }
+    let since = format_utc(since_ms);
+    lines.push(format!("{flagged} of {} payments since {since} are flagged", replay.payments));
+    lines.extend(AnomalyRule::ALL.map(|it| format!("  {:<16}{}", it.as_str(), replay.count(it))));
+    if replay.skipped > 0 {
+        lines.push(format!("Skipped, as the active policy cannot decode them: {}", replay.skipped));
+    }
+    if replay.is_truncated {
+        lines.push("The history is too long; its oldest requests were left out.".to_owned());
+    }
+    lines.join("\n")
+}

@@ -1,0 +1,115 @@
+//! Applies the rules to past requests.
+
+use std::sync::Arc;
+
+use quorate_client::{Client, Error, Fix, RequestId, State, Status};
+use quorate_policy::internal::format_amount;
+
+use super::{
+    finding::AnomalyRule,
+    history::History,
+    payment::{Decoder, Undecodable},
+    requests::{released_ms, scan},
+    settings::RiskRules,
+};
+
+/// The requests that a replay reads and reports.
+#[derive(Clone, Debug)]
+pub struct RiskReplayQuery {
+    /// The start of the report, in Unix milliseconds.
+    pub since_ms: u64,
+    /// The period before that start from which the rules learn.
+    pub history_ms: u64,
+    /// The only wallet to report on.
+    pub wallet: Option<String>,
+}
+
+/// A past request that the rules flag.
+#[derive(Clone, Debug)]
+pub struct FlaggedRequest {
+    /// Its id.
+    pub id: RequestId,
+    /// Its wallet.
+    pub wallet: String,
+    /// Its submission time, in Unix milliseconds.
+    pub created_ms: u64,
+    /// Its current state.
+    pub state: State,
+    /// The total of each asset, with its unit.
+    pub amounts: Vec<String>,
+    /// The rules that flag it, each with its reason.
+    pub reasons: Vec<(AnomalyRule, String)>,
+}
+
+/// The result of a replay.
+#[derive(Clone, Debug, Default)]
+pub struct RiskReplay {
+    /// The number of payments that the rules were applied to.
+    pub payments: usize,
+    /// The flagged payments, oldest first.
+    pub flagged: Vec<FlaggedRequest>,
+    /// The number of requests that the active policy cannot decode.
+    pub skipped: usize,
+    /// Whether older requests were left out because there are too many.
+    pub is_truncated: bool,
+}
+
+impl RiskReplay {
+    /// Applies the rules to each stored request, with the history that preceded it. `progress`
+    /// receives the number of requests read so far.
+    ///
+    /// # Errors
+    /// A call to the coordinator failed, or the active policy has no such wallet.
+    pub async fn run(
+        client: &Client,
+        rules: &RiskRules,
+        query: &RiskReplayQuery,
+        progress: impl Fn(usize),
+    ) -> Result<Self, Error> {
+        let decoder = Decoder::fetch(client).await?;
+        if let Some(id) = query.wallet.as_ref().filter(|id| decoder.wallet(id).is_none()) {
+            let message = format!("the active policy has no wallet {id}");
+            return Err(Fix::Unknown { message }.into());
+        }
+        let (mut replay, mut requests) = (Self::default(), Vec::new());
+        let visit = |status: &Status| match decoder.decode(status) {
+            Ok(payment) => {
+                requests
+                    .extend(payment.map(|it| (Arc::new(it), status.state, released_ms(status))));
+            }
+            Err(Undecodable) => replay.skipped = replay.skipped.saturating_add(1),
+        };
+        let from_ms = query.since_ms.saturating_sub(query.history_ms);
+        let is_complete = scan(client, from_ms, visit, progress).await?;
+        replay.is_truncated = !is_complete;
+        requests.sort_by_key(|(payment, ..)| (payment.at_ms, payment.id));
+
+        let mut history = History::default();
+        for (payment, state, released_ms) in requests {
+            let is_selected = query.wallet.as_ref().is_none_or(|id| *id == payment.wallet);
+            if is_selected && payment.at_ms >= query.since_ms {
+                replay.payments = replay.payments.saturating_add(1);
+                let findings =
+                    history.assess(rules, &decoder.thresholds(&payment.wallet), &payment);
+                let format =
+                    |(asset, total)| format_amount(&decoder.policy, payment.chain, asset, total);
+                replay.flagged.extend((!findings.is_empty()).then(|| FlaggedRequest {
+                    id: payment.id,
+                    wallet: payment.wallet.clone(),
+                    created_ms: payment.at_ms,
+                    state,
+                    amounts: payment.totals().into_iter().map(format).collect(),
+                    reasons: decoder.reasons(payment.chain, &findings),
+                }));
+            }
+            history.record(&payment, released_ms);
+        }
+        Ok(replay)
+    }
+
+    /// Returns the number of payments that a rule flags.
+    #[must_use]
+    pub fn count(&self, rule: AnomalyRule) -> usize {
+        self.flagged.iter().filter(|it| it.reasons.iter().any(|(by, _)| *by == rule)).count()
+    }
+}
