@@ -67,6 +67,12 @@ pub(crate) fn write_state(path: &Path, state: &ClusterState) -> Result<(), Fail>
     disk::write_new(path, &bytes)
 }
 
+/// Decodes the contents of a file that [`write_state`] wrote.
+pub(crate) fn decode_state(bytes: &[u8]) -> Option<ClusterState> {
+    let state = ClusterState::decode(bytes.strip_prefix(HEADER)?).ok()?;
+    state.cluster.is_some().then_some(state)
+}
+
 /// Reads a state file, the file of `policy export`, or a policy document. The last two give only a
 /// policy and freezes.
 pub(crate) fn read_state(path: &Path, cluster_id: &str) -> Result<ClusterState, Fail> {
@@ -80,7 +86,7 @@ pub(crate) fn read_state(path: &Path, cluster_id: &str) -> Result<ClusterState, 
     let file = path.display();
     let state = state.ok_or_else(|| {
         Fail::invalid(format_args!("{file} is damaged or holds no cluster state")).hint(
-            "pass a file from `quorate cluster save-state` or `quorate policy export`, or a policy document",
+            "pass a file from `quorate request export`, `quorate cluster save-state` or `quorate policy export`, or a policy document",
         )
     })?;
     let saved = state.cluster.as_ref();
