@@ -1,4 +1,4 @@
-"""Solana's JSON-RPC API in front of LiteSVM, with the methods that the relayer calls.
+"""Solana's JSON-RPC API in front of LiteSVM, with the methods that the relayer and the watcher call.
 
 The runtime verifies and executes every transaction. Slots advance with time, and the blockhash changes only on request. Accounts are
 always read at the latest slot. Methods that start with `test` set up the chain.
@@ -14,13 +14,14 @@ from solders.account import Account
 from solders.hash import Hash
 from solders.litesvm import LiteSVM
 from solders.pubkey import Pubkey
+from solders.signature import Signature
 from solders.token.state import Mint, TokenAccount, TokenAccountState
 from solders.transaction import VersionedTransaction
 from solders.transaction_metadata import FailedTransactionMetadata
 
 SLOT_SECONDS = 0.1
 FINALITY_SLOTS = 5
-PREFLIGHT_FAILURE, METHOD_NOT_FOUND = -32002, -32601
+PREFLIGHT_FAILURE, BLOCK_NOT_AVAILABLE, METHOD_NOT_FOUND = -32002, -32004, -32601
 
 
 class RpcError(Exception):
@@ -34,6 +35,8 @@ class Executed:
     accounts: list[Pubkey]
     balances_before: list[int]
     balances_after: list[int]
+    signers: int = 1
+    wire: bytes = b""
 
 
 class Chain:
@@ -82,7 +85,22 @@ class Chain:
         after = [self.svm.get_balance(it) or 0 for it in accounts]
         # A transaction is in a block exactly if it paid its fee.
         if after[0] != before[0]:
-            self.executed[str(transaction.signatures[0])] = Executed(self.slot(), error, accounts, before, after)
+            self.executed[str(transaction.signatures[0])] = Executed(
+                self.slot(), error, accounts, before, after, len(transaction.signatures), bytes(transaction)
+            )
+
+    def block(self, slot: int) -> Json:
+        """Returns the block with `transactionDetails` set to `accounts`. It has no token balances."""
+        if slot >= self.slot():
+            raise RpcError(BLOCK_NOT_AVAILABLE, f"Block not available for slot {slot}")
+        transactions = []
+        for signature, it in self.executed.items():
+            if it.slot == slot:
+                keys = [{"pubkey": str(key), "signer": index < it.signers, "writable": True} for index, key in enumerate(it.accounts)]
+                meta = {"err": it.error, "preBalances": it.balances_before, "postBalances": it.balances_after}
+                transactions.append({"transaction": {"signatures": [signature], "accountKeys": keys}, "meta": meta})
+        own, parent = (str(Hash.hash(str(it).encode())) for it in (slot, slot - 1))
+        return {"blockhash": own, "previousBlockhash": parent, "parentSlot": slot - 1, "transactions": transactions}
 
     def simulate(self, transaction: VersionedTransaction) -> Json:
         """Ignores signatures and the blockhash, as `replaceRecentBlockhash` does."""
@@ -126,6 +144,13 @@ class Chain:
                 return self.value([self.status(it) for it in signatures])
             case ["getSignaturesForAddress", address, _]:
                 return self.final_history(Pubkey.from_string(address))
+            case ["getBlocksWithLimit", first, limit, _]:
+                # The current slot can still gain transactions.
+                return list(range(first, min(first + limit, self.slot())))
+            case ["getBlock", slot, {"transactionDetails": "accounts"}]:
+                return self.block(slot)
+            case ["getTransaction", signature, {"encoding": "base64"}]:
+                return {"transaction": [base64.b64encode(self.executed[signature].wire).decode(), "base64"]}
             case ["getTransaction", signature, _]:
                 it = self.executed[signature]
                 message = {"accountKeys": [{"pubkey": str(account)} for account in it.accounts]}
@@ -145,7 +170,9 @@ class Chain:
                 before = self.svm.get_balance(key(address)) or 0
                 self.svm.airdrop(key(address), lamports)
                 accounts = [self.svm.airdrop_pubkey(), key(address)]
-                self.executed[f"airdrop{len(self.executed)}"] = Executed(self.slot(), None, accounts, [1, before], [1, before + lamports])
+                signature = str(Signature.new_unique())
+                self.executed[signature] = Executed(self.slot(), None, accounts, [lamports + 1, before], [1, before + lamports])
+                return signature
             case ["testBalance", address]:
                 return self.svm.get_balance(key(address)) or 0
             case ["testSetTokens", owner, mint, program, amount, is_frozen]:

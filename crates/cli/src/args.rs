@@ -2,6 +2,7 @@
 //! complete tree that `quorate` parses.
 
 pub(crate) mod address;
+pub(crate) mod allowance;
 pub(crate) mod amount;
 pub(crate) mod audit;
 mod backup;
@@ -12,6 +13,7 @@ pub(crate) mod defence;
 pub(crate) mod deposit;
 pub(crate) mod device;
 mod drill;
+pub(crate) mod endpoints;
 pub(crate) mod eval;
 pub(crate) mod import_abi;
 pub(crate) mod incident;
@@ -26,10 +28,13 @@ mod order;
 mod pair;
 pub(crate) mod people;
 pub(crate) mod proposal;
+pub(crate) mod qr;
 pub(crate) mod receipt;
 pub(crate) mod relayer;
 mod request;
+pub(crate) mod reserves;
 pub(crate) mod retire;
+pub(crate) mod risk;
 mod roles;
 pub(crate) mod rpc;
 pub(crate) mod setup;

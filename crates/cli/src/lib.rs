@@ -33,6 +33,7 @@ pub mod demo;
 mod device_key;
 mod disk;
 pub mod drill;
+mod endpoints;
 mod enrollment;
 pub mod fail;
 mod host_port;

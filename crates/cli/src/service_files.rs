@@ -1,4 +1,4 @@
-//! The file locations that node and coordinator configurations have in common.
+//! The file locations that the configurations of nodes, coordinators and watchers have in common.
 
 use std::path::{Path, PathBuf};
 
@@ -26,7 +26,10 @@ impl ServiceFiles {
             ((Some(config), _), _) => (config.store, config.cluster, config.audit),
             (_, (Some(config), _)) => (config.store, config.cluster, config.audit),
             ((_, as_node), (_, as_coordinator)) => {
-                return Err(wrong(std::cmp::min_by_key(as_node, as_coordinator, Vec::len)));
+                let watcher = quorate_relayer::internal::Config::examine_text(path, &text).0;
+                let files = watcher.and_then(|it| Some((it.journal, it.cluster, it.watch?.audit)));
+                files
+                    .ok_or_else(|| wrong(std::cmp::min_by_key(as_node, as_coordinator, Vec::len)))?
             }
         };
         Ok(Self { store, cluster: public_file(path, cluster), audit })

@@ -1,6 +1,7 @@
 //! The subcommands, one module per top-level subcommand.
 
 mod address;
+mod allowance;
 mod audit;
 pub mod backup;
 pub mod cert;
@@ -24,10 +25,13 @@ pub mod pair;
 mod person;
 pub mod policy;
 mod proposal;
+mod qr;
 mod receipt;
 mod relayer;
 mod report;
 pub mod request;
+mod reserves;
+mod risk;
 mod rpc;
 pub mod services;
 mod setup;

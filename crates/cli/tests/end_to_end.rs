@@ -24,6 +24,8 @@ mod block_list_files;
 mod certificates;
 #[path = "end_to_end/chains.rs"]
 mod chains;
+#[path = "end_to_end/cold.rs"]
+mod cold;
 #[path = "end_to_end/commits.rs"]
 mod commits;
 #[path = "end_to_end/compat.rs"]
@@ -108,6 +110,8 @@ mod relayer;
 mod replacements;
 #[path = "end_to_end/requests.rs"]
 mod requests;
+#[path = "end_to_end/risk.rs"]
+mod risk;
 #[path = "end_to_end/rpc_endpoint.rs"]
 mod rpc_endpoint;
 #[path = "end_to_end/runbooks.rs"]
@@ -126,5 +130,7 @@ mod transfer_commands;
 mod verbs;
 #[path = "end_to_end/verdicts.rs"]
 mod verdicts;
+#[path = "end_to_end/watched.rs"]
+mod watched;
 #[path = "end_to_end/world.rs"]
 mod world;

@@ -3,7 +3,9 @@
 //! The endpoints agree on the tip. Every block below it is verified by its hash, so the driver finds
 //! the transaction that spent a conflict key without trusting any one endpoint.
 
+mod blocks;
 mod coins;
+pub(crate) mod holdings;
 mod node;
 mod planner;
 mod scan;
@@ -22,6 +24,7 @@ use quorate_policy::{
     chain::{Address, Asset, Chain},
 };
 
+pub(crate) use self::blocks::BitcoinBlocks;
 use self::{
     coins::CoinSet,
     node::{BlockId, Node},

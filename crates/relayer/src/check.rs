@@ -1,9 +1,9 @@
 //! Checks a configuration against the coordinator and the chains, without changing anything.
 
 use futures_util::future::join_all;
-use quorate_client::Client;
+use quorate_client::{Client, admin::Wallet};
 use quorate_policy::{
-    chain::Asset,
+    chain::{Asset, Chain},
     document::Document,
     internal::transfers::{is_top_up_machine, observer_key, relayer_key, relayers},
 };
@@ -12,6 +12,7 @@ use crate::{
     cluster::{connect, parse_policy},
     service::{Chains, RunError},
     settings::Config,
+    watcher::{follower::is_supported, settings::WatchSettings},
 };
 
 /// The result of one check.
@@ -57,6 +58,11 @@ pub async fn check(
         Ok((client, policy)) => {
             let found = format!("connected; policy version {}", policy.version());
             checks.push(Check::new("coordinator", Ok(found)));
+            if let Some(watch) = &config.watch {
+                checks.push(Check::new("key", check_guardian(&policy, &config.id, key)));
+                checks.extend(check_watched(&client, &chains, watch).await);
+                return Ok(checks);
+            }
             checks.push(Check::new("key", check_key(&policy, &config.id, key)));
             if let Some(((initiator, _), key)) = config.top_up.as_ref().zip(top_up_key) {
                 checks.push(Check::new("top_up", check_top_up(&policy, initiator, key)));
@@ -81,6 +87,40 @@ fn check_key(policy: &Document, id: &str, key: [u8; 32]) -> Result<String, Strin
             hex::encode(key)
         )),
     }
+}
+
+fn check_guardian(policy: &Document, id: &str, key: [u8; 32]) -> Result<String, String> {
+    if policy.guardian_key(id) == Some(key) {
+        return Ok(format!("the policy names guardian {id}"));
+    }
+    let key = hex::encode(key);
+    Err(format!(
+        "the policy has no active guardian {id} with this key; add one with key = \"{key}\""
+    ))
+}
+
+/// Lists the addresses that a watcher learns from the coordinator, for the operator to compare.
+async fn check_watched(client: &Client, chains: &Chains, settings: &WatchSettings) -> Vec<Check> {
+    let mut wallets = match client.wallets().await {
+        Ok(wallets) => wallets,
+        Err(error) => return vec![Check::new("wallets", Err(error.to_string()))],
+    };
+    wallets.retain(|wallet| !settings.ignored_wallets.contains(&wallet.id));
+    let check = |Wallet { id, chain, address, .. }| {
+        let result = match Chain::parse(&chain).ok().filter(|chain| is_supported(*chain)) {
+            Some(known) if chains.get(known).is_some() => {
+                Ok(format!("watches {address} on {chain}"))
+            }
+            Some(_) => Err(format!(
+                "{chain} is not configured; add it, or list the wallet in watch.ignore_wallets"
+            )),
+            None => {
+                Err(format!("{chain} cannot be watched; list the wallet in watch.ignore_wallets"))
+            }
+        };
+        Check::new(format!("wallet {id}"), result)
+    };
+    wallets.into_iter().map(check).collect()
 }
 
 fn check_top_up(policy: &Document, initiator: &str, key: [u8; 32]) -> Result<String, String> {

@@ -1,7 +1,11 @@
 //! The driver for Ethereum and other EVM chains. The conflict key is the account's nonce.
 
+mod allowances;
+mod blocks;
 mod chain;
 mod fees;
+pub(crate) mod holdings;
+mod logs;
 mod nonces;
 mod plan;
 #[cfg(test)]
@@ -17,6 +21,8 @@ use quorate_policy::{
     chain::{Asset, Chain},
 };
 
+pub use self::allowances::{Allowance, AllowanceList, Allowances, Standard};
+pub(crate) use self::blocks::EvmBlocks;
 use self::{
     chain::{AccountHead, ChainReader},
     plan::Planner,

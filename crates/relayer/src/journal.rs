@@ -3,26 +3,21 @@
 //! An attempt is written before it is submitted, and its signed bytes before they are broadcast. A
 //! round keeps its first conflict key, whatever the coordinator later says.
 
+mod database;
 #[cfg(test)]
 mod tests;
 
-use std::{
-    os::unix::fs::OpenOptionsExt as _,
-    path::Path,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::path::Path;
 
 use prost::Message as _;
 use quorate_policy::{intent::SignedIntent, internal::transfers::Attempt};
-use quorate_proto::{settings::sync_folder_of, v1};
-use rusqlite::{Connection, ErrorCode, OptionalExtension as _, Transaction, params};
+use quorate_proto::v1;
+use rusqlite::{ErrorCode, OptionalExtension as _, Transaction, params};
 
+pub(crate) use self::database::Database;
 use crate::driver::Digest;
 
-const VERSION: i64 = 1;
 const SCHEMA: &str = "
-    CREATE TABLE identity (owner TEXT NOT NULL, instance TEXT NOT NULL) STRICT;
     CREATE TABLE rounds (
         transfer BLOB NOT NULL, round INTEGER NOT NULL, conflict_key BLOB NOT NULL,
         expires_ms INTEGER NOT NULL, outcome BLOB, PRIMARY KEY (transfer, round)
@@ -37,14 +32,13 @@ const SCHEMA: &str = "
         account TEXT NOT NULL, data BLOB NOT NULL, due_ms INTEGER NOT NULL,
         PRIMARY KEY (account, data)
     ) STRICT, WITHOUT ROWID;
-    CREATE INDEX cleanups_by_time ON cleanups (account, due_ms);
-    PRAGMA user_version = 1;";
+    CREATE INDEX cleanups_by_time ON cleanups (account, due_ms);";
 /// The most cleanups that a driver gets at once.
 const MAX_DUE_CLEANUPS: u32 = 64;
 /// The time for which a closed round is kept after its transfer has expired: 30 days.
 const RETENTION_MS: u64 = 30 * 24 * 3_600_000;
 
-/// An error of the journal. The relayer stops on each of them.
+/// An error of the journal. The service stops on each of them.
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
     /// Another process has it open.
@@ -70,7 +64,7 @@ impl From<rusqlite::Error> for JournalError {
     }
 }
 
-fn storage(error: impl std::fmt::Display) -> JournalError {
+pub(crate) fn storage(error: impl std::fmt::Display) -> JournalError {
     JournalError::Storage(error.to_string())
 }
 
@@ -101,63 +95,17 @@ pub(crate) struct StoredRound {
 
 /// The journal. One process can have it open.
 #[derive(Clone, Debug)]
-pub(crate) struct Journal {
-    connection: Arc<Mutex<Connection>>,
-    instance: String,
-}
+pub(crate) struct Journal(Database);
 
 impl Journal {
     /// Opens or creates the journal of `owner`, a relayer in a cluster.
     pub(crate) fn open(path: &Path, owner: &str) -> Result<Self, JournalError> {
-        // Signed transactions are private until they are broadcast.
-        let created = std::fs::File::options().write(true).create_new(true).mode(0o600).open(path);
-        match created {
-            Ok(_) => sync_folder_of(path).map_err(storage)?,
-            Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {}
-            Err(error) => return Err(storage(format_args!("{}: {error}", path.display()))),
-        }
-        let mut connection = Connection::open(path)?;
-        connection.busy_timeout(Duration::ZERO)?;
-        connection.execute_batch(
-            "PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;",
-        )?;
-        let tx = connection.transaction_with_behavior(rusqlite::TransactionBehavior::Exclusive)?;
-        match tx.query_row("PRAGMA user_version", [], |row| row.get(0))? {
-            0 => {
-                tx.execute_batch(SCHEMA)?;
-                let insert = "INSERT INTO identity VALUES (?1, lower(hex(randomblob(16))))";
-                tx.execute(insert, [owner])?;
-            }
-            VERSION => {}
-            _ => return Err(JournalError::Newer),
-        }
-        let (stored, instance): (String, String) =
-            tx.query_row("SELECT owner, instance FROM identity", [], |row| row.try_into())?;
-        if stored != owner {
-            return Err(JournalError::OtherOwner(stored));
-        }
-        tx.commit()?;
-        Ok(Self { connection: Arc::new(Mutex::new(connection)), instance })
+        Database::open(path, owner, SCHEMA).map(Self)
     }
 
     /// Returns a random id that survives restarts, so that a restart needs no takeover.
     pub(crate) fn instance(&self) -> &str {
-        &self.instance
-    }
-
-    async fn transact<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&Transaction<'_>) -> Result<T, JournalError> + Send + 'static,
-    ) -> Result<T, JournalError> {
-        let connection = Arc::clone(&self.connection);
-        let task = tokio::task::spawn_blocking(move || {
-            let mut connection = connection.lock().unwrap_or_else(PoisonError::into_inner);
-            let tx = connection.transaction()?;
-            let result = work(&tx)?;
-            tx.commit()?;
-            Ok(result)
-        });
-        task.await.map_err(storage)?
+        self.0.instance()
     }
 
     /// Stores this relayer's new attempts, and returns those that may be submitted: the ones whose
@@ -168,17 +116,19 @@ impl Journal {
         attempts: Vec<SignedAttempt>,
     ) -> Result<Vec<SignedAttempt>, JournalError> {
         let account = account.to_owned();
-        self.transact(move |tx| {
-            let mut accepted = Vec::new();
-            for attempt in attempts {
-                if is_consistent(tx, &attempt.payload)? && !has_used_key(tx, &attempt.payload)? {
-                    insert(tx, &account, &attempt)?;
-                    accepted.push(attempt);
+        self.0
+            .transact(move |tx| {
+                let mut accepted = Vec::new();
+                for attempt in attempts {
+                    if is_consistent(tx, &attempt.payload)? && !has_used_key(tx, &attempt.payload)?
+                    {
+                        insert(tx, &account, &attempt)?;
+                        accepted.push(attempt);
+                    }
                 }
-            }
-            Ok(accepted)
-        })
-        .await
+                Ok(accepted)
+            })
+            .await
     }
 
     /// Stores attempts that another instance has made. A round keeps the key that it has.
@@ -188,22 +138,23 @@ impl Journal {
         attempts: Vec<SignedAttempt>,
     ) -> Result<(), JournalError> {
         let account = account.to_owned();
-        self.transact(move |tx| attempts.iter().try_for_each(|it| insert(tx, &account, it))).await
+        self.0.transact(move |tx| attempts.iter().try_for_each(|it| insert(tx, &account, it))).await
     }
 
     pub(crate) async fn store_signed(
         &self,
         signed: Vec<(Digest, Vec<u8>)>,
     ) -> Result<(), JournalError> {
-        self.transact(move |tx| {
-            let mut update =
-                tx.prepare_cached("UPDATE attempts SET signed_tx = ?2 WHERE id = ?1")?;
-            for (id, bytes) in signed {
-                update.execute(params![id, bytes])?;
-            }
-            Ok(())
-        })
-        .await
+        self.0
+            .transact(move |tx| {
+                let mut update =
+                    tx.prepare_cached("UPDATE attempts SET signed_tx = ?2 WHERE id = ?1")?;
+                for (id, bytes) in signed {
+                    update.execute(params![id, bytes])?;
+                }
+                Ok(())
+            })
+            .await
     }
 
     /// Closes rounds, and deletes the attempts that no open round needs.
@@ -212,24 +163,26 @@ impl Journal {
         outcomes: Vec<v1::ChainReport>,
         attempts: Vec<Digest>,
     ) -> Result<(), JournalError> {
-        self.transact(move |tx| {
-            for outcome in outcomes {
-                let update = "UPDATE rounds SET outcome = ?3 WHERE transfer = ?1 AND round = ?2";
-                let transfer: &[u8] = &outcome.transfer_id;
-                let values = params![transfer, outcome.round, outcome.encode_to_vec()];
-                tx.prepare_cached(update)?.execute(values)?;
-            }
-            for id in attempts {
-                tx.prepare_cached("DELETE FROM attempts WHERE id = ?1")?.execute([id])?;
-            }
-            Ok(())
-        })
-        .await
+        self.0
+            .transact(move |tx| {
+                for outcome in outcomes {
+                    let update =
+                        "UPDATE rounds SET outcome = ?3 WHERE transfer = ?1 AND round = ?2";
+                    let transfer: &[u8] = &outcome.transfer_id;
+                    let values = params![transfer, outcome.round, outcome.encode_to_vec()];
+                    tx.prepare_cached(update)?.execute(values)?;
+                }
+                for id in attempts {
+                    tx.prepare_cached("DELETE FROM attempts WHERE id = ?1")?.execute([id])?;
+                }
+                Ok(())
+            })
+            .await
     }
 
     /// Returns the accounts that have attempts or due cleanups.
     pub(crate) async fn accounts(&self, now_ms: u64) -> Result<Vec<String>, JournalError> {
-        self.transact(move |tx| {
+        self.0.transact(move |tx| {
             let mut select = tx.prepare(
                 "SELECT account FROM attempts UNION SELECT account FROM cleanups WHERE due_ms <= ?1",
             )?;
@@ -247,7 +200,7 @@ impl Journal {
         now_ms: u64,
     ) -> Result<Vec<Vec<u8>>, JournalError> {
         let account = account.to_owned();
-        self.transact(move |tx| {
+        self.0.transact(move |tx| {
             for (due_ms, data) in added {
                 let insert = "INSERT OR IGNORE INTO cleanups VALUES (?1, ?2, ?3)";
                 tx.prepare_cached(insert)?.execute(params![account, data, integer(due_ms)])?;
@@ -271,18 +224,20 @@ impl Journal {
         account: &str,
     ) -> Result<Vec<(SignedAttempt, Option<Vec<u8>>)>, JournalError> {
         let account = account.to_owned();
-        self.transact(move |tx| {
-            let select = "SELECT intent, signed_tx FROM attempts WHERE account = ?1 ORDER BY rowid";
-            let mut select = tx.prepare_cached(select)?;
-            let rows = select.query_map([account], |row| row.try_into())?;
-            rows.map(|row| {
-                let (intent, signed): (Vec<u8>, _) = row?;
-                let attempt = SignedAttempt::decode(&intent);
-                Ok((attempt.ok_or_else(|| storage("an attempt is damaged"))?, signed))
+        self.0
+            .transact(move |tx| {
+                let select =
+                    "SELECT intent, signed_tx FROM attempts WHERE account = ?1 ORDER BY rowid";
+                let mut select = tx.prepare_cached(select)?;
+                let rows = select.query_map([account], |row| row.try_into())?;
+                rows.map(|row| {
+                    let (intent, signed): (Vec<u8>, _) = row?;
+                    let attempt = SignedAttempt::decode(&intent);
+                    Ok((attempt.ok_or_else(|| storage("an attempt is damaged"))?, signed))
+                })
+                .collect()
             })
-            .collect()
-        })
-        .await
+            .await
     }
 
     /// Returns all rounds of these transfers.
@@ -290,32 +245,35 @@ impl Journal {
         &self,
         transfers: Vec<Digest>,
     ) -> Result<Vec<StoredRound>, JournalError> {
-        self.transact(move |tx| {
-            let select = "SELECT round, conflict_key, outcome FROM rounds WHERE transfer = ?1";
-            let mut select = tx.prepare_cached(select)?;
-            let mut rounds = Vec::new();
-            for transfer in transfers {
-                for row in select.query_map([transfer], |row| row.try_into())? {
-                    let (round, conflict_key, outcome): (_, _, Option<Vec<u8>>) = row?;
-                    let outcome = outcome.map(|bytes| v1::ChainReport::decode(bytes.as_slice()));
-                    let outcome = outcome.transpose().map_err(storage)?;
-                    rounds.push(StoredRound { transfer, round, conflict_key, outcome });
+        self.0
+            .transact(move |tx| {
+                let select = "SELECT round, conflict_key, outcome FROM rounds WHERE transfer = ?1";
+                let mut select = tx.prepare_cached(select)?;
+                let mut rounds = Vec::new();
+                for transfer in transfers {
+                    for row in select.query_map([transfer], |row| row.try_into())? {
+                        let (round, conflict_key, outcome): (_, _, Option<Vec<u8>>) = row?;
+                        let outcome =
+                            outcome.map(|bytes| v1::ChainReport::decode(bytes.as_slice()));
+                        let outcome = outcome.transpose().map_err(storage)?;
+                        rounds.push(StoredRound { transfer, round, conflict_key, outcome });
+                    }
                 }
-            }
-            Ok(rounds)
-        })
-        .await
+                Ok(rounds)
+            })
+            .await
     }
 
     /// Deletes the closed rounds of transfers that expired long ago.
     pub(crate) async fn prune(&self, now_ms: u64) -> Result<(), JournalError> {
         let before = integer(now_ms.saturating_sub(RETENTION_MS));
-        self.transact(move |tx| {
-            let delete = "DELETE FROM rounds WHERE outcome IS NOT NULL AND expires_ms < ?1";
-            tx.execute(delete, [before])?;
-            Ok(())
-        })
-        .await
+        self.0
+            .transact(move |tx| {
+                let delete = "DELETE FROM rounds WHERE outcome IS NOT NULL AND expires_ms < ?1";
+                tx.execute(delete, [before])?;
+                Ok(())
+            })
+            .await
     }
 }
 
@@ -365,6 +323,6 @@ fn insert(
     Ok(())
 }
 
-fn integer(ms: u64) -> i64 {
+pub(crate) fn integer(ms: u64) -> i64 {
     i64::try_from(ms).unwrap_or(i64::MAX)
 }

@@ -93,7 +93,7 @@ impl Metrics {
         };
     }
 
-    pub(crate) fn fill(&self, chains: &Chains, scrape: &mut Scrape) {
+    pub(crate) fn fill(&self, scrape: &mut Scrape) {
         let state = self.state();
         scrape.put(&POLLED, &[], Milliseconds(state.polled_ms));
         scrape.put(&STANDBY, &[], state.is_standby);
@@ -117,20 +117,24 @@ impl Metrics {
                 scrape.put(&BLOCKED, &[("wallet", wallet), ("problem", problem.as_str())], count);
             }
         }
-        for (chain, endpoints) in chains.endpoints() {
-            let chain = chain.to_string();
-            scrape.put(&QUORUM, &[("chain", &chain)], endpoints.quorum());
-            for endpoint in endpoints.iter() {
-                let labels = [("chain", chain.as_str()), ("endpoint", endpoint.name())];
-                let stats = endpoint.stats();
-                scrape.put(&UP, &labels, stats.is_up);
-                scrape.put(&CALLS, &labels, stats.calls);
-                scrape.put(&FAILURES, &labels, stats.failures);
-            }
-        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Reports the health of the RPC endpoints.
+pub(crate) fn report_endpoints(chains: &Chains, scrape: &mut Scrape) {
+    for (chain, endpoints) in chains.endpoints() {
+        let chain = chain.to_string();
+        scrape.put(&QUORUM, &[("chain", &chain)], endpoints.quorum());
+        for endpoint in endpoints.iter() {
+            let labels = [("chain", chain.as_str()), ("endpoint", endpoint.name())];
+            let stats = endpoint.stats();
+            scrape.put(&UP, &labels, stats.is_up);
+            scrape.put(&CALLS, &labels, stats.calls);
+            scrape.put(&FAILURES, &labels, stats.failures);
+        }
     }
 }

@@ -62,7 +62,9 @@ pub async fn observe(
             () = stop => Ok(()),
         }
     };
-    service::supervise(&config, Arc::clone(&chains), Arc::clone(&metrics), Box::pin(work)).await
+    let reported = Arc::clone(&metrics);
+    let fill = move |scrape: &mut _| reported.fill(scrape);
+    service::supervise(&config, Arc::clone(&chains), fill, Box::pin(work)).await
 }
 
 /// Replaces a transfer's candidates: its current round, and the earlier ones that a retry ended.

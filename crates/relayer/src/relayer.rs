@@ -62,7 +62,7 @@ pub async fn run(
     top_up_key: Option<Box<dyn InitiatorKey>>,
     stop: impl Future<Output = ()>,
 ) -> Result<(), RunError> {
-    let owner = format!("{} of cluster {}", config.id, service::cluster_id(&config)?);
+    let owner = format!("{} of cluster {}", config.id, service::cluster_file(&config)?.cluster_id);
     let journal = Journal::open(&config.journal, &owner)?;
     let (chains, metrics) = (Arc::new(Chains::new(&config)?), Arc::new(Metrics::default()));
     let gas_station = config.top_up.clone().zip(top_up_key);
@@ -95,7 +95,9 @@ pub async fn run(
         }
         Ok(())
     };
-    service::supervise(&config, Arc::clone(&chains), Arc::clone(&metrics), Box::pin(work)).await
+    let reported = Arc::clone(&metrics);
+    let fill = move |scrape: &mut _| reported.fill(scrape);
+    service::supervise(&config, Arc::clone(&chains), fill, Box::pin(work)).await
 }
 
 impl Relayer {

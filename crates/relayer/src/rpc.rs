@@ -54,6 +54,11 @@ impl Endpoints {
         Ok(Self { all, quorum: settings.quorum.max(1) })
     }
 
+    /// Returns a set that believes this endpoint alone.
+    pub(crate) fn only(endpoint: Endpoint) -> Self {
+        Self { all: Arc::new([endpoint]), quorum: 1 }
+    }
+
     /// Returns the number of endpoints that must agree.
     pub(crate) const fn quorum(&self) -> usize {
         self.quorum

@@ -113,11 +113,12 @@ impl RpcServer {
 
     /// Answers calls until the future is dropped.
     pub async fn serve(self) {
-        http::serve(
-            self.listener,
-            Arc::new(http::Service { token: self.token, methods: self.methods }),
-        )
-        .await;
+        let service = Arc::new(http::Service { token: self.token, methods: self.methods });
+        let respond = move |request| {
+            let service = Arc::clone(&service);
+            async move { service.respond(request).await }
+        };
+        match crate::loopback::serve(self.listener, respond).await {}
     }
 }
 

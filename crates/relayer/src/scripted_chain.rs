@@ -84,18 +84,9 @@ pub(crate) async fn account(
     let rpc = RpcSettings::from_urls(&[serve(script).await]).expect("a URL");
     let identify: IdentityCheck = |_, _| Box::pin(async { Ok(true) });
     let endpoints = Endpoints::new(chain, &rpc, identify).expect("endpoints");
-    let settings = Arc::new(ChainSettings {
-        chain,
-        rpc,
-        poll_interval: Duration::from_secs(1),
-        replace_after: Duration::from_secs(60),
-        cancel_after: Duration::from_secs(600),
-        max_in_flight: 64,
-        confirmations: None,
-        min_fee_rate: 0,
-        max_batch: 50,
-        batch_wait: Duration::ZERO,
-    });
+    let replace_after = Duration::from_secs(60);
+    let settings =
+        Arc::new(ChainSettings { replace_after, ..ChainSettings::with_defaults(chain, rpc) });
     Account { main: wallet.clone(), wallet, chain, endpoints, settings }
 }
 

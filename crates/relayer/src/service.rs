@@ -1,22 +1,25 @@
-//! The parts that a relayer and an observer share: chains, metrics and supervision.
+//! The parts that a relayer, an observer and a watcher share: chains, metrics and supervision.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use quorate_client::{Client, Error};
 use quorate_policy::{chain::Chain, cluster::ClusterFile, internal::deposit::wallet_id};
 use quorate_proto::internal::bounded;
-use quorate_service::{metrics::Exporter, systemd};
+use quorate_service::{
+    metrics::{Exporter, Scrape},
+    systemd,
+};
 
 use crate::{
     driver::{Account, Driver, DriverFactory},
     families,
     journal::JournalError,
-    metrics::Metrics,
+    metrics,
     rpc::Endpoints,
     settings::{ChainSettings, Config},
 };
 
-/// The error that stopped a relayer or observer.
+/// The error that stopped a relayer, observer or watcher.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// The configuration or a file that it names is wrong. A restart does not help.
@@ -57,6 +60,10 @@ pub(crate) struct OpenAccount {
 
 impl Chains {
     pub(crate) fn new(config: &Config) -> Result<Self, RunError> {
+        Self::of(&config.chains).map_err(RunError::Config)
+    }
+
+    pub(crate) fn of(chains: &[Arc<ChainSettings>]) -> Result<Self, String> {
         let open = |settings: &Arc<ChainSettings>| {
             let chain = settings.chain;
             let factory =
@@ -64,7 +71,15 @@ impl Chains {
             let endpoints = Endpoints::new(chain, &settings.rpc, factory.identify)?;
             Ok((chain, (Arc::clone(settings), endpoints, factory)))
         };
-        config.chains.iter().map(open).collect::<Result<_, _>>().map(Self).map_err(RunError::Config)
+        chains.iter().map(open).collect::<Result<_, _>>().map(Self)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Arc<ChainSettings>, &Endpoints)> {
+        self.0.values().map(|(settings, endpoints, _)| (settings, endpoints))
+    }
+
+    pub(crate) fn get(&self, chain: Chain) -> Option<(Arc<ChainSettings>, Endpoints)> {
+        self.0.get(&chain).map(|(settings, endpoints, _)| (Arc::clone(settings), endpoints.clone()))
     }
 
     pub(crate) fn endpoints(&self) -> impl Iterator<Item = (Chain, &Endpoints)> {
@@ -88,25 +103,29 @@ impl Chains {
     }
 }
 
-pub(crate) fn cluster_id(config: &Config) -> Result<String, RunError> {
+pub(crate) fn cluster_file(config: &Config) -> Result<ClusterFile, RunError> {
     let invalid =
         |error: String| RunError::Config(format!("{}: {error}", config.cluster.display()));
     let bytes = bounded::read(&config.cluster, bounded::CONFIG_FILE);
     let file = ClusterFile::parse(&bytes.map_err(|error| invalid(error.to_string()))?);
-    Ok(file.map_err(|error| invalid(error.to_string()))?.cluster_id.to_string())
+    file.map_err(|error| invalid(error.to_string()))
 }
 
 /// Serves metrics and reports readiness while `work` runs.
 pub(crate) async fn supervise(
     config: &Config,
     chains: Arc<Chains>,
-    metrics: Arc<Metrics>,
+    fill: impl Fn(&mut Scrape) + Send + Sync + 'static,
     work: impl Future<Output = Result<(), RunError>>,
 ) -> Result<(), RunError> {
     let exporter = Exporter::bind(&config.metrics).await;
     let exporter = exporter.map_err(|error| RunError::Runtime(error.to_string()))?;
-    let fill = Box::new(move |scrape: &mut _| metrics.fill(&chains, scrape));
-    let exporting = exporter.run(cluster_id(config)?, config.id.clone(), fill);
+    let fill = Box::new(move |scrape: &mut Scrape| {
+        fill(scrape);
+        metrics::report_endpoints(&chains, scrape);
+    });
+    let exporting =
+        exporter.run(cluster_file(config)?.cluster_id.to_string(), config.id.clone(), fill);
     // A restart fixes neither the coordinator nor an endpoint, so only a stuck runtime counts.
     systemd::ready(|| async { true });
     tokio::select! {

@@ -1,4 +1,4 @@
-//! The configuration file of a relayer or observer.
+//! The configuration file of a relayer, observer or watcher.
 
 mod endpoint;
 #[cfg(test)]
@@ -19,16 +19,19 @@ use quorate_proto::{
 use quorate_service::metrics;
 
 pub(crate) use self::endpoint::{Credentials, EndpointSettings};
-use crate::families;
+use crate::{families, watcher::settings::WatchSettings};
 
 const MAX_CHAINS: usize = 64;
 const MAX_ENDPOINTS: usize = 256;
 const MAX_ENDPOINTS_PER_CHAIN: usize = 16;
 const DEFAULT_TIMEOUT_MS: u64 = 10_000;
+const DEFAULT_CANCEL_MS: u64 = 600_000;
+const DEFAULT_IN_FLIGHT: u8 = 64;
+const MAX_BLOCK: u64 = 1 << 53;
 const MINUTE_MS: u64 = 60_000;
 const DAY_MS: u64 = 86_400_000;
 
-/// The configuration of a relayer or observer.
+/// The configuration of a relayer, observer or watcher.
 #[derive(Debug)]
 pub struct Config {
     /// Its id in the policy.
@@ -45,6 +48,8 @@ pub struct Config {
     pub tls: Files,
     /// The machine that pays gas to deposit addresses, and the file of its key.
     pub top_up: Option<(String, PathBuf)>,
+    /// The settings that make it a watcher.
+    pub watch: Option<WatchSettings>,
     pub(crate) max_concurrent_attempts: usize,
     pub(crate) metrics: metrics::Settings,
     pub(crate) chains: Vec<Arc<ChainSettings>>,
@@ -67,6 +72,30 @@ pub(crate) struct ChainSettings {
     pub(crate) min_fee_rate: u64,
     pub(crate) max_batch: usize,
     pub(crate) batch_wait: Duration,
+    /// The first block that a new watcher reads; `None` for the newest.
+    pub(crate) start_block: Option<u64>,
+    /// The first block that is searched for allowances.
+    pub(crate) allowances_from_block: u64,
+}
+
+impl ChainSettings {
+    pub(crate) fn with_defaults(chain: Chain, rpc: RpcSettings) -> Self {
+        let (poll_ms, replace_ms) = families::default_intervals_ms(chain);
+        Self {
+            chain,
+            rpc,
+            poll_interval: Duration::from_millis(poll_ms),
+            replace_after: Duration::from_millis(replace_ms),
+            cancel_after: Duration::from_millis(DEFAULT_CANCEL_MS),
+            max_in_flight: DEFAULT_IN_FLIGHT.into(),
+            confirmations: None,
+            min_fee_rate: 0,
+            max_batch: MAX_CLAIMS.into(),
+            batch_wait: Duration::ZERO,
+            start_block: None,
+            allowances_from_block: 0,
+        }
+    }
 }
 
 /// The endpoints of one chain.
@@ -99,6 +128,8 @@ impl Config {
         let config = Self::read(&mut reader, path.parent().unwrap_or_else(|| Path::new(".")));
         let mut problems = reader.finish();
         problems.extend(config.as_ref().and_then(|config| config.metrics.check_files()));
+        let watch = config.iter().flat_map(|config| &config.watch);
+        problems.extend(watch.flat_map(|watch| watch.audit.sinks.check_files()));
         (config, problems)
     }
 
@@ -113,6 +144,9 @@ impl Config {
             let key = reader.text("top_up", "key", None).map(|key| base.join(key));
             identifier(reader, "top_up", "initiator").zip(key)
         });
+        let watch = reader
+            .has_table("watch")
+            .then(|| WatchSettings::read(reader, base, journal.as_deref().unwrap_or(base)));
         let concurrency = reader.integer("", "max_concurrent_attempts", Some(8), 1, 256);
         let metrics = metrics::Settings::read(reader, base);
         let chains = read_chains(reader, base);
@@ -124,6 +158,7 @@ impl Config {
             log: log?,
             tls: Files { ca: ca?, crl: crl?, cert: cert?, key: tls_key? },
             top_up: top_up.flatten(),
+            watch: watch.flatten(),
             max_concurrent_attempts: usize::try_from(concurrency?).ok()?,
             metrics,
             chains,
@@ -131,7 +166,7 @@ impl Config {
     }
 }
 
-fn identifier(reader: &mut Reader<'_>, table: &str, key: &str) -> Option<String> {
+pub(crate) fn identifier(reader: &mut Reader<'_>, table: &str, key: &str) -> Option<String> {
     let text = reader.text(table, key, None)?;
     if MachineId::parse(&text).is_err() {
         reader.complain(table, key, format!("{key} must be 1 to 64 characters of a-z 0-9 . _ : -"));
@@ -140,7 +175,7 @@ fn identifier(reader: &mut Reader<'_>, table: &str, key: &str) -> Option<String>
     Some(text)
 }
 
-fn read_chains(reader: &mut Reader<'_>, base: &Path) -> Vec<Arc<ChainSettings>> {
+pub(crate) fn read_chains(reader: &mut Reader<'_>, base: &Path) -> Vec<Arc<ChainSettings>> {
     let names = reader.tables_below("chain", MAX_CHAINS);
     if names.is_empty() {
         reader.complain("", "chain", "no chain is configured; add a [chain.NAME] table");
@@ -189,13 +224,15 @@ fn read_chain(
     };
     let poll_interval = duration("poll_interval", poll_ms, 10, MINUTE_MS);
     let replace_after = duration("replace_after", replace_ms, 100, DAY_MS);
-    let cancel_after = duration("cancel_after", MINUTE_MS.saturating_mul(10), 100, DAY_MS);
+    let cancel_after = duration("cancel_after", DEFAULT_CANCEL_MS, 100, DAY_MS);
     let batch_wait = duration("batch_wait", 0, 0, DAY_MS);
     let mut integer = |key, default, min, max| reader.integer(table, key, Some(default), min, max);
-    let max_in_flight = integer("max_in_flight", 64, 1, 1024);
+    let max_in_flight = integer("max_in_flight", DEFAULT_IN_FLIGHT.into(), 1, 1024);
     let max_batch = integer("max_batch", MAX_CLAIMS.into(), 1, MAX_CLAIMS.into());
     let confirmations = integer("confirmations", 0, 1, 100_000);
     let min_fee_rate = integer("min_fee_rate", 0, 0, 1_000_000_000_000_000);
+    let start_block = integer("start_block", 0, 1, MAX_BLOCK);
+    let allowances_from_block = integer("allowances_from_block", 0, 0, MAX_BLOCK);
     Some(ChainSettings {
         chain: chain?,
         rpc: rpc?,
@@ -207,6 +244,8 @@ fn read_chain(
         min_fee_rate: min_fee_rate?,
         max_batch: usize::try_from(max_batch?).ok()?,
         batch_wait: batch_wait?,
+        start_block: Some(start_block?).filter(|block| *block > 0),
+        allowances_from_block: allowances_from_block?,
     })
 }
 

@@ -3,7 +3,9 @@
 //! Every attempt of a round first creates the same marker account, so at most one succeeds. A new
 //! attempt is therefore safe at any time, and the driver waits for expiry only to save fees.
 
+mod blocks;
 mod history;
+pub(crate) mod holdings;
 mod message;
 mod node;
 mod planner;
@@ -19,6 +21,7 @@ use quorate_policy::{
     internal::transfers::{MARKER_LAMPORTS, Marker},
 };
 
+pub(crate) use self::blocks::SolanaBlocks;
 use self::node::Node;
 use crate::{
     agreement::agreed_progress,

@@ -14,7 +14,11 @@ pub(crate) enum RelayerCommand {
     /// Run an observer, which confirms from its own RPC endpoints that a transfer is unpaid
     #[command(after_help = "Examples:\n  quorate relayer observe --config observer.toml")]
     Observe(ServiceRunArgs),
-    /// Check a relayer's or observer's configuration, endpoints, key and wallets; changes nothing
+    /// Run the watcher, which reports deposits, and alerts or freezes on an outflow that the cluster
+    /// did not sign
+    #[command(after_help = "Examples:\n  quorate relayer watch --config watcher.toml")]
+    Watch(ServiceRunArgs),
+    /// Check the configuration, endpoints, key and wallets of any of these; changes nothing
     #[command(after_help = "Examples:\n  quorate relayer check --config relayer.toml")]
     Check {
         /// The configuration file

@@ -14,6 +14,7 @@ const ROLES: [(&str, &[&str]); 8] = [
             "node",
             "coordinator",
             "relayer",
+            "risk",
             "cert",
             "key",
             "pair",
@@ -27,13 +28,16 @@ const ROLES: [(&str, &[&str]); 8] = [
         "Approvers",
         &[
             "login", "logout", "whoami", "approve", "reject", "policy", "proposal", "address",
-            "order", "person",
+            "order", "person", "qr",
         ],
     ),
     ("Policy changes", &["approver", "wallet", "asset", "limit"]),
     ("Wallet backends", &["transfer", "request", "rpc", "nonce-account"]),
-    ("Incident responders", &["freeze", "unfreeze", "suspend", "tighten", "blocklist", "incident"]),
-    ("Auditors", &["audit", "receipt", "evidence", "report"]),
+    (
+        "Incident responders",
+        &["freeze", "unfreeze", "suspend", "tighten", "blocklist", "allowance", "incident"],
+    ),
+    ("Auditors", &["audit", "receipt", "reserves", "evidence", "report"]),
     ("Help", &["help", "completion", "manual"]),
 ];
 

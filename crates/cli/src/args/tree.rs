@@ -104,12 +104,18 @@ pub(crate) enum Command {
     Node(NodeCommand),
     #[command(subcommand)]
     Coordinator(ServiceCommand),
-    /// Run the service that builds, broadcasts and tracks the transactions of transfers
+    /// Run the services that talk to chains: the relayer of transfers, an observer or the watcher
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate relayer check --config relayer.toml\n  quorate relayer run --config relayer.toml"
     )]
     Relayer(RelayerCommand),
+    /// Run the anomaly rules as a risk gate, or try them on past payments
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate risk replay\n  quorate risk serve --gate-key gate.key"
+    )]
+    Risk(super::risk::RiskCommand),
     #[command(subcommand)]
     Cert(CertCommand),
     #[command(subcommand)]
@@ -179,6 +185,12 @@ pub(crate) enum Command {
     /// Generate and check the signing keys of approvers and machines
     #[command(subcommand, after_help = "Examples:\n  quorate person keygen alice")]
     Person(PersonCommand),
+    /// Carry a request or an approval to or from an offline machine as QR codes
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate qr show request.state\n  quorate qr scan frames.txt --out request.state"
+    )]
+    Qr(super::qr::QrCommand),
     /// Send an amount to an address, or pay a payout file; the relayer does the rest
     #[command(
         after_help = "Examples:\n  quorate transfer --wallet eth-hot --amount \"25 USDC\" --to 0x5aAe… --idempotency-key wd-777\n  quorate transfer list --state open\n  quorate transfer import payouts.csv --wallet eth-hot --dry-run\nWithout a subcommand it is `quorate transfer send`."
@@ -206,6 +218,12 @@ pub(crate) enum Command {
     /// Manage block lists (deny-lists) of addresses, such as sanctions lists
     #[command(subcommand, after_help = "Examples:\n  quorate blocklist list")]
     Blocklist(BlocklistCommand),
+    /// List and revoke the token allowances that EVM wallets have granted
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate allowance list --endpoints relayer.toml"
+    )]
+    Allowance(super::allowance::AllowanceCommand),
     /// Read, export and verify the audit log of a node or coordinator
     #[command(
         subcommand,
@@ -218,6 +236,12 @@ pub(crate) enum Command {
         after_help = "Examples:\n  quorate receipt get 41d9… --out payout-7.json\n  quorate receipt verify payout-7.json"
     )]
     Receipt(ReceiptCommand),
+    /// Prove and verify that the wallets hold their assets; this says nothing about liabilities
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate reserves prove --challenge audit-2026-q4 --endpoints relayer.toml --out reserves.json\n  quorate reserves verify reserves.json --signatures-only"
+    )]
+    Reserves(super::reserves::ReservesCommand),
     /// Open an incident, collect signed evidence and build a timeline
     #[command(
         subcommand,
@@ -244,7 +268,10 @@ impl Command {
         match self {
             Self::Cluster(ClusterCommand::Run(_))
             | Self::Coordinator(_)
-            | Self::Relayer(RelayerCommand::Run(_) | RelayerCommand::Observe(_))
+            | Self::Relayer(
+                RelayerCommand::Run(_) | RelayerCommand::Observe(_) | RelayerCommand::Watch(_),
+            )
+            | Self::Risk(super::risk::RiskCommand::Serve(_))
             | Self::Rpc(_)
             | Self::Node(NodeCommand::Run(_)) => SignalHandling::BySubcommand,
             Self::Bench(_)
@@ -414,6 +441,9 @@ pub(crate) enum RequestCommand {
     Cancel(SignOrSend<DecideArgs>),
     Blockhash(BlockhashArgs),
     List(RequestListArgs),
+    /// Write a request to a file, for an approver on a machine without a network
+    #[command(after_help = "Examples:\n  quorate request export 5f0c… --out request.state")]
+    Export(super::qr::RequestExportArgs),
 }
 
 #[derive(Debug, Subcommand)]

@@ -1,4 +1,4 @@
-//! A relayer or observer of a local cluster, as a child process.
+//! A relayer, observer or watcher of a local cluster, as a child process.
 
 use std::path::{Path, PathBuf};
 
@@ -11,7 +11,7 @@ const CONFIG: &str = "relayer.toml";
 #[derive(Debug)]
 pub struct LocalRelayer {
     executable: PathBuf,
-    /// `run` or `observe`.
+    /// `run`, `observe` or `watch`.
     subcommand: &'static str,
     id: String,
     dir: PathBuf,
@@ -47,6 +47,14 @@ impl LocalRelayer {
     /// As for [`Self::create`].
     pub fn observer(executable: &Path, cluster: &LocalCluster, id: &str) -> Result<Self, Fail> {
         Ok(Self { subcommand: "observe", ..Self::create(executable, cluster, id)? })
+    }
+
+    /// Like [`Self::create`], for a watcher.
+    ///
+    /// # Errors
+    /// As for [`Self::create`].
+    pub fn watcher(executable: &Path, cluster: &LocalCluster, id: &str) -> Result<Self, Fail> {
+        Ok(Self { subcommand: "watch", ..Self::create(executable, cluster, id)? })
     }
 
     /// Returns its public key as the policy writes it.

@@ -3,9 +3,10 @@
 
 mod readings;
 
-use quorate_client::{Client, RequestId, Review, State};
+use quorate_client::{Client, RequestId, Review, State, status::Reason};
 use quorate_policy::{
     approval::Decision,
+    evaluate::Code,
     internal::transfers::RetryIntent,
     reading::Readings,
     statement::{SignedStatement, Statement},
@@ -151,6 +152,14 @@ fn show(context: &Context, review: &Review, decision: Decision) {
         output.must_read(review.lines());
     }
     output.must_see(&format!("      policy {}", hex::encode(review.policy())));
+    // Missing approvals without named approvers are a demand of the risk gate.
+    let is_from_gate =
+        |it: &&Reason| it.code == Code::ApprovalsMissing.as_str() && it.remedy.is_empty();
+    for reason in review.status().reasons.iter().filter(is_from_gate) {
+        let text: String =
+            reason.message.chars().filter(|c| matches!(c, ' '..='~')).take(400).collect();
+        output.must_see(&format!("The coordinator reports that {text}"));
+    }
     if let Some(readings) = review.readings() {
         readings::show(output, readings);
     }

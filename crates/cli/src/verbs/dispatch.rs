@@ -92,6 +92,12 @@ fn dispatch(context: Context, profile: Option<OsString>, command: Command) -> Ru
             Box::pin(async move { demo::chain::run(&args, context.output).await })
         }
         Command::Relayer(it) => Box::pin(super::relayer::run(it)),
+        Command::Risk(it) => Box::pin(async move { super::risk::run(&context, it).await }),
+        Command::Qr(it) => Box::pin(async move { super::qr::run(&context, it).await }),
+        Command::Allowance(it) => {
+            Box::pin(async move { super::allowance::run(&context, it).await })
+        }
+        Command::Reserves(it) => Box::pin(async move { super::reserves::run(&context, it).await }),
         Command::Demo(it) => released(context, args::Command::Demo(it.args)),
         Command::Setup(it) => Box::pin(async move { super::setup::run(&it) }),
         Command::Cluster(it) => cluster_command(context, it),
@@ -295,6 +301,9 @@ fn request_command(context: Context, command: RequestCommand) -> Running {
             }
             FullSubmitArgs { args, out: None } => args::RequestCommand::Submit(args.0),
         },
+        RequestCommand::Export(it) => {
+            return Box::pin(async move { super::qr::export(&context, &it).await });
+        }
         RequestCommand::Cancel(SignOrSend::Send(file)) => {
             return send(context, Expected::Cancel(file.request), file.path);
         }

@@ -1,42 +1,67 @@
-//! `quorate relayer`: runs or checks a relayer or an observer.
+//! `quorate relayer`: runs or checks a relayer, an observer or a watcher.
 
 use std::path::Path;
 
 use quorate_node_cli::{config::ConfigFile, service};
 use quorate_policy::initiator::InitiatorKey;
-use quorate_relayer::internal::{self as relayer, Config, RunError};
+use quorate_relayer::internal::{self as relayer, Config, Initiator, RunError};
 use quorate_service::systemd::Supervision;
 use serde_json::json;
 
 use crate::{
     args::relayer::RelayerCommand,
+    clock::now_ms,
     device_key,
     fail::{Exit, Fail},
+    incident::Incident,
     output::{self, Reply},
 };
 
 const CHECK_HINT: &str = "`quorate relayer check --config FILE` checks the configuration";
+/// The period before a watcher's incident from which evidence is collected: a week.
+const EVIDENCE_MS: u64 = 7 * 86_400_000;
 
 type Key = Box<dyn InitiatorKey>;
 
 pub(crate) async fn run(command: RelayerCommand) -> Result<Reply, Fail> {
-    let (args, is_observer) = match command {
-        RelayerCommand::Run(args) => (args, false),
-        RelayerCommand::Observe(args) => (args, true),
-        RelayerCommand::Check { config } => return check(&config).await,
+    let args = match &command {
+        RelayerCommand::Run(args) | RelayerCommand::Observe(args) | RelayerCommand::Watch(args) => {
+            args
+        }
+        RelayerCommand::Check { config } => return check(config).await,
     };
     let (config, key, top_up_key) = load(&args.config)?;
+    if config.watch.is_some() && !matches!(command, RelayerCommand::Watch(_)) {
+        let fail = Fail::invalid("the configuration has a [watch] table, so it is a watcher's");
+        return Err(fail.hint("run `quorate relayer watch`, or remove the table"));
+    }
+    let revoker = revoker(&config)?;
     service::start_logging(&config.log).map_err(Fail::from_shared)?;
     let stop = service::shutdown_signal(args.stop_on_eof, service::SHUTDOWN_TIMEOUT);
     let stop = stop.map_err(Fail::from_shared)?;
     let _supervision = Supervision::begin();
-    let ended = if is_observer {
-        relayer::observe(config, key, stop).await
-    } else {
-        relayer::run(config, key, top_up_key, stop).await
+    let ended = match command {
+        RelayerCommand::Observe(_) => relayer::observe(config, key, stop).await,
+        RelayerCommand::Watch(_) => relayer::watch(config, key, revoker, open_incident, stop).await,
+        _ => relayer::run(config, key, top_up_key, stop).await,
     };
     ended.map_err(|error| failure(&error))?;
     output::from_shared(Ok(service::stopped()))
+}
+
+fn revoker(config: &Config) -> Result<Option<Initiator>, Fail> {
+    let Some((id, key)) = config.watch.as_ref().and_then(|watch| watch.revoker.as_ref()) else {
+        return Ok(None);
+    };
+    Ok(Some(Initiator { id: id.clone(), key: device_key::initiator(key)? }))
+}
+
+fn open_incident(dir: &Path, by: &str, reason: String) -> Result<(), String> {
+    let written = now_ms().and_then(|now_ms| {
+        let period = (now_ms.saturating_sub(EVIDENCE_MS), now_ms);
+        Incident::new(by.to_owned(), reason, Vec::new(), period).write(dir)
+    });
+    written.map_err(|fail| fail.to_string())
 }
 
 fn load(path: &Path) -> Result<(Config, Key, Option<Key>), Fail> {
@@ -58,6 +83,7 @@ fn failure(error: &RunError) -> Fail {
 
 async fn check(path: &Path) -> Result<Reply, Fail> {
     let (config, key, top_up_key) = load(path)?;
+    revoker(&config)?;
     let top_up_key = top_up_key.map(|key| key.public_key());
     let checks = relayer::check(&config, key.public_key(), top_up_key).await;
     let checks = checks.map_err(Fail::invalid)?;

@@ -81,7 +81,7 @@ fn no_initiator() -> Fail {
     )
 }
 
-async fn active_policy(client: &Client) -> Result<Document, Fail> {
+pub(super) async fn active_policy(client: &Client) -> Result<Document, Fail> {
     Document::parse(&client.policy(0).await?.document).map_err(|error| {
         Fail::invalid(format_args!("failed to parse the active policy: {error}"))
             .hint("use the build that the coordinator runs")

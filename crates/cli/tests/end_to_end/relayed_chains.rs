@@ -2,12 +2,16 @@
 
 #[path = "relayed_chains/bitcoin.rs"]
 mod bitcoin;
+#[path = "relayed_chains/reserves.rs"]
+mod reserves;
 #[path = "relayed_chains/server.rs"]
 mod server;
 #[path = "relayed_chains/solana.rs"]
 mod solana;
 #[path = "relayed_chains/tron.rs"]
 mod tron;
+#[path = "relayed_chains/watcher.rs"]
+mod watcher;
 
 use std::{
     env,

@@ -2,6 +2,8 @@
 
 #[path = "relayer/proxy.rs"]
 mod proxy;
+#[path = "relayer/watcher.rs"]
+mod watcher;
 
 use std::{
     fs,

@@ -109,7 +109,7 @@ impl Node {
             let text = it.call::<String>("getblock", json!([hash.to_string(), 0])).await;
             let block = deserialize_hex::<Block>(&text.map_err(fail_over)?).ok();
             let block = block.filter(|it| it.block_hash() == hash && it.check_merkle_root());
-            block.ok_or_else(|| invalid(&it, "a block does not match its hash"))
+            block.ok_or_else(|| it.invalid("a block does not match its hash"))
         };
         self.0.first(download).await
     }
@@ -123,7 +123,7 @@ impl Node {
             let text = it.call::<String>("getrawtransaction", params).await.map_err(fail_over)?;
             let found = deserialize_hex::<Transaction>(&text).ok();
             let found = found.filter(|it| it.compute_txid() == txid);
-            found.ok_or_else(|| invalid(&it, "a transaction does not match its txid"))
+            found.ok_or_else(|| it.invalid("a transaction does not match its txid"))
         };
         let mut transaction = self.0.first(download).await?;
         transaction.input.iter_mut().for_each(|input| input.witness.clear());
@@ -235,7 +235,7 @@ impl Node {
             let coins = unspents.into_iter().try_fold(BTreeMap::new(), add);
             match (success, bestblock.parse(), coins) {
                 (true, Ok(hash), Some(coins)) => Ok((BlockId { height, hash }, coins)),
-                _ => Err(invalid(&it, "scantxoutset was aborted or is malformed")),
+                _ => Err(it.invalid("scantxoutset was aborted or is malformed")),
             }
         };
         self.0.first(scan).await
@@ -244,7 +244,7 @@ impl Node {
 
 async fn block_hash(endpoint: &Endpoint, height: u64) -> Result<BlockHash, RpcError> {
     let text: String = endpoint.call("getblockhash", json!([height])).await?;
-    text.parse().map_err(|_| invalid(endpoint, "malformed block hash"))
+    text.parse().map_err(|_| endpoint.invalid("malformed block hash"))
 }
 
 async fn unspent(
@@ -257,10 +257,6 @@ async fn unspent(
 
 fn satoshi(btc: f64) -> Option<u64> {
     Amount::from_btc(btc).ok().filter(|it| *it <= Amount::MAX_MONEY).map(Amount::to_sat)
-}
-
-fn invalid(endpoint: &Endpoint, cause: &str) -> RpcError {
-    RpcError::Invalid(format!("{}: {cause}", endpoint.name()))
 }
 
 /// Lets another endpoint answer if one is behind, pruned or busy.

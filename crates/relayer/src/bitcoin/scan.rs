@@ -13,7 +13,7 @@ use super::{
 use crate::{driver::Account, rpc::RpcError, settings::ChainSettings};
 
 /// The most scripts in one call.
-const MAX_SCRIPTS: usize = 10_000;
+pub(super) const MAX_SCRIPTS: usize = 10_000;
 
 static WAITING: Mutex<Vec<ScanRequest>> = Mutex::const_new(Vec::new());
 static RUNNING: Mutex<()> = Mutex::const_new(());

@@ -22,9 +22,9 @@ const GAS_PRICE_ORACLE: Address = address!("0x4200000000000000000000000000000000
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Header {
-    hash: B256,
-    number: U64,
+pub(super) struct Header {
+    pub(super) hash: B256,
+    pub(super) number: U64,
     base_fee_per_gas: Option<U128>,
     #[serde(default)]
     gas_limit: U256,
@@ -314,7 +314,10 @@ impl ChainReader {
     }
 }
 
-async fn header(endpoint: &Endpoint, block: BlockNumberOrTag) -> Result<Header, RpcError> {
+pub(super) async fn header(
+    endpoint: &Endpoint,
+    block: BlockNumberOrTag,
+) -> Result<Header, RpcError> {
     let found: Option<Header> =
         endpoint.call("eth_getBlockByNumber", json!([block, false])).await?;
     found.ok_or_else(|| RpcError::Unavailable(format!("{}: no block {block}", endpoint.name())))
@@ -327,6 +330,17 @@ async fn read_number(
     input: Vec<u8>,
     height: u64,
 ) -> Result<Option<U256>, RpcError> {
+    let output = read(endpoint, to, input, height).await?;
+    Ok(output.and_then(|output| output.first_chunk::<32>().map(|word| U256::from_be_bytes(*word))))
+}
+
+/// Calls a function without changing state. Returns `None` if it reverts.
+pub(super) async fn read(
+    endpoint: &Endpoint,
+    to: Address,
+    input: Vec<u8>,
+    height: u64,
+) -> Result<Option<Bytes>, RpcError> {
     let call = Call { to, value: U256::ZERO, input: input.into() };
     match endpoint
         .provider()
@@ -335,7 +349,7 @@ async fn read_number(
         .await
         .map_err(RpcError::from)
     {
-        Ok(output) => Ok(output.first_chunk::<32>().map(|word| U256::from_be_bytes(*word))),
+        Ok(output) => Ok(Some(output)),
         Err(RpcError::Rejected { message, .. }) if message.contains("revert") => Ok(None),
         Err(error) => Err(error),
     }

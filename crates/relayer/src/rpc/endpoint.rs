@@ -33,6 +33,8 @@ const MAX_RETRY_AFTER: Duration = Duration::from_secs(300);
 const IDENTITY_INTERVAL: Duration = Duration::from_secs(60);
 /// "Limit exceeded" in EIP-1474, and the HTTP status that some providers use as a code.
 const RATE_LIMIT_CODES: [i64; 2] = [-32005, 429];
+/// Providers use the same codes for a query that is too large, which waiting does not fix.
+const SIZE_LIMIT_WORDS: [&str; 3] = ["results", "range", "response size"];
 
 /// An RPC endpoint from the configuration.
 #[derive(Clone)]
@@ -116,6 +118,11 @@ impl Endpoint {
         &self.0.name
     }
 
+    /// Returns the error for an answer that cannot be right.
+    pub(crate) fn invalid(&self, cause: impl std::fmt::Display) -> RpcError {
+        RpcError::Invalid(format!("{}: {cause}", self.0.name))
+    }
+
     /// Returns an EVM provider that calls only this endpoint.
     pub(crate) fn provider(&self) -> RootProvider {
         transport::provider(self.clone())
@@ -168,7 +175,8 @@ impl Endpoint {
             (401 | 403 | 429, _) => Err(self.fail_with_status(&answer)),
             (_, Ok(Response { error: Some(ErrorObject { code, message, data }), .. })) => {
                 let message = self.sanitize(&message);
-                if RATE_LIMIT_CODES.contains(&code) {
+                let is_too_large = SIZE_LIMIT_WORDS.iter().any(|word| message.contains(word));
+                if RATE_LIMIT_CODES.contains(&code) && !is_too_large {
                     return Err(self.fail(&message, answer.retry_after));
                 }
                 self.succeed();

@@ -1,43 +1,24 @@
-//! The HTTP server and its access checks.
+//! The HTTP handler and its access checks.
 
-use std::{
-    convert::Infallible,
-    net::{IpAddr, SocketAddr},
-    sync::Arc,
-    time::Duration,
-};
+use std::net::{IpAddr, SocketAddr};
 
-use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::{
-    Method, Request, Response, StatusCode,
-    body::{Bytes, Incoming},
-    header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, ORIGIN},
+    Method, Request, StatusCode,
+    body::Incoming,
+    header::{AUTHORIZATION, HOST, HeaderValue, ORIGIN},
     http::uri::Authority,
-    server::conn::http1,
-    service::service_fn,
 };
-use hyper_util::rt::{TokioIo, TokioTimer};
 use subtle::ConstantTimeEq as _;
-use tokio::{
-    net::TcpListener,
-    task::JoinSet,
-    time::{sleep, timeout},
-};
 use zeroize::Zeroizing;
 
 use super::{
     methods::Methods,
     protocol::{self, CallError, INVALID_REQUEST, UNAUTHORIZED},
 };
+use crate::loopback::{self, JsonResponse, response};
 
 /// The maximum size of a request body, in bytes.
 const MAX_BODY: usize = 1 << 20;
-/// The maximum number of open connections.
-const MAX_CONNECTIONS: usize = 512;
-/// The time in which a request's head, and then its body, must arrive.
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
-/// The pause after a failed `accept`, such as for lack of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) struct Service {
     pub(super) token: Zeroizing<String>,
@@ -46,11 +27,7 @@ pub(super) struct Service {
 
 /// Refuses settings that would expose the initiator's key.
 pub(super) fn check_settings(listen: SocketAddr, token: &str) -> Result<(), String> {
-    if !listen.ip().is_loopback() {
-        return Err(format!(
-            "{listen} is not a loopback address; listen on 127.0.0.1 or [::1], and use an SSH tunnel for remote access"
-        ));
-    }
+    loopback::check_address(listen)?;
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
     if !(32..=256).contains(&token.len()) || !token.bytes().all(is_allowed) {
         return Err("the token must have 32 to 256 letters, digits, hyphens or underscores".into());
@@ -58,40 +35,18 @@ pub(super) fn check_settings(listen: SocketAddr, token: &str) -> Result<(), Stri
     Ok(())
 }
 
-pub(super) async fn serve(listener: TcpListener, service: Arc<Service>) {
-    let mut connections = JoinSet::new();
-    loop {
-        while connections.try_join_next().is_some() {}
-        if connections.len() >= MAX_CONNECTIONS {
-            connections.join_next().await;
-        }
-        let Ok((stream, _)) = listener.accept().await else {
-            sleep(ACCEPT_PAUSE).await;
-            continue;
-        };
-        let service = Arc::clone(&service);
-        let handler = service_fn(move |request| {
-            let service = Arc::clone(&service);
-            async move { Ok::<_, Infallible>(service.respond(request).await) }
-        });
-        // When the caller disconnects, hyper drops the call, so its answer counts as not delivered.
-        let mut builder = http1::Builder::new();
-        builder.timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT).half_close(false);
-        connections.spawn(builder.serve_connection(TokioIo::new(stream), handler));
-    }
-}
-
 impl Service {
-    async fn respond(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
+    pub(super) async fn respond(&self, request: Request<Incoming>) -> JsonResponse {
         if let Err((status, message)) = admit(&request, &self.token) {
             return refusal(status, CallError::new(UNAUTHORIZED, message));
         }
-        let body = Limited::new(request.into_body(), MAX_BODY).collect();
-        let Ok(Ok(body)) = timeout(READ_TIMEOUT, body).await else {
-            let message = format!("the body is incomplete or has more than {MAX_BODY} bytes");
-            return refusal(StatusCode::BAD_REQUEST, CallError::new(INVALID_REQUEST, message));
+        let body = match loopback::read_body(request, MAX_BODY).await {
+            Ok(body) => body,
+            Err(message) => {
+                return refusal(StatusCode::BAD_REQUEST, CallError::new(INVALID_REQUEST, message));
+            }
         };
-        match protocol::respond(&body.to_bytes(), |call| self.methods.call(call)).await {
+        match protocol::respond(&body, |call| self.methods.call(call)).await {
             Some(json) => response(StatusCode::OK, json),
             None => response(StatusCode::NO_CONTENT, String::new()),
         }
@@ -137,13 +92,6 @@ fn is_loopback(host: &HeaderValue) -> bool {
     })
 }
 
-fn refusal(status: StatusCode, error: CallError) -> Response<Full<Bytes>> {
+fn refusal(status: StatusCode, error: CallError) -> JsonResponse {
     response(status, protocol::error_without_id(error))
-}
-
-fn response(status: StatusCode, json: String) -> Response<Full<Bytes>> {
-    let mut response = Response::new(Full::from(json));
-    *response.status_mut() = status;
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    response
 }

@@ -45,6 +45,23 @@ fn bodies(server: &Server) -> Vec<Value> {
 }
 
 #[tokio::test]
+async fn deposits_and_alerts_are_events_without_a_console_link() {
+    let (host, server) = (Host::new(), Server::start([], None).await);
+    let deposit = Entry::new(Kind::DEPOSIT, AT_MS).with("event", "deposit-confirmed");
+    host.log.append(
+        deposit.with("movement", "ab").with("confirmations", 6).with("marks", ["lookalike"]),
+    );
+    host.log.append(Entry::new(Kind::ALERT, AT_MS).with("event", "outflow-unsigned"));
+    host.log.flush().await.unwrap();
+    caught_up(&host.hook(&server, &format!("format = 'payments'\n{CONSOLE}"))).await;
+    let bodies = bodies(&server);
+    assert_eq!([&bodies[0]["type"], &bodies[1]["type"]], ["deposit.confirmed", "outflow.unsigned"]);
+    let log = host.log.origin().to_string();
+    let data = json!({"movement_id": "ab", "confirmations": 6, "marks": ["lookalike"], "log": log, "index": 0});
+    assert_eq!(bodies[0]["data"], data);
+}
+
+#[tokio::test]
 async fn payment_events_have_the_reference_and_verify_with_the_reference_library() {
     let (host, server) = (Host::new(), Server::start([], None).await);
     append_events(&host, "wd-7").await;

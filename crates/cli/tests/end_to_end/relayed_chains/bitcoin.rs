@@ -31,12 +31,12 @@ pub(super) fn wallets() -> [TestWallet<'static>; 2] {
     })
 }
 
-fn payee(number: u8) -> String {
+pub(super) fn payee(number: u8) -> String {
     let script = ScriptBuf::from_bytes([&[0, 20][..], &[number; 20]].concat());
     Address::from_script(&script, Network::Regtest).expect("an address").to_string()
 }
 
-fn script(address: &str) -> ScriptBuf {
+pub(super) fn script(address: &str) -> ScriptBuf {
     address
         .parse::<Address<NetworkUnchecked>>()
         .expect("an address")
@@ -45,11 +45,11 @@ fn script(address: &str) -> ScriptBuf {
 }
 
 /// litecoind knows no Bitcoin addresses.
-fn descriptor(address: &str) -> String {
+pub(super) fn descriptor(address: &str) -> String {
     format!("raw({})", script(address).to_hex_string())
 }
 
-fn mine(node: &Server, blocks: u32) {
+pub(super) fn mine(node: &Server, blocks: u32) {
     node.call("generatetodescriptor", &json!([blocks, descriptor(&payee(0))]));
 }
 

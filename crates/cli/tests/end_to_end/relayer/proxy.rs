@@ -26,6 +26,8 @@ pub(super) enum Fault {
     WrongChain,
     /// It says that every transaction has reverted, and inflates nonces, heights and fees.
     Lying,
+    HidingLogs,
+    RefusingLogs,
 }
 
 pub(super) struct Proxy {
@@ -80,6 +82,9 @@ async fn respond(upstream: &Caller, fault: Fault, body: Vec<u8>) -> Option<Value
     match fault {
         Fault::Down => return None,
         Fault::Slow => tokio::time::sleep(Duration::from_secs(30)).await,
+        Fault::RefusingLogs if request["method"] == "eth_getLogs" => {
+            return Some(json!({"error": {"code": -32005, "message": "more than 10000 results"}}));
+        }
         Fault::RateLimited => {
             let message = format!("the key {API_KEY} is over its limit");
             return Some(
@@ -91,6 +96,7 @@ async fn respond(upstream: &Caller, fault: Fault, body: Vec<u8>) -> Option<Value
     let mut answer: Value =
         serde_json::from_slice(&upstream.post(&[], body).await.ok()?.body).ok()?;
     let result = match (fault, request["method"].as_str()?) {
+        (Fault::HidingLogs, "eth_getLogs") => json!([]),
         (Fault::WrongChain, "eth_chainId") => json!("0x1"),
         (Fault::Behind, "eth_blockNumber" | "eth_getTransactionCount") => json!("0x0"),
         (Fault::Behind, "eth_getTransactionReceipt" | "eth_getBlockByNumber") => Value::Null,

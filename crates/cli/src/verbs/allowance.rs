@@ -1,0 +1,162 @@
+//! `quorate allowance`: lists and revokes the allowances of EVM wallets, as the chain has them.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use quorate_client::admin::Wallet;
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Chain},
+    document::Document,
+    internal::{format_amount, network_unit, token_at},
+    time::format_utc,
+};
+use quorate_relayer::internal::{Allowance, AllowanceList, Allowances, Initiator};
+use serde_json::{Value, json};
+
+use super::transfer::{active_policy, open_initiator};
+use crate::{
+    args::allowance::{
+        AllowanceCommand, AllowanceListArgs, AllowanceRevokeArgs, AllowanceSearchArgs,
+    },
+    context::Context,
+    endpoints,
+    fail::Fail,
+    output::Reply,
+};
+
+pub(super) async fn run(context: &Context, command: AllowanceCommand) -> Result<Reply, Fail> {
+    match command {
+        AllowanceCommand::List(args) => list(context, &args).await,
+        AllowanceCommand::Revoke(args) => revoke(context, &args).await,
+    }
+}
+
+fn evm_chain(wallet: &Wallet) -> Result<Chain, Fail> {
+    let chain = Chain::parse(&wallet.chain).ok().filter(|it| matches!(it, Chain::Ethereum(_)));
+    chain.ok_or_else(|| {
+        Fail::invalid(format_args!("wallet {} is not on an EVM chain", wallet.id))
+            .hint("name a wallet of Ethereum or another EVM chain")
+    })
+}
+
+async fn search(
+    context: &Context,
+    (policy, chains): (&Document, &BTreeSet<Chain>),
+    wallet: &Wallet,
+    args: &AllowanceSearchArgs,
+) -> Result<(Allowances, AllowanceList), Fail> {
+    let access = endpoints::open(&args.endpoints, chains)?;
+    let mut source =
+        Allowances::open(wallet.clone(), &access, args.from_block).map_err(endpoints::failure)?;
+    let spinner = context.output.spinner(&wallet.id);
+    let progress =
+        |block, last| spinner.message(&format!("{}: block {block} of {last}", wallet.id));
+    let list = source.list(policy, &progress).await.map_err(endpoints::failure)?;
+    Ok((source, list))
+}
+
+/// Returns an allowance as a line and as a JSON object.
+fn describe(policy: &Document, chain: Chain, allowance: &Allowance) -> (String, Value) {
+    let Allowance { standard, token, spender, amount, expires_ms, is_known, .. } = allowance;
+    let asset = token_at(*token);
+    let amount_text = match asset.filter(|_| *amount != Amount::MAX) {
+        Some(asset) => format_amount(policy, chain, asset, *amount),
+        None => match asset.and_then(|asset| network_unit(policy, chain, asset)) {
+            Some((name, _)) => format!("unlimited {name}"),
+            None => format!("all of {token}"),
+        },
+    };
+    let until = expires_ms.map(|ms| format!(", until {}", format_utc(ms))).unwrap_or_default();
+    let warning = if *is_known { "" } else { "; the token is not in the policy and may be spam" };
+    let line = format!("{:8}  {spender} can take {amount_text}{until}{warning}", standard.as_str());
+    let object = json!({
+        "standard": standard.as_str(), "token": token.to_string(), "spender": spender.to_string(),
+        "amount": amount.to_string(), "amount_text": amount_text, "expires_ms": expires_ms,
+        "known_token": is_known,
+    });
+    (line, object)
+}
+
+async fn list(context: &Context, args: &AllowanceListArgs) -> Result<Reply, Fail> {
+    let client = context.connect("client").await?;
+    let (policy, mut wallets) = (active_policy(&client).await?, Vec::new());
+    for id in &args.wallets {
+        wallets.push(client.wallet(id).await?);
+    }
+    if wallets.is_empty() {
+        wallets = client.wallets().await?;
+        wallets.retain(|wallet| evm_chain(wallet).is_ok() && !wallet.address.is_empty());
+    }
+    let chains = wallets.iter().map(evm_chain).collect::<Result<_, _>>()?;
+    let (mut lines, mut objects) = (Vec::new(), Vec::new());
+    for wallet in &wallets {
+        let (chain, Wallet { id, address, .. }) = (evm_chain(wallet)?, wallet);
+        let (_, found) = search(context, (&policy, &chains), wallet, &args.search).await?;
+        let (own, allowances): (Vec<_>, Vec<_>) =
+            found.allowances.iter().map(|it| describe(&policy, chain, it)).unzip();
+        let summary = if own.is_empty() { " no allowances" } else { "" };
+        lines.push(format!("{id} ({address}) at block {}:{summary}", found.block));
+        lines.extend(own.iter().map(|line| format!("  {line}")));
+        if found.omitted > 0 {
+            lines.push("  further allowances of unknown tokens were not read".to_owned());
+        }
+        objects.push(json!({
+            "wallet": id, "chain": wallet.chain, "address": address, "block": found.block,
+            "allowances": allowances, "omitted": found.omitted,
+        }));
+    }
+    let human =
+        if lines.is_empty() { "the policy has no EVM wallet".into() } else { lines.join("\n") };
+    Ok(Reply::new(human, json!({"wallets": objects})))
+}
+
+/// Parses an address in any case. A wrong one matches no allowance, so it needs no checksum.
+fn address(flag: &str, text: Option<&str>) -> Result<Option<Address>, Fail> {
+    let parse = |text: &str| {
+        let bytes = text.trim().parse::<alloy_primitives::Address>();
+        let invalid =
+            |_| Fail::invalid(format_args!("{flag} must be 0x and 40 hexadecimal digits"));
+        bytes.map(|it| Address::Ethereum(it.into_array())).map_err(invalid)
+    };
+    text.map(parse).transpose()
+}
+
+async fn revoke(context: &Context, args: &AllowanceRevokeArgs) -> Result<Reply, Fail> {
+    let spender = address("--spender", args.spender.as_deref())?;
+    let token = address("--token", args.token.as_deref())?;
+    let (id, key) = open_initiator(&args.initiator)?;
+    let (initiator, client) = (Initiator { id, key }, context.connect("client").await?);
+    let (policy, wallet) = (active_policy(&client).await?, client.wallet(&args.wallet).await?);
+    let chain = evm_chain(&wallet)?;
+    let (source, found) =
+        search(context, (&policy, &[chain].into()), &wallet, &args.search).await?;
+    let matches = |it: &&Allowance| {
+        (args.all || spender.is_none_or(|spender| spender == it.spender))
+            && token.is_none_or(|token| token == it.token)
+    };
+    // Revoking the allowance of a spam token only pays for the code of its author.
+    let (selected, skipped): (Vec<_>, Vec<_>) =
+        found.allowances.iter().filter(matches).partition(|it| it.is_known || token.is_some());
+    let (mut objects, patience) = (Vec::new(), Duration::from_secs(args.wait));
+    for allowance in selected {
+        let (line, object) = describe(&policy, chain, allowance);
+        let spinner = context.output.spinner(&line);
+        let sent = source.revoke(&client, &policy, &initiator, allowance, patience).await;
+        let (request, hash) = sent.map_err(endpoints::failure)?;
+        drop(spinner);
+        context.output.say(&format!("{line}\n  revocation sent: transaction {hash}"));
+        let reply = Reply::new("", object).field("request_id", request.to_string().into());
+        objects.push(reply.field("transaction_hash", hash.into()).into_json());
+    }
+    let mut human = match objects.len() {
+        0 => "no allowance matches; nothing was sent".to_owned(),
+        _ => "`quorate allowance list` shows the result once the transactions are mined".to_owned(),
+    };
+    for allowance in &skipped {
+        human.push_str(&format!(
+            "\nskipped unknown token {}; name it with --token",
+            allowance.token
+        ));
+    }
+    Ok(Reply::new(human, json!({"revoked": objects, "skipped": skipped.len()})))
+}

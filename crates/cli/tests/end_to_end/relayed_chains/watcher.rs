@@ -1,0 +1,180 @@
+//! The watcher on litecoind and LiteSVM: payments of the cluster raise nothing, and a leaked key
+//! freezes it.
+
+use std::{env, fs, os::unix::fs::PermissionsExt as _, path::Path};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
+use bitcoin::{
+    Amount, OutPoint, Transaction, TxIn, TxOut, Witness,
+    absolute::LockTime,
+    consensus::encode::serialize_hex,
+    secp256k1::{Message, Secp256k1, SecretKey},
+    sighash::{EcdsaSighashType, SighashCache},
+    transaction::Version,
+};
+use cli::{
+    internal::{LocalRelayer, install_policy},
+    local::LocalCluster,
+    people, sample,
+};
+use ed25519_dalek::{Signer as _, SigningKey};
+use quorate_client::{Order, TransferState};
+use quorate_policy::{chain::Address, solana};
+use serde_json::{Value, json};
+
+use super::{
+    Backend, LITECOIND,
+    bitcoin::{descriptor, mine, payee, script},
+    chain_tables,
+    server::{self, Server},
+    transfer,
+};
+use crate::{
+    skip,
+    watched::{LEAKED, Watched, import_leaked_key},
+    world::{QUORATE, WAIT_TIMEOUT, start_cluster},
+};
+
+/// Imports the leaked key as the wallet `old`, and creates its relayer and watcher.
+async fn import(
+    cluster: &mut LocalCluster,
+    scheme: &str,
+    chain: &str,
+    tables: &str,
+) -> (Backend, LocalRelayer, Watched) {
+    let key = import_leaked_key(cluster, scheme).await;
+    let relayer = LocalRelayer::create(Path::new(QUORATE), cluster, "relayer-1").expect("files");
+    let watched = Watched::create(cluster).await;
+    let policy = format!(
+        "{}{}[[wallet]]\nid = \"old\"\nkey_id = \"{key}\"\nchain = \"{chain}\"\nkinds = [\"transfer\"]\n\
+         max_fee = \"100000\"\n[[rule]]\nid = \"old\"\neffect = \"allow\"\n\
+         match = {{ wallet = \"old\", to = \"any\", initiator = \"{}\" }}\n\
+         [[relayer]]\nid = \"relayer-1\"\nkey = \"{}\"\nwallets = [\"old\"]\n",
+        cluster.made().sample.render(),
+        watched.guardian(),
+        sample::INITIATOR,
+        relayer.public_key()
+    );
+    install_policy(cluster, &policy).await.expect("the policy");
+    relayer.configure(tables).expect("a configuration");
+    let key = people::read_key(&cluster.layout().initiator_key()).expect("the initiator");
+    (Backend { client: watched.client.clone(), key, relayer_log: relayer.log() }, relayer, watched)
+}
+
+/// Spends a coin of an address with the leaked key.
+fn steal_coin(node: &Server, address: &str) -> Value {
+    let found = node.call("scantxoutset", &json!(["start", [descriptor(address)]]));
+    let coin = &found["unspents"][0];
+    let value = Amount::from_btc(coin["amount"].as_f64().expect("an amount")).expect("satoshi");
+    let outpoint = format!("{}:{}", coin["txid"].as_str().expect("a txid"), coin["vout"]);
+    let mut tx = Transaction {
+        version: Version::TWO,
+        lock_time: LockTime::ZERO,
+        input: vec![TxIn {
+            previous_output: outpoint.parse::<OutPoint>().expect("a coin"),
+            ..TxIn::default()
+        }],
+        output: vec![TxOut {
+            value: value / 1_000_000 * 999_999,
+            script_pubkey: script(&payee(66)),
+        }],
+    };
+    let hash = SighashCache::new(&tx).p2wpkh_signature_hash(
+        0,
+        &script(address),
+        value,
+        EcdsaSighashType::All,
+    );
+    let (curve, key) = (Secp256k1::new(), SecretKey::from_slice(&LEAKED).expect("a key"));
+    let signature = curve.sign_ecdsa(&Message::from(hash.expect("a hash")), &key);
+    tx.input[0].witness = Witness::p2wpkh(
+        &bitcoin::ecdsa::Signature::sighash_all(signature),
+        &key.public_key(&curve),
+    );
+    node.call("sendrawtransaction", &json!([serialize_hex(&tx)]))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leaked_bitcoin_key_freezes() {
+    if !Path::new(LITECOIND).exists() {
+        return skip::report("litecoind", "install Debian's package litecoind");
+    }
+    let (mut cluster, dir) = start_cluster().await;
+    let node = Server::litecoind(&dir.path().join("litecoin")).await;
+    let password = dir.path().join("rpc-password");
+    fs::write(&password, server::CREDENTIALS).expect("a file");
+    fs::set_permissions(&password, fs::Permissions::from_mode(0o600)).expect("a private file");
+    let chain = super::bitcoin::CHAIN;
+    let tables = chain_tables("bitcoin", chain, &node, "confirmations = 3\nmin_fee_rate = 2")
+        + &format!("basic_auth_file = \"{}\"\n", password.display());
+    let (backend, mut relayer, mut watched) = import(&mut cluster, "ecdsa", chain, &tables).await;
+    // The coin is older than the watcher.
+    let address = backend.address("old").await;
+    node.call("generatetodescriptor", &json!([1, descriptor(&address)]));
+    mine(&node, 100);
+    watched.start(&tables).await;
+    relayer.start().expect("a process");
+
+    let payment = backend.send(&transfer("old", "0.5 BTC", &payee(1), "ordinary")).await;
+    backend.reaches(&payment, TransferState::Sent).await;
+    mine(&node, 1);
+    watched.is_quiet_up_to(&node.call("getblockcount", &json!([]))).await;
+    node.call("invalidateblock", &json!([node.call("getbestblockhash", &json!([]))]));
+    node.call("generateblock", &json!([descriptor(&payee(255)), []]));
+    mine(&node, 3);
+    watched.is_quiet_up_to(&node.call("getblockcount", &json!([]))).await;
+    assert_eq!(watched.events("deposit"), [Value::Null; 0], "change is no deposit");
+
+    let theft = steal_coin(&node, &address);
+    mine(&node, 1);
+    assert_eq!(watched.freezes_for(&theft).await["recipient"], payee(66));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leaked_solana_key_freezes() {
+    let Some(python) = env::var_os("QUORATE_PYTHON") else {
+        return skip::report("python", "set QUORATE_PYTHON to a Python with solders");
+    };
+    let (mut cluster, _dir) = start_cluster().await;
+    let (node, chain) = (Server::python(&python, "solana_rpc.py"), super::solana::CHAIN);
+    let tables = chain_tables("solana", chain, &node, "");
+    let (backend, mut relayer, mut watched) = import(&mut cluster, "ed25519", chain, &tables).await;
+    watched.start(&tables).await;
+    relayer.start().expect("a process");
+    let address = backend.address("old").await;
+    let airdrop = node.call("testAirdrop", &json!([address, 10_000_000_000_u64]));
+    assert_eq!(watched.event("deposit-confirmed", &airdrop).await["amount_text"], "10 SOL");
+
+    let confirmed = json!([{"commitment": "confirmed"}]);
+    let [from, to] = [Address::parse(&address).expect("an address"), Address::from_bytes([1; 32])];
+    let blockhash = || {
+        let latest = node.call("getLatestBlockhash", &confirmed);
+        let latest = Address::parse(latest["value"]["blockhash"].as_str().expect("text"));
+        *latest.expect("a hash").solana().expect("32 bytes")
+    };
+    let pay = |blockhash| {
+        solana::build::transfer(from, to, 1_000_000_000, blockhash, solana::Version::Legacy)
+            .expect("a message")
+    };
+    let broadcast =
+        |signed: &[u8]| node.call("sendTransaction", &json!([BASE64.encode(signed), {}]));
+    let client = &backend.client;
+    let order = Order::new("old", pay(solana::OPEN), "open", sample::INITIATOR);
+    let open = client.prepare(&order, &backend.key).await.expect("a request");
+    client.submit(&open).await.expect("accepted");
+    client
+        .put_blockhash(open.id(), blockhash(), sample::INITIATOR, &backend.key)
+        .await
+        .expect("accepted");
+    broadcast(client.wait(open.id(), WAIT_TIMEOUT).await.expect("signed").signed_tx());
+    let payment = backend.send(&transfer("old", "1 SOL", &to.to_string(), "ordinary")).await;
+    backend.reaches(&payment, TransferState::Final).await;
+    watched.is_quiet_up_to(&node.call("getSlot", &confirmed)).await;
+
+    // The thief repeats the approved payment with another blockhash.
+    node.call("testExpireBlockhash", &json!([]));
+    let message = pay(blockhash());
+    let signature = SigningKey::from_bytes(&LEAKED).sign(&message).to_bytes();
+    let alert = watched.freezes_for(&broadcast(&solana::assemble(&message, &signature))).await;
+    assert_eq!(alert["recipient"], to.to_string());
+}
