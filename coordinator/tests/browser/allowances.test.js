@@ -4,6 +4,7 @@ import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { Cluster, QUORATE, until } from "./cluster.js";
+import { permit2Bytecode } from "./permit2.js";
 import { Person, launch } from "./person.js";
 
 const PERMIT2 = "0x000000000022D473030F116dDEE9F6B43aC78BA3";
@@ -57,8 +58,7 @@ test("allowances", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async
   const read = async (to, selector, ...args) => BigInt((await rpc("eth_call", { to, data: selector + encode(owner, ...args) }, "latest")).slice(0, 66));
 
   await rpc("anvil_impersonateAccount", owner);
-  const permit2 = await deploy(packaged("@uniswap/universal-router/typechain/factories/Permit2__factory.ts").split(/_bytecode =\s*"|";/).find((part) => part.startsWith("0x")) ?? "");
-  await rpc("anvil_setCode", PERMIT2, await rpc("eth_getCode", permit2, "latest"));
+  await rpc("anvil_setCode", PERMIT2, await permit2Bytecode());
   const [collection, unknown] = [await deploy(preset("ERC721PresetMinterPauserAutoId")), await deploy(preset("ERC20PresetMinterPauser"))];
   const expiry = Math.floor(Date.now() / 1000) + 30 * 86_400;
   await transact(usdc, SELECTORS.approve + encode(ROUTER, UNLIMITED));
