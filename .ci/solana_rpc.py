@@ -37,6 +37,7 @@ class Executed:
     balances_after: list[int]
     signers: int = 1
     wire: bytes = b""
+    tokens: tuple[Json, Json] = (None, None)
 
 
 class Chain:
@@ -80,17 +81,23 @@ class Chain:
     def execute(self, transaction: VersionedTransaction) -> None:
         accounts = list(transaction.message.account_keys)
         before = [self.svm.get_balance(it) or 0 for it in accounts]
+        tokens_before = self.token_balances(accounts)
         result = self.svm.send_transaction(transaction)
         error = str(result.err()) if isinstance(result, FailedTransactionMetadata) else None
         after = [self.svm.get_balance(it) or 0 for it in accounts]
         # A transaction is in a block exactly if it paid its fee.
         if after[0] != before[0]:
+            tokens = (tokens_before, self.token_balances(accounts))
             self.executed[str(transaction.signatures[0])] = Executed(
-                self.slot(), error, accounts, before, after, len(transaction.signatures), bytes(transaction)
+                self.slot(), error, accounts, before, after, len(transaction.signatures), bytes(transaction), tokens
             )
 
+    def token_balances(self, accounts: list[Pubkey]) -> Json:
+        states = (token_state(self.svm.get_account(it)) for it in accounts)
+        return [{"mint": str(it.mint), "owner": str(it.owner), "uiTokenAmount": {"amount": str(it.amount)}} for it in states if it]
+
     def block(self, slot: int) -> Json:
-        """Returns the block with `transactionDetails` set to `accounts`. It has no token balances."""
+        """Returns the block with `transactionDetails` set to `accounts`."""
         if slot >= self.slot():
             raise RpcError(BLOCK_NOT_AVAILABLE, f"Block not available for slot {slot}")
         transactions = []
@@ -98,6 +105,7 @@ class Chain:
             if it.slot == slot:
                 keys = [{"pubkey": str(key), "signer": index < it.signers, "writable": True} for index, key in enumerate(it.accounts)]
                 meta = {"err": it.error, "preBalances": it.balances_before, "postBalances": it.balances_after}
+                meta |= {"preTokenBalances": it.tokens[0], "postTokenBalances": it.tokens[1]}
                 transactions.append({"transaction": {"signatures": [signature], "accountKeys": keys}, "meta": meta})
         own, parent = (str(Hash.hash(str(it).encode())) for it in (slot, slot - 1))
         return {"blockhash": own, "previousBlockhash": parent, "parentSlot": slot - 1, "transactions": transactions}

@@ -55,6 +55,7 @@ impl LogKey {
     ///
     /// # Errors
     /// `cluster` is not a valid cluster name.
+    #[doc(hidden)]
     pub fn watcher(seed: &[u8; 32], cluster: &str) -> Result<Arc<Self>, Invalid> {
         Self::derive(seed, cluster, Party::Watcher)
     }

@@ -14,6 +14,7 @@ pub enum Party {
     /// A coordinator.
     Coordinator,
     /// A watcher. No node cosigns its log, so no [`Trust`](crate::Trust) admits it.
+    #[doc(hidden)]
     Watcher,
 }
 

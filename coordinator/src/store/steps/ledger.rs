@@ -122,8 +122,14 @@ impl<'c> View<'c> {
     }
 }
 
-const TOO_LARGE: StoreError =
-    StoreError::Damaged("a running total of the ledger does not fit 256 bits");
+/// Returns the part of a debit that is added to a running total. An unlimited allowance counts as
+/// 2^256 - 1, after which no other debit would fit, so at most 2^192 - 1 is recorded. The nodes
+/// count the whole amount.
+fn recorded(amount: Amount, total: Amount) -> Amount {
+    let mut cap = [0xff; 32];
+    cap.iter_mut().take(8).for_each(|byte| *byte = 0);
+    amount.min(Amount::from_be_bytes(cap)).min(Amount::MAX.saturating_sub(total))
+}
 
 const BACKWARDS: StoreError = StoreError::Damaged("a running total of the ledger decreases");
 
@@ -168,10 +174,11 @@ pub(super) fn debit(
         return Ok(());
     }
     duplicates::record(db, id, raw_hash, uses)?;
-    for (scope, amount) in per_scope(debits)? {
+    for (scope, amount) in per_scope(debits) {
         let scope = scope.to_string();
         let last = last_row(db, &scope)?.unwrap_or(Last { seq: 0, at_ms: 0, total: Amount::ZERO });
-        let total = last.total.checked_add(amount).ok_or(TOO_LARGE)?;
+        let amount = recorded(amount, last.total);
+        let total = last.total.saturating_add(amount);
         db.change(
             "INSERT INTO debit (scope, seq, at_ms, request, amount, total) VALUES (?, ?, ?, ?, ?, ?)",
             params![
@@ -245,15 +252,15 @@ pub(super) fn hold(
 }
 
 /// One amount per scope, so that a scope has one row per request and its rows count requests.
-fn per_scope(debits: &[Debit]) -> Result<BTreeMap<ScopeKey, Amount>, StoreError> {
+fn per_scope(debits: &[Debit]) -> BTreeMap<ScopeKey, Amount> {
     let mut sums = BTreeMap::new();
     for debit in debits {
         for scope in debit.scopes() {
             let sum = sums.entry(scope).or_insert(Amount::ZERO);
-            *sum = sum.checked_add(debit.amount).ok_or(TOO_LARGE)?;
+            *sum = sum.saturating_add(debit.amount);
         }
     }
-    Ok(sums)
+    sums
 }
 
 impl LedgerView for View<'_> {

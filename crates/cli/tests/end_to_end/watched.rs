@@ -82,7 +82,7 @@ impl Watched {
         let text = fs::read_to_string(self.process.config()).expect("the configuration");
         fs::write(
             self.process.config(),
-            text.replace("../client/", &format!("../clients/{GUARDIAN}/")),
+            text.replace("../client/", &format!("../clients/{GUARDIAN}/client/")),
         )
         .expect("written");
         self.process.start().expect("a process");

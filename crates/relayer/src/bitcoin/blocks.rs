@@ -137,11 +137,11 @@ impl BitcoinBlocks {
         Ok(Head { height: tip.height, hash: Some(tip.hash.to_string()), final_height })
     }
 
-    /// Looks up the coins that the addresses had before they were watched, once for each new wallet.
+    /// Looks up the coins that the addresses had before they were watched.
     pub(crate) async fn find_existing_coins(&self, directory: &Directory) -> Result<(), StepError> {
-        let (follower, chain, ranges) = (self.follower, directory.chain, directory.ranges);
+        let (follower, chain, last) = (self.follower, directory.chain, directory.last_scan);
         let new =
-            self.database.transact(move |tx| coins::unscanned(tx, chain, follower, ranges)).await?;
+            self.database.transact(move |tx| coins::unscanned(tx, chain, follower, last)).await?;
         if new.is_empty() {
             return Ok(());
         }
@@ -158,12 +158,9 @@ impl BitcoinBlocks {
                     value: it.value,
                 }));
             }
-            self.database.transact(move |tx| coins::add(tx, chain, follower, &found)).await?;
+            self.database.transact(move |tx| coins::add(tx, chain, follower, &found, true)).await?;
         }
-        Ok(self
-            .database
-            .transact(move |tx| coins::set_scanned_ranges(tx, follower, ranges))
-            .await?)
+        Ok(self.database.transact(move |tx| coins::set_scanned(tx, follower, last)).await?)
     }
 
     /// Reads a block. Blocks must be read in order, because each adds the coins that later ones spend.
@@ -194,7 +191,7 @@ impl BitcoinBlocks {
             inputs.extend(tx.input.iter().map(|input| input.previous_output.to_string()));
         }
         let update = self.database.transact(move |tx| {
-            coins::add(tx, chain, follower, &created)?;
+            coins::add(tx, chain, follower, &created, false)?;
             coins::spend(tx, follower, height, inputs)
         });
         let spent = update.await?;

@@ -1,7 +1,10 @@
 //! Reads the movements of watched addresses from one endpoint's blocks. The work depends on the
 //! size of a block, not on the number of addresses.
 
-use std::collections::HashMap;
+use std::{
+    collections::HashMap,
+    sync::{Mutex, PoisonError},
+};
 
 use alloy_consensus::TxEnvelope;
 use alloy_primitives::{Address, B256, Bytes, U64, U256};
@@ -36,6 +39,8 @@ sol! {
     event TransferBatch(address indexed operator, address indexed from, address indexed to, uint256[] ids, uint256[] values);
 }
 
+/// The failed queries for one block's logs after which its receipts are read instead.
+const MAX_LOG_FAILURES: u8 = 3;
 /// The transaction types that nodes can sign.
 const SIGNED_TYPES: [u64; 4] = [0, 1, 2, 4];
 
@@ -137,12 +142,18 @@ fn own_transaction(
 pub(crate) struct EvmBlocks {
     endpoint: Endpoint,
     reader: ChainReader,
+    /// The number of failed queries for logs, by height.
+    log_failures: Mutex<HashMap<U64, u8>>,
 }
 
 impl EvmBlocks {
     pub(crate) fn new(endpoint: Endpoint, confirmations: Option<u64>) -> Self {
         let endpoints = Endpoints::only(endpoint.clone());
-        Self { endpoint, reader: ChainReader { endpoints, address: Address::ZERO, confirmations } }
+        Self {
+            endpoint,
+            log_failures: Mutex::default(),
+            reader: ChainReader { endpoints, address: Address::ZERO, confirmations },
+        }
     }
 
     pub(crate) async fn head(&self) -> Result<Head, RpcError> {
@@ -207,18 +218,23 @@ impl EvmBlocks {
             TransferSingle::SIGNATURE_HASH,
             TransferBatch::SIGNATURE_HASH,
         ];
-        match logs::of_block(&self.endpoint, block.hash, &tokens, &events).await {
-            // Anybody can fill a block with more events of one token than a provider returns.
-            Err(RpcError::Rejected { .. }) => {
-                let hash = |json: &RawValue| {
-                    Some(serde_json::from_str::<Transaction>(json.get()).ok()?.hash)
-                };
-                let hashes: Vec<B256> =
-                    block.transactions.iter().filter_map(|it| hash(it)).collect();
-                logs::of_transactions(&self.endpoint, block.hash, hashes).await
+        let failures = || self.log_failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let failed = failures().remove(&block.number).unwrap_or(0);
+        if failed < MAX_LOG_FAILURES {
+            match logs::of_block(&self.endpoint, block.hash, &tokens, &events).await {
+                Err(RpcError::Rejected { .. }) => {}
+                Err(error) => {
+                    failures().insert(block.number, failed.saturating_add(1));
+                    return Err(error);
+                }
+                logs => return logs,
             }
-            logs => logs,
         }
+        // Anybody can fill a block with more events of one token than a provider returns.
+        let hash =
+            |json: &RawValue| Some(serde_json::from_str::<Transaction>(json.get()).ok()?.hash);
+        let hashes: Vec<B256> = block.transactions.iter().filter_map(|it| hash(it)).collect();
+        logs::of_transactions(&self.endpoint, block.hash, hashes).await
     }
 
     async fn coin_deposit(

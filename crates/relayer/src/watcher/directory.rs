@@ -36,8 +36,8 @@ pub(crate) struct Directory {
     /// The wallet selector of each address.
     pub(crate) accounts: Arc<HashMap<Address, String>>,
     pub(crate) tokens: BTreeSet<Asset>,
-    /// The id of the newest address range. A new one may have old coins.
-    pub(crate) ranges: u64,
+    /// The number of the newest addresses that may have coins from before they were watched.
+    pub(crate) last_scan: u64,
     pub(crate) policy: Arc<Document>,
     pub(crate) blocked: Arc<HashSet<Address>>,
 }
@@ -58,7 +58,7 @@ impl Directory {
 
     /// Returns a value that differs between directories that find different movements.
     pub(crate) fn scope(&self) -> String {
-        format!("{} {} {}", self.accounts.len(), self.tokens.len(), self.ranges)
+        format!("{} {} {}", self.accounts.len(), self.tokens.len(), self.last_scan)
     }
 }
 
@@ -166,6 +166,9 @@ impl AddressRange {
             watcher.database.transact(move |tx| addresses::add(tx, chain, id, end, &found)).await?;
             start = end;
         }
+        if derived < wanted {
+            watcher.database.transact(move |tx| addresses::complete(tx, id)).await?;
+        }
         Ok(derived < wanted)
     }
 }
@@ -214,6 +217,8 @@ impl Refresher {
         if self.wallets.is_empty() || self.wallets.iter().any(|wallet| wallet.key.is_none()) {
             let mut wallets = cluster.client.wallets().await?;
             wallets.retain(|wallet| !watcher.settings.ignored_wallets.contains(&wallet.id));
+            // An id such as `hot/7` would pass for a deposit address of another wallet.
+            wallets.retain(|wallet| WalletId::parse(&wallet.id).is_ok());
             self.wallets = with_pinned_keys(watcher, wallets).await?;
         }
         if self.blocked_at.is_none_or(|at| at.elapsed() > BLOCK_LIST_INTERVAL) {
@@ -246,8 +251,8 @@ impl Refresher {
                 }
             };
             let tokens = addresses::tokens(tx, chain, &known_tokens(&policy, chain))?;
-            let ranges = addresses::last_range(tx, chain)?;
-            Ok(Directory { chain, accounts, tokens, ranges, policy, blocked })
+            let last_scan = addresses::last_scan(tx, chain)?;
+            Ok(Directory { chain, accounts, tokens, last_scan, policy, blocked })
         };
         let directory = watcher.database.transact(load).await?;
         watcher.metrics.set_addresses(chain, directory.accounts.len());

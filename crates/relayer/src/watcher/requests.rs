@@ -31,6 +31,7 @@ const INDEX_INTERVAL: Duration = Duration::from_secs(5);
 const OVERLAP_MS: u64 = 2_000;
 /// The overlap of the pass that precedes an alert. It also covers the clocks of other coordinators.
 const ALERT_OVERLAP_MS: u64 = 120_000;
+const CONTESTED_PAUSE_MS: u64 = 1_000;
 const PAGE_SIZE: u32 = 500;
 const CONCURRENT_LOOKUPS: usize = 8;
 
@@ -161,7 +162,7 @@ async fn best_match(watcher: &Watcher, outflow: &Outflow) -> Result<Option<Findi
     let owned = outflow.clone();
     let candidates = watcher.database.transact(move |tx| outflows::candidates(tx, &owned)).await?;
     let mut fallback = None;
-    for IndexedRequest { fingerprint, id, sender, .. } in candidates {
+    for IndexedRequest { fingerprint, id, sender, .. } in candidates.requests {
         if !is_sender(watcher, outflow, &sender).await? {
             continue;
         }
@@ -175,7 +176,8 @@ async fn best_match(watcher: &Watcher, outflow: &Outflow) -> Result<Option<Findi
             Some(_) => {}
         }
     }
-    Ok(fallback)
+    let later = Finding::Postponed(now_ms().saturating_add(CONTESTED_PAUSE_MS));
+    Ok(fallback.or_else(|| candidates.is_contested.then_some(later)))
 }
 
 /// Returns a finding from the configuration, the index or the transfers.
@@ -192,7 +194,8 @@ async fn look_up(watcher: &Watcher, outflow: &Outflow) -> Result<Option<Finding>
         _ => {}
     }
     let found = best_match(watcher, outflow).await?;
-    if found.is_some() || movement.kind != MovementKind::Transaction {
+    if matches!(found, Some(Finding::Matched { .. })) || movement.kind != MovementKind::Transaction
+    {
         return Ok(found);
     }
     index_attempts(watcher, outflow).await?;

@@ -19,7 +19,7 @@ pub(super) const CHAIN: &str = "solana:localnet";
 const SOL: u64 = 1_000_000_000;
 const MARKER_LAMPORTS: u64 = 890_880;
 /// The name, mint and program of each token.
-const TOKENS: [(&str, u8, &str); 2] = [
+pub(super) const TOKENS: [(&str, u8, &str); 2] = [
     ("USDC", 0x70, "TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA"),
     ("PYUSD", 0x71, "TokenzQdBNbLqP5VEhdkAS6EPFLC1PHnBqCXEpPxuEb"),
 ];

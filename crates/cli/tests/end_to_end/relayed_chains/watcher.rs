@@ -43,13 +43,17 @@ async fn import(
     tables: &str,
 ) -> (Backend, LocalRelayer, Watched) {
     let key = import_leaked_key(cluster, scheme).await;
+    let (more, wallets) = match scheme {
+        "ed25519" => (super::solana::wallet().policy(cluster).await, ["old", "sol"].as_slice()),
+        _ => (String::new(), ["old"].as_slice()),
+    };
     let relayer = LocalRelayer::create(Path::new(QUORATE), cluster, "relayer-1").expect("files");
     let watched = Watched::create(cluster).await;
     let policy = format!(
-        "{}{}[[wallet]]\nid = \"old\"\nkey_id = \"{key}\"\nchain = \"{chain}\"\nkinds = [\"transfer\"]\n\
+        "{}{}{more}[[wallet]]\nid = \"old\"\nkey_id = \"{key}\"\nchain = \"{chain}\"\nkinds = [\"transfer\"]\n\
          max_fee = \"100000\"\n[[rule]]\nid = \"old\"\neffect = \"allow\"\n\
          match = {{ wallet = \"old\", to = \"any\", initiator = \"{}\" }}\n\
-         [[relayer]]\nid = \"relayer-1\"\nkey = \"{}\"\nwallets = [\"old\"]\n",
+         [[relayer]]\nid = \"relayer-1\"\nkey = \"{}\"\nwallets = {wallets:?}\n",
         cluster.made().sample.render(),
         watched.guardian(),
         sample::INITIATOR,
@@ -146,20 +150,27 @@ async fn a_leaked_solana_key_freezes() {
     assert_eq!(watched.event("deposit-confirmed", &airdrop).await["amount_text"], "10 SOL");
 
     let confirmed = json!([{"commitment": "confirmed"}]);
-    let [from, to] = [Address::parse(&address).expect("an address"), Address::from_bytes([1; 32])];
+    let (own, to) = (backend.address("sol").await, Address::from_bytes([1; 32]));
+    node.call("testAirdrop", &json!([own, 10_000_000_000_u64]));
+    let (_, mint, program) = super::solana::TOKENS[0];
+    node.call(
+        "testSetTokens",
+        &json!([own, Address::from_bytes([mint; 32]).to_string(), program, 9_000_000, false]),
+    );
     let blockhash = || {
         let latest = node.call("getLatestBlockhash", &confirmed);
         let latest = Address::parse(latest["value"]["blockhash"].as_str().expect("text"));
         *latest.expect("a hash").solana().expect("32 bytes")
     };
-    let pay = |blockhash| {
+    let pay = |from: &str, blockhash| {
+        let from = Address::parse(from).expect("an address");
         solana::build::transfer(from, to, 1_000_000_000, blockhash, solana::Version::Legacy)
             .expect("a message")
     };
     let broadcast =
         |signed: &[u8]| node.call("sendTransaction", &json!([BASE64.encode(signed), {}]));
     let client = &backend.client;
-    let order = Order::new("old", pay(solana::OPEN), "open", sample::INITIATOR);
+    let order = Order::new("sol", pay(&own, solana::OPEN), "open", sample::INITIATOR);
     let open = client.prepare(&order, &backend.key).await.expect("a request");
     client.submit(&open).await.expect("accepted");
     client
@@ -169,11 +180,16 @@ async fn a_leaked_solana_key_freezes() {
     broadcast(client.wait(open.id(), WAIT_TIMEOUT).await.expect("signed").signed_tx());
     let payment = backend.send(&transfer("old", "1 SOL", &to.to_string(), "ordinary")).await;
     backend.reaches(&payment, TransferState::Final).await;
+    let tokens = backend.send(&transfer("sol", "2 USDC", &address, "tokens")).await;
+    let hash = backend.reaches(&tokens, TransferState::Final).await.transaction_hash;
+    let deposit = watched.event("deposit-confirmed", &hash.into()).await;
+    assert_eq!(
+        json!([deposit["amount_text"], deposit["sender"], deposit["marks"]]),
+        json!(["2 USDC", own, ["internal"]])
+    );
     watched.is_quiet_up_to(&node.call("getSlot", &confirmed)).await;
 
-    // The thief repeats the approved payment with another blockhash.
-    node.call("testExpireBlockhash", &json!([]));
-    let message = pay(blockhash());
+    let message = pay(&address, blockhash());
     let signature = SigningKey::from_bytes(&LEAKED).sign(&message).to_bytes();
     let alert = watched.freezes_for(&broadcast(&solana::assemble(&message, &signature))).await;
     assert_eq!(alert["recipient"], to.to_string());

@@ -31,6 +31,7 @@ use crate::{
 const CHAIN_ID: u64 = 31_337;
 const THIEF: [u8; 20] = [0x66; 20];
 const PAYEE: [u8; 20] = [0xee; 20];
+const ADDRESSES: u32 = 1_000;
 const TRANSFERS: usize = 40;
 
 fn text(address: [u8; 20]) -> String {
@@ -96,7 +97,7 @@ impl Fixture {
 
         let proxy = Proxy::start(chain.anvil.url()).await;
         let tables = format!(
-            "[chain.local]\nid = \"ethereum:{CHAIN_ID}\"\npoll_interval = \"100ms\"\nconfirmations = 8\n\
+            "lookahead = {ADDRESSES}\n[chain.local]\nid = \"ethereum:{CHAIN_ID}\"\npoll_interval = \"100ms\"\nconfirmations = 8\n\
              [endpoint.anvil]\nchain = \"local\"\nurl = \"{}\"\n[endpoint.proxy]\nchain = \"local\"\nurl = \"{}\"\n",
             chain.anvil.url(),
             proxy.url
@@ -169,16 +170,17 @@ impl Fixture {
         let approval = self.unsigned(bytes(&self.chain.token), 0, erc20_approve_all(THIEF)).await;
         self.mine_raw(&self.sign_in_cluster(approval).await.expect("signed")).await;
         self.is_quiet().await;
-        assert!(self.watched.metric("addresses").await >= 100_000.0);
+        assert!(self.watched.metric("addresses").await >= ADDRESSES.into());
     }
 
     async fn deposits_are_confirmed_marked_and_reverted(&self) {
-        let to = self.chain.client.wallet("deposits/99999").await.expect("a child").address;
+        let last = format!("deposits/{}", ADDRESSES - 1);
+        let to = self.chain.client.wallet(&last).await.expect("a child").address;
         let hash = self.mine_from([0x11; 20], json!({"to": to, "value": "0x64"})).await;
         let seen = self.watched.event("deposit-seen", &hash).await;
         assert_eq!(
             json!([seen["wallet"], seen["amount"], seen["marks"]]),
-            json!(["deposits/99999", "100", []])
+            json!([last, "100", []])
         );
         self.rpc("anvil_reorg", json!([1, []])).await;
         self.watched.event("deposit-reverted", &hash).await;

@@ -45,11 +45,11 @@ pub(crate) fn has_pinned_key(
     Ok(found == Some((true,)))
 }
 
-/// Returns the id of a chain's newest range, or zero.
-pub(crate) fn last_range(tx: &Tx<'_>, chain: Chain) -> Stored<u64> {
+/// Returns the highest scan number of a chain's addresses.
+pub(crate) fn last_scan(tx: &Tx<'_>, chain: Chain) -> Stored<u64> {
     let count = row(
         tx,
-        "SELECT coalesce(max(id), 0) FROM address_range WHERE chain = ?1",
+        "SELECT coalesce(max(scan), 0) FROM address_range WHERE chain = ?1",
         [chain.to_string()],
     )?;
     Ok(count.map_or(0, |(count,)| unsigned(count)))
@@ -63,19 +63,27 @@ pub(crate) fn add(
     derived: u32,
     addresses: &[(u32, (String, String))],
 ) -> Stored<()> {
+    let next = "UPDATE address_range SET scan = (SELECT max(scan) + 1 FROM address_range) \
+        WHERE id = ?1 AND needs_scan RETURNING scan";
+    let (scan,): (i64,) = row(tx, next, [range])?.unwrap_or_default();
     // A deposit address may also be a possible change address.
-    let insert = "INSERT INTO address VALUES (?1, ?2, ?3, ?4, ?5) ON CONFLICT DO UPDATE \
+    let insert = "INSERT INTO address VALUES (?1, ?2, ?3, ?4, ?5, ?6) ON CONFLICT DO UPDATE \
         SET account = ?3, range_id = ?4, position = ?5 \
         WHERE (SELECT is_change FROM address_range WHERE id = address.range_id)";
     let name = chain.to_string();
     for (position, (address, account)) in addresses {
-        execute(tx, insert, params![name, address, account, range, position])?;
+        execute(tx, insert, params![name, address, account, range, position, scan])?;
         if *position == 0 {
             add_recipient(tx, chain, address)?;
         }
     }
     execute(tx, "UPDATE address_range SET derived = ?2 WHERE id = ?1", params![range, derived])?;
     Ok(())
+}
+
+/// Records that a range has all its addresses for now. Later ones are new, and so have no coins.
+pub(crate) fn complete(tx: &Tx<'_>, range: i64) -> Stored<()> {
+    execute(tx, "UPDATE address_range SET needs_scan = 0 WHERE id = ?1", [range]).map(drop)
 }
 
 /// Returns the wallet selector of each address.
@@ -90,11 +98,12 @@ pub(crate) fn load(
     watched.map(|(address, it)| Ok((Address::parse(&address).map_err(storage)?, it))).collect()
 }
 
-/// Records a deposit to an address, so that the addresses beyond it are watched too.
-pub(super) fn mark_used(tx: &Tx<'_>, chain: Chain, address: &str) -> Stored<()> {
-    let update = "UPDATE address_range SET used = max(used, position + 1) FROM address \
-        WHERE address.chain = ?1 AND address = ?2 AND id = range_id";
-    execute(tx, update, params![chain.to_string(), address]).map(drop)
+/// Records a deposit to an address, so that the addresses beyond it are watched too. Those beyond
+/// an old coin may have old coins as well.
+pub(super) fn mark_used(tx: &Tx<'_>, chain: Chain, address: &str, is_old: bool) -> Stored<()> {
+    let update = "UPDATE address_range SET used = max(used, position + 1), needs_scan = needs_scan OR ?3 \
+        FROM address WHERE address.chain = ?1 AND address = ?2 AND id = range_id";
+    execute(tx, update, params![chain.to_string(), address, is_old]).map(drop)
 }
 
 /// Adds tokens, and returns all that were ever added.

@@ -94,13 +94,9 @@ pub(crate) fn apply(tx: &Tx<'_>, view: View<'_>, block: &Block, final_height: u6
         let values = params![id, view.follower, height, block.hash];
         execute(tx, "INSERT OR REPLACE INTO sighting VALUES (?1, ?2, ?3, ?4)", values)?;
         if is_deposit {
-            addresses::mark_used(tx, chain, &movement.address)?;
-        } else {
-            // A movement that only a lying endpoint reports may have claimed its request.
-            let judge_again = "UPDATE movement SET state = 'new' WHERE id = ?1 AND state = 'unsigned' \
-                AND EXISTS (SELECT 1 FROM request WHERE fingerprint = ?2)";
-            execute(tx, judge_again, params![id, movement.partial])?;
+            addresses::mark_used(tx, chain, &movement.address, false)?;
         }
+        count_sightings(tx, view, &id, true)?;
         digest.update(id);
         ids.push(id);
     }
@@ -165,7 +161,19 @@ pub(crate) fn roll_back(tx: &Tx<'_>, view: View<'_>) -> Stored<()> {
     let place = params![view.follower, height];
     execute(tx, "DELETE FROM block WHERE follower = ?1 AND height = ?2", place)?;
     let unsee = "DELETE FROM sighting WHERE follower = ?1 AND height = ?2 RETURNING movement";
-    rows(tx, unsee, place)?.iter().try_for_each(|(id,)| deposits::settle(tx, view, id))
+    for (id,) in rows(tx, unsee, place)? {
+        count_sightings(tx, view, &id, false)?;
+        deposits::settle(tx, view, &id)?;
+    }
+    Ok(())
+}
+
+/// Updates whether a quorum reports a movement. It keeps that status until all have dropped it.
+fn count_sightings(tx: &Tx<'_>, view: View<'_>, id: &Digest, has_gained: bool) -> Stored<()> {
+    let update = "UPDATE movement SET has_quorum = ?2 \
+        WHERE id = ?1 AND ((SELECT count(*) FROM sighting WHERE movement = ?1) >= ?3) = ?2";
+    let needed = if has_gained { u32::try_from(view.quorum).unwrap_or(u32::MAX) } else { 1 };
+    execute(tx, update, params![id, has_gained, needed]).map(drop)
 }
 
 fn disagree(

@@ -19,12 +19,19 @@ pub(crate) struct WatchedCoin {
     pub(crate) value: u64,
 }
 
-pub(crate) fn add(tx: &Tx<'_>, chain: Chain, follower: i64, coins: &[WatchedCoin]) -> Stored<()> {
+/// Adds coins; `is_old` if they are from before their addresses were watched.
+pub(crate) fn add(
+    tx: &Tx<'_>,
+    chain: Chain,
+    follower: i64,
+    coins: &[WatchedCoin],
+    is_old: bool,
+) -> Stored<()> {
     for coin in coins {
         let address = coin.address.to_string();
         let values = params![follower, coin.outpoint, address, integer(coin.value)];
         execute(tx, "INSERT OR IGNORE INTO coin VALUES (?1, ?2, ?3, ?4, NULL)", values)?;
-        addresses::mark_used(tx, chain, &address)?;
+        addresses::mark_used(tx, chain, &address, is_old)?;
     }
     Ok(())
 }
@@ -55,26 +62,25 @@ pub(crate) fn spend(
     Ok(spent)
 }
 
-/// Returns the addresses of the ranges up to `last` whose existing coins a follower has not looked up.
+/// Returns the addresses up to scan number `last` whose existing coins a follower has not looked up.
 pub(crate) fn unscanned(
     tx: &Tx<'_>,
     chain: Chain,
     follower: i64,
     last: u64,
 ) -> Stored<Vec<Address>> {
-    let scanned = row(tx, "SELECT scanned_ranges FROM follower WHERE id = ?1", [follower])?;
+    let scanned = row(tx, "SELECT scanned FROM follower WHERE id = ?1", [follower])?;
     let scanned = scanned.map_or(0, |(id,)| unsigned(id));
     if scanned >= last {
         return Ok(Vec::new());
     }
-    let select =
-        "SELECT address FROM address WHERE chain = ?1 AND range_id > ?2 AND range_id <= ?3";
+    let select = "SELECT address FROM address WHERE chain = ?1 AND scan > ?2 AND scan <= ?3";
     let all: Vec<(String,)> =
         rows(tx, select, params![chain.to_string(), integer(scanned), integer(last)])?;
     all.iter().map(|(address,)| Address::parse(address).map_err(storage)).collect()
 }
 
-pub(crate) fn set_scanned_ranges(tx: &Tx<'_>, follower: i64, last: u64) -> Stored<()> {
-    let update = "UPDATE follower SET scanned_ranges = ?2 WHERE id = ?1";
+pub(crate) fn set_scanned(tx: &Tx<'_>, follower: i64, last: u64) -> Stored<()> {
+    let update = "UPDATE follower SET scanned = ?2 WHERE id = ?1";
     execute(tx, update, params![follower, integer(last)]).map(drop)
 }

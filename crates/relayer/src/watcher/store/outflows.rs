@@ -127,7 +127,7 @@ pub(crate) fn record(
     let (id, now) = (&outflow.id, integer(now_ms));
     let event = match finding {
         Finding::Matched { request, is_partial } => {
-            if is_partial && is_used(tx, &request, id)? {
+            if is_partial && other_use(tx, &request, id)?.is_some() {
                 return Ok(());
             }
             let update = "UPDATE movement SET state = 'matched', request = ?2, is_partial = ?3 WHERE id = ?1";
@@ -161,28 +161,43 @@ pub(crate) fn record(
     queue(tx, &events::outflow(event, directory, &outflow, endpoints, now_ms))
 }
 
-/// Returns whether a request explains another movement, which every endpoint that reports this one
-/// reports too. A lying endpoint cannot use up a request with a movement of its own.
-fn is_used(tx: &Tx<'_>, request: &Digest, own: &Digest) -> Stored<bool> {
+/// Returns `None` if a request explains no other movement, and otherwise whether a quorum reports
+/// that movement.
+fn other_use(tx: &Tx<'_>, request: &Digest, own: &Digest) -> Stored<Option<bool>> {
     let select = "SELECT 1 FROM used_request WHERE id = ?1 UNION ALL \
-        SELECT 1 FROM movement AS other WHERE request = ?1 AND id <> ?2 AND NOT EXISTS \
-        (SELECT follower FROM sighting WHERE movement = ?2 EXCEPT SELECT follower FROM sighting WHERE movement = other.id)";
-    Ok(row::<(u8,)>(tx, select, [request, own])?.is_some())
+        SELECT has_quorum FROM movement AS other WHERE request = ?1 AND id <> ?2 \
+        AND (has_quorum OR EXISTS (SELECT 1 FROM sighting WHERE movement = other.id)) ORDER BY 1 DESC";
+    Ok(row(tx, select, [request, own])?.map(|(has_quorum,)| has_quorum))
 }
 
-/// Returns the indexed requests for an outflow's key that may explain it, newest first.
-pub(crate) fn candidates(tx: &Tx<'_>, outflow: &Outflow) -> Stored<Vec<IndexedRequest>> {
+/// The indexed requests for an outflow's key that may explain it.
+#[derive(Debug, Default)]
+pub(crate) struct Candidates {
+    /// Newest first.
+    pub(crate) requests: Vec<IndexedRequest>,
+    /// Whether another one is claimed by a movement that a lying endpoint may have invented.
+    pub(crate) is_contested: bool,
+}
+
+pub(crate) fn candidates(tx: &Tx<'_>, outflow: &Outflow) -> Stored<Candidates> {
     let Movement { exact, partial, ref address, .. } = outflow.movement;
     let select = "SELECT id, sender, key_id, created_ms FROM request WHERE fingerprint = ?1 AND key_id = \
         (SELECT key_id FROM address JOIN address_range ON id = range_id WHERE address.chain = ?2 AND address = ?3) \
         ORDER BY created_ms DESC";
-    let mut found = Vec::new();
+    let mut found = Candidates::default();
     for fingerprint in exact.into_iter().chain(partial) {
         let values = params![fingerprint, outflow.chain.to_string(), address];
         for (id, sender, key_id, created_ms) in rows(tx, select, values)? {
-            if Some(fingerprint) == exact || !is_used(tx, &id, &outflow.id)? {
-                let created_ms = unsigned(created_ms);
-                found.push(IndexedRequest { fingerprint, id, sender, key_id, created_ms });
+            let created_ms = unsigned(created_ms);
+            match other_use(tx, &id, &outflow.id)?.filter(|_| Some(fingerprint) != exact) {
+                None => found.requests.push(IndexedRequest {
+                    fingerprint,
+                    id,
+                    sender,
+                    key_id,
+                    created_ms,
+                }),
+                Some(has_quorum) => found.is_contested |= !has_quorum,
             }
         }
     }
@@ -236,7 +251,7 @@ pub(crate) fn counts(tx: &Tx<'_>, since_ms: u64) -> Stored<BTreeMap<String, Outf
 pub(crate) fn prune(tx: &Tx<'_>, now_ms: u64) -> Stored<()> {
     let delete = "DELETE FROM movement WHERE seen_ms < ?1 AND state <> 'seen' AND NOT EXISTS \
         (SELECT 1 FROM follower WHERE follower.chain = movement.chain AND next <= height) \
-        RETURNING id, CASE WHEN is_partial THEN request END";
+        RETURNING id, CASE WHEN is_partial AND has_quorum THEN request END";
     let old: Vec<(Digest, Option<Digest>)> =
         rows(tx, delete, [integer(now_ms.saturating_sub(RETENTION_MS))])?;
     for (id, used_request) in old {

@@ -1,12 +1,14 @@
 -- The first `derived` addresses of a range are stored. None from position `used` on had a deposit.
+-- While `needs_scan` is set, further addresses may have old coins and get the next `scan` number.
 CREATE TABLE address_range (
     id INTEGER PRIMARY KEY, chain TEXT NOT NULL, name TEXT NOT NULL, key_id BLOB NOT NULL,
     is_change INTEGER NOT NULL,
-    derived INTEGER NOT NULL DEFAULT 0, used INTEGER NOT NULL DEFAULT 0, UNIQUE (chain, name)
+    derived INTEGER NOT NULL DEFAULT 0, used INTEGER NOT NULL DEFAULT 0,
+    needs_scan INTEGER NOT NULL DEFAULT 1, scan INTEGER NOT NULL DEFAULT 0, UNIQUE (chain, name)
 ) STRICT;
 CREATE TABLE address (
     chain TEXT NOT NULL, address TEXT NOT NULL, account TEXT NOT NULL, range_id INTEGER NOT NULL,
-    position INTEGER NOT NULL, PRIMARY KEY (chain, address)
+    position INTEGER NOT NULL, scan INTEGER NOT NULL, PRIMARY KEY (chain, address)
 ) STRICT, WITHOUT ROWID;
 CREATE TABLE wallet_key (wallet TEXT PRIMARY KEY, key BLOB NOT NULL) STRICT, WITHOUT ROWID;
 CREATE TABLE token (
@@ -21,7 +23,7 @@ CREATE TABLE recipient (
 -- One for each endpoint. `next` is null until it has answered.
 CREATE TABLE follower (
     id INTEGER PRIMARY KEY, chain TEXT NOT NULL, endpoint TEXT NOT NULL, next INTEGER,
-    final INTEGER NOT NULL DEFAULT 0, scanned_ranges INTEGER NOT NULL DEFAULT 0,
+    final INTEGER NOT NULL DEFAULT 0, scanned INTEGER NOT NULL DEFAULT 0,
     disagreed_ms INTEGER NOT NULL DEFAULT 0, UNIQUE (chain, endpoint)
 ) STRICT;
 CREATE TABLE block (
@@ -40,7 +42,8 @@ CREATE INDEX spent_coins ON coin (follower, spent) WHERE spent NOT NULL;
 CREATE TABLE movement (
     id BLOB PRIMARY KEY, chain TEXT NOT NULL, body TEXT NOT NULL, state TEXT NOT NULL,
     seen_ms INTEGER NOT NULL, due_ms INTEGER NOT NULL, alerted_ms INTEGER,
-    height INTEGER NOT NULL, block TEXT NOT NULL, request BLOB, is_partial INTEGER NOT NULL DEFAULT 0
+    height INTEGER NOT NULL, block TEXT NOT NULL, request BLOB, is_partial INTEGER NOT NULL DEFAULT 0,
+    has_quorum INTEGER NOT NULL DEFAULT 0
 ) STRICT;
 CREATE INDEX movements_by_state ON movement (state, due_ms);
 CREATE INDEX movements_by_age ON movement (seen_ms);
