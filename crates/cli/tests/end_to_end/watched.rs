@@ -24,7 +24,7 @@ use crate::{
 /// The secret of every imported key.
 pub(crate) const LEAKED: [u8; 32] = [7; 32];
 const GUARDIAN: &str = "watcher-1";
-const TIMEOUT: Duration = Duration::from_secs(50);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Imports [`LEAKED`] into a running cluster, and returns the key's id.
 pub(crate) async fn import_leaked_key(cluster: &mut LocalCluster, scheme: &str) -> String {

@@ -111,14 +111,14 @@ impl Follower {
         &self,
         watcher: &Watcher,
         directory: &Arc<Directory>,
-        block: Option<(Block, u64)>,
+        block: Option<(Block, Head)>,
     ) -> Result<(), JournalError> {
         let (follower, directory, quorum) =
             (self.id, Arc::clone(directory), self.settings.rpc.quorum);
         let write = watcher.write(move |tx| {
             let view = View { follower, directory: &directory, quorum, now_ms: now_ms() };
             match block {
-                Some((block, final_height)) => blocks::apply(tx, view, &block, final_height),
+                Some((block, head)) => blocks::apply(tx, view, &block, &head),
                 None => blocks::roll_back(tx, view),
             }
         });
@@ -155,7 +155,7 @@ impl Task for Follower {
         });
         let (mut cursor, known_head) = position.await?;
         let Some(directory) = watcher.directories.get(chain) else { return Ok(Wait::For(pause)) };
-        if known_head.zip(head.hash).is_some_and(|(known, hash)| known != hash) {
+        if known_head.zip(head.hash.as_ref()).is_some_and(|(known, hash)| known != *hash) {
             return self.roll_back(watcher, &directory).await;
         }
         if let Source::Bitcoin(source) = &self.source {
@@ -186,7 +186,7 @@ impl Task for Follower {
             }
             let read = block.height;
             (cursor.next, cursor.tip) = (read.saturating_add(1), Some(block.hash.clone()));
-            self.change(watcher, &directory, Some((block, head.final_height))).await?;
+            self.change(watcher, &directory, Some((block, head.clone()))).await?;
             watcher.metrics.advance(chain, self.endpoint.name(), read, !is_behind);
         }
         Ok(if is_behind { Wait::None } else { Wait::For(pause) })

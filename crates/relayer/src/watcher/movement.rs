@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 use crate::driver::Digest;
 
 /// The newest block of an endpoint.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Head {
     pub(crate) height: u64,
     /// `None` on a chain where it takes a download of the block.

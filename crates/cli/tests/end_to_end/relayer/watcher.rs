@@ -31,8 +31,8 @@ use crate::{
 const CHAIN_ID: u64 = 31_337;
 const THIEF: [u8; 20] = [0x66; 20];
 const PAYEE: [u8; 20] = [0xee; 20];
-const ADDRESSES: u32 = 1_000;
-const TRANSFERS: usize = 40;
+const ADDRESSES: u32 = 100_000;
+const TRANSFERS: usize = 1_000;
 
 fn text(address: [u8; 20]) -> String {
     Address::Ethereum(address).to_string()

@@ -11,7 +11,7 @@ use crate::{
     watcher::{
         directory::Directory,
         events,
-        movement::{Block, MovementKind},
+        movement::{Block, Head, MovementKind},
     },
 };
 
@@ -80,8 +80,8 @@ pub(crate) fn hash_at(tx: &Tx<'_>, follower: i64, height: u64) -> Stored<Option<
     Ok(row(tx, select, params![follower, integer(height)])?.map(|(hash,)| hash))
 }
 
-/// Adds a block that follows the follower's tip. Its ancestors up to `final_height` are final.
-pub(crate) fn apply(tx: &Tx<'_>, view: View<'_>, block: &Block, final_height: u64) -> Stored<()> {
+/// Adds a block that follows the follower's tip. `head` was read before the block.
+pub(crate) fn apply(tx: &Tx<'_>, view: View<'_>, block: &Block, head: &Head) -> Stored<()> {
     let (chain, height) = (view.directory.chain, integer(block.height));
     let insert = "INSERT OR IGNORE INTO movement (id, chain, body, state, seen_ms, due_ms, height, block) \
         VALUES (?1, ?2, ?3, ?4, ?5, ?5, ?6, ?7)";
@@ -109,10 +109,11 @@ pub(crate) fn apply(tx: &Tx<'_>, view: View<'_>, block: &Block, final_height: u6
     if !others.is_empty() {
         disagree(tx, view, others, block.height, "report different movements in the same block")?;
     }
-    let advance = "UPDATE follower SET next = ?2 WHERE id = ?1";
-    execute(tx, advance, params![view.follower, height.saturating_add(1)])?;
-    ids.extend(finalize(tx, view, final_height.min(block.height))?);
-    let oldest = final_height.min(block.height).saturating_sub(RETAINED_FINAL);
+    let advance = "UPDATE follower SET next = ?2 + 1, head = max(?2, ?3) WHERE id = ?1";
+    execute(tx, advance, params![view.follower, height, integer(head.height)])?;
+    let final_height = head.final_height.min(block.height);
+    ids.extend(finalize(tx, view, final_height)?);
+    let oldest = final_height.saturating_sub(RETAINED_FINAL);
     let oldest = integer(oldest.max(block.height.saturating_sub(MAX_RETAINED)));
     let prune = "DELETE FROM block WHERE follower = ?1 AND height < ?2";
     execute(tx, prune, params![view.follower, oldest])?;

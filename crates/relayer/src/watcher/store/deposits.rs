@@ -24,7 +24,7 @@ struct Support {
 }
 
 fn support(tx: &Tx<'_>, id: &Digest) -> Stored<Vec<Support>> {
-    let select = "SELECT block, height, count(*), sum(height <= final), min(next - height) \
+    let select = "SELECT block, height, count(*), sum(height <= final), min(head + 1 - height) \
         FROM sighting JOIN follower ON id = follower WHERE movement = ?1 GROUP BY block, height";
     let all: Vec<(String, i64, u16, u16, i64)> = rows(tx, select, [id])?;
     let read =

@@ -23,7 +23,7 @@ CREATE TABLE recipient (
 -- One for each endpoint. `next` is null until it has answered.
 CREATE TABLE follower (
     id INTEGER PRIMARY KEY, chain TEXT NOT NULL, endpoint TEXT NOT NULL, next INTEGER,
-    final INTEGER NOT NULL DEFAULT 0, scanned INTEGER NOT NULL DEFAULT 0,
+    head INTEGER NOT NULL DEFAULT 0, final INTEGER NOT NULL DEFAULT 0, scanned INTEGER NOT NULL DEFAULT 0,
     disagreed_ms INTEGER NOT NULL DEFAULT 0, UNIQUE (chain, endpoint)
 ) STRICT;
 CREATE TABLE block (

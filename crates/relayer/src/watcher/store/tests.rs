@@ -13,7 +13,7 @@ use super::{
 };
 use crate::watcher::{
     directory::Directory,
-    movement::{Block, MovementKind},
+    movement::{Block, Head, MovementKind},
 };
 
 const CHAIN: Chain = Chain::Ethereum(1);
@@ -65,7 +65,8 @@ impl Journal<'_> {
         let (hash, parent_height) = (height.to_string(), height.saturating_sub(1));
         let movements = movements.iter().copied().cloned().collect();
         let block = Block { height, hash, parent: String::new(), parent_height, movements };
-        blocks::apply(&self.tx, self.view(follower), &block, parent_height).unwrap();
+        let head = Head { height, hash: None, final_height: parent_height };
+        blocks::apply(&self.tx, self.view(follower), &block, &head).unwrap();
     }
 
     fn take_events(&self) -> String {
