@@ -158,7 +158,7 @@ mod tests {
         });
         let found = Mutex::new(Vec::new());
         let take = |logs: Vec<Log>, _| {
-            found.lock().unwrap().extend(logs.iter().map(|it| it.log_index.to::<u64>()))
+            found.lock().unwrap().extend(logs.iter().map(|it| it.log_index.to::<u64>()));
         };
         LogScan::new(endpoint.await, 7).advance(&json!([]), 2_000, &take).await.unwrap();
         assert_eq!(*found.lock().unwrap(), Vec::from_iter(7..=2_000));
