@@ -98,7 +98,7 @@ check_python() {
   mypy --cache-dir /dev/null src tests "$example" "$exchange"
   # The SBOM scripts, the benchmarks, the differential tests and the chain models share these tools.
   for script in "$root"/{deploy,.ci}/sbom.py "$root"/benches/*.py \
-    "$root"/.ci/{evm_differential,solana_differential,json_server,solana_rpc,tron_api}.py; do
+    "$root"/.ci/{evm_differential,solana_differential,json_server,solana_rpc,tron_api,verify_reserves}.py; do
     ruff check --isolated --no-cache "$script"
     mypy --config-file '' --cache-dir /dev/null --strict --ignore-missing-imports "$script"
   done
