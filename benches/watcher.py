@@ -1,0 +1,104 @@
+#!/usr/bin/env python3
+"""Compares the watcher's processor time per block with few and with many deposit addresses.
+
+Both watchers follow the same anvil chain at the same time. Needs Linux and anvil (on the PATH, or in $QUORATE_ANVIL).
+
+Usage: watcher.py PATH_TO_QUORATE
+"""
+
+import json
+import os
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+import tomllib
+import urllib.request
+from pathlib import Path
+from typing import Any
+
+SIZES = (1_000, 100_000)
+BLOCKS, TRANSACTIONS = 100, 20
+TIMEOUT_SECONDS = 900
+
+
+def call(url: str, method: str, *params: object) -> Any:
+    body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).encode()
+    with urllib.request.urlopen(urllib.request.Request(url, body, {"content-type": "application/json"})) as response:
+        return json.load(response)["result"]
+
+
+class Watcher:
+    def __init__(self, quorate: str, cluster: Path, url: str, addresses: int) -> None:
+        with socket.create_server(("127.0.0.1", 0)) as free:
+            self.port = free.getsockname()[1]
+        config = cluster / f"watcher-{addresses}.toml"
+        config.write_text(
+            f'id = "watcher"\nkey = "client/initiator.key"\ncluster = "cluster.toml"\njournal = "watcher-{addresses}.db"\nlog = "error"\n'
+            'tls = { ca = "ca/ca.pem", crl = "ca/crl.pem", cert = "client/tls.pem", key = "client/tls.key" }\n'
+            f'[watch]\nlookahead = {addresses}\nallowance_interval = "1d"\n[metrics]\nlisten = "127.0.0.1:{self.port}"\n'
+            f'[chain.local]\nid = "ethereum:31337"\n[endpoint.anvil]\nchain = "local"\nurl = "{url}"\n'
+        )
+        self.process = subprocess.Popen([quorate, "relayer", "watch", "--config", config], stdout=subprocess.DEVNULL)
+
+    def height(self) -> float:
+        try:
+            with urllib.request.urlopen(f"http://127.0.0.1:{self.port}/metrics") as response:
+                lines = response.read().decode().splitlines()
+        except OSError:
+            return 0
+        return next(float(line.split()[-1]) for line in lines if line.startswith("quorate_watcher_block_height"))
+
+    def wait_for(self, height: int) -> None:
+        deadline = time.monotonic() + TIMEOUT_SECONDS
+        while self.height() < height:
+            if self.process.poll() is not None or time.monotonic() > deadline:
+                sys.exit(f"the watcher did not reach block {height}")
+            time.sleep(1)
+
+    def seconds(self) -> float:
+        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+    def megabytes(self) -> float:
+        return int(Path(f"/proc/{self.process.pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE") / 1e6
+
+
+def measure(quorate: str, cluster: Path, url: str, watchers: list[Watcher]) -> None:
+    call(url, "evm_mine")
+    call(url, "evm_setIntervalMining", 0)
+    call(url, "evm_setAutomine", False)
+    watchers.extend(Watcher(quorate, cluster, url, size) for size in SIZES)
+    height = int(call(url, "eth_blockNumber"), 16)
+    for watcher in watchers:
+        watcher.wait_for(height)
+    before, sender = [watcher.seconds() for watcher in watchers], call(url, "eth_accounts")[0]
+    for block in range(BLOCKS):
+        for number in range(TRANSACTIONS):
+            call(url, "eth_sendTransaction", {"from": sender, "to": f"0xaa{block:019x}{number:019x}", "value": "0x1", "gas": "0x5208"})
+        call(url, "evm_mine")
+    for watcher in watchers:
+        watcher.wait_for(height + BLOCKS)
+    costs = [(watcher.seconds() - start) / BLOCKS for watcher, start in zip(watchers, before, strict=True)]
+    for size, watcher, cost in zip(SIZES, watchers, costs, strict=True):
+        print(f"{size:>7} addresses: {cost * 1000:5.1f} ms per block, ratio {cost / costs[0]:.2f}, {watcher.megabytes():.0f} MB")
+
+
+def main(quorate: str) -> None:
+    with tempfile.TemporaryDirectory() as directory:
+        cluster, connection = Path(directory, "cluster"), Path(directory, "connection.toml")
+        demo = [quorate, "demo", "--chain", "--keep-running", "--dir", str(cluster), "--connection", str(connection)]
+        subprocess.run(demo, check=True, stdout=subprocess.DEVNULL)
+        started = tomllib.loads(connection.read_text())
+        watchers: list[Watcher] = []
+        try:
+            measure(quorate, cluster, started["rpc_url"], watchers)
+        finally:
+            for pid in [int(pid) for pid in started["pids"].split()] + [watcher.process.pid for watcher in watchers]:
+                os.kill(pid, signal.SIGKILL)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])
