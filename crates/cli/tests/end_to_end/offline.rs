@@ -51,6 +51,7 @@ fn every_subcommand_that_signs_has_out() {
     // `incident bundle` writes a directory and `login` signs nothing. The others are useless without
     // a coordinator.
     let expected = [
+        "allowance revoke",
         "bench",
         "incident bundle",
         "login",
