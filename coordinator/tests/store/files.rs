@@ -7,7 +7,7 @@ use coordinator::{
     store::{KeyStage, NewRequest, Reach, RequestId, Sqlite, Store, StoreError, lists::Query},
 };
 
-use super::{Backend as _, SqliteBackend, approve, id, lock::until_released, new, release};
+use super::{Backend as _, SqliteBackend, approve, id, lock::until_released, new, release, within};
 
 /// Pages of the database, the free ones included.
 fn pages(path: &Path) -> u32 {
@@ -39,6 +39,21 @@ async fn the_space_of_archived_requests_is_reused() {
     pay(&*store, 300..600).await;
     let after = pages(&backend.path());
     assert!(after * 2 < before * 3, "{before} pages, then {after}");
+}
+
+#[tokio::test]
+async fn limits_count_again_after_an_unlimited_allowance_that_an_older_build_recorded() {
+    let backend = SqliteBackend::new();
+    pay(&*backend.open(), 0..1).await;
+    until_released(&backend.path());
+    let database = rusqlite::Connection::open(backend.path()).expect("opens");
+    database.execute("UPDATE debit SET amount = ?1, total = ?1", [[0xff_u8; 32]]).expect("stored");
+    drop(database);
+    let store = backend.open();
+    for (number, state) in [(1, State::Signing), (2, State::Denied)] {
+        let decided = store.submit(new(number), within(1_000, 60_000, 600), Reach::Sign, 100_000);
+        assert_eq!(decided.await.expect("stored").record.state, state);
+    }
 }
 
 #[tokio::test]

@@ -125,10 +125,26 @@ impl<'c> View<'c> {
 /// Returns the part of a debit that is added to a running total. An unlimited allowance counts as
 /// 2^256 - 1, after which no other debit would fit, so at most 2^192 - 1 is recorded. The nodes
 /// count the whole amount.
-fn recorded(amount: Amount, total: Amount) -> Amount {
+fn recorded(amount: Amount) -> Amount {
     let mut cap = [0xff; 32];
     cap.iter_mut().take(8).for_each(|byte| *byte = 0);
-    amount.min(Amount::from_be_bytes(cap)).min(Amount::MAX.saturating_sub(total))
+    amount.min(Amount::from_be_bytes(cap))
+}
+
+/// Caps the debits that an older build recorded in full, and returns the scope's new total.
+fn cap_old_debits(db: &dyn Database, scope: &str) -> Result<Amount, StoreError> {
+    let mut total = Amount::ZERO;
+    for mut row in
+        db.rows("SELECT seq, amount FROM debit WHERE scope = ? ORDER BY seq", params![scope])?
+    {
+        let (seq, amount): (i64, _) = (row.take(0)?, recorded(Amount::from_be_bytes(row.take(1)?)));
+        total = total.saturating_add(amount);
+        db.change(
+            "UPDATE debit SET amount = ?, total = ? WHERE scope = ? AND seq = ?",
+            params![amount.to_be_bytes(), total.to_be_bytes(), scope, seq],
+        )?;
+    }
+    Ok(total)
 }
 
 const BACKWARDS: StoreError = StoreError::Damaged("a running total of the ledger decreases");
@@ -177,8 +193,11 @@ pub(super) fn debit(
     for (scope, amount) in per_scope(debits) {
         let scope = scope.to_string();
         let last = last_row(db, &scope)?.unwrap_or(Last { seq: 0, at_ms: 0, total: Amount::ZERO });
-        let amount = recorded(amount, last.total);
-        let total = last.total.saturating_add(amount);
+        let amount = recorded(amount);
+        let total = match last.total.checked_add(amount) {
+            Some(total) => total,
+            None => cap_old_debits(db, &scope)?.saturating_add(amount),
+        };
         db.change(
             "INSERT INTO debit (scope, seq, at_ms, request, amount, total) VALUES (?, ?, ?, ?, ?, ?)",
             params![
