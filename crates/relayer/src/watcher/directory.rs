@@ -33,6 +33,8 @@ const MAX_RANGE: u32 = 4_000_000;
 #[derive(Debug)]
 pub(crate) struct Directory {
     pub(crate) chain: Chain,
+    /// The number of endpoints that must report a movement before it is believed.
+    pub(crate) quorum: usize,
     /// The wallet selector of each address.
     pub(crate) accounts: Arc<HashMap<Address, String>>,
     pub(crate) tokens: BTreeSet<Asset>,
@@ -129,7 +131,6 @@ impl AddressRange {
 
     /// Returns the number of addresses to watch, if the first `used` ones may have had deposits.
     fn wanted(&self, used: u32, lookahead: u32) -> u32 {
-        let lookahead = if self.kind == RangeKind::Change { CHANGE_LOOKAHEAD } else { lookahead };
         let used = used.checked_next_multiple_of(DERIVATION_STEP).unwrap_or(used);
         let size = self.indices.end().saturating_sub(*self.indices.start()).saturating_add(1);
         used.saturating_add(lookahead).min(size).min(MAX_RANGE)
@@ -149,10 +150,12 @@ impl AddressRange {
     async fn extend(self, watcher: &Watcher, chain: Chain) -> Result<bool, StepError> {
         let (name, key_id, is_change) =
             (self.name(), self.wallet.key_id, self.kind == RangeKind::Change);
-        let open =
-            move |tx: &super::store::Tx<'_>| addresses::range(tx, chain, &name, key_id, is_change);
+        let lookahead = if is_change { CHANGE_LOOKAHEAD } else { watcher.settings.lookahead };
+        let open = move |tx: &super::store::Tx<'_>| {
+            addresses::range(tx, chain, &name, key_id, is_change, lookahead)
+        };
         let (id, derived, used) = watcher.database.transact(open).await?;
-        let (wanted, range) = (self.wanted(used, watcher.settings.lookahead), Arc::new(self));
+        let (wanted, range) = (self.wanted(used, lookahead), Arc::new(self));
         if wanted.saturating_sub(derived) > DERIVATION_STEP {
             tracing::info!(wallet = range.wallet.id, derived, wanted, "deriving addresses");
         }
@@ -167,7 +170,7 @@ impl AddressRange {
             start = end;
         }
         if derived < wanted {
-            watcher.database.transact(move |tx| addresses::complete(tx, id)).await?;
+            watcher.database.transact(move |tx| addresses::complete(tx, id, used)).await?;
         }
         Ok(derived < wanted)
     }
@@ -196,7 +199,7 @@ async fn with_pinned_keys(
 
 /// Keeps the directories up to date with the policy, the block lists and the deposits.
 pub(super) struct Refresher {
-    chains: Vec<Chain>,
+    quorums: BTreeMap<Chain, usize>,
     wallets: Vec<Wallet>,
     blocked: Arc<HashSet<Address>>,
     blocked_at: Option<Instant>,
@@ -204,9 +207,9 @@ pub(super) struct Refresher {
 
 impl Refresher {
     pub(super) fn new(chains: &Chains) -> Self {
-        let chains = chains.endpoints().map(|(chain, _)| chain);
-        let chains = chains.filter(|chain| super::follower::is_supported(*chain)).collect();
-        Self { chains, wallets: Vec::new(), blocked: Arc::default(), blocked_at: None }
+        let chains = chains.endpoints().filter(|(chain, _)| super::follower::is_supported(*chain));
+        let quorums = chains.map(|(chain, it)| (chain, it.quorum())).collect();
+        Self { quorums, wallets: Vec::new(), blocked: Arc::default(), blocked_at: None }
     }
 
     async fn fetch(&mut self, watcher: &Watcher) -> Result<(), StepError> {
@@ -230,7 +233,12 @@ impl Refresher {
         Ok(())
     }
 
-    async fn refresh(&self, watcher: &Watcher, chain: Chain) -> Result<(), StepError> {
+    async fn refresh(
+        &self,
+        watcher: &Watcher,
+        chain: Chain,
+        quorum: usize,
+    ) -> Result<(), StepError> {
         let (policy, name) = (watcher.cluster.policy(), chain.to_string());
         let mut known = watcher.directories.get(chain).map(|it| Arc::clone(&it.accounts));
         for wallet in self.wallets.iter().filter(|wallet| wallet.chain == name) {
@@ -252,7 +260,7 @@ impl Refresher {
             };
             let tokens = addresses::tokens(tx, chain, &known_tokens(&policy, chain))?;
             let last_scan = addresses::last_scan(tx, chain)?;
-            Ok(Directory { chain, accounts, tokens, last_scan, policy, blocked })
+            Ok(Directory { chain, quorum, accounts, tokens, last_scan, policy, blocked })
         };
         let directory = watcher.database.transact(load).await?;
         watcher.metrics.set_addresses(chain, directory.accounts.len());
@@ -270,14 +278,14 @@ impl Task for Refresher {
         let fetched = self.fetch(watcher).await;
         // Without its first list of wallets, a new watcher would skip blocks.
         if self.blocked_at.is_some() {
-            for chain in &self.chains {
-                self.refresh(watcher, *chain).await?;
+            for (chain, quorum) in &self.quorums {
+                self.refresh(watcher, *chain, *quorum).await?;
             }
         }
         fetched?;
         let is_watched = |wallet: &&Wallet| {
             wallet.key.is_some()
-                && Chain::parse(&wallet.chain).is_ok_and(|it| self.chains.contains(&it))
+                && Chain::parse(&wallet.chain).is_ok_and(|it| self.quorums.contains_key(&it))
         };
         let unwatched = self.wallets.iter().filter(|wallet| !is_watched(wallet));
         watcher.metrics.set_unwatched(unwatched.map(|wallet| wallet.id.clone()).collect());

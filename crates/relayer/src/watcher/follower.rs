@@ -113,10 +113,9 @@ impl Follower {
         directory: &Arc<Directory>,
         block: Option<(Block, Head)>,
     ) -> Result<(), JournalError> {
-        let (follower, directory, quorum) =
-            (self.id, Arc::clone(directory), self.settings.rpc.quorum);
+        let (follower, directory) = (self.id, Arc::clone(directory));
         let write = watcher.write(move |tx| {
-            let view = View { follower, directory: &directory, quorum, now_ms: now_ms() };
+            let view = View { follower, directory: &directory, now_ms: now_ms() };
             match block {
                 Some((block, head)) => blocks::apply(tx, view, &block, &head),
                 None => blocks::roll_back(tx, view),

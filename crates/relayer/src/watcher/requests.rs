@@ -31,7 +31,8 @@ const INDEX_INTERVAL: Duration = Duration::from_secs(5);
 const OVERLAP_MS: u64 = 2_000;
 /// The overlap of the pass that precedes an alert. It also covers the clocks of other coordinators.
 const ALERT_OVERLAP_MS: u64 = 120_000;
-const CONTESTED_PAUSE_MS: u64 = 1_000;
+const MIN_PAUSE_MS: u64 = 1_000;
+const MAX_PAUSE_MS: u64 = 600_000;
 const PAGE_SIZE: u32 = 500;
 const CONCURRENT_LOOKUPS: usize = 8;
 
@@ -159,8 +160,10 @@ async fn is_sender(watcher: &Watcher, outflow: &Outflow, selector: &str) -> Resu
 
 /// Returns the indexed request that is most likely to have been signed.
 async fn best_match(watcher: &Watcher, outflow: &Outflow) -> Result<Option<Finding>, StepError> {
-    let owned = outflow.clone();
-    let candidates = watcher.database.transact(move |tx| outflows::candidates(tx, &owned)).await?;
+    let Some(directory) = watcher.directories.get(outflow.chain) else { return Ok(None) };
+    let (owned, quorum) = (outflow.clone(), directory.quorum);
+    let candidates =
+        watcher.database.transact(move |tx| outflows::candidates(tx, &owned, quorum)).await?;
     let mut fallback = None;
     for IndexedRequest { fingerprint, id, sender, .. } in candidates.requests {
         if !is_sender(watcher, outflow, &sender).await? {
@@ -176,8 +179,15 @@ async fn best_match(watcher: &Watcher, outflow: &Outflow) -> Result<Option<Findi
             Some(_) => {}
         }
     }
-    let later = Finding::Postponed(now_ms().saturating_add(CONTESTED_PAUSE_MS));
-    Ok(fallback.or_else(|| candidates.is_contested.then_some(later)))
+    // A contested request may be the released retry of a failed one.
+    Ok(if candidates.is_contested { Some(postponed(outflow)) } else { fallback })
+}
+
+/// Postpones an undecided outflow by half its age.
+pub(super) fn postponed(outflow: &Outflow) -> Finding {
+    let now_ms = now_ms();
+    let pause_ms = (now_ms.saturating_sub(outflow.seen_ms) / 2).clamp(MIN_PAUSE_MS, MAX_PAUSE_MS);
+    Finding::Postponed(now_ms.saturating_add(pause_ms))
 }
 
 /// Returns a finding from the configuration, the index or the transfers.

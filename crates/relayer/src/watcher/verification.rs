@@ -19,8 +19,6 @@ use crate::{
 };
 
 const CONCURRENT_PROOFS: usize = 8;
-const MIN_PAUSE_MS: u64 = 1_000;
-const MAX_PAUSE_MS: u64 = 600_000;
 
 /// The nodes' evidence about a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,16 +76,14 @@ async fn verify(
             Evidence::Incomplete
         }
     };
-    let (now_ms, patience_ms) = (now_ms(), to_ms(watcher.settings.patience));
-    let age_ms = now_ms.saturating_sub(outflow.seen_ms);
+    let (age_ms, patience_ms) =
+        (now_ms().saturating_sub(outflow.seen_ms), to_ms(watcher.settings.patience));
     let finding = match evidence {
         Evidence::Signed(at_ms) if at_ms < outflow.signed_after_ms => Finding::Opaque,
         Evidence::Signed(_) => Finding::Signed,
         // A node proves only entries under a checkpoint, which can take a moment.
         Evidence::Absent if age_ms >= patience_ms => Finding::Unsigned,
-        _ => Finding::Postponed(
-            now_ms.saturating_add((age_ms / 2).clamp(MIN_PAUSE_MS, MAX_PAUSE_MS)),
-        ),
+        _ => requests::postponed(&outflow),
     };
     requests::record(watcher, outflow, finding).await
 }

@@ -23,10 +23,13 @@ pub(crate) fn range(
     name: &str,
     key_id: Digest,
     is_change: bool,
+    lookahead: u32,
 ) -> Stored<(i64, u32, u32)> {
     let chain = chain.to_string();
-    let insert = "INSERT OR IGNORE INTO address_range (chain, name, key_id, is_change) VALUES (?1, ?2, ?3, ?4)";
-    execute(tx, insert, params![chain, name, key_id, is_change])?;
+    // The addresses that a larger lookahead adds may have been paid already.
+    let upsert = "INSERT INTO address_range (chain, name, key_id, is_change, lookahead) VALUES (?1, ?2, ?3, ?4, ?5) \
+        ON CONFLICT DO UPDATE SET needs_scan = needs_scan OR ?5 > lookahead, lookahead = ?5 WHERE lookahead <> ?5";
+    execute(tx, upsert, params![chain, name, key_id, is_change, lookahead])?;
     let select = "SELECT id, derived, used FROM address_range WHERE chain = ?1 AND name = ?2";
     row(tx, select, params![chain, name])?.ok_or_else(|| storage("an address range is missing"))
 }
@@ -81,9 +84,11 @@ pub(crate) fn add(
     Ok(())
 }
 
-/// Records that a range has all its addresses for now. Later ones are new, and so have no coins.
-pub(crate) fn complete(tx: &Tx<'_>, range: i64) -> Stored<()> {
-    execute(tx, "UPDATE address_range SET needs_scan = 0 WHERE id = ?1", [range]).map(drop)
+/// Records that a range has all the addresses that `used` calls for, so later ones need no scan.
+/// Does nothing if `used` has risen meanwhile, because an old coin may have raised it.
+pub(crate) fn complete(tx: &Tx<'_>, range: i64, used: u32) -> Stored<()> {
+    let update = "UPDATE address_range SET needs_scan = 0 WHERE id = ?1 AND used = ?2";
+    execute(tx, update, params![range, used]).map(drop)
 }
 
 /// Returns the wallet selector of each address.

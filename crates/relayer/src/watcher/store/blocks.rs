@@ -4,7 +4,7 @@ use quorate_policy::chain::Chain;
 use rusqlite::params;
 use sha2::{Digest as _, Sha256};
 
-use super::{Stored, Tx, addresses, deposits, execute, queue, row, rows, unsigned};
+use super::{Stored, Tx, addresses, deposits, execute, outflows, queue, row, rows, unsigned};
 use crate::{
     driver::Digest,
     journal::{integer, storage},
@@ -27,8 +27,6 @@ const DISAGREEMENT_INTERVAL_MS: u64 = 600_000;
 pub(crate) struct View<'a> {
     pub(crate) follower: i64,
     pub(crate) directory: &'a Directory,
-    /// The number of endpoints that must report a deposit.
-    pub(crate) quorum: usize,
     pub(crate) now_ms: u64,
 }
 
@@ -91,12 +89,12 @@ pub(crate) fn apply(tx: &Tx<'_>, view: View<'_>, block: &Block, head: &Head) -> 
         let is_deposit = movement.kind == MovementKind::Deposit;
         let (state, now) = (if is_deposit { "pending" } else { "new" }, integer(view.now_ms));
         execute(tx, insert, params![id, chain.to_string(), body, state, now, height, block.hash])?;
+        outflows::reopen_if_dropped(tx, &id, view.now_ms)?;
         let values = params![id, view.follower, height, block.hash];
         execute(tx, "INSERT OR REPLACE INTO sighting VALUES (?1, ?2, ?3, ?4)", values)?;
         if is_deposit {
             addresses::mark_used(tx, chain, &movement.address, false)?;
         }
-        count_sightings(tx, view, &id, true)?;
         digest.update(id);
         ids.push(id);
     }
@@ -117,7 +115,11 @@ pub(crate) fn apply(tx: &Tx<'_>, view: View<'_>, block: &Block, head: &Head) -> 
     let oldest = integer(oldest.max(block.height.saturating_sub(MAX_RETAINED)));
     let prune = "DELETE FROM block WHERE follower = ?1 AND height < ?2";
     execute(tx, prune, params![view.follower, oldest])?;
-    ids.iter().try_for_each(|id| deposits::settle(tx, view, id))
+    for id in &ids {
+        count_sightings(tx, view, id, false)?;
+        deposits::settle(tx, view, id)?;
+    }
+    Ok(())
 }
 
 fn final_height(tx: &Tx<'_>, follower: i64) -> Stored<u64> {
@@ -163,18 +165,26 @@ pub(crate) fn roll_back(tx: &Tx<'_>, view: View<'_>) -> Stored<()> {
     execute(tx, "DELETE FROM block WHERE follower = ?1 AND height = ?2", place)?;
     let unsee = "DELETE FROM sighting WHERE follower = ?1 AND height = ?2 RETURNING movement";
     for (id,) in rows(tx, unsee, place)? {
-        count_sightings(tx, view, &id, false)?;
+        count_sightings(tx, view, &id, true)?;
         deposits::settle(tx, view, &id)?;
     }
     Ok(())
 }
 
-/// Updates whether a quorum reports a movement. It keeps that status until all have dropped it.
-fn count_sightings(tx: &Tx<'_>, view: View<'_>, id: &Digest, has_gained: bool) -> Stored<()> {
-    let update = "UPDATE movement SET has_quorum = ?2 \
-        WHERE id = ?1 AND ((SELECT count(*) FROM sighting WHERE movement = ?1) >= ?3) = ?2";
-    let needed = if has_gained { u32::try_from(view.quorum).unwrap_or(u32::MAX) } else { 1 };
-    execute(tx, update, params![id, has_gained, needed]).map(drop)
+/// Updates whether a quorum reports a movement, and has it in a final block. Only a rollback clears
+/// these flags, so they outlast the replacement of endpoints.
+fn count_sightings(tx: &Tx<'_>, view: View<'_>, id: &Digest, is_rollback: bool) -> Stored<()> {
+    let count = "SELECT count(*), count(*) FILTER (WHERE height <= final) \
+        FROM sighting JOIN follower ON id = follower WHERE movement = ?1";
+    let counts: (u16, u16) = row(tx, count, [id])?.unwrap_or_default();
+    let [has_quorum, is_final] =
+        <[u16; 2]>::from(counts).map(|it| usize::from(it) >= view.directory.quorum);
+    // The change can settle a contested outflow, so its next check is due at once.
+    let update = "UPDATE movement SET has_quorum = ?2, is_final = ?2 AND (is_final OR ?3), due_ms = min(due_ms, ?4) WHERE id = ?1";
+    if has_quorum || is_rollback {
+        execute(tx, update, params![id, has_quorum, is_final, integer(view.now_ms)])?;
+    }
+    Ok(())
 }
 
 fn disagree(

@@ -74,7 +74,9 @@ pub(crate) fn unscanned(
     if scanned >= last {
         return Ok(Vec::new());
     }
-    let select = "SELECT address FROM address WHERE chain = ?1 AND scan > ?2 AND scan <= ?3";
+    // A new follower also lacks the coins of the addresses that needed no scan when they were added.
+    let select =
+        "SELECT address FROM address WHERE chain = ?1 AND (scan > ?2 OR ?2 = 0) AND scan <= ?3";
     let all: Vec<(String,)> =
         rows(tx, select, params![chain.to_string(), integer(scanned), integer(last)])?;
     all.iter().map(|(address,)| Address::parse(address).map_err(storage)).collect()

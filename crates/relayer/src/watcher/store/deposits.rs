@@ -50,19 +50,20 @@ pub(super) fn settle(tx: &Tx<'_>, view: View<'_>, id: &Digest) -> Stored<()> {
         queue(tx, &events::deposit(event, view.directory, &movement, facts, view.now_ms))
     };
     // One lying endpoint must not undo a confirmed deposit.
-    let needed = if state == "confirmed" { 1 } else { view.quorum };
+    let needed = if state == "confirmed" { 1 } else { view.directory.quorum };
     if state != "pending" && !all.iter().any(|it| it.block == block && it.endpoints >= needed) {
         emit("deposit-reverted", height, &block, 0)?;
         state = "pending";
     }
     let is_current = |it: &&Support| state == "pending" || it.block == block;
-    if let Some(it) = all.iter().filter(is_current).find(|it| it.endpoints >= view.quorum) {
+    if let Some(it) = all.iter().filter(is_current).find(|it| it.endpoints >= view.directory.quorum)
+    {
         (height, block) = (it.height, it.block.clone());
         if state == "pending" {
             emit("deposit-seen", height, &block, it.confirmations)?;
             state = "seen";
         }
-        if state == "seen" && it.final_endpoints >= view.quorum {
+        if state == "seen" && it.final_endpoints >= view.directory.quorum {
             emit("deposit-confirmed", height, &block, it.confirmations)?;
             state = "confirmed";
         }

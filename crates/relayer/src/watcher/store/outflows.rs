@@ -22,6 +22,9 @@ const BATCH: u32 = 128;
 const RETENTION_MS: u64 = 7 * 86_400_000;
 const COLUMNS: &str = "id, chain, body, seen_ms, height, request, alerted_ms NOT NULL, \
     is_partial * (SELECT created_ms FROM request_index)";
+/// The condition that an endpoint reports a movement, or that a quorum did before it was replaced.
+const IS_REPORTED: &str =
+    "(has_quorum OR EXISTS (SELECT 1 FROM sighting WHERE movement = movement.id))";
 
 /// A stored outflow.
 #[derive(Clone, Debug)]
@@ -121,14 +124,24 @@ pub(crate) fn record(
     finding: Finding,
     now_ms: u64,
 ) -> Stored<()> {
-    // Another task may have raised an alert or reached a verdict since the outflow was read.
-    let open = "id = ?1 AND state IN ('new', 'matched')";
-    let Some(outflow) = select(tx, open, [outflow.id])?.pop() else { return Ok(()) };
+    // Another task may have raised an alert, reached a verdict or withdrawn the request since the
+    // outflow was read.
+    let open = "id = ?1 AND state IN ('new', 'matched') AND request IS ?2";
+    let Some(outflow) = select(tx, open, params![outflow.id, outflow.request])?.pop() else {
+        return Ok(());
+    };
     let (id, now) = (&outflow.id, integer(now_ms));
     let event = match finding {
         Finding::Matched { request, is_partial } => {
-            if is_partial && other_use(tx, &request, id)?.is_some() {
-                return Ok(());
+            if is_partial {
+                if availability(tx, &request, id, directory.quorum)? != Availability::Free {
+                    return Ok(());
+                }
+                // A movement with a quorum takes the request from one without.
+                if row(tx, "SELECT has_quorum FROM movement WHERE id = ?1", [id])? == Some((true,))
+                {
+                    reopen(tx, &format!("request = ?1 AND {IS_REPORTED}"), &request, now_ms)?;
+                }
             }
             let update = "UPDATE movement SET state = 'matched', request = ?2, is_partial = ?3 WHERE id = ?1";
             return execute(tx, update, params![id, request, is_partial]).map(drop);
@@ -161,13 +174,61 @@ pub(crate) fn record(
     queue(tx, &events::outflow(event, directory, &outflow, endpoints, now_ms))
 }
 
-/// Returns `None` if a request explains no other movement, and otherwise whether a quorum reports
-/// that movement.
-fn other_use(tx: &Tx<'_>, request: &Digest, own: &Digest) -> Stored<Option<bool>> {
-    let select = "SELECT 1 FROM used_request WHERE id = ?1 UNION ALL \
-        SELECT has_quorum FROM movement AS other WHERE request = ?1 AND id <> ?2 \
-        AND (has_quorum OR EXISTS (SELECT 1 FROM sighting WHERE movement = other.id)) ORDER BY 1 DESC";
-    Ok(row(tx, select, [request, own])?.map(|(has_quorum,)| has_quorum))
+/// Whether a request with an open part, which explains one movement only, can explain an outflow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Availability {
+    Free,
+    /// Another movement has claimed it. A reorg or a lying endpoint may be the cause.
+    Contested,
+    /// It explains another movement on the same branch of the chain.
+    Used,
+}
+
+fn availability(
+    tx: &Tx<'_>,
+    request: &Digest,
+    own: &Digest,
+    quorum: usize,
+) -> Stored<Availability> {
+    let select = format!("SELECT has_quorum FROM movement WHERE id = ?1 AND {IS_REPORTED}");
+    // The claim of a dropped movement binds nobody, and is checked again if the movement returns.
+    let Some((has_quorum,)): Option<(bool,)> = row(tx, &select, [own])? else {
+        return Ok(Availability::Free);
+    };
+    if row::<(u8,)>(tx, "SELECT 1 FROM used_request WHERE id = ?1", [request])?.is_some() {
+        return Ok(Availability::Used);
+    }
+    let select = format!(
+        "SELECT has_quorum, is_final, (SELECT count(*) FROM sighting AS theirs JOIN sighting AS ours USING (follower) \
+        WHERE theirs.movement = movement.id AND ours.movement = ?2) \
+        FROM movement WHERE request = ?1 AND id <> ?2 AND {IS_REPORTED}"
+    );
+    let judge = |(other_has_quorum, is_final, reporters_of_both): (bool, bool, u16)| {
+        if is_final || usize::from(reporters_of_both) >= quorum {
+            Availability::Used
+        } else if has_quorum && !other_has_quorum {
+            Availability::Free
+        } else {
+            Availability::Contested
+        }
+    };
+    let claims = rows(tx, &select, [request, own])?;
+    Ok(claims.into_iter().map(judge).max().unwrap_or(Availability::Free))
+}
+
+/// Withdraws the claim of a movement that all endpoints had dropped and that one reports again.
+/// Another movement may have used its request meanwhile.
+pub(super) fn reopen_if_dropped(tx: &Tx<'_>, id: &Digest, now_ms: u64) -> Stored<()> {
+    reopen(tx, &format!("id = ?1 AND NOT {IS_REPORTED}"), id, now_ms)
+}
+
+/// Has the outflows that meet a condition on `key` matched again, if their request has an open part.
+fn reopen(tx: &Tx<'_>, condition: &str, key: &Digest, now_ms: u64) -> Stored<()> {
+    let update = format!(
+        "UPDATE movement SET state = 'new', request = NULL, is_partial = 0, seen_ms = ?2, due_ms = ?2 \
+        WHERE {condition} AND is_partial AND +state IN ('matched', 'signed')"
+    );
+    execute(tx, &update, params![key, integer(now_ms)]).map(drop)
 }
 
 /// The indexed requests for an outflow's key that may explain it.
@@ -175,11 +236,11 @@ fn other_use(tx: &Tx<'_>, request: &Digest, own: &Digest) -> Stored<Option<bool>
 pub(crate) struct Candidates {
     /// Newest first.
     pub(crate) requests: Vec<IndexedRequest>,
-    /// Whether another one is claimed by a movement that a lying endpoint may have invented.
+    /// Whether another one is contested.
     pub(crate) is_contested: bool,
 }
 
-pub(crate) fn candidates(tx: &Tx<'_>, outflow: &Outflow) -> Stored<Candidates> {
+pub(crate) fn candidates(tx: &Tx<'_>, outflow: &Outflow, quorum: usize) -> Stored<Candidates> {
     let Movement { exact, partial, ref address, .. } = outflow.movement;
     let select = "SELECT id, sender, key_id, created_ms FROM request WHERE fingerprint = ?1 AND key_id = \
         (SELECT key_id FROM address JOIN address_range ON id = range_id WHERE address.chain = ?2 AND address = ?3) \
@@ -189,15 +250,17 @@ pub(crate) fn candidates(tx: &Tx<'_>, outflow: &Outflow) -> Stored<Candidates> {
         let values = params![fingerprint, outflow.chain.to_string(), address];
         for (id, sender, key_id, created_ms) in rows(tx, select, values)? {
             let created_ms = unsigned(created_ms);
-            match other_use(tx, &id, &outflow.id)?.filter(|_| Some(fingerprint) != exact) {
-                None => found.requests.push(IndexedRequest {
+            let is_partial = Some(fingerprint) != exact;
+            match is_partial.then(|| availability(tx, &id, &outflow.id, quorum)).transpose()? {
+                None | Some(Availability::Free) => found.requests.push(IndexedRequest {
                     fingerprint,
                     id,
                     sender,
                     key_id,
                     created_ms,
                 }),
-                Some(has_quorum) => found.is_contested |= !has_quorum,
+                Some(Availability::Contested) => found.is_contested = true,
+                Some(Availability::Used) => {}
             }
         }
     }

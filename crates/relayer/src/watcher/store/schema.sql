@@ -2,7 +2,7 @@
 -- While `needs_scan` is set, further addresses may have old coins and get the next `scan` number.
 CREATE TABLE address_range (
     id INTEGER PRIMARY KEY, chain TEXT NOT NULL, name TEXT NOT NULL, key_id BLOB NOT NULL,
-    is_change INTEGER NOT NULL,
+    is_change INTEGER NOT NULL, lookahead INTEGER NOT NULL,
     derived INTEGER NOT NULL DEFAULT 0, used INTEGER NOT NULL DEFAULT 0,
     needs_scan INTEGER NOT NULL DEFAULT 1, scan INTEGER NOT NULL DEFAULT 0, UNIQUE (chain, name)
 ) STRICT;
@@ -43,7 +43,7 @@ CREATE TABLE movement (
     id BLOB PRIMARY KEY, chain TEXT NOT NULL, body TEXT NOT NULL, state TEXT NOT NULL,
     seen_ms INTEGER NOT NULL, due_ms INTEGER NOT NULL, alerted_ms INTEGER,
     height INTEGER NOT NULL, block TEXT NOT NULL, request BLOB, is_partial INTEGER NOT NULL DEFAULT 0,
-    has_quorum INTEGER NOT NULL DEFAULT 0
+    has_quorum INTEGER NOT NULL DEFAULT 0, is_final INTEGER NOT NULL DEFAULT 0
 ) STRICT;
 CREATE INDEX movements_by_state ON movement (state, due_ms);
 CREATE INDEX movements_by_age ON movement (seen_ms);

@@ -36,11 +36,12 @@ fn with_journal(test: impl FnOnce(&Journal<'_>)) {
     tx.execute_batch(SCHEMA).unwrap();
     let endpoints = ["honest", "liar"].map(|name| (CHAIN, name.to_owned()));
     assert_eq!(blocks::followers(&tx, &endpoints).unwrap(), [HONEST, LIAR]);
-    let (range, ..) = addresses::range(&tx, CHAIN, "main", KEY, false).unwrap();
+    let (range, ..) = addresses::range(&tx, CHAIN, "main", KEY, false, 1).unwrap();
     addresses::add(&tx, CHAIN, range, 1, &[(0, (OWN.to_string(), "hot".to_owned()))]).unwrap();
     let policy = include_bytes!("../../../../../examples/policies/tiers.toml");
     let directory = Directory {
         chain: CHAIN,
+        quorum: 2,
         accounts: Arc::new(addresses::load(&tx, CHAIN, &BTreeSet::new()).unwrap()),
         tokens: BTreeSet::new(),
         last_scan: 1,
@@ -57,7 +58,7 @@ fn movement(kind: MovementKind, transaction: &str) -> Movement {
 
 impl Journal<'_> {
     const fn view(&self, follower: i64) -> View<'_> {
-        View { follower, directory: &self.directory, quorum: 2, now_ms: NOW_MS }
+        View { follower, directory: &self.directory, now_ms: NOW_MS }
     }
 
     /// Adds a block; its parent is final.
@@ -88,7 +89,7 @@ impl Journal<'_> {
         let [outflow] = &outflows::due(&self.tx, "new", NOW_MS).unwrap()[..] else {
             panic!("not one")
         };
-        let found = outflows::candidates(&self.tx, outflow).unwrap();
+        let found = outflows::candidates(&self.tx, outflow, 2).unwrap();
         if found.is_contested {
             return None;
         }
@@ -97,6 +98,10 @@ impl Journal<'_> {
         let finding = matched.unwrap_or(Finding::Unsigned);
         outflows::record(&self.tx, &self.directory, outflow, finding, NOW_MS).unwrap();
         Some(matched.is_some())
+    }
+
+    fn roll_back(&self, follower: i64) {
+        blocks::roll_back(&self.tx, self.view(follower)).unwrap();
     }
 
     fn would_freeze(&self) -> bool {
@@ -116,7 +121,7 @@ fn one_endpoint_neither_confirms_nor_reverts_a_deposit() {
         journal.add(HONEST, 2, &[]);
         assert_eq!(journal.take_events(), "deposit-confirmed");
         for _ in 0..2 {
-            blocks::roll_back(&journal.tx, journal.view(LIAR)).unwrap();
+            journal.roll_back(LIAR);
         }
         assert_eq!(journal.take_events(), "endpoints-disagree");
     });
@@ -147,32 +152,124 @@ fn a_lying_endpoint_cannot_use_up_a_request_and_cause_a_freeze() {
         journal.index(KEY);
         journal.add(LIAR, 1, &[&forged]);
         assert_eq!(journal.judge(), Some(true));
-        for follower in [HONEST, LIAR] {
-            journal.add(follower, 2, &[&real]);
-        }
+        journal.add(HONEST, 2, &[&real]);
+        assert_eq!(journal.judge(), None);
+        journal.add(LIAR, 2, &[&real]);
+        let forged_claim = outflows::due(&journal.tx, "matched", NOW_MS).unwrap().pop().unwrap();
+        assert_eq!(journal.judge(), Some(true));
+        // The verdict on the displaced claim arrives late.
+        outflows::record(&journal.tx, &journal.directory, &forged_claim, Finding::Signed, NOW_MS)
+            .unwrap();
         assert_eq!((journal.judge(), journal.would_freeze()), (None, false));
     });
 }
 
 #[test]
-fn addresses_beyond_an_old_coin_are_scanned_and_those_beyond_a_new_one_are_not() {
+fn a_reorg_that_replaces_the_use_of_a_request_raises_nothing() {
+    with_journal(|journal| {
+        let [old, new] = ["old", "new"].map(|it| movement(MovementKind::Allowance, it));
+        journal.index(KEY);
+        for follower in [HONEST, LIAR] {
+            journal.add(follower, 1, &[&old]);
+        }
+        assert_eq!(journal.judge(), Some(true));
+        for (follower, verdict) in [(HONEST, None), (LIAR, Some(true))] {
+            journal.roll_back(follower);
+            journal.add(follower, 1, &[&new]);
+            assert_eq!((journal.judge(), journal.would_freeze()), (verdict, false));
+        }
+    });
+}
+
+#[test]
+fn a_replay_freezes_after_the_endpoints_are_replaced() {
+    with_journal(|journal| {
+        let [first, replay] = ["first", "replay"].map(|it| movement(MovementKind::Allowance, it));
+        journal.index(KEY);
+        for follower in [HONEST, LIAR] {
+            journal.add(follower, 1, &[&first]);
+            journal.add(follower, 2, &[]);
+        }
+        assert_eq!(journal.judge(), Some(true));
+        for follower in
+            blocks::followers(&journal.tx, &["a", "b"].map(|it| (CHAIN, it.into()))).unwrap()
+        {
+            journal.add(follower, 3, &[&replay]);
+        }
+        assert_eq!((journal.judge(), journal.would_freeze()), (Some(false), true));
+    });
+}
+
+#[test]
+fn an_endpoint_that_stalls_on_the_old_branch_causes_no_freeze() {
+    with_journal(|journal| {
+        let [old, new] = ["old", "new"].map(|it| movement(MovementKind::Allowance, it));
+        let endpoints = ["honest", "liar", "stalled"].map(|it| (CHAIN, it.into()));
+        journal.index(KEY);
+        for follower in blocks::followers(&journal.tx, &endpoints).unwrap() {
+            journal.add(follower, 1, &[&old]);
+        }
+        assert_eq!(journal.judge(), Some(true));
+        for follower in [HONEST, LIAR] {
+            journal.roll_back(follower);
+            journal.add(follower, 1, &[]);
+            journal.add(follower, 2, &[&new]);
+        }
+        assert_eq!(journal.judge(), Some(true));
+        outflows::prune(&journal.tx, u64::MAX).unwrap();
+        assert!(!journal.would_freeze());
+    });
+}
+
+#[test]
+fn a_dropped_outflow_is_judged_again_when_it_returns() {
+    with_journal(|journal| {
+        let replays = ["first", "second"].map(|it| movement(MovementKind::Allowance, it));
+        journal.index(KEY);
+        for replay in &replays {
+            journal.add(LIAR, 1, &[replay]);
+            assert_eq!(journal.judge(), Some(true));
+            journal.roll_back(LIAR);
+        }
+        for (height, replay) in (1..).zip(&replays) {
+            for follower in [HONEST, LIAR] {
+                journal.add(follower, height, &[replay]);
+            }
+            assert_eq!(journal.judge(), Some(height == 1));
+        }
+        assert!(journal.would_freeze());
+    });
+}
+
+#[test]
+fn addresses_that_may_have_old_coins_are_scanned() {
     with_journal(|journal| {
         let tx = &journal.tx;
-        let extend = |byte: u8| {
-            coins::set_scanned(tx, HONEST, addresses::last_scan(tx, CHAIN).unwrap()).unwrap();
-            let address = Address::Ethereum([byte; 20]).to_string();
-            addresses::add(tx, CHAIN, 1, byte.into(), &[(byte.into(), (address, "hot".into()))])
-                .unwrap();
-            addresses::complete(tx, 1).unwrap();
-            coins::unscanned(tx, CHAIN, HONEST, addresses::last_scan(tx, CHAIN).unwrap())
-                .unwrap()
-                .len()
+        let text = |byte: u8| Address::Ethereum([byte; 20]).to_string();
+        let last_scan = || addresses::last_scan(tx, CHAIN).unwrap();
+        let unscanned =
+            |follower| coins::unscanned(tx, CHAIN, follower, last_scan()).unwrap().len();
+        // Adds an address, and returns whether it is scanned.
+        let extend = |byte: u8, lookahead, old_coin_meanwhile: Option<u8>| {
+            coins::set_scanned(tx, HONEST, last_scan()).unwrap();
+            let (range, _, used) =
+                addresses::range(tx, CHAIN, "main", KEY, false, lookahead).unwrap();
+            let added = [(byte.into(), (text(byte), "hot".into()))];
+            addresses::add(tx, CHAIN, range, byte.into(), &added).unwrap();
+            if let Some(byte) = old_coin_meanwhile {
+                addresses::mark_used(tx, CHAIN, &text(byte), true).unwrap();
+            }
+            addresses::complete(tx, range, used).unwrap();
+            unscanned(HONEST) == 1
         };
-        assert_eq!(extend(2), 1);
+        assert!(extend(2, 1, None));
         for (is_old, byte) in [(false, 3), (true, 4)] {
             addresses::mark_used(tx, CHAIN, &OWN.to_string(), is_old).unwrap();
-            assert_eq!(extend(byte), usize::from(is_old));
+            assert_eq!(extend(byte, 1, None), is_old);
         }
+        assert!(extend(5, 2, None) && !extend(6, 2, None), "after a rise of the lookahead");
+        assert!(!extend(7, 2, Some(6)) && extend(8, 2, None), "after a coin found meanwhile");
+        assert_eq!(unscanned(LIAR), 8, "a new endpoint scans all");
     });
 }
 
