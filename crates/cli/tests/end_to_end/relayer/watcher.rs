@@ -217,6 +217,11 @@ impl Fixture {
         self.is_quiet().await;
     }
 
+    async fn refuses_the_next_payment(&self) {
+        let next = self.submit(self.unsigned(PAYEE, 1, Vec::new()).await).await;
+        assert!(next.why().contains("frozen"), "{next:?}");
+    }
+
     async fn a_drained_allowance_freezes(&self) {
         self.proxy.set(Fault::RefusingLogs);
         let hash = self.mine_from(THIEF, self.take(&self.chain.token, 400 * USDC)).await;
@@ -225,8 +230,7 @@ impl Fixture {
             json!([alert["amount_text"], alert["recipient"]]),
             json!(["400 USDC", text(THIEF)])
         );
-        let next = self.submit(self.unsigned(PAYEE, 1, Vec::new()).await).await;
-        assert!(next.why().contains("frozen"), "{next:?}");
+        self.refuses_the_next_payment().await;
         let incidents =
             fs::read_dir(self.watched.process.dir().join("incidents")).expect("a directory");
         let incident = incidents.flatten().next().expect("an incident").path();
@@ -244,6 +248,7 @@ impl Fixture {
         let alert =
             self.watched.freezes_for(&self.mine_raw(&signed.expect("a transaction")).await).await;
         assert_eq!(json!([alert["wallet"], alert["amount_text"]]), json!(["old", "2 ETH"]));
+        self.refuses_the_next_payment().await;
         self.watched.unfreeze(&self.chain.cluster).await;
     }
 
