@@ -18,7 +18,7 @@ use cli::{
     people, sample,
 };
 use ed25519_dalek::{Signer as _, SigningKey};
-use quorate_client::{Order, TransferState};
+use quorate_client::{Ask, Error, Order, TransferState};
 use quorate_policy::{chain::Address, solana};
 use serde_json::{Value, json};
 
@@ -63,6 +63,12 @@ async fn import(
     relayer.configure(tables).expect("a configuration");
     let key = people::read_key(&cluster.layout().initiator_key()).expect("the initiator");
     (Backend { client: watched.client.clone(), key, relayer_log: relayer.log() }, relayer, watched)
+}
+
+async fn refuses_the_next_payment(backend: &Backend, amount: &str, recipient: &str) {
+    let next = transfer("old", amount, recipient, "after-theft");
+    let result = backend.client.send_transfer(&next, &backend.key).await;
+    assert!(matches!(result, Err(Error::Ask(Ask::Frozen { .. }))), "{result:?}");
 }
 
 /// Spends a coin of an address with the leaked key.
@@ -112,9 +118,9 @@ async fn a_leaked_bitcoin_key_freezes() {
     let tables = chain_tables("bitcoin", chain, &node, "confirmations = 3\nmin_fee_rate = 2")
         + &format!("basic_auth_file = \"{}\"\n", password.display());
     let (backend, mut relayer, mut watched) = import(&mut cluster, "ecdsa", chain, &tables).await;
-    // The coin is older than the watcher.
+    // The coins are older than the watcher.
     let address = backend.address("old").await;
-    node.call("generatetodescriptor", &json!([1, descriptor(&address)]));
+    node.call("generatetodescriptor", &json!([2, descriptor(&address)]));
     mine(&node, 100);
     watched.start(&tables).await;
     relayer.start().expect("a process");
@@ -132,6 +138,14 @@ async fn a_leaked_bitcoin_key_freezes() {
     let theft = steal_coin(&node, &address);
     mine(&node, 1);
     assert_eq!(watched.freezes_for(&theft).await["recipient"], payee(66));
+    refuses_the_next_payment(&backend, "0.1 BTC", &payee(1)).await;
+
+    // A new endpoint's scan cannot find a coin that was stolen while the watcher was down.
+    watched.process.crash().expect("a running watcher");
+    let theft = steal_coin(&node, &address);
+    mine(&node, 1);
+    watched.start(&tables.replace("[endpoint.", "[endpoint.new-")).await;
+    watched.event("outflow-unsigned", &theft).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -193,4 +207,5 @@ async fn a_leaked_solana_key_freezes() {
     let signature = SigningKey::from_bytes(&LEAKED).sign(&message).to_bytes();
     let alert = watched.freezes_for(&broadcast(&solana::assemble(&message, &signature))).await;
     assert_eq!(alert["recipient"], to.to_string());
+    refuses_the_next_payment(&backend, "1 SOL", &to.to_string()).await;
 }

@@ -4,7 +4,9 @@ use quorate_policy::chain::Chain;
 use rusqlite::params;
 use sha2::{Digest as _, Sha256};
 
-use super::{Stored, Tx, addresses, deposits, execute, outflows, queue, row, rows, unsigned};
+use super::{
+    Stored, Tx, addresses, coins, deposits, execute, outflows, queue, row, rows, unsigned,
+};
 use crate::{
     driver::Digest,
     journal::{integer, storage},
@@ -41,6 +43,7 @@ pub(crate) struct Cursor {
 
 /// Returns the ids of these endpoints' followers, and forgets all others.
 pub(crate) fn followers(tx: &Tx<'_>, endpoints: &[(Chain, String)]) -> Stored<Vec<i64>> {
+    let (last_old,) = row(tx, "SELECT coalesce(max(id), 0) FROM follower", [])?.unwrap_or((0,));
     let upsert = "INSERT INTO follower (chain, endpoint) VALUES (?1, ?2) \
         ON CONFLICT DO UPDATE SET endpoint = ?2 RETURNING id";
     let mut ids = Vec::new();
@@ -49,8 +52,10 @@ pub(crate) fn followers(tx: &Tx<'_>, endpoints: &[(Chain, String)]) -> Stored<Ve
     }
     // A new endpoint starts where the slowest one is, even one that it replaces.
     let inherit = "UPDATE follower SET next = (SELECT min(next) FROM follower AS other \
-        WHERE other.chain = follower.chain) WHERE next IS NULL";
-    execute(tx, inherit, [])?;
+        WHERE other.chain = follower.chain) WHERE next IS NULL RETURNING id";
+    for (id,) in rows(tx, inherit, [])? {
+        coins::inherit(tx, id, last_old)?;
+    }
     for (id,) in rows::<(i64,)>(tx, "SELECT id FROM follower", [])? {
         if !ids.contains(&id) {
             for table in ["block", "coin", "sighting"] {

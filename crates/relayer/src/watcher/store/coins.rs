@@ -36,6 +36,18 @@ pub(crate) fn add(
     Ok(())
 }
 
+/// Gives a new follower the coins that most of the previous ones, whose ids end at `last_old`, hold
+/// at its starting height. Its own scan finds only unspent coins, and so would miss a theft since
+/// that height.
+pub(super) fn inherit(tx: &Tx<'_>, follower: i64, last_old: i64) -> Stored<()> {
+    let copy = "WITH own AS (SELECT chain, next FROM follower WHERE id = ?1), \
+        donor AS (SELECT id FROM follower JOIN own USING (chain) WHERE id <= ?2) \
+        INSERT OR IGNORE INTO coin SELECT ?1, outpoint, address, value, NULL FROM coin \
+        WHERE follower IN donor AND (spent IS NULL OR spent >= (SELECT next FROM own)) \
+        GROUP BY outpoint, address, value HAVING 2 * count(*) > (SELECT count(*) FROM donor)";
+    execute(tx, copy, [follower, last_old]).map(drop)
+}
+
 /// Marks the inputs of the block at this height as spent, and returns those that are watched.
 pub(crate) fn spend(
     tx: &Tx<'_>,

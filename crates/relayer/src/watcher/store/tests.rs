@@ -274,6 +274,46 @@ fn addresses_that_may_have_old_coins_are_scanned() {
 }
 
 #[test]
+fn a_new_endpoint_inherits_the_coins_that_most_old_ones_hold() {
+    with_journal(|journal| {
+        let tx = &journal.tx;
+        let coin =
+            |name: &str| coins::WatchedCoin { outpoint: name.to_owned(), address: OWN, value: 5 };
+        let spend = |follower, height, names: &[&str]| {
+            let inputs = names.iter().map(ToString::to_string).collect();
+            BTreeSet::from_iter(coins::spend(tx, follower, height, inputs).unwrap().into_keys())
+        };
+        for follower in [HONEST, LIAR] {
+            coins::add(tx, CHAIN, follower, &["spent", "unspent", "recent"].map(coin), true)
+                .unwrap();
+            spend(follower, 1, &["spent"]);
+            journal.add(follower, 1, &[]);
+        }
+        coins::add(tx, CHAIN, LIAR, &[coin("planted")], true).unwrap();
+        // The new endpoint starts at the slower one's height, and reads this block again.
+        spend(HONEST, 2, &["recent"]);
+        journal.add(HONEST, 2, &[]);
+        // The first replacement never scans.
+        blocks::followers(tx, &[(CHAIN, "mistyped".into())]).unwrap();
+        let new = blocks::followers(tx, &[(CHAIN, "new".into())]).unwrap()[0];
+        let found = spend(new, 2, &["spent", "unspent", "recent", "planted"]);
+        assert_eq!(Vec::from_iter(found), ["recent", "unspent"]);
+    });
+}
+
+#[test]
+fn the_only_endpoint_that_has_answered_cannot_plant_coins() {
+    with_journal(|journal| {
+        let (tx, outpoint) = (&journal.tx, "planted".to_owned());
+        let coin = coins::WatchedCoin { outpoint: outpoint.clone(), address: OWN, value: 5 };
+        coins::add(tx, CHAIN, LIAR, &[coin], true).unwrap();
+        journal.add(LIAR, 1, &[]);
+        blocks::followers(tx, &["honest", "liar"].map(|it| (CHAIN, it.into()))).unwrap();
+        assert!(coins::spend(tx, HONEST, 2, vec![outpoint]).unwrap().is_empty());
+    });
+}
+
+#[test]
 fn an_undecided_outflow_is_reported_once_and_then_cleared() {
     with_journal(|journal| {
         journal.add(HONEST, 1, &[&movement(MovementKind::Transaction, "slow")]);
