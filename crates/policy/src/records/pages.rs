@@ -288,6 +288,14 @@ impl Book {
         u64::try_from(records.div_ceil(PAGE_RECORDS)).unwrap_or(u64::MAX)
     }
 
+    /// Returns the entries of this party's main attestation, then those of all its pages.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn attestations(&self, now: &Moment) -> Vec<BTreeMap<RecordId, u64>> {
+        let pages = RecordKind::ALL.into_iter().flat_map(|kind| self.attestation_pages(kind, now));
+        core::iter::once(self.attestation(now)).chain(pages).collect()
+    }
+
     /// Returns the entries of this party's attestation pages for one kind of record.
     #[doc(hidden)]
     #[must_use]
