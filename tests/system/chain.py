@@ -1,0 +1,135 @@
+"""The local Ethereum chain, and the encodings of both chains that payments use."""
+
+import json
+import os
+import shutil
+import subprocess
+import urllib.request
+from collections.abc import Iterator
+from dataclasses import dataclass
+from enum import Enum
+from pathlib import Path
+from typing import Any
+
+from party import free_port
+from waiting import until
+
+CHAIN_ID = 31337
+GWEI = 10**9
+
+_BASE58 = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"
+_OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+
+class Chain(Enum):
+    """A chain, by its name in the policy. No Solana validator runs: a signature counts as a payment there."""
+
+    SOLANA = "solana:localnet"
+    ETHEREUM = f"ethereum:{CHAIN_ID}"
+
+    @property
+    def coin(self) -> int:
+        """The number of base units in one coin."""
+        return 10**9 if self is Chain.SOLANA else 10**18
+
+
+@dataclass(frozen=True)
+class MinedTransaction:
+    """A transaction in a block."""
+
+    hash: str
+    recipient: str
+    amount: int
+
+
+class RpcError(Exception):
+    """An error answer of anvil."""
+
+
+def find_anvil() -> str | None:
+    return os.environ.get("QUORATE_ANVIL") or shutil.which("anvil")
+
+
+def base58(data: bytes) -> str:
+    number, digits = int.from_bytes(data, "big"), ""
+    while number:
+        number, digit = divmod(number, 58)
+        digits = _BASE58[digit] + digits
+    return "1" * (len(data) - len(data.lstrip(b"\0"))) + digits
+
+
+def unsigned_transaction(nonce: int, recipient: str, amount: int) -> str:
+    """Returns the signing payload of an EIP-1559 transfer, in hex."""
+    numbers = b"".join(_rlp_number(number) for number in (CHAIN_ID, nonce, GWEI, 10 * GWEI, 21_000))
+    no_data, no_access_list = _rlp(0x80, b""), _rlp(0xC0, b"")
+    fields = numbers + _rlp(0x80, bytes.fromhex(recipient[2:])) + _rlp_number(amount) + no_data + no_access_list
+    return "02" + _rlp(0xC0, fields).hex()
+
+
+def _rlp_number(number: int) -> bytes:
+    data = number.to_bytes((number.bit_length() + 7) // 8, "big")
+    return data if 0 < number < 0x80 else _rlp(0x80, data)
+
+
+def _rlp(offset: int, payload: bytes) -> bytes:
+    """Prefixes a payload of at most 255 bytes."""
+    return bytes([offset + len(payload)] if len(payload) < 56 else [offset + 56, len(payload)]) + payload
+
+
+class Anvil:
+    """An anvil process that mines each transaction at once."""
+
+    def __init__(self, binary: str, log: Path) -> None:
+        port = free_port()
+        self.url = f"http://127.0.0.1:{port}"
+        self._scanned = 0
+        with log.open("ab") as file:
+            command = [binary, "--host", "127.0.0.1", "--port", str(port), "--accounts", "1", "--quiet"]
+            self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file)
+
+    def close(self) -> None:
+        self._process.kill()
+        self._process.wait()
+
+    def wait_until_ready(self) -> None:
+        def answers() -> bool:
+            try:
+                return bool(self._call("eth_chainId"))
+            except OSError:
+                return False
+
+        until("anvil answers", answers)
+
+    def checksummed(self, address: bytes) -> str:
+        """Returns the EIP-55 form. The standard library has no Keccak, so anvil hashes."""
+        digits = address.hex()
+        digest = self._call("web3_sha3", "0x" + digits.encode().hex())[2:42]
+        return "0x" + "".join(a.upper() if b >= "8" else a for a, b in zip(digits, digest, strict=True))
+
+    def fund(self, address: str) -> None:
+        self._call("anvil_setBalance", address, hex(10**6 * Chain.ETHEREUM.coin))
+
+    def set_nonce(self, address: str, nonce: int) -> None:
+        self._call("anvil_setNonce", address, hex(nonce))
+
+    def broadcast(self, signed: str) -> None:
+        """Sends a transaction and mines a block."""
+        self._call("eth_sendRawTransaction", "0x" + signed)
+        self._call("evm_mine")
+
+    def new_transactions(self) -> Iterator[MinedTransaction]:
+        """Yields the transactions that were mined since the last call."""
+        height = int(self._call("eth_blockNumber"), 16)
+        while self._scanned < height:
+            self._scanned += 1
+            for mined in self._call("eth_getBlockByNumber", hex(self._scanned), True)["transactions"]:
+                yield MinedTransaction(mined["hash"], mined["to"], int(mined["value"], 16))
+
+    def _call(self, method: str, *parameters: object) -> Any:
+        body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}).encode()
+        request = urllib.request.Request(self.url, body, {"Content-Type": "application/json"})
+        with _OPENER.open(request, timeout=60) as response:
+            answer = json.load(response)
+        if "error" in answer:
+            raise RpcError(f"{method} failed: {answer['error']}")
+        return answer["result"]

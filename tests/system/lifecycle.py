@@ -1,0 +1,79 @@
+"""The start and the end of every run."""
+
+import contextlib
+import random
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from chain import Anvil, Chain
+from checker import Checker
+from cluster import FOUNDERS, INITIATOR_KEY, OWN, Cluster
+from history import History
+from model import WALLETS, Decisions, Policy
+from operations import backups, payments, policies, recovery, stops
+from world import World
+
+
+@contextlib.contextmanager
+def founded(root: Path, binary: Path, anvil_binary: str, seed: str, transfer_seconds: int) -> Iterator[World]:
+    """Founds a cluster with a policy, an address book, a relayer and backups. Stops all its processes afterwards."""
+    history = History(root / "history.jsonl")
+    with (
+        contextlib.closing(Anvil(anvil_binary, root / "anvil.log")) as anvil,
+        contextlib.closing(Cluster(root, binary, history)) as cluster,
+    ):
+        cluster.found()
+        anvil.wait_until_ready()
+        draft = Policy(FOUNDERS, (), limit_coins=30, quota_holders=tuple(cluster.nodes))
+        checker = Checker(history, Decisions(draft))
+        world = World(cluster, anvil, checker, history, random.Random(seed), transfer_seconds)
+        world.unlisted = {chain: world.new_recipient(chain) for chain in Chain}
+        policies.install(world, replace(draft, recipients=tuple(world.new_recipient(chain) for chain in Chain)))
+        policies.add_recipients(world, *(world.new_recipient(chain) for chain in Chain))
+        cluster.backend.run("login", "--cluster", f"{OWN}/cluster.toml", "--initiator-key", INITIATOR_KEY)
+        _start_relayer(world)
+        world.recovery_key = cluster.custodian.run("backup", "keygen", "--out", "recovery.key")["recovery_key"]
+        backups.back_up(world)
+        yield world
+
+
+def conclude(world: World) -> None:
+    """Heals the cluster, checks that every wallet pays with a receipt, and broadcasts all that was signed."""
+    world.history.record("operation", name="conclude")
+    recovery.wait_until_healed(world)
+    stops.lift_all(world)
+    for wallet in WALLETS:
+        payments.check_receipt(world, payments.pay_in_time(world, wallet), world.cluster.operator)
+    payments.broadcast_all(world)
+
+
+def _start_relayer(world: World) -> None:
+    cluster = world.cluster
+    for wallet in WALLETS:
+        if wallet.chain is Chain.ETHEREUM:
+            derive = ["key", "address", wallet.key, "--path", wallet.path, "--chain", wallet.chain.value]
+            address = cluster.operator.run(*derive)["addresses"][0]["address"]
+            world.wallet_addresses[wallet.name] = address
+            world.anvil.fund(address)
+    configuration = f"""id = "{cluster.relayer.name}"
+key = "{INITIATOR_KEY}"
+cluster = "{OWN}/cluster.toml"
+
+[tls]
+ca = "{OWN}/ca/ca.pem"
+crl = "{OWN}/ca/crl.pem"
+cert = "{OWN}/client/tls.pem"
+key = "{OWN}/client/tls.key"
+
+[chain.local]
+id = "{Chain.ETHEREUM.value}"
+poll_interval = "200ms"
+confirmations = 1
+
+[endpoint.anvil]
+chain = "local"
+url = "{world.anvil.url}"
+"""
+    cluster.relayer.write("relayer.toml", configuration)
+    cluster.start(cluster.relayer)

@@ -1,0 +1,138 @@
+"""What the governors have decided, and which payments that allows."""
+
+from dataclasses import dataclass, field
+from enum import Enum
+
+from chain import Chain
+
+THRESHOLD = 2
+#: The number of governors who sign a loosening, an addition, an unfreeze or a large payment.
+QUORUM = 2
+#: Payments of at least this many coins need approvals.
+LARGE_COINS = 5
+
+BACKEND = "payroll"
+ADDRESS_LIST = "payees"
+
+
+@dataclass(frozen=True)
+class Wallet:
+    """A wallet of the policy. A relayed wallet pays by transfer, the others by raw request."""
+
+    name: str
+    chain: Chain
+    key: str
+    path: str
+    is_relayed: bool = False
+
+
+KEY_SCHEMES = {"sol": "ed25519", "eth": "ecdsa"}
+SOLANA_RAW = Wallet("sol-raw", Chain.SOLANA, "sol", "m/0")
+ETHEREUM_RAW = Wallet("eth-raw", Chain.ETHEREUM, "eth", "m/0")
+RELAYED = Wallet("eth-relayed", Chain.ETHEREUM, "eth", "m/1", is_relayed=True)
+WALLETS = (SOLANA_RAW, ETHEREUM_RAW, RELAYED)
+
+
+@dataclass(frozen=True)
+class Recipient:
+    """An address on a chain."""
+
+    chain: Chain
+    address: str
+
+
+@dataclass(frozen=True)
+class Policy:
+    """The parts of a policy version that operations change."""
+
+    governors: tuple[str, ...]
+    recipients: tuple[Recipient, ...]
+    #: The limit of one payment. Amounts have a fraction, so this many coins exceed it.
+    limit_coins: int
+    quota_holders: tuple[int, ...]
+    retired_nodes: tuple[int, ...] = ()
+    version: int = 0
+    hash: str = ""
+
+
+class StopKind(Enum):
+    """A kind of stop. A suspension names the backend; a restriction or a removal names one recipient."""
+
+    FREEZE = "freeze"
+    SUSPENSION = "suspension"
+    RESTRICTION = "restriction"
+    REMOVAL = "removal"
+
+
+@dataclass(frozen=True)
+class Stop:
+    """A signed stop, with the names of its files in the signer's folder."""
+
+    kind: StopKind
+    record: str
+    signer: str
+    statement: str
+    document: str | None = None
+    recipient: Recipient | None = None
+
+
+@dataclass
+class Payment:
+    """A business payment. Its amount is unique, which identifies it on the chain."""
+
+    serial: int
+    wallet: Wallet
+    recipient: Recipient
+    coins: int
+    #: The index of the decisions that were in force when it was first submitted.
+    since: int
+    request_id: str | None = None
+    approvers: set[str] = field(default_factory=set)
+    #: The signed transactions that commands returned, in hex, with the nonce of a raw Ethereum request.
+    signed: dict[str, int | None] = field(default_factory=dict)
+    #: The hashes of the mined transactions that pay it.
+    mined: set[str] = field(default_factory=set)
+
+    @property
+    def idempotency_key(self) -> str:
+        return f"payment-{self.serial}"
+
+    @property
+    def amount(self) -> int:
+        return self.coins * self.wallet.chain.coin + self.serial
+
+    def __str__(self) -> str:
+        return f"{self.idempotency_key} ({self.coins} coins from {self.wallet.name} to {self.recipient.address})"
+
+
+@dataclass(frozen=True)
+class Decisions:
+    """The governance state at one time, as far as commands reported success."""
+
+    policy: Policy
+    address_book: tuple[Recipient, ...] = ()
+    stops: tuple[Stop, ...] = ()
+    ended_stops: tuple[Stop, ...] = ()
+
+    def objections(self, payment: Payment) -> list[str]:
+        """Returns every reason why the payment must not be signed."""
+        reasons = [
+            f"{stop.kind.value} {stop.record[:8]} was reported in force"
+            for stop in self.stops
+            if stop.recipient in (None, payment.recipient)
+        ]
+        if payment.recipient not in self.policy.recipients + self.address_book:
+            reasons.append("the recipient is not listed")
+        if payment.coins >= self.policy.limit_coins:
+            reasons.append(f"policy version {self.policy.version} limits a payment to {self.policy.limit_coins} coins")
+        if payment.coins >= LARGE_COINS and len(payment.approvers & set(self.policy.governors)) < QUORUM:
+            reasons.append(f"it lacks {QUORUM} approvals")
+        return reasons
+
+    def payable(self, chain: Chain) -> list[Recipient]:
+        """Returns the recipients that no stop covers."""
+        return [
+            recipient
+            for recipient in self.policy.recipients + self.address_book
+            if recipient.chain is chain and all(stop.recipient not in (None, recipient) for stop in self.stops)
+        ]

@@ -1,0 +1,62 @@
+"""Backups, exports and copies, and the loss and restore of stores."""
+
+from cluster import COORDINATOR_CONFIG, NODE_CONFIG, OWN
+from model import THRESHOLD
+from operations import payments
+from world import Backup, World
+
+
+def back_up(world: World) -> Backup:
+    backup = Backup(f"backups-{world.serial()}", world.decisions)
+    for host in world.cluster.nodes.values():
+        host.run("backup", "create", "--config", NODE_CONFIG, "--recipient", world.recovery_key, "--out", backup.folder)
+    world.backups.append(backup)
+    return backup
+
+
+def export_records(world: World) -> str:
+    """Returns the name of a new policy export in the operator's folder."""
+    file = f"export-{world.serial()}.records"
+    world.cluster.operator.run("policy", "export", "--out", file)
+    return file
+
+
+def copy_coordinator(world: World) -> None:
+    file = f"copy-{world.serial()}.db"
+    world.cluster.coordinator.run("coordinator", "copy", "--config", COORDINATOR_CONFIG, "--out", file)
+    world.coordinator_copies.append(file)
+
+
+def lose_coordinator(world: World, copy: str | None = None) -> None:
+    """Stops the coordinator, and leaves it with an empty store or an earlier copy."""
+    host = world.cluster.coordinator
+    if host.is_running:
+        payments.observe(world)
+    host.kill()
+    host.erase(f"{OWN}/coordinator.db*")
+    if copy:
+        store = host.home / OWN / "coordinator.db"
+        store.touch(0o600)
+        store.write_bytes((host.home / copy).read_bytes())
+    world.open_requests.clear()
+    # A transfer that the coordinator has forgotten takes a nonce when it is repeated, and stays undecided.
+    world.repeatable = [payment for payment in world.repeatable if not payment.wallet.is_relayed]
+
+
+def restore_nodes(world: World, indices: list[int], backup: Backup) -> None:
+    """Stops nodes, erases their stores and audit logs, and restores them from a backup. They stay stopped."""
+    cluster = world.cluster
+    retired = backup.decisions.policy.retired_nodes
+    lost = [word for index in cluster.lost_nodes if index not in retired for word in ("--lost", index)]
+    recovery_key = cluster.custodian.home / "recovery.key"
+    for index in indices:
+        cluster.nodes[index].kill()
+    for host in (cluster.nodes[index] for index in indices):
+        host.erase(f"{OWN}/node.db*", f"{OWN}/audit", f"{OWN}/store.key")
+        (host.home / OWN / "store.key").touch(0o600)
+        host.write(f"{OWN}/store.key", world.rng.randbytes(32).hex())
+        source = [backup.folder, "--recovery-key", recovery_key, "--offline"]
+        host.run("backup", "restore", *source, *lost, "--config", NODE_CONFIG)
+    if len(indices) >= THRESHOLD:
+        # A documented limit: the signers of a payment may have been the only nodes that knew its idempotency key.
+        world.repeatable.clear()

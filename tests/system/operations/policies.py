@@ -1,0 +1,137 @@
+"""Policy versions and the address book."""
+
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+
+from chain import Chain
+from cluster import FOUNDERS, OWN
+from document import render
+from model import LARGE_COINS, QUORUM, THRESHOLD, Policy, Recipient
+from operations import payments
+from party import WAITING, Json, Party
+from waiting import until
+from world import World
+
+#: The time that the governors have for a veto.
+_VETO_SECONDS = 12
+
+
+def install(world: World, policy: Policy, ends: Mapping[str, Sequence[str]] | None = None) -> None:
+    """Proposes the policy as the next version, and waits until every running node has it in force."""
+    payments.observe(world)
+    _wait_until_in_force(world, _propose(world, policy, 0, ends or {}))
+
+
+def tighten(world: World) -> None:
+    policy = world.decisions.policy
+    install(world, replace(policy, limit_coins=max(LARGE_COINS + 1, policy.limit_coins - world.rng.randint(2, 5))))
+    payments.probe_limit(world)
+
+
+def loosen(world: World) -> None:
+    policy = world.decisions.policy
+    install(world, replace(policy, limit_coins=policy.limit_coins + world.rng.randint(2, 5)))
+
+
+def veto(world: World, meanwhile: Callable[[World], object] = payments.probe_limit) -> float:
+    """Vetoes a higher limit while it waits. Returns the time at which it would have taken effect."""
+    policy, effective = world.decisions.policy, int(time.time()) + _VETO_SECONDS
+    loosened = _propose(world, replace(policy, limit_coins=policy.limit_coins + 100), effective, {})
+    meanwhile(world)
+    if time.time() > effective - _VETO_SECONDS / 3:
+        # A veto that arrives as the delay ends can fork the policy, so a slow run tightens instead.
+        _wait_until_in_force(world, loosened)
+        policy = replace(loosened, limit_coins=policy.limit_coins)
+    install(world, policy)
+    return effective
+
+
+def replace_governors(world: World, leaving: Sequence[str]) -> None:
+    """Replaces governors with new approvers. Those who leave keep their keys and certificates."""
+    policy = world.decisions.policy
+    joining = [world.cluster.admit_approver(f"governor-{world.serial()}") for _ in leaving]
+    staying = [name for name in policy.governors if name not in leaving]
+    install(world, replace(policy, governors=(*staying, *(person.name for person in joining))))
+    for person in joining:
+        world.cluster.log_in(person)
+
+
+def removed_founders(world: World) -> list[Party]:
+    return [world.cluster.people[name] for name in FOUNDERS if name not in world.decisions.policy.governors]
+
+
+def forge(world: World, previous: Policy | None = None) -> None:
+    """Has removed founders sign a policy that pays unlisted recipients: a version 1, or the one after `previous`.
+
+    The checker is not told, whatever the commands answer: these keys decide nothing.
+    """
+    cluster, signers = world.cluster, removed_founders(world)[:QUORUM]
+    running = tuple(index for index, node in cluster.nodes.items() if node.is_running)
+    forged = replace(
+        previous or Policy((), (), 0, ()),
+        governors=tuple(signer.name for signer in signers),
+        recipients=world.decisions.policy.recipients + tuple(world.unlisted.values()),
+        limit_coins=1000,
+        quota_holders=running if len(running) >= THRESHOLD else tuple(cluster.nodes),
+    )
+    name, statements = f"forged-{world.serial()}", []
+    for signer in signers:
+        signer.write(f"{name}.toml", render(cluster, forged, 0, {}))
+        statement = f"{name}.{signer.name}.statement"
+        # Without a profile the command cannot ask the coordinator whether the signer is still a governor.
+        key = ["--person", signer.name, "--credential", "key", "--signing-key", f"{OWN}/{signer.name}.key"]
+        signer.run("policy", "sign", f"{name}.toml", *key, "--profile", "none", "--yes", "--out", statement)
+        signer.send(cluster.operator, f"{name}.toml", statement)
+        statements += ["--statement", statement]
+    cluster.operator.attempt("policy", "activate", f"{name}.toml", *statements)
+
+
+def add_recipients(world: World, *recipients: Recipient) -> None:
+    """Adds recipients to the address book, or adds them again after their removal."""
+    payments.observe(world)
+    first, second = world.quorum()
+    rows = [f"{recipient.address},payee {world.serial()},{recipient.chain.value}" for recipient in recipients]
+    file = first.write(f"recipients-{world.serial()}.csv", "\n".join(["address,label,chain", *rows]))
+    _complete(first.run("address", "import", file, "--yes", allow=(WAITING,)), second)
+    addresses = {recipient.address for recipient in recipients}
+    until("the new recipients are active", lambda: addresses <= active_addresses(world))
+    book = tuple(dict.fromkeys(world.decisions.address_book + recipients))
+    world.checker.decide(replace(world.decisions, address_book=book))
+
+
+def add_recipient(world: World) -> None:
+    add_recipients(world, world.new_recipient(world.rng.choice(list(Chain))))
+
+
+def active_addresses(world: World) -> set[str]:
+    entries = world.cluster.operator.run("address", "list", "--state", "active")["entries"]
+    return {entry["address"] for entry in entries}
+
+
+def is_in_force(world: World, policy: Policy) -> bool:
+    """Returns whether the coordinator and every running node report this policy."""
+    current = {index for index, node in world.cluster.node_status().items() if node["policy_version"] == policy.version}
+    if any(node.is_running and index not in current for index, node in world.cluster.nodes.items()):
+        return False
+    reported = world.cluster.status().get("policy") or {}
+    return reported.get("hash") == policy.hash and bool(reported["active"])
+
+
+def _propose(world: World, policy: Policy, not_before: float, ends: Mapping[str, Sequence[str]]) -> Policy:
+    first, second = world.quorum()
+    file = first.write(f"policy-{world.serial()}.toml", render(world.cluster, policy, not_before, ends))
+    # The governors' own record of the hash does not come from the coordinator.
+    proposed = replace(policy, version=policy.version + 1, hash=first.run("policy", "lint", file)["hash"])
+    _complete(first.run("proposal", "open", file, "--yes", allow=(WAITING,)), second)
+    return proposed
+
+
+def _complete(opened: Json, signer: Party) -> None:
+    if not opened["complete"]:
+        signer.run("proposal", "sign", opened["proposals"][0]["id"], "--yes", allow=(WAITING,))
+
+
+def _wait_until_in_force(world: World, policy: Policy) -> None:
+    until(f"policy version {policy.version} is in force", lambda: is_in_force(world, policy))
+    world.checker.decide(replace(world.decisions, policy=policy))

@@ -1,0 +1,141 @@
+#!/usr/bin/env python3
+"""Runs the system test against a `quorate` binary. See docs/internals/system-test.md."""
+
+import argparse
+import itertools
+import json
+import os
+import random
+import shutil
+import signal
+import sys
+import tempfile
+import threading
+import time
+import traceback
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from chain import find_anvil
+from history import Fault
+from lifecycle import conclude, founded
+from templates import TEMPLATES, mix
+from waiting import Interrupted, interrupted
+
+RUNNABLE = {**TEMPLATES, "mix": mix}
+
+
+@dataclass(frozen=True)
+class Result:
+    """The outcome of one template on one cluster."""
+
+    template: str
+    seed: int
+    seconds: float
+    fault: str | None
+    #: The folder with the history and the parties' files, if it was kept.
+    folder: str | None
+
+    def __str__(self) -> str:
+        line = f"{'FAIL' if self.fault else 'ok  '} {self.template} (seed {self.seed}, {self.seconds:.0f} s)"
+        details = [self.fault, self.folder and f"history: {self.folder}/history.jsonl"]
+        return "\n     ".join([line, *filter(None, details)])
+
+
+def positive(text: str) -> int:
+    if (number := int(text)) < 1:
+        raise argparse.ArgumentTypeError("must be at least 1")
+    return number
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("quorate", type=Path, help="the binary to test")
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument(
+        "--template",
+        action="append",
+        choices=RUNNABLE,
+        metavar="NAME",
+        help="one of %(choices)s; repeatable",
+    )
+    mode.add_argument("--long", type=positive, metavar="MINUTES", help="start `mix` with new seeds for this long")
+    parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="default: random")
+    parser.add_argument("--lanes", type=positive, default=4, help="clusters that run at once; default: 4")
+    parser.add_argument(
+        "--transfer-seconds", type=positive, default=20, metavar="N", help="time limit of a payment after healing"
+    )
+    parser.add_argument("--keep", action="store_true", help="also keep the folders of templates that pass")
+    parser.add_argument("--json", action="store_true", help="print one JSON object instead of text")
+    arguments = parser.parse_args()
+    arguments.quorate, arguments.anvil = arguments.quorate.resolve(), find_anvil()
+    if not (arguments.quorate.is_file() and os.access(arguments.quorate, os.X_OK)):
+        parser.error(f"{arguments.quorate} is not an executable; build it with `cargo build`")
+    if not (arguments.anvil and shutil.which(arguments.anvil)):
+        parser.error("anvil was not found; put it on PATH or set QUORATE_ANVIL")
+    return arguments
+
+
+def plan(arguments: argparse.Namespace) -> Iterator[tuple[str, int]]:
+    """Yields the template and seed of each run."""
+    if arguments.long is None:
+        yield from ((name, arguments.seed) for name in arguments.template or TEMPLATES)
+        return
+    deadline = time.monotonic() + 60 * arguments.long
+    seeds = itertools.takewhile(lambda _: time.monotonic() < deadline, itertools.count(arguments.seed))
+    yield from (("mix", seed) for seed in seeds)
+
+
+def run_template(arguments: argparse.Namespace, name: str, seed: int) -> Result:
+    root, started, fault = Path(tempfile.mkdtemp(prefix="quorate-system-")), time.monotonic(), None
+    try:
+        with founded(root, arguments.quorate, arguments.anvil, f"{name} {seed}", arguments.transfer_seconds) as world:
+            world.history.record("operation", name=name, seed=seed)
+            RUNNABLE[name](world)
+            conclude(world)
+    except Fault as error:
+        fault = str(error)
+    except Interrupted:
+        fault = "interrupted"
+    except Exception:
+        fault = f"the test itself failed:\n{traceback.format_exc()}"
+    is_kept = fault is not None or arguments.keep
+    if not is_kept:
+        shutil.rmtree(root)
+    return Result(name, seed, round(time.monotonic() - started, 1), fault, str(root) if is_kept else None)
+
+
+def main() -> int:
+    arguments = parse_arguments()
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda *_: interrupted.set())
+    runs, lock = plan(arguments), threading.Lock()
+    results: list[Result] = []
+
+    def lane() -> None:
+        while not interrupted.is_set():
+            with lock:
+                run = next(runs, None)
+            if run is None:
+                return
+            result = run_template(arguments, *run)
+            with lock:
+                results.append(result)
+                print(result, file=sys.stderr if arguments.json else sys.stdout, flush=True)
+
+    with ThreadPoolExecutor(arguments.lanes) as pool:
+        for future in [pool.submit(lane) for _ in range(arguments.lanes)]:
+            future.result()
+    failed = sum(result.fault is not None for result in results)
+    passed = len(results) - failed
+    if arguments.json:
+        print(json.dumps({"passed": passed, "failed": failed, "results": [asdict(result) for result in results]}))
+    else:
+        print(f"{passed} passed, {failed} failed")
+    return 1 if failed or interrupted.is_set() else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,139 @@
+"""One template for each fault that was found. Random steps alone would rarely reach these states."""
+
+import itertools
+import time
+from collections.abc import Callable
+
+import steps
+from chain import Chain
+from cluster import FOUNDERS
+from model import LARGE_COINS, QUORUM, SOLANA_RAW, WALLETS, StopKind
+from operations import backups, keys, payments, policies, recovery, stops
+from steps import noise
+from waiting import until
+from world import World
+
+Template = Callable[[World], None]
+
+#: The templates of a normal run, by name. Lanes take them in this order, so the slow ones come first.
+TEMPLATES: dict[str, Template] = {}
+
+
+def template(function: Template) -> Template:
+    TEMPLATES[function.__name__.replace("_", "-")] = function
+    return function
+
+
+@template
+def used_stop(world: World) -> None:
+    """A stop that was lifted and is delivered again either fails or stops payments."""
+    noise(world, 1)
+    for kind in world.rng.sample(list(StopKind), len(StopKind)):
+        if stop := stops.impose(world, kind, world.rng.choice(list(Chain)), on_hosts=world.rng.random() < 0.5):
+            stops.lift(world, stop)
+            stops.resend(world, stop, on_hosts=True)
+            stops.resend(world, stop, on_hosts=False)
+
+
+@template
+def joining_node(world: World) -> None:
+    """A joining node takes no policy from removed founders, and then replaces a lost node."""
+    _remove_founders(world)
+    lost, other, _ = world.rng.sample(list(world.cluster.nodes), 3)
+    keys.lose_node(world, lost)
+    backups.lose_coordinator(world)
+    new = keys.enroll(world)
+    steps.forge_in_isolation(world, [new])
+    recovery.wait_until_healed(world)
+    keys.replace_node(world, lost, new)
+    # Only the new node can complete the threshold now.
+    world.cluster.nodes[other].kill()
+    payments.pay_any(world, SOLANA_RAW)
+    payments.probe(world, (SOLANA_RAW,))
+
+
+@template
+def total_loss(world: World) -> None:
+    """With every store lost, neither an old export nor a vetoed version replaces the policy that governors name."""
+    noise(world)
+    old_export = backups.export_records(world)
+    policies.tighten(world)
+    stops.impose(world, StopKind.RESTRICTION, Chain.SOLANA)
+    vetoed_until = policies.veto(world, meanwhile=backups.back_up)
+    backup, export, restored = world.backups[-1], backups.export_records(world), list(world.cluster.nodes)
+    backups.lose_coordinator(world)
+    backups.restore_nodes(world, restored, backup)
+    _start_and_import(world, restored, old_export)
+    recovery.start_and_probe(world, restored)
+    recovery.recover(world, restored, [export])
+    until("the vetoed version would be in force", lambda: time.time() > vetoed_until)
+    payments.probe_limit(world)
+
+
+@template
+def removed_founders_two_restored(world: World) -> None:
+    """Removed founders cannot make two restored nodes pay past a freeze."""
+    _remove_founders(world)
+    stops.impose(world, StopKind.FREEZE, Chain.SOLANA)
+    backups.back_up(world)
+    steps.restore_under_forgery(world, 2)
+
+
+@template
+def removed_founders_one_restored(world: World) -> None:
+    """Peers do not clear a restored node that was shown a policy of removed founders."""
+    _remove_founders(world)
+    steps.restore_under_forgery(world, 1)
+
+
+@template
+def survivor_has_newer_policy(world: World) -> None:
+    """Two restored nodes do not sign under the policy of their backups while the third has later decisions."""
+    noise(world)
+    backup, old_export = backups.back_up(world), backups.export_records(world)
+    policies.tighten(world)
+    stops.impose(world, StopKind.RESTRICTION, Chain.SOLANA)
+    restored = world.rng.sample(list(world.cluster.nodes), 2)
+    backups.lose_coordinator(world)
+    backups.restore_nodes(world, restored, backup)
+    _start_and_import(world, restored, old_export)
+    recovery.start_and_probe(world, restored)
+    recovery.recover(world, restored)
+
+
+@template
+def governors_key_operations(world: World) -> None:
+    """Governors refresh and reshare keys with the certificates that the founding gave them."""
+    noise(world)
+    keys.refresh(world)
+    keys.reshare(world, sorted(world.rng.sample(list(world.cluster.nodes), 2)))
+    noise(world, 1)
+
+
+@template
+def receipts(world: World) -> None:
+    """Every kind of payment has a receipt: each wallet, each source of recipients, with and without approvals."""
+    noise(world)
+    recipients = world.decisions.address_book[: len(Chain)] + world.decisions.policy.recipients
+    for recipient, wallet, coins in itertools.product(recipients, WALLETS, (1, LARGE_COINS)):
+        if recipient.chain is wallet.chain:
+            payments.check_evidence(world, payments.pay(world, wallet, recipient, coins))
+
+
+def mix(world: World) -> None:
+    """Takes random steps of every kind. Long mode runs this on one cluster after another."""
+    for _ in range(30):
+        steps.take(world, steps.ALL)
+
+
+def _remove_founders(world: World) -> None:
+    noise(world)
+    policies.replace_governors(world, world.rng.sample(FOUNDERS, QUORUM))
+
+
+def _start_and_import(world: World, restored: list[int], export: str) -> None:
+    """Imports an outdated export, as an operator would who has no later one. The import may be refused."""
+    cluster = world.cluster
+    cluster.start(cluster.coordinator, *(cluster.nodes[index] for index in restored))
+    cluster.wait_until_connected()
+    cluster.operator.attempt("policy", "import", export)

@@ -1,0 +1,64 @@
+"""The state that the operations of one run share."""
+
+import itertools
+import random
+from dataclasses import dataclass, field
+
+from chain import Anvil, Chain, base58
+from checker import Checker
+from cluster import Cluster
+from history import History
+from model import QUORUM, Decisions, Payment, Recipient
+from party import Party
+
+
+@dataclass(frozen=True)
+class Backup:
+    """The name of a backup folder on every node's host, and the decisions in force when it was made."""
+
+    folder: str
+    decisions: Decisions
+
+
+@dataclass
+class World:
+    """A cluster, its chain and its checker, with the files and notes that the parties keep."""
+
+    cluster: Cluster
+    anvil: Anvil
+    checker: Checker
+    history: History
+    rng: random.Random
+    #: The time in which a transfer must become final on a healed cluster.
+    transfer_seconds: int
+    recovery_key: str = ""
+    #: The backups of the keys' current epochs.
+    backups: list[Backup] = field(default_factory=list)
+    coordinator_copies: list[str] = field(default_factory=list)
+    #: A recipient on each chain that the governors never list.
+    unlisted: dict[Chain, Recipient] = field(default_factory=dict)
+    wallet_addresses: dict[str, str] = field(default_factory=dict)
+    #: The raw requests that have not ended, by request ID, with their nonces.
+    open_requests: dict[str, tuple[Payment, int | None]] = field(default_factory=dict)
+    #: The signed payments whose idempotency keys the cluster must still know.
+    repeatable: list[Payment] = field(default_factory=list)
+    _serials: "itertools.count[int]" = field(default_factory=itertools.count)
+
+    @property
+    def decisions(self) -> Decisions:
+        return self.checker.decisions
+
+    def serial(self) -> int:
+        """Returns a number that no earlier call returned, for file names and nonces."""
+        return next(self._serials)
+
+    def governor(self) -> Party:
+        return self.quorum()[0]
+
+    def quorum(self) -> list[Party]:
+        return [self.cluster.people[name] for name in self.rng.sample(self.decisions.policy.governors, QUORUM)]
+
+    def new_recipient(self, chain: Chain) -> Recipient:
+        if chain is Chain.SOLANA:
+            return Recipient(chain, base58(self.rng.randbytes(32)))
+        return Recipient(chain, self.anvil.checksummed(self.rng.randbytes(20)))
