@@ -11,13 +11,13 @@ from checker import Checker
 from cluster import FOUNDERS, INITIATOR_KEY, OWN, Cluster
 from history import History
 from model import WALLETS, Decisions, Policy
-from operations import backups, payments, policies, recovery, stops
+from operations import payments, policies, recovery, stops
 from world import World
 
 
 @contextlib.contextmanager
 def founded(root: Path, binary: Path, anvil_binary: str, seed: str, transfer_seconds: int) -> Iterator[World]:
-    """Founds a cluster with a policy, an address book, a relayer and backups. Stops all its processes afterwards."""
+    """Founds a cluster with a policy, an address book, a relayer and a recovery key, for one run."""
     history = History(root / "history.jsonl")
     with (
         contextlib.closing(Anvil(anvil_binary, root / "anvil.log")) as anvil,
@@ -34,7 +34,6 @@ def founded(root: Path, binary: Path, anvil_binary: str, seed: str, transfer_sec
         cluster.backend.run("login", "--cluster", f"{OWN}/cluster.toml", "--initiator-key", INITIATOR_KEY)
         _start_relayer(world)
         world.recovery_key = cluster.custodian.run("backup", "keygen", "--out", "recovery.key")["recovery_key"]
-        backups.back_up(world)
         yield world
 
 

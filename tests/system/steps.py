@@ -63,7 +63,7 @@ def restore_under_forgery(world: World, count: int) -> None:
     """Restores nodes beside an empty coordinator. Removed founders sign a version 1 before the survivors return."""
     cluster = world.cluster
     restored = world.rng.sample(list(cluster.nodes), count)
-    backup = world.rng.choice(world.backups) if count < len(cluster.nodes) else backups.back_up(world)
+    backup = backups.any_backup(world) if count < len(cluster.nodes) else backups.back_up(world)
     backups.lose_coordinator(world)
     backups.restore_nodes(world, restored, backup)
     forge_in_isolation(world, restored)
@@ -83,7 +83,7 @@ def forge_in_isolation(world: World, new: list[int]) -> None:
 
 def _total_loss(world: World) -> None:
     export = backups.export_records(world) if world.rng.random() < 0.5 else None
-    recovery.restore_all(world, world.rng.choice(world.backups), export)
+    recovery.restore_all(world, backups.any_backup(world), export)
 
 
 def _replace_node(world: World) -> None:
@@ -93,7 +93,6 @@ def _replace_node(world: World) -> None:
     recovery.start_and_probe(world, [new])
     recovery.wait_until_healed(world)
     keys.replace_node(world, lost, new)
-    backups.back_up(world)
 
 
 def _restore_without_node(world: World) -> None:
@@ -117,7 +116,7 @@ NOISE = (
     Step("add a recipient", 1, policies.add_recipient),
     Step("stop and lift", 2, _stop_and_lift),
     Step("kill", 3, recovery.kill),
-    Step("back up", 2, backups.back_up),
+    Step("back up", 3, backups.back_up),
     Step("copy the coordinator", 2, backups.copy_coordinator),
 )
 

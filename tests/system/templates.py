@@ -75,13 +75,13 @@ def removed_founders_two_restored(world: World) -> None:
     """Removed founders cannot make two restored nodes pay past a freeze."""
     _remove_founders(world)
     stops.impose(world, StopKind.FREEZE, Chain.SOLANA)
-    backups.back_up(world)
     steps.restore_under_forgery(world, 2)
 
 
 @template
 def removed_founders_one_restored(world: World) -> None:
     """Peers do not clear a restored node that was shown a policy of removed founders."""
+    backups.back_up(world)
     _remove_founders(world)
     steps.restore_under_forgery(world, 1)
 

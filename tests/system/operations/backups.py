@@ -14,6 +14,11 @@ def back_up(world: World) -> Backup:
     return backup
 
 
+def any_backup(world: World) -> Backup:
+    """Returns a backup of the keys' current epochs, however old."""
+    return world.rng.choice(world.backups) if world.backups else back_up(world)
+
+
 def export_records(world: World) -> str:
     """Returns the name of a new policy export in the operator's folder."""
     file = f"export-{world.serial()}.records"

@@ -5,7 +5,7 @@ from dataclasses import replace
 from cluster import OWN
 from history import Fault
 from model import KEY_SCHEMES
-from operations import backups, policies
+from operations import policies
 from party import WAITING
 from waiting import until
 from world import World
@@ -67,7 +67,7 @@ def enroll(world: World) -> int:
 
 
 def _order(world: World, *subcommand: object) -> None:
-    """Orders a key operation and collects its signatures. The new epoch needs new backups."""
+    """Orders a key operation and collects its signatures. The new epoch outdates all backups."""
     first, second = world.quorum()
     order = first.run(*subcommand, "--yes", allow=(WAITING,))
     if order["state"] == "waiting":
@@ -82,4 +82,3 @@ def _order(world: World, *subcommand: object) -> None:
 
     until("all nodes have the new shares", has_one_epoch)
     world.backups.clear()
-    backups.back_up(world)

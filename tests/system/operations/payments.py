@@ -14,6 +14,8 @@ from world import World
 
 #: The longest wait for the outcome of a probe. A cluster that can sign answers at once.
 PROBE_SECONDS = 20
+#: The wait for a probe that need not end. It stays open, and the checker sees its outcome after later operations.
+OPEN_PROBE_SECONDS = 1
 
 _SIGNED_TRANSFER_STATES = ("signed", "sent", "included", "final")
 
@@ -47,7 +49,7 @@ def repeat(world: World) -> None:
         payment = world.rng.choice(world.repeatable)
         answer = submit(world, payment)
         _approve_if_asked(world, payment, answer)
-        _follow(world, payment, answer, 1)
+        _follow(world, payment, answer, OPEN_PROBE_SECONDS)
         observe(world)
 
 
@@ -137,7 +139,7 @@ def submit(world: World, payment: Payment) -> Answer:
     if wallet.is_relayed:
         amount = f"{payment.coins}.{payment.serial:018} ETH"
         answer = backend.attempt("transfer", *common, "--amount", amount, "--to", address, "--wait", 0)
-        return answer if answer.code == DENIED else _read_transfer(world, payment, 0)
+        return answer if answer.code in (DENIED, NOT_AUTHORISED) else _read_transfer(world, payment, 0)
     nonce: int | None = None
     content: list[object]
     if wallet.chain is Chain.SOLANA:
@@ -167,7 +169,7 @@ def _try_forbidden(world: World, wallet: Wallet, recipient: Recipient, coins: in
 
     def evaluated() -> Answer | None:
         answer = submit(world, payment)
-        return answer if answer.code == DENIED or _id_of(answer.body) else None
+        return answer if answer.code in (DENIED, NOT_AUTHORISED) or _id_of(answer.body) else None
 
     # A coordinator accepts no request until it has recovered the policy and the keys.
     answer = poll(evaluated, seconds)

@@ -33,7 +33,7 @@ def restore_coordinator(world: World) -> None:
 def restore_nodes(world: World, count: int) -> None:
     """Restores nodes from any backup of the current epoch, while at least one node survives."""
     restored = world.rng.sample(list(world.cluster.nodes), count)
-    backups.restore_nodes(world, restored, world.rng.choice(world.backups))
+    backups.restore_nodes(world, restored, backups.any_backup(world))
     if world.rng.random() < 0.5:
         backups.lose_coordinator(world)
     start_and_probe(world, restored)
@@ -84,8 +84,9 @@ def start_and_probe(world: World, new: Sequence[int]) -> None:
         return nodes if all(done) else None
 
     nodes = until(f"nodes {list(new)} have caught up or wait for their operators", settled)
-    # Requests do not end while too few nodes can sign. They stay open, and the checker sees their outcome later.
-    seconds = 1 if any(node["catching_up"] for node in nodes.values()) else payments.PROBE_SECONDS
+    # Requests do not end while too few nodes can sign.
+    is_waiting = any(node["catching_up"] for node in nodes.values())
+    seconds = payments.OPEN_PROBE_SECONDS if is_waiting else payments.PROBE_SECONDS
     # A restored node has no pair setups, so only a FROST key can be misused at this point.
     payments.probe(world, (SOLANA_RAW,), seconds)
     for index in new:

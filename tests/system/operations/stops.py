@@ -6,7 +6,7 @@ from pathlib import Path
 from chain import Chain
 from cluster import NODE_CONFIG
 from history import Fault
-from model import BACKEND, ETHEREUM_RAW, SOLANA_RAW, THRESHOLD, WALLETS, Recipient, Stop, StopKind, Wallet
+from model import BACKEND, ETHEREUM_RAW, SOLANA_RAW, THRESHOLD, Recipient, Stop, StopKind
 from operations import payments, policies
 from party import on_each
 from waiting import until
@@ -105,21 +105,22 @@ def _deliver(world: World, stop: Stop, on_hosts: bool) -> bool:
         answers = on_each(hosts, lambda host: host.attempt("node", "order", *arguments, "--config", NODE_CONFIG))
         if sum(not answer.ok for answer in answers) >= THRESHOLD:
             return False
-        # The coordinator may not know the stop yet, so the nodes must refuse. A transfer would stay undecided.
-        _note_in_force(world, stop, (SOLANA_RAW, ETHEREUM_RAW))
+        # The coordinator may not know the stop yet, and then keeps asking the nodes. A transfer would hold a nonce.
+        _note_in_force(world, stop)
+        payments.probe_stop(world, stop, (SOLANA_RAW, ETHEREUM_RAW), payments.OPEN_PROBE_SECONDS)
     # Only an operator may call `policy activate`.
     sender = cluster.operator if stop.kind is StopKind.RESTRICTION else signer
     signer.send(sender, *document, stop.statement)
     if not sender.attempt(*_SUBCOMMANDS[stop.kind], *arguments).ok:
         return False
-    _note_in_force(world, stop, WALLETS)
+    _note_in_force(world, stop)
+    payments.probe_stop(world, stop)
     return True
 
 
-def _note_in_force(world: World, stop: Stop, wallets: tuple[Wallet, ...]) -> None:
+def _note_in_force(world: World, stop: Stop) -> None:
     if stop not in world.decisions.stops:
         world.checker.decide(replace(world.decisions, stops=(*world.decisions.stops, stop)))
-    payments.probe_stop(world, stop, wallets)
 
 
 def _unfreeze(world: World, stop: Stop) -> None:
