@@ -41,6 +41,11 @@ pub mod address_book {
     pub use crate::records::addresses::*;
 }
 
+/// The governance stage of a restored or joining node.
+pub mod catch_up {
+    pub use crate::records::book::catch_up::*;
+}
+
 /// Deposit addresses: child ranges, wallet selectors and the sender of a request.
 pub mod deposit {
     pub use crate::deposit::*;

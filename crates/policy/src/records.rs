@@ -13,7 +13,7 @@
 mod acceptance;
 pub(crate) mod addresses;
 mod attestation;
-mod book;
+pub(crate) mod book;
 mod chain;
 mod error;
 mod freezes;
@@ -103,6 +103,15 @@ impl Moment {
         };
         let reached = now.wall_ms.min(self.wall_ms.saturating_add(passed));
         reached.max(self.wall_ms)
+    }
+
+    /// Returns the moment of a past wall time on both clocks, or this one for a later time.
+    fn earlier(&self, wall_ms: u64) -> Self {
+        let ago_ms = self.wall_ms.saturating_sub(wall_ms);
+        Self {
+            wall_ms: self.wall_ms.saturating_sub(ago_ms),
+            witnessed_ms: self.witnessed_ms.saturating_sub(ago_ms),
+        }
     }
 }
 

@@ -136,6 +136,14 @@ impl Document {
         })
     }
 
+    /// Returns whether anybody in the document has the key with this [`CredentialKey::material`].
+    pub(crate) fn has_key(&self, material: &str) -> bool {
+        let people = self.people().values().flat_map(|it| it.credentials.values().cloned());
+        let machines = self.machines().values().map(|it| it.key);
+        let services = machines.chain(self.service_keys().map(|(_, key)| key));
+        people.chain(services.map(CredentialKey::Ed25519)).any(|key| key.material() == material)
+    }
+
     /// Returns whether the document has a guardian, a gate or `lift`. Builds that predate them
     /// reject such a document.
     #[must_use]

@@ -4,6 +4,7 @@
 //! `evaluate` decides whether a record is accepted. This file applies the decision and never
 //! revisits it.
 
+pub(crate) mod catch_up;
 mod deprecated;
 mod evaluate;
 mod legacy;

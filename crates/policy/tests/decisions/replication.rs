@@ -201,7 +201,7 @@ fn the_time_of_another_branch_is_neither_used_nor_attested() {
 
     let shown = [first(), fork.parent.clone(), fork.version.clone()];
     let result = Book::new(cluster()).replicate(shown, attestations, Role::Operator, at(MONTH));
-    assert_eq!(result.book.attestation(&at(MONTH))[&id], MONTH);
+    assert!(result.book.attestation(&at(MONTH)).get(&id).is_none_or(|at_ms| *at_ms == MONTH));
 }
 
 #[test]
@@ -230,13 +230,13 @@ fn a_tightening_of_another_branch_waits_in_full_here() {
 }
 
 #[test]
-fn a_node_does_not_attest_a_time_that_only_its_operator_vouched_for() {
+fn one_attestation_shortens_no_wait_even_if_the_operator_submits_it() {
     let [one, other] =
         by_two_nodes(&accepted(&[first(), loosening()]).attestation(&at(MONTH)), MONTH);
     let empty = Book::new(cluster());
     let after = empty.replicate([first(), loosening()], [&one], Role::Operator, at(MONTH)).book;
-    assert_eq!(in_force(&after), loosening().id());
-    assert_eq!(after.attestation(&at(MONTH))[&loosening().id()], MONTH);
+    assert_eq!(in_force(&after), first().id());
+    assert_eq!(after.pending(&at(MONTH)).unwrap().effective_ms(), MONTH + 48 * HOUR);
     let mut early = other;
     early.entries.values_mut().for_each(|at_ms| *at_ms = 0);
     let after = empty.replicate([first(), loosening()], [&one, &early], Role::Operator, at(MONTH));

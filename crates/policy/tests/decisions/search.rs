@@ -2,6 +2,7 @@
 //! [`Book`](quorate_policy::records::Book). See docs/internals/simulator.md.
 
 mod catalogue;
+mod catch_up;
 mod explore;
 mod invariants;
 mod replica;

@@ -23,8 +23,7 @@ pub enum Role {
     /// A signer node.
     Node,
     /// A signer node whose operator vouches for the records. A record without a threshold of
-    /// attestations is evaluated as if it came from the host now, even if it has expired. A node
-    /// without any policy accepts the history of a single attestation.
+    /// attestations is evaluated as if it came from the host now, even if it has expired.
     Operator,
     /// A coordinator. It is trusted for liveness only, so it follows the nodes: it ignores its own
     /// suspensions, learns the nodes' pending records, and abandons versions that they do not
@@ -89,10 +88,7 @@ impl Book {
         role: Role,
         now: Moment,
     ) -> Replication {
-        let threshold = match role {
-            Role::Operator if self.newest().is_none() => 1,
-            _ => usize::from(self.cluster.threshold),
-        };
+        let threshold = usize::from(self.cluster.threshold);
         // Dates do not matter: whoever has a retired node's key would choose them.
         let retired = self.retired_nodes(&now);
         let attestations = attestations.into_iter().filter(|it| !retired.contains(&it.node));

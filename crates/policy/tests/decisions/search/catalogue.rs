@@ -44,6 +44,8 @@ pub(super) struct Terms {
     pub(super) parent: Option<RecordId>,
     pub(super) max_fee: u64,
     pub(super) has_grace: bool,
+    /// Whether nodes 4 and 5 are retired.
+    pub(super) retires_nodes: bool,
     pub(super) reinstates: Option<RecordId>,
     /// The delay of the address list, if there is one.
     pub(super) list_delay_minutes: Option<u64>,
@@ -74,6 +76,7 @@ impl Terms {
             )
         });
         let parts = [
+            if self.retires_nodes { "retired_nodes = [4, 5]\n" } else { "" },
             &reinstate.unwrap_or_default(),
             GOVERNANCE,
             &people,
@@ -176,10 +179,16 @@ impl Item {
             parent: None,
             max_fee: 5_000,
             has_grace: true,
+            retires_nodes: false,
             reinstates: None,
             list_delay_minutes: None,
         };
         Self::version(terms, &["erin", "frank"], FOUNDED_MS)
+    }
+
+    /// Another first version, which the founders' keys can sign at any time.
+    pub(super) fn forged_first() -> Self {
+        Self::version(Terms { max_fee: 900_000, ..Self::first().terms() }, &["erin", "grace"], NOW)
     }
 
     pub(super) fn first_with_list() -> Self {
