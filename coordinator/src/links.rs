@@ -24,12 +24,14 @@ use crate::config;
 mod batches;
 mod handshake;
 mod link;
+mod recovery;
 mod relay;
 mod service;
 mod streams;
 mod witnesses;
 
 pub(crate) use link::{CallError, Link};
+pub(crate) use recovery::RecoveryStreams;
 pub(crate) use service::LinkService;
 pub(crate) use streams::SummaryStreams;
 pub(crate) use witnesses::Witnesses;

@@ -16,10 +16,11 @@ use quorate_proto::{
     v1::{
         address_book_server::AddressBookServer, allowances_server::AllowancesServer,
         audit_server::AuditServer, node_link_server::NodeLinkServer,
-        node_reader_server::NodeReaderServer, node_witness_server::NodeWitnessServer,
-        operator_server::OperatorServer, proposals_server::ProposalsServer,
-        quorate_server::QuorateServer, readiness_server::ReadinessServer,
-        readings_server::ReadingsServer, restrictions_server::RestrictionsServer,
+        node_reader_server::NodeReaderServer, node_recovery_server::NodeRecoveryServer,
+        node_witness_server::NodeWitnessServer, operator_server::OperatorServer,
+        proposals_server::ProposalsServer, quorate_server::QuorateServer,
+        readiness_server::ReadinessServer, readings_server::ReadingsServer,
+        recovery_server::RecoveryServer, restrictions_server::RestrictionsServer,
         transfers_server::TransfersServer,
     },
 };
@@ -153,6 +154,11 @@ async fn serve(
                 .max_decoding_message_size(crate::api::allowances::MAX_REPORT),
         )
         .add_service(ReadinessServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
+        .add_service(RecoveryServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
+        .add_service(
+            NodeRecoveryServer::new(engine.supervisor.recovery_streams())
+                .max_decoding_message_size(limits::SMALL),
+        )
         .add_service(ReadingsServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
         .add_service(
             NodeReaderServer::new(engine.requests.summary_streams())

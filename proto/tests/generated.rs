@@ -32,6 +32,7 @@ fn generate(into: &Path) -> Result<(), Box<dyn Error>> {
             "quorate/v1/addresses.proto",
             "quorate/v1/transfers.proto",
             "quorate/v1/allowances.proto",
+            "quorate/v1/recovery.proto",
         ])?
         .encode_file_descriptor_set();
     fs::write(into.join("descriptor.bin"), &descriptors)?;

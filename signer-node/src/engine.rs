@@ -19,18 +19,20 @@
 //! | 1 | `starting` (async, two) | `SessionRunner` | the queues to start a key generation and a reshare |
 //! | 2 | key locks (async, one per key) | `SharedState` | a change of one key |
 //! | 3 | `activation` (async) | `SessionRunner` | the activation of a key with pair setups |
-//! | 4 | `deciding` (async) | `GovernanceService` | a governance decision, until it is durable |
-//! | 5 | `archiving` (async) | `Reservations` | one run of archiving |
-//! | 6 | `merging` (async) | `IdempotencySync` | one page of copied idempotency keys |
-//! | 7 | `cached_limits` | `MetricsReporter` | the limits of the policy in force |
-//! | 8 | state | `SharedState` | the decision state, the clock, clone detection, the ceremony table |
-//! | 9 | pairs (read-write) | `Pairs` | pair setups and their failures |
-//! | 10 | pools | `Pools` | ECDSA pool entries, runs and open signatures |
-//! | 11 | `tunnels` | `Peers` | the sessions with other nodes |
-//! | 12 | `outboxes` | `Peers` | the queues to coordinators |
+//! | 4 | `round` (async) | `Recovery` | one round of catching up |
+//! | 5 | `deciding` (async) | `GovernanceService` | a governance decision, until it is durable |
+//! | 6 | `archiving` (async) | `Reservations` | one run of archiving |
+//! | 7 | `merging` (async) | `IdempotencySync` | one page of copied idempotency keys |
+//! | 8 | `cached_limits` | `MetricsReporter` | the limits of the policy in force |
+//! | 9 | state | `SharedState` | the decision state, the clock, clone detection, the ceremony table |
+//! | 10 | pairs (read-write) | `Pairs` | pair setups and their failures |
+//! | 11 | pools | `Pools` | ECDSA pool entries, runs and open signatures |
+//! | 12 | `tunnels` | `Peers` | the sessions with other nodes |
+//! | 13 | `outboxes` | `Peers` | the queues to coordinators |
 //!
 //! No other lock is taken while one of these is held: `HostTime`'s witnesses, an `ActiveShare`'s
-//! nonces, the archive's cache, the store's queue and `Resharer`'s statement cache.
+//! nonces, the archive's cache, the store's queue, `Resharer`'s statement cache and `Recovery`'s
+//! progress.
 
 pub(crate) mod active_share;
 mod announcements;
@@ -55,6 +57,7 @@ mod metrics;
 mod pairs;
 mod peers;
 mod pools;
+pub(crate) mod recovery;
 mod reservations;
 pub mod retained;
 mod shared;
@@ -76,8 +79,8 @@ use quorate_policy::records::{Origin, Role};
 use quorate_proto::evidence_files::EvidenceFiles;
 use quorate_proto::link::hello_digest;
 use quorate_proto::v1::{
-    CoordinatorFrame, NodeFrame, NodeStatus, ReadingCall, SignedReading, Tunnel, coordinator_frame,
-    node_frame,
+    CoordinatorFrame, NodeFrame, NodeStatus, ReadingCall, RecoveryWait, SignedReading, Tunnel,
+    coordinator_frame, node_frame,
 };
 use quorate_proto::versions::{GREETING, Versions};
 use quorate_service::metrics::{Exporter, Scrape};
@@ -111,6 +114,8 @@ use self::peers::versions::VERSIONS;
 use self::peers::{Peers, Received};
 use self::pools::Pools;
 use self::pools::wire::{BOOT, BULK_RUN, Greeting, RUN};
+use self::recovery::Recovery;
+use self::recovery::wire::HISTORY;
 use self::reservations::Reservations;
 use self::shared::{LockedState, SharedState};
 use self::signing::batch::BatchSigner;
@@ -151,6 +156,7 @@ struct Components {
     idempotency: Arc<IdempotencySync>,
     governance: Arc<GovernanceService>,
     replication: Arc<Replication>,
+    recovery: Arc<Recovery>,
     submissions: Arc<HostSubmissions>,
     settlements: Arc<ClockSettlements>,
     frost: Arc<FrostSigner>,
@@ -271,6 +277,8 @@ impl Engine {
         let idempotency = IdempotencySync::new(&local, &peers, &dialer, &state);
         let governance = GovernanceService::new(&local, &audit, &status, &idempotency, &state);
         let replication = Replication::new(&local, &time, &peers, &dialer, &governance, &state);
+        let recovery =
+            Recovery::new(folder(&config.store), &local, &peers, &dialer, &governance, &state);
         let submissions =
             HostSubmissions::new(folder(&config.store), &local, &governance, &replication, &state);
         let settlements = ClockSettlements::new(folder(&config.store), &local, &audit, &state);
@@ -317,6 +325,7 @@ impl Engine {
             idempotency,
             governance,
             replication,
+            recovery,
             submissions,
             settlements,
             frost,
@@ -604,9 +613,13 @@ impl Engine {
                         node.idempotency.on_query(from, message);
                     }
                     [_, kind, ..] if is_key_page(*kind) => node.idempotency.on_page(from, message),
-                    _ => node.replication.on_records(from, message),
+                    _ => {
+                        node.recovery.on_records(from, message);
+                        node.replication.on_records(from, message);
+                    }
                 }
             }
+            Some(&HISTORY) => node.recovery.on_message(from, message),
             Some(&BOOT) => {
                 if let Ok(greeting) = Greeting::decode(message) {
                     node.pairs.on_greeting(from, greeting);
@@ -635,7 +648,10 @@ impl Engine {
             let mut state = self.0.state.lock();
             let now = state.now()?;
             state.publish_marker();
-            state.retired_nodes(now).iter().for_each(|node| self.0.peers.retire(node));
+            // A provisional policy must not cut the node off from the peers that would correct it.
+            if state.governance.base().is_none() {
+                state.retired_nodes(now).iter().for_each(|node| self.0.peers.retire(node));
+            }
             let effects = state.expire(now);
             self.0.state.commit(&state, effects)
         };
@@ -643,10 +659,23 @@ impl Engine {
         self.0.pairs.retry_writes().await;
         self.0.governance.retry_writes().await?;
         self.0.submissions.process_submissions().await;
+        self.0.recovery.advance().await?;
         self.0.governance.reconcile_retirements().await?;
         self.0.replication.compare_records();
         self.0.idempotency.sync().await?;
         self.0.reservations.archive_finished_requests().await
+    }
+
+    /// Does the part of [`Self::tick`] that a restored or joining node needs more often. Returns
+    /// whether the node is still waiting for anything.
+    pub(crate) async fn catch_up(&self) -> Result<bool, Refusal> {
+        self.0.recovery.advance().await?;
+        Ok(!self.0.state.lock().open_challenge().is_empty())
+    }
+
+    /// Describes what this node waits for after a restore or after joining.
+    pub(crate) fn recovery_waits(&self) -> Vec<RecoveryWait> {
+        self.0.recovery.waits()
     }
 
     /// Writes the audit entries that are due, and those that CLI subcommands have queued.

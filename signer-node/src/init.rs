@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use quorate_core::identity::{ExchangeKey, IdentityKey};
+use quorate_policy::document::PolicyHash;
 use quorate_policy::id::ClusterId;
 use rand_core::UnwrapErr;
 use zeroize::Zeroizing;
@@ -50,7 +51,8 @@ pub fn create_store(
 }
 
 /// Like [`create_store`], for a node that joins a cluster which may already have spent funds. The
-/// node has no quota under a rolling limit until one window has passed.
+/// node acts only once its peers or its operator vouch for its policy, and has no quota under a
+/// rolling limit until one window has passed.
 ///
 /// # Errors
 /// As [`create_store`].
@@ -59,9 +61,20 @@ pub fn create_late_store(
     unlock: &Unlock,
     cluster: &ClusterId,
 ) -> Result<PublicIdentity, InitError> {
-    let before_ms = u64::MAX;
-    let late = append_sharing_record(&SharingRecord::Late { before_ms });
-    create(path, unlock, cluster, vec![late])
+    create_joining_store(path, unlock, cluster, None)
+}
+
+/// Like [`create_late_store`]. The node accepts only a history that contains the policy version
+/// `anchor`.
+pub(crate) fn create_joining_store(
+    path: &Path,
+    unlock: &Unlock,
+    cluster: &ClusterId,
+    anchor: Option<PolicyHash>,
+) -> Result<PublicIdentity, InitError> {
+    let anchor = anchor.map(|it| *it.as_bytes()).unwrap_or_default();
+    let rows = [SharingRecord::Late { before_ms: u64::MAX }, SharingRecord::CatchingUp { anchor }];
+    create(path, unlock, cluster, rows.iter().map(append_sharing_record).collect())
 }
 
 fn create(

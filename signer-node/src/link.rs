@@ -5,6 +5,7 @@
 
 mod calls;
 mod reader;
+mod recovery;
 mod witness;
 
 use core::future::Future;
@@ -119,6 +120,7 @@ pub(crate) fn hold<'a>(
         tokio::join!(
             follow(engine, config),
             tick_periodically(engine, config),
+            recovery::catch_up(engine),
             maintain_pools(engine)
         );
         Ok(())
@@ -250,6 +252,7 @@ impl CoordinatorLink {
             ended = self.link(channel.clone()) => ended,
             ended = self.answer_readings(v1) => ended,
             ended = self.answer_readings(v2) => ended,
+            never = self.report_waits(channel.clone()) => match never {},
             never = self.witness(channel) => match never {},
         }
     }

@@ -189,7 +189,7 @@ pub enum Change {
     Prune {
         /// The table.
         table: Table,
-        /// The number of the last row to remove.
+        /// The number of the last row to remove; [`u64::MAX`] for all rows.
         through: u64,
     },
     /// Writes a row of a keyed table, replacing any with the same key.

@@ -70,18 +70,19 @@ const COMPONENTS: &[(&str, &str)] = &[
     ),
     ("export", "identity state::keyring audit shared"),
     ("host", "identity inbox audit shared governance"),
+    ("recovery", "identity inbox state::governance peers shared dialer governance"),
     (
         "startup",
         "identity time state::effects state::governance state::keyring state::limits \
          state::requests state key_store audit clone_detection ceremony_table pairs",
     ),
-    ("backup", "state::keyring key_store audit metrics startup"),
+    ("backup", "state::governance state::keyring key_store audit metrics recovery startup"),
     ("retained", "state::keyring key_store audit startup backup"),
     ("clock", "identity inbox audit shared startup backup"),
     (
         "decoders",
         "state::governance state::keyring state::requests pools clone_detection ceremony_table \
-         pairs",
+         pairs recovery",
     ),
 ];
 

@@ -7,7 +7,7 @@ use quorate_core::id::PartyIndex;
 use quorate_policy::{address, transaction::WalletKeys as _};
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
-    v1::{self, readiness_server::Readiness},
+    v1::{self, readiness_server::Readiness, recovery_server::Recovery},
     versions::{SOFTWARE, Versions},
 };
 use tonic::{Request, Response, Status};
@@ -23,6 +23,17 @@ impl Readiness for Api {
     ) -> Result<Response<v1::ReadinessReport>, Status> {
         self.admit_caller(request.extensions())?;
         Ok(Response::new(self.engine.supervisor.readiness()))
+    }
+}
+
+#[tonic::async_trait]
+impl Recovery for Api {
+    async fn list_waits(
+        &self,
+        request: Request<v1::RecoveryQuery>,
+    ) -> Result<Response<v1::RecoveryWaits>, Status> {
+        self.admit_caller(request.extensions())?;
+        Ok(Response::new(self.engine.supervisor.recovery_waits().await))
     }
 }
 
@@ -74,6 +85,8 @@ impl Api {
     fn behind(&self, index: u16) -> Vec<String> {
         let links = &self.engine.links;
         let status = links.get(index).and_then(|link| link.status());
+        // The node itself says what it waits for, and its records are provisional.
+        let status = status.filter(|status| status.catching_up.is_empty());
         let mut behind =
             status.map_or_else(Vec::new, |status| self.engine.governance.differences(&status));
         if let Some((what, next)) = links.behind(index) {

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     config::Config,
-    links::{LinkEvent, Links},
+    links::{LinkEvent, Links, RecoveryStreams},
     signing::Signing,
     store::Store,
 };
@@ -24,6 +24,7 @@ mod metrics;
 mod node_events;
 mod peers;
 mod readiness;
+mod recovery;
 mod watchdog;
 
 /// Runs the background tasks, and routes events from nodes and from other coordinators.
@@ -40,6 +41,7 @@ pub(crate) struct Supervisor {
     key_lifecycle: Arc<KeyLifecycle>,
     requests: Arc<Requests>,
     queries: Arc<Queries>,
+    recovery: RecoveryStreams,
 }
 
 impl Supervisor {
@@ -64,6 +66,7 @@ impl Supervisor {
             key_lifecycle,
             requests,
             queries,
+            recovery: RecoveryStreams::new(resources.tasks.clone(), resources.stopping.clone()),
         }
     }
 
@@ -76,6 +79,7 @@ impl Supervisor {
     ) {
         self.exclude_retired_nodes();
         self.tasks.spawn(Arc::clone(self).follow_retirements());
+        self.tasks.spawn(Arc::clone(self).follow_recoveries());
         self.tasks.spawn(Arc::clone(self).route_link_events(reports));
         self.requests.start();
         self.governance.schedule_policy();

@@ -195,6 +195,7 @@ impl Drill {
             backups.push((node, self.cluster.back_up(node, recovery.public())?));
         }
         drop(recovery);
+        let governance = self.cluster.copy_governance().await?;
         self.done("backed up every node to a 2-of-3 recovery key");
         for node in HOLDERS {
             self.cluster.crash_node(node)?;
@@ -211,8 +212,9 @@ impl Drill {
             self.cluster.start_node(node)?;
         }
         self.cluster.connected(HOLDERS.len()).await?;
+        self.cluster.recover(&HOLDERS, &governance, SPARE).await?;
         self.cluster.caught_up().await?;
-        self.done("the nodes restarted and confirmed each other's epoch");
+        self.done("named the policy to the restarted nodes, which confirmed each other's epoch");
         self.reshare(&Change::default(), &["alice"]).await?;
         self.done("refreshed the shares, which invalidates the backups");
         self.sign().await?;

@@ -10,7 +10,7 @@ mod profiles;
 use std::path::Path;
 
 use ed25519_dalek::SigningKey;
-use quorate_node_cli::commands::init::{CreateStore, make_store};
+use quorate_node_cli::commands::init::{StoreKind, make_store};
 use quorate_policy::{
     cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor, NodeEntry, is_majority},
     credential::CredentialKey,
@@ -20,7 +20,6 @@ use quorate_proto::channel::{
     identity::Role,
     pki::{self, Authority, Issued, Validity},
 };
-use quorate_signer_node::init::{create_late_store, create_store};
 use serde_json::json;
 
 use crate::{
@@ -147,7 +146,7 @@ fn make(args: &FullInitArgs, public: PublicFiles) -> Result<Made, Fail> {
     let mut nodes = Vec::new();
     for index in 1..=args.nodes {
         let issuer = (&authority, validity);
-        nodes.push(make_node(&layout, &cluster_id, issuer, index, (create_store, public))?);
+        nodes.push(make_node(&layout, &cluster_id, issuer, index, (StoreKind::Founding, public))?);
     }
     let server_name = server_name(&cluster_id);
     let mut pins = Vec::new();
@@ -291,7 +290,13 @@ pub fn node(
     index: u16,
     validity: Validity,
 ) -> Result<NodeEntry, Fail> {
-    make_node(layout, cluster_id, (authority, validity), index, (create_store, PublicFiles::Shared))
+    make_node(
+        layout,
+        cluster_id,
+        (authority, validity),
+        index,
+        (StoreKind::Founding, PublicFiles::Shared),
+    )
 }
 
 /// Like [`node`], for a node that joins a cluster already in use.
@@ -310,7 +315,7 @@ pub fn late_node(
         cluster_id,
         (authority, validity),
         index,
-        (create_late_store, PublicFiles::Shared),
+        (StoreKind::Joining(None), PublicFiles::Shared),
     )
 }
 
@@ -319,11 +324,10 @@ fn make_node(
     cluster_id: &ClusterId,
     issuer: (&Authority, Validity),
     index: u16,
-    (create_store, public): (CreateStore, PublicFiles),
+    (kind, public): (StoreKind, PublicFiles),
 ) -> Result<NodeEntry, Fail> {
     write_node(layout, issuer, index, public)?;
-    let keys =
-        make_store(&layout.node(index), cluster_id, create_store).map_err(Fail::from_shared)?;
+    let keys = make_store(&layout.node(index), cluster_id, kind).map_err(Fail::from_shared)?;
     Ok(NodeEntry { index, identity: keys.identity, exchange: keys.exchange })
 }
 
@@ -334,12 +338,12 @@ pub(crate) fn enroll(
     cluster_id: &ClusterId,
     issuer: (&Authority, Validity),
     index: u16,
-    known: Option<NodeEntry>,
+    (known, kind): (Option<NodeEntry>, StoreKind),
 ) -> Result<NodeEntry, Fail> {
     let own = PublicFiles::Own;
     match known {
         Some(entry) => write_node(layout, issuer, index, own).map(|()| entry),
-        None => make_node(layout, cluster_id, issuer, index, (create_late_store, own)),
+        None => make_node(layout, cluster_id, issuer, index, (kind, own)),
     }
 }
 

@@ -10,6 +10,7 @@ pub mod share;
 use std::path::PathBuf;
 
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
+use quorate_policy::document::PolicyHash;
 
 use self::{backup::BackupCommand, seal::SealCommand, share::ShareCommand};
 
@@ -81,6 +82,44 @@ pub enum StoreCommand {
     /// Inspect the shares in the node's store, or recover from a forged reshare certificate
     #[command(subcommand, after_help = "Examples:\n  quorate node share list --config node.toml")]
     Share(ShareCommand),
+    /// Vouch for the policy of the restored or joining node on this host, if its peers cannot
+    #[command(
+        after_help = "Examples:\n  quorate node recover --config node.toml --policy 9c41…\n  quorate node recover backups --config node.toml --policy 9c41… --without 3\nTake the hash from the governors' own records, never from the coordinator alone. The node must be running."
+    )]
+    Recover(RecoverArgs),
+}
+
+/// Parses the hash of a policy version.
+///
+/// # Errors
+/// The text is not 64 hexadecimal digits.
+pub fn parse_policy_hash(text: &str) -> Result<PolicyHash, String> {
+    let mut bytes = [0; 32];
+    hex::decode_to_slice(text.trim(), &mut bytes)
+        .map_err(|_| "expected the 64 hexadecimal digits that `quorate policy show` prints")?;
+    Ok(PolicyHash::from_bytes(bytes))
+}
+
+/// `quorate-node recover`.
+#[derive(Debug, Args)]
+pub struct RecoverArgs {
+    /// Records files from `backup create`, folders with them, or policy exports; with --statement,
+    /// one policy document
+    #[arg(value_name = "FILE")]
+    pub files: Vec<PathBuf>,
+    /// The node's configuration
+    #[arg(long, value_name = "FILE")]
+    pub config: PathBuf,
+    /// The hash of the policy that was last in force
+    #[arg(long, value_name = "HASH", value_parser = parse_policy_hash)]
+    pub policy: PolicyHash,
+    /// The index of another node that is lost or not trusted, so that this node does not wait for
+    /// it; repeatable. It replaces the nodes that an earlier run has named
+    #[arg(long, value_name = "NODE")]
+    pub without: Vec<u16>,
+    /// A governor's signature of the policy document; repeatable
+    #[arg(long = "statement", value_name = "FILE", requires = "files")]
+    pub statements: Vec<PathBuf>,
 }
 
 /// `quorate-node run`.
@@ -112,6 +151,9 @@ pub struct InitArgs {
     /// The node's directory; must be empty or absent
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: PathBuf,
+    /// The hash of the policy in force, from a governor; the node accepts only a history with it
+    #[arg(long, value_name = "HASH", value_parser = parse_policy_hash)]
+    pub(crate) policy: Option<PolicyHash>,
 }
 
 /// `quorate-node clock`.

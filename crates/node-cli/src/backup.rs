@@ -3,12 +3,14 @@
 //! | module | contents |
 //! |---|---|
 //! | [`file`](mod@file) | the file format and its verification |
+//! | [`records`] | the file of governance records beside the backups |
 //! | [`recovery`] | the recovery key file |
 //! | [`shelf`] | the backup directory |
 //! | [`words`] | printed parts of a recovery key |
 
 pub mod file;
 pub mod hint;
+pub mod records;
 pub mod recovery;
 pub mod shelf;
 pub mod words;

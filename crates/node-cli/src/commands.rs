@@ -4,6 +4,7 @@ pub mod backup;
 pub mod check;
 mod clock;
 pub mod init;
+mod recover;
 mod run;
 mod seal;
 mod share;
@@ -24,7 +25,7 @@ pub fn run(args: RunArgs) -> Running {
     Box::pin(async move { run::run(&args).await })
 }
 
-/// Runs `init`, `seal` or `share`. `cluster` is the path of the cluster file.
+/// Runs `init`, `seal`, `share` or `recover`. `cluster` is the path of the cluster file.
 #[must_use]
 pub fn store(output: Output, cluster: PathBuf, command: StoreCommand) -> Running {
     Box::pin(async move {
@@ -32,6 +33,7 @@ pub fn store(output: Output, cluster: PathBuf, command: StoreCommand) -> Running
             StoreCommand::Init(args) => init::run(&cluster, &args),
             StoreCommand::Seal(command) => seal::run(output, &command),
             StoreCommand::Share(command) => share::run(output, &command).await,
+            StoreCommand::Recover(args) => recover::run(output, &args).await,
         }
     })
 }

@@ -2,8 +2,11 @@
 //!
 //! A backup contains the node's identity and exchange keys and, for each key, the share and the
 //! public record that activated it. It never contains nonces, pools or pair setups, which are
-//! regenerated. Nor does it contain the ledger, announced intents or the policy: an old copy would
-//! roll them back, so they come from peers and approvers.
+//! regenerated. Nor does it contain the ledger or announced intents: an old copy would roll them
+//! back. The governance records are in a file of their own, and count only once somebody has
+//! vouched for them.
+
+pub(crate) mod records;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -100,6 +103,10 @@ impl From<SealError> for RestoreError {
 /// # Errors
 /// [`OpenError`] if the cluster file, the unlock secret or the store is invalid.
 pub fn export(config: &Config) -> Result<Secrets, OpenError> {
+    read_secrets(config).map(|(secrets, ..)| secrets)
+}
+
+fn read_secrets(config: &Config) -> Result<(Secrets, ClusterFile, Contents), OpenError> {
     let (cluster, node) = place(config)?;
     let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
     let (contents, vault) = seal::look(config, &owner)?;
@@ -109,7 +116,7 @@ pub fn export(config: &Config) -> Result<Secrets, OpenError> {
         keys: active(&contents, &vault)?,
     };
     audit_backup(&config.store, "read", &secrets);
-    Ok(secrets)
+    Ok((secrets, cluster, contents))
 }
 
 /// The active sharing of every key that this node has a share of.
@@ -148,8 +155,8 @@ pub fn restore(config: &Config, secrets: &Secrets) -> Result<(), RestoreError> {
 /// Creates a store with a new data key at the configured path and writes the secrets into it. Never
 /// touches an existing store.
 ///
-/// The restored node has no policy, ledger or pair setups, and takes part in nothing until it has
-/// caught up with its peers.
+/// The restored node has no policy, ledger or pair setups, and takes part in nothing until its
+/// peers or its operator vouch for a policy, and its peers confirm its shares.
 ///
 /// `now_ms` (Unix milliseconds) is stored with every key. The node refuses key operations ordered
 /// up to that time, because it may already have started them. Read it from the clock that is later
@@ -173,6 +180,16 @@ pub fn restore_without(
     lost: &BTreeSet<u16>,
     now_ms: u64,
 ) -> Result<(), RestoreError> {
+    create_store(config, secrets, lost, Vec::new(), now_ms)
+}
+
+fn create_store(
+    config: &Config,
+    secrets: &Secrets,
+    lost: &BTreeSet<u16>,
+    mut changes: Vec<Change>,
+    now_ms: u64,
+) -> Result<(), RestoreError> {
     let (cluster, node) = place(config)?;
     let is_other = |number: &u16| *number != config.index && cluster.node(*number).is_some();
     if let Some(number) = lost.iter().find(|number| !is_other(number)) {
@@ -189,7 +206,7 @@ pub fn restore_without(
     }
     let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
     let (vault, wraps) = seal::create(config, owner)?;
-    let mut changes = seal_node(&vault, &secrets.identity, &secrets.exchange)?;
+    changes.extend(seal_node(&vault, &secrets.identity, &secrets.exchange)?);
     if !lost.is_empty() {
         let nodes = lost.iter().copied().collect();
         changes.push(append_sharing_record(&SharingRecord::Lost { nodes }));

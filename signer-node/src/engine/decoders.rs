@@ -8,6 +8,7 @@ use crate::engine::clone_detection::wire::MarkerMessage;
 use crate::engine::pairs::checks::PendingCheck;
 use crate::engine::pairs::record::PairLogRecord;
 use crate::engine::pools::wire::RunMessage;
+use crate::engine::recovery::wire::Message;
 use crate::engine::state::governance::freezes::{decode_action_row, encode_action_row};
 use crate::engine::state::governance::policies::{decode_policy_row, encode_policy_row};
 use crate::engine::state::keyring::known_key::KnownKey;
@@ -51,6 +52,9 @@ pub(crate) fn pair(bytes: &[u8]) -> Option<Vec<u8>> {
 pub(crate) fn peer_message(bytes: &[u8]) -> Option<Vec<u8>> {
     if let Ok(note) = MarkerMessage::decode(bytes) {
         return Some(note.encode());
+    }
+    if let Ok(message) = Message::decode(bytes) {
+        return Some(message.encode());
     }
     let early = decode_ceremony_message(NodeId::from_bytes([0; 32]), bytes).ok()?;
     Some(encode_ceremony_message(&early.request, early.attempt, &early.envelope))

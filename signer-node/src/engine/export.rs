@@ -169,8 +169,7 @@ impl ShareExporter {
                 "have the other nodes attest their state to this one",
             ));
         }
-        let document = state.governance.active(&now).ok();
-        let document = document.map(governance::Installed::document);
+        let document = state.governance.authority(&now)?;
         if let Err(error) = governance::authorise(document, &local.cluster, statements, now.wall_ms)
         {
             let hint = "have the order signed by the approvers that the policy names";

@@ -1,12 +1,14 @@
 //! Evaluates governance records, stores the decisions and applies them. Every change of the node's
 //! [`Book`] passes through here.
 
+mod catch_up;
 pub(crate) mod replication;
 mod retirement;
 
 use std::sync::Arc;
 
 use quorate_policy::governance::SignedDocument;
+use quorate_policy::internal::catch_up::is_reversible_stop;
 use quorate_policy::records::{Book, Moment, Origin, Record, RecordId};
 use quorate_policy::statement::{SignedStatement, StatementKind};
 use quorate_proto::v1::{FailureCode, FreezeState, InstallPolicy, Order, PolicyState};
@@ -138,6 +140,9 @@ impl GovernanceService {
                 || decision.vetoes_applied_addition(&before, (&now, &later))
             {
                 continue;
+            }
+            if source != RecordSource::Replicated && !decision.records().all(is_reversible_stop) {
+                state.governance.check_caught_up()?;
             }
             let all = state.governance.with_unwritten(&rows);
             if all.is_empty() {

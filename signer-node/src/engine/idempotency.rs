@@ -130,7 +130,7 @@ impl IdempotencySync {
         let copied = {
             let mut state = self.state.lock();
             let now = state.now()?;
-            state.requests.finish_sync(&state.limits, state.keyring.lost_nodes(), now)
+            state.requests.finish_sync(&state.limits, &state.keyring.lost_nodes(), now)
         };
         if copied.is_empty() {
             return Ok(());

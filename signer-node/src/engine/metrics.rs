@@ -33,7 +33,7 @@ const COORDINATORS: Figure =
 
 const CATCHING_UP: Figure = Figure::gauge(
     "catching_up",
-    "1 while this node is restored from a backup and awaits confirmation by its peers",
+    "1 while this node is restored or new, and its policy or shares await confirmation",
 );
 
 const DISAGREEMENTS: Figure = Figure::gauge(
@@ -194,7 +194,7 @@ impl MetricsReporter {
         let (states, mut unsaved) = (Tally::default(), Vec::new());
         {
             let state = self.state.lock();
-            scrape.put(&CATCHING_UP, &[], !state.keyring.open_challenge().is_empty());
+            scrape.put(&CATCHING_UP, &[], !state.open_challenge().is_empty());
             let retained = state.keyring.values().map(|held| held.lineage.retained().len());
             scrape.put(&RETAINED, &[], retained.sum::<usize>());
             for (key, held) in state.keyring.iter() {

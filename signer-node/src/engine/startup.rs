@@ -7,6 +7,7 @@ use quorate_core::id::PartyIndex;
 use quorate_core::identity::{IdentityKey, IdentityPublic};
 use quorate_core::roster::{Member, Roster};
 use quorate_policy::cluster::ClusterFile;
+use quorate_policy::records::{Book, RecordId};
 use quorate_proto::channel::nested::TunnelIdentity;
 use quorate_service::record::Recorder;
 
@@ -111,7 +112,9 @@ pub(crate) fn load(config: &Config, time: &TimeSource) -> Result<Loaded, OpenErr
     let keyring = load_keyring(&local, &contents, &vault, challenge)?;
     let ceremonies = load_ceremonies(&contents)?;
     let disk = Arc::new(store.clone());
-    let (state, first_rows) = load_state(&local, &contents, keyring, disk, mark.witnessed_ms)?;
+    let (mut state, mut first_rows) =
+        load_state(&local, &contents, keyring, disk, mark.witnessed_ms)?;
+    first_rows.extend(resume_catch_up(&mut state, &local.cluster, &contents, mark.wall_ms)?);
     write_first(&store, first_rows, mark)?;
     let (pair_table, failure_file) = restore_pairs(&local, &contents, &vault, &config.store)?;
     let recorder = open_recorder(config, &local, time)?;
@@ -142,7 +145,7 @@ pub(crate) fn load_state(
 ) -> Result<(State, Vec<Change>), StoreError> {
     let (nodes, mut new) = NodeHistory::read(contents, &local.cluster, born_ms)?;
     let retirements = load_retirements(contents)?;
-    let governance = Governance::new(load_book(contents, &local.cluster, retirements)?);
+    let governance = Governance::new(load_book(contents, &local.cluster, false, retirements)?);
     let intents = load_intents(contents)?;
     let mut ledger = load_ledger(contents, &keyring)?;
     ledger.open_archive(Arc::clone(&disk))?;
@@ -153,6 +156,64 @@ pub(crate) fn load_state(
     let limits = LimitState::new(Arc::clone(local), ledger, nodes, &governance);
     let requests = Requests::new(Arc::clone(local), intents, disk);
     Ok((State::new(Arc::clone(local), governance, keyring, limits, requests), new))
+}
+
+/// The rows that tell whether anybody has vouched for a store's governance.
+#[derive(Default)]
+pub(crate) struct CatchUpRows {
+    anchor: Option<[u8; 32]>,
+    is_caught_up: bool,
+    is_restored: bool,
+    is_late: bool,
+    discounted: Vec<u16>,
+}
+
+impl CatchUpRows {
+    pub(crate) fn read(contents: &Contents) -> Result<Self, StoreError> {
+        let mut rows = Self::default();
+        for row in contents.rows(Table::Sharings) {
+            match SharingRecord::decode(&row.body).map_err(damaged_row(Table::Sharings, row))? {
+                SharingRecord::CatchingUp { anchor } => rows.anchor = Some(anchor),
+                SharingRecord::CaughtUp { .. } => rows.is_caught_up = true,
+                SharingRecord::Restored { .. } | SharingRecord::Blind { .. } => {
+                    rows.is_restored = true;
+                }
+                SharingRecord::Late { .. } => rows.is_late = true,
+                SharingRecord::Discounted { nodes, .. } => rows.discounted = nodes,
+                _ => {}
+            }
+        }
+        Ok(rows)
+    }
+
+    /// Only the new store of a founding node starts a history by itself. Earlier builds let a
+    /// restored store accept any history, and a store that they left without a policy may belong to
+    /// a cluster that has one.
+    pub(crate) fn is_catching_up(&self, contents: &Contents, book: &Book) -> bool {
+        let may_lack_policy = book.newest().is_none() && (self.is_late || contents.mark.is_some());
+        !self.is_caught_up && (self.anchor.is_some() || self.is_restored || may_lack_policy)
+    }
+}
+
+/// Puts the node into the governance stage if it belongs there. Returns the row that records the
+/// decision, at the first start of a store with this build.
+fn resume_catch_up(
+    state: &mut State,
+    cluster: &ClusterFile,
+    contents: &Contents,
+    now_ms: u64,
+) -> Result<Option<Change>, StoreError> {
+    let rows = CatchUpRows::read(contents)?;
+    state.keyring.discount(rows.discounted.iter().copied().collect());
+    let first = if rows.is_catching_up(contents, state.governance.book()) {
+        let provisional = load_book(contents, cluster, true, load_retirements(contents)?)?;
+        let anchor = rows.anchor.filter(|it| *it != [0; 32]).map(RecordId::from_bytes);
+        state.governance.begin_catch_up(provisional, anchor);
+        rows.anchor.is_none().then_some(SharingRecord::CatchingUp { anchor: [0; 32] })
+    } else {
+        (!rows.is_caught_up).then_some(SharingRecord::CaughtUp { at_ms: now_ms })
+    };
+    Ok(first.as_ref().map(append_sharing_record))
 }
 
 fn load_intents(contents: &Contents) -> Result<Intents, StoreError> {

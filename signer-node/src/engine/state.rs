@@ -97,7 +97,16 @@ impl State {
     /// Returns the peers to ask for idempotency keys, each with its next query; `None` if no sync
     /// is due.
     pub(crate) fn plan_key_sync(&mut self, now: Now) -> Option<Vec<(NodeId, KeyQuery)>> {
+        // The policy names the nodes to copy from.
+        self.governance.check_caught_up().ok()?;
         self.requests.plan_sync(&self.governance, &self.limits, now)
+    }
+
+    /// The challenge for peers' attestations while this node may not sign; otherwise empty.
+    pub(crate) fn open_challenge(&self) -> Vec<u8> {
+        let is_open =
+            self.governance.base().is_some() || self.keyring.values().any(|held| held.unconfirmed);
+        if is_open { self.keyring.challenge().to_vec() } else { Vec::new() }
     }
 
     /// Records the time before which this node's spending is unknown.

@@ -145,11 +145,11 @@ impl StatusReporter {
             ledger_entries: state.limits.ledger().shares(),
             pairs: self.pairs.read().states(&self.local),
             pools: self.pools.states(),
-            catching_up: state.keyring.open_challenge().into(),
+            catching_up: state.open_challenge().into(),
             free_bytes,
             free_bytes_least,
             certificate_days: self.certificate_days(),
-            records: state.governance.digest(now).to_vec().into(),
+            records: state.governance.attested_digest(&self.local.cluster, now).to_vec().into(),
             suspended: now.map_or_else(Vec::new, |now| state.governance.suspended(now)),
             clock,
             ..NodeStatus::default()

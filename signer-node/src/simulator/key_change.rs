@@ -72,7 +72,7 @@ impl KeyChange {
         attestations: &[RestoreAttestation],
         now: Now,
     ) -> Option<(Self, Effects)> {
-        let (outcome, effects) = keyring.evaluate_attestations(attestations, now);
+        let (outcome, effects) = keyring.evaluate_attestations(attestations, &[], now);
         let kind = KeyChangeKind::Confirmation(outcome.confirmed);
         (!effects.is_empty()).then_some((Self { kind, now }, effects))
     }

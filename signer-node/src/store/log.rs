@@ -113,6 +113,7 @@ pub(super) fn prune(
     table: Table,
     through: u64,
 ) -> Result<Extent, StoreError> {
+    let through = if through == u64::MAX { extent.last } else { through };
     if through <= extent.base || through > extent.last {
         return Ok(extent);
     }

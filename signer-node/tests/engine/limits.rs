@@ -427,6 +427,9 @@ async fn a_node_waives_nothing_that_nobody_of_the_cluster_asked_for() {
 async fn nodes_that_join_a_cluster_in_use_have_no_quota_for_one_window() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = Cluster::with_stores(dir, 3, 3, create_late_store).await;
+    for node in 0..3 {
+        cluster.until_vouched(node).await;
+    }
     let mut cluster = cluster.with_limit().await;
     for _ in 0..2 {
         let early = cluster.pay(1, 1);

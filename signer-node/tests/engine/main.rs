@@ -18,6 +18,7 @@ mod idempotency;
 mod life;
 mod limits;
 mod passkeys;
+mod recovery;
 mod replication;
 mod reshare;
 mod restore;

@@ -254,7 +254,7 @@ async fn saved_records_count_after_restored_nodes_attest_none() {
     }
     cluster.advance(30 * DAY);
     for (node, secrets) in secrets.iter().enumerate() {
-        cluster.rebuild(node, secrets).await;
+        cluster.start_restored(node, secrets).await;
     }
     let nothing = of_two(&cluster).await;
     cluster.call(2, Call::Records(nothing)).await.unwrap();

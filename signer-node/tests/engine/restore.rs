@@ -14,16 +14,22 @@ impl Cluster {
         export(&self.config(node)).unwrap()
     }
 
+    /// Like [`Self::start_restored`], and waits until the node's peers have vouched for its policy.
+    pub(crate) async fn rebuild(&mut self, node: usize, secrets: &Secrets) {
+        self.start_restored(node, secrets).await;
+        self.until_vouched(node).await;
+    }
+
     /// Replaces a node's store with one restored from the backup. Subsequent orders are dated after
     /// the restore.
-    pub(crate) async fn rebuild(&mut self, node: usize, secrets: &Secrets) {
+    pub(crate) async fn start_restored(&mut self, node: usize, secrets: &Secrets) {
         self.lose(node).await;
         restore_at(&self.config(node), secrets, self.now()).unwrap();
         self.advance(1);
         self.start(node).await.unwrap();
     }
 
-    async fn lose(&mut self, node: usize) {
+    pub(crate) async fn lose(&mut self, node: usize) {
         self.stop(node).await;
         for side in ["node.db", "node.db-wal", "node.db-shm"] {
             let _ = std::fs::remove_file(self.home(node).join(side));
@@ -86,7 +92,6 @@ async fn a30_a_restored_node_signs_when_peers_confirm_and_not_what_it_may_have_s
     assert!(cluster.engine(0).status().catching_up.is_empty());
     // It has forgotten its spending, so its quota share counts as exhausted until each window has
     // passed.
-    cluster.install(&policy, &["erin", "frank"]).await;
     // It may also have forgotten a non-signing commitment for an earlier request.
     let before = cluster.pay(SOL / 100, 239);
     let approval = [cluster.approve(&before, &policy, "alice")];
@@ -135,7 +140,6 @@ async fn a70_a_restored_share_of_an_old_sharing_is_refused_and_replaced() {
     assert!(!shown.holds);
     assert_eq!(cluster.key_state(0, "hot").state, "lost");
     assert_eq!(code(cluster.prepare(0, "hot", 1).await), FailureCode::ShareLost);
-    cluster.install(&policy, &["erin", "frank"]).await;
     // The share is lost, and cannot be dealt.
     let (call, _) = cluster.draft("hot", &Wish::refresh(&[0, 1, 2]));
     assert!(cluster.begin(0, &call).await.is_err());
@@ -155,7 +159,10 @@ async fn after_a_total_loss_all_nodes_come_back_together_and_sign() {
     cluster.reshare("hot", &Wish::refresh(&[0, 1, 2])).await;
     let all: Vec<Secrets> = (0..3).map(|node| cluster.secrets(node)).collect();
     for (node, secrets) in all.iter().enumerate() {
-        cluster.rebuild(node, secrets).await;
+        cluster.start_restored(node, secrets).await;
+    }
+    for node in 0..3 {
+        cluster.recover_first(node, &policy, &[]).await;
     }
     for node in 0..3 {
         let others: Vec<usize> = (0..3).filter(|other| *other != node).collect();
@@ -166,7 +173,6 @@ async fn after_a_total_loss_all_nodes_come_back_together_and_sign() {
         let said = [first[0].clone(), cluster.attestation(others[1], node).await];
         cluster.catch_up(node, &said).await.unwrap();
     }
-    cluster.install(&policy, &["erin", "frank"]).await;
     for node in 0..3 {
         assert_eq!(cluster.key_state(node, "hot").state, "active");
     }
@@ -190,7 +196,7 @@ async fn after_a_total_loss_all_nodes_come_back_together_and_sign() {
 /// Two of three nodes have a backup, and the third is gone for good.
 #[tokio::test]
 async fn after_a_total_loss_as_many_backups_as_must_sign_are_enough() {
-    let (mut cluster, _policy) = ready(3).await;
+    let (mut cluster, policy) = ready(3).await;
     let kept: Vec<Secrets> = (0..2).map(|node| cluster.secrets(node)).collect();
     cluster.stop(2).await;
     for (node, secrets) in kept.iter().enumerate() {
@@ -205,6 +211,7 @@ async fn after_a_total_loss_as_many_backups_as_must_sign_are_enough() {
         cluster.start(node).await.unwrap();
     }
     for (node, other) in [(0, 1), (1, 0)] {
+        cluster.recover_first(node, &policy, &[]).await;
         let alone = cluster.catch_up(node, &[]).await;
         assert_eq!(code(alone), FailureCode::CatchingUp);
         let said = [cluster.attestation(other, node).await];
@@ -225,7 +232,6 @@ async fn a18_a_backup_is_no_way_around_a_failed_pair() {
     cluster.rebuild(0, &secrets).await;
     let said = [cluster.attestation(1, 0).await, cluster.attestation(2, 0).await];
     cluster.catch_up(0, &said).await.unwrap();
-    cluster.install(&policy, &["erin", "frank"]).await;
     // It has forgotten which pair failed, so a key generation creates no setups with those peers.
     for _ in 0..2 {
         assert!(cluster.engine(0).status().pairs.is_empty());
@@ -243,12 +249,13 @@ async fn a18_a_backup_is_no_way_around_a_failed_pair() {
 
 #[tokio::test]
 async fn a_node_that_was_called_lost_confirms_nothing() {
-    let (mut cluster, _policy) = ready(3).await;
+    let (mut cluster, policy) = ready(3).await;
     let secrets = cluster.secrets(0);
     cluster.lose(0).await;
     restore_without(&cluster.config(0), &secrets, &[3].into(), cluster.now()).unwrap();
     cluster.advance(1);
     cluster.start(0).await.unwrap();
+    cluster.recover_first(0, &policy, &[]).await;
     let of_lost = [cluster.attestation(2, 0).await];
     assert_eq!(code(cluster.catch_up(0, &of_lost).await), FailureCode::CatchingUp);
     let of_left = [cluster.attestation(1, 0).await];

@@ -69,9 +69,11 @@ async fn a_retired_node_is_refused_in_a_reshare_and_loses_its_tunnel() {
 async fn a_retired_node_does_not_confirm_a_restored_share() {
     let (mut cluster, policy) = with_retired_node().await;
     let secrets = cluster.secrets(1);
-    cluster.rebuild(1, &secrets).await;
-    cluster.install(&policy, &["erin", "frank"]).await;
-    let attestations = [cluster.attestation(0, 1).await, cluster.attestation(2, 1).await];
-    let refusal = cluster.catch_up(1, &attestations).await.unwrap_err();
-    assert!(refusal.message.starts_with("1 of 2 members confirm"), "{refusal:?}");
+    cluster.start_restored(1, &secrets).await;
+    cluster.recover_first(1, &policy, &[]).await;
+    let refusal = cluster.catch_up(1, &[cluster.attestation(0, 1).await]).await.unwrap_err();
+    assert!(refusal.message.starts_with("0 of 2 members confirm"), "{refusal:?}");
+    // Nor is it waited for.
+    let status = cluster.catch_up(1, &[cluster.attestation(2, 1).await]).await.unwrap();
+    assert!(status.catching_up.is_empty());
 }

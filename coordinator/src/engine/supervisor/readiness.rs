@@ -68,9 +68,10 @@ impl PaymentBlocker {
                 "signing is frozen",
                 "find out why; a quorum lifts the freeze with `quorate unfreeze`",
             ),
-            Self::NoPolicy => {
-                ("no policy is in force", "install one with `quorate policy activate`")
-            }
+            Self::NoPolicy => (
+                "no policy is in force",
+                "propose the first one with `quorate proposal open`; after a restore, see `quorate node status`",
+            ),
             Self::NoWallet => (
                 "the policy has no wallet with an active key",
                 "run `quorate key create` and add a wallet to the policy",

@@ -55,4 +55,8 @@ pub(crate) struct NodeEnrollFlags {
     /// Enroll only if the request has this code, which the node's operator reads out to you
     #[arg(long, value_name = "CODE", value_parser = crate::enrollment::parse_grouped::<16>)]
     pub(crate) code: Option<[u8; 16]>,
+    /// The hash of the policy in force, from a governor; the node accepts only a history with it.
+    /// With --from, name it where the store is created
+    #[arg(long, value_name = "HASH", value_parser = quorate_node_cli::args::parse_policy_hash, conflicts_with = "from")]
+    pub(crate) policy: Option<quorate_policy::document::PolicyHash>,
 }

@@ -19,7 +19,7 @@ pub(crate) enum SetupCommand {
     Ca(SetupCaArgs),
     /// Create a node's keys and store on its own host, and its request file
     #[command(
-        after_help = "Examples:\n  quorate setup node north --cluster-id c-5f0c81d2e4 --dir node\n  quorate setup node west --cluster-id c-5f0c81d2e4 --dir node --join"
+        after_help = "Examples:\n  quorate setup node north --cluster-id c-5f0c81d2e4 --dir node\n  quorate setup node west --cluster-id c-5f0c81d2e4 --dir node --join --policy 9c41…"
     )]
     Node {
         #[command(flatten)]
@@ -27,6 +27,10 @@ pub(crate) enum SetupCommand {
         /// The node joins a cluster that is already in use, with `node enroll --from`
         #[arg(long)]
         join: bool,
+        /// The hash of the policy in force, from a governor; the joining node accepts only a
+        /// history with it
+        #[arg(long, value_name = "HASH", value_parser = quorate_node_cli::args::parse_policy_hash, requires = "join")]
+        policy: Option<quorate_policy::document::PolicyHash>,
     },
     /// Create a coordinator's key and configuration on its own host, and its request file
     #[command(

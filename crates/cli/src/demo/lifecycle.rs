@@ -387,6 +387,7 @@ impl Lifecycle<'_> {
             ),
         );
         drop(recovery);
+        let governance = self.cluster.copy_governance().await?;
 
         for node in NODES {
             self.cluster.crash_node(node)?;
@@ -409,6 +410,7 @@ impl Lifecycle<'_> {
             self.cluster.start_node(node)?;
         }
         self.cluster.connected(6).await?;
+        self.cluster.recover(&NODES, &governance, 4).await?;
         self.cluster.caught_up().await?;
         self.report.check(
             "restored",

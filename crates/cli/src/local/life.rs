@@ -1,8 +1,16 @@
 //! Key lifecycle in a local cluster: reshares authorised by sample governors, backups and restores.
 
+use std::path::PathBuf;
+
+use prost::Message as _;
 use quorate_client::ceremony::{self, Change};
 use quorate_core::identity::ExchangeKey;
-use quorate_policy::{cluster::ClusterFile, governance::Matter, time};
+use quorate_node_cli::{
+    args::{RecoverArgs, StoreCommand},
+    commands,
+    output::Output,
+};
+use quorate_policy::{cluster::ClusterFile, document::PolicyHash, governance::Matter, time};
 use quorate_proto::v1::OrderStatus;
 use quorate_signer_node::{Config, backup::Secrets};
 
@@ -136,6 +144,47 @@ impl LocalCluster {
         }
         let secrets = secrets.ok_or_else(|| Fail::failed("no backup of this node"))?;
         quorate_signer_node::backup::restore(&self.config(node)?, &secrets).map_err(Fail::failed)
+    }
+}
+
+/// What the governors keep for a total loss.
+pub(crate) struct GovernanceCopy {
+    export: PathBuf,
+    policy: PolicyHash,
+}
+
+impl LocalCluster {
+    /// Exports the governance records, and notes the hash of the policy in force.
+    pub(crate) async fn copy_governance(&self) -> Result<GovernanceCopy, Fail> {
+        let operator = self.client("operator").await?;
+        let export = self.layout().root().join("governance.records");
+        let bytes = operator.records().await?.encode_to_vec();
+        std::fs::write(&export, bytes).map_err(|error| Fail::write(&export, &error))?;
+        let hash = operator.cluster_info().await?.policy.unwrap_or_default().hash;
+        let hash =
+            hash.as_ref().try_into().map_err(|_| Fail::failed("the cluster has no policy"))?;
+        Ok(GovernanceCopy { export, policy: PolicyHash::from_bytes(hash) })
+    }
+
+    /// Runs `node recover` on each of these running nodes, without the `lost` one.
+    pub(crate) async fn recover(
+        &self,
+        nodes: &[u16],
+        copy: &GovernanceCopy,
+        lost: u16,
+    ) -> Result<(), Fail> {
+        for node in nodes {
+            let command = StoreCommand::Recover(RecoverArgs {
+                files: vec![copy.export.clone()],
+                config: self.layout().node_config(*node),
+                policy: copy.policy,
+                without: vec![lost],
+                statements: Vec::new(),
+            });
+            let recovered = commands::store(Output::new(true, true), PathBuf::new(), command);
+            recovered.await.map_err(Fail::from_shared)?;
+        }
+        Ok(())
     }
 }
 

@@ -28,11 +28,13 @@ pub async fn run(context: &Context, command: ClusterCommand) -> Result<Reply, Fa
 }
 
 async fn status(context: &Context) -> Result<Reply, Fail> {
-    let (info, readiness, waiting) = readiness::fetch(context).await?;
+    let client = context.connect("client").await?;
+    let (info, readiness, waiting) = readiness::fetch(&client).await?;
+    let waits = super::node::Waits::fetch(&client).await?;
     let frozen = info.freeze.as_ref().is_some_and(|f| f.frozen);
     let policy = info.policy.clone().unwrap_or_default();
     let in_force = match (policy.version, policy.active) {
-        (0, _) => "none; `quorate policy activate` installs the first one".to_owned(),
+        (0, _) => "none; `quorate proposal open` proposes the first one".to_owned(),
         (version, true) => format!("version {version}"),
         (version, false) => format!("version {version} (not active)"),
     };
@@ -47,21 +49,22 @@ async fn status(context: &Context) -> Result<Reply, Fail> {
         info.nodes.len(),
     );
     human.push_str(&readiness.lines());
-    human.extend(info.nodes.iter().map(super::node::line));
+    human.extend(info.nodes.iter().map(|node| super::node::line(node) + &waits.lines(node)));
     human.push_str(&waiting.lines(MAX_IN_STATUS));
     human.push_str(&alarms(&info));
     let nodes: Vec<_> = info
         .nodes
         .iter()
         .map(|n| {
-            json!({
+            let object = json!({
                 "index": n.index, "node_id": hex::encode(&n.node_id), "connected": n.connected,
                 "rtt_us": n.rtt_us, "clock_offset_ms": n.clock_offset_ms, "drained": n.drained,
                 "warnings": super::node::warnings(n),
                 "lowest_version": n.lowest_version, "highest_version": n.highest_version,
                 "ledger_entries": n.status.as_ref().map(|s| s.ledger_entries),
                 "pairs": n.status.iter().flat_map(|s| &s.pairs).map(pair).collect::<Vec<_>>(),
-            })
+            });
+            waits.add_to(object, n)
         })
         .collect();
     let json = json!({

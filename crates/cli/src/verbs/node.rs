@@ -6,6 +6,7 @@ use quorate_client::{
     Client,
     ceremony::{self, Change},
 };
+use quorate_node_cli::commands::init::StoreKind;
 use quorate_policy::{
     cluster::{ClusterFile, MAX_NODES, is_majority},
     governance::Matter,
@@ -17,6 +18,7 @@ use quorate_proto::{
 use serde_json::{Value, json};
 
 pub(crate) use self::records::order_despite_suspension;
+pub(super) use self::waits::Waits;
 use super::{cert::files::ClusterDir, order, services};
 pub use crate::committee::committee;
 use crate::{
@@ -32,6 +34,7 @@ use crate::{
 
 pub mod clock;
 mod records;
+mod waits;
 
 /// A certificate that expires within this many days causes a warning.
 pub const WARN_DAYS: i64 = 14;
@@ -44,7 +47,8 @@ pub async fn run(context: &Context, command: NodeCommand) -> Result<Reply, Fail>
     match command {
         NodeCommand::Run(args) => services::node(&args).await,
         NodeCommand::Status(args) => {
-            let info = context.connect("operator").await?.cluster_info().await?;
+            let client = context.connect("operator").await?;
+            let (info, waits) = (client.cluster_info().await?, Waits::fetch(&client).await?);
             let asked = |node: &&NodeInfo| args.index.is_none_or(|index| index == node.index);
             let nodes: Vec<&NodeInfo> = info.nodes.iter().filter(asked).collect();
             if nodes.is_empty() {
@@ -52,8 +56,9 @@ pub async fn run(context: &Context, command: NodeCommand) -> Result<Reply, Fail>
                     Fail::invalid("no such node").hint("use the node's index in the cluster file")
                 );
             }
-            let human: String = nodes.iter().map(|node| line(node)).collect();
-            let nodes: Vec<Value> = nodes.into_iter().map(object).collect();
+            let human: String = nodes.iter().map(|node| line(node) + &waits.lines(node)).collect();
+            let nodes: Vec<Value> =
+                nodes.iter().map(|node| waits.add_to(object(node), node)).collect();
             Ok(Reply::new(human, json!({"nodes": nodes})))
         }
         NodeCommand::Drain(args) => drain(context, &args).await,
@@ -172,7 +177,7 @@ pub fn warnings(node: &NodeInfo) -> Vec<String> {
         ));
     }
     if !status.catching_up.is_empty() {
-        let warning = "it was restored and does not sign until enough other nodes have confirmed its state: keep them connected";
+        let warning = "it was restored or is new, and does not sign until it has caught up";
         warnings.push(warning.to_owned());
     }
     if node.connected && status.certificate_days < WARN_DAYS {
@@ -264,7 +269,9 @@ pub(crate) fn enroll(
     let layout = place.layout();
     let known = flags.from.as_deref().map(|path| init::host::read(path, &cluster, index));
     let issuer = (&authority, validity);
-    let entry = init::enroll(layout, &cluster.cluster_id, issuer, index, known.transpose()?)?;
+    let kind = StoreKind::Joining(flags.policy);
+    let entry =
+        init::enroll(layout, &cluster.cluster_id, issuer, index, (known.transpose()?, kind))?;
     let identity = hex::encode(entry.identity);
     cluster.nodes.push(entry);
     place.write_cluster(&cluster)?;
@@ -275,8 +282,9 @@ pub(crate) fn enroll(
         )
     } else {
         format!(
-            "Then move the node's directory to its host and run `quorate install` with it, or start\n  quorate node run --config {}",
-            layout.node_config(index).display()
+            "Then move the node's directory to its host and run `quorate install` with it, or start\n  quorate node run --config {}{}",
+            layout.node_config(index).display(),
+            kind.advice()
         )
     };
     let human = format!(

@@ -4,12 +4,15 @@ mod accept;
 mod assemble;
 mod keys;
 
+use quorate_node_cli::commands::init::StoreKind;
+
 use crate::{args::setup::SetupCommand, fail::Fail, output::Reply};
 
 pub(super) fn run(command: &SetupCommand) -> Result<Reply, Fail> {
     match command {
         SetupCommand::Ca(args) => keys::authority(args),
-        SetupCommand::Node { party, join } => keys::node(party, *join),
+        SetupCommand::Node { party, join: false, .. } => keys::node(party, StoreKind::Founding),
+        SetupCommand::Node { party, policy, .. } => keys::node(party, StoreKind::Joining(*policy)),
         SetupCommand::Coordinator(args) => keys::coordinator(args),
         SetupCommand::Governor(args) => keys::governor(args),
         SetupCommand::Approver(args) => keys::approver(args),

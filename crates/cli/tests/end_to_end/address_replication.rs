@@ -126,5 +126,10 @@ async fn an_address_book_is_restored_from_nodes_and_from_an_export() {
     cluster.start().await.expect("all services come up");
     let operator = cluster.client("operator").await.expect("a client");
     operator.import_records(export).await.expect("imported");
+    // The export has reached the nodes through the coordinator, and their operators vouch for it.
+    for node in cluster.indexes() {
+        let recover = format!("node recover --policy {policy} --config node-{node}/node.toml");
+        crate::offline::run(cluster.layout().root(), &recover, 0);
+    }
     wait_for_book(&cluster, &digest).await;
 }

@@ -22,7 +22,7 @@ use crate::{
 
 /// Runs a command line in `root`, expects the exit code, and returns its JSON.
 #[track_caller]
-fn run(root: &Path, line: &str, code: i32) -> Value {
+pub(crate) fn run(root: &Path, line: &str, code: i32) -> Value {
     let words: Vec<&str> = line.split(' ').chain(["--json"]).collect();
     let output = quorate(root, &words);
     assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");

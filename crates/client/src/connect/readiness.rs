@@ -1,6 +1,6 @@
-//! The coordinator's report on whether a payment could be signed now.
+//! The coordinator's reports on whether a payment could be signed now, and what nodes wait for.
 
-use quorate_proto::v1::{self, readiness_client::ReadinessClient};
+use quorate_proto::v1::{self, readiness_client::ReadinessClient, recovery_client::RecoveryClient};
 use tonic::{Code, Response};
 
 use super::Client;
@@ -18,6 +18,24 @@ impl Client {
             match service.get_readiness(v1::ReadinessQuery {}).await {
                 Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
                 answer => answer.map(|response| response.map(Some)),
+            }
+        })
+        .await
+    }
+
+    /// What restored and joining nodes wait for. Empty from a coordinator of an older build. The
+    /// report is not verified.
+    ///
+    /// # Errors
+    /// [`Error::Retry`] if the coordinator is unreachable.
+    pub async fn recovery_waits(&self) -> Result<Vec<v1::RecoveryWait>, Error> {
+        let mut service = RecoveryClient::new(self.channel.clone());
+        self.with_timeout(async move {
+            match service.list_waits(v1::RecoveryQuery {}).await {
+                Err(status) if status.code() == Code::Unimplemented => {
+                    Ok(Response::new(Vec::new()))
+                }
+                answer => answer.map(|response| response.map(|it| it.waits)),
             }
         })
         .await

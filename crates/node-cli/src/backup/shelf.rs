@@ -11,32 +11,36 @@ use std::{
 
 use quorate_policy::{cluster::ClusterFile, time};
 
-use super::{Problem, file::BackupFile};
+use super::{Problem, file::BackupFile, records};
 use crate::fail::Fail;
 
 const END: &str = ".backup";
 
-/// Returns a unique file name that ends with the date. It has no colons, which `scp` reads as a
-/// host.
+/// Returns a unique file name that ends with the date.
 #[must_use]
 pub fn name(key: &str, (epoch, attempt): (u32, u32), node: u16, made_ms: u64) -> String {
+    format!("{key}-e{epoch}.{attempt}-node{node}-{}{END}", date(made_ms))
+}
+
+/// Formats a date for a file name. It has no colons, which `scp` reads as a host.
+pub(super) fn date(made_ms: u64) -> String {
     let mut date = time::format_utc(made_ms);
     date.retain(|c| c != '-' && c != ':');
-    format!("{key}-e{epoch}.{attempt}-node{node}-{date}{END}")
+    date
 }
 
 /// Writes a file atomically and never overwrites one.
 ///
 /// # Errors
 /// The file exists, or the directory is not writable.
-pub fn put(folder: &Path, name: &str, text: &str) -> Result<PathBuf, Fail> {
+pub fn put(folder: &Path, name: &str, contents: impl AsRef<[u8]>) -> Result<PathBuf, Fail> {
     use std::os::unix::fs::PermissionsExt as _;
     let path = folder.join(name);
     let write = || {
         let mut file = tempfile::Builder::new()
             .permissions(fs::Permissions::from_mode(0o666))
             .tempfile_in(folder)?;
-        file.write_all(text.as_bytes())?;
+        file.write_all(contents.as_ref())?;
         file.as_file().sync_all()?;
         file.persist_noclobber(&path).map_err(|error| error.error)?;
         quorate_proto::settings::sync_folder_of(&path)
@@ -62,7 +66,8 @@ pub struct Taken {
 /// A file is unreadable or not a backup, or a directory contains none.
 pub fn take(paths: &[PathBuf], node: Option<u16>, cluster: &ClusterFile) -> Result<Taken, Fail> {
     let mut taken = Taken::default();
-    for path in paths {
+    // A shell pattern such as `backups/*` also matches the records files.
+    for path in paths.iter().filter(|path| !records::is_records_file(path)) {
         if path.is_dir() {
             let files = fs::read_dir(path).map_err(|e| Fail::read(path, &e))?;
             let files = files.filter_map(|entry| Some(entry.ok()?.path()));

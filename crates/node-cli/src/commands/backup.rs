@@ -11,6 +11,7 @@ use quorate_policy::{cluster::ClusterFile, time};
 use quorate_signer_node::{
     OpenError,
     backup::{RestoreError, Secrets},
+    internal::{export_with_records, restore_with_records},
     store::StoreError,
 };
 use serde_json::{Value, json};
@@ -20,7 +21,7 @@ use crate::{
     backup::{
         self, Problem,
         file::BackupFile,
-        recovery,
+        records, recovery,
         shelf::{self, named},
     },
     clock::now_ms,
@@ -65,7 +66,8 @@ pub(super) fn create(output: Output, args: &BackupCreateArgs) -> Result<Reply, F
     recipients.sort_unstable();
     recipients.dedup();
     let cluster = read_cluster(&config.cluster)?;
-    let secrets = quorate_signer_node::backup::export(&config).map_err(open_failure)?;
+    let reading = super::clock::read()?;
+    let (secrets, history) = export_with_records(&config, reading).map_err(open_failure)?;
     if let Some(unknown) =
         args.keys.iter().find(|name| !secrets.keys.iter().any(|held| held.name == **name))
     {
@@ -108,7 +110,17 @@ pub(super) fn create(output: Output, args: &BackupCreateArgs) -> Result<Reply, F
             config.store.display()
         ));
     }
-    Ok(reply.reply("written and verified; give a copy to a peer, who can check it with `quorate backup verify FILE`"))
+    let records_file =
+        history.map(|it| records::write(&args.out, (config.index, made_ms), &it)).transpose()?;
+    reply.human.push_str(&match &records_file {
+        Some(path) => format!(
+            "{}\n  the node's governance records, not encrypted; create a backup after every change of the policy\n",
+            path.display()
+        ),
+        None => "no governance records were written: the node has no policy, or is still catching up\n".to_owned(),
+    });
+    let end = "written and verified; give a copy to a peer, who can check it with `quorate backup verify FILE`";
+    Ok(reply.reply(end).field("records", json!(records_file)))
 }
 
 /// The description of the processed files, as text and JSON.
@@ -275,13 +287,25 @@ pub(super) async fn restore(
     let Some(secrets) = secrets else {
         return Err(Fail::new(Exit::Usage, "no backup was given"));
     };
+    let now_ms = quorate_proto::clock::wall_ms().map_err(Fail::failed)?;
+    let found = records::find_own(output, &args.files, (&cluster, config.index), now_ms);
+    let (records_file, history) = found.unzip();
+    let history = history.unwrap_or_default();
+    reply.human.push_str(&match records_file.as_ref().zip(history.version()) {
+        Some((path, version)) => {
+            format!("{}\n  governance records up to policy version {version}\n", path.display())
+        }
+        None => "no records file of this node was found; it gets the records from its peers\n"
+            .to_owned(),
+    });
+    let records_file = json!(records_file);
     if args.dry_run {
-        return Ok(reply.reply("decrypted and checked; nothing was written"));
+        let reply = reply.reply("decrypted and checked; nothing was written");
+        return Ok(reply.field("records", records_file));
     }
     let lost = args.lost.iter().copied().collect();
-    let now_ms = quorate_proto::clock::wall_ms().map_err(Fail::failed)?;
     let _whole = interrupt::defer()?;
-    quorate_signer_node::backup::restore_without(&config, &secrets, &lost, now_ms).map_err(
+    restore_with_records(&config, (&secrets, history), &lost, now_ms).map_err(
         |error| match error {
             RestoreError::Open(error) => match &error {
                 OpenError::Store(StoreError::Exists(_)) => Fail::invalid(error)
@@ -292,8 +316,9 @@ pub(super) async fn restore(
         },
     )?;
     Ok(reply.reply(&format!(
-        "restored to {}\nStart the node: it fetches the current policy, ledger and epoch from its peers before it signs.\n\
+        "restored to {}\nStart the node. It signs once its peers vouch for its policy and confirm its shares; `quorate node status` shows what it waits for.\n\
+         If too few nodes have kept their stores, run `quorate node recover` here.\n\
          Then replace the shares with `quorate key refresh`, and destroy the old backups.",
         config.store.display()
-    )))
+    )).field("records", records_file))
 }

@@ -18,7 +18,7 @@ use crate::{
     terminal,
 };
 
-fn read() -> Result<Reading, Fail> {
+pub(super) fn read() -> Result<Reading, Fail> {
     let reading = Reading::take(Reading::kernel_boot());
     reading.map_err(|fault| Fail::failed(fault).hint("set the clock of this machine"))
 }

@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
-use quorate_policy::{cluster::ClusterFile, id::ClusterId};
+use quorate_policy::{cluster::ClusterFile, document::PolicyHash, id::ClusterId};
 use quorate_signer_node::{
     config::Unlock,
-    init::{InitError, PublicIdentity, create_late_store},
+    init::{PublicIdentity, create_store},
+    internal::create_joining_store,
 };
 use serde_json::json;
 
@@ -19,7 +20,8 @@ pub(super) fn run(path: &Path, args: &InitArgs) -> Result<Reply, Fail> {
         .map_err(|e| Fail::invalid(format_args!("{}: {e}", path.display())))?;
     let id = &cluster.cluster_id;
     disk::new_dir(&args.dir)?;
-    let public = make_store(&args.dir, id, create_late_store)?;
+    let kind = StoreKind::Joining(args.policy);
+    let public = make_store(&args.dir, id, kind)?;
     let (identity, exchange) = (hex::encode(public.identity), hex::encode(public.exchange));
     let file = args.dir.join("identity.toml");
     disk::write_new(
@@ -38,21 +40,44 @@ pub(super) fn run(path: &Path, args: &InitArgs) -> Result<Reply, Fail> {
         file = file.display(),
     );
     let json = json!({"dir": args.dir, "file": file, "identity": identity});
-    Ok(Reply::new(human, json))
+    Ok(Reply::new(human + kind.advice(), json))
 }
 
-/// A function that creates a store.
-pub type CreateStore = fn(&Path, &Unlock, &ClusterId) -> Result<PublicIdentity, InitError>;
+/// The role of a new store.
+#[derive(Clone, Copy, Debug)]
+pub enum StoreKind {
+    /// A founding node, which accepts the first policy.
+    Founding,
+    /// A node that joins later. Its history must contain the policy version, if one is named.
+    Joining(Option<PolicyHash>),
+}
+
+impl StoreKind {
+    /// A line that recommends `--policy` for a joining node that lacks it; otherwise empty.
+    #[must_use]
+    pub const fn advice(self) -> &'static str {
+        match self {
+            Self::Joining(None) => {
+                "\nnote: without --policy, the node takes the word of any nodes in the cluster file, even retired ones"
+            }
+            _ => "",
+        }
+    }
+}
 
 /// Creates a node's store in `dir`, sealed with a new key file next to it.
 pub fn make_store(
     dir: &Path,
     cluster_id: &ClusterId,
-    create_store: CreateStore,
+    kind: StoreKind,
 ) -> Result<PublicIdentity, Fail> {
     let store_key = dir.join("store.key");
     seed::write_key(&store_key, &seed::generate_key()?)?;
     let store = dir.join("node.db");
-    create_store(&store, &Unlock::KeyFile(store_key), cluster_id)
-        .map_err(|e| Fail::failed(format_args!("store {}: {e}", store.display())))
+    let unlock = Unlock::KeyFile(store_key);
+    match kind {
+        StoreKind::Founding => create_store(&store, &unlock, cluster_id),
+        StoreKind::Joining(anchor) => create_joining_store(&store, &unlock, cluster_id, anchor),
+    }
+    .map_err(|e| Fail::failed(format_args!("store {}: {e}", store.display())))
 }

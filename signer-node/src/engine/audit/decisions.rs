@@ -1,10 +1,13 @@
 //! Audit entries for governance decisions.
 
+use std::collections::BTreeSet;
+
 use quorate_audit::{Entry, Kind};
 use quorate_policy::document::restriction::Restriction;
 use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::internal::address_book::AddressRecord;
-use quorate_policy::records::{Origin, Record, RecordId};
+use quorate_policy::internal::catch_up::CaughtUp;
+use quorate_policy::records::{Moment, Origin, Record, RecordId};
 use quorate_policy::statement::{SignedStatement, StatementKind};
 
 use super::AuditLog;
@@ -12,6 +15,10 @@ use crate::engine::state::governance::decision::RecordSource;
 
 pub(super) fn approver_names(statements: &[SignedStatement]) -> Vec<&str> {
     statements.iter().map(SignedStatement::person).collect()
+}
+
+fn numbers(nodes: &BTreeSet<u16>) -> Vec<u64> {
+    nodes.iter().map(|node| (*node).into()).collect()
 }
 
 impl AuditLog {
@@ -63,6 +70,32 @@ impl AuditLog {
     pub(crate) fn note_vetoed_addition(&self, addition: &RecordId) {
         let entry = self.recorder().entry(Kind::POLICY, "address-book-veto");
         self.recorder().note(entry.with("record", addition.to_string()));
+    }
+
+    /// Logs the end of the governance stage. `without` is set if the operator has vouched.
+    pub(crate) fn note_caught_up(
+        &self,
+        caught_up: &CaughtUp,
+        without: Option<&BTreeSet<u16>>,
+        now: &Moment,
+    ) {
+        let policy = caught_up.book.in_force(now);
+        let entry = self
+            .recorder()
+            .entry(Kind::BACKUP, "caught-up")
+            .with("by", if without.is_some() { "operator" } else { "peers" })
+            .with("hash", policy.map(|it| it.hash().to_string()))
+            .with("version", policy.map(|it| it.document().version()))
+            .with("nodes", numbers(&caught_up.peers))
+            .with("without", without.map(numbers))
+            .with("replaced", caught_up.replaces_base.then_some(true));
+        self.recorder().note(entry);
+    }
+
+    /// Logs the nodes that the operator tells the later stages not to wait for.
+    pub(crate) fn note_discounted(&self, nodes: &BTreeSet<u16>) {
+        let entry = self.recorder().entry(Kind::BACKUP, "discounted");
+        self.recorder().note(entry.with("without", numbers(nodes)));
     }
 
     pub(crate) fn note_retired(&self, key: &[u8; 32], statements: &[SignedStatement]) {

@@ -81,6 +81,10 @@ impl Replication {
         let have: BTreeSet<RecordId> = have.into_iter().collect();
         let mut state = self.state.lock();
         let now = state.now()?;
+        // A node attests nothing that nobody has vouched for.
+        if state.governance.base().is_some() {
+            return Ok(Records::default());
+        }
         let offer = state.governance.offer(now);
         drop(state);
         Ok(offer.response(&self.local, &have, room))
@@ -100,6 +104,9 @@ impl Replication {
         let attestations: Vec<Arc<Testimony>> = {
             let mut state = self.state.lock();
             let now = state.now()?;
+            if role == Role::Operator {
+                state.governance.check_caught_up()?;
+            }
             state.governance.merge_attestations(said, role, now)
         };
         let evaluate =

@@ -17,9 +17,17 @@ impl GovernanceService {
         self.apply_retirements().await
     }
 
+    /// A retirement is final, so one in a provisional history has no effect yet.
+    pub(super) async fn apply_retirements(&self) -> Result<(), Refusal> {
+        if self.state.lock().governance.base().is_some() {
+            return Ok(());
+        }
+        self.disable_retired_keys().await
+    }
+
     /// Disables the keys that were retired while this node was offline, or before it held them. The
     /// caller holds the `deciding` lock.
-    pub(super) async fn apply_retirements(&self) -> Result<(), Refusal> {
+    pub(super) async fn disable_retired_keys(&self) -> Result<(), Refusal> {
         let (keys, pending) = {
             let state = self.state.lock();
             let (keys, effects) = state.keyring.pending_retirements(&state.governance);

@@ -186,6 +186,9 @@ fn apply_record(
         | SharingRecord::Joined { .. }
         | SharingRecord::Inherited { .. } => {}
         SharingRecord::Nodes { .. } | SharingRecord::Late { .. } | SharingRecord::Lost { .. } => {}
+        SharingRecord::CatchingUp { .. }
+        | SharingRecord::CaughtUp { .. }
+        | SharingRecord::Discounted { .. } => {}
         SharingRecord::Retired { key, .. } => {
             let history = history.get_mut(&key).ok_or_else(unknown)?;
             history.stopped = history.stopped.max(Some(DisableReason::Retired));

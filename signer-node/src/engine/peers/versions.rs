@@ -8,6 +8,8 @@
 //! | 4 | governance records | `governance/replication.rs` |
 //! | 5 | `u32be` lowest, `u32be` highest version that the node speaks | here |
 //! | 6 | a liveness marker, or its answer | `clone_detection/wire.rs` |
+//! | 7 | a preprocessing message of a run with several entries | `pools/wire.rs` |
+//! | 8 | a node's history, for a peer that is catching up | `recovery/wire.rs` |
 //!
 //! Any other first byte is a message of a later build, and is ignored. A byte never changes its
 //! meaning, and the format of kind 5 is fixed, so that every build can read it.

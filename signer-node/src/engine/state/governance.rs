@@ -1,6 +1,7 @@
 //! The node's governance state: the policy in force, freezes and suspended credentials.
 
 pub(crate) mod batch;
+pub(crate) mod catch_up;
 pub(crate) mod decision;
 pub(crate) mod freezes;
 pub(crate) mod load;
@@ -20,6 +21,7 @@ use quorate_policy::internal::transfers::authenticate;
 use quorate_policy::records::{Book, Record, RecordError, RecordId, RestrictionError};
 use quorate_proto::v1::{self, FailureCode, FreezeState, PolicyState};
 
+use self::catch_up::{CatchingUp, provisional_row};
 use self::decision::Decision;
 use self::replication::ReplicationState;
 use super::effects::Effects;
@@ -38,6 +40,8 @@ pub(crate) struct Governance {
     /// Rows of urgent records that are not durable yet. The records are already in force.
     unwritten: Vec<Change>,
     replication: ReplicationState,
+    /// Set while `book` is provisional.
+    catching_up: Option<CatchingUp>,
 }
 
 impl Governance {
@@ -46,6 +50,7 @@ impl Governance {
             book: Arc::new(book),
             unwritten: Vec::new(),
             replication: ReplicationState::default(),
+            catching_up: None,
         }
     }
 
@@ -71,12 +76,24 @@ impl Governance {
     /// The policy in force.
     ///
     /// # Errors
-    /// `Denied` while there is none: nothing is allowed without a policy.
+    /// `Denied` while there is none: nothing is allowed without a policy. `CatchingUp` while nobody
+    /// has vouched for it.
     pub(crate) fn active(&self, now: &Now) -> Result<&Installed, Refusal> {
+        self.check_caught_up()?;
         self.book.in_force(&(*now).into()).ok_or_else(|| {
             let hint = "install a signed policy first";
             Refusal::new(FailureCode::Denied, "this node has no policy", hint)
         })
+    }
+
+    /// The policy that authorises key operations; `None` before the first one, when the governors
+    /// of the cluster file do.
+    ///
+    /// # Errors
+    /// `CatchingUp`: a node that merely lacks the policy must not fall back to those governors.
+    pub(crate) fn authority(&self, now: &Now) -> Result<Option<&Document>, Refusal> {
+        self.check_caught_up()?;
+        Ok(self.book.in_force(&(*now).into()).map(Installed::document))
     }
 
     pub(crate) fn frozen(&self, now: Now) -> bool {
@@ -118,7 +135,7 @@ impl Governance {
     }
 
     pub(crate) fn policy_state(&self, now: Now) -> PolicyState {
-        let Ok(active) = self.active(&now) else {
+        let Some(active) = self.book.in_force(&now.into()) else {
             return PolicyState::default();
         };
         let pending = self.book.pending(&now.into());
@@ -126,7 +143,7 @@ impl Governance {
             version: active.document().version(),
             hash: active.hash().as_bytes().to_vec().into(),
             effective_ms: active.effective_ms(),
-            active: true,
+            active: self.catching_up.is_none(),
             pending_version: pending.map_or(0, |pending| pending.document().version()),
         }
     }
@@ -177,7 +194,11 @@ impl Governance {
 
     /// Returns `rows`, preceded by the urgent rows that earlier writes failed to store.
     pub(crate) fn with_unwritten(&self, rows: &[Change]) -> Effects {
-        [self.unwritten.as_slice(), rows].concat().into()
+        let rows = [self.unwritten.as_slice(), rows].concat();
+        match self.catching_up {
+            Some(_) => rows.into_iter().map(provisional_row).collect::<Vec<_>>().into(),
+            None => rows.into(),
+        }
     }
 
     pub(crate) const fn has_unwritten(&self) -> bool {

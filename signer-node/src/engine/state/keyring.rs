@@ -25,6 +25,7 @@ use self::known_key::{
     sharing_of,
 };
 use self::record::SharingPosition;
+use self::restore::RestoreAttestation;
 use crate::engine::active_share::ActiveShare;
 use crate::engine::identity::NodeIdentity;
 use crate::failure::Refusal;
@@ -42,12 +43,16 @@ pub(crate) struct Keyring {
     origin: Option<BackupOrigin>,
     /// Nodes that the operator declared permanently lost when restoring this store.
     lost: BTreeSet<NodeId>,
+    /// Nodes that the operator's latest `node recover` has discounted.
+    discounted: BTreeSet<NodeId>,
+    /// The peers' latest attestations of their sharings, for the status.
+    attestations: Vec<RestoreAttestation>,
     /// The challenge that peers' attestations must answer. Random at every start.
     challenge: [u8; 32],
 }
 
 impl Keyring {
-    pub(crate) const fn new(
+    pub(crate) fn new(
         local: Arc<NodeIdentity>,
         keys: Sharings,
         shares: BTreeMap<[u8; 32], Arc<ActiveShare>>,
@@ -55,7 +60,8 @@ impl Keyring {
         lost: BTreeSet<NodeId>,
         challenge: [u8; 32],
     ) -> Self {
-        Self { local, keys, shares, origin, lost, challenge }
+        let (discounted, attestations) = (BTreeSet::new(), Vec::new());
+        Self { local, keys, shares, origin, lost, discounted, attestations, challenge }
     }
 
     pub(crate) fn get(&self, key: &[u8; 32]) -> Option<&KnownKey> {
@@ -95,8 +101,9 @@ impl Keyring {
         self.origin
     }
 
-    pub(crate) const fn lost_nodes(&self) -> &BTreeSet<NodeId> {
-        &self.lost
+    /// The nodes that the operator has declared lost, at the restore or since.
+    pub(crate) fn lost_nodes(&self) -> BTreeSet<NodeId> {
+        &self.lost | &self.discounted
     }
 
     /// Adds a newly generated key, once it is durable.

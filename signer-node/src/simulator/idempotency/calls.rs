@@ -68,5 +68,5 @@ pub(crate) fn receive_key_page(node: &mut StateNode, from: u16, message: &[u8], 
         node.state.requests.note_page(from, &page);
     }
     let state = &node.state;
-    node.commit(state.requests.finish_sync(&state.limits, state.keyring.lost_nodes(), now));
+    node.commit(state.requests.finish_sync(&state.limits, &state.keyring.lost_nodes(), now));
 }

@@ -98,12 +98,10 @@ async fn keys_of_a_batch_have_the_same_signatures_and_come_back_from_backups_old
     let status = cluster.catch_up(0, &said).await.unwrap();
     assert!(status.catching_up.is_empty());
     assert!(status.keys.iter().all(|key| key.state == "active"));
-    cluster.install(&policy, &["erin", "frank"]).await;
 
     // The old backup catches up with each key separately. Its shares are obsolete, and the restored
     // nodes deal it new ones.
     cluster.rebuild(1, &old).await;
-    cluster.install(&policy, &["erin", "frank"]).await;
     for (name, certificate) in KEYS.iter().zip(&certificates) {
         let taken = cluster.activate(1, name, certificate).await.unwrap();
         assert_eq!((taken.epoch, taken.holds), (1, false));

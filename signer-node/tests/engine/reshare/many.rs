@@ -59,10 +59,9 @@ async fn a_key_that_one_node_never_begins_keeps_no_other_from_its_new_shares() {
 
 #[tokio::test]
 async fn a_restored_node_takes_new_shares_of_many_keys_at_once() {
-    let (mut cluster, policy) = with_keys(3).await;
+    let (mut cluster, _) = with_keys(3).await;
     let secrets = cluster.secrets(0);
     cluster.rebuild(0, &secrets).await;
-    cluster.install(&policy, &["erin", "frank"]).await;
     let calls = cluster.draft_many(&Wish::refresh(&NODES));
     cluster.begin_many(&NODES, &calls).await;
     cluster.all_reached(&NODES, &KEYS, (1, 1)).await;

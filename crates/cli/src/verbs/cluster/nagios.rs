@@ -52,7 +52,8 @@ struct Findings {
 /// Checks the cluster. Errors become findings, because a monitoring system reads only standard
 /// output.
 pub(crate) async fn check(context: &Context) -> Reply {
-    let findings = match readiness::fetch(context).await {
+    let fetched = async { readiness::fetch(&context.connect("client").await?).await };
+    let findings = match fetched.await {
         Ok((info, readiness, waiting)) => {
             Findings { waiting: Some(waiting), ..evaluate(&info, &readiness) }
         }

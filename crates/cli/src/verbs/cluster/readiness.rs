@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use quorate_client::Client;
 use quorate_proto::v1;
 use serde_json::{Value, json};
 
-use crate::{context::Context, fail::Fail, output::printable, verbs::waiting::Waiting};
+use crate::{fail::Fail, output::printable, verbs::waiting::Waiting};
 
 /// The coordinator's readiness report, or an estimate for a coordinator of an older build.
 pub(super) struct Readiness {
@@ -15,16 +16,13 @@ pub(super) struct Readiness {
 }
 
 /// Asks the coordinator for the state of the cluster, its readiness and the waiting changes.
-pub(super) async fn fetch(
-    context: &Context,
-) -> Result<(v1::ClusterInfo, Readiness, Waiting), Fail> {
-    let client = context.connect("client").await?;
+pub(super) async fn fetch(client: &Client) -> Result<(v1::ClusterInfo, Readiness, Waiting), Fail> {
     let info = client.cluster_info().await?;
     let readiness = match client.readiness().await? {
         Some(report) => Readiness { report, is_estimate: false },
         None => Readiness::estimate(&info),
     };
-    Ok((info, readiness, Waiting::fetch(&client).await?))
+    Ok((info, readiness, Waiting::fetch(client).await?))
 }
 
 impl Readiness {

@@ -7,10 +7,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use quorate_node_cli::commands::init::make_store;
+use quorate_node_cli::commands::init::{StoreKind, make_store};
 use quorate_policy::credential::CredentialKey;
 use quorate_proto::channel::pki::Validity;
-use quorate_signer_node::init::{create_late_store, create_store};
 use serde_json::json;
 
 use crate::{
@@ -45,14 +44,18 @@ pub(super) fn authority(args: &SetupCaArgs) -> Result<Reply, Fail> {
     ))
 }
 
-pub(super) fn node(args: &PartyArgs, joins: bool) -> Result<Reply, Fail> {
+pub(super) fn node(args: &PartyArgs, kind: StoreKind) -> Result<Reply, Fail> {
     // Neither kind of store is dated here. A node dates its store at its first start, so a copy of
     // this directory that is started later is treated as new and cannot reset a spending limit.
-    let create = if joins { create_late_store } else { create_store };
-    create_party(args, || {
-        let keys = make_store(&args.dir, &args.cluster_id, create).map_err(Fail::from_shared)?;
+    let joins = matches!(kind, StoreKind::Joining(_));
+    let mut reply = create_party(args, || {
+        let keys = make_store(&args.dir, &args.cluster_id, kind).map_err(Fail::from_shared)?;
         Ok(Party::Node { identity: keys.identity, exchange: keys.exchange, joins })
-    })
+    })?;
+    if let Some(advice) = kind.advice().strip_prefix('\n') {
+        reply = reply.line(advice);
+    }
+    Ok(reply)
 }
 
 pub(super) fn coordinator(args: &SetupCoordinatorArgs) -> Result<Reply, Fail> {

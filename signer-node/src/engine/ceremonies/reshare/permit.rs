@@ -38,8 +38,7 @@ impl Resharer {
     ) -> Result<Request, Refusal> {
         let local = &self.local;
         let active = held.lineage.active();
-        let document = state.governance.active(&now).ok();
-        let document = document.map(governance::Installed::document);
+        let document = state.governance.authority(&now)?;
         let refuse = |message: String| {
             let hint = "have exactly this reshare ordered by the approvers that the policy names";
             Refusal::new(FailureCode::NotAuthorised, message, hint)
@@ -124,8 +123,7 @@ impl Resharer {
     pub(super) fn check_order(&self, statements: &[SignedStatement]) -> Result<(), Refusal> {
         let mut state = self.state.lock();
         let now = state.now()?;
-        let document = state.governance.active(&now).ok();
-        let document = document.map(governance::Installed::document);
+        let document = state.governance.authority(&now)?;
         let cluster = &self.local.cluster;
         let ordered = governance::authorise(document, cluster, statements, now.wall_ms);
         ordered.map(|_| ()).map_err(|error| {

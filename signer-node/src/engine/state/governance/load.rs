@@ -5,6 +5,7 @@ use quorate_policy::governance::GovernanceError;
 use quorate_policy::records as decided;
 use quorate_policy::records::{Acceptance, Book, Moment, RecordError};
 
+use super::catch_up::is_provisional;
 use super::freezes::decode_action_row;
 use super::policies::decode_policy_row;
 use crate::codec::Malformed;
@@ -17,17 +18,20 @@ use crate::store::{Contents, StoreError, Table};
 pub(crate) fn load_book(
     contents: &Contents,
     cluster: &ClusterFile,
+    with_provisional: bool,
     retirements: Vec<(decided::Record, Moment)>,
 ) -> Result<Book, StoreError> {
     let acceptance = |bytes| Acceptance::decode(bytes).map_err(|_| Malformed("acceptance"));
     let mut records = Vec::new();
-    for row in contents.rows(Table::Policies) {
+    let rows =
+        |table| contents.rows(table).iter().filter(|row| with_provisional || !is_provisional(row));
+    for row in rows(Table::Policies) {
         let damaged = damaged_row(Table::Policies, row);
         let (signed, at, decision) = decode_policy_row(&row.body).map_err(&damaged)?;
         let decision = acceptance(decision).map_err(damaged)?;
         records.push((decided::Record::Policy(signed), at, decision));
     }
-    for row in contents.rows(Table::Freezes) {
+    for row in rows(Table::Freezes) {
         let damaged = damaged_row(Table::Freezes, row);
         let (statements, at, decision) = decode_action_row(&row.body).map_err(&damaged)?;
         let decision = acceptance(decision).map_err(&damaged)?;

@@ -98,6 +98,14 @@ pub(crate) enum SharingRecord {
     Late { before_ms: u64 },
     /// The operator who restored the store declared the nodes with these numbers permanently lost.
     Lost { nodes: Vec<u16> },
+    /// Nobody has vouched for this node's governance. Its history must contain the policy version
+    /// `anchor`, unless that is all zeros.
+    CatchingUp { anchor: [u8; 32] },
+    /// The governance stage ended at `at_ms` (Unix milliseconds), or the store never needed it.
+    CaughtUp { at_ms: u64 },
+    /// From `at_ms` (witnessed time) on, the operator discounts these nodes as well as the lost
+    /// ones.
+    Discounted { at_ms: u64, nodes: Vec<u16> },
 }
 
 impl SharingRecord {
@@ -113,6 +121,9 @@ impl SharingRecord {
             Self::Nodes { from_ms, .. } => Writer::new().u8(13).u64(*from_ms).finish(),
             Self::Late { .. } => Writer::new().u8(14).finish(),
             Self::Lost { .. } => Writer::new().u8(15).finish(),
+            Self::CatchingUp { .. } => Writer::new().u8(17).finish(),
+            Self::CaughtUp { .. } => Writer::new().u8(18).finish(),
+            Self::Discounted { .. } => self.encode(),
             Self::Joined { key, place, .. } => at(11, key, *place).finish(),
             Self::Inherited { key, place, .. } => at(12, key, *place).finish(),
             Self::Retired { key, .. } => Writer::new().u8(4).fixed(key).finish(),
@@ -175,6 +186,11 @@ impl SharingRecord {
                 Writer::new().u8(13).fixed(&[0; 32]).u64(*from_ms).list(&numbers(nodes))
             }
             Self::Lost { nodes } => Writer::new().u8(15).fixed(&[0; 32]).list(&numbers(nodes)),
+            Self::CatchingUp { anchor } => Writer::new().u8(17).fixed(anchor),
+            Self::CaughtUp { at_ms } => Writer::new().u8(18).fixed(&[0; 32]).u64(*at_ms),
+            Self::Discounted { at_ms, nodes } => {
+                Writer::new().u8(19).fixed(&[0; 32]).u64(*at_ms).list(&numbers(nodes))
+            }
         }
         .finish()
     }
@@ -249,6 +265,11 @@ impl SharingRecord {
                 sealed: reader.array()?,
                 lineage: reader.array()?,
             },
+            17 => Self::CatchingUp { anchor: key },
+            18 if key == [0; 32] => Self::CaughtUp { at_ms: reader.u64()? },
+            19 if key == [0; 32] => {
+                Self::Discounted { at_ms: reader.u64()?, nodes: read_numbers(&mut reader)? }
+            }
             _ => return Err(BAD),
         };
         reader.finish()?;
@@ -320,6 +341,9 @@ mod tests {
             SharingRecord::Late { before_ms: 8 },
             SharingRecord::Nodes { from_ms: 8, nodes: vec![1, 2] },
             SharingRecord::Lost { nodes: vec![3] },
+            SharingRecord::CatchingUp { anchor: [4; 32] },
+            SharingRecord::CaughtUp { at_ms: 9 },
+            SharingRecord::Discounted { at_ms: 9, nodes: vec![3] },
             SharingRecord::Exported { key, request: [3; 32], at_ms: 9, statements: vec![vec![4]] },
             SharingRecord::Joined { key, place, before_ms: 8 },
             SharingRecord::Inherited { key, place, totals: vec![1] },

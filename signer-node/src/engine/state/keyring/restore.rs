@@ -3,15 +3,15 @@
 //!
 //! The coordinator only relays the peers' signed attestations. A threshold of other members must
 //! confirm, so at least one of them is honest and this node is no worse than a member that is
-//! merely behind. Restored peers do not count unless all other members that are not permanently
-//! lost agree; this lets a cluster recover from backups alone.
+//! merely behind. Restored peers do not count unless all other members that are neither
+//! lost nor retired agree; this lets a cluster recover from backups alone.
 //!
 //! Backups do not contain spending. Once the node may sign again, limit windows that reach back
 //! before that moment count as exhausted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_core::id::NodeId;
+use quorate_core::id::{NodeId, PartyIndex};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_proto::v1::FailureCode;
 use sha2::{Digest as _, Sha256};
@@ -185,13 +185,59 @@ impl Keyring {
         self.challenge
     }
 
-    /// The challenge for peers while a restored share is unconfirmed; otherwise empty.
-    pub(crate) fn open_challenge(&self) -> Vec<u8> {
-        if self.values().any(|held| held.unconfirmed) {
-            self.challenge.to_vec()
-        } else {
-            Vec::new()
-        }
+    fn numbers(&self, nodes: impl Iterator<Item = NodeId>) -> BTreeSet<u16> {
+        nodes.filter_map(|node| self.local.roster.index(&node)).map(PartyIndex::get).collect()
+    }
+
+    /// The nodes that the operator declared lost when restoring this store.
+    pub(crate) fn lost_at_restore(&self) -> BTreeSet<u16> {
+        self.numbers(self.lost.iter().copied())
+    }
+
+    /// Sets the nodes that count as lost beside those.
+    pub(crate) fn discount(&mut self, nodes: BTreeSet<u16>) {
+        let indexes = nodes.into_iter().filter_map(|node| PartyIndex::new(node).ok());
+        self.discounted = indexes.filter_map(|index| self.local.roster.node_id(index)).collect();
+    }
+
+    /// The members of each key in use; `None` unless the store was restored.
+    pub(crate) fn committees(&self) -> Option<Vec<BTreeSet<u16>>> {
+        let members =
+            |held: &KnownKey| self.numbers(held.lineage.active().nodes().values().copied());
+        self.origin.map(|_| self.values().filter(|it| it.stopped.is_none()).map(members).collect())
+    }
+
+    /// Keeps the peers' latest attestations for [`Self::unconfirmed_key`].
+    pub(crate) fn note_attestations(&mut self, attestations: Vec<RestoreAttestation>) {
+        self.attestations = attestations;
+    }
+
+    /// Returns the name of a restored key that may not sign yet, the members that have not
+    /// confirmed it, and the reason.
+    pub(crate) fn unconfirmed_key(
+        &self,
+        retired: &[NodeId],
+    ) -> Option<(&str, BTreeSet<u16>, Refusal)> {
+        let gone = self.gone_nodes(retired);
+        self.iter().filter(|(_, held)| held.unconfirmed).find_map(|(key, held)| {
+            let refusal = check_confirmed(held, key, &self.attestations, &gone).err()?;
+            let public = held.lineage.active();
+            let agrees = |node: &NodeId| {
+                let said = self.attestations.iter().filter(|it| it.signer() == *node);
+                said.filter_map(|it| it.keys.get(key)).any(|it| it.record == hash_of(public))
+            };
+            let members = public.nodes().values().copied();
+            let awaited =
+                members.filter(|it| *it != self.local.node && !gone.contains(it) && !agrees(it));
+            Some((held.name.as_str(), self.numbers(awaited), refusal))
+        })
+    }
+
+    /// The nodes that will never attest.
+    fn gone_nodes(&self, retired: &[NodeId]) -> BTreeSet<NodeId> {
+        let mut gone = self.lost_nodes();
+        gone.extend(retired.iter().filter(|node| **node != self.local.node));
+        gone
     }
 
     /// Describes this node's active sharings to a restored node.
@@ -214,13 +260,14 @@ impl Keyring {
     pub(crate) fn evaluate_attestations(
         &self,
         attestations: &[RestoreAttestation],
+        retired: &[NodeId],
         now: Now,
     ) -> (RestoreOutcome, Effects) {
-        let challenge = self.challenge;
+        let (challenge, gone) = (self.challenge, self.gone_nodes(retired));
         let mut confirmed = Vec::new();
         let mut refused = None;
         for (key, held) in self.iter().filter(|(_, held)| held.unconfirmed) {
-            match check_confirmed(held, key, attestations, &self.lost) {
+            match check_confirmed(held, key, attestations, &gone) {
                 Ok(()) => confirmed.push(*key),
                 Err(refusal) => refused = Some(refusal),
             }

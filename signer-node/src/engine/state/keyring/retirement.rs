@@ -97,8 +97,7 @@ impl Keyring {
         if held.stopped.is_some() {
             return Ok(Effects::default());
         }
-        let document = governance.active(&now).ok();
-        let document = document.map(governance::Installed::document);
+        let document = governance.authority(&now)?;
         let cluster = &self.local.cluster;
         governance::authorise(document, cluster, statements, now.wall_ms).map_err(|error| {
             let hint = "have the order signed by the approvers that the policy names";

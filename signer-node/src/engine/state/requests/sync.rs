@@ -140,6 +140,12 @@ impl Requests {
         Some(asked.collect())
     }
 
+    /// Returns the nodes that have not sent all their keys.
+    pub(crate) fn awaited_sources(&self) -> BTreeSet<u16> {
+        let awaited = self.sync.sources.iter().filter(|(_, source)| !source.is_complete);
+        awaited.map(|(node, _)| *node).collect()
+    }
+
     /// Returns the next query for a node, unless it is no source or has sent all its keys.
     pub(crate) fn next_query(&self, node: u16) -> Option<KeyQuery> {
         self.sync.sources.get(&node)?.next_query(self.sync.before_ms)

@@ -1,0 +1,118 @@
+//! The records file beside a node's backups: its applied governance records and its own
+//! attestation of them, in the format of a policy export.
+//!
+//! Waiting records are left out. Otherwise every restored node would apply a loosening that was
+//! vetoed after the backup.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_policy::cluster::ClusterFile;
+use quorate_policy::internal::catch_up::CatchUp;
+use quorate_policy::records::{Book, Moment, Testimony};
+use quorate_proto::v1;
+
+use super::{RestoreError, Secrets, create_store, read_secrets};
+use crate::clock::{Clock, Reading};
+use crate::config::Config;
+use crate::engine::recovery::request::SuppliedRecords;
+use crate::engine::startup::{CatchUpRows, OpenError};
+use crate::engine::state::governance::decision::Decision;
+use crate::engine::state::governance::load::load_book;
+use crate::engine::state::keyring::retirement::load_retirements;
+use crate::failure::Refusal;
+use crate::store::Change;
+
+/// Like [`export`](super::export), with the contents of the records file as of `reading`. There are
+/// none while the node has no policy, or one for which nobody has vouched.
+///
+/// # Errors
+/// As [`export`](super::export).
+pub fn export_with_records(
+    config: &Config,
+    reading: Reading,
+) -> Result<(Secrets, Option<v1::Records>), OpenError> {
+    let (secrets, cluster, contents) = read_secrets(config)?;
+    let book = load_book(&contents, &cluster, false, load_retirements(&contents)?)?;
+    if book.newest().is_none() || CatchUpRows::read(&contents)?.is_catching_up(&contents, &book) {
+        return Ok((secrets, None));
+    }
+    // A clock that the node does not trust ends no wait.
+    let mut clock = Clock::resume(config.clock, contents.mark, reading);
+    let now = clock.now(reading).map(Moment::from).unwrap_or_else(|_| {
+        let mark = clock.mark();
+        Moment { wall_ms: mark.certain_ms, witnessed_ms: mark.witnessed_ms }
+    });
+    let attest = |entries| {
+        let (node, said_ms) = (config.index, now.wall_ms);
+        let mut attestation = Testimony { node, said_ms, entries, signature: [0; 64] };
+        attestation.signature =
+            secrets.identity.sign(&attestation.digest(cluster.cluster_id.as_str()));
+        attestation.encode().into()
+    };
+    let testimonies = book.attestations(&now).into_iter().map(attest).collect();
+    let omitted = &book.waiting(&now) | &book.vetoed();
+    let applied = book.replication_order().into_iter().filter(|id| !omitted.contains(id));
+    let records = applied.filter_map(|id| Some(book.accepted(&id)?.0.into())).collect();
+    Ok((secrets, Some(v1::Records { records, testimonies })))
+}
+
+/// The history with which a restored node starts.
+#[derive(Debug, Default)]
+pub struct BackupRecords {
+    rows: Vec<Change>,
+    version: Option<u64>,
+}
+
+impl BackupRecords {
+    /// Evaluates what node `node` has attested in a records file or policy export. `now_ms` is in
+    /// Unix milliseconds.
+    ///
+    /// # Errors
+    /// The file is damaged, or its policies are not this cluster's.
+    pub fn of(
+        file: &v1::Records,
+        (cluster, node): (&ClusterFile, u16),
+        now_ms: u64,
+    ) -> Result<Self, Refusal> {
+        let mut supplied = SuppliedRecords::default();
+        supplied.extend(file, cluster)?;
+        supplied.attestations.retain(|it| it.node == node);
+        let (empty, now) = (Book::new(cluster.clone()), Moment::of_wall(now_ms));
+        let known = CatchUp {
+            node,
+            base: &empty,
+            provisional: &empty,
+            reports: &BTreeMap::new(),
+            attestations: &[],
+            files: &supplied.attestations,
+            records: &supplied.records,
+            lost: &BTreeSet::new(),
+            now,
+        };
+        let history = known.from_backup().map_err(|it| Refusal::denied(it.to_string()))?;
+        Ok(history.map_or_else(Self::default, |history| {
+            let version = history.book.in_force(&now).map(|it| it.document().version());
+            let rows = Decision { book: history.book, accepted: history.accepted }.rows(&empty);
+            Self { rows, version }
+        }))
+    }
+
+    /// The number of the policy version; `None` if the node has attested none in the file.
+    #[must_use]
+    pub const fn version(&self) -> Option<u64> {
+        self.version
+    }
+}
+
+/// Like [`restore_without`](super::restore_without), with the node's governance records.
+///
+/// # Errors
+/// [`RestoreError`].
+pub fn restore_with_records(
+    config: &Config,
+    (secrets, records): (&Secrets, BackupRecords),
+    lost: &BTreeSet<u16>,
+    now_ms: u64,
+) -> Result<(), RestoreError> {
+    create_store(config, secrets, lost, records.rows, now_ms)
+}

@@ -1,0 +1,86 @@
+//! Stores the history with which a restored or joining node stops catching up.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use quorate_policy::internal::catch_up::{CaughtUp, Obstacle};
+use quorate_policy::records::{Book, Moment};
+
+use super::{GovernanceService, stopping};
+use crate::engine::state::governance::decision::{Decision, RecordSource};
+use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
+use crate::failure::Refusal;
+use crate::store::{Change, Table};
+
+/// The outcome of evaluating what a node knows.
+type Outcome = Result<CaughtUp, Vec<Obstacle>>;
+
+fn discount_row(at_ms: u64, nodes: &BTreeSet<u16>) -> Change {
+    append_sharing_record(&SharingRecord::Discounted {
+        at_ms,
+        nodes: nodes.iter().copied().collect(),
+    })
+}
+
+impl GovernanceService {
+    /// Evaluates the base and the provisional book, and ends the governance stage if that succeeds.
+    /// `without` is set if the operator vouches, with the nodes that it discounts.
+    pub(crate) async fn end_catch_up(
+        &self,
+        without: Option<BTreeSet<u16>>,
+        evaluate: impl FnOnce(&Book, &Book, Moment) -> Outcome + Send + 'static,
+    ) -> Result<Outcome, Refusal> {
+        let _turn = self.deciding.lock().await;
+        let (base, provisional, now) = {
+            let mut state = self.state.lock();
+            let now = Moment::from(state.now()?);
+            let base = state.governance.base().map(Arc::clone);
+            let base = base.ok_or_else(|| Refusal::stale("this node has caught up meanwhile"))?;
+            (base, state.governance.shared(), now)
+        };
+        let (own, seen) = (Arc::clone(&base), Arc::clone(&provisional));
+        let outcome = tokio::task::spawn_blocking(move || evaluate(&own, &seen, now)).await;
+        let caught_up = match outcome.map_err(|_| stopping())? {
+            Ok(caught_up) => caught_up,
+            obstacles => return Ok(obstacles),
+        };
+        let decision =
+            Decision { book: caught_up.book.clone(), accepted: caught_up.accepted.clone() };
+        let mut rows = Vec::new();
+        if caught_up.replaces_base {
+            let tables = [Table::Policies, Table::Freezes];
+            rows.extend(tables.map(|table| Change::Prune { table, through: u64::MAX }));
+            rows.extend(decision.rows(&Book::new(self.local.cluster.clone())));
+        } else {
+            rows.extend(decision.rows(&base));
+        }
+        rows.push(append_sharing_record(&SharingRecord::CaughtUp { at_ms: now.wall_ms }));
+        rows.extend(without.iter().map(|nodes| discount_row(now.witnessed_ms, nodes)));
+        self.state.commit_now(rows).await?;
+        for record in decision.records().filter(|it| !provisional.follows(&it.id())) {
+            self.audit.note_decision(record, RecordSource::Replicated);
+        }
+        self.audit.note_caught_up(&caught_up, without.as_ref(), &now);
+        self.state.lock().apply_decision(&decision);
+        // Before the stage ends, so that a retired key never signs. A failure is retried each tick.
+        let retired = self.disable_retired_keys().await;
+        {
+            let mut state = self.state.lock();
+            state.keyring.discount(without.unwrap_or_default());
+            state.governance.end_catch_up();
+        }
+        tracing::warn!(peers = ?caught_up.peers, "this node has caught up with the cluster's governance");
+        self.announce_change();
+        retired.map(|()| Ok(caught_up))
+    }
+
+    /// Replaces the nodes that the operator has discounted since the restore.
+    pub(crate) async fn discount(&self, nodes: BTreeSet<u16>) -> Result<(), Refusal> {
+        let _turn = self.deciding.lock().await;
+        let now = self.state.lock().now()?;
+        self.state.commit_now(vec![discount_row(now.witnessed_ms, &nodes)]).await?;
+        self.audit.note_discounted(&nodes);
+        self.state.lock().keyring.discount(nodes);
+        Ok(())
+    }
+}

@@ -1,0 +1,69 @@
+//! Describes what and whom a restored or joining node waits for, in each of its three stages.
+
+use std::collections::BTreeSet;
+
+use quorate_policy::internal::catch_up::Obstacle;
+use quorate_proto::v1::{FailureCode, RecoveryWait};
+
+use super::Recovery;
+
+const RECOVER: &str = "quorate node recover --config FILE --policy HASH";
+
+fn flags(nodes: &BTreeSet<u16>) -> String {
+    nodes.iter().map(|node| format!(" --without {node}")).collect()
+}
+
+impl Recovery {
+    /// Returns the reasons for the stage that this node is in; none once it has caught up.
+    pub(crate) fn waits(&self) -> Vec<RecoveryWait> {
+        let wait =
+            |stage: &str, peers: &BTreeSet<u16>, cause: String, remedy: String| RecoveryWait {
+                node: self.local.index.get().into(),
+                stage: stage.to_owned(),
+                peers: peers.iter().map(|node| (*node).into()).collect(),
+                cause,
+                remedy,
+            };
+        if self.awaits_governance() {
+            let obstacles = self.progress().obstacles.clone();
+            let causes: Vec<String> = obstacles.iter().map(ToString::to_string).collect();
+            let cause = format!("nobody has vouched for its policy: {}", causes.join("; "));
+            let remedy = format!(
+                "start the other nodes; if too few of them have kept their stores, run on its host, with the hash of the policy in force from the governors' own records: {RECOVER}"
+            );
+            let peers = obstacles.iter().filter_map(Obstacle::node).collect();
+            return vec![wait("governance", &peers, cause, remedy)];
+        }
+        let mut state = self.state.lock();
+        let Ok(now) = state.now() else { return Vec::new() };
+        if let Some((name, peers, refusal)) =
+            state.keyring.unconfirmed_key(&state.retired_nodes(now))
+        {
+            let remedy = if refusal.code() == FailureCode::NeedCertificate {
+                format!("keep the other members connected, then run `quorate key refresh {name}`")
+            } else if peers.is_empty() {
+                format!(
+                    "restore more members; to count a node again that --without has named, run without that flag: {RECOVER}"
+                )
+            } else {
+                format!(
+                    "start or restore them; if they are lost, run on its host: {RECOVER}{}",
+                    flags(&peers)
+                )
+            };
+            let cause = format!("its share of key {name} is not confirmed: {refusal}");
+            return vec![wait("sharing", &peers, cause, remedy)];
+        }
+        let peers = state.requests.awaited_sources();
+        if peers.is_empty() || state.knows_all_keys(now) {
+            return Vec::new();
+        }
+        let cause =
+            "it has not copied the earlier idempotency keys, so its acknowledgements do not count";
+        let remedy = format!(
+            "start or restore them; if they are lost, retire them with `quorate node retire`, and run on its host: {RECOVER}{}",
+            flags(&peers)
+        );
+        vec![wait("idempotency_keys", &peers, cause.to_owned(), remedy)]
+    }
+}
