@@ -4,6 +4,8 @@
 #   .ci/skips.sh report STEP PREREQUISITE REMEDY   reports that a script skips a step; fails if QUORATE_REQUIRE_ALL=1
 #   .ci/skips.sh summary TEST_OUTPUT               lists the skips in $QUORATE_SKIP_LOG and prints the totals as the last line;
 #                                                  fails on a failed test or a skip that allowed-skips.txt does not list
+#
+# TEST_OUTPUT has the output of `cargo test`, and lines of the form `N passed, N failed`.
 set -euo pipefail
 
 report() {
@@ -31,9 +33,9 @@ summary() {
     }
     END {
       while ((getline line < output) > 0) {
-        if (line !~ /^test result:/) continue
         split(line, word, " ")
-        passed += word[4]; failed += word[6]; ignored += word[8]
+        if (line ~ /^test result:/) { passed += word[4]; failed += word[6]; ignored += word[8] }
+        if (line ~ /^[0-9]+ passed, [0-9]+ failed$/) { passed += word[1]; failed += word[3] }
       }
       if (unexpected) print "install what is missing, or list it with a reason in .ci/allowed-skips.txt"
       if (ignored) print "UNEXPECTED SKIP: tests marked #[ignore]; report a skip with .ci/skip.rs instead"
