@@ -9,13 +9,15 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export LC_ALL=C CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
-api=$PWD/.ci/api tools=$CARGO_TARGET_DIR/tools
+api=$PWD/.ci/api tools=$CARGO_TARGET_DIR/tools semver_version=0.51.0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# Unoptimised: optimising it takes far longer than running it.
-tool() {
-  cargo install --quiet --locked cargo-semver-checks@0.51.0 --root "$tools" --target-dir "$work/tool" \
+# Puts cargo-semver-checks on the PATH, unless the right version is there. Unoptimised: optimising it takes far longer than running it.
+install_semver_checks() {
+  if [ "$(cargo-semver-checks semver-checks --version 2>/dev/null)" = "cargo-semver-checks $semver_version" ]; then return; fi
+  PATH=$tools/bin:$PATH
+  cargo install --quiet --locked "cargo-semver-checks@$semver_version" --root "$tools" --target-dir "$work/tool" \
     --config profile.release.opt-level=0 --config 'profile.release.lto="off"' --config profile.release.codegen-units=16
 }
 
@@ -53,7 +55,7 @@ breaks() {
   for crate in "$1"/*.json.gz; do
     name=$(basename "$crate" .json.gz) status=0
     gzip -dc "$crate" >"$work/then.json"
-    "$tools/bin/cargo-semver-checks" semver-checks --color never --release-type minor \
+    cargo-semver-checks semver-checks --color never --release-type minor \
       --baseline-rustdoc "$work/then.json" --current-rustdoc "$work/private/$name.json" >"$work/said" 2>&1 || status=$?
     awk -v name="$name" '/^--- / { check = $2 == "failure" ? $3 : "" } check && sub(/^  /, "") && /^[^ ]/ { print name, check, $0 }' "$work/said" |
       sed -E 's/,? (previously )?in (file )?[^ ]+:[0-9]+$//' >"$work/found"
@@ -87,7 +89,7 @@ against_releases_if_changed() {
   if [ "$(fingerprint)" = "$(cat "$api/passed.sha256")" ]; then
     echo "the API is unchanged since it passed cargo-semver-checks"
   else
-    tool
+    install_semver_checks
     describe_private
     against_releases
   fi
@@ -107,9 +109,9 @@ additions() {
 
 # Only the core, the client and the wire types may grow.
 refuse_growth() {
-  local release=$api/releases/69b2c29
+  local release=$api/releases/a45eb382
   additions "$release" >"$work/added"
-  if ! diff -U0 "$release/added.txt" "$work/added"; then
+  if ! diff -N -U0 "$release/added.txt" "$work/added"; then
     echo "the public API of this crate is frozen: make the + items private, or export them from its hidden module \`internal\`" >&2
     exit 1
   fi
@@ -134,10 +136,15 @@ case ${1:-check} in
     fingerprint >"$api/passed.sha256"
     ;;
   release)
-    mkdir "$work/tree"
-    git archive "${2:?name a commit}" | tar -xm -C "$work/tree"
-    # In a shared target folder cargo would take that tree's crates for today's.
-    (cd "$work/tree" && CARGO_TARGET_DIR=$CARGO_TARGET_DIR/released describe_private)
+    if git diff --quiet "${2:?name a commit}" -- '*.rs' '*.toml' Cargo.lock; then
+      # The sources are those of the release, so what the lints have compiled is reused.
+      describe_private
+    else
+      mkdir "$work/tree"
+      git archive "$2" | tar -xm -C "$work/tree"
+      # In a shared target folder cargo would take that tree's crates for today's.
+      (cd "$work/tree" && CARGO_TARGET_DIR=$CARGO_TARGET_DIR/released describe_private)
+    fi
     gzip -9n "$work"/private/*
     mkdir -p "$api/releases/$2"
     cp "$work"/private/* "$api/releases/$2/"
