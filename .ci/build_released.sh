@@ -5,7 +5,7 @@
 #
 # Takes minutes; honours CARGO_HOME and CARGO_TARGET_DIR.
 set -euo pipefail
-released=69b2c29
+released=a45eb382
 mkdir -p "${1:?name a folder for the program}"
 folder=$(realpath "$1")
 cd "$(dirname "$0")/.."

@@ -6,6 +6,8 @@
 #
 # Four payers submit continuously: each binary with a Solana and an Ethereum wallet. A request that does not reach the coordinator
 # or takes too long is resent, as a backend would. At the end, each idempotency key has one released transaction, and nothing has failed.
+#
+# The old build also records an address book and two ended freezes. Every upgrade must leave them and the policy as they were.
 set -euo pipefail
 old=$(realpath "${1:?name the old program}")
 new=$(realpath "${2:?name the new program}")
@@ -113,10 +115,33 @@ upgrade() {
     node-*) patiently 120 signs "${1#node-}" "upgraded-$1" ;;
     *) for node in 1 2 3; do patiently 120 signs $node "upgraded-$1"; done ;;
   esac
+  patiently 60 has_same_decisions
   say "$1 runs the new build, $(wc -l <paid) payments so far"
 }
 
 quietly() { "$@" >/dev/null 2>&1; }
+
+# Runs a command of the old build with a person's key: as PERSON ARGUMENT…
+as() { "$old" "${@:2}" --person "$1" --credential key --signing-key "custody/people/$1.key" >>people.log 2>&1; }
+
+# Prints the policy, the address book, the number of governance records and each node's state. Always the old CLI, for one format.
+decisions() {
+  "$old" policy show 2>/dev/null
+  "$old" address list --state all --json
+  rm -f exported
+  "$old" policy export --out exported --json | grep -o '"records":[0-9]*'
+  "$old" node status --json | grep -oE '"(catching_up|frozen|policy_version)":[a-z0-9]*'
+}
+
+has_same_decisions() { decisions | diff decided - >decisions.diff; }
+
+# Submits one payment and prints the exit code: try_payment ADDRESS LAMPORTS
+try_payment() {
+  local code=0
+  "$new" request submit --wallet sol --idempotency-key "probe-$2" --initiator backend --initiator-key custody/client/initiator.key \
+    --to "$1" --lamports "$2" --blockhash LbUiWL3xVV8hTFYBVdbTNrpDo41NKS6o3LHHuDzjfcY --wait 60 >"probe-$2.log" 2>&1 || code=$?
+  echo "$code"
+}
 
 mkdir asked
 touch paid lost
@@ -150,12 +175,40 @@ match = { wallet = "$1", kind = ["transfer"], to = "allowlist", initiator = ["ba
 limits = [{ scope = "wallet", window = "24h", asset = "native", max = "1000000000000000000" }]
 END
 }
-wallet sol solana:localnet H5hM4fqRjygvCYXnp6dgFLgZ6o4uJ8Q9z7dAsTfapHmF >>custody/policy.toml
-wallet eth ethereum:31337 0xEeeeeEeeeEeEeeEeEeEeeEEEeeeeEeeeeeeeEEeE >>custody/policy.toml
+cat >>custody/policy.toml <<END
+$(wallet sol solana:localnet H5hM4fqRjygvCYXnp6dgFLgZ6o4uJ8Q9z7dAsTfapHmF)
+$(wallet eth ethereum:31337 0xEeeeeEeeeEeEeeEeEeEeeEEEeeeeEeeeeeeeEEeE)
+
+[[address_list]]
+id = "exchanges"
+chains = ["solana:localnet"]
+assets = ["native"]
+add = { group = "treasury", min = 2 }
+delay = "0s"
+
+[[rule]]
+id = "to-exchanges"
+effect = "allow"
+match = { wallet = "sol", kind = ["transfer"], to = { list = "exchanges" }, initiator = ["backend"] }
+END
+sed -i '/^unfreeze = /s/delay = "[^"]*"/delay = "0s"/' custody/policy.toml
 for person in alice bob; do
-  "$old" policy sign custody/policy.toml --person $person --credential key --key custody/people/$person.key --out $person.statement >/dev/null
+  "$old" policy sign custody/policy.toml --person $person --credential key --key custody/people/$person.key --out $person.statement >>people.log 2>&1
 done
 "$old" policy activate custody/policy.toml --statement alice.statement --statement bob.statement >/dev/null
+
+listed=7tj9biW3KRJ7EEWmVUGigHiouCTXhV2dzcyvwma7Cyu7 removed=Vote111111111111111111111111111111111111111
+printf 'address,label\n%s,Current\n%s,Former\n' $listed $removed >exchanges.csv
+"$old" address import exchanges.csv --list exchanges --out addition.txt --quiet >/dev/null
+for person in alice bob; do as $person policy sign addition.txt --out $person.addition; done
+"$old" address submit addition.txt --statement alice.addition --statement bob.addition >/dev/null
+as alice address remove $removed --yes
+for freeze in first second; do
+  as alice freeze --out $freeze.freeze
+  "$old" freeze --statement $freeze.freeze >/dev/null
+  for person in alice bob; do as $person unfreeze --out $person.$freeze.unfreeze; done
+  "$old" unfreeze --statement alice.$freeze.unfreeze --statement bob.$freeze.unfreeze >/dev/null
+done
 
 payer "$old" sol sol-old 1000 & payers+=($!)
 payer "$new" sol sol-new 40000 & payers+=($!)
@@ -163,6 +216,7 @@ payer "$old" eth eth-old 1000 & payers+=($!)
 payer "$new" eth eth-new 40000 & payers+=($!)
 touch begun
 for node in 1 2 3; do patiently 120 signs $node begun; done
+decisions >decided
 say "the old build signs, $(wc -l <paid) payments so far"
 for service in "${services[@]}"; do upgrade "$service"; done
 touch enough
@@ -179,3 +233,15 @@ while read -r name; do
   [ "$(transaction again)" = "$(transaction "asked/$name.json")" ] || fail "$name has two transactions"
 done <paid
 say "$(wc -l <paid) payments, each with one transaction"
+
+[ "$(try_payment $listed 1)" = 0 ] || fail "a recipient in the address book is no longer paid"
+[ "$(try_payment $removed 2)" = 4 ] || fail "a payment to a removed recipient is not denied"
+# A node that had forgotten an unfreeze would apply its freeze again.
+for node in 1 2 3; do
+  for freeze in first second; do
+    quietly "$new" node order --config custody/node-$node/node.toml --statement $freeze.freeze || true
+  done
+done
+[ "$(try_payment $listed 3)" = 0 ] || fail "an ended freeze is in force again"
+patiently 60 has_same_decisions
+say "the policy, the address book and the ended freezes are unchanged"
