@@ -1,6 +1,9 @@
 //! Backward compatibility: this build opens a cluster written by the released build, keeps its
 //! guarantees and continues to sign.
 
+#[path = "compat/archives.rs"]
+mod archives;
+
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
