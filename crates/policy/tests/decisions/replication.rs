@@ -271,3 +271,13 @@ fn rows_of_an_earlier_release_open_with_the_state_that_it_had() {
     assert_eq!(book.phase(&at(MONTH)), Phase::Running);
     assert!(!book.attestation(&at(MONTH)).contains_key(&stop.id()));
 }
+
+#[test]
+fn an_earlier_history_does_not_displace_one_that_was_started_anew() {
+    let old = accepted(&[first(), loosening()]);
+    let attestations = by_two_nodes(&old.attestation(&at(NOW + 72 * HOUR)), NOW + 72 * HOUR);
+    let text = document("# after all records were lost\n");
+    let anew = accepted(&[Record::Policy(signed_document(&text, &["erin", "frank"], MONTH))]);
+    let result = anew.replicate([first(), loosening()], &attestations, Role::Node, at(MONTH));
+    assert_eq!(result.accepted, []);
+}

@@ -12,6 +12,7 @@ pub use self::disagreement::Disagreement;
 use super::Book;
 use super::evaluate::Basis;
 use crate::document::Document;
+use crate::evaluate::MAX_SKEW_MS;
 use crate::records::acceptance::Effect;
 use crate::records::chain::id_of;
 use crate::records::{Acceptance, Moment, Record, RecordError, RecordId, Testimony};
@@ -91,7 +92,12 @@ impl Book {
         let threshold = usize::from(self.cluster.threshold);
         // Dates do not matter: whoever has a retired node's key would choose them.
         let retired = self.retired_nodes(&now);
-        let attestations = attestations.into_iter().filter(|it| !retired.contains(&it.node));
+        // Attestations never expire. Those from before the first version are of another history,
+        // which must not displace one that was started anew after all records were lost.
+        let founded_ms = self.versions().first().and_then(|it| it.signed_ms).unwrap_or_default();
+        let attestations = attestations.into_iter().filter(|it| {
+            !retired.contains(&it.node) && it.said_ms.saturating_add(MAX_SKEW_MS) >= founded_ms
+        });
         let attestations = Attestations::new(attestations, threshold, role, now);
         let mut records = self.unsettled(&now);
         let shown = shown.into_iter().map(|record| (record.id(), Arc::new(record)));
