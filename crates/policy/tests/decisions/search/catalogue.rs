@@ -83,6 +83,7 @@ impl Terms {
             &support::machine(MACHINE, "\"bots\""),
             &support::wallet().replace("100000", &self.max_fee.to_string()),
             &list.unwrap_or_default(),
+            if self.retires_nodes { "[ledger]\nnodes = [1, 2, 3]\n" } else { "" },
         ];
         document_of(self.version, parent.as_ref(), &parts)
     }

@@ -99,6 +99,9 @@ fn policy_of(book: &Book) -> Option<RecordId> {
 fn stops_of(book: &Book) -> BTreeSet<RecordId> {
     let mut stops: BTreeSet<_> = book.standing(&RESTORED).iter().map(|it| it.record).collect();
     stops.extend(book.suspended(&RESTORED).map(|it| it.record));
+    let removals =
+        book.records().filter(|(_, it, _)| it.only_stops() && it.address_kind().is_some());
+    stops.extend(removals.map(|(id, ..)| *id));
     stops.extend(book.restrictions(&RESTORED).map(|it| it.restriction.record));
     stops
 }
@@ -133,10 +136,15 @@ impl World {
         let start = empty.then(&first, founded);
         let waiting = start.then(&addition, moment(0)).then(&loosening, moment(0));
         let frozen = waiting.then(&veto, moment(0)).then(&Item::freeze(&["grace"], NOW), moment(0));
-        let last = frozen.then(&removal, moment(0)).then(&Item::restrict(&["erin"]), moment(0));
+        let last = frozen
+            .then(&removal, moment(0))
+            .then(&Item::remove(&["erin"]), moment(0))
+            .then(&Item::freeze(&["erin"], NOW), moment(0));
         let last = Snapshot(last.0, RESTORED);
 
         let (forged, late_suspension) = (Item::forged_first(), Item::suspend("erin", &["grace"]));
+        let (late_freeze, late_restriction) =
+            (Item::back_dated_freeze(&["grace"]), Item::restrict(&["grace"]));
         let false_history = Snapshot(empty.then(&forged, moment(0)).0, RESTORED);
         let unvetoed = Snapshot(waiting.0.clone(), RESTORED);
         let with_addition = Snapshot(start.then(&addition, moment(0)).0, RESTORED);
@@ -151,11 +159,23 @@ impl World {
                 attested(&start, &[HONEST, HOSTILE]),
                 attested(&false_history, &RETIRED),
                 attested(&with_addition, &RETIRED),
-                Delivery::FirstHand(late_suspension.record),
+                attested(&frozen, &[HONEST, HOSTILE]),
+                attested(&last, &[HONEST, HOSTILE]),
+                attested(&with_suspension, &[HOSTILE]),
+                Delivery::FirstHand(late_freeze.record),
+                Delivery::FirstHand(late_restriction.record),
             ],
             lies: vec![false_history, unvetoed, with_suspension, last.clone()],
             history: vec![waiting, frozen, last],
-            forbidden: [addition.id, loosening.id, forged.id, late_suspension.id].into(),
+            forbidden: [
+                addition.id,
+                loosening.id,
+                forged.id,
+                late_suspension.id,
+                late_freeze.id,
+                late_restriction.id,
+            ]
+            .into(),
             mutation,
         }
     }
