@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+from clock import Clock
 from history import History
 from model import BACKEND, KEY_SCHEMES, QUORUM, THRESHOLD
 from party import Json, Party, free_port
@@ -21,6 +22,7 @@ class Cluster:
 
     def __init__(self, root: Path, binary: Path, history: History) -> None:
         self._root, self._binary, self._history = root, binary, history
+        self.clock = Clock()
         self.parties: list[Party] = []
         self.authority = self.new_party("authority")
         self.coordinator = self.new_party("coordinator")
@@ -39,7 +41,7 @@ class Cluster:
         self.key_ids: dict[str, str] = {}
 
     def new_party(self, name: str) -> Party:
-        party = Party(name, self._root, self._binary, self._history)
+        party = Party(name, self._root, self._binary, self._history, self.clock)
         self.parties.append(party)
         return party
 
@@ -128,6 +130,15 @@ class Cluster:
                 host.start("relayer", "run", "--config", "relayer.toml")
             else:
                 host.start("node", "run", "--config", NODE_CONFIG)
+
+    def advance_clock(self, seconds: int) -> None:
+        """Restarts the running services at a later time. A release binary ignores the offset."""
+        running = [party for party in self.parties if party.is_running]
+        self.close()
+        self.clock.ahead_seconds += seconds
+        self.start(*running)
+        if until("the coordinator answers", self.status)["clock_ms"] / 1000 < self.clock.now() - seconds / 2:
+            self.clock.ahead_seconds, self.clock.is_adjustable = 0, False
 
     def status(self) -> Json:
         """Returns the output of `cluster status`, or nothing while the coordinator does not answer."""

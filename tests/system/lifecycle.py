@@ -10,8 +10,9 @@ from chain import Anvil, Chain
 from checker import Checker
 from cluster import FOUNDERS, INITIATOR_KEY, OWN, Cluster
 from history import History
-from model import WALLETS, Decisions, Policy
+from model import SKEW_SECONDS, WALLETS, Decisions, Policy
 from operations import payments, policies, recovery, stops
+from waiting import until
 from world import World
 
 
@@ -42,6 +43,7 @@ def conclude(world: World) -> None:
     world.history.record("operation", name="conclude")
     recovery.wait_until_healed(world)
     stops.lift_all(world)
+    until("enough nodes sign transfers again", lambda: world.signs_transfers, 3 * SKEW_SECONDS)
     for wallet in WALLETS:
         payments.check_receipt(world, payments.pay_in_time(world, wallet), world.cluster.operator)
     payments.broadcast_all(world)

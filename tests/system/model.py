@@ -10,6 +10,8 @@ THRESHOLD = 2
 QUORUM = 2
 #: Payments of at least this many coins need approvals.
 LARGE_COINS = 5
+#: The clock difference that nodes tolerate. A restored node signs no transfer for this long, a new one for twice that.
+SKEW_SECONDS = 300
 
 BACKEND = "payroll"
 ADDRESS_LIST = "payees"

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
 
+from clock import Clock
 from history import Fault, History
 from waiting import DEADLINE_SECONDS, check_interrupt, poll
 
@@ -60,12 +61,13 @@ class Answer:
 class Party:
     """A person, backend or host. Its commands see only its own folder and profile."""
 
-    def __init__(self, name: str, root: Path, binary: Path, history: History) -> None:
+    def __init__(self, name: str, root: Path, binary: Path, history: History, clock: Clock) -> None:
         self.name = name
         self.home = root / name
         self.home.mkdir(mode=0o700)
         self._binary = binary
         self._history = history
+        self._clock = clock
         self._service: subprocess.Popen[bytes] | None = None
         self._environment = {
             "PATH": os.environ.get("PATH", os.defpath),
@@ -74,7 +76,7 @@ class Party:
         }
 
     def attempt(self, *arguments: object) -> Answer:
-        """Runs a subcommand that may fail."""
+        """Runs a subcommand once."""
         words = [str(argument) for argument in arguments]
         started = time.monotonic()
         done = self._execute("--json", "--quiet", *words)
@@ -95,20 +97,17 @@ class Party:
             raise Fault("output", f"{self._describe(arguments)} exits with {done.returncode} and prints no JSON object")
         return Answer(done.returncode, body)
 
+    def ask(self, *arguments: object) -> Answer:
+        """Runs a subcommand that may fail, and repeats it while the service is unavailable, as its hint says."""
+        return self._repeat(arguments, lambda code: code != UNAVAILABLE)
+
     def run(self, *arguments: object, allow: tuple[int, ...] = ()) -> Json:
         """Runs a documented step, which must succeed with this party's own files."""
-        return self._require(arguments, self.attempt(*arguments), allow)
+        return self._require(arguments, self.ask(*arguments), allow)
 
     def retry(self, *arguments: object) -> Json:
         """Runs a documented step that may fail until the services have connected."""
-        answers: list[Answer] = []
-
-        def is_decided() -> bool:
-            answers.append(self.attempt(*arguments))
-            return answers[-1].code in (0, USAGE)
-
-        poll(is_decided)
-        return self._require(arguments, answers[-1], ())
+        return self._require(arguments, self._repeat(arguments, lambda code: code in (0, USAGE)), ())
 
     def has_option(self, subcommand: str, option: str) -> bool:
         """Returns whether the binary knows an option, so that a template also runs on an earlier release."""
@@ -147,7 +146,7 @@ class Party:
             self._service = subprocess.Popen(
                 [self._binary, *arguments],
                 cwd=self.home,
-                env=self._environment,
+                env=self._environment | self._clock.environment(),
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
@@ -172,7 +171,7 @@ class Party:
             return subprocess.run(
                 [self._binary, *words],
                 cwd=self.home,
-                env=self._environment,
+                env=self._environment | self._clock.environment(),
                 stdin=subprocess.DEVNULL,
                 capture_output=True,
                 text=True,
@@ -180,6 +179,16 @@ class Party:
             )
         except subprocess.TimeoutExpired:
             raise Fault("liveness", f"{self._describe(words)} did not end within {limit} s") from None
+
+    def _repeat(self, arguments: tuple[object, ...], is_final: Callable[[int], bool]) -> Answer:
+        answers: list[Answer] = []
+
+        def has_ended() -> bool:
+            answers.append(self.attempt(*arguments))
+            return is_final(answers[-1].code)
+
+        poll(has_ended)
+        return answers[-1]
 
     def _require(self, arguments: tuple[object, ...], answer: Answer, allow: tuple[int, ...]) -> Json:
         if answer.ok or answer.code in allow:

@@ -79,6 +79,9 @@ def forge_in_isolation(world: World, new: list[int]) -> None:
     cluster.wait_until_connected()
     policies.forge(world)
     recovery.start_and_probe(world, new)
+    # The coordinator has played a hostile one, and may keep the forged version. It is replaced.
+    backups.lose_coordinator(world)
+    cluster.start(cluster.coordinator)
 
 
 def _total_loss(world: World) -> None:
@@ -104,7 +107,7 @@ def _has_forgers(world: World) -> bool:
 
 
 def _has_founding_nodes(world: World) -> bool:
-    # A new member signs no transfer for ten minutes, so each cluster loses at most one founding node.
+    # Transfers need a majority of the founding nodes for ten minutes after a change, so a cluster loses only one.
     return not world.cluster.lost_nodes
 
 

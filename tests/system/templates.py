@@ -1,7 +1,6 @@
 """One template for each fault that was found. Random steps alone would rarely reach these states."""
 
 import itertools
-import time
 from collections.abc import Callable
 
 import steps
@@ -66,7 +65,7 @@ def total_loss(world: World) -> None:
     _start_and_import(world, restored, old_export)
     recovery.start_and_probe(world, restored)
     recovery.recover(world, restored, [export])
-    until("the vetoed version would be in force", lambda: time.time() > vetoed_until)
+    until("the vetoed version would be in force", lambda: world.cluster.clock.now() > vetoed_until)
     payments.probe_limit(world)
 
 
@@ -136,4 +135,4 @@ def _start_and_import(world: World, restored: list[int], export: str) -> None:
     cluster = world.cluster
     cluster.start(cluster.coordinator, *(cluster.nodes[index] for index in restored))
     cluster.wait_until_connected()
-    cluster.operator.attempt("policy", "import", export)
+    cluster.operator.ask("policy", "import", export)

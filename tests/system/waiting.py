@@ -37,9 +37,9 @@ def poll(condition: Callable[[], T | None], seconds: float = DEADLINE_SECONDS) -
     return value
 
 
-def until(expected: str, condition: Callable[[], T | None]) -> T:
+def until(expected: str, condition: Callable[[], T | None], seconds: float = DEADLINE_SECONDS) -> T:
     """Returns the first true value of the condition. The deadline is a fault."""
-    value = poll(condition)
+    value = poll(condition, seconds)
     if value is None:
-        raise Fault("liveness", f"waited {DEADLINE_SECONDS} s until {expected}")
+        raise Fault("liveness", f"waited {seconds} s until {expected}")
     return value

@@ -8,7 +8,7 @@ from chain import Anvil, Chain, base58
 from checker import Checker
 from cluster import Cluster
 from history import History
-from model import QUORUM, Decisions, Payment, Recipient
+from model import QUORUM, THRESHOLD, WALLETS, Decisions, Payment, Recipient, Wallet
 from party import Party
 
 
@@ -42,11 +42,22 @@ class World:
     open_requests: dict[str, tuple[Payment, int | None]] = field(default_factory=dict)
     #: The signed payments whose idempotency keys the cluster must still know.
     repeatable: list[Payment] = field(default_factory=list)
+    #: The time from which each restored or new node signs transfers.
+    transfers_from: dict[int, float] = field(default_factory=dict)
     _serials: "itertools.count[int]" = field(default_factory=itertools.count)
 
     @property
     def decisions(self) -> Decisions:
         return self.checker.decisions
+
+    @property
+    def signs_transfers(self) -> bool:
+        now = self.cluster.clock.now()
+        return sum(self.transfers_from.get(index, 0) < now for index in self.cluster.nodes) >= THRESHOLD
+
+    def any_wallet(self) -> Wallet:
+        """Returns a wallet that can pay now."""
+        return self.rng.choice([wallet for wallet in WALLETS if self.signs_transfers or not wallet.is_relayed])
 
     def serial(self) -> int:
         """Returns a number that no earlier call returned, for file names and nonces."""

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from cluster import OWN
 from history import Fault
-from model import KEY_SCHEMES
+from model import KEY_SCHEMES, SKEW_SECONDS
 from operations import policies
 from party import WAITING
 from waiting import until
@@ -30,6 +30,7 @@ def replace_node(world: World, lost: int, new: int) -> None:
     """Follows docs/runbooks/node-lost.md from the point at which the new node runs."""
     update_quota_holders(world)
     _order(world, "node", "replace", lost, "--with", new)
+    world.transfers_from[new] = world.cluster.clock.now() + 2 * SKEW_SECONDS
     retire_lost_nodes(world)
 
 

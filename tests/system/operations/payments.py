@@ -29,7 +29,7 @@ def pay(world: World, wallet: Wallet, recipient: Recipient, coins: int) -> Payme
 
 def pay_any(world: World, wallet: Wallet | None = None) -> Payment | None:
     """Makes a random allowed payment, unless stops cover every recipient."""
-    wallet = wallet or world.rng.choice(WALLETS)
+    wallet = wallet or world.any_wallet()
     recipients = world.decisions.payable(wallet.chain)
     return pay(world, wallet, world.rng.choice(recipients), world.rng.choice((1, LARGE_COINS))) if recipients else None
 
@@ -85,15 +85,9 @@ def check_evidence(world: World, payment: Payment) -> None:
 def check_receipt(world: World, payment: Payment, requester: Party) -> None:
     """A signed payment has a receipt, which verifies with only the cluster file and names that payment."""
     auditor, file = world.governor(), f"{payment.idempotency_key}.receipt"
-
-    def fetch() -> Answer | None:
-        answer = requester.attempt("receipt", "get", payment.request_id, "--out", file)
-        return None if answer.code == UNAVAILABLE else answer
-
-    fetched = poll(fetch)
-    if fetched is None or not fetched.ok:
-        cause = fetched.body["error"]["message"] if fetched else "the service stays unavailable"
-        raise Fault("receipt", f"{payment} was signed but has no receipt: {cause}")
+    fetched = requester.ask("receipt", "get", payment.request_id, "--out", file)
+    if not fetched.ok:
+        raise Fault("receipt", f"{payment} was signed but has no receipt: {fetched.body['error']['message']}")
     requester.send(auditor, file)
     verified = auditor.attempt("receipt", "verify", file, "--cluster", f"{OWN}/cluster.toml")
     if not (verified.ok and verified.body["verified"]):
@@ -138,7 +132,7 @@ def submit(world: World, payment: Payment) -> Answer:
     common = ["--wallet", wallet.name, "--idempotency-key", payment.idempotency_key]
     if wallet.is_relayed:
         amount = f"{payment.coins}.{payment.serial:018} ETH"
-        answer = backend.attempt("transfer", *common, "--amount", amount, "--to", address, "--wait", 0)
+        answer = backend.ask("transfer", *common, "--amount", amount, "--to", address, "--wait", 0)
         return answer if answer.code in (DENIED, NOT_AUTHORISED) else _read_transfer(world, payment, 0)
     nonce: int | None = None
     content: list[object]
@@ -148,7 +142,7 @@ def submit(world: World, payment: Payment) -> Answer:
     else:
         nonce = world.serial()
         content = ["--tx", backend.write(f"{nonce}.tx", unsigned_transaction(nonce, address, payment.amount))]
-    return _note_request(world, payment, backend.attempt("request", "submit", *common, *content), nonce)
+    return _note_request(world, payment, backend.ask("request", "submit", *common, *content), nonce)
 
 
 def finish(world: World, payment: Payment, answer: Answer) -> None:
@@ -198,7 +192,7 @@ def _approve_if_asked(world: World, payment: Payment, answer: Answer) -> bool:
     for approver in world.quorum():
         # An approval may count even if its command fails.
         payment.approvers.add(approver.name)
-        codes.append(approver.attempt("approve", request_id, "--yes").code)
+        codes.append(approver.ask("approve", request_id, "--yes").code)
     return NOT_AUTHORISED not in codes
 
 

@@ -1,6 +1,5 @@
 """Policy versions and the address book."""
 
-import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
@@ -36,10 +35,10 @@ def loosen(world: World) -> None:
 
 def veto(world: World, meanwhile: Callable[[World], object] = payments.probe_limit) -> float:
     """Vetoes a higher limit while it waits. Returns the time at which it would have taken effect."""
-    policy, effective = world.decisions.policy, int(time.time()) + _VETO_SECONDS
+    policy, effective = world.decisions.policy, int(world.cluster.clock.now()) + _VETO_SECONDS
     loosened = _propose(world, replace(policy, limit_coins=policy.limit_coins + 100), effective, {})
     meanwhile(world)
-    if time.time() > effective - _VETO_SECONDS / 3:
+    if world.cluster.clock.now() > effective - _VETO_SECONDS / 3:
         # A veto that arrives as the delay ends can fork the policy, so a slow run tightens instead.
         _wait_until_in_force(world, loosened)
         policy = replace(loosened, limit_coins=policy.limit_coins)
@@ -84,7 +83,7 @@ def forge(world: World, previous: Policy | None = None) -> None:
         signer.run("policy", "sign", f"{name}.toml", *key, "--profile", "none", "--yes", "--out", statement)
         signer.send(cluster.operator, f"{name}.toml", statement)
         statements += ["--statement", statement]
-    cluster.operator.attempt("policy", "activate", f"{name}.toml", *statements)
+    cluster.operator.ask("policy", "activate", f"{name}.toml", *statements)
 
 
 def add_recipients(world: World, *recipients: Recipient) -> None:

@@ -1,9 +1,10 @@
 """Failures, each followed by its runbook until the cluster has healed."""
 
+import math
 from collections.abc import Sequence
 
 from cluster import NODE_CONFIG
-from model import SOLANA_RAW, THRESHOLD, WALLETS
+from model import SKEW_SECONDS, SOLANA_RAW, THRESHOLD
 from operations import backups, keys, payments, policies, stops
 from party import Json, on_each
 from waiting import until
@@ -12,7 +13,7 @@ from world import Backup, World
 
 def kill(world: World) -> None:
     """Kills a service while a payment is in flight, and starts it again."""
-    cluster, wallet = world.cluster, world.rng.choice(WALLETS)
+    cluster, wallet = world.cluster, world.any_wallet()
     host = world.rng.choice([cluster.coordinator, *cluster.nodes.values()])
     recipients = world.decisions.payable(wallet.chain)
     payment = world.checker.new_payment(wallet, world.rng.choice(recipients), 1) if recipients else None
@@ -67,7 +68,7 @@ def restore_without_node(world: World, lost: int) -> None:
     keys.reshare(world, restored)
     keys.retire_lost_nodes(world)
     wait_until_healed(world)
-    payments.probe(world)
+    _resume(world, restored)
 
 
 def start_and_probe(world: World, new: Sequence[int]) -> None:
@@ -99,7 +100,7 @@ def recover(world: World, restored: Sequence[int], exports: Sequence[str] = ()) 
         _name_policy(world, restored, exports)
     wait_until_healed(world)
     keys.refresh(world)
-    payments.probe(world)
+    _resume(world, restored)
 
 
 def wait_until_healed(world: World) -> None:
@@ -119,6 +120,16 @@ def wait_until_healed(world: World) -> None:
     until("all nodes are connected and have caught up", have_caught_up)
     until(f"all have policy version {decisions.policy.version}", lambda: policies.is_in_force(world, decisions.policy))
     until("the coordinator has the address book and the stops", has_records)
+
+
+def _resume(world: World, restored: Sequence[int]) -> None:
+    """Skips the time in which too few nodes sign transfers, if the binary allows that, and probes."""
+    clock = world.cluster.clock
+    world.transfers_from.update(dict.fromkeys(restored, clock.now() + SKEW_SECONDS))
+    if not world.signs_transfers and clock.is_adjustable:
+        world.cluster.advance_clock(math.ceil(max(world.transfers_from.values()) - clock.now()) + 1)
+        wait_until_healed(world)
+    payments.probe(world)
 
 
 def _needs_operator(world: World, new: Sequence[int]) -> bool:

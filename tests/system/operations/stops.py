@@ -111,7 +111,7 @@ def _deliver(world: World, stop: Stop, on_hosts: bool) -> bool:
     # Only an operator may call `policy activate`.
     sender = cluster.operator if stop.kind is StopKind.RESTRICTION else signer
     signer.send(sender, *document, stop.statement)
-    if not sender.attempt(*_SUBCOMMANDS[stop.kind], *arguments).ok:
+    if not sender.ask(*_SUBCOMMANDS[stop.kind], *arguments).ok:
         return False
     _note_in_force(world, stop)
     payments.probe_stop(world, stop)
