@@ -22,7 +22,7 @@ impl Audit for Api {
     ) -> Result<Response<v1::RequestProof>, Status> {
         let calls = self.admit_caller(request.extensions())?;
         let id = request_id(&request.into_inner().request_id)?;
-        let proof = self.engine.audit.prove(id, |initiator| calls.signatures.allows(initiator));
+        let proof = self.engine.audit.prove(id, |intent| calls.signatures.allows_request(intent));
         Ok(Response::new(proof.await?))
     }
 }

@@ -1,14 +1,14 @@
 //! Decides which callers receive signatures.
 //!
 //! A signed transaction, permit or login message works for whoever holds it, so only the initiator
-//! of a request and operators receive it.
+//! of a request, the initiators of the transfers that it pays, and operators receive it.
 
 use quorate_policy::{
     document::Document,
     intent::SignedIntent,
     internal::{
         implementation,
-        transfers::{observer_key, relayers},
+        transfers::{Attempt, observer_key, relayers},
     },
 };
 use quorate_proto::v1;
@@ -55,13 +55,24 @@ impl SignatureAccess {
         }
     }
 
+    /// Returns whether the caller receives the signatures of the request with this signed intent,
+    /// which is empty if the request is unknown.
+    pub(super) fn allows_request(&self, signed_intent: &[u8]) -> bool {
+        let Ok(signed) = SignedIntent::decode(signed_intent) else {
+            return self.allows(None);
+        };
+        let is_own = |signed: &SignedIntent| self.allows(Some(&signed.intent().initiator));
+        is_own(&signed)
+            || Attempt::decode(&signed.intent().raw_tx)
+                .is_ok_and(|attempt| attempt.claims.iter().any(|claim| is_own(&claim.transfer)))
+    }
+
     /// Removes the signatures from a request unless the caller receives them.
     pub(super) fn redact(&self, status: &mut v1::RequestStatus) {
         if *self == Self::All || status.signatures.is_empty() && status.signature.is_empty() {
             return;
         }
-        let signed = SignedIntent::decode(&status.signed_intent).ok();
-        if self.allows(signed.as_ref().map(|one| one.intent().initiator.as_str())) {
+        if self.allows_request(&status.signed_intent) {
             return;
         }
         status.signature.clear();

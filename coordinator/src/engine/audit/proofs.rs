@@ -51,7 +51,7 @@ impl SearchSlots {
 
 impl Audit {
     /// Has the logs cosigned, and asks each party for its proofs. The coordinator's log contains
-    /// the signature, so it is left out unless `may_see_signatures` accepts the initiator.
+    /// the signature, so it is left out unless `may_see_signatures` accepts the signed intent.
     ///
     /// # Errors
     /// `UNKNOWN` if neither the store nor a log has heard of the request; `UNAVAILABLE` for the
@@ -59,7 +59,7 @@ impl Audit {
     pub(crate) async fn prove(
         &self,
         id: RequestId,
-        may_see_signatures: impl FnOnce(Option<&str>) -> bool,
+        may_see_signatures: impl FnOnce(&[u8]) -> bool,
     ) -> Result<v1::RequestProof, Failure> {
         let fresh = async {
             self.copy_events().await;
@@ -105,7 +105,7 @@ impl Audit {
         if record.is_none() && proof.logs.iter().all(|log| log.proofs.is_empty()) {
             return Err(unknown());
         }
-        if !may_see_signatures(record.as_ref().map(|record| record.initiator.as_str())) {
+        if !may_see_signatures(record.as_ref().map_or(&[], |record| &record.status.signed_intent)) {
             proof.logs.retain(|log| log.node != u32::from(COORDINATOR));
         }
         Ok(proof)

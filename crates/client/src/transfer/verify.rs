@@ -81,15 +81,16 @@ impl Client {
 }
 
 /// Checks that an attempt is signed, has the status's transaction hash and pays the transfer.
-/// Returns false if nothing can be checked: the signature is not served yet, or the wallet has
-/// changed since.
+/// Returns false if nothing can be checked: the signature is not served yet or not to this caller, or
+/// the wallet has changed since.
 pub(super) fn check_attempt(
     transfer: &TransferStatus,
     attempt: Status,
     wallet: &Wallet,
 ) -> Result<bool, Error> {
     // A coordinator reads transfers from its store, but open requests from memory, which can lag.
-    if matches!(attempt.state, State::Reserved | State::Signing) {
+    let is_withheld = attempt.reasons.iter().any(|reason| reason.code == "signatures_withheld");
+    if is_withheld || matches!(attempt.state, State::Reserved | State::Signing) {
         return Ok(false);
     }
     let signed = SignedIntent::decode(&transfer.signed_intent).map_err(Error::wrong_answer)?;
