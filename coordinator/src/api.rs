@@ -1,11 +1,11 @@
 //! Authorisation, rate limits and size limits for all calls, whether over gRPC, HTTP or the
 //! console.
 //!
-//! [`Calls`] is for clients and operators, [`OperatorCalls`] for operators only; admission is the
-//! only way to obtain either. A certificate or token only admits a caller. Authority comes from the
-//! signed content: intents by initiators, votes and governance actions by approvers. Any admitted
-//! caller may read any request by its id, since approvers have to; an id that this coordinator
-//! lacks is always `UNKNOWN`.
+//! [`Calls`] is for clients and operators, [`ApproverCalls`] for approvers and operators, and
+//! [`OperatorCalls`] for operators only; admission is the only way to obtain any of them. A
+//! certificate or token only admits a caller. Authority comes from the signed content: intents by
+//! initiators, votes and governance actions by approvers. Any admitted caller may read any request
+//! by its id, since approvers have to; an id that this coordinator lacks is always `UNKNOWN`.
 
 use std::{future::Future, sync::Arc};
 
@@ -24,13 +24,13 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tonic::Extensions;
 
 pub(crate) use self::{
-    calls::{Calls, OperatorCalls},
+    calls::{ApproverCalls, Calls, OperatorCalls},
     signatures::SignatureAccess,
 };
 pub(crate) use crate::engine::{Spending, is_final};
 use crate::{
     config::{self, Config},
-    engine::Engine,
+    engine::{Engine, Submitter},
     intake::limit::{Account, CallLimit},
 };
 
@@ -177,6 +177,31 @@ impl Api {
     /// Admits an operator, and counts the call against its rate limit.
     pub(crate) fn admit_operator(&self, caller: &Caller) -> Result<OperatorCalls, Failure> {
         self.admit(caller)?.operator()
+    }
+
+    /// Admits an approver or an operator, and counts the call against its rate limit.
+    fn admit_approver(&self, caller: &Caller) -> Result<ApproverCalls, Failure> {
+        if let Ok(calls) = self.admit(caller)?.operator() {
+            return Ok(calls.into_approver());
+        }
+        if caller.name.as_deref().is_some_and(|name| self.is_approver(name)) {
+            return Ok(ApproverCalls { api: self.clone(), submitter: Submitter::Approver });
+        }
+        let message = "only approvers and operators may call this";
+        Err(Failure::new(FailureCode::NotAuthorised, message).hint(
+            "use a certificate that is issued to a person in the policy, or an operator's certificate",
+        ))
+    }
+
+    /// Returns whether a name is that of a person in the policy in force or, while there is none,
+    /// of a first governor.
+    fn is_approver(&self, name: &str) -> bool {
+        match self.engine.governance.policy() {
+            Ok(policy) => policy.document().voter(name).is_some_and(|voter| voter.is_person()),
+            Err(_) => {
+                self.engine.cluster.genesis.governors.iter().any(|it| it.person.as_str() == name)
+            }
+        }
     }
 
     fn admit_caller(&self, extensions: &Extensions) -> Result<Calls, Failure> {

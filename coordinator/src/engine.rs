@@ -29,7 +29,7 @@ use self::{
 };
 pub(crate) use self::{
     governance::Governance,
-    key_lifecycle::is_final,
+    key_lifecycle::{Submitter, is_final},
     queries::{Poll, Spending},
     supervisor::Supervisor,
 };

@@ -17,6 +17,7 @@ use quorate_proto::{
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use super::{Api, SignatureAccess};
+use crate::engine::Submitter;
 use crate::error::holder_of_key;
 use crate::store::{
     EventRow, RequestId,
@@ -220,13 +221,15 @@ impl Calls {
     }
 }
 
-/// The calls available only to operators.
+/// The calls available to approvers and operators. A policy or key operation takes effect only with
+/// the signatures that the policy requires, whoever submits them.
 #[derive(Debug)]
-pub(crate) struct OperatorCalls {
-    api: Api,
+pub(crate) struct ApproverCalls {
+    pub(super) api: Api,
+    pub(super) submitter: Submitter,
 }
 
-impl OperatorCalls {
+impl ApproverCalls {
     pub(crate) async fn install_policy(
         &self,
         signed: v1::InstallPolicy,
@@ -249,7 +252,8 @@ impl OperatorCalls {
     ) -> Result<v1::OrderStatus, Failure> {
         at_most("statements", &order.statements, MAX_STATEMENTS)?;
         let key_lifecycle = Arc::clone(&self.api.engine.key_lifecycle);
-        let call = async move { key_lifecycle.submit_operation(order).await };
+        let submitter = self.submitter;
+        let call = async move { key_lifecycle.submit_operation(order, submitter).await };
         self.api.run_to_completion(call).await
     }
 
@@ -269,6 +273,18 @@ impl OperatorCalls {
     /// Lists key operations, newest first. A limit of 0 means the maximum.
     pub(crate) fn orders(&self, ended: bool, limit: u32) -> Vec<v1::OrderStatus> {
         self.api.engine.key_lifecycle.list_operations(ended, limit)
+    }
+}
+
+/// The calls available only to operators.
+#[derive(Debug)]
+pub(crate) struct OperatorCalls {
+    api: Api,
+}
+
+impl OperatorCalls {
+    pub(crate) fn into_approver(self) -> ApproverCalls {
+        ApproverCalls { api: self.api, submitter: Submitter::Operator }
     }
 
     pub(crate) async fn cancel_order(&self, id: Bytes) -> Result<v1::OrderStatus, Failure> {

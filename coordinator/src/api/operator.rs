@@ -1,4 +1,5 @@
-//! The gRPC service for operators.
+//! The gRPC service for operators. Approvers may also read keys and governance records, read and
+//! submit key operations, and submit signed policies.
 
 use std::{pin::Pin, sync::Arc, time::Duration};
 
@@ -9,7 +10,7 @@ use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Extensions, Request, Response, Status};
 
-use super::{Api, LIST_BYTES, OperatorCalls};
+use super::{Api, ApproverCalls, LIST_BYTES, OperatorCalls};
 use crate::engine::is_final;
 
 /// Changes of a key operation within this interval are sent as one update.
@@ -34,6 +35,10 @@ impl Api {
     fn operator(&self, extensions: &Extensions) -> Result<OperatorCalls, Failure> {
         self.admit_operator(&self.caller(extensions)?)
     }
+
+    fn approver(&self, extensions: &Extensions) -> Result<ApproverCalls, Failure> {
+        self.admit_approver(&self.caller(extensions)?)
+    }
 }
 
 #[tonic::async_trait]
@@ -45,7 +50,7 @@ impl Operator for Api {
         &self,
         request: Request<v1::KeyOrderRequest>,
     ) -> Result<Response<v1::OrderStatus>, Status> {
-        let calls = self.operator(request.extensions())?;
+        let calls = self.approver(request.extensions())?;
         Ok(Response::new(calls.submit_order(request.into_inner()).await?))
     }
 
@@ -53,7 +58,7 @@ impl Operator for Api {
         &self,
         request: Request<v1::OrderQuery>,
     ) -> Result<Response<OrderStream>, Status> {
-        let calls = self.operator(request.extensions())?;
+        let calls = self.approver(request.extensions())?;
         let followed = calls.follow_order(&request.into_inner().request_id)?;
         let place = calls.watcher()?;
         let stopping = self.stopping.clone().cancelled_owned();
@@ -77,7 +82,7 @@ impl Operator for Api {
         &self,
         request: Request<v1::ListOrdersQuery>,
     ) -> Result<Response<v1::OrderList>, Status> {
-        let calls = self.operator(request.extensions())?;
+        let calls = self.approver(request.extensions())?;
         let query = request.into_inner();
         let mut orders = calls.orders(query.ended, query.limit);
         let mut room = LIST_BYTES;
@@ -135,7 +140,7 @@ impl Operator for Api {
         &self,
         request: Request<v1::ListKeysQuery>,
     ) -> Result<Response<v1::KeyList>, Status> {
-        self.operator(request.extensions())?;
+        self.approver(request.extensions())?;
         Ok(Response::new(v1::KeyList { keys: self.engine.key_lifecycle.key_infos() }))
     }
 
@@ -143,7 +148,7 @@ impl Operator for Api {
         &self,
         request: Request<v1::InstallPolicy>,
     ) -> Result<Response<v1::PolicyInfo>, Status> {
-        let calls = self.operator(request.extensions())?;
+        let calls = self.approver(request.extensions())?;
         Ok(Response::new(calls.install_policy(request.into_inner()).await?))
     }
 
@@ -151,7 +156,7 @@ impl Operator for Api {
         &self,
         request: Request<v1::InstallPolicy>,
     ) -> Result<Response<v1::PolicyInfo>, Status> {
-        let calls = self.operator(request.extensions())?;
+        let calls = self.approver(request.extensions())?;
         Ok(Response::new(calls.propose_policy(request.get_ref())?))
     }
 
@@ -159,7 +164,7 @@ impl Operator for Api {
         &self,
         request: Request<v1::RecordsQuery>,
     ) -> Result<Response<v1::Records>, Status> {
-        self.operator(request.extensions())?;
+        self.approver(request.extensions())?;
         let records = self.engine.governance.export_records(&request.into_inner()).await?;
         Ok(Response::new(records))
     }

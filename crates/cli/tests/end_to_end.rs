@@ -14,6 +14,8 @@ mod address_replication;
 mod addresses;
 #[path = "end_to_end/admission.rs"]
 mod admission;
+#[path = "end_to_end/approver_access.rs"]
+mod approver_access;
 #[path = "end_to_end/audit.rs"]
 mod audit;
 #[path = "end_to_end/backup.rs"]

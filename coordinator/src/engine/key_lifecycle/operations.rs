@@ -27,6 +27,7 @@ use quorate_proto::{
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::admission::Submitter;
 use self::shared_writes::SharedWrites;
 use super::KeyLifecycle;
 use crate::{
@@ -37,6 +38,7 @@ use crate::{
     store::{KeyOrderRow, StoreError},
 };
 
+mod admission;
 mod attempt;
 mod reconcile;
 mod reshares;
@@ -336,6 +338,7 @@ impl KeyLifecycle {
     pub(crate) async fn submit_operation(
         self: &Arc<Self>,
         request: v1::KeyOrderRequest,
+        submitter: Submitter,
     ) -> Result<v1::OrderStatus, Failure> {
         let submitted = read(&request.statements)?;
         let id = submitted.matter.request();
@@ -360,20 +363,16 @@ impl KeyLifecycle {
                 "sign it with a credential enrolled in the policy",
             ));
         }
-        let mut statements = known.map(|known| known.statements).unwrap_or_default();
-        for bytes in &submitted.statements {
-            if !statements.contains(bytes) {
-                statements.push(bytes.clone());
-            }
-        }
-        let signed = read(&statements)?;
-        if signed.matter != submitted.matter {
+        if known.as_ref().is_some_and(|it| subject_of(it).as_ref() != Some(&submitted.matter)) {
             return Err(refuse(
                 FailureCode::Conflict,
                 "another key operation has this request id",
                 "draft a new key operation",
             ));
         }
+        let is_new = known.is_none();
+        let stored = known.map(|known| known.statements).unwrap_or_default();
+        let signed = admission::merge(read(&[stored, submitted.statements.clone()].concat())?);
         let missing = match authorise(document, &self.cluster, &signed.signed, now_ms) {
             Ok(_) => Vec::new(),
             Err(OrderError::Quorum { missing, .. }) => missing,
@@ -391,6 +390,8 @@ impl KeyLifecycle {
         let status = self.new_status(&signed, missing, now_ms);
         if status.state == "running" {
             self.check_idle(&signed.matter)?;
+        } else if is_new && submitter == Submitter::Approver {
+            self.operations.check_unstarted(&signed, now_ms)?;
         }
         if request.dry_run {
             return Ok(status);
@@ -521,8 +522,8 @@ impl KeyLifecycle {
         now_ms: u64,
     ) -> v1::OrderStatus {
         let id = signed.matter.request();
-        let expires = signed.signed.iter();
-        let expires = expires.map(|one| one.statement().common().expires_ms);
+        // The first signer sets the expiry, so that no later one can end the operation early.
+        let expires = signed.signed.first().map(|one| one.statement().common().expires_ms);
         let queued = |key: &quorate_policy::statement::KeyRef| v1::OrderKey {
             key_id: Bytes::copy_from_slice(&key.key),
             name: key.name.clone(),
@@ -554,7 +555,7 @@ impl KeyLifecycle {
             keys,
             created_ms: known.map_or(now_ms, |known| known.created_ms),
             updated_ms: now_ms,
-            expires_ms: expires.min().unwrap_or_default(),
+            expires_ms: expires.unwrap_or_default(),
             ..Default::default()
         }
     }

@@ -119,7 +119,7 @@ async fn submit_statements(
     dry_run: bool,
 ) -> Result<Order, Problem> {
     let order = wire::KeyOrderRequest { statements: Hex::bytes(body.statements), dry_run };
-    let status = call.calls.operator()?.submit_order(order).await;
+    let status = call.calls.operator()?.into_approver().submit_order(order).await;
     Ok(status.map_err(Problem::about("statements"))?.into())
 }
 
@@ -139,7 +139,7 @@ fn place(order: &wire::OrderStatus) -> Vec<u8> {
 async fn list(call: Call) -> Result<OrderPage, Problem> {
     let first = call.cursor(|bytes| <[u8; 40]>::try_from(bytes).ok())?;
     let length = call.page_length()?;
-    let mut orders = call.calls.operator()?.orders(true, 0);
+    let mut orders = call.calls.operator()?.into_approver().orders(true, 0);
     orders.retain(|order| first.is_none_or(|first| place(order)[..] <= first[..]));
     orders.sort_by_cached_key(|order| Reverse(place(order)));
     let mut page = OrderPage { items: Vec::new(), next_cursor: None };
@@ -156,7 +156,7 @@ async fn list(call: Call) -> Result<OrderPage, Problem> {
 }
 
 async fn status(call: Call) -> Result<Order, Problem> {
-    let (calls, wait_ms) = (call.calls.operator()?, call.number::<u64>(&WAIT)?);
+    let (calls, wait_ms) = (call.calls.operator()?.into_approver(), call.number::<u64>(&WAIT)?);
     let mut changes = calls.follow_order(&call.id()?)?;
     if let Some(wait_ms @ 1..) = wait_ms {
         let _place = calls.watcher()?;

@@ -148,11 +148,11 @@ async fn read(call: Call) -> Result<Policy, Problem> {
 }
 
 async fn install(call: Call, body: SignedPolicy) -> Result<Policy, Problem> {
-    let info = call.calls.operator()?.install_policy(body.checked()?).await;
+    let info = call.calls.operator()?.into_approver().install_policy(body.checked()?).await;
     Ok(info.map_err(Problem::about("document"))?.into())
 }
 
 async fn explain(call: Call, body: SignedPolicy) -> Result<Policy, Problem> {
-    let info = call.calls.operator()?.propose_policy(&body.checked()?);
+    let info = call.calls.operator()?.into_approver().propose_policy(&body.checked()?);
     Ok(info.map_err(Problem::about("document"))?.into())
 }

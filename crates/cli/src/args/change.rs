@@ -119,7 +119,8 @@ pub(crate) struct WalletAddArgs {
     /// The chain, such as solana:mainnet, ethereum:1 or bitcoin:mainnet
     #[arg(long, value_name = "CHAIN", value_parser = Chain::parse)]
     pub(crate) chain: Chain,
-    /// The wallet's key: its id, or its name, which needs an operator's certificate [default: NAME]
+    /// The wallet's key: its id, or its name, which needs an approver's or operator's
+    /// certificate [default: NAME]
     #[arg(long, value_name = "KEY")]
     pub(crate) from_key: Option<String>,
     /// Use this child of the key, such as m/0/5

@@ -43,7 +43,7 @@ pub(in crate::verbs) async fn retire(
     let notes = match tokio::time::timeout(COORDINATOR_TIMEOUT, fetch(context)).await {
         Ok(Ok((info, keys))) => check_keys(index, &retired, &info, &keys)?,
         _ => vec![format!(
-            "the keys were not checked, which needs the coordinator and an operator's certificate; confirm with `quorate key list` that each can sign without node {index}"
+            "the keys were not checked, which needs the coordinator and an approver's or operator's certificate; confirm with `quorate key list` that each can sign without node {index}"
         )],
     };
     let list = |nodes: &BTreeSet<u16>| array(nodes.iter().map(u16::to_string));

@@ -163,7 +163,7 @@ async fn key_id(context: &Context, args: &WalletAddArgs) -> Result<String, Fail>
         Ok::<_, Fail>((keys::confirmed_by(client.cluster(), &info).len(), client, info))
     };
     let (confirmations, client, info) = lookup.await.map_err(|fail| {
-        fail.hint("`quorate key list` shows the keys; without an operator's certificate or the coordinator, pass the key's id with --from-key")
+        fail.hint("`quorate key list` shows the keys; without an approver's or operator's certificate or the coordinator, pass the key's id with --from-key")
     })?;
     let threshold = client.cluster().threshold;
     if info.state != "active" {

@@ -1,0 +1,62 @@
+//! Bounds what one signer can add to the key operations that wait. Every person in the policy can
+//! submit statements, including those whom no quorum needs, and none may crowd out the others.
+
+use quorate_policy::statement::SignedStatement;
+use quorate_proto::v1::{Failure, FailureCode};
+
+use super::{Operations, Submission, refuse};
+
+/// Maximum operations of one first signer that wait, or that expired within [`EXPIRED_WINDOW_MS`].
+const MAX_UNSTARTED: usize = 32;
+const EXPIRED_WINDOW_MS: u64 = 24 * 3_600_000;
+
+/// The role of the caller that submits statements.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Submitter {
+    Approver,
+    /// An operator, who can also cancel operations to make room.
+    Operator,
+}
+
+/// Keeps one statement for each credential: the one that expires last, in the place of the first.
+pub(super) fn merge(all: Submission) -> Submission {
+    let expiry = |signed: &SignedStatement| signed.statement().common().expires_ms;
+    let mut kept: Vec<(_, SignedStatement)> = Vec::new();
+    for (bytes, signed) in all.statements.into_iter().zip(all.signed) {
+        let signer = (signed.person(), signed.credential());
+        match kept.iter_mut().find(|(_, it)| (it.person(), it.credential()) == signer) {
+            Some(earlier) if expiry(&earlier.1) < expiry(&signed) => *earlier = (bytes, signed),
+            Some(_) => {}
+            None => kept.push((bytes, signed)),
+        }
+    }
+    let (statements, signed) = kept.into_iter().unzip();
+    Submission { matter: all.matter, statements, signed }
+}
+
+impl Operations {
+    /// Checks that the first signer of a new operation may leave another one waiting.
+    pub(super) fn check_unstarted(&self, new: &Submission, now_ms: u64) -> Result<(), Failure> {
+        let person = new.signed.first().map(SignedStatement::person).unwrap_or_default();
+        let table = self.table();
+        let unstarted = table.values().filter(|entry| {
+            let status = entry.status.borrow();
+            let is_recent = now_ms.saturating_sub(status.updated_ms) < EXPIRED_WINDOW_MS;
+            let first = status.statements.first();
+            (status.state == "waiting" || status.state == "expired" && is_recent)
+                && first.is_some_and(|bytes| {
+                    SignedStatement::decode(bytes).is_ok_and(|signed| signed.person() == person)
+                })
+        });
+        if unstarted.count() < MAX_UNSTARTED {
+            return Ok(());
+        }
+        Err(refuse(
+            FailureCode::Limit,
+            format!(
+                "{person} has opened {MAX_UNSTARTED} key operations that wait for signatures or expired in the last 24 hours"
+            ),
+            "complete some, have an operator cancel some, or submit all signatures at once with `quorate order submit`",
+        ))
+    }
+}

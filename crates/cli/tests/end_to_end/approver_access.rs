@@ -1,0 +1,103 @@
+//! What an approver's certificate may do with keys and key operations, and what it may not.
+
+use std::path::Path;
+
+use cli::people;
+use quorate_client::{Client, Error, Fix, Options, ceremony};
+use quorate_policy::{governance::Matter, statement::SignedStatement};
+
+use crate::{
+    verbs::{ok, quorate},
+    world::TestCluster,
+};
+
+/// Issues a certificate, and connects with it alone.
+async fn connect(root: &Path, kind: &str, name: &str) -> Client {
+    ok(&quorate(root, &["cert", "issue", &format!("--{kind}"), name, "--json"]));
+    let cluster = root.join(format!("{kind}s/{name}/cluster.toml"));
+    Client::connect(&Options::beside(&cluster, "client")).await.expect("a connection")
+}
+
+/// Signs an operation in the name of `person`, with the key of `owner`.
+fn sign(
+    world: &TestCluster,
+    matter: &Matter,
+    (person, owner): (&str, &str),
+    lifetime_ms: u64,
+) -> SignedStatement {
+    let mut common = people::common(world.client.cluster_id(), person, "key").expect("a header");
+    common.expires_ms = common.issued_ms + lifetime_ms;
+    let path = world.cluster.layout().root().join(format!("people/{owner}.key"));
+    SignedStatement::sign(
+        &matter.clone().statement(common),
+        &people::read_key(&path).expect("a key"),
+    )
+    .expect("signed")
+}
+
+#[track_caller]
+fn assert_not_authorised<T: std::fmt::Debug>(result: Result<T, Error>) {
+    assert!(matches!(result, Err(Error::Fix(Fix::NotAuthorised { .. }))), "{result:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn approvers_read_and_sign_key_operations_and_gain_nothing_else() {
+    const HOUR_MS: u64 = 3_600_000;
+    let world = TestCluster::new(1_000_000_000, 6_000).await;
+    let root = world.cluster.layout().root();
+    let bob = connect(root, "approver", "bob").await;
+    let key = bob.keys().await.expect("the keys").remove(0);
+    let draft = || Matter::Retire(ceremony::draft_retirement(&key, "unused").expect("a draft"));
+    assert!(!bob.records().await.expect("the records").records.is_empty());
+
+    // The name must be that of a person in the policy.
+    for (kind, name) in [("approver", "mallory"), ("client", "backend")] {
+        let other = connect(root, kind, name).await;
+        assert_not_authorised(other.keys().await);
+        assert_not_authorised(other.records().await);
+        assert_not_authorised(other.orders(true, 0).await);
+        let signed = sign(&world, &draft(), ("bob", "bob"), HOUR_MS);
+        assert_not_authorised(other.submit_order(&[signed], false).await);
+    }
+
+    let forged = sign(&world, &draft(), ("alice", "bob"), HOUR_MS);
+    assert_not_authorised(bob.submit_order(&[forged], false).await);
+    assert!(bob.orders(true, 0).await.expect("a list").is_empty());
+
+    // Signing again takes no further place in the operation, and does not shorten its life.
+    let matter = draft();
+    let signed = [HOUR_MS, HOUR_MS / 2].map(|ms| [sign(&world, &matter, ("bob", "bob"), ms)]);
+    let opened = bob.submit_order(&signed[0], false).await.expect("opened");
+    let again = bob.submit_order(&signed[1], false).await.expect("accepted");
+    assert_eq!((&again.statements, again.expires_ms), (&opened.statements, opened.expires_ms));
+    let brief = [sign(&world, &matter, ("alice", "alice"), HOUR_MS / 2)];
+    let preview = bob.submit_order(&brief, true).await.expect("a dry run");
+    assert_eq!((preview.state.as_str(), preview.expires_ms), ("running", opened.expires_ms));
+
+    assert_not_authorised(bob.cancel_order(matter.request()).await);
+    assert_not_authorised(bob.drain_node(1, true).await);
+    assert_not_authorised(bob.create_key("more", "ed25519", 2, |_| ()).await);
+
+    // One person's waiting operations are bounded, and leave room for everyone else's.
+    let open = async |person| {
+        bob.submit_order(&[sign(&world, &draft(), (person, person), HOUR_MS)], false).await
+    };
+    for _ in 1..32 {
+        open("bob").await.expect("within the bound");
+    }
+    let refused = open("bob").await.expect_err("beyond the bound");
+    assert!(refused.to_string().contains("bob has opened 32"), "{refused}");
+    open("alice").await.expect("another person's operation");
+
+    let run = |line: &str| {
+        let line = format!("{line} --cluster approvers/bob/cluster.toml --json");
+        ok(&quorate(root, &Vec::from_iter(line.split(' '))))
+    };
+    let signer = "--person bob --credential key --signing-key people/bob.key --yes";
+    assert_eq!(run(&format!("key refresh {} {signer}", key.name))["state"], "done");
+
+    // The veto of a loosening, as `suspend` prints it.
+    run("policy edit veto.toml --no-editor");
+    run(&format!("policy sign veto.toml {signer} --out veto.statement"));
+    assert_eq!(run("policy activate veto.toml --statement veto.statement")["version"], 2);
+}
