@@ -19,7 +19,7 @@ pub(crate) use self::{
     csr::TlsKey,
     host_dir::HostDir,
     request::{Party, Request},
-    root::{Fingerprint, TrustRoot, check_entries},
+    root::{Fingerprint, TrustRoot, check_entries, read_cluster},
 };
 use crate::{bounded, disk, fail::Fail};
 

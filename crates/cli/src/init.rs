@@ -141,7 +141,8 @@ fn make(args: &FullInitArgs, public: PublicFiles) -> Result<Made, Fail> {
 
     let now = now_ms()? / 1_000;
     let validity = Validity::days(now, u32::from(args.days));
-    let (cluster_id, authority) = create_authority(&layout, validity)?;
+    let cluster_id = fresh_cluster_id()?;
+    let authority = create_authority(&layout, &cluster_id, validity)?;
 
     let mut nodes = Vec::new();
     for index in 1..=args.nodes {
@@ -241,28 +242,28 @@ pub fn new_dir(dir: &Path) -> Result<(), Fail> {
     quorate_node_cli::disk::new_dir(dir).map_err(Fail::from_shared)
 }
 
-fn fresh_cluster_id() -> Result<ClusterId, Fail> {
+pub(crate) fn fresh_cluster_id() -> Result<ClusterId, Fail> {
     let mut random = [0_u8; 5];
     getrandom::fill(&mut random)
         .map_err(|e| Fail::failed(format_args!("system random number generator failed: {e}")))?;
     ClusterId::parse(&format!("c-{}", hex::encode(random))).map_err(Fail::failed)
 }
 
-/// Chooses a new cluster's id, and writes its CA with a revocation list of this validity.
+/// Writes a cluster's CA, with a revocation list of this validity.
 pub(crate) fn create_authority(
     layout: &Layout,
+    cluster_id: &ClusterId,
     validity: Validity,
-) -> Result<(ClusterId, Authority), Fail> {
-    let cluster_id = fresh_cluster_id()?;
+) -> Result<Authority, Fail> {
     let lifetime = Validity::days(now_ms()? / 1_000, 3650);
-    let authority = pki::make_ca(&cluster_id, lifetime).map_err(Fail::failed)?;
+    let authority = pki::make_ca(cluster_id, lifetime).map_err(Fail::failed)?;
     let dir = layout.ca();
     new_dir(&dir)?;
     write(&dir.join("ca.pem"), authority.cert_pem())?;
     write_secret(&dir.join("ca.key"), authority.key_pem().as_bytes())?;
     let crl = authority.crl(&[], 1, validity).map_err(Fail::failed)?;
     write(&dir.join("crl.pem"), &crl)?;
-    Ok((cluster_id, authority))
+    Ok(authority)
 }
 
 fn issue(

@@ -15,11 +15,13 @@ use crate::{
 #[derive(Debug, Subcommand)]
 pub(crate) enum SetupCommand {
     /// Create the certificate authority of a new cluster, and the cluster's id
-    #[command(after_help = "Examples:\n  quorate setup ca --dir authority")]
+    #[command(
+        after_help = "Examples:\n  quorate setup ca --dir authority\n  quorate setup ca --dir authority --cluster-id c-5f0c81d2e4"
+    )]
     Ca(SetupCaArgs),
     /// Create a node's keys and store on its own host, and its request file
     #[command(
-        after_help = "Examples:\n  quorate setup node north --cluster-id c-5f0c81d2e4 --dir node\n  quorate setup node west --cluster-id c-5f0c81d2e4 --dir node --join --policy 9c41…"
+        after_help = "Examples:\n  quorate setup node north --cluster-id c-5f0c81d2e4 --dir node\n  quorate setup node west --cluster-id c-5f0c81d2e4 --dir node --join --policy 9c41…\n  quorate setup node north --cluster-id c-5f0c81d2e4 --dir node --restore 1 --from cluster.toml"
     )]
     Node {
         #[command(flatten)]
@@ -31,6 +33,14 @@ pub(crate) enum SetupCommand {
         /// history with it
         #[arg(long, value_name = "HASH", value_parser = quorate_node_cli::args::parse_policy_hash, requires = "join")]
         policy: Option<quorate_policy::document::PolicyHash>,
+        /// Recreate the directory of the node with this number, without a store, for
+        /// `backup restore`
+        #[arg(long, value_name = "N", conflicts_with = "join", requires = "from")]
+        restore: Option<u16>,
+        /// With --restore: the cluster file that you last accepted; `setup review` compares the
+        /// CA's file with it
+        #[arg(long, value_name = "FILE", requires = "restore")]
+        from: Option<PathBuf>,
     },
     /// Create a coordinator's key and configuration on its own host, and its request file
     #[command(
@@ -59,7 +69,7 @@ pub(crate) enum SetupCommand {
     Operator(PartyArgs),
     /// Build the cluster file and a draft of the first policy from the founders' request files
     #[command(
-        after_help = "Examples:\n  quorate setup assemble *.request --threshold 2 --genesis-min 2 --out founding"
+        after_help = "Examples:\n  quorate setup assemble *.request --threshold 2 --genesis-min 2 --out founding\n  quorate setup assemble main.request --from cluster.toml --out recovery"
     )]
     Assemble(SetupAssembleArgs),
     /// Show a cluster's entries and fingerprint, and check this party's own entry
@@ -74,6 +84,8 @@ pub(crate) enum SetupCommand {
         /// This party's directory
         #[arg(long, value_name = "DIR")]
         dir: PathBuf,
+        #[command(flatten)]
+        allowed: RecoveryChanges,
     },
     /// Install a reviewed cluster file and first certificate, if the fingerprint matches
     #[command(
@@ -89,7 +101,21 @@ pub(crate) enum SetupCommand {
         /// The whole fingerprint, as the other parties read it out
         #[arg(long, value_name = "SHA256")]
         fingerprint: Fingerprint,
+        #[command(flatten)]
+        allowed: RecoveryChanges,
     },
+}
+
+/// The changes that `setup review` and `accept` refuse unless they are named.
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct RecoveryChanges {
+    /// Allow other first governors, who then control all keys; only if all governance records are
+    /// lost
+    #[arg(long, requires = "file")]
+    pub(crate) new_governors: bool,
+    /// Allow another CA, with a certificate from it; only if the CA's key is lost or compromised
+    #[arg(long, requires = "file")]
+    pub(crate) new_ca: bool,
 }
 
 /// `quorate setup ca`.
@@ -98,6 +124,9 @@ pub(crate) struct SetupCaArgs {
     /// The CA's directory; must be empty or absent
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: PathBuf,
+    /// Replace the lost CA of the cluster with this id [default: a new cluster]
+    #[arg(long, value_name = "ID", value_parser = ClusterId::parse)]
+    pub(crate) cluster_id: Option<ClusterId>,
     /// Validity of the first revocation list, in days
     #[arg(long, default_value_t = 90, value_parser = clap::value_parser!(u16).range(1..=825))]
     pub(crate) days: u16,
@@ -161,14 +190,18 @@ pub(crate) struct SetupAssembleArgs {
     #[arg(value_name = "REQUEST", required = true)]
     pub(crate) requests: Vec<PathBuf>,
     /// Number of nodes needed to sign
-    #[arg(long, value_parser = clap::value_parser!(u16).range(2..=32))]
-    pub(crate) threshold: u16,
+    #[arg(long, required_unless_present = "from", value_parser = clap::value_parser!(u16).range(2..=32))]
+    pub(crate) threshold: Option<u16>,
     /// Allow a threshold of half of the nodes or fewer
     #[arg(long)]
     pub(crate) minority_threshold: bool,
     /// Number of governors who must sign the first policy
-    #[arg(long, value_name = "N")]
-    pub(crate) genesis_min: u16,
+    #[arg(long, value_name = "N", required_unless_present = "from")]
+    pub(crate) genesis_min: Option<u16>,
+    /// Keep the nodes and the threshold of this cluster file; coordinators' requests replace all
+    /// its coordinators, and governors' requests all its first governors
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["threshold", "minority_threshold"])]
+    pub(crate) from: Option<PathBuf>,
     /// Output directory; must be empty or absent
     #[arg(long, value_name = "DIR")]
     pub(crate) out: PathBuf,

@@ -56,7 +56,7 @@ impl HostDir {
         match (found.next(), found.next()) {
             (Some(dir), None) => Ok(dir),
             (None, _) => Err(Fail::invalid(format_args!("{} has no tls.key", root.display()))
-                .hint("pass the directory of one service or person, such as /etc/quorate/node-1")),
+                .hint("pass the directory of one service or person, such as /etc/quorate/node-1; to replace a lost directory, use `quorate setup`, for a node with --restore")),
             (Some(_), Some(_)) => {
                 Err(Fail::invalid(format_args!("{} has several TLS keys", root.display())).hint(
                     "pass the directory of one service or person; in a directory from `cluster init`, use `quorate cert rotate`",

@@ -42,7 +42,7 @@ pub(crate) enum Party {
     /// A backend, with its initiator key.
     Backend(CredentialKey),
     Operator,
-    /// The holder of a certificate with this role.
+    /// The holder of a certificate with this role, or a node that has lost its directory.
     Renewal(Role),
 }
 

@@ -47,14 +47,16 @@ pub(crate) struct TrustRoot {
 impl TrustRoot {
     /// Reads a cluster file and a CA file.
     pub(crate) fn read(cluster: &Path, ca: &Path) -> Result<Self, Fail> {
-        let invalid =
-            |path: &Path, why: String| Fail::invalid(format!("{}: {why}", path.display()));
         Ok(Self {
-            cluster: ClusterFile::parse(read_text(cluster)?.as_bytes())
-                .map_err(|error| invalid(cluster, error.to_string()))?,
+            cluster: read_cluster(cluster)?,
             authorities: certificates(&read_text(ca)?)
-                .map_err(|why| invalid(ca, why.to_owned()))?,
+                .map_err(|why| Fail::invalid(format_args!("{}: {why}", ca.display())))?,
         })
+    }
+
+    /// Returns the same CA with another cluster file.
+    pub(crate) fn with_cluster(&self, cluster: ClusterFile) -> Self {
+        Self { cluster, authorities: self.authorities.clone() }
     }
 
     pub(crate) const fn authority_count(&self) -> usize {
@@ -127,6 +129,12 @@ impl TrustRoot {
             "ca": self.ca_hashes().collect::<Value>(),
         })
     }
+}
+
+/// Reads a cluster file that may have travelled by mail.
+pub(crate) fn read_cluster(path: &Path) -> Result<ClusterFile, Fail> {
+    ClusterFile::parse(read_text(path)?.as_bytes())
+        .map_err(|error| Fail::invalid(format_args!("{}: {error}", path.display())))
 }
 
 /// Parses one or more PEM certificates.

@@ -1,4 +1,5 @@
-//! `quorate setup`: founds or joins a cluster without any secret leaving the host that made it.
+//! `quorate setup`: founds, joins or rebuilds a cluster without any secret leaving the host that
+//! made it.
 
 mod accept;
 mod assemble;
@@ -11,6 +12,9 @@ use crate::{args::setup::SetupCommand, fail::Fail, output::Reply};
 pub(super) fn run(command: &SetupCommand) -> Result<Reply, Fail> {
     match command {
         SetupCommand::Ca(args) => keys::authority(args),
+        SetupCommand::Node { party, restore: Some(index), from: Some(from), .. } => {
+            keys::restored_node(party, *index, from)
+        }
         SetupCommand::Node { party, join: false, .. } => keys::node(party, StoreKind::Founding),
         SetupCommand::Node { party, policy, .. } => keys::node(party, StoreKind::Joining(*policy)),
         SetupCommand::Coordinator(args) => keys::coordinator(args),
@@ -19,7 +23,11 @@ pub(super) fn run(command: &SetupCommand) -> Result<Reply, Fail> {
         SetupCommand::Backend(args) => keys::backend(args),
         SetupCommand::Operator(args) => keys::operator(args),
         SetupCommand::Assemble(args) => assemble::run(args),
-        SetupCommand::Review { file, dir } => accept::review(file.as_deref(), dir),
-        SetupCommand::Accept { file, dir, fingerprint } => accept::accept(file, dir, *fingerprint),
+        SetupCommand::Review { file, dir, allowed } => {
+            accept::review(file.as_deref(), dir, *allowed)
+        }
+        SetupCommand::Accept { file, dir, fingerprint, allowed } => {
+            accept::accept(file, dir, *fingerprint, *allowed)
+        }
     }
 }

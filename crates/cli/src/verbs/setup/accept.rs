@@ -6,24 +6,34 @@
 
 use std::path::Path;
 
-use quorate_policy::cluster::{ClusterFile, NodeEntry};
+use quorate_policy::{
+    cluster::{ClusterFile, NodeEntry},
+    credential::CredentialKey,
+};
 use quorate_proto::channel::{
     config::{Trust, now},
-    identity::{Role, SpkiPin},
+    identity::{Leaf, Role, SpkiPin},
 };
 
 use crate::{
+    args::setup::RecoveryChanges,
     disk,
-    enrollment::{Bundle, Fingerprint, HostDir, Party, Request, TlsKey, TrustRoot, check_entries},
+    enrollment::{
+        Bundle, Fingerprint, HostDir, Party, Request, TlsKey, TrustRoot, check_entries,
+        read_cluster,
+    },
     fail::{Exit, Fail},
-    init,
+    init, interrupt,
     output::{Reply, shell_word},
+    verbs::cert::renew::for_another_key,
 };
 
 /// Files that passed all checks but the comparison of fingerprints.
 struct Offer {
     dir: HostDir,
     root: TrustRoot,
+    /// The files that this party trusted so far, if it has any.
+    previous: Option<TrustRoot>,
     /// This party's entry, in words.
     own: String,
     stage: Stage,
@@ -32,27 +42,42 @@ struct Offer {
 enum Stage {
     /// The party has no certificate yet.
     First { bundle: Box<Bundle>, role: Role },
-    /// The cluster file changes from this one.
-    Update { installed: Box<TrustRoot> },
+    /// Only the cluster file changes.
+    Update,
+    /// The CA changes, and with it the party's certificate.
+    NewAuthority { bundle: Box<Bundle>, uses_next_key: bool },
 }
 
-pub(super) fn review(file: Option<&Path>, dir: &Path) -> Result<Reply, Fail> {
+const NEW_GOVERNORS_WARNING: &str = "WARNING: this file replaces the first governors. The new ones can sign any first policy, and so spend all funds. Accept it only if all governance records are lost and you know every governor above.";
+
+pub(super) fn review(
+    file: Option<&Path>,
+    dir: &Path,
+    allowed: RecoveryChanges,
+) -> Result<Reply, Fail> {
     let Some(file) = file else {
         let root = HostDir::trust_root_in(dir)?;
         let human = format!("{}\nfingerprint  {}", root.lines().join("\n"), root.fingerprint());
         return Ok(Reply::new(human, root.json()));
     };
-    let offer = Offer::read(file, dir)?;
+    let offer = Offer::read(file, dir, allowed)?;
     Ok(offer.reply(false).line(&format!(
         "Compare the whole fingerprint with the other parties, in person or by voice. Check the threshold and genesis.min, and that a party you know claims each entry. Then run\n  \
-         quorate setup accept {} --dir {} --fingerprint FINGERPRINT",
+         quorate setup accept {} --dir {}{}{} --fingerprint FINGERPRINT",
         shell_word(file),
-        shell_word(dir)
+        shell_word(dir),
+        if allowed.new_governors { " --new-governors" } else { "" },
+        if allowed.new_ca { " --new-ca" } else { "" },
     )))
 }
 
-pub(super) fn accept(file: &Path, dir: &Path, agreed: Fingerprint) -> Result<Reply, Fail> {
-    let offer = Offer::read(file, dir)?;
+pub(super) fn accept(
+    file: &Path,
+    dir: &Path,
+    agreed: Fingerprint,
+    allowed: RecoveryChanges,
+) -> Result<Reply, Fail> {
+    let offer = Offer::read(file, dir, allowed)?;
     if offer.root.fingerprint() != agreed {
         return Err(refused(format!(
             "the fingerprint of {} is not {agreed}: either it was mistyped, or you and the other parties have different files",
@@ -62,15 +87,38 @@ pub(super) fn accept(file: &Path, dir: &Path, agreed: Fingerprint) -> Result<Rep
     HostDir::replace(&offer.dir.cluster(), &offer.root.cluster.render())?;
     let next = match &offer.stage {
         Stage::First { bundle, role } => install(&offer.dir, bundle, *role)?,
-        Stage::Update { installed } if installed.cluster.nodes != offer.root.cluster.nodes => {
+        Stage::NewAuthority { bundle, uses_next_key } => {
+            replace_authority(&offer.dir, bundle, *uses_next_key)?;
+            "The CA changed: restart the service. It reaches only parties that have accepted the new CA."
+                .to_owned()
+        }
+        Stage::Update if offer.changes(|cluster| &cluster.genesis) => {
+            "The first governors changed: a service starts only without the old governance records. Restore each node from its backup, and give the coordinator an empty store."
+                .to_owned()
+        }
+        Stage::Update if offer.changes(|cluster| &cluster.nodes) => {
             "The list of nodes changed: restart the coordinator and the nodes, one at a time."
                 .to_owned()
         }
-        Stage::Update { .. } => {
+        Stage::Update if offer.changes(|cluster| &cluster.coordinator.addr) => {
+            "The coordinators' addresses changed: restart the nodes and the clients.".to_owned()
+        }
+        Stage::Update => {
             "Nodes use the new file when they next connect, and clients when they start.".to_owned()
         }
     };
     Ok(offer.reply(true).line(&format!("accepted\n{next}")))
+}
+
+fn replace_authority(dir: &HostDir, bundle: &Bundle, uses_next_key: bool) -> Result<(), Fail> {
+    let _whole = interrupt::defer()?;
+    if uses_next_key {
+        dir.activate_next_key()?;
+    }
+    HostDir::replace(&dir.certificate(), &bundle.certificate_pem())?;
+    HostDir::replace(&dir.crl(), &bundle.crl)?;
+    // Last, so that the command can be repeated after a crash.
+    HostDir::replace(&dir.ca(), &bundle.root.ca_pem())
 }
 
 /// Installs the remaining files of a new party, and returns its next step.
@@ -84,6 +132,10 @@ fn install(dir: &HostDir, bundle: &Bundle, role: Role) -> Result<String, Fail> {
     // Last, because it marks the directory as accepted.
     HostDir::replace(&dir.certificate(), &bundle.certificate_pem())?;
     Ok(match role {
+        Role::Node(_) if !dir.root().join("node.db").exists() => format!(
+            "Restore the node's store, then install and start the service.\n  quorate backup restore FOLDER --config {} …",
+            shell_word(&config)
+        ),
         Role::Node(_) | Role::Coordinator => format!(
             "Install and start the service. Founding nodes must run before the first policy is signed.\n  sudo quorate install {}",
             shell_word(dir.root())
@@ -95,13 +147,33 @@ fn install(dir: &HostDir, bundle: &Bundle, role: Role) -> Result<String, Fail> {
     })
 }
 
+/// Checks that the one CA of a bundle has issued its certificate, and that it is valid now.
+fn check_issuer(file: &Path, bundle: &Bundle) -> Result<(), Fail> {
+    if bundle.root.authority_count() != 1 {
+        return Err(refused(format!("{} names more than one CA", file.display())));
+    }
+    let trust = Trust::parse(bundle.root.ca_pem().as_bytes(), bundle.crl.as_bytes(), now());
+    bundle.verify(&bundle.root.cluster, &trust.map_err(refused)?)
+}
+
+fn check_role(leaf: &Leaf, role: Role) -> Result<(), Fail> {
+    if leaf.role == role {
+        return Ok(());
+    }
+    Err(refused(format!("the certificate is for {}, not for {role}", leaf.role)))
+}
+
 impl Offer {
-    fn read(file: &Path, dir: &Path) -> Result<Self, Fail> {
+    fn read(file: &Path, dir: &Path, allowed: RecoveryChanges) -> Result<Self, Fail> {
         let dir = HostDir::open(dir)?;
-        if dir.certificate().exists() { Self::update(file, dir) } else { Self::first(file, dir) }
+        if dir.certificate().exists() {
+            Self::update(file, dir, allowed)
+        } else {
+            Self::first(file, dir, allowed)
+        }
     }
 
-    fn first(file: &Path, dir: HostDir) -> Result<Self, Fail> {
+    fn first(file: &Path, dir: HostDir, allowed: RecoveryChanges) -> Result<Self, Fail> {
         let (bundle, request) = (Bundle::read(file)?, Request::read(&dir.request())?);
         let cluster = &bundle.root.cluster;
         if cluster.cluster_id != request.cluster_id {
@@ -113,57 +185,86 @@ impl Offer {
             )));
         }
         check_entries(cluster).map_err(refused)?;
-        if bundle.root.authority_count() != 1 {
-            return Err(refused(format!("{} names more than one CA", file.display())));
+        // A restored node brings shares, so it must not accept what a running node would refuse.
+        let mut previous = None;
+        if matches!(request.party, Party::Renewal(_)) {
+            let kept = read_cluster(&dir.cluster())?;
+            check_update(&kept, cluster, allowed)?;
+            previous = Some(bundle.root.with_cluster(kept));
         }
         let leaf = bundle.leaf(cluster)?;
         if leaf.pin != TlsKey::pin_of(&dir.key())? {
-            return Err(crate::verbs::cert::renew::for_another_key(file, &leaf));
+            return Err(for_another_key(file, &leaf));
         }
         let (role, own) = own_entry(&request, cluster).map_err(refused)?;
-        if leaf.role != role {
-            return Err(refused(format!("the certificate is for {}, not for {role}", leaf.role)));
-        }
-        let trust = Trust::parse(bundle.root.ca_pem().as_bytes(), bundle.crl.as_bytes(), now());
-        bundle.verify(cluster, &trust.map_err(refused)?)?;
+        check_role(&leaf, role)?;
+        check_issuer(file, &bundle)?;
         let root = bundle.root.clone();
-        Ok(Self { dir, root, own, stage: Stage::First { bundle: Box::new(bundle), role } })
+        let stage = Stage::First { bundle: Box::new(bundle), role };
+        Ok(Self { dir, root, previous, own, stage })
     }
 
-    fn update(file: &Path, dir: HostDir) -> Result<Self, Fail> {
+    fn update(file: &Path, dir: HostDir, allowed: RecoveryChanges) -> Result<Self, Fail> {
         let installed = dir.trust_root()?;
-        let root = if Bundle::is_at(file)? {
-            Bundle::read(file)?.root
-        } else {
-            TrustRoot::read(file, &dir.ca())?
+        let bundle = Bundle::is_at(file)?.then(|| Bundle::read(file)).transpose()?;
+        let root = match &bundle {
+            Some(bundle) => bundle.root.clone(),
+            None => installed.with_cluster(read_cluster(file)?),
         };
-        if root.ca_pem() != installed.ca_pem() {
-            return Err(refused(format!("{} names another CA", file.display())));
+        let new_ca = bundle.filter(|_| root.ca_pem() != installed.ca_pem());
+        if new_ca.is_some() && !allowed.new_ca {
+            return Err(refused(format!("{} names another CA", file.display())).hint(
+                "nothing was installed; tell the other parties. Only if you have agreed to replace the CA, pass --new-ca",
+            ));
         }
-        check_update(&installed.cluster, &root.cluster).map_err(refused)?;
+        check_update(&installed.cluster, &root.cluster, allowed)?;
         check_entries(&root.cluster).map_err(refused)?;
         let leaf = dir.leaf(&installed.cluster)?;
-        let own = match leaf.role {
+        let mut own = match leaf.role {
             Role::Coordinator => own_pins(&dir, leaf.pin, &root.cluster)?,
             role => role.to_string().replace('/', " "),
         };
-        Ok(Self { dir, root, own, stage: Stage::Update { installed: Box::new(installed) } })
+        if root.cluster.genesis != installed.cluster.genesis {
+            own = own_governor(&dir, &root.cluster)?.unwrap_or(own);
+        }
+        let mut stage = Stage::Update;
+        if let Some(bundle) = new_ca {
+            let issued = bundle.leaf(&root.cluster)?;
+            let uses_next_key = issued.pin != TlsKey::pin_of(&dir.key())?;
+            let next = dir.next_key();
+            if uses_next_key && !(next.exists() && issued.pin == TlsKey::pin_of(&next)?) {
+                return Err(for_another_key(file, &issued));
+            }
+            check_role(&issued, leaf.role)?;
+            check_issuer(file, &bundle)?;
+            stage = Stage::NewAuthority { bundle: Box::new(bundle), uses_next_key };
+        }
+        Ok(Self { dir, root, previous: Some(installed), own, stage })
     }
 
-    /// Shows every entry and, for an update, the differences from the installed file.
+    /// Returns whether one part of the cluster file differs from the previous file.
+    fn changes<T: PartialEq>(&self, part: impl Fn(&ClusterFile) -> &T) -> bool {
+        self.previous.as_ref().is_some_and(|it| part(&it.cluster) != part(&self.root.cluster))
+    }
+
+    /// Shows every entry and, for an update, the differences from the previous files.
     fn reply(&self, accepted: bool) -> Reply {
         let lines = self.root.lines();
         let mut changes = Vec::new();
-        if let Stage::Update { installed } = &self.stage {
-            let old = installed.lines();
+        if let Some(previous) = &self.previous {
+            let old = previous.lines();
             let removed = old.iter().filter(|line| !lines.contains(line));
             changes.extend(removed.map(|line| format!("REMOVED      {line}")));
             let added = lines.iter().filter(|line| !old.contains(line));
             changes.extend(added.map(|line| format!("ADDED        {line}")));
         }
+        let mut shown = [lines.as_slice(), &changes].concat();
+        if self.changes(|cluster| &cluster.genesis) {
+            shown.push(NEW_GOVERNORS_WARNING.to_owned());
+        }
         let human = format!(
             "{}\nyou are      {}\nfingerprint  {}",
-            [lines.as_slice(), &changes].concat().join("\n"),
+            shown.join("\n"),
             self.own,
             self.root.fingerprint()
         );
@@ -178,7 +279,6 @@ impl Offer {
 /// in words.
 fn own_entry(request: &Request, cluster: &ClusterFile) -> Result<(Role, String), String> {
     let name = request.name.as_str();
-    let governors = cluster.genesis.governors.iter();
     match &request.party {
         &Party::Node { identity, exchange, .. } => {
             let is_own = |node: &&NodeEntry| (node.identity, node.exchange) == (identity, exchange);
@@ -196,21 +296,16 @@ fn own_entry(request: &Request, cluster: &ClusterFile) -> Result<(Role, String),
             }
             Ok((Role::Coordinator, format!("the coordinator at {address} with pin {pin}")))
         }
-        Party::Governor(key) => {
-            // A second credential under this name would let somebody else sign as this governor.
-            let own = governors.filter(|governor| governor.person.as_str() == name);
-            match own.collect::<Vec<_>>().as_slice() {
-                [only] if only.key == *key => Ok((Role::Client, format!("governor {name}"))),
-                [] => Err(format!("the cluster file does not list governor {name}")),
-                _ => Err(format!("the cluster file gives governor {name} a key that is not yours")),
-            }
-        }
+        Party::Governor(key) => Ok((Role::Client, check_governor(name, key, cluster)?)),
         Party::Approver(_) | Party::Backend(_) => Ok((
             Role::Client,
             format!("{} {name}; none of the entries is yours", request.party.word()),
         )),
         Party::Operator => {
             Ok((Role::Operator, format!("operator {name}; none of the entries is yours")))
+        }
+        &Party::Renewal(role @ Role::Node(index)) => {
+            Ok((role, format!("node {index}; `backup restore` checks its keys")))
         }
         Party::Renewal(_) => Err("this directory's request is a renewal".to_owned()),
     }
@@ -232,18 +327,63 @@ fn own_pins(dir: &HostDir, current: SpkiPin, cluster: &ClusterFile) -> Result<St
     Ok(format!("the coordinator with pin {current}{next}"))
 }
 
-/// Checks that a later cluster file only adds nodes or changes the coordinators.
-fn check_update(old: &ClusterFile, new: &ClusterFile) -> Result<(), String> {
+/// Checks the entry that a new list of first governors has under this person's name, if any.
+fn own_governor(dir: &HostDir, cluster: &ClusterFile) -> Result<Option<String>, Fail> {
+    // A directory from `cert issue` has no request, and so no key to compare.
+    if !dir.request().exists() {
+        return Ok(None);
+    }
+    let request = Request::read(&dir.request())?;
+    let (name, governors) = (request.name.as_str(), &cluster.genesis.governors);
+    let is_listed = governors.iter().any(|governor| governor.person.as_str() == name);
+    let key = request.party.signing_key().filter(|_| is_listed);
+    key.map(|key| check_governor(name, key, cluster).map_err(refused)).transpose()
+}
+
+/// Checks that a governor has exactly this key, and returns the entry in words. A second credential
+/// under the name would let somebody else sign as this governor.
+fn check_governor(
+    name: &str,
+    key: &CredentialKey,
+    cluster: &ClusterFile,
+) -> Result<String, String> {
+    let own = cluster.genesis.governors.iter().filter(|it| it.person.as_str() == name);
+    match own.collect::<Vec<_>>().as_slice() {
+        [only] if only.key == *key => Ok(format!("governor {name}")),
+        [] => Err(format!("the cluster file does not list governor {name}")),
+        _ => Err(format!("the cluster file gives governor {name} a key that is not yours")),
+    }
+}
+
+/// Checks that a later cluster file only adds nodes, changes the coordinators or, if that is
+/// allowed, replaces the first governors.
+fn check_update(
+    old: &ClusterFile,
+    new: &ClusterFile,
+    allowed: RecoveryChanges,
+) -> Result<(), Fail> {
     let fixed = [
         ("the cluster id", old.cluster_id == new.cluster_id),
         ("the threshold", old.threshold == new.threshold),
-        ("the first governors", old.genesis == new.genesis),
         ("an existing node", new.nodes.starts_with(&old.nodes)),
     ];
-    match fixed.iter().find(|(_, is_unchanged)| !is_unchanged) {
-        Some((what, _)) => Err(format!("the new cluster file changes {what}")),
-        None => Ok(()),
+    if let Some((what, _)) = fixed.iter().find(|(_, is_unchanged)| !is_unchanged) {
+        return Err(refused(format!("the new cluster file changes {what}")));
     }
+    if old.genesis == new.genesis {
+        return Ok(());
+    }
+    if !allowed.new_governors {
+        return Err(refused("the new cluster file changes the first governors").hint(
+            "nothing was installed; tell the other parties. Only if all governance records are lost and you have agreed on new first governors, pass --new-governors",
+        ));
+    }
+    if old.nodes != new.nodes {
+        return Err(refused(
+            "the new cluster file changes the first governors and also adds a node",
+        ));
+    }
+    Ok(())
 }
 
 fn refused(why: impl std::fmt::Display) -> Fail {

@@ -1,5 +1,6 @@
 //! `quorate setup assemble`: builds the cluster file from request files. It needs no secret and no
-//! trust, because every party checks the result before accepting it.
+//! trust, because every party checks the result before accepting it. With `--from`, it replaces the
+//! coordinators or the first governors of an existing file.
 
 use std::{
     collections::BTreeMap,
@@ -9,15 +10,16 @@ use std::{
 use quorate_policy::{
     cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor, NodeEntry},
     credential::CredentialKey,
-    id::{CredentialId, PersonId},
+    id::{ClusterId, CredentialId, PersonId},
 };
+use quorate_proto::channel::identity::Role;
 use serde_json::{Value, json};
 
 use crate::{
     args::setup::SetupAssembleArgs,
     clock::now_ms,
     disk,
-    enrollment::{Party, Request, check_entries},
+    enrollment::{Party, Request, check_entries, read_cluster},
     fail::{Exit, Fail},
     init,
     layout::{Layout, coordinator_name},
@@ -31,6 +33,8 @@ const MAX_REQUESTS: usize = 1024;
 /// The entries collected from the requests.
 #[derive(Default)]
 struct Founders {
+    /// The cluster file whose nodes are kept.
+    previous: Option<ClusterFile>,
     nodes: Vec<NodeEntry>,
     addresses: Vec<String>,
     pins: Vec<[u8; 32]>,
@@ -47,7 +51,16 @@ impl Founders {
             Fail::invalid(format_args!("{} is {what}", path.display()))
                 .hint("pass only the founders' requests, from `quorate setup` without --join")
         };
+        let has_node = |index| self.previous.as_ref().is_some_and(|it| it.node(index).is_some());
         Ok(match &request.party {
+            &Party::Renewal(Role::Node(index)) if has_node(index) => {
+                format!("--service node-{index}")
+            }
+            Party::Node { .. } if self.previous.is_some() => {
+                return Err(Fail::invalid(format_args!("{} is for a new node", path.display())).hint(
+                    "--from keeps the nodes; recreate a lost node's directory with `quorate setup node --restore`",
+                ));
+            }
             Party::Node { joins: true, .. } => return Err(not_founding("for a later node")),
             Party::Renewal(_) => return Err(not_founding("a renewal")),
             &Party::Node { identity, exchange, joins: false } => {
@@ -82,6 +95,47 @@ impl Founders {
             Party::Operator => format!("--operator {name}"),
         })
     }
+
+    /// Builds the cluster file. Entries for which no request was given come from the previous one.
+    fn cluster(
+        &self,
+        cluster_id: ClusterId,
+        args: &SetupAssembleArgs,
+    ) -> Result<ClusterFile, Fail> {
+        let previous = self.previous.as_ref();
+        let coordinator = match previous {
+            _ if !self.pins.is_empty() => CoordinatorEntry {
+                addr: self.addresses.join(","),
+                server_name: init::server_name(&cluster_id),
+                pins: self.pins.clone(),
+            },
+            Some(previous) => previous.coordinator.clone(),
+            None => {
+                return Err(Fail::new(Exit::Usage, "none of the requests is a coordinator's")
+                    .hint("add the file from `quorate setup coordinator`"));
+            }
+        };
+        let (threshold, minority_threshold, nodes) = match previous {
+            Some(it) => (it.threshold, it.minority_threshold, it.nodes.clone()),
+            None => {
+                let threshold = args.threshold.unwrap_or_default();
+                init::check_threshold(threshold, self.nodes.len(), args.minority_threshold)?;
+                (threshold, args.minority_threshold, self.nodes.clone())
+            }
+        };
+        let genesis = match (args.genesis_min, previous) {
+            (Some(min), _) => {
+                init::check_genesis_min(min, self.governors.len())?;
+                GenesisEntry { min: u32::from(min), governors: self.governors.clone() }
+            }
+            (None, Some(previous)) if self.governors.is_empty() => previous.genesis.clone(),
+            (None, _) => {
+                return Err(Fail::new(Exit::Usage, "governors' requests replace the first governors, which needs --genesis-min")
+                    .hint("do that only if all governance records are lost; otherwise omit these requests"));
+            }
+        };
+        Ok(ClusterFile { cluster_id, threshold, minority_threshold, coordinator, nodes, genesis })
+    }
 }
 
 fn next_number(count: usize) -> u16 {
@@ -93,8 +147,9 @@ pub(super) fn run(args: &SetupAssembleArgs) -> Result<Reply, Fail> {
     let Some((_, first)) = requests.first() else {
         return Err(Fail::new(Exit::Usage, "no request file given"));
     };
-    let cluster_id = first.cluster_id.clone();
-    let mut founders = Founders::default();
+    let previous = args.from.as_deref().map(read_cluster).transpose()?;
+    let cluster_id = previous.as_ref().map_or(&first.cluster_id, |it| &it.cluster_id).clone();
+    let mut founders = Founders { previous, ..Founders::default() };
     let (mut lines, mut parties) = (String::new(), Vec::new());
     for (path, request) in &requests {
         request.check_cluster(path, &cluster_id)?;
@@ -108,22 +163,7 @@ pub(super) fn run(args: &SetupAssembleArgs) -> Result<Reply, Fail> {
             json!({"party": word, "name": name, "file": path.to_string_lossy(), "code": code}),
         );
     }
-    let Founders { nodes, addresses, pins, governors, people, machines } = founders;
-    if pins.is_empty() {
-        return Err(Fail::new(Exit::Usage, "none of the requests is a coordinator's")
-            .hint("add the file from `quorate setup coordinator`"));
-    }
-    init::check_threshold(args.threshold, nodes.len(), args.minority_threshold)?;
-    init::check_genesis_min(args.genesis_min, governors.len())?;
-    let server_name = init::server_name(&cluster_id);
-    let cluster = ClusterFile {
-        cluster_id,
-        threshold: args.threshold,
-        minority_threshold: args.minority_threshold,
-        coordinator: CoordinatorEntry { addr: addresses.join(","), server_name, pins },
-        nodes,
-        genesis: GenesisEntry { min: u32::from(args.genesis_min), governors },
-    };
+    let cluster = founders.cluster(cluster_id, args)?;
     let text = cluster.render();
     let unusable = |why: String| {
         Fail::invalid(format_args!("these requests do not form a cluster: {why}"))
@@ -132,35 +172,42 @@ pub(super) fn run(args: &SetupAssembleArgs) -> Result<Reply, Fail> {
     ClusterFile::parse(text.as_bytes()).map_err(|error| unusable(error.to_string()))?;
     check_entries(&cluster).map_err(unusable)?;
 
-    let draft = Sample {
-        cluster: cluster.cluster_id.to_string(),
-        not_before_ms: (now_ms()? / 1000).saturating_mul(1000),
-        loosen_delay: "24h".to_owned(),
-        unfreeze_delay: "0s".to_owned(),
-        quorum: args.genesis_min,
-        exports: 0,
-        keepers: cluster.nodes.iter().map(|node| node.index).collect(),
-        people,
-        // Replaced by the machines below.
-        initiator: [0; 32],
-        wallets: Vec::new(),
-    };
     let layout = Layout::new(&args.out);
     init::new_dir(layout.root())?;
     disk::write_new(&layout.cluster(), text.as_bytes())?;
-    disk::write_new(&layout.policy(), draft.render_with_machines(&machines).as_bytes())?;
-    let human = format!(
-        "wrote {} for cluster {} with {} nodes and threshold {}, and the draft {}\n\
-         Copy cluster.toml into the CA's directory. Its operator confirms each request code with its owner, and signs:\n{lines}",
+    let mut human = format!(
+        "wrote {} for cluster {} with {} nodes and threshold {}",
         layout.cluster().display(),
         cluster.cluster_id,
         cluster.nodes.len(),
         cluster.threshold,
-        layout.policy().display(),
     );
+    // Only new first governors need a first policy.
+    if let Some(quorum) = args.genesis_min {
+        let draft = Sample {
+            cluster: cluster.cluster_id.to_string(),
+            not_before_ms: (now_ms()? / 1000).saturating_mul(1000),
+            loosen_delay: "24h".to_owned(),
+            unfreeze_delay: "0s".to_owned(),
+            quorum,
+            exports: 0,
+            keepers: cluster.nodes.iter().map(|node| node.index).collect(),
+            people: founders.people,
+            // Replaced by the machines below.
+            initiator: [0; 32],
+            wallets: Vec::new(),
+        };
+        let draft = draft.render_with_machines(&founders.machines);
+        disk::write_new(&layout.policy(), draft.as_bytes())?;
+        human.push_str(&format!(", and the draft {}", layout.policy().display()));
+    }
+    human.push_str(&format!(
+        "\nCopy cluster.toml into the CA's directory. Its operator confirms each request code with its owner, and signs:\n{lines}"
+    ));
+    let policy = args.genesis_min.map(|_| layout.policy().to_string_lossy().into_owned());
     let json = json!({
         "cluster_id": cluster.cluster_id.as_str(), "cluster": layout.cluster().to_string_lossy(),
-        "policy": layout.policy().to_string_lossy(), "parties": Value::from(parties),
+        "policy": policy, "parties": Value::from(parties),
     });
     Ok(Reply::new(human, json))
 }

@@ -9,7 +9,7 @@ use std::{
 
 use quorate_node_cli::commands::init::{StoreKind, make_store};
 use quorate_policy::credential::CredentialKey;
-use quorate_proto::channel::pki::Validity;
+use quorate_proto::channel::{identity::Role, pki::Validity};
 use serde_json::json;
 
 use crate::{
@@ -31,11 +31,17 @@ const POLICY_ENTRY: &str = "policy-entry.toml";
 pub(super) fn authority(args: &SetupCaArgs) -> Result<Reply, Fail> {
     private_dir(&args.dir)?;
     let validity = Validity::days(now_ms()? / 1000, u32::from(args.days));
-    let (cluster_id, _) = init::create_authority(&Layout::new(&args.dir), validity)?;
+    let cluster_id = args.cluster_id.clone().map_or_else(init::fresh_cluster_id, Ok)?;
+    init::create_authority(&Layout::new(&args.dir), &cluster_id, validity)?;
+    let next = match args.cluster_id {
+        Some(_) => {
+            "Copy the cluster file into this directory. Every party needs a new certificate, and accepts it with `quorate setup accept --new-ca`."
+        }
+        None => "Tell every party this id, for `quorate setup … --cluster-id`.",
+    };
     let human = format!(
         "created the CA in {}; its ca/ca.key is secret and must stay on this machine\n\
-         cluster id   {cluster_id}\n\
-         Tell every party this id, for `quorate setup … --cluster-id`.",
+         cluster id   {cluster_id}\n{next}",
         args.dir.display()
     );
     Ok(Reply::new(
@@ -56,6 +62,21 @@ pub(super) fn node(args: &PartyArgs, kind: StoreKind) -> Result<Reply, Fail> {
         reply = reply.line(advice);
     }
     Ok(reply)
+}
+
+/// Recreates the directory of a lost node. Its identity and shares come from `backup restore`.
+pub(super) fn restored_node(args: &PartyArgs, index: u16, from: &Path) -> Result<Reply, Fail> {
+    let cluster = enrollment::read_cluster(from)?;
+    if cluster.cluster_id != args.cluster_id || cluster.node(index).is_none() {
+        let (from, id) = (from.display(), &args.cluster_id);
+        return Err(Fail::invalid(format_args!("{from} has no node {index} of cluster {id}"))
+            .hint("nothing was written; check --restore and --cluster-id against that file"));
+    }
+    create_party(args, || {
+        init::new_key(&args.dir.join("store.key"))?;
+        disk::write_new(&Layout::new(&args.dir).cluster(), cluster.render().as_bytes())?;
+        Ok(Party::Renewal(Role::Node(index)))
+    })
 }
 
 pub(super) fn coordinator(args: &SetupCoordinatorArgs) -> Result<Reply, Fail> {
@@ -165,7 +186,9 @@ fn create_party(
 }
 
 fn reply(args: &PartyArgs, request: &Request, out: &Path) -> Reply {
-    let (word, code) = (request.party.word(), request.code_text());
+    let word =
+        if matches!(request.party, Party::Renewal(_)) { "node" } else { request.party.word() };
+    let code = request.code_text();
     let check_code = request.party.signing_key().map(CredentialKey::check_code);
     let mut human = format!(
         "created the keys of {word} {} in {}; that directory is secret and must stay on this machine\nrequest code {code}\n",

@@ -1,5 +1,8 @@
 //! Input validation of `quorate setup`, signing requests and host names. No service runs here.
 
+#[path = "checks/recovery.rs"]
+mod recovery;
+
 use std::{fs, path::PathBuf};
 
 use quorate_policy::{cluster::ClusterFile, id::ClusterId};
