@@ -132,11 +132,10 @@ class Cluster:
                 host.start("node", "run", "--config", NODE_CONFIG)
 
     def advance_clock(self, seconds: int) -> None:
-        """Restarts the running services at a later time. A release binary ignores the offset."""
-        running = [party for party in self.parties if party.is_running]
+        """Stops all services, and starts the coordinator at a later time. A release binary ignores the offset."""
         self.close()
         self.clock.ahead_seconds += seconds
-        self.start(*running)
+        self.start(self.coordinator)
         if until("the coordinator answers", self.status)["clock_ms"] / 1000 < self.clock.now() - seconds / 2:
             self.clock.ahead_seconds, self.clock.is_adjustable = 0, False
 

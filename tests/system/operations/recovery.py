@@ -106,7 +106,7 @@ def recover(world: World, restored: Sequence[int], exports: Sequence[str] = ()) 
 def wait_until_healed(world: World) -> None:
     """Starts every service, and waits until all report the governors' decisions and no node is catching up."""
     cluster, decisions = world.cluster, world.decisions
-    cluster.start(cluster.coordinator, *cluster.nodes.values(), cluster.relayer)
+    cluster.start(cluster.coordinator, *cluster.nodes.values())
 
     def have_caught_up() -> bool:
         nodes = cluster.node_status()
@@ -120,6 +120,8 @@ def wait_until_healed(world: World) -> None:
     until("all nodes are connected and have caught up", have_caught_up)
     until(f"all have policy version {decisions.policy.version}", lambda: policies.is_in_force(world, decisions.policy))
     until("the coordinator has the address book and the stops", has_records)
+    # A relayer exits if it starts before the coordinator has a policy.
+    cluster.start(cluster.relayer)
 
 
 def _resume(world: World, restored: Sequence[int]) -> None:
