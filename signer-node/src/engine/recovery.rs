@@ -18,7 +18,7 @@ use quorate_proto::versions;
 
 use self::request::{Answer, ENDING, Outcome, Request, SuppliedRecords};
 use self::scan::PeerScan;
-use self::wire::{Message, answer_query};
+use self::wire::{Message, Reply, answer_query};
 use crate::engine::dialer::Dialer;
 use crate::engine::governance::GovernanceService;
 use crate::engine::identity::NodeIdentity;
@@ -138,20 +138,29 @@ impl Recovery {
             tracing::debug!(peer = %from, "dropped a peer's malformed message about its history");
             return;
         };
-        let (book, base, now) = {
+        let (book, base, is_restored, now) = {
             let mut state = self.state.lock();
             let Ok(now) = state.now() else { return };
-            (state.governance.shared(), state.governance.base().cloned(), Moment::from(now))
+            let base = state.governance.base().cloned();
+            let is_restored = base.is_some() && state.keyring.committees().is_some();
+            (state.governance.shared(), base, is_restored, Moment::from(now))
         };
         let reply = match message {
-            Message::Query(number, query) if self.peers.has_spare_capacity(&from) => Some(
-                Message::Reply(number, answer_query(&query, &book, base.as_deref(), &now)).encode(),
-            ),
+            Message::Query(number, query) if self.peers.has_spare_capacity(&from) => {
+                let mut reply = answer_query(&query, &book, base.as_deref(), &now);
+                if let Reply::Page(page) = &mut reply {
+                    page.policy.is_restored = is_restored;
+                }
+                Some(Message::Reply(number, reply).encode())
+            }
             Message::Query(..) => None,
             Message::Reply(number, reply) => {
                 let mut progress = self.progress();
-                let Some(scan) = progress.scans.get_mut(&index.get()) else { return };
-                let query = scan.take_reply(number, reply, &book);
+                let (Some(scan), Some(base)) = (progress.scans.get_mut(&index.get()), base) else {
+                    return;
+                };
+                // A provisional copy of a record may have other signatures than the peer's.
+                let query = scan.take_reply(number, reply, &base);
                 progress.has_news |= query.is_none();
                 query
             }

@@ -488,12 +488,34 @@ impl Governance {
             check_tightening(before.document(), installed.document())
                 .map_err(|error| Failure::new(FailureCode::Denied, error.to_string()))?;
         }
+        if before.is_none() {
+            self.check_none_is_restored(&hash)?;
+        }
         self.check_builds(before.as_ref(), installed.document(), now_ms)?;
         let row = policy_row(&signed, installed.document().version(), now_ms);
         let mut info = info(&row, installed.effective_ms(), false);
         info.change = installed.change().to_string();
         info.waits = waits(before.as_ref(), installed, now_ms);
         Ok((after, info))
+    }
+
+    /// Refuses a first policy that a restored node does not have. The first governors can always
+    /// sign one, and this coordinator would then refuse the cluster's true history.
+    fn check_none_is_restored(&self, hash: &PolicyHash) -> Result<(), Failure> {
+        let lacks_it = |link: &Arc<Link>| {
+            link.status().is_some_and(|status| {
+                let has_it =
+                    status.policy.as_ref().is_some_and(|it| it.hash == hash.as_bytes()[..]);
+                !status.catching_up.is_empty() && !has_it
+            })
+        };
+        let Some(link) = self.links.all().into_iter().find(lacks_it) else { return Ok(()) };
+        let message = format!(
+            "node {} was restored, so this cluster may have a policy already",
+            link.index()
+        );
+        Err(Failure::new(FailureCode::CatchingUp, message)
+            .hint("`quorate node status` shows what the node waits for; the coordinator then takes the policy from the nodes"))
     }
 
     /// Refuses a document that a connected node cannot read, since that node would keep using the

@@ -16,7 +16,7 @@ use crate::{
     disk,
     fail::{Exit, Fail},
     inbox::deliver,
-    output::{Output, Reply, printable},
+    output::{Output, Reply},
 };
 
 /// The time for which the command waits for other nodes to report.
@@ -51,7 +51,6 @@ pub(super) async fn run(output: Output, args: &RecoverArgs) -> Result<Reply, Fai
             _ => break answer,
         }
     };
-    let lines: Vec<String> = lines.iter().map(|line| printable(line)).collect();
     let exit = match outcome {
         Outcome::Done => {
             let human =

@@ -70,7 +70,7 @@ pub(crate) fn retire() -> Matter {
     })
 }
 
-fn signed(matter: &Matter, names: &[&str]) -> Vec<SignedStatement> {
+pub(crate) fn signed(matter: &Matter, names: &[&str]) -> Vec<SignedStatement> {
     let sign = |name: &&str| sign(&matter.clone().statement(common(name, "laptop", NOW)));
     names.iter().map(sign).collect()
 }

@@ -77,7 +77,7 @@ impl PeerScan {
     }
 
     /// Takes the reply to the open query, and returns the next query of the scan.
-    pub(super) fn take_reply(&mut self, number: u32, reply: Reply, book: &Book) -> Option<Vec<u8>> {
+    pub(super) fn take_reply(&mut self, number: u32, reply: Reply, base: &Book) -> Option<Vec<u8>> {
         let is_expected = number == self.number;
         match (self.open.take_if(|_| is_expected)?, reply) {
             (Query::Page(after), Reply::Page(mut page)) => {
@@ -97,7 +97,7 @@ impl PeerScan {
                 if is_full {
                     return Some(self.ask(Query::Page(last)));
                 }
-                let lacks = |id: &RecordId| !book.contains(id) && !self.records.contains_key(id);
+                let lacks = |id: &RecordId| !base.contains(id) && !self.records.contains_key(id);
                 let lacking = report.records.iter().filter(|(id, _)| lacks(id));
                 let mut wanted: Vec<_> = lacking.map(|(id, it)| (it.class, *id)).collect();
                 wanted.sort_unstable();

@@ -6,6 +6,14 @@ use serde_json::{Value, json};
 
 use crate::{fail::Fail, output::printable};
 
+/// The most characters of a node's explanation that are shown.
+const MAX_SHOWN: usize = 2_000;
+
+/// Sanitises a node's explanation, which is longer than [`printable`] allows.
+fn one_line(text: &str) -> String {
+    text.chars().filter(|c| !c.is_control()).take(MAX_SHOWN).collect()
+}
+
 /// The waits of all connected nodes.
 pub(crate) struct Waits(Vec<RecoveryWait>);
 
@@ -32,7 +40,7 @@ impl Waits {
                 true => String::new(),
                 false => format!(", waits for {}", peers.join(" and ")),
             };
-            let (cause, remedy) = (printable(&wait.cause), printable(&wait.remedy));
+            let (cause, remedy) = (one_line(&wait.cause), one_line(&wait.remedy));
             format!("  {}{peers}: {cause}\n    next: {remedy}\n", printable(stage))
         });
         lines.collect()

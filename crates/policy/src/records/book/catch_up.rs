@@ -93,7 +93,9 @@ impl CatchUp<'_> {
         let report = |node: &u16| self.reports.get(node);
         let has_no_policy = terms.anchor.is_none() && self.provisional.newest().is_none();
         // The nodes of a cluster that has never had a policy may all be new.
-        let is_unfounded = |node| report(node).is_some_and(|it| it.policy.in_force.is_none());
+        let is_unfounded = |node| {
+            report(node).is_some_and(|it| it.policy.in_force.is_none() && !it.policy.is_restored)
+        };
         if has_no_policy && terms.committees.is_none() && others.iter().all(is_unfounded) {
             return Ok(self.unchanged(others));
         }

@@ -4,6 +4,8 @@
 //! in any order: old attestations, forgeries by two retired nodes, and stops by a removed key. In
 //! every state that results, the stage is ended in every way, with any combination of reports.
 
+mod grounds;
+
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 

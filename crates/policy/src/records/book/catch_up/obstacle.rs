@@ -59,6 +59,14 @@ pub enum Obstacle {
     /// This node knows a successor of the named policy.
     #[error("this node's records continue that policy up to version {0}")]
     Superseded(u64),
+    /// A file of the operator has a successor of the named policy.
+    #[error("the records file of node {node} continues that policy with version {version}")]
+    LaterInFile {
+        /// The node that signed the file.
+        node: u16,
+        /// The number of the successor.
+        version: u64,
+    },
     /// This node has seen the veto of the named policy.
     #[error("that policy version was vetoed")]
     Vetoed,
@@ -95,8 +103,11 @@ impl Obstacle {
             Self::OtherPolicy { node, .. } => {
                 format!("{ask}; add --without {node} only if they know that the node is wrong")
             }
+            Self::LaterInFile { .. } => {
+                format!("{ask}; leave that file out only if they know that it is wrong")
+            }
             Self::LackingStops { node, .. } => format!(
-                "their signers no longer count: if they are genuine, pass the records file that `backup create` writes on node {node}; if the node lies, add --without {node}"
+                "they are key retirements, or their signers no longer count: if they are genuine, pass the records file that `backup create` writes on node {node}; if the node lies, add --without {node}"
             ),
             Self::MissingVersion(_) => {
                 "check the hash, and pass a records file or a policy export that has this version"

@@ -6,9 +6,11 @@
 //! | listed as applied by | stop | unfreeze or addition |
 //! |---|---|---|
 //! | a threshold of nodes, or this node's own file | as of that time | as of that time |
-//! | another node, in a file of the operator | as of that time; a key retirement as below | as below |
+//! | another node, in a file of the operator | as of that time | as below |
 //! | another node's report | if its signer counts now | for an operator, if its signers count now; it waits in full |
 //! | no node | if its signer counts now | never: it may have been waiting or vetoed |
+//!
+//! A key retirement is final, so it needs one of the first two rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -53,8 +55,8 @@ pub(super) struct Rebuild<'a> {
     copies: BTreeMap<RecordId, Vec<&'a Arc<Record>>>,
     files: Listings,
     attestations: Listings,
-    /// The nodes whose word does not count.
-    excluded: BTreeSet<u16>,
+    /// The nodes that the named policy has retired. Not even their files count.
+    retired: BTreeSet<u16>,
     result: CaughtUp,
 }
 
@@ -74,7 +76,7 @@ impl<'a> Rebuild<'a> {
             copies,
             files: listings(known.files),
             attestations: listings(known.attestations),
-            excluded: known.lost.clone(),
+            retired: BTreeSet::new(),
             result: known.unchanged(BTreeSet::new()),
         }
     }
@@ -83,7 +85,7 @@ impl<'a> Rebuild<'a> {
         let CatchUp { base, now, .. } = self.known;
         self.check_not_outdated(&policy)?;
         let named = self.document(&policy).ok_or(Obstacle::MissingVersion(policy))?;
-        self.excluded.extend(named.retired_nodes());
+        self.retired.extend(named.retired_nodes());
         let (mut parent, versions) = self.versions_up_to(policy)?;
         if parent.is_none() && base.newest().is_some() {
             self.result.book = Book::new(base.cluster.clone());
@@ -93,25 +95,32 @@ impl<'a> Rebuild<'a> {
             self.accept_version(parent, id)?;
             parent = Some(id);
         }
+        if let Some(obstacle) = self.successor_in_files(policy) {
+            return Err(obstacle);
+        }
         let mut rest = Vec::new();
         for (id, copies) in self.copies.iter().filter(|(id, _)| !self.result.book.follows(id)) {
             let Some(record) = copies.first().filter(|it| it.version().is_none()) else {
                 continue;
             };
-            let is_stop = is_reversible_stop(record) || record.kind() == StatementKind::Retire;
+            let is_retirement = record.kind() == StatementKind::Retire;
+            let is_stop = is_retirement || is_reversible_stop(record);
             let listed_ms = self.times(id).first().copied();
             let basis = match self.confirmed_time(id, record) {
                 Some(at_ms) => Basis::Attested(now.earlier(at_ms)),
-                None if self.authority == Authority::Backup => continue,
+                None if is_retirement || self.authority == Authority::Backup => continue,
                 None if is_stop => Basis::Unconfirmed,
                 None if self.authority == Authority::Operator && listed_ms.is_some() => {
                     Basis::Unconfirmed
                 }
                 None => continue,
             };
-            // Stops come first, so that no suspended key loosens anything; and in the order of
-            // time, so that no stop fails on the later suspension of its signer.
-            rest.push(((!is_stop, listed_ms.unwrap_or_else(|| record.signed_ms())), *id, basis));
+            // Stops come first, so that no suspended key loosens anything. Those with better grounds
+            // lead, because a signer chooses its own date. Otherwise they are in the order of time,
+            // so that no stop fails on the later suspension of its signer.
+            let doubt = (is_stop && basis == Basis::Unconfirmed, listed_ms.is_none());
+            let at_ms = listed_ms.unwrap_or_else(|| record.signed_ms());
+            rest.push(((!is_stop, doubt, at_ms), *id, basis));
         }
         rest.sort_by_key(|(order, ..)| *order);
         for (_, id, basis) in rest {
@@ -137,6 +146,25 @@ impl<'a> Rebuild<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Refuses a policy if a node's file shows a valid successor of it as applied.
+    fn successor_in_files(&self, policy: RecordId) -> Option<Obstacle> {
+        let (book, now) = (&self.result.book, self.known.now);
+        let files = self.known.files.iter().filter(|it| it.is_applied_only());
+        files.filter(|file| !self.retired.contains(&file.node)).find_map(|file| {
+            file.entries.iter().find_map(|(id, at_ms)| {
+                let next = self.document(id)?;
+                let basis = Basis::Mirrored(now.earlier(*at_ms));
+                let is_valid = |record: &&Arc<Record>| {
+                    book.evaluate_after(&policy, (*id, record), basis, now).is_ok()
+                };
+                let continues = next.prev_hash().map(id_of) == Some(policy)
+                    && self.copies.get(id)?.iter().any(is_valid);
+                continues
+                    .then(|| Obstacle::LaterInFile { node: file.node, version: next.version() })
+            })
+        })
     }
 
     fn document(&self, id: &RecordId) -> Option<Document> {
@@ -265,13 +293,17 @@ impl<'a> Rebuild<'a> {
 
     /// The times at which the nodes that count have applied a record, ascending.
     fn times(&self, id: &RecordId) -> Vec<u64> {
-        let signed = [&self.attestations, &self.files].into_iter().filter_map(|all| all.get(id));
-        let mut by_node: BTreeMap<u16, u64> = signed.flatten().map(|(n, ms)| (*n, *ms)).collect();
+        let mut by_node = self.attestations.get(id).cloned().unwrap_or_default();
         for (node, report) in self.known.reports {
             let listed = report.records.get(id).filter(|it| it.class != RecordClass::Provisional);
             by_node.extend(listed.map(|it| (*node, it.at_ms)));
         }
-        by_node.retain(|node, _| !self.excluded.contains(node));
+        // The operator vouches for a file, also for that of a lost node.
+        by_node.retain(|node, _| !self.known.lost.contains(node));
+        for (node, at_ms) in self.files.get(id).into_iter().flatten() {
+            by_node.entry(*node).or_insert(*at_ms);
+        }
+        by_node.retain(|node, _| !self.retired.contains(node));
         let mut times: Vec<u64> = by_node.into_values().collect();
         times.sort_unstable();
         times
@@ -284,15 +316,17 @@ impl<'a> Rebuild<'a> {
         let files = self.files.get(id);
         let own = files.and_then(|by_node| by_node.get(&node));
         let confirmed = self.times(id).get(rank).or(own).copied();
-        if confirmed.is_some() || !is_reversible_stop(record) {
+        let is_stop = is_reversible_stop(record) || record.kind() == StatementKind::Retire;
+        if confirmed.is_some() || !is_stop {
             return confirmed;
         }
-        let filed = files.into_iter().flatten().filter(|(node, _)| !self.excluded.contains(node));
+        let filed = files.into_iter().flatten().filter(|(node, _)| !self.retired.contains(node));
         // A history with another first version is the work of other signers than the cluster's.
         let is_related =
             |book: &Book| book.chain.ids().next() == self.result.book.chain.ids().next();
         let applied = base.accepted(id).filter(|_| is_related(base));
+        let applied_ms = applied.map(|(_, it)| it.at.wall_ms);
         let attested = provisional.attested_stop(id).filter(|_| is_related(provisional));
-        filed.map(|(_, at_ms)| *at_ms).max().or(applied.map(|(_, it)| it.at.wall_ms)).or(attested)
+        filed.map(|(_, at_ms)| *at_ms).max().or(applied_ms).or(attested)
     }
 }

@@ -18,6 +18,8 @@ use crate::statement::StatementKind;
 pub struct PolicyReport {
     /// Set unless the node is catching up itself.
     pub is_current: bool,
+    /// Set if it is catching up after a restore. It may then have lost a policy.
+    pub is_restored: bool,
     /// The number and hash of the version in force.
     pub in_force: Option<(u64, RecordId)>,
     /// The hash of the version that is waiting.
@@ -64,7 +66,7 @@ pub fn is_reversible_stop(record: &Record) -> bool {
 
 impl Book {
     /// Reports this node's policy, and at most `most` records with ids above `after`. `base` is set
-    /// while the node is catching up.
+    /// while the node is catching up. A book does not know whether it was restored.
     #[doc(hidden)]
     #[must_use]
     pub fn report(
@@ -101,6 +103,7 @@ impl Book {
         });
         let policy = PolicyReport {
             is_current: base.is_none(),
+            is_restored: false,
             in_force: self.in_force(now).map(|it| (it.document().version(), id_of(it.hash()))),
             pending: self.pending(now).map(|it| id_of(it.hash())),
         };
