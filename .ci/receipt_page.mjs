@@ -214,6 +214,60 @@ test("the page agrees with the CLI where a library's default differs", async (t)
   for (const [name, receipt, reason] of cases) await t.test(name, () => assertBothAgree(receipt, reason));
 });
 
+const LISTED = readdirSync(join(VECTORS, "address-book")).map((file) => `address-book/${file.slice(0, -5)}`).filter((name) => vector(name).address_book);
+
+test("both verifiers check the address book's records", async (t) => {
+  await page.fill("#fingerprint", "");
+  t.after(() => page.fill("#fingerprint", fingerprint));
+  assert.ok(LISTED.length >= 7);
+  // A sweep needs no entry, although its rule names a list.
+  await assertBothAgree(vector("address-book/sweep"));
+  for (const name of LISTED) {
+    await t.test(name, async () => {
+      const { address_book: records, ...bare } = vector(name);
+      await assertBothAgree(vector(name));
+      assert.doesNotMatch(await page.innerText("#explanation"), /not compared/);
+      assert.equal(await page.locator("#additions tr").count(), records.additions.flatMap(({ entries }) => entries).length);
+      await assertBothAgree(bare, /addition of a recipient is missing/);
+    });
+  }
+  const [good, outputs, token] = ["earlier-policy", "bitcoin-outputs", "token-memo"].map((name) => vector(`address-book/${name}`));
+  const [addition] = good.address_book.additions;
+  const { earlier_policies: policies } = good.address_book;
+  const withRecords = (receipt, fields) => ({ ...receipt, address_book: { ...receipt.address_book, ...fields } });
+  const withAddition = (receipt, fields) => withRecords(receipt, { additions: [{ ...receipt.address_book.additions[0], ...fields }] });
+  const { text, statements } = addition;
+  const [unrelated, quorum] = [/not for a recipient of this payment/, /list's quorum/];
+  const cases = [
+    ["one of two additions", withRecords(outputs, { additions: outputs.address_book.additions.slice(1) }), /missing/],
+    ["no addition", withRecords(good, { additions: [] }), /1 to 10000 entries/],
+    ["an addition twice", withRecords(good, { additions: [addition, addition] }), /twice/],
+    ["another label", withAddition(good, { text: replaceExisting(text, "Acme", "Acne") }), /not a consent/],
+    ["too few signatures", withAddition(good, { statements: statements.slice(1) }), quorum],
+    ["one signer twice", withAddition(good, { statements: [statements[0], statements[0]] }), quorum],
+    ["signatures of another addition", withAddition(good, { statements: outputs.address_book.additions[0].statements }), /not a consent/],
+    ["an entry for another recipient", withAddition(good, { entries: [addition.entries[0] + 1] }), unrelated],
+    ["an entry for another memo", withAddition(token, { entries: [token.address_book.additions[0].entries[0] + 1] }), unrelated],
+    ["an entry with that memo for another recipient and asset", withAddition(token, { entries: [token.address_book.additions[0].entries[0] + 2] }), unrelated],
+    ["an entry that does not exist", withAddition(good, { entries: [9_999] }), /no entry/],
+    ["additions for another chain", withRecords(good, { additions: outputs.address_book.additions }), unrelated],
+    ["no earlier policy", withRecords(good, { earlier_policies: policies.slice(0, -1) }), /receipt lacks/],
+    ["a needless earlier policy", withRecords(good, { earlier_policies: [...policies, []] }), /no addition needs/],
+    ["an altered earlier policy", withRecords(good, { earlier_policies: policies.with(-1, [...policies.at(-1), "#"]) }), /successor names/],
+    ["lines that the successor lacks", withRecords(good, { earlier_policies: [[[0, 1e6]]] }), /malformed/],
+    ["records that no rule uses", { ...vector("solana"), address_book: good.address_book }, /address_book: /],
+  ];
+  for (const [name, receipt, reason] of cases) await t.test(name, () => assertBothAgree(receipt, reason));
+  for (const changed of mutations(good.address_book)) assert.equal(await verifyInPage({ ...good, address_book: changed }), "refused");
+
+  // One node alone cannot establish the recipients.
+  assert.equal(await verifyInPage(fixtures.reattest(good, [{}, { debits: undefined }])), "consistent");
+  assert.match(await page.innerText("#explanation"), /not compared with the address book/);
+  await verifyInPage(good);
+  assert.match(await page.innerText("#additions"), /Acme.*payees.*carol, .*under policy version 1/s);
+  await screenshot("address-book");
+});
+
 /** Yields copies of the value with one change each, covering every field. */
 function* mutations(value) {
   if (typeof value === "string") {

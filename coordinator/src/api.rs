@@ -45,6 +45,7 @@ mod operator;
 mod proposals;
 mod quorate;
 mod readings;
+mod receipts;
 mod restrictions;
 mod signatures;
 mod transfers;

@@ -11,7 +11,7 @@ use quorate_proto::{
         config::{ConfigError, Files},
     },
     convert::reshare::roster_of,
-    internal::bounded,
+    internal::{bounded, receipts::receipts_server::ReceiptsServer},
     limits,
     v1::{
         address_book_server::AddressBookServer, allowances_server::AllowancesServer,
@@ -166,6 +166,11 @@ async fn serve(
         )
         .add_service(
             AddressBookServer::new(api.clone())
+                .max_decoding_message_size(limits::REQUEST)
+                .max_encoding_message_size(limits::ANSWER),
+        )
+        .add_service(
+            ReceiptsServer::new(api.clone())
                 .max_decoding_message_size(limits::REQUEST)
                 .max_encoding_message_size(limits::ANSWER),
         )

@@ -3,5 +3,6 @@
 
 pub mod batch;
 pub mod bounded;
+pub mod receipts;
 pub mod summary_version;
 pub mod waivers;

@@ -22,6 +22,13 @@ const LOG_KEY = /^(quorate\/([^/]+)\/(?:node-([1-9]\d?)|coordinator)) (\S+)(?: (
 const PROOF =
   /^c2sp\.org\/tlog-proof@v1\nextra (\S+)\nindex (0|[1-9]\d*)\n((?:\S+\n)*)\n((\S+)\n([1-9]\d*)\n(\S+)\n)\n((?:— \S+ \S+\n)+)$/;
 
+/** An amount that leaves the wallet. The fee has no recipient. */
+export interface Debit {
+  asset: string;
+  amount: string;
+  to: string | null;
+}
+
 interface AuditEntry {
   v: number;
   kind: string;
@@ -29,9 +36,11 @@ interface AuditEntry {
   at_ms: number;
   details: {
     approvers?: string[];
+    debits?: Debit[];
     lines_sha256?: string;
     policy?: string;
     replaces?: string;
+    rules?: string[];
     signatures_sha256?: string;
   };
 }

@@ -8,7 +8,7 @@ import type { Policy } from "./policy.js";
 import { verifyReceipt } from "./receipt.js";
 import { element, showReceipt, showVerdict } from "./view.js";
 
-const MAX_FILE = 32 * 1024 * 1024;
+const MAX_FILE = 64 * 1024 * 1024;
 const ENCODINGS_BY_BOM: Record<string, string> = { fffe: "utf-16le", feff: "utf-16be" };
 
 /** Decodes UTF-8 or UTF-16, as editors and mail clients may save either. */

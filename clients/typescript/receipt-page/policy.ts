@@ -1,14 +1,28 @@
 // The parts of a policy that the page reads. The nodes validate a policy before they sign under it, so the page does
 // not validate it again.
 
+type OneOrMore = string | string[];
+
 export interface Policy {
   version: number;
   cluster_id: string;
+  policy_id: string;
+  prev_hash?: string;
   retired_nodes?: number[];
   gate?: { id: string };
   machine?: { id: string; key: string }[];
-  person?: { id: string; credential?: Credential[] }[];
+  person?: { id: string; groups?: OneOrMore; credential?: Credential[] }[];
+  address?: { chain: string; to: string; assets: OneOrMore }[];
+  address_list?: { id: string; add: { group: string; min: number } }[];
+  rule?: { id: string; match?: RuleMatch }[];
   wallet?: { id: string; key_id: string; chain: string; path?: string; children?: string }[];
+}
+
+export interface RuleMatch {
+  to?: OneOrMore | { list: string };
+  asset?: OneOrMore;
+  contract?: OneOrMore;
+  type?: OneOrMore;
 }
 
 export interface PasskeyCredential {
@@ -20,6 +34,15 @@ export interface PasskeyCredential {
 }
 
 export type Credential = { id: string; kind: "ed25519" | "ssh"; key: string } | PasskeyCredential;
+
+export function listOf(value: OneOrMore | undefined): string[] {
+  return typeof value === "string" ? [value] : (value ?? []);
+}
+
+/** Returns the name that intents and additions have for a chain of the policy. */
+export function canonicalChain(name: string): string {
+  return name === "bitcoin:testnet4" ? "bitcoin:testnet" : name;
+}
 
 /** Returns a signer's credentials. A machine has one, named `key`. */
 export function credentialsOf(policy: Policy, name: string): Credential[] {

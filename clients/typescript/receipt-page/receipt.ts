@@ -5,10 +5,12 @@ import { taggedHash } from "../src/codec.js";
 import { ensure } from "../src/errors.js";
 import type { Intent } from "../src/intent.js";
 import { childPath, parseChildRange, parseSelector } from "../src/selector.js";
+import { type AddressRecords, type VerifiedAddition, verifyAdditions } from "./additions.js";
 import { COORDINATOR, type VerifiedEntry, verifyProof } from "./audit.js";
 import { fromHex, hasFields, isStringList, parseToml, sha256Of } from "./encoding.js";
 import { deriveKey, type KeyRecord, verifyKey } from "./key.js";
-import type { Policy } from "./policy.js";
+import { canonicalChain, type Policy } from "./policy.js";
+import { checkRecipients } from "./recipients.js";
 import { checkQuorum, checkRoster, checkTrustAnchor, type Roster } from "./roster.js";
 import { type Approval, verifyIntent, verifyStatements } from "./statements.js";
 import { verifyTransaction } from "./transaction.js";
@@ -28,6 +30,7 @@ interface Receipt {
   replaced: string | null;
   statements: string[];
   policy: string;
+  address_book?: AddressRecords;
   key: KeyRecord;
   attestations: string[];
   release: string | null;
@@ -44,6 +47,9 @@ export interface VerifiedReceipt {
   unsupportedFormat: string | undefined;
   /** Whether a threshold of trusted nodes logged `lines`. Otherwise a dishonest node may have made them up. */
   isSummaryAttested: boolean;
+  additions: VerifiedAddition[];
+  /** Whether the recipients could be compared with the additions, if a rule names an address list. */
+  areRecipientsChecked: boolean;
   intent: Intent;
   path: string;
   policyVersion: number;
@@ -67,12 +73,13 @@ function hashOfLines(lines: string[]): string {
   return bytesToHex(sha256Of(lines.map((line) => `${line}\n`).join("")));
 }
 
-/** Checks the top-level fields. `cluster` and `key` are checked where they are verified. */
+/** Checks the top-level fields. `address_book`, `cluster` and `key` are checked where they are verified. */
 async function parseReceipt(text: string): Promise<Receipt> {
   const json = await inField("it is not a receipt", () => JSON.parse(text));
   const listFields = json?.lines_v1 === undefined ? LIST_FIELDS : [...LIST_FIELDS, "lines_v1"];
+  const objects = json?.address_book === undefined ? ["cluster", "key"] : ["address_book", "cluster", "key"];
   ensure(
-    hasFields(json, ["cluster", "key", ...STRING_FIELDS, ...NULLABLE_FIELDS, ...listFields]) &&
+    hasFields(json, [...objects, ...STRING_FIELDS, ...NULLABLE_FIELDS, ...listFields]) &&
       json.format === FORMAT &&
       STRING_FIELDS.every((name) => typeof json[name] === "string") &&
       NULLABLE_FIELDS.every((name) => json[name] === null || typeof json[name] === "string") &&
@@ -166,7 +173,7 @@ export async function verifyReceipt(text: string, trustAnchor: string, distruste
     const { id: walletId, child } = parseSelector(intent.wallet);
     const wallet = policy.wallet?.find(({ id }) => id === walletId);
     ensure(
-      intent.key_id === key.id && wallet?.key_id === key.id && wallet.chain === intent.chain,
+      intent.key_id === key.id && wallet?.key_id === key.id && canonicalChain(wallet.chain) === intent.chain,
       "its wallet has another key or chain",
     );
     if (child === undefined) return wallet.path ?? "m";
@@ -190,6 +197,14 @@ export async function verifyReceipt(text: string, trustAnchor: string, distruste
     );
   });
   await inField("statements", () => checkApprovers(approvals, attestations, roster.threshold));
+  const { additions, areRecipientsChecked } = await inField("address_book", async () => {
+    const { address_book: records } = receipt;
+    const signedMs = Math.max(...attestations.map(({ entry }) => entry.at_ms));
+    const additions = records === undefined ? [] : await verifyAdditions(records, receipt.policy, signedMs);
+    const payment = { policy, chain: intent.chain, lines, attestations, threshold: roster.threshold };
+    const used = additions.flatMap(({ entries }) => entries);
+    return { additions, areRecipientsChecked: checkRecipients(used, payment) };
+  });
 
   const signatures = await inField("signatures", () => receipt.signatures.map((signature) => fromHex(signature)));
   const unsupportedFormat = await inField("signatures", () =>
@@ -212,6 +227,8 @@ export async function verifyReceipt(text: string, trustAnchor: string, distruste
     isTrusted,
     unsupportedFormat,
     isSummaryAttested: summaryAttestations >= roster.threshold,
+    additions,
+    areRecipientsChecked,
     intent,
     path,
     policyVersion: policy.version,

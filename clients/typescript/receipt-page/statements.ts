@@ -12,6 +12,8 @@ import { verifySsh } from "./ssh.js";
 
 const MAX_STATEMENTS = 256;
 const VERSION = 1;
+/** The most that a signer's clock may be ahead of a node's. */
+const MAX_SKEW_MS = 5 * 60 * 1000;
 /** The start of a transfer, retry or attempt in an intent's `raw_tx`. */
 const TRANSFER_PAYLOAD = bytesToHex(new TextEncoder().encode("\0quorate/"));
 /** Signature types: 64 bytes of Ed25519, or text for an SSH signature or a passkey assertion. */
@@ -94,7 +96,7 @@ function readStatement(bytes: Uint8Array): Statement {
   return { kind, body, person, credential, signature, field, lines: values("line") };
 }
 
-/** Verifies an approval's signature, and returns the display name of the key type. */
+/** Verifies a person's signature, and returns the display name of the key type. */
 async function verifySignature(policy: Policy, { person, credential, body, signature }: Statement): Promise<string> {
   const enrolled = credentialsOf(policy, person).find(({ id }) => id === credential);
   ensure(enrolled, "the policy has no such credential");
@@ -130,6 +132,23 @@ async function verifyApproval(statement: Statement, context: StatementContext): 
   const issued = field("issued");
   ensure(issued !== undefined, `the approval by ${person} has no issue time`);
   return { person, credential, keyType, issued, carriedOverFrom, summary };
+}
+
+/** Verifies a consent to the addition with this ID that was given by `signedMs`, and returns its signer. */
+export async function verifyConsent(hex: string, policy: Policy, id: string, signedMs: number): Promise<string> {
+  const statement = readStatement(fromHex(hex));
+  const { kind, person, field } = statement;
+  await verifySignature(policy, statement);
+  ensure(
+    kind === "quorate/policy/v1" &&
+      field("cluster") === policy.cluster_id &&
+      field("policy_id") === policy.policy_id &&
+      field("version") === "0" &&
+      field("policy") === id,
+    `the statement by ${person} is not a consent to its addition`,
+  );
+  ensure(Date.parse(field("issued") ?? "") <= signedMs + MAX_SKEW_MS, `${person} signed an addition after the payment`);
+  return person;
 }
 
 /** Returns the approvals, and the late blockhashes that the initiator has signed. */

@@ -1,5 +1,6 @@
 // Renders the result. File contents are rendered only as text, and only after verification.
 
+import type { VerifiedAddition } from "./additions.js";
 import { COORDINATOR, type VerifiedEntry } from "./audit.js";
 import type { VerifiedReceipt } from "./receipt.js";
 import { fingerprintOf } from "./roster.js";
@@ -40,6 +41,15 @@ function approvalRow({ person, credential, keyType, issued, carriedOverFrom }: A
   return [createElement("strong", person), `${credential} (${keyType})`, formatTime(issued), request];
 }
 
+function additionRows({ entries, signers, policyVersion }: VerifiedAddition): Content[][] {
+  return entries.map(({ label, address, tag, list }) => [
+    createElement("strong", label),
+    createElement("code", tag ? `${address} with memo ${tag}` : address),
+    list,
+    `${signers.join(", ")}, under policy version ${policyVersion}`,
+  ]);
+}
+
 function logRow({ node, index, entry, cosigners }: VerifiedEntry): Content[] {
   const event =
     node === COORDINATOR ? ["coordinator", "signature released"] : [`node ${node}`, "signature share released"];
@@ -70,6 +80,8 @@ export function showReceipt(verified: VerifiedReceipt): void {
   fillTable("approvals", approvals.map(approvalRow));
   element("approved").hidden = approvals.length === 0;
   element("unapproved").hidden = approvals.length > 0;
+  fillTable("additions", verified.additions.flatMap(additionRows));
+  element("address-book").hidden = verified.additions.length === 0;
   fillTable("logs", [...attestations, ...(release ? [release] : [])].map(logRow));
   fillDescriptionList("signature", {
     Key: `${key.name} (${key.scheme}) at ${verified.path}, confirmed by nodes ${verified.confirmedBy.join(", ")}`,
@@ -91,7 +103,10 @@ export function showReceipt(verified: VerifiedReceipt): void {
   const summaryCaveat = isSummaryAttested
     ? ""
     : " The transaction summary is not verified: too few nodes logged it. Check it with the CLI.";
-  const caveat = signatureCaveat + summaryCaveat;
+  const recipientsCaveat = verified.areRecipientsChecked
+    ? ""
+    : " The recipients were not compared with the address book: too few log entries list them. Check it with the CLI.";
+  const caveat = signatureCaveat + summaryCaveat + recipientsCaveat;
   if (!verified.isTrusted) {
     const advice = "Get the fingerprint from the cluster's operator and enter it above.";
     const explanation = `Anyone can create such a receipt with their own nodes. ${advice}${caveat}`;

@@ -4,8 +4,10 @@
 //! Every field is signed or derived from signed data, so nothing in the file has to be trusted. The
 //! file cannot establish which nodes are genuine; see [`Roster`].
 
+mod address_book;
 mod archive;
 mod attestation;
+mod delta;
 pub(crate) mod gather;
 mod key;
 pub(crate) mod page;
@@ -20,9 +22,11 @@ use std::{fmt, path::Path};
 use quorate_policy::text::check_line;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
-use self::key::Key;
+use self::{address_book::AddressRecords, key::Key};
 pub(crate) use self::{
+    address_book::VerifiedAddition,
     attestation::Logged,
+    key::is_key_confirmed,
     roster::{Roster, excluded_nodes},
     verify::Checked,
 };
@@ -34,8 +38,8 @@ use crate::{
 const FORMAT: &str = "quorate/receipt/v1";
 
 /// Maximum file size in bytes: two intents, a transaction and a policy of maximum size, plus
-/// statements and proofs.
-const MAX_FILE: u64 = 32 * 1024 * 1024;
+/// statements, proofs and the additions of a full address book.
+const MAX_FILE: u64 = 64 * 1024 * 1024;
 
 /// A parsed receipt file. It proves nothing until [`Receipt::check`] succeeds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -55,6 +59,9 @@ pub(crate) struct Receipt {
     /// Approvals, the risk gate's answer, and a Solana late blockhash.
     statements: Vec<Hex>,
     policy: String,
+    /// Present only if the policy does not allow the request without entries of the address book.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    address_book: Option<AddressRecords>,
     key: Key,
     /// For each node, the inclusion proof of the entry that it logged before releasing its
     /// signature share.
@@ -96,6 +103,12 @@ impl Receipt {
     pub(crate) fn to_bytes(&self) -> Result<Vec<u8>, Fail> {
         let mut bytes = serde_json::to_vec_pretty(self).map_err(Fail::failed)?;
         bytes.push(b'\n');
+        if !u64::try_from(bytes.len()).is_ok_and(|size| size <= MAX_FILE) {
+            return Err(Fail::invalid(format_args!(
+                "the receipt is larger than the {MAX_FILE} bytes that a verifier accepts"
+            ))
+            .hint("keep the audit logs and the file of `quorate policy export` as evidence"));
+        }
         Ok(bytes)
     }
 }

@@ -80,6 +80,8 @@ mod links;
 mod messages;
 #[path = "end_to_end/monitoring.rs"]
 mod monitoring;
+#[path = "end_to_end/names.rs"]
+mod names;
 #[path = "end_to_end/nonce_account.rs"]
 mod nonce_account;
 #[path = "end_to_end/offline.rs"]

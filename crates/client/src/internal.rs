@@ -1,8 +1,9 @@
 //! Items that other crates of this workspace need. They are not part of the public API and may
 //! change in any release.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
+use quorate_proto::internal::receipts::receipts_client::ReceiptsClient;
 use quorate_proto::v1::{allowances_client::AllowancesClient, transfers_client::TransfersClient};
 use tonic::transport::Channel;
 
@@ -25,12 +26,23 @@ pub fn allowances(client: &Client) -> AllowancesClient<Channel> {
     client.allowances_api()
 }
 
-/// Fetches only the state that an offline approver needs for one request.
+/// Returns the gRPC client of the receipts service, on the client's failover channel.
+#[must_use]
+pub fn receipts(client: &Client) -> ReceiptsClient<Channel> {
+    client.receipts_api()
+}
+
+/// Fetches only the state that an offline approver needs for one request. `recipients` are the
+/// wallets that it pays.
 ///
 /// # Errors
 /// As [`Client::cluster_state`].
-pub async fn request_state(client: &Client, id: RequestId) -> Result<ClusterState, Error> {
-    client.request_state(id).await
+pub async fn request_state(
+    client: &Client,
+    id: RequestId,
+    recipients: &BTreeSet<String>,
+) -> Result<ClusterState, Error> {
+    client.request_state(id, recipients).await
 }
 
 /// Returns the ids of the requests in a saved state.

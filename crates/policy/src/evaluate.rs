@@ -25,6 +25,7 @@ pub(crate) mod attempt;
 mod blocked;
 mod calls;
 mod conditions;
+pub(crate) mod destinations;
 mod earlier;
 pub(crate) mod entry;
 mod gate;

@@ -38,6 +38,7 @@ pub use crate::transaction::request::{decode_payload, decode_request};
 
 /// Address lists, their additions and removals, and the replication of those records.
 pub mod address_book {
+    pub use crate::evaluate::destinations::list_destinations;
     pub use crate::records::addresses::*;
 }
 

@@ -71,7 +71,8 @@ impl TransferRecord {
         let block = chain_state.map_or(0, |report| report.block);
         let mut text = match (self.state, self.vouched_by()) {
             (TransferState::Waiting, _) => {
-                format!("Waiting: {}", reason.unwrap_or("the policy does not allow it yet"))
+                let reason = reason.unwrap_or("the policy does not allow it yet");
+                format!("Not ready to sign: {reason}")
             }
             (TransferState::Approved, _) => "Approved; the relayer can have it signed".to_owned(),
             (TransferState::Signed, _) => "Signed, and not reported as sent yet".to_owned(),

@@ -37,7 +37,7 @@ pub(crate) struct ReservesProveArgs {
     #[arg(long, default_value_t = 1_000, value_name = "N", value_parser = clap::value_parser!(u32).range(..=1_000_000))]
     pub(crate) deposit_addresses: u32,
     /// Wait up to this many seconds for the signatures; afterwards the exit code is 5
-    #[arg(long, default_value_t = 60, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    #[arg(long, default_value_t = 60, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(..=86_400))]
     pub(crate) wait: u64,
     #[command(flatten)]
     pub(crate) endpoints: EndpointArgs,
@@ -60,6 +60,9 @@ pub(crate) struct ReservesVerifyArgs {
     /// Verify only the signatures, without a network; the balances stay unverified
     #[arg(long)]
     pub(crate) signatures_only: bool,
+    /// Your own copy of the cluster's policy, for the names and decimals of assets
+    #[arg(long, value_name = "FILE")]
+    pub(crate) policy: Option<PathBuf>,
 }
 
 fn challenge(text: &str) -> Result<String, String> {

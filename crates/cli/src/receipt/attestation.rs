@@ -89,6 +89,17 @@ impl Attestation {
         hex::FromHex::from_hex(self.logged.entry.text("replaces")?).ok()
     }
 
+    /// Returns whether the node applied this allow rule.
+    pub(super) fn names_rule(&self, id: &str) -> bool {
+        let rules = self.logged.entry.details.get("rules").and_then(Value::as_array);
+        rules.is_some_and(|rules| rules.iter().any(|rule| rule == id))
+    }
+
+    /// Returns whether the entry lists the payment's recipients. Only some of a request's entries do.
+    pub(super) fn has_debits(&self) -> bool {
+        self.logged.entry.details.contains_key("debits")
+    }
+
     /// Returns the hash of the node's transaction summary.
     pub(super) fn reading(&self) -> Option<&str> {
         self.logged.entry.text("lines_sha256")

@@ -9,13 +9,17 @@ use std::{
 use quorate_audit::{Kind, Reader};
 use quorate_client::{Client, Error, Fix, PublicKey, Released, RequestId, Status};
 use quorate_policy::{
-    document::Document, intent::SignedIntent, internal::transfers::embedded_intents,
+    document::Document,
+    intent::SignedIntent,
+    internal::{summary::version_of, transfers::embedded_intents},
     statement::SignedStatement,
 };
 use quorate_proto::v1;
 
 use super::{
-    Checked, FORMAT, Hex, Key, Logged, Receipt, Roster, VerifyError, archive,
+    AddressRecords, Checked, FORMAT, Hex, Key, Logged, Receipt, Roster, VerifyError,
+    address_book::ListPayment,
+    archive,
     attestation::Attestation,
     statements::{ApprovalContext, Vote},
     verify::MAX_STATEMENTS,
@@ -93,6 +97,7 @@ impl Sources<'_> {
             replaced,
             statements: Vec::new(),
             policy: String::from_utf8_lossy(&policy).into_owned(),
+            address_book: None,
             key,
             attestations: Vec::new(),
             release: None,
@@ -122,8 +127,19 @@ impl Sources<'_> {
         receipt.release = proofs.into_iter().find(is_release);
         receipt.signatures = signatures.into_iter().map(Hex).collect();
         receipt.signed_tx = Hex(signed_tx);
-        let checked = receipt.check_without(&retired).map_err(|flaw| refused(&flaw))?;
-        Ok((receipt, checked))
+        // Additions disclose other recipients, so a receipt has them only if it needs them.
+        let mut checked = receipt.check_without(&retired);
+        if checked.is_err()
+            && let Some(summary) = summaries.iter().find(|it| it.lines.details() == receipt.lines)
+        {
+            let version = version_of(&summary.lines);
+            let payment =
+                ListPayment::new((&ballot, &wallet), &receipt.cluster, &attestations, version);
+            let policy = (receipt.policy.as_str(), ballot.document.version());
+            receipt.address_book = AddressRecords::gather(self.client, policy, &payment).await?;
+            checked = receipt.check_without(&retired);
+        }
+        Ok((receipt, checked.map_err(|flaw| refused(&flaw))?))
     }
 
     /// Returns the statements of a transfer or retry, if they are still available.
@@ -283,7 +299,10 @@ fn attested(id: RequestId, roster: &Roster, proofs: &[String], retired: &[u16]) 
         let one = Attestation::verify(proof, &trust, id.as_bytes()).ok()?;
         (!retired.contains(&one.node)).then(|| (one, proof.clone()))
     };
-    agreeing(roster, &Vec::from_iter(proofs.iter().filter_map(verify)))
+    let mut all = Vec::from_iter(proofs.iter().filter_map(verify));
+    // The receipt page takes the recipients from the entries, because it decodes no transaction.
+    all.sort_by_key(|(one, _)| !one.has_debits());
+    agreeing(roster, &all)
 }
 
 /// Selects attestations that agree on every field if they reach the threshold, or else those that
@@ -329,7 +348,7 @@ fn too_few(roster: &Roster, attested: &Attested, silent: &[u32], retired: &[u16]
     )
 }
 
-fn refused(flaw: &VerifyError) -> Fail {
+pub(super) fn refused(flaw: &VerifyError) -> Fail {
     Fail::new(
         Exit::Security,
         format_args!("cannot build a valid receipt from the coordinator's data: {flaw}"),

@@ -30,6 +30,11 @@ struct Confirmation {
     signature: Hex,
 }
 
+/// Returns whether a threshold of these nodes confirm a key's ID, public key and chain code.
+pub(crate) fn is_key_confirmed(key: &PublicKey, roster: &Roster, nodes: &[v1::NodeInfo]) -> bool {
+    Key::confirmed(key, roster, nodes).is_some_and(|key| roster.is_quorum(key.confirmations.iter()))
+}
+
 impl Key {
     /// Returns the key under the name that most of these nodes confirm, with their confirmations,
     /// or `None` if no node confirms it.

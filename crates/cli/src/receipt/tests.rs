@@ -146,6 +146,45 @@ fn genuine_parts_of_other_receipts_are_rejected() {
     refused("/policy", json!(format!("{policy}# more\n")), "under a different policy");
 }
 
+/// Returns a receipt of `vectors/receipts/address-book`.
+fn listed_vector(name: &str) -> Value {
+    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../../vectors/receipts/address-book");
+    let bytes = std::fs::read(format!("{dir}/{name}.json")).expect(name);
+    serde_json::from_slice(&bytes).expect("JSON")
+}
+
+#[test]
+fn address_book_records_cannot_be_changed_left_out_or_exchanged() {
+    let names = [
+        "bitcoin-outputs",
+        "deposit-address",
+        "earlier-policy",
+        "safe",
+        "safe-contract",
+        "solana",
+        "token-memo",
+    ];
+    for name in names {
+        let good = listed_vector(name);
+        let own = fingerprint(&good);
+        assert_eq!(refusal(&good, own), None, "{name}");
+        for (pointer, value) in leaves("/address_book", &good["address_book"]) {
+            let others = match &value {
+                Value::String(text) => mutations(text, 3),
+                number => vec![json!(number.as_u64().and_then(|n| n.checked_add(1)))],
+            };
+            for other in others {
+                let mut changed = good.clone();
+                *changed.pointer_mut(&pointer).expect("a field") = other;
+                assert!(refusal(&changed, own).is_some(), "{name}{pointer}");
+            }
+        }
+        let mut changed = good.clone();
+        changed.as_object_mut().expect("an object").remove("address_book");
+        assert!(refusal(&changed, own).is_some_and(|why| why.contains("no rule allows")), "{name}");
+    }
+}
+
 #[test]
 fn a_file_reads_the_same_however_it_was_saved() {
     let dir = tempfile::tempdir().expect("a temporary directory");

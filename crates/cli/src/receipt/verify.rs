@@ -11,6 +11,7 @@ use quorate_policy::{
     intent::{Intent, SignedIntent},
     internal::{
         SummaryVersion,
+        address_book::set_entries_in_force,
         deposit::resolve_sender,
         explain_as,
         summary::{Summary, version_of},
@@ -24,6 +25,7 @@ use quorate_proto::{keys::DerivationPath, v1};
 
 use super::{
     Logged, Receipt, VerifyError,
+    address_book::{ListPayment, VerifiedAddition},
     attestation::Attestation,
     statements::{ApprovalContext, SummarizedRequest, Vote},
 };
@@ -43,6 +45,8 @@ pub(crate) struct Checked {
     pub(crate) policy_version: u64,
     /// The rules that allow the request.
     pub(crate) rules: Vec<String>,
+    /// The additions to address lists that allow its recipients.
+    pub(crate) additions: Vec<VerifiedAddition>,
     pub(crate) votes: Vec<Vote>,
     pub(crate) replaced: Option<RequestId>,
     /// The transfers that the transaction pays, if the request is an attempt.
@@ -67,8 +71,8 @@ impl Receipt {
         self.cluster.check()?;
         let mut attestations = self.attested()?;
         let key = self.key.check(&self.cluster)?;
-        let (ballot, wallet) = self.ballot(&key)?;
-        let retired = ballot.document.retired_nodes();
+        let (mut ballot, wallet) = self.ballot(&key)?;
+        let retired = ballot.document.retired_nodes().clone();
         let counts = |node: &u16| !distrusted.contains(node) && !retired.contains(node);
         let confirmed_by = Vec::from_iter(self.key.confirmed_by().into_iter().filter(counts));
         attestations.retain(|one| counts(&one.node));
@@ -109,6 +113,14 @@ impl Receipt {
             "they do not have the versions that the nodes and approvers used",
         )?;
         let version = version_of(lines);
+        let additions = self.address_book.as_ref().map(|records| {
+            let payment =
+                ListPayment::new((&ballot, &wallet), &self.cluster, &attestations, version);
+            records.verify(&self.policy, &payment)
+        });
+        let additions = additions.transpose()?.unwrap_or_default();
+        let entries = additions.iter().map(|it| (it.id, it.addition.clone()));
+        set_entries_in_force(&mut ballot.document, entries);
         let outline = evaluate_policy(&ballot, &wallet, &statements, &attestations, version)?;
 
         let signatures = Vec::from_iter(self.signatures.iter().map(|one| one.0.clone()));
@@ -140,6 +152,7 @@ impl Receipt {
             policy: ballot.hash,
             policy_version: ballot.document.version(),
             rules: outline.rules.iter().map(ToString::to_string).collect(),
+            additions,
             votes,
             replaced: replaced.map(|asked| RequestId::from_bytes(asked.signed.digest())),
             key_name: self.key.name.clone(),

@@ -1,6 +1,7 @@
 //! `quorate approve` and `quorate reject`: fetch a request, decode it locally, compare with the
 //! nodes, show it, then sign.
 
+pub(super) mod names;
 mod readings;
 
 use quorate_client::{Client, RequestId, Review, State, status::Reason};
@@ -13,6 +14,7 @@ use quorate_policy::{
 };
 use serde_json::json;
 
+use self::names::Names;
 use super::request;
 use crate::{
     args::DecideArgs,
@@ -49,7 +51,8 @@ async fn decide(context: &Context, args: &DecideArgs, decision: Decision) -> Res
         // A rejection must neither wait for the nodes' summaries nor fail with them.
         Decision::Reject => client.review(id).await?,
     };
-    show(context, &review, decision);
+    let names = Names::of(&client, &review).await.unwrap_or_default();
+    show(context, &review, &names, decision);
     if let Some(objection) = review.readings().and_then(Readings::objection) {
         return Err(Fail::new(Exit::Security, objection)
             .hint("nothing was signed; tell the operators. `quorate reject` still works"));
@@ -136,7 +139,7 @@ pub(super) async fn send(
 }
 
 /// Shows the locally decoded request on standard error, so that it is visible with `--json` too.
-fn show(context: &Context, review: &Review, decision: Decision) {
+fn show(context: &Context, review: &Review, names: &Names, decision: Decision) {
     let output = context.output;
     output.must_see(&format!(
         "You are about to {} this, as decoded on this machine:",
@@ -152,6 +155,10 @@ fn show(context: &Context, review: &Review, decision: Decision) {
         output.must_read(review.lines());
     }
     output.must_see(&format!("      policy {}", hex::encode(review.policy())));
+    if !names.lines.is_empty() {
+        output.must_see("Names that the nodes confirm, which you do not sign:");
+        names.lines.iter().for_each(|line| output.must_see(&format!("      {line}")));
+    }
     // Missing approvals without named approvers are a demand of the risk gate.
     let is_from_gate =
         |it: &&Reason| it.code == Code::ApprovalsMissing.as_str() && it.remedy.is_empty();

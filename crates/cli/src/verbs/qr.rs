@@ -23,7 +23,7 @@ use self::{
     display::{QrSequence, ScreenSize},
     frames::{MAX_FILE, Redundancy, Resource, ResourceType},
 };
-use super::request;
+use super::{decide::names::Names, request};
 use crate::{
     args::qr::{QrCommand, QrScanArgs, QrShowArgs, RequestExportArgs},
     context::Context,
@@ -48,7 +48,13 @@ pub(super) async fn run(context: &Context, command: QrCommand) -> Result<Reply, 
 
 pub(super) async fn export(context: &Context, args: &RequestExportArgs) -> Result<Reply, Fail> {
     let id = request::parse_id(&args.id)?;
-    let state = request_state(&context.connect("client").await?, id).await?;
+    let client = context.connect("client").await?;
+    // A request that cannot be reviewed here is still exported, and refused by the approver.
+    let names = match client.review_with_readings(id).await {
+        Ok(review) => Names::of(&client, &review).await,
+        Err(_) => None,
+    };
+    let state = request_state(&client, id, &names.unwrap_or_default().wallets).await?;
     offline::write_state(&args.out, &state)?;
     let human = format!(
         "wrote {}; it contains no secret\n\

@@ -15,7 +15,7 @@ use crate::{
     output::Reply,
     payload::transfer_of,
     receipt::{
-        Checked, Logged, Receipt, Roster, as_text, excluded_nodes,
+        Checked, Logged, Receipt, Roster, VerifiedAddition, as_text, excluded_nodes,
         gather::{Sources, open_log},
         page,
     },
@@ -148,6 +148,13 @@ fn receipt_reply(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply 
     let (rules, hash) = (checked.rules.join(", "), checked.policy);
     row("policy", format!("version {}, {hash}", checked.policy_version));
     row("allowed by", rules);
+    for VerifiedAddition { id, addition, signers, policy_version } in &checked.additions {
+        let list = &addition.header.list;
+        let signers = Vec::from_iter(signers.iter().map(ToString::to_string)).join(", ");
+        let by = format!("signed by {signers} under policy version {policy_version}");
+        row("addition", format!("{id} to address list {list}, {by}"));
+        addition.entries.iter().for_each(|entry| row("", entry.to_string()));
+    }
     for vote in &checked.votes {
         let (person, at) = (&vote.person, format_utc(vote.issued_ms));
         let about = match checked.replaced.filter(|_| vote.is_carried_over) {
@@ -172,6 +179,9 @@ fn receipt_reply(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply 
     row("cluster", format!("{}, {size} nodes", roster.id));
     row("fingerprint", fingerprint.clone());
     rows.push("Limits over time, delays, freezes and suspensions rest on the signed statements of the attesting nodes.".to_owned());
+    if !checked.additions.is_empty() {
+        rows.push("They also attest that each recipient was in its list: accepted, past its delay and not removed.".to_owned());
+    }
     if by.is_none() {
         rows.push("To verify it, pass your own cluster file with --cluster, or get the fingerprint from the cluster's operator and pass it with --fingerprint.".to_owned());
     }
@@ -188,6 +198,7 @@ fn receipt_reply(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply 
         "lines": checked.lines.all(), "rules": checked.rules, "transfers": transfers,
         "policy": {"version": checked.policy_version, "hash": hash.to_string()},
         "approvals": Vec::from_iter(approvals), "replaces": checked.replaced.map(|id| id.to_string()),
+        "additions": Vec::from_iter(checked.additions.iter().map(addition_object)),
         "key": {"name": name, "key_id": hex::encode(wallet.key_id), "confirmed_by": checked.confirmed_by},
         "attestations": Vec::from_iter(checked.attestations.iter().map(object)),
         "release": checked.release.as_ref().map(object),
@@ -196,6 +207,21 @@ fn receipt_reply(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply 
     });
     let exit = by.map_or(Exit::CheckFailed, |_| Exit::Done);
     Reply::new(rows.join("\n"), json).exit(exit)
+}
+
+fn addition_object(verified: &VerifiedAddition) -> Value {
+    let entries = verified.addition.entries.iter().map(|entry| {
+        json!({
+            "chain": entry.recipient.chain.to_string(), "address": entry.recipient.address.to_string(),
+            "tag": entry.recipient.tag, "label": entry.label,
+            "assets": Vec::from_iter(entry.assets.iter().map(ToString::to_string)),
+        })
+    });
+    json!({
+        "id": verified.id.to_string(), "list": verified.addition.header.list.as_str(),
+        "signers": Vec::from_iter(verified.signers.iter().map(ToString::to_string)),
+        "policy_version": verified.policy_version, "entries": Vec::from_iter(entries),
+    })
 }
 
 fn numbers(nodes: &[u16]) -> String {

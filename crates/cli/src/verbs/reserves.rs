@@ -1,15 +1,24 @@
 //! `quorate reserves`: creates and verifies proofs of reserves.
 
-use std::{io, time::Duration};
+use std::{io, path::Path, time::Duration};
 
-use quorate_policy::{chain::Chain, internal::Units};
+use quorate_client::{Client, RequestId};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    document::Document,
+    internal::{Units, format_amount, network_unit},
+};
 use quorate_relayer::internal::{
     ChainReserves, FundedAddresses, Initiator, PendingSignature, ProofOutcome, RESERVES_STATEMENT,
     ReserveProof, ReserveReport, is_provable,
 };
 use serde_json::{Value, json};
 
-use super::transfer::{active_policy, open_initiator};
+use super::{
+    decide::names::confirmed_policy,
+    transfer::{active_policy, open_initiator},
+};
 use crate::{
     args::reserves::{ReservesCommand, ReservesProveArgs, ReservesVerifyArgs},
     bounded,
@@ -44,7 +53,9 @@ async fn prove(context: &Context, args: &ReservesProveArgs) -> Result<Reply, Fai
     let outcome = funded.sign(&client, &initiator, request, &|| bar.step()).await?;
     drop(bar);
     let reply = match outcome {
-        ProofOutcome::Complete(proof) => save(&proof, args)?,
+        ProofOutcome::Complete(proof, request) => {
+            save(&proof, signing_policy(&client, request).await.as_ref(), args)?
+        }
         ProofOutcome::Pending(pending) => waiting(&pending, funded.count()),
         ProofOutcome::Denied(wallet, error) => {
             let message = format!("the ownership message of {wallet} was not signed: {error}");
@@ -60,9 +71,14 @@ async fn prove(context: &Context, args: &ReservesProveArgs) -> Result<Reply, Fai
     Ok(notes.iter().fold(reply, |reply, note| reply.line(note)))
 }
 
+/// Returns the policy if the nodes confirm it in their summaries of an ownership message.
+async fn signing_policy(client: &Client, request: Option<RequestId>) -> Option<Document> {
+    confirmed_policy(client, &client.review_with_readings(request?).await.ok()?).await
+}
+
 async fn find_funded(
     context: &Context,
-    client: &quorate_client::Client,
+    client: &Client,
     args: &ReservesProveArgs,
 ) -> Result<FundedAddresses, Fail> {
     let (policy, mut wallets) = (active_policy(client).await?, Vec::new());
@@ -97,7 +113,11 @@ fn omissions(funded: &FundedAddresses, args: &ReservesProveArgs) -> Vec<String> 
     left_out.chain(partly_read).collect()
 }
 
-fn save(proof: &ReserveProof, args: &ReservesProveArgs) -> Result<Reply, Fail> {
+fn save(
+    proof: &ReserveProof,
+    policy: Option<&Document>,
+    args: &ReservesProveArgs,
+) -> Result<Reply, Fail> {
     let report = ReserveReport::offline(proof, Some(&args.challenge));
     if let Some(problem) = report.problems.first() {
         return Err(Fail::new(
@@ -114,7 +134,7 @@ fn save(proof: &ReserveProof, args: &ReservesProveArgs) -> Result<Reply, Fail> {
     }
     disk::write_new(&args.out, &bytes)?;
     let file = args.out.display().to_string();
-    let reply = summary(format!("wrote {file}"), proof, &report).field("file", file.into());
+    let reply = summary(format!("wrote {file}"), proof, &report, policy).field("file", file.into());
     Ok(reply.field("complete", true.into()))
 }
 
@@ -140,6 +160,7 @@ async fn verify(context: &Context, args: &ReservesVerifyArgs) -> Result<Reply, F
         Fail::invalid(format_args!("{file} is not a proof of reserves: {cause}"))
             .hint("pass the file that `quorate reserves prove` wrote")
     })?;
+    let policy = args.policy.as_deref().map(read_policy).transpose()?;
     let spinner = context.output.spinner("verifying signatures");
     let mut report = ReserveReport::offline(&proof, args.challenge.as_deref());
     let checks_balances = report.problems.is_empty() && !args.signatures_only;
@@ -152,11 +173,16 @@ async fn verify(context: &Context, args: &ReservesVerifyArgs) -> Result<Reply, F
         let human = format!("the proof is NOT valid:\n{}", listed(&report.problems));
         Reply::new(human, json!({"challenge": proof.challenge()})).exit(Exit::CheckFailed)
     } else if checks_balances {
-        summary("the signatures and balances are valid".to_owned(), &proof, &report)
+        summary(
+            "the signatures and balances are valid".to_owned(),
+            &proof,
+            &report,
+            policy.as_ref(),
+        )
     } else {
         let headline =
             "the signatures are valid; the balances below are claims and were NOT verified";
-        summary(headline.to_owned(), &proof, &report)
+        summary(headline.to_owned(), &proof, &report, policy.as_ref())
     };
     let reply = reply
         .field("valid", report.problems.is_empty().into())
@@ -169,14 +195,35 @@ async fn verify(context: &Context, args: &ReservesVerifyArgs) -> Result<Reply, F
     Ok(reply)
 }
 
-fn summary(headline: String, proof: &ReserveProof, report: &ReserveReport) -> Reply {
+fn read_policy(path: &Path) -> Result<Document, Fail> {
+    Document::parse(&bounded::read(path, bounded::POLICY_FILE)?).map_err(|error| {
+        Fail::invalid(format_args!("{} is not a policy: {error}", path.display()))
+            .hint("pass the cluster's policy, or leave out --policy")
+    })
+}
+
+/// Formats a total. A token keeps its address, because only that is proven.
+fn total(policy: Option<&Document>, chain: Chain, asset: Asset, amount: Amount) -> String {
+    match policy.filter(|policy| network_unit(policy, chain, asset).is_some()) {
+        None => Units::new(&[], [chain]).format(asset, amount),
+        Some(policy) if asset == Asset::Native => format_amount(policy, chain, asset, amount),
+        Some(policy) => format!("{} ({asset})", format_amount(policy, chain, asset, amount)),
+    }
+}
+
+fn summary(
+    headline: String,
+    proof: &ReserveProof,
+    report: &ReserveReport,
+    policy: Option<&Document>,
+) -> Reply {
     let mut lines = vec![headline, format!("challenge: {}", printable(proof.challenge()))];
     let mut chains = Vec::new();
     for (chain, reserves) in &report.chains {
         lines.push(format!("{chain}: {}", position(reserves)));
-        let (units, mut totals) = (Units::new(&[], [*chain]), Vec::new());
+        let mut totals = Vec::new();
         for (asset, amount) in &reserves.totals {
-            lines.push(format!("  {}", units.format(*asset, *amount)));
+            lines.push(format!("  {}", total(policy, *chain, *asset, *amount)));
             totals.push(json!({"asset": asset.to_string(), "amount": amount.to_string()}));
         }
         chains.push(json!({

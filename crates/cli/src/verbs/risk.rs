@@ -2,6 +2,7 @@
 
 use std::{path::Path, time::Duration};
 
+use quorate_client::TransferState;
 use quorate_node_cli::{config::ConfigFile, service};
 use quorate_policy::time::format_utc;
 use quorate_relayer::internal::{
@@ -111,6 +112,7 @@ fn flagged_json(request: &FlaggedRequest) -> Value {
         "wallet": request.wallet,
         "created_ms": request.created_ms,
         "state": request.state.as_str(),
+        "transfer_state": request.transfer_state.map(TransferState::as_str),
         "amounts": request.amounts,
         "reasons": reasons.collect::<Vec<_>>(),
     })
@@ -119,7 +121,8 @@ fn flagged_json(request: &FlaggedRequest) -> Value {
 fn report(replay: &RiskReplay, since_ms: u64) -> String {
     let (mut lines, flagged) = (Vec::new(), replay.flagged.len());
     for request in replay.flagged.iter().skip(flagged.saturating_sub(MAX_LISTED)) {
-        let FlaggedRequest { id, wallet, created_ms, state, amounts, reasons } = request;
+        let FlaggedRequest { id, wallet, created_ms, amounts, reasons, .. } = request;
+        let state = request.transfer_state.map_or(request.state.as_str(), TransferState::as_str);
         let (time, amounts) = (format_utc(*created_ms), amounts.join(", "));
         lines.push(format!("{time}  {wallet}  {amounts}  {state}  {id}"));
         lines.extend(reasons.iter().map(|(rule, text)| format!("  {}: {text}", rule.as_str())));

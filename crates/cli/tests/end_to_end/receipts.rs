@@ -1,6 +1,8 @@
 //! Signing receipts from a real cluster. `QUORATE_KEEP_RECEIPTS=DIR` saves them to `DIR`, which is
 //! how those in `vectors/receipts` are generated.
 
+#[path = "receipts/address_book.rs"]
+mod address_book;
 #[path = "receipts/approvers.rs"]
 pub(crate) mod approvers;
 #[path = "receipts/tron.rs"]

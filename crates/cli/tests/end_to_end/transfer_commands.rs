@@ -7,7 +7,10 @@ use std::{
     time::Instant,
 };
 
-use cli::internal::{ChainCluster, find_anvil};
+use cli::{
+    internal::{ChainCluster, find_anvil},
+    local::LocalCluster,
+};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -24,12 +27,19 @@ pub(crate) struct Backend {
 
 impl Backend {
     pub(crate) async fn start() -> Option<Self> {
+        Self::start_with(|policy| policy).await
+    }
+
+    pub(crate) async fn start_with(edit_policy: impl FnOnce(String) -> String) -> Option<Self> {
         let Some(anvil) = find_anvil() else {
             skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
             return None;
         };
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let chain = ChainCluster::start(Path::new(QUORATE), &anvil, &dir.path().join("c")).await;
+        let cluster = LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false);
+        let cluster = cluster.expect("the cluster's files");
+        let chain =
+            ChainCluster::start_with(Path::new(QUORATE), &anvil, cluster, edit_policy).await;
         let backend = Self { chain: chain.expect("a cluster"), dir };
         backend.run("login --initiator-key client/initiator.key", 0);
         Some(backend)

@@ -1,6 +1,7 @@
 //! Access to the audit logs of the nodes and the coordinator. Responses are not verified here;
 //! verify checkpoints and proofs with `quorate-audit`.
 
+use quorate_proto::internal::receipts::receipts_client::ReceiptsClient;
 use quorate_proto::v1::{self, audit_client::AuditClient};
 use tonic::{Code, Status, transport::Channel};
 
@@ -28,6 +29,10 @@ impl Client {
         let call =
             async { self.audit().prove_request(query(id)).await.map_err(explain_unimplemented) };
         self.with_timeout(call).await
+    }
+
+    pub(crate) fn receipts_api(&self) -> ReceiptsClient<Channel> {
+        ReceiptsClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
     }
 
     fn audit(&self) -> AuditClient<Channel> {

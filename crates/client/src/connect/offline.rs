@@ -1,6 +1,6 @@
 //! A client that answers from saved cluster state, for signing without a coordinator.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::internal::{SummaryVersion, deposit::wallet_id};
@@ -136,19 +136,46 @@ impl Client {
     }
 
     /// Like [`Self::cluster_state`], without the parts that a review of this request does not read.
-    pub(crate) async fn request_state(&self, id: RequestId) -> Result<ClusterState, Error> {
+    pub(crate) async fn request_state(
+        &self,
+        id: RequestId,
+        recipients: &BTreeSet<String>,
+    ) -> Result<ClusterState, Error> {
         let request = self.saved_request(id).await?;
         let mut wallets = self.wallet_list().await?;
-        wallets.retain(|wallet| wallet.id == wallet_id(&request.status.wallet));
+        let sender = wallet_id(&request.status.wallet);
+        wallets.retain(|wallet| wallet.id == sender || recipients.contains(&wallet.id));
+        let paid = wallets.iter().filter(|wallet| recipients.contains(&wallet.id));
+        let nodes = self.key_confirmations(paid.map(|it| &it.key_id[..]).collect()).await?;
         let cluster_id = self.cluster_id().to_owned();
         let policy = self.policy(0).await?;
         Ok(ClusterState {
-            cluster: Some(v1::ClusterInfo { cluster_id, ..Default::default() }),
+            cluster: Some(v1::ClusterInfo { cluster_id, nodes, ..Default::default() }),
             policy: Some(v1::PolicyInfo { signatures: Vec::new(), nodes: Vec::new(), ..policy }),
             wallets,
             requests: vec![request],
             ..ClusterState::default()
         })
+    }
+
+    /// Returns the nodes, each with only its confirmations of these keys.
+    async fn key_confirmations(&self, ids: BTreeSet<&[u8]>) -> Result<Vec<v1::NodeInfo>, Error> {
+        if ids.is_empty() {
+            return Ok(Vec::new());
+        }
+        let trim = |v1::KeyState { key_id, name, confirmation, .. }| v1::KeyState {
+            key_id,
+            name,
+            confirmation,
+            ..Default::default()
+        };
+        let nodes = self.cluster_info().await?.nodes.into_iter().map(|node| {
+            let keys = node.status.into_iter().flat_map(|status| status.keys);
+            let keys = keys.filter(|key| ids.contains(&key.key_id[..])).map(trim).collect();
+            let status = Some(v1::NodeStatus { keys, ..Default::default() });
+            v1::NodeInfo { index: node.index, status, ..Default::default() }
+        });
+        Ok(nodes.collect())
     }
 
     async fn wallet_list(&self) -> Result<Vec<v1::WalletInfo>, Error> {

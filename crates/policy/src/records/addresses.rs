@@ -9,6 +9,7 @@ mod error;
 mod index;
 mod labels;
 mod listing;
+mod past;
 mod record;
 mod signatures;
 mod text;
@@ -23,6 +24,9 @@ pub(crate) use self::index::{AddressIndex, FoundEntry};
 pub use self::labels::EntryLabel;
 pub(crate) use self::labels::entry_in_force;
 pub use self::listing::{EntryId, EntryPage, EntryQuery, EntryState, ListedEntry};
+pub use self::past::{
+    ListDestination, MAX_SEARCHED_DESTINATIONS, count_past_signatures, set_entries_in_force,
+};
 pub use self::record::{Addition, AddressRecord, Header, RecordKind, Removal};
 pub(super) use self::signatures::count as count_under;
 pub use self::signatures::{SignatureCount, count_signatures};

@@ -59,8 +59,8 @@ pub struct PendingSignature {
 /// The result of requesting the signatures of a proof.
 #[derive(Debug)]
 pub enum ProofOutcome {
-    /// Every address has signed.
-    Complete(ReserveProof),
+    /// Every address has signed. Has the proof, and the first of its requests.
+    Complete(ReserveProof, Option<RequestId>),
     /// These requests are still open. A later call with the same challenge resumes them.
     Pending(Vec<PendingSignature>),
     /// The policy or an approver denied the message of this wallet.
@@ -169,6 +169,7 @@ impl FundedAddresses {
             Ok(submitted) => submitted,
             Err(error) => return denial(error),
         };
+        let first = submitted.first().map(|(_, request)| *request);
         let (mut accounts, mut pending, started) = (Vec::new(), Vec::new(), Instant::now());
         for (address, (wallet, request)) in self.addresses.iter().zip(submitted) {
             match signature(client, request, patience.saturating_sub(started.elapsed())).await {
@@ -181,7 +182,7 @@ impl FundedAddresses {
             on_step();
         }
         if pending.is_empty() {
-            return Ok(ProofOutcome::Complete(ReserveProof::new(challenge, accounts)));
+            return Ok(ProofOutcome::Complete(ReserveProof::new(challenge, accounts), first));
         }
         Ok(ProofOutcome::Pending(pending))
     }

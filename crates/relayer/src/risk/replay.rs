@@ -1,9 +1,12 @@
 //! Applies the rules to past requests.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
-use quorate_client::{Client, Error, Fix, RequestId, State, Status};
-use quorate_policy::internal::format_amount;
+use quorate_client::{Client, Error, Fix, RequestId, State, Status, TransferState};
+use quorate_policy::{
+    intent::SignedIntent,
+    internal::{format_amount, transfers::PayloadKind},
+};
 
 use super::{
     finding::AnomalyRule,
@@ -35,6 +38,8 @@ pub struct FlaggedRequest {
     pub created_ms: u64,
     /// Its current state.
     pub state: State,
+    /// The state of the transfer, if it is one. Its request stays announced until the transfer ends.
+    pub transfer_state: Option<TransferState>,
     /// The total of each asset, with its unit.
     pub amounts: Vec<String>,
     /// The rules that flag it, each with its reason.
@@ -52,6 +57,11 @@ pub struct RiskReplay {
     pub skipped: usize,
     /// Whether older requests were left out because there are too many.
     pub is_truncated: bool,
+}
+
+fn is_transfer(status: &Status) -> bool {
+    SignedIntent::decode(&status.signed_intent)
+        .is_ok_and(|it| PayloadKind::of(&it.intent().raw_tx) == Some(PayloadKind::Transfer))
 }
 
 impl RiskReplay {
@@ -72,8 +82,10 @@ impl RiskReplay {
             return Err(Fix::Unknown { message }.into());
         }
         let (mut replay, mut requests) = (Self::default(), Vec::new());
+        let mut transfers = BTreeSet::new();
         let visit = |status: &Status| match decoder.decode(status) {
             Ok(payment) => {
+                transfers.extend(is_transfer(status).then_some(*status.id.as_bytes()));
                 requests
                     .extend(payment.map(|it| (Arc::new(it), status.state, released_ms(status))));
             }
@@ -98,11 +110,19 @@ impl RiskReplay {
                     wallet: payment.wallet.clone(),
                     created_ms: payment.at_ms,
                     state,
+                    transfer_state: None,
                     amounts: payment.totals().into_iter().map(format).collect(),
                     reasons: decoder.reasons(payment.chain, &findings),
                 }));
             }
             history.record(&payment, released_ms);
+        }
+        for flagged in replay.flagged.iter_mut().filter(|it| transfers.contains(it.id.as_bytes())) {
+            flagged.transfer_state = match client.transfer(flagged.id).await {
+                // It was archived during the replay.
+                Err(Error::Fix(Fix::Unknown { .. })) => None,
+                transfer => Some(transfer?.state),
+            };
         }
         Ok(replay)
     }

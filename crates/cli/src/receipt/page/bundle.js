@@ -4708,6 +4708,141 @@ function childPath(range, index) {
   return [...range.parentPath, checkChild(range, index)];
 }
 
+// receipt-page/policy.ts
+function listOf(value) {
+  return typeof value === "string" ? [value] : value ?? [];
+}
+function canonicalChain(name) {
+  return name === "bitcoin:testnet4" ? "bitcoin:testnet" : name;
+}
+function credentialsOf(policy, name) {
+  const machine = policy.machine?.find(({ id }) => id === name);
+  if (machine) return [{ id: "key", kind: "ed25519", key: machine.key }];
+  return policy.person?.find(({ id }) => id === name)?.credential ?? [];
+}
+
+// node_modules/@noble/hashes/legacy.js
+var Rho160 = /* @__PURE__ */ Uint8Array.from([
+  7,
+  4,
+  13,
+  1,
+  10,
+  6,
+  15,
+  3,
+  12,
+  0,
+  9,
+  5,
+  2,
+  14,
+  11,
+  8
+]);
+var Id160 = /* @__PURE__ */ (() => Uint8Array.from(new Array(16).fill(0).map((_, i) => i)))();
+var Pi160 = /* @__PURE__ */ (() => Id160.map((i) => (9 * i + 5) % 16))();
+var idxLR = /* @__PURE__ */ (() => {
+  const L = [Id160];
+  const R = [Pi160];
+  const res = [L, R];
+  for (let i = 0; i < 4; i++)
+    for (let j of res)
+      j.push(j[i].map((k) => Rho160[k]));
+  return res;
+})();
+var idxL = /* @__PURE__ */ (() => idxLR[0])();
+var idxR = /* @__PURE__ */ (() => idxLR[1])();
+var shifts160 = /* @__PURE__ */ [
+  [11, 14, 15, 12, 5, 8, 7, 9, 11, 13, 14, 15, 6, 7, 9, 8],
+  [12, 13, 11, 15, 6, 9, 9, 7, 12, 15, 11, 13, 7, 8, 7, 7],
+  [13, 15, 14, 11, 7, 7, 6, 8, 13, 14, 13, 12, 5, 5, 6, 9],
+  [14, 11, 12, 14, 8, 6, 5, 5, 15, 12, 15, 14, 9, 9, 8, 6],
+  [15, 12, 13, 13, 9, 5, 8, 6, 14, 11, 12, 11, 8, 6, 5, 5]
+].map((i) => Uint8Array.from(i));
+var shiftsL160 = /* @__PURE__ */ idxL.map((idx, i) => idx.map((j) => shifts160[i][j]));
+var shiftsR160 = /* @__PURE__ */ idxR.map((idx, i) => idx.map((j) => shifts160[i][j]));
+var Kl160 = /* @__PURE__ */ Uint32Array.from([
+  0,
+  1518500249,
+  1859775393,
+  2400959708,
+  2840853838
+]);
+var Kr160 = /* @__PURE__ */ Uint32Array.from([
+  1352829926,
+  1548603684,
+  1836072691,
+  2053994217,
+  0
+]);
+function ripemd_f(group, x, y, z) {
+  if (group === 0)
+    return x ^ y ^ z;
+  if (group === 1)
+    return x & y | ~x & z;
+  if (group === 2)
+    return (x | ~y) ^ z;
+  if (group === 3)
+    return x & z | y & ~z;
+  return x ^ (y | ~z);
+}
+var BUF_160 = /* @__PURE__ */ new Uint32Array(16);
+var _RIPEMD160 = class extends HashMD {
+  h0 = 1732584193 | 0;
+  h1 = 4023233417 | 0;
+  h2 = 2562383102 | 0;
+  h3 = 271733878 | 0;
+  h4 = 3285377520 | 0;
+  constructor() {
+    super(64, 20, 8, true);
+  }
+  get() {
+    const { h0, h1, h2, h3, h4 } = this;
+    return [h0, h1, h2, h3, h4];
+  }
+  set(h0, h1, h2, h3, h4) {
+    this.h0 = h0 | 0;
+    this.h1 = h1 | 0;
+    this.h2 = h2 | 0;
+    this.h3 = h3 | 0;
+    this.h4 = h4 | 0;
+  }
+  _cloneInto(to) {
+    (to ||= new this.constructor()).set(...this.get());
+    return this._cloneIntoMeta(to);
+  }
+  process(view2, offset) {
+    for (let i = 0; i < 16; i++, offset += 4)
+      BUF_160[i] = view2.getUint32(offset, true);
+    let al = this.h0 | 0, ar = al, bl = this.h1 | 0, br = bl, cl = this.h2 | 0, cr = cl, dl = this.h3 | 0, dr = dl, el = this.h4 | 0, er = el;
+    for (let group = 0; group < 5; group++) {
+      const rGroup = 4 - group;
+      const hbl = Kl160[group], hbr = Kr160[group];
+      const rl = idxL[group], rr = idxR[group];
+      const sl = shiftsL160[group], sr = shiftsR160[group];
+      for (let i = 0; i < 16; i++) {
+        const tl = rotl(al + ripemd_f(group, bl, cl, dl) + BUF_160[rl[i]] + hbl, sl[i]) + el | 0;
+        al = el, el = dl, dl = rotl(cl, 10) | 0, cl = bl, bl = tl;
+      }
+      for (let i = 0; i < 16; i++) {
+        const tr = rotl(ar + ripemd_f(rGroup, br, cr, dr) + BUF_160[rr[i]] + hbr, sr[i]) + er | 0;
+        ar = er, er = dr, dr = rotl(cr, 10) | 0, cr = br, br = tr;
+      }
+    }
+    this.set(this.h1 + cl + dr | 0, this.h2 + dl + er | 0, this.h3 + el + ar | 0, this.h4 + al + br | 0, this.h0 + bl + cr | 0);
+  }
+  roundClean() {
+    clean(BUF_160);
+  }
+  destroy() {
+    this.destroyed = true;
+    clean(this.buffer);
+    this.set(0, 0, 0, 0, 0);
+  }
+};
+var ripemd160 = /* @__PURE__ */ createHasher(() => new _RIPEMD160());
+
 // node_modules/@scure/base/index.js
 var freeze = (fn) => Object.freeze(fn());
 function isBytes3(a) {
@@ -5394,263 +5529,6 @@ var hexBuiltin = {
 };
 var hex = /* @__PURE__ */ freeze(() => hasHexBuiltin2 ? hexBuiltin : hexFallback);
 
-// receipt-page/roster.ts
-var MAX_NODES = 32;
-var MIN_THRESHOLD = 2;
-function checkRoster(roster) {
-  ensure(
-    hasFields(roster, ["id", "nodes", "threshold"]) && matches(roster.id, /^[!-~]+$/),
-    "invalid cluster description"
-  );
-  const { threshold, nodes } = roster;
-  ensure(
-    nodes.length <= MAX_NODES && new Set(nodes).size === nodes.length,
-    `it must have at most ${MAX_NODES} nodes, with distinct keys`
-  );
-  for (const identity of nodes) fromHex(identity, 32);
-  ensure(
-    Number.isInteger(threshold) && threshold >= MIN_THRESHOLD && threshold <= nodes.length,
-    `the threshold must be between ${MIN_THRESHOLD} and the number of nodes`
-  );
-}
-function identityOf({ nodes }, node) {
-  ensure(node <= nodes.length, `the cluster has no node ${node}`);
-  return fromHex(nodes[node - 1]);
-}
-function fingerprintOf({ id, threshold, nodes }) {
-  const lines = nodes.map((identity, index) => `node: ${index + 1} ${identity}
-`);
-  return bytesToHex(sha256Of(`quorate/roster/v1
-cluster: ${id}
-threshold: ${threshold}
-`, ...lines));
-}
-function checkTrustAnchor(roster, anchor) {
-  const mismatch = "the receipt's cluster, threshold or nodes do not match your";
-  const digits = anchor.replace(/[\s:]/g, "").toLowerCase();
-  if (/^[0-9a-f]{64}$/.test(digits)) {
-    ensure(digits === fingerprintOf(roster), `${mismatch} fingerprint`);
-    return;
-  }
-  ensure(
-    anchor.includes("cluster_id"),
-    "your input is neither a fingerprint of 64 hexadecimal digits nor a cluster file"
-  );
-  const file = parseToml("your cluster file", anchor);
-  const isListed = (key, position) => file.node?.some(({ index, identity }) => index === position + 1 && identity === key);
-  ensure(
-    file.cluster_id === roster.id && file.threshold === roster.threshold && roster.nodes.every(isListed),
-    `${mismatch} cluster file`
-  );
-}
-function checkQuorum({ threshold, nodes }, numbers) {
-  ensure(
-    numbers.every((node, index) => Number.isInteger(node) && node > (numbers[index - 1] ?? 0) && node <= nodes.length),
-    "each node must appear once, in ascending order"
-  );
-  ensure(numbers.length >= threshold, `signed by ${numbers.length} nodes, but ${threshold} are required`);
-}
-
-// receipt-page/audit.ts
-var COORDINATOR = 0;
-var MAX_PROOF = 256 * 1024;
-var LEAF = Uint8Array.of(0);
-var BRANCH = Uint8Array.of(1);
-var LOG_SIGNATURE = Uint8Array.of(1);
-var COSIGNATURE = Uint8Array.of(4);
-var LOG_KEY = /^(quorate\/([^/]+)\/(?:node-([1-9]\d?)|coordinator)) (\S+)(?: (\S+))?$/;
-var PROOF = /^c2sp\.org\/tlog-proof@v1\nextra (\S+)\nindex (0|[1-9]\d*)\n((?:\S+\n)*)\n((\S+)\n([1-9]\d*)\n(\S+)\n)\n((?:— \S+ \S+\n)+)$/;
-async function verifyLogKey(line, roster) {
-  const [, name = "", cluster, number, key = "", endorsement] = LOG_KEY.exec(line) ?? [];
-  ensure(cluster === roster.id && !number === !endorsement, "a key does not belong to a log of this cluster");
-  const [node, publicKey] = [Number(number ?? COORDINATOR), base64.decode(key)];
-  if (endorsement) {
-    const hash = sha256Of(`quorate/log-key/v1
-${name}
-`, publicKey);
-    await verifyEd25519Strict(identityOf(roster, node), hash, base64.decode(endorsement));
-  }
-  return { name, node, publicKey };
-}
-function merkleRoot(entry, index, size, path) {
-  ensure(index < size, "the entry's index is beyond the checkpoint");
-  let hash = sha256Of(LEAF, entry);
-  const siblings = path.values();
-  for (let position = index, last = size - 1n; last > 0n; position /= 2n, last /= 2n) {
-    if (position % 2n === 0n && position === last) continue;
-    const sibling = siblings.next().value;
-    ensure(sibling?.length === 32, "the proof is too short");
-    hash = position % 2n === 1n ? sha256Of(BRANCH, sibling, hash) : sha256Of(BRANCH, hash, sibling);
-  }
-  ensure(siblings.next().done, "the proof is too long");
-  return hash;
-}
-async function verifyProof(proof, roster, kind, request) {
-  const match2 = proof.length <= MAX_PROOF && PROOF.exec(proof);
-  ensure(match2, "malformed proof");
-  const [, encodedExtra = "", index = "", path = "", checkpoint = "", origin = "", size = "", root = "", notes = ""] = match2;
-  const extra = JSON.parse(utf8(base64.decode(encodedExtra)));
-  ensure(extra.keys.length <= roster.nodes.length + 1, "it has more keys than the cluster has logs");
-  const [logKey, ...cosignerKeys] = await Promise.all(extra.keys.map((line) => verifyLogKey(line, roster)));
-  ensure(
-    origin.slice(0, -33) === logKey?.name && /\/[0-9a-f]{32}$/.test(origin),
-    "the checkpoint belongs to another log"
-  );
-  const siblings = path.split("\n").slice(0, -1).map((line) => base64.decode(line));
-  ensure(
-    equalBytes(merkleRoot(extra.entry, BigInt(index), BigInt(size), siblings), base64.decode(root)),
-    "the entry is not included in the checkpoint"
-  );
-  const signers = /* @__PURE__ */ new Set();
-  const witnesses2 = cosignerKeys.filter(({ node }) => node !== COORDINATOR && node !== logKey.node);
-  for (const [, name = "", encoded = ""] of notes.matchAll(/— (\S+) (\S+)\n/g)) {
-    const isLogSignature = name === origin;
-    const key = isLogSignature ? logKey : witnesses2.find((witness) => witness.name === name);
-    ensure(key && !signers.has(key), "a cosignature is duplicated or is not from another node of the cluster");
-    const reader = new Reader(base64.decode(encoded));
-    const keyHash = sha256Of(`${name}
-`, isLogSignature ? LOG_SIGNATURE : COSIGNATURE, key.publicKey);
-    ensure(startsWith(keyHash, reader.take(4)), INVALID);
-    const header = isLogSignature ? "" : `cosignature/v1
-time ${bytesToNumberBE(reader.take(8))}
-`;
-    await verifyEd25519Strict(key.publicKey, utf8ToBytes(header + checkpoint), reader.take(64));
-    reader.finish();
-    signers.add(key);
-  }
-  ensure(signers.delete(logKey), "the log has not signed the checkpoint");
-  ensure(logKey.node !== COORDINATOR || signers.size > 0, "no node has cosigned the coordinator's log");
-  const entry = JSON.parse(extra.entry);
-  ensure(
-    entry.v === 1 && entry.kind === kind && entry.request === request,
-    `it is not a ${kind} entry of this request`
-  );
-  const cosigners = Array.from(signers, ({ node }) => node).sort((a, b) => a - b);
-  return { node: logKey.node, index, entry, cosigners };
-}
-
-// node_modules/@noble/hashes/legacy.js
-var Rho160 = /* @__PURE__ */ Uint8Array.from([
-  7,
-  4,
-  13,
-  1,
-  10,
-  6,
-  15,
-  3,
-  12,
-  0,
-  9,
-  5,
-  2,
-  14,
-  11,
-  8
-]);
-var Id160 = /* @__PURE__ */ (() => Uint8Array.from(new Array(16).fill(0).map((_, i) => i)))();
-var Pi160 = /* @__PURE__ */ (() => Id160.map((i) => (9 * i + 5) % 16))();
-var idxLR = /* @__PURE__ */ (() => {
-  const L = [Id160];
-  const R = [Pi160];
-  const res = [L, R];
-  for (let i = 0; i < 4; i++)
-    for (let j of res)
-      j.push(j[i].map((k) => Rho160[k]));
-  return res;
-})();
-var idxL = /* @__PURE__ */ (() => idxLR[0])();
-var idxR = /* @__PURE__ */ (() => idxLR[1])();
-var shifts160 = /* @__PURE__ */ [
-  [11, 14, 15, 12, 5, 8, 7, 9, 11, 13, 14, 15, 6, 7, 9, 8],
-  [12, 13, 11, 15, 6, 9, 9, 7, 12, 15, 11, 13, 7, 8, 7, 7],
-  [13, 15, 14, 11, 7, 7, 6, 8, 13, 14, 13, 12, 5, 5, 6, 9],
-  [14, 11, 12, 14, 8, 6, 5, 5, 15, 12, 15, 14, 9, 9, 8, 6],
-  [15, 12, 13, 13, 9, 5, 8, 6, 14, 11, 12, 11, 8, 6, 5, 5]
-].map((i) => Uint8Array.from(i));
-var shiftsL160 = /* @__PURE__ */ idxL.map((idx, i) => idx.map((j) => shifts160[i][j]));
-var shiftsR160 = /* @__PURE__ */ idxR.map((idx, i) => idx.map((j) => shifts160[i][j]));
-var Kl160 = /* @__PURE__ */ Uint32Array.from([
-  0,
-  1518500249,
-  1859775393,
-  2400959708,
-  2840853838
-]);
-var Kr160 = /* @__PURE__ */ Uint32Array.from([
-  1352829926,
-  1548603684,
-  1836072691,
-  2053994217,
-  0
-]);
-function ripemd_f(group, x, y, z) {
-  if (group === 0)
-    return x ^ y ^ z;
-  if (group === 1)
-    return x & y | ~x & z;
-  if (group === 2)
-    return (x | ~y) ^ z;
-  if (group === 3)
-    return x & z | y & ~z;
-  return x ^ (y | ~z);
-}
-var BUF_160 = /* @__PURE__ */ new Uint32Array(16);
-var _RIPEMD160 = class extends HashMD {
-  h0 = 1732584193 | 0;
-  h1 = 4023233417 | 0;
-  h2 = 2562383102 | 0;
-  h3 = 271733878 | 0;
-  h4 = 3285377520 | 0;
-  constructor() {
-    super(64, 20, 8, true);
-  }
-  get() {
-    const { h0, h1, h2, h3, h4 } = this;
-    return [h0, h1, h2, h3, h4];
-  }
-  set(h0, h1, h2, h3, h4) {
-    this.h0 = h0 | 0;
-    this.h1 = h1 | 0;
-    this.h2 = h2 | 0;
-    this.h3 = h3 | 0;
-    this.h4 = h4 | 0;
-  }
-  _cloneInto(to) {
-    (to ||= new this.constructor()).set(...this.get());
-    return this._cloneIntoMeta(to);
-  }
-  process(view2, offset) {
-    for (let i = 0; i < 16; i++, offset += 4)
-      BUF_160[i] = view2.getUint32(offset, true);
-    let al = this.h0 | 0, ar = al, bl = this.h1 | 0, br = bl, cl = this.h2 | 0, cr = cl, dl = this.h3 | 0, dr = dl, el = this.h4 | 0, er = el;
-    for (let group = 0; group < 5; group++) {
-      const rGroup = 4 - group;
-      const hbl = Kl160[group], hbr = Kr160[group];
-      const rl = idxL[group], rr = idxR[group];
-      const sl = shiftsL160[group], sr = shiftsR160[group];
-      for (let i = 0; i < 16; i++) {
-        const tl = rotl(al + ripemd_f(group, bl, cl, dl) + BUF_160[rl[i]] + hbl, sl[i]) + el | 0;
-        al = el, el = dl, dl = rotl(cl, 10) | 0, cl = bl, bl = tl;
-      }
-      for (let i = 0; i < 16; i++) {
-        const tr = rotl(ar + ripemd_f(rGroup, br, cr, dr) + BUF_160[rr[i]] + hbr, sr[i]) + er | 0;
-        ar = er, er = dr, dr = rotl(cr, 10) | 0, cr = br, br = tr;
-      }
-    }
-    this.set(this.h1 + cl + dr | 0, this.h2 + dl + er | 0, this.h3 + el + ar | 0, this.h4 + al + br | 0, this.h0 + bl + cr | 0);
-  }
-  roundClean() {
-    clean(BUF_160);
-  }
-  destroy() {
-    this.destroyed = true;
-    clean(this.buffer);
-    this.set(0, 0, 0, 0, 0);
-  }
-};
-var ripemd160 = /* @__PURE__ */ createHasher(() => new _RIPEMD160());
-
 // node_modules/@scure/bip32/index.js
 var Point = /* @__PURE__ */ (() => secp256k1.Point)();
 var Fn = /* @__PURE__ */ (() => Point.Fn)();
@@ -5926,62 +5804,6 @@ var HDKey = class _HDKey {
     return concatBytes(toU32(version, "version"), new Uint8Array([this.depth]), toU32(this.parentFingerprint, "parentFingerprint"), toU32(this.index, "index"), this._chainCode, key);
   }
 };
-
-// src/derive.ts
-var { taggedHash: taggedHash3 } = schnorr.utils;
-var MAX_DEPTH2 = 16;
-function deriveChild(scheme, parent, path) {
-  const isIndex = (index) => Number.isInteger(index) && index >= 0 && index < 2 ** 31;
-  ensure(path.length <= MAX_DEPTH2 && path.every(isIndex), "a path has at most 16 steps below 2^31");
-  const { publicKey, chainCode } = parent;
-  return path.reduce(scheme === "ed25519" ? ed25519Child : bip32Child, { publicKey, chainCode });
-}
-function bip32Child(parent, index) {
-  const { publicKey, chainCode } = new HDKey(parent).deriveChild(index);
-  ensure(publicKey && chainCode, "the child key cannot be derived");
-  return { publicKey, chainCode };
-}
-function ed25519Child(parent, index) {
-  const { Point: Point3 } = ed25519;
-  const input = fields(parent.chainCode, parent.publicKey, numberToBytesBE(index, 4));
-  const halves = [0, 1].map((half) => taggedHash3("TS1/v1/hd/ed25519", fields(Uint8Array.of(half)), input));
-  const tweak = Point3.BASE.multiplyUnsafe(Point3.Fn.create(bytesToNumberLE(concatBytes2(...halves))));
-  const publicKey = Point3.fromBytes(parent.publicKey).add(tweak).toBytes();
-  return { publicKey, chainCode: taggedHash3("TS1/v1/hd/ed25519/cc", input) };
-}
-
-// receipt-page/key.ts
-var { taggedHash: taggedHash4 } = schnorr.utils;
-async function verifyKey(roster, key) {
-  ensure(
-    hasFields(key, ["chain_code", "confirmations", "id", "name", "public_key", "scheme"]) && typeof key.name === "string" && ["bip340", "ecdsa", "ed25519"].includes(key.scheme) && key.confirmations.every((confirmation) => hasFields(confirmation, ["node", "signature"])),
-    "invalid key description"
-  );
-  const { scheme, confirmations } = key;
-  const publicKey = fromHex(key.public_key, scheme === "ed25519" ? 32 : 33);
-  const chainCode = fromHex(key.chain_code, 32);
-  const signed = [
-    utf8ToBytes(roster.id),
-    utf8ToBytes(key.name),
-    fromHex(key.id, 32),
-    utf8ToBytes(scheme),
-    publicKey,
-    chainCode
-  ];
-  const hash = taggedHash4("quorate/link/key/v1", ...signed.flatMap((field2) => [u64(field2.length), field2]));
-  checkQuorum(
-    roster,
-    confirmations.map(({ node }) => node)
-  );
-  for (const { node, signature } of confirmations) {
-    await verifyEd25519Strict(identityOf(roster, node), hash, fromHex(signature));
-  }
-  return { scheme, publicKey, chainCode };
-}
-function deriveKey(root, path) {
-  const indices = path.split("/").slice(1).map(Number);
-  return { ...root, ...deriveChild(root.scheme, root, indices) };
-}
 
 // node_modules/micro-packed/index.js
 var EMPTY = /* @__PURE__ */ Uint8Array.of();
@@ -9146,6 +8968,29 @@ function field(number, value) {
   return concatBytes(Uint8Array.of(...head, length), value);
 }
 
+// src/derive.ts
+var { taggedHash: taggedHash3 } = schnorr.utils;
+var MAX_DEPTH2 = 16;
+function deriveChild(scheme, parent, path) {
+  const isIndex = (index) => Number.isInteger(index) && index >= 0 && index < 2 ** 31;
+  ensure(path.length <= MAX_DEPTH2 && path.every(isIndex), "a path has at most 16 steps below 2^31");
+  const { publicKey, chainCode } = parent;
+  return path.reduce(scheme === "ed25519" ? ed25519Child : bip32Child, { publicKey, chainCode });
+}
+function bip32Child(parent, index) {
+  const { publicKey, chainCode } = new HDKey(parent).deriveChild(index);
+  ensure(publicKey && chainCode, "the child key cannot be derived");
+  return { publicKey, chainCode };
+}
+function ed25519Child(parent, index) {
+  const { Point: Point3 } = ed25519;
+  const input = fields(parent.chainCode, parent.publicKey, numberToBytesBE(index, 4));
+  const halves = [0, 1].map((half) => taggedHash3("TS1/v1/hd/ed25519", fields(Uint8Array.of(half)), input));
+  const tweak = Point3.BASE.multiplyUnsafe(Point3.Fn.create(bytesToNumberLE(concatBytes2(...halves))));
+  const publicKey = Point3.fromBytes(parent.publicKey).add(tweak).toBytes();
+  return { publicKey, chainCode: taggedHash3("TS1/v1/hd/ed25519/cc", input) };
+}
+
 // src/intent.ts
 var VERSION = 1;
 var MAX_RAW_TX = 1 << 20;
@@ -9268,13 +9113,6 @@ function checkAuthenticatorData(data, rpId) {
   ensure(has(USER_PRESENT) && has(USER_VERIFIED), "the passkey has not verified its user");
 }
 
-// receipt-page/policy.ts
-function credentialsOf(policy, name) {
-  const machine = policy.machine?.find(({ id }) => id === name);
-  if (machine) return [{ id: "key", kind: "ed25519", key: machine.key }];
-  return policy.person?.find(({ id }) => id === name)?.credential ?? [];
-}
-
 // receipt-page/ssh.ts
 var MAGIC = utf8ToBytes("SSHSIG");
 var NAMESPACE = "quorate";
@@ -9322,6 +9160,7 @@ function verifyEcdsa(point, message, signature) {
 // receipt-page/statements.ts
 var MAX_STATEMENTS = 256;
 var VERSION2 = 1;
+var MAX_SKEW_MS = 5 * 60 * 1e3;
 var TRANSFER_PAYLOAD = bytesToHex(new TextEncoder().encode("\0quorate/"));
 var RAW_SIGNATURE = 1;
 var TEXT_SIGNATURE = 2;
@@ -9398,6 +9237,17 @@ async function verifyApproval(statement, context) {
   ensure(issued !== void 0, `the approval by ${person} has no issue time`);
   return { person, credential, keyType, issued, carriedOverFrom, summary };
 }
+async function verifyConsent(hex2, policy, id, signedMs) {
+  const statement = readStatement(fromHex(hex2));
+  const { kind, person, field: field2 } = statement;
+  await verifySignature(policy, statement);
+  ensure(
+    kind === "quorate/policy/v1" && field2("cluster") === policy.cluster_id && field2("policy_id") === policy.policy_id && field2("version") === "0" && field2("policy") === id,
+    `the statement by ${person} is not a consent to its addition`
+  );
+  ensure(Date.parse(field2("issued") ?? "") <= signedMs + MAX_SKEW_MS, `${person} signed an addition after the payment`);
+  return person;
+}
 async function verifyStatements(encoded, context) {
   ensure(encoded.length <= MAX_STATEMENTS, `there are more than ${MAX_STATEMENTS}`);
   const { policy, request } = context;
@@ -9427,6 +9277,331 @@ async function verifyStatements(encoded, context) {
     }
   }
   return { approvals, blockhashes };
+}
+
+// receipt-page/additions.ts
+var MAX_ENTRIES = 1e4;
+var MAX_EARLIER_POLICIES = 1e4;
+var MAX_POLICY = 1024 * 1024;
+var MAX_ADDITION = 704 * 1024;
+var MAX_SIGNATURES = 64;
+var HEADER = /^quorate\/address-addition\/v1\ncluster: (\S+)\npolicy-id: (\S+)\nlist: (\S+)\nissued: \S+\npolicy: ([0-9a-f]{64})\n/;
+var isPosition = (value) => Number.isInteger(value) && value >= 0;
+var hashOf = (text) => bytesToHex(taggedHash2("policy", text));
+function checkFields(records) {
+  const isAddition = (addition) => hasFields(addition, ["text", "entries", "statements"]) && typeof addition.text === "string" && addition.text.length <= MAX_ADDITION && Array.isArray(addition.entries) && addition.entries.length > 0 && addition.entries.every((position, at, all) => isPosition(position) && position > (all[at - 1] ?? -1)) && isStringList(addition.statements) && addition.statements.length <= MAX_SIGNATURES;
+  ensure(
+    hasFields(records, ["additions", "earlier_policies"]) && Array.isArray(records.additions) && records.additions.every(isAddition) && Array.isArray(records.earlier_policies) && records.earlier_policies.every(Array.isArray),
+    "it is malformed"
+  );
+  const count = records.additions.reduce((sum, { entries }) => sum + entries.length, 0);
+  ensure(
+    count >= 1 && count <= MAX_ENTRIES && records.earlier_policies.length <= MAX_EARLIER_POLICIES,
+    `it must have 1 to ${MAX_ENTRIES} entries and at most ${MAX_EARLIER_POLICIES} earlier policies`
+  );
+  const texts = new Set(records.additions.map(({ text }) => text));
+  ensure(texts.size === records.additions.length, "an addition appears twice");
+}
+function applyDelta(successor, pieces) {
+  const lines = successor.split(/(?<=\n)/);
+  const malformed2 = "an earlier policy is malformed";
+  let text = "";
+  for (const piece of pieces) {
+    if (typeof piece === "string") {
+      text += piece;
+    } else {
+      ensure(Array.isArray(piece) && piece.length === 2 && piece.every(isPosition), malformed2);
+      ensure(piece[0] <= piece[1] && piece[1] <= lines.length, malformed2);
+      text += lines.slice(...piece).join("");
+    }
+    ensure(text.length <= MAX_POLICY, malformed2);
+  }
+  ensure(utf8ToBytes(text).length <= MAX_POLICY, malformed2);
+  return text;
+}
+async function verifyAddition(addition, policy, signedMs) {
+  const [, cluster, policyId, list = ""] = HEADER.exec(addition.text) ?? [];
+  const quorum = policy.address_list?.find(({ id: id2 }) => id2 === list)?.add;
+  ensure(
+    quorum && cluster === policy.cluster_id && policyId === policy.policy_id,
+    "an addition is for a list that its policy does not define"
+  );
+  const id = hashOf(addition.text);
+  const signers = await Promise.all(addition.statements.map((hex2) => verifyConsent(hex2, policy, id, signedMs)));
+  const isMember = (name) => listOf(policy.person?.find((person) => person.id === name)?.groups).includes(quorum.group);
+  ensure(
+    signers.every(isMember) && new Set(signers).size === signers.length && signers.length >= quorum.min,
+    "an addition needs one signature from each member of the list's quorum"
+  );
+  const rows = addition.text.split("\n").filter((row) => row.startsWith("entry: "));
+  const entries = addition.entries.map((position) => {
+    const row = rows[position];
+    ensure(row, `an addition has no entry ${position}`);
+    const [chain2 = "", address = "", assets = "", tag = "", label = ""] = row.slice("entry: ".length).split("	");
+    return { list, chain: chain2, address, assets: assets.split(","), tag, label };
+  });
+  return { id, entries, signers: signers.sort(), policyVersion: policy.version };
+}
+async function verifyAdditions(records, policyText, signedMs) {
+  checkFields(records);
+  const byPolicy = /* @__PURE__ */ new Map();
+  for (const addition of records.additions) {
+    const named = HEADER.exec(addition.text)?.[4];
+    byPolicy.set(named, [...byPolicy.get(named) ?? [], addition]);
+  }
+  const verified2 = [];
+  const earlier = records.earlier_policies.values();
+  for (let text = policyText; ; ) {
+    const [policy, hash] = [parseToml("a policy", text), hashOf(text)];
+    for (const addition of byPolicy.get(hash) ?? []) verified2.push(await verifyAddition(addition, policy, signedMs));
+    byPolicy.delete(hash);
+    const delta = earlier.next().value;
+    if (!delta) {
+      ensure(byPolicy.size === 0, "an addition names a policy that the receipt lacks");
+      return verified2;
+    }
+    ensure(byPolicy.size > 0, "no addition needs an earlier policy");
+    text = applyDelta(text, delta);
+    ensure(hashOf(text) === policy.prev_hash, "an earlier policy is not the one that its successor names");
+  }
+}
+
+// receipt-page/roster.ts
+var MAX_NODES = 32;
+var MIN_THRESHOLD = 2;
+function checkRoster(roster) {
+  ensure(
+    hasFields(roster, ["id", "nodes", "threshold"]) && matches(roster.id, /^[!-~]+$/),
+    "invalid cluster description"
+  );
+  const { threshold, nodes } = roster;
+  ensure(
+    nodes.length <= MAX_NODES && new Set(nodes).size === nodes.length,
+    `it must have at most ${MAX_NODES} nodes, with distinct keys`
+  );
+  for (const identity of nodes) fromHex(identity, 32);
+  ensure(
+    Number.isInteger(threshold) && threshold >= MIN_THRESHOLD && threshold <= nodes.length,
+    `the threshold must be between ${MIN_THRESHOLD} and the number of nodes`
+  );
+}
+function identityOf({ nodes }, node) {
+  ensure(node <= nodes.length, `the cluster has no node ${node}`);
+  return fromHex(nodes[node - 1]);
+}
+function fingerprintOf({ id, threshold, nodes }) {
+  const lines = nodes.map((identity, index) => `node: ${index + 1} ${identity}
+`);
+  return bytesToHex(sha256Of(`quorate/roster/v1
+cluster: ${id}
+threshold: ${threshold}
+`, ...lines));
+}
+function checkTrustAnchor(roster, anchor) {
+  const mismatch = "the receipt's cluster, threshold or nodes do not match your";
+  const digits = anchor.replace(/[\s:]/g, "").toLowerCase();
+  if (/^[0-9a-f]{64}$/.test(digits)) {
+    ensure(digits === fingerprintOf(roster), `${mismatch} fingerprint`);
+    return;
+  }
+  ensure(
+    anchor.includes("cluster_id"),
+    "your input is neither a fingerprint of 64 hexadecimal digits nor a cluster file"
+  );
+  const file = parseToml("your cluster file", anchor);
+  const isListed = (key, position) => file.node?.some(({ index, identity }) => index === position + 1 && identity === key);
+  ensure(
+    file.cluster_id === roster.id && file.threshold === roster.threshold && roster.nodes.every(isListed),
+    `${mismatch} cluster file`
+  );
+}
+function checkQuorum({ threshold, nodes }, numbers) {
+  ensure(
+    numbers.every((node, index) => Number.isInteger(node) && node > (numbers[index - 1] ?? 0) && node <= nodes.length),
+    "each node must appear once, in ascending order"
+  );
+  ensure(numbers.length >= threshold, `signed by ${numbers.length} nodes, but ${threshold} are required`);
+}
+
+// receipt-page/audit.ts
+var COORDINATOR = 0;
+var MAX_PROOF = 256 * 1024;
+var LEAF = Uint8Array.of(0);
+var BRANCH = Uint8Array.of(1);
+var LOG_SIGNATURE = Uint8Array.of(1);
+var COSIGNATURE = Uint8Array.of(4);
+var LOG_KEY = /^(quorate\/([^/]+)\/(?:node-([1-9]\d?)|coordinator)) (\S+)(?: (\S+))?$/;
+var PROOF = /^c2sp\.org\/tlog-proof@v1\nextra (\S+)\nindex (0|[1-9]\d*)\n((?:\S+\n)*)\n((\S+)\n([1-9]\d*)\n(\S+)\n)\n((?:— \S+ \S+\n)+)$/;
+async function verifyLogKey(line, roster) {
+  const [, name = "", cluster, number, key = "", endorsement] = LOG_KEY.exec(line) ?? [];
+  ensure(cluster === roster.id && !number === !endorsement, "a key does not belong to a log of this cluster");
+  const [node, publicKey] = [Number(number ?? COORDINATOR), base64.decode(key)];
+  if (endorsement) {
+    const hash = sha256Of(`quorate/log-key/v1
+${name}
+`, publicKey);
+    await verifyEd25519Strict(identityOf(roster, node), hash, base64.decode(endorsement));
+  }
+  return { name, node, publicKey };
+}
+function merkleRoot(entry, index, size, path) {
+  ensure(index < size, "the entry's index is beyond the checkpoint");
+  let hash = sha256Of(LEAF, entry);
+  const siblings = path.values();
+  for (let position = index, last = size - 1n; last > 0n; position /= 2n, last /= 2n) {
+    if (position % 2n === 0n && position === last) continue;
+    const sibling = siblings.next().value;
+    ensure(sibling?.length === 32, "the proof is too short");
+    hash = position % 2n === 1n ? sha256Of(BRANCH, sibling, hash) : sha256Of(BRANCH, hash, sibling);
+  }
+  ensure(siblings.next().done, "the proof is too long");
+  return hash;
+}
+async function verifyProof(proof, roster, kind, request) {
+  const match2 = proof.length <= MAX_PROOF && PROOF.exec(proof);
+  ensure(match2, "malformed proof");
+  const [, encodedExtra = "", index = "", path = "", checkpoint = "", origin = "", size = "", root = "", notes = ""] = match2;
+  const extra = JSON.parse(utf8(base64.decode(encodedExtra)));
+  ensure(extra.keys.length <= roster.nodes.length + 1, "it has more keys than the cluster has logs");
+  const [logKey, ...cosignerKeys] = await Promise.all(extra.keys.map((line) => verifyLogKey(line, roster)));
+  ensure(
+    origin.slice(0, -33) === logKey?.name && /\/[0-9a-f]{32}$/.test(origin),
+    "the checkpoint belongs to another log"
+  );
+  const siblings = path.split("\n").slice(0, -1).map((line) => base64.decode(line));
+  ensure(
+    equalBytes(merkleRoot(extra.entry, BigInt(index), BigInt(size), siblings), base64.decode(root)),
+    "the entry is not included in the checkpoint"
+  );
+  const signers = /* @__PURE__ */ new Set();
+  const witnesses2 = cosignerKeys.filter(({ node }) => node !== COORDINATOR && node !== logKey.node);
+  for (const [, name = "", encoded = ""] of notes.matchAll(/— (\S+) (\S+)\n/g)) {
+    const isLogSignature = name === origin;
+    const key = isLogSignature ? logKey : witnesses2.find((witness) => witness.name === name);
+    ensure(key && !signers.has(key), "a cosignature is duplicated or is not from another node of the cluster");
+    const reader = new Reader(base64.decode(encoded));
+    const keyHash = sha256Of(`${name}
+`, isLogSignature ? LOG_SIGNATURE : COSIGNATURE, key.publicKey);
+    ensure(startsWith(keyHash, reader.take(4)), INVALID);
+    const header = isLogSignature ? "" : `cosignature/v1
+time ${bytesToNumberBE(reader.take(8))}
+`;
+    await verifyEd25519Strict(key.publicKey, utf8ToBytes(header + checkpoint), reader.take(64));
+    reader.finish();
+    signers.add(key);
+  }
+  ensure(signers.delete(logKey), "the log has not signed the checkpoint");
+  ensure(logKey.node !== COORDINATOR || signers.size > 0, "no node has cosigned the coordinator's log");
+  const entry = JSON.parse(extra.entry);
+  ensure(
+    entry.v === 1 && entry.kind === kind && entry.request === request,
+    `it is not a ${kind} entry of this request`
+  );
+  const cosigners = Array.from(signers, ({ node }) => node).sort((a, b) => a - b);
+  return { node: logKey.node, index, entry, cosigners };
+}
+
+// receipt-page/key.ts
+var { taggedHash: taggedHash4 } = schnorr.utils;
+async function verifyKey(roster, key) {
+  ensure(
+    hasFields(key, ["chain_code", "confirmations", "id", "name", "public_key", "scheme"]) && typeof key.name === "string" && ["bip340", "ecdsa", "ed25519"].includes(key.scheme) && key.confirmations.every((confirmation) => hasFields(confirmation, ["node", "signature"])),
+    "invalid key description"
+  );
+  const { scheme, confirmations } = key;
+  const publicKey = fromHex(key.public_key, scheme === "ed25519" ? 32 : 33);
+  const chainCode = fromHex(key.chain_code, 32);
+  const signed = [
+    utf8ToBytes(roster.id),
+    utf8ToBytes(key.name),
+    fromHex(key.id, 32),
+    utf8ToBytes(scheme),
+    publicKey,
+    chainCode
+  ];
+  const hash = taggedHash4("quorate/link/key/v1", ...signed.flatMap((field2) => [u64(field2.length), field2]));
+  checkQuorum(
+    roster,
+    confirmations.map(({ node }) => node)
+  );
+  for (const { node, signature } of confirmations) {
+    await verifyEd25519Strict(identityOf(roster, node), hash, fromHex(signature));
+  }
+  return { scheme, publicKey, chainCode };
+}
+function deriveKey(root, path) {
+  const indices = path.split("/").slice(1).map(Number);
+  return { ...root, ...deriveChild(root.scheme, root, indices) };
+}
+
+// receipt-page/recipients.ts
+var ASSOCIATED_TOKEN_PROGRAM = "ATokenGPvbdGVxr1b2hvZbsiqW5xWH25efTNsLJA8knL";
+var TOKEN_PROGRAMS = ["TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA", "TokenzQdBNbLqP5VEhdkAS6EPFLC1PHnBqCXEpPxuEb"];
+var NATIVE = "native";
+function tokenAccount(owner, mint, program) {
+  const seeds = [owner, program, mint].map((address) => base58.decode(address));
+  const suffix = [base58.decode(ASSOCIATED_TOKEN_PROGRAM), "ProgramDerivedAddress"];
+  for (let bump = 255; bump > 0; bump--) {
+    const account2 = sha256Of(...seeds, Uint8Array.of(bump), ...suffix);
+    if (!ed25519.utils.isValidPublicKey(account2, true)) return base58.encode(account2);
+  }
+  return void 0;
+}
+function reaches({ to, asset }, address) {
+  if (to === address) return true;
+  if (!asset.startsWith("spl:") || !/^[1-9A-HJ-NP-Za-km-z]{32,44}$/.test(address)) return false;
+  if (base58.decode(address).length !== 32) return false;
+  return TOKEN_PROGRAMS.some((program) => tokenAccount(address, asset.slice("spl:".length), program) === to);
+}
+function attestedDestinations({ attestations, threshold }) {
+  const logged = attestations.map(({ entry }) => JSON.stringify(entry.details.debits));
+  const agreed = logged.find((text) => text && logged.filter((other) => other === text).length >= threshold);
+  if (!agreed) return void 0;
+  const debits = JSON.parse(agreed).filter((debit) => debit.to !== null);
+  const tokens = new Set(debits.filter(({ asset }) => asset.startsWith("spl:")).map(({ to, amount }) => to + amount));
+  return debits.filter(({ asset, to, amount }) => asset !== NATIVE || !tokens.has(to + amount));
+}
+function hasTag({ chain: chain2, lines }, tag) {
+  const memo = chain2.startsWith("solana:") ? lines.find((line) => line.startsWith('memo "')) : void 0;
+  return memo === (tag ? `memo "${tag.replace(/[\\"']/g, "\\$&")}"` : void 0);
+}
+function listIdOf({ to }) {
+  return typeof to === "object" && !Array.isArray(to) ? to.list : void 0;
+}
+function mayAllow(rule, destination, { policy, chain: chain2 }) {
+  if (rule.contract !== void 0 || rule.type !== void 0) return true;
+  if (rule.asset !== void 0 && !listOf(rule.asset).includes(destination.asset)) return false;
+  if (rule.to === void 0 || rule.to === "any") return true;
+  if (rule.to !== "allowlist") return listOf(rule.to).some((to) => reaches(destination, to));
+  return (policy.address ?? []).some(
+    (entry) => canonicalChain(entry.chain) === chain2 && listOf(entry.assets).includes(destination.asset) && reaches(destination, entry.to)
+  );
+}
+function checkRecipients(entries, payment2) {
+  const { policy, chain: chain2, lines, attestations, threshold } = payment2;
+  const isApplied = (id) => attestations.filter(({ entry }) => entry.details.rules?.includes(id)).length >= threshold;
+  const rules = (policy.rule ?? []).filter(({ id }) => isApplied(id)).map(({ match: match2 }) => match2 ?? {});
+  const [listRules, otherRules] = [rules.filter(listIdOf), rules.filter((rule) => !listIdOf(rule))];
+  const unrelated = "an entry is not for a recipient of this payment";
+  const rulesOf = (entry) => listRules.filter((rule) => listIdOf(rule) === entry.list);
+  ensure(
+    entries.every((entry) => entry.chain === chain2 && rulesOf(entry).length > 0 && hasTag(payment2, entry.tag)),
+    unrelated
+  );
+  if (listRules.length === 0) return true;
+  const destinations = attestedDestinations(payment2);
+  if (!destinations) return entries.length === 0 && otherRules.length > 0;
+  const covers = (entry, to) => entry.assets.includes(to.asset) && reaches(to, entry.address);
+  const isContract = (entry) => entry.assets.includes(NATIVE) && rulesOf(entry).some(({ contract }) => listOf(contract).includes(entry.address));
+  ensure(
+    entries.every((entry) => isContract(entry) || destinations.some((destination) => covers(entry, destination))),
+    unrelated
+  );
+  const isCalled = (to) => listRules.some(({ contract }) => listOf(contract).includes(to)) && !lines.some((line) => line.includes(`from ${to}`));
+  const needsNoEntry = (destination) => destination.asset === NATIVE && destination.amount === "0" && !isCalled(destination.to) || otherRules.some((rule) => mayAllow(rule, destination, payment2));
+  const isAllowed = (destination) => entries.some((entry) => covers(entry, destination)) || needsNoEntry(destination);
+  ensure(entries.some(isContract) || destinations.every(isAllowed), "the addition of a recipient is missing");
+  return true;
 }
 
 // receipt-page/psbt.ts
@@ -9525,8 +9700,9 @@ function hashOfLines(lines) {
 async function parseReceipt(text) {
   const json = await inField("it is not a receipt", () => JSON.parse(text));
   const listFields = json?.lines_v1 === void 0 ? LIST_FIELDS : [...LIST_FIELDS, "lines_v1"];
+  const objects = json?.address_book === void 0 ? ["cluster", "key"] : ["address_book", "cluster", "key"];
   ensure(
-    hasFields(json, ["cluster", "key", ...STRING_FIELDS, ...NULLABLE_FIELDS, ...listFields]) && json.format === FORMAT && STRING_FIELDS.every((name) => typeof json[name] === "string") && NULLABLE_FIELDS.every((name) => json[name] === null || typeof json[name] === "string") && listFields.every((name) => isStringList(json[name])),
+    hasFields(json, [...objects, ...STRING_FIELDS, ...NULLABLE_FIELDS, ...listFields]) && json.format === FORMAT && STRING_FIELDS.every((name) => typeof json[name] === "string") && NULLABLE_FIELDS.every((name) => json[name] === null || typeof json[name] === "string") && listFields.every((name) => isStringList(json[name])),
     `it is not a receipt in the format ${FORMAT}`
   );
   return json;
@@ -9606,7 +9782,7 @@ async function verifyReceipt(text, trustAnchor, distrusted) {
     const { id: walletId, child } = parseSelector(intent.wallet);
     const wallet = policy.wallet?.find(({ id }) => id === walletId);
     ensure(
-      intent.key_id === key.id && wallet?.key_id === key.id && wallet.chain === intent.chain,
+      intent.key_id === key.id && wallet?.key_id === key.id && canonicalChain(wallet.chain) === intent.chain,
       "its wallet has another key or chain"
     );
     if (child === void 0) return wallet.path ?? "m";
@@ -9631,6 +9807,14 @@ async function verifyReceipt(text, trustAnchor, distrusted) {
     );
   });
   await inField("statements", () => checkApprovers(approvals, attestations, roster.threshold));
+  const { additions, areRecipientsChecked } = await inField("address_book", async () => {
+    const { address_book: records } = receipt;
+    const signedMs = Math.max(...attestations.map(({ entry }) => entry.at_ms));
+    const additions2 = records === void 0 ? [] : await verifyAdditions(records, receipt.policy, signedMs);
+    const payment2 = { policy, chain: intent.chain, lines, attestations, threshold: roster.threshold };
+    const used = additions2.flatMap(({ entries }) => entries);
+    return { additions: additions2, areRecipientsChecked: checkRecipients(used, payment2) };
+  });
   const signatures = await inField("signatures", () => receipt.signatures.map((signature) => fromHex(signature)));
   const unsupportedFormat = await inField(
     "signatures",
@@ -9653,6 +9837,8 @@ async function verifyReceipt(text, trustAnchor, distrusted) {
     isTrusted,
     unsupportedFormat,
     isSummaryAttested: summaryAttestations >= roster.threshold,
+    additions,
+    areRecipientsChecked,
     intent,
     path,
     policyVersion: policy.version,
@@ -9688,6 +9874,14 @@ function approvalRow({ person, credential, keyType, issued, carriedOverFrom }) {
   const request = carriedOverFrom ? createElement("span", "the replaced request ", createElement("code", carriedOverFrom)) : "this request";
   return [createElement("strong", person), `${credential} (${keyType})`, formatTime(issued), request];
 }
+function additionRows({ entries, signers, policyVersion }) {
+  return entries.map(({ label, address, tag, list }) => [
+    createElement("strong", label),
+    createElement("code", tag ? `${address} with memo ${tag}` : address),
+    list,
+    `${signers.join(", ")}, under policy version ${policyVersion}`
+  ]);
+}
 function logRow({ node, index, entry, cosigners }) {
   const event = node === COORDINATOR ? ["coordinator", "signature released"] : [`node ${node}`, "signature share released"];
   const names = cosigners.map((cosigner) => `node ${cosigner}`);
@@ -9715,6 +9909,8 @@ function showReceipt(verified2) {
   fillTable("approvals", approvals.map(approvalRow));
   element("approved").hidden = approvals.length === 0;
   element("unapproved").hidden = approvals.length > 0;
+  fillTable("additions", verified2.additions.flatMap(additionRows));
+  element("address-book").hidden = verified2.additions.length === 0;
   fillTable("logs", [...attestations, ...release ? [release] : []].map(logRow));
   fillDescriptionList("signature", {
     Key: `${key.name} (${key.scheme}) at ${verified2.path}, confirmed by nodes ${verified2.confirmedBy.join(", ")}`,
@@ -9729,7 +9925,8 @@ function showReceipt(verified2) {
   });
   const signatureCaveat = unsupportedFormat ? ` The signature itself was not checked: it covers ${unsupportedFormat}, which only the CLI can decode.` : "";
   const summaryCaveat = isSummaryAttested ? "" : " The transaction summary is not verified: too few nodes logged it. Check it with the CLI.";
-  const caveat = signatureCaveat + summaryCaveat;
+  const recipientsCaveat = verified2.areRecipientsChecked ? "" : " The recipients were not compared with the address book: too few log entries list them. Check it with the CLI.";
+  const caveat = signatureCaveat + summaryCaveat + recipientsCaveat;
   if (!verified2.isTrusted) {
     const advice = "Get the fingerprint from the cluster's operator and enter it above.";
     const explanation = `Anyone can create such a receipt with their own nodes. ${advice}${caveat}`;
@@ -9747,7 +9944,7 @@ function showReceipt(verified2) {
 }
 
 // receipt-page/main.ts
-var MAX_FILE = 32 * 1024 * 1024;
+var MAX_FILE = 64 * 1024 * 1024;
 var ENCODINGS_BY_BOM = { fffe: "utf-16le", feff: "utf-16be" };
 async function readFile(file) {
   ensure(file.size <= MAX_FILE, `${file.name} has more than ${MAX_FILE} bytes`);

@@ -1,0 +1,92 @@
+//! The gRPC service `Receipts`: the governance records that allowed a past payment. They reveal
+//! nothing that an admitted caller cannot read in the address book and the policy versions.
+
+use std::fmt::Display;
+
+use prost::bytes::Bytes;
+use quorate_policy::{
+    chain::{Address, Asset, Chain},
+    internal::address_book::{EntryId, ListDestination, ListId, MAX_SEARCHED_DESTINATIONS},
+    records::{Record, RecordId},
+    statement::SignedStatement,
+};
+use quorate_proto::{
+    internal::receipts::{self as wire, receipts_server::Receipts},
+    v1::{Failure, FailureCode},
+};
+use tonic::{Request, Response, Status};
+
+use super::Api;
+
+fn malformed(message: impl Display) -> Failure {
+    Failure::new(FailureCode::Malformed, format!("invalid query for a receipt: {message}"))
+        .hint("use `quorate receipt get` of the coordinator's build")
+}
+
+fn read_destination(given: wire::ListDestination) -> Result<ListDestination, Failure> {
+    Ok(ListDestination {
+        to: Address::parse(&given.to).map_err(malformed)?,
+        chain: Chain::parse(&given.chain).map_err(malformed)?,
+        asset: Asset::parse(&given.asset).map_err(malformed)?,
+        list: ListId::parse(&given.list).map_err(malformed)?,
+        memo: given.memo,
+    })
+}
+
+fn show_position(entry: &EntryId) -> wire::EntryPosition {
+    wire::EntryPosition {
+        addition: Bytes::copy_from_slice(entry.addition.as_bytes()),
+        index: u32::try_from(entry.index).unwrap_or(u32::MAX),
+    }
+}
+
+#[tonic::async_trait]
+impl Receipts for Api {
+    async fn find_entries(
+        &self,
+        request: Request<wire::EntrySearch>,
+    ) -> Result<Response<wire::EntryPositions>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        let wire::EntrySearch { destinations, policy_version, signed_ms } = request.into_inner();
+        if destinations.len() > MAX_SEARCHED_DESTINATIONS {
+            let message = format!("it has more than {MAX_SEARCHED_DESTINATIONS} destinations");
+            return Err(malformed(message).into());
+        }
+        let destinations: Vec<_> =
+            destinations.into_iter().map(read_destination).collect::<Result<_, _>>()?;
+        let book = self.engine.governance.book();
+        let search = move || book.past_entries(&destinations, policy_version, signed_ms);
+        let entries = calls.run_address_work(search).await?.iter().map(show_position).collect();
+        Ok(Response::new(wire::EntryPositions { entries }))
+    }
+
+    async fn get_signed_record(
+        &self,
+        request: Request<wire::SignedRecordQuery>,
+    ) -> Result<Response<wire::SignedRecord>, Status> {
+        self.admit_caller(request.extensions())?;
+        let id = request.get_ref().id.as_ref().try_into().map(RecordId::from_bytes);
+        let id = id.map_err(|_| malformed("a record ID has 32 bytes"))?;
+        let book = self.engine.governance.book();
+        let addition = book.accepted_addition(&id);
+        let signed = match book.accepted(&id) {
+            Some((Record::Policy(signed), _)) if addition.is_some() => Some(signed),
+            found => found.and_then(|(record, _)| record.version()),
+        };
+        let signed = signed.ok_or_else(|| {
+            let message = format!("the coordinator has no addition or policy version {id}");
+            Failure::new(FailureCode::Unknown, message)
+                .hint("retry when it has the nodes' governance records")
+        })?;
+        // The signature of a suspended key is stored too, and a receipt could not tell it apart.
+        let has_counted = |one: &&SignedStatement| {
+            let signers = addition.as_ref().map(|it| &it.signers);
+            signers.is_none_or(|all| all.iter().any(|id| id.as_str() == one.person()))
+        };
+        let signatures = signed.signatures.iter().filter(has_counted);
+        Ok(Response::new(wire::SignedRecord {
+            document: Bytes::copy_from_slice(&signed.document),
+            signatures: signatures.map(|one| one.encode().into()).collect(),
+        }))
+    }
+}

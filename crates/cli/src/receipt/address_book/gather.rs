@@ -1,0 +1,142 @@
+//! Fetches the address book records for a receipt from the coordinator, which is not trusted.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    slice,
+    time::Duration,
+};
+
+use quorate_client::{Client, internal};
+use quorate_policy::{
+    document::{Document, PolicyHash},
+    governance::MAX_SIGNATURES,
+    internal::address_book::{
+        AddressRecord, ListDestination, MAX_SEARCHED_DESTINATIONS, count_past_signatures,
+    },
+    records::RecordId,
+    statement::SignedStatement,
+};
+use quorate_proto::internal::receipts as wire;
+use tonic::{Code, Status};
+
+use super::{
+    AddressRecords, Delta, Hex, ListPayment, MAX_EARLIER_POLICIES, SignedAddition, invalid,
+    parse_addition,
+};
+use crate::{
+    fail::Fail,
+    receipt::{MAX_FILE, gather::refused},
+};
+
+/// The positions of entries, by the ID of their addition.
+type Positions = BTreeMap<Vec<u8>, BTreeSet<usize>>;
+
+impl AddressRecords {
+    /// Returns the unverified records that allowed a payment, or `None` if there are none. `policy`
+    /// is the one under which it was signed.
+    pub(in crate::receipt) async fn gather(
+        client: &Client,
+        (policy, version): (&str, u64),
+        payment: &ListPayment,
+    ) -> Result<Option<Self>, Fail> {
+        let mut by_policy = BTreeMap::<[u8; 32], Vec<_>>::new();
+        let mut size = 0_u64;
+        for (id, entries) in find_entries(client, version, payment).await? {
+            let (text, signatures) = fetch(client, id).await?;
+            size = size.saturating_add(u64::try_from(text.len()).unwrap_or(u64::MAX));
+            if size > MAX_FILE {
+                return Err(refused(&invalid("the additions are too large for a receipt")));
+            }
+            let (id, addition) = parse_addition(&text).map_err(|flaw| refused(&flaw))?;
+            let entries = entries.into_iter().collect();
+            let signed = SignedAddition { text, entries, statements: Vec::new() };
+            let same_policy = by_policy.entry(*addition.policy.as_bytes()).or_default();
+            same_policy.push((signed, id, AddressRecord::Addition(addition), signatures));
+        }
+        let mut records = Self { additions: Vec::new(), earlier_policies: Vec::new() };
+        let mut text = policy.to_owned();
+        while !by_policy.is_empty() {
+            let document = Document::parse(text.as_bytes()).map_err(|e| refused(&invalid(e)))?;
+            let own = by_policy.remove(PolicyHash::of(text.as_bytes()).as_bytes());
+            for (signed, id, record, signatures) in own.unwrap_or_default() {
+                let statements = counted(&document, (id, &record), &signatures, payment.last_ms);
+                records.additions.push(SignedAddition { statements, ..signed });
+            }
+            if by_policy.is_empty() {
+                return Ok(Some(records));
+            }
+            let has_room = records.earlier_policies.len() < MAX_EARLIER_POLICIES;
+            let previous = document.prev_hash().filter(|_| has_room).ok_or_else(|| {
+                refused(&invalid("an addition names no predecessor of the payment's policy"))
+            })?;
+            let (earlier, _) = fetch(client, previous.as_bytes().to_vec()).await?;
+            if PolicyHash::of(earlier.as_bytes()) != *previous {
+                return Err(refused(&invalid("an earlier policy does not match its hash")));
+            }
+            records.earlier_policies.push(Delta::new(&text, &earlier));
+            text = earlier;
+        }
+        Ok(None)
+    }
+}
+
+/// Returns one statement of each person whose signature counts. Others are stored too.
+fn counted(
+    document: &Document,
+    record: (RecordId, &AddressRecord),
+    signatures: &[SignedStatement],
+    at_ms: u64,
+) -> Vec<Hex> {
+    let mut people = BTreeSet::new();
+    let counts = |one: &&SignedStatement| {
+        let count = count_past_signatures(document, record, slice::from_ref(one), at_ms);
+        count.is_ok_and(|it| it.ignored.is_empty()) && people.insert(one.person().to_owned())
+    };
+    signatures.iter().filter(counts).map(|one| Hex(one.encode())).collect()
+}
+
+async fn find_entries(
+    client: &Client,
+    policy_version: u64,
+    payment: &ListPayment,
+) -> Result<Positions, Fail> {
+    let show = |it: &ListDestination| wire::ListDestination {
+        list: it.list.to_string(),
+        chain: it.chain.to_string(),
+        asset: it.asset.to_string(),
+        to: it.to.to_string(),
+        memo: it.memo.clone(),
+    };
+    let all = Vec::from_iter(payment.destinations.iter().map(show));
+    let mut positions = Positions::new();
+    for part in all.chunks(MAX_SEARCHED_DESTINATIONS) {
+        let (destinations, signed_ms) = (part.to_vec(), payment.first_ms);
+        let search = wire::EntrySearch { destinations, policy_version, signed_ms };
+        let call = async { internal::receipts(client).find_entries(search).await.map_err(explain) };
+        let found = internal::call(client, Duration::ZERO, call).await?.entries;
+        for wire::EntryPosition { addition, index } in found.into_iter().take(part.len()) {
+            positions.entry(addition.to_vec()).or_default().extend(usize::try_from(index));
+        }
+    }
+    Ok(positions)
+}
+
+/// Returns the text and the signatures of an addition or a policy version.
+async fn fetch(client: &Client, id: Vec<u8>) -> Result<(String, Vec<SignedStatement>), Fail> {
+    let query = wire::SignedRecordQuery { id: id.into() };
+    let call = async { internal::receipts(client).get_signed_record(query).await };
+    let record = internal::call(client, Duration::ZERO, call).await?;
+    let signatures = record.signatures.iter().take(MAX_SIGNATURES);
+    let signatures = signatures.filter_map(|bytes| SignedStatement::decode(bytes).ok());
+    Ok((String::from_utf8_lossy(&record.document).into_owned(), signatures.collect()))
+}
+
+/// Adds a message to the empty `Unimplemented` status of an older coordinator.
+fn explain(status: Status) -> Status {
+    match status.code() {
+        Code::Unimplemented => Status::unimplemented(
+            "this coordinator version cannot supply the address book records of a receipt; upgrade it",
+        ),
+        _ => status,
+    }
+}
