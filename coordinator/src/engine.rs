@@ -28,7 +28,7 @@ use self::{
     resources::Resources,
 };
 pub(crate) use self::{
-    governance::Governance,
+    governance::{Governance, random_nonce},
     key_lifecycle::{Submitter, is_final},
     queries::{Poll, Spending},
     supervisor::Supervisor,

@@ -6,3 +6,7 @@ pub mod bounded;
 pub mod receipts;
 pub mod summary_version;
 pub mod waivers;
+
+/// The metadata key in the response to a freeze or a suspension. Its value has the numbers of the
+/// nodes that lack the stop, separated by commas.
+pub const LACKING_NODES: &str = "quorate-lacking-nodes";

@@ -887,6 +887,8 @@ export interface components {
         /** @description The freeze state of the cluster. */
         FreezeState: {
             frozen: boolean;
+            /** @description The numbers of the nodes that lack the freeze that was just submitted. Left out if none does. */
+            lacking?: number[];
             /**
              * Format: int64
              * @description The time at which a signed unfreeze takes effect.
@@ -1380,6 +1382,8 @@ export interface components {
         };
         /** @description All credentials that are suspended. */
         Suspensions: {
+            /** @description The numbers of the nodes that lack the suspension that was just submitted. Left out if none does. */
+            lacking?: number[];
             suspended: components["schemas"]["Suspension"][];
         };
         /** @description One transfer in a transaction. */

@@ -187,9 +187,13 @@ impl Calls {
         self.api.cluster_info()
     }
 
-    pub(crate) async fn freeze(&self, statements: Vec<Bytes>) -> Result<v1::FreezeState, Failure> {
-        self.order(statements, &[StatementKind::Freeze]).await?;
-        Ok(self.api.engine.governance.freeze_state())
+    /// Freezes signing. Returns the state, and the numbers of the nodes that lack the freeze.
+    pub(crate) async fn freeze(
+        &self,
+        statements: Vec<Bytes>,
+    ) -> Result<(v1::FreezeState, Vec<u32>), Failure> {
+        let lacking = self.order(statements, &[StatementKind::Freeze]).await?;
+        Ok((self.api.engine.governance.freeze_state(), lacking))
     }
 
     pub(crate) async fn unfreeze(
@@ -200,20 +204,21 @@ impl Calls {
         Ok(self.api.engine.governance.freeze_state())
     }
 
-    /// Suspends credentials, and returns all that are now suspended.
+    /// Suspends credentials. Returns all that are now suspended, and the numbers of the nodes that
+    /// lack one of these suspensions.
     pub(crate) async fn suspend(
         &self,
         statements: Vec<Bytes>,
-    ) -> Result<Vec<v1::Suspended>, Failure> {
-        self.order(statements, &[StatementKind::Suspend]).await?;
-        Ok(self.api.engine.governance.suspended())
+    ) -> Result<(Vec<v1::Suspended>, Vec<u32>), Failure> {
+        let lacking = self.order(statements, &[StatementKind::Suspend]).await?;
+        Ok((self.api.engine.governance.suspended(), lacking))
     }
 
     async fn order(
         &self,
         statements: Vec<Bytes>,
         kinds: &'static [StatementKind],
-    ) -> Result<(), Failure> {
+    ) -> Result<Vec<u32>, Failure> {
         at_most("statements", &statements, MAX_STATEMENTS)?;
         let governance = Arc::clone(&self.api.engine.governance);
         let call = async move { governance.apply_actions(statements, kinds).await };

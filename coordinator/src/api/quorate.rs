@@ -5,6 +5,7 @@ use std::pin::Pin;
 use futures_util::{Stream, StreamExt as _};
 use quorate_proto::{
     convert::protocol,
+    internal::LACKING_NODES,
     v1::{self, Failure, quorate_server::Quorate},
 };
 use tokio_stream::wrappers::WatchStream;
@@ -17,6 +18,16 @@ type StatusStream = Pin<Box<dyn Stream<Item = Result<v1::RequestStatus, Status>>
 
 pub(super) fn request_id(bytes: &[u8]) -> Result<RequestId, Failure> {
     Ok(protocol::request_id("request_id", bytes)?)
+}
+
+/// Names the nodes that lack a stop in the metadata, because released messages cannot grow.
+fn stop_response<T>(message: T, lacking: &[u32]) -> Response<T> {
+    let mut response = Response::new(message);
+    let numbers: Vec<String> = lacking.iter().map(u32::to_string).collect();
+    if let Ok(value) = numbers.join(",").parse() {
+        response.metadata_mut().insert(LACKING_NODES, value);
+    }
+    response
 }
 
 #[tonic::async_trait]
@@ -126,7 +137,8 @@ impl Quorate for Api {
     ) -> Result<Response<v1::FreezeState>, Status> {
         let calls = self.admit_caller(request.extensions())?;
         let statements = request.into_inner().statements;
-        Ok(Response::new(calls.freeze(statements).await?))
+        let (state, lacking) = calls.freeze(statements).await?;
+        Ok(stop_response(state, &lacking))
     }
 
     async fn unfreeze(
@@ -143,7 +155,7 @@ impl Quorate for Api {
         request: Request<v1::OrderRequest>,
     ) -> Result<Response<v1::SuspendedList>, Status> {
         let calls = self.admit_caller(request.extensions())?;
-        let suspended = calls.suspend(request.into_inner().statements).await?;
-        Ok(Response::new(v1::SuspendedList { suspended }))
+        let (suspended, lacking) = calls.suspend(request.into_inner().statements).await?;
+        Ok(stop_response(v1::SuspendedList { suspended }, &lacking))
     }
 }

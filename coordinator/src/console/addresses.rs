@@ -142,7 +142,7 @@ pub(super) async fn draft_removal(visit: Visit, target: Target) -> Outcome {
         let id = hexadecimal::array("addition", &target.addition)?;
         removal.additions.insert(RecordId::from_bytes(id));
     }
-    let record = AddressRecord::Removal(removal);
+    let record = AddressRecord::Removal(removal.with_nonce(common.nonce));
     Ok(json(&json!({
         "removal": String::from_utf8_lossy(&record.render()),
         "text": String::from_utf8_lossy(&Statement::Policy(record.consent(common)).render()),

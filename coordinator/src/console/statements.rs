@@ -128,6 +128,7 @@ pub(super) async fn submit_signed(visit: Visit, given: Signed) -> Outcome {
     ) {
         visit.check_not_suspended()?;
     }
+    let mut lacking = Vec::new();
     let message = match signed.statement() {
         Statement::Approval(vote) => {
             let status = visit
@@ -143,11 +144,11 @@ pub(super) async fn submit_signed(visit: Visit, given: Signed) -> Outcome {
             }
         }
         Statement::Freeze(_) => {
-            visit.calls.freeze(vec![signed.encode().into()]).await?;
+            (_, lacking) = visit.calls.freeze(vec![signed.encode().into()]).await?;
             "done.frozen"
         }
         Statement::Suspend(_) => {
-            visit.calls.suspend(vec![signed.encode().into()]).await?;
+            (_, lacking) = visit.calls.suspend(vec![signed.encode().into()]).await?;
             "done.suspended"
         }
         statement => {
@@ -162,5 +163,11 @@ pub(super) async fn submit_signed(visit: Visit, given: Signed) -> Outcome {
             if is_complete { "done.complete" } else { "done.signed" }
         }
     };
-    Ok(json(&json!({"message": visit.guest.t.say(message)})))
+    let t = visit.guest.t;
+    let mut message = t.say(message).to_owned();
+    if !lacking.is_empty() {
+        let nodes = t.list(lacking.iter().map(|index| t.one("nodes.node", index)));
+        message = t.fill("done.lacking", &[&message, &nodes]);
+    }
+    Ok(json(&json!({"message": message})))
 }

@@ -6,6 +6,7 @@ use quorate_policy::{cluster::ClusterFile, governance::Installed, keepers::Keepe
 use quorate_proto::v1::Failure;
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::statements::random_nonce;
 pub(super) use self::statements::{decode_statement, verify_statement};
 use super::{
     deadlines::{Deadlines, Wake},
@@ -27,6 +28,7 @@ mod proposals;
 mod quota_holders;
 mod replication;
 mod statements;
+mod stops;
 mod vetoes;
 
 /// Owns the governance records.

@@ -31,6 +31,7 @@ mod retention;
 mod server;
 #[path = "../../../.ci/skip.rs"]
 mod skip;
+mod stops;
 mod strangers;
 mod transfers;
 mod versions;

@@ -40,6 +40,8 @@ pub(crate) enum Script {
     Honest,
     /// Honest, and reports that it follows the policy with this hash.
     ReportsPolicy([u8; 32]),
+    /// Honest, and answers a freeze as an older build does after its unfreeze.
+    Thawed,
     /// Sends shares that are wrong.
     Lies,
     /// Sends shares in a later version of the protocol.
@@ -322,7 +324,10 @@ impl Actor {
             Call::DkgCertificate(certificate) => {
                 Some(Answer::DkgProgress(self.certify(&certificate)))
             }
-            Call::Order(_) => Some(Answer::FreezeState(v1::FreezeState::default())),
+            Call::Order(_) => {
+                let frozen = script != Script::Thawed;
+                Some(Answer::FreezeState(v1::FreezeState { frozen, ..Default::default() }))
+            }
             Call::Announce(announce) => {
                 self.announced.fetch_add(1, Ordering::Relaxed);
                 let mut receipt = self.receipt(&announce.signed_intent);
@@ -383,7 +388,7 @@ impl Actor {
                             Err(failure) => Answer::Failure(failure),
                         })
                     }
-                    Script::Honest | Script::ReportsPolicy(_) | Script::Lies => {
+                    Script::Honest | Script::ReportsPolicy(_) | Script::Thawed | Script::Lies => {
                         Some(self.sign(&sign, script == Script::Lies))
                     }
                     Script::SpeaksLater => Some(later(self.sign(&sign, false))),

@@ -15,7 +15,7 @@ use quorate_proto::{
 
 use super::{
     cluster::{Cluster, Running, common, now_ms, sign, start, start_again, submission},
-    node::{greet_with, hello},
+    node::{Script, connect_all, greet_with, hello},
     versions::connected,
 };
 
@@ -121,6 +121,7 @@ async fn a95_a_stale_counter_permits_nothing_but_can_still_stop_payments() {
         .await
         .expect("installed");
 
+    let _nodes = connect_all(&cluster, &running, [Script::Honest; 3]).await;
     let mut client = cluster.client(&running).await;
     let order = |device: &SoftwareAuthenticator, statement: &Statement, count| v1::OrderRequest {
         statements: vec![touch(device, statement, count)],

@@ -24,7 +24,7 @@ use super::{
         Cluster, LOOKS, Running, cancellation, common, freeze, person_key, sign, start,
         start_again, submission, vote,
     },
-    node::{greet_with, hello},
+    node::{Script, connect_all, greet_with, hello},
     server,
     versions::connected,
 };
@@ -310,6 +310,7 @@ async fn many_additions_collect_and_wait_at_once() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unfreeze_is_collected_like_a_proposal() {
     let (cluster, running, service, _) = founded().await;
+    let _nodes = connect_all(&cluster, &running, [Script::Honest; 3]).await;
     let mut client = cluster.client(&running).await;
     let order = v1::OrderRequest { statements: vec![freeze("erin")] };
     let state = client.freeze(order).await.expect("frozen").into_inner();

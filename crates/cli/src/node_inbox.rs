@@ -2,32 +2,33 @@
 
 use std::path::Path;
 
-use prost::Message as _;
 use quorate_node_cli::inbox::deliver;
 use quorate_proto::v1::Records;
+use quorate_signer_node::host::answer::{RecordAnswer, decode_answer, encode_submission};
 
 use crate::{
     context::Context,
     fail::{Exit, Fail},
 };
 
-/// Submits records page by page, and returns the node's answer: one line for each record.
+/// Submits records page by page, and returns the node's answer for each record.
 pub(crate) async fn deliver_records(
     context: &Context,
     config: &Path,
     ending: &str,
     records: &Records,
-) -> Result<String, Fail> {
+) -> Result<Vec<RecordAnswer>, Fail> {
     let pages = quorate_proto::limits::record_pages(records);
-    let mut answers = vec![String::new(); pages.len()];
+    let mut answers = vec![Vec::<RecordAnswer>::new(); pages.len()];
     // A record may depend on one in a later page, so a page with a refusal gets a second try.
     for _pass in 0..pages.len().min(2) {
         for (page, answer) in pages.iter().zip(&mut answers) {
-            if !answer.is_empty() && !answer.lines().any(|line| line.starts_with("refused")) {
+            if !answer.is_empty() && !answer.iter().any(|it| it.outcome.is_failure()) {
                 continue;
             }
-            let delivered = deliver(context.spinner(), config, ending, &page.encode_to_vec())
+            let delivered = deliver(context.spinner(), config, ending, &encode_submission(page))
                 .await
+                .map(|text| decode_answer(&text))
                 .map_err(Fail::from_shared);
             *answer = delivered.map_err(|fail| match (pages.len(), fail.exit) {
                 (2.., Exit::Unavailable) => fail.hint(

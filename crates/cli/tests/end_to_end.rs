@@ -126,6 +126,8 @@ mod seals;
 mod sinks;
 #[path = "../../../.ci/skip.rs"]
 mod skip;
+#[path = "end_to_end/stops.rs"]
+mod stops;
 #[path = "end_to_end/tour.rs"]
 mod tour;
 #[path = "end_to_end/transfer_commands.rs"]

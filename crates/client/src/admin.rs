@@ -254,7 +254,9 @@ impl Client {
     /// Stops all signing: one authorised person is enough.
     ///
     /// # Errors
-    /// [`Fix::NotAuthorised`] when the statement is not by somebody who may freeze.
+    /// [`Fix::NotAuthorised`] when the statement is not by somebody who may freeze;
+    /// [`Fix::Conflict`] when the freeze has ended; [`Error::Retry`] when a threshold of nodes lack
+    /// it.
     pub async fn freeze(&self, statement: &SignedStatement) -> Result<v1::FreezeState, Error> {
         let order = v1::OrderRequest { statements: vec![statement.encode().into()] };
         self.call(|mut api| async move { api.freeze(order).await }).await
@@ -274,7 +276,7 @@ impl Client {
     /// credentials.
     ///
     /// # Errors
-    /// [`Fix::NotAuthorised`] when the statement is not by somebody who may freeze.
+    /// As [`Self::freeze`].
     pub async fn suspend(&self, statement: &SignedStatement) -> Result<v1::SuspendedList, Error> {
         let order = v1::OrderRequest { statements: vec![statement.encode().into()] };
         self.call(|mut api| async move { api.suspend(order).await }).await

@@ -14,6 +14,8 @@ use crate::{
     status::{RequestId, Status},
 };
 
+pub use crate::stops::{DeliveredStop, deliver_freeze, deliver_suspension, unfrozen_nodes};
+
 /// Returns the gRPC client of the transfers service, on the client's failover channel.
 #[must_use]
 pub fn transfers(client: &Client) -> TransfersClient<Channel> {

@@ -67,6 +67,7 @@ pub mod restrictions;
 pub mod review;
 pub mod signer;
 pub mod status;
+mod stops;
 pub mod transfer;
 #[cfg(test)]
 mod vectors;

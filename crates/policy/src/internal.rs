@@ -31,6 +31,7 @@ pub use crate::ed25519::use_ed25519_verifier;
 pub use crate::evaluate::entry::explain_as;
 pub use crate::governance::classify::{UnsafeTightening, check_tightening};
 pub use crate::reading::units::{format_amount, network_unit};
+pub use crate::records::book::stops::StopError;
 pub use crate::text::label::{LabelError, MAX_LABEL_CHARS, check_label, label_skeleton};
 pub use crate::time::instant::{InstantError, parse_instant};
 pub use crate::transaction::hash::{EcdsaHash, ecdsa_hash};

@@ -235,6 +235,14 @@ impl Record {
         expires.min().unwrap_or_default().saturating_sub(1)
     }
 
+    /// Returns whether the record is a stop: a freeze, a suspension, a restriction, a removal from an
+    /// address list or a key retirement.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_stop(&self) -> bool {
+        self.only_stops() || self.restriction().is_some() || self.kind() == StatementKind::Retire
+    }
+
     /// Returns whether the record is a freeze, a suspension or a removal from an address list.
     /// These can only block, so one node's attestation suffices.
     #[must_use]

@@ -18,7 +18,7 @@ use crate::engine::idempotency::IdempotencySync;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::shared::SharedState;
 use crate::engine::state::governance::decision::{Decision, RecordSource};
-use crate::engine::state::governance::freezes::evaluate_action;
+use crate::engine::state::governance::freezes::{evaluate_action, stop_refused};
 use crate::engine::state::governance::policies::with_document;
 use crate::engine::status::StatusReporter;
 use crate::failure::Refusal;
@@ -72,13 +72,14 @@ impl GovernanceService {
             .map(|bytes| SignedStatement::decode(bytes).map_err(Refusal::malformed));
         let signatures = signatures.collect::<Result<_, _>>()?;
         let signed = SignedDocument { document: call.document.into(), signatures };
-        let cluster = self.local.cluster.clone();
+        let (cluster, record) = (self.local.cluster.clone(), Record::Policy(signed.clone()));
         let evaluate = move |book: &Book, now| {
             let after = with_document(book, &cluster, &signed, origin, now)?;
             let id = RecordId::of_text(&signed.document);
             Ok((Decision::of(book, after, id), ()))
         };
-        self.decide(RecordSource::FirstHand(origin), evaluate).await?;
+        let decided = self.decide(RecordSource::FirstHand(origin), evaluate).await;
+        self.confirm_stop(&record, decided)?;
         let mut state = self.state.lock();
         let now = state.now()?;
         Ok(state.governance.policy_state(now))
@@ -102,12 +103,31 @@ impl GovernanceService {
                 "an order is one freeze, one suspension, or the unfreezes of a quorum",
             )
         })?;
+        let action = record.clone();
         let evaluate =
-            move |book: &Book, now| Ok((evaluate_action(book, &record, origin, now)?, ()));
-        self.decide(RecordSource::FirstHand(origin), evaluate).await?;
+            move |book: &Book, now| Ok((evaluate_action(book, &action, origin, now)?, ()));
+        let decided = self.decide(RecordSource::FirstHand(origin), evaluate).await;
+        self.confirm_stop(&record, decided)?;
         let mut state = self.state.lock();
         let now = state.now()?;
         Ok(state.governance.freeze_state(now))
+    }
+
+    /// Turns the result of submitting a record into its answer: a stop succeeds only if it is in
+    /// force. An ended stop stays stored, like one that is replicated.
+    pub(crate) fn confirm_stop(
+        &self,
+        record: &Record,
+        decided: Result<(), Refusal>,
+    ) -> Result<(), Refusal> {
+        let (book, now) = {
+            let mut state = self.state.lock();
+            (state.governance.shared(), Moment::from(state.now()?))
+        };
+        match book.check_stop(record, &now) {
+            Err(error) if error.has_ended() || decided.is_ok() => Err(stop_refused(error)),
+            _ => decided,
+        }
     }
 
     /// Evaluates records and makes the decision durable. Returns what `evaluate` returned beside

@@ -6,15 +6,24 @@
 //! extension selects how a file is evaluated; `.clock` is a
 //! [`Settlement`](crate::clock::Settlement). Anyone who can write to the folder can also change the
 //! cluster file.
+//!
+//! A stop that is submitted by itself succeeds only if it is in force afterwards. An export also
+//! contains ended stops, which are accepted as history.
 
-use std::path::{Path, PathBuf};
+#[doc(hidden)]
+pub mod answer;
+
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use prost::Message as _;
+use quorate_policy::internal::StopError;
 use quorate_policy::records::{Origin, Record, Role};
+use quorate_policy::statement::StatementKind;
 use quorate_proto::convert::records::attestations;
 use quorate_proto::v1::{self, InstallPolicy, Order, Records};
 
+use self::answer::{Outcome, RecordAnswer, encode_answer};
 use crate::engine::governance::GovernanceService;
 use crate::engine::governance::replication::Replication;
 use crate::engine::identity::NodeIdentity;
@@ -66,62 +75,108 @@ impl HostSubmissions {
     pub(crate) async fn process_submissions(&self) {
         for ending in [JUDGED, DESPITE_SUSPENSION, VOUCHED] {
             for path in list_files(&self.inbox, ending) {
-                let outcome = match (records(&path), ending) {
+                let file = read_file(&path);
+                let outcome = match (records(&file), ending) {
                     (Ok(records), JUDGED) => self.accept_evaluated(&records).await,
                     (Ok(records), VOUCHED) => self.accept_on_operator_authority(&records).await,
                     (Ok(records), _) => self.despite_suspension(&records).await,
                     (Err(reason), _) => Err(reason),
                 };
-                let lines = outcome.unwrap_or_else(|reason| vec![format!("refused: {reason}")]);
+                let answers = outcome
+                    .unwrap_or_else(|reason| vec![RecordAnswer::new(Outcome::Refused, reason)]);
+                let lines: Vec<&str> = answers.iter().map(|it| it.line.as_str()).collect();
                 tracing::warn!(file = %path.display(), ?lines, "processed governance records submitted on this host");
-                write_answer(&path, &lines);
+                write_answer(&path, &encode_answer(&file.unwrap_or_default(), answers));
             }
         }
     }
 
     /// Accepts the records that enough other nodes attest, and evaluates the rest as direct
     /// submissions.
-    async fn accept_evaluated(&self, call: &Records) -> Result<Vec<String>, String> {
+    async fn accept_evaluated(&self, call: &Records) -> Result<Vec<RecordAnswer>, String> {
         let decoded = decode(call)?;
+        if let Some(stop) = single_stop(call, &decoded) {
+            let submitted = self.submit(stop, Origin::Host).await;
+            return Ok(vec![self.answer_stop(stop, submitted).await]);
+        }
         let replicated = self.replication.accept_records(call, Role::Node).await;
         replicated.map_err(|refusal| refusal.to_string())?;
         let is_unattested = self.unattested(call);
-        let mut lines = Vec::new();
-        for (record, sent) in decoded.iter().zip(&call.records) {
-            let outcome = match self.knows(record) {
-                true => Ok(()),
-                false => self.submit(sent.clone(), Origin::Host).await,
+        let mut answers = Vec::new();
+        for record in &decoded {
+            let refusal = match self.knows(record) {
+                true => None,
+                false => self.submit(record, Origin::Host).await.err(),
             };
-            lines.push(line(record, outcome.err(), is_unattested(record)));
+            answers.push(match refusal {
+                Some(_) if self.has_ended(record) && self.knows(record) => {
+                    RecordAnswer::new(Outcome::Accepted, name(record))
+                }
+                Some(_) if self.has_ended(record) => {
+                    RecordAnswer::new(Outcome::Skipped, format!("{}: it has ended", name(record)))
+                }
+                refusal => answer_record(record, refusal, is_unattested(record)),
+            });
         }
-        Ok(lines)
+        Ok(answers)
     }
 
-    async fn despite_suspension(&self, call: &Records) -> Result<Vec<String>, String> {
+    async fn despite_suspension(&self, call: &Records) -> Result<Vec<RecordAnswer>, String> {
         let may_override = |record: &Record| {
             record.only_stops() && record.address_kind().is_none() || record.version().is_some()
         };
-        match (decode(call)?.as_slice(), call.records.first()) {
-            ([record], Some(sent)) if may_override(record) => {
-                let outcome = self.submit(sent.clone(), Origin::HostDespiteSuspension).await;
-                Ok(vec![line(record, outcome.err(), false)])
+        match decode(call)?.as_slice() {
+            [record] if may_override(record) => {
+                let submitted = self.submit(record, Origin::HostDespiteSuspension).await;
+                Ok(vec![match record.is_stop() {
+                    true => self.answer_stop(record, submitted).await,
+                    false => answer_record(record, submitted.err(), false),
+                }])
             }
             _ => Err("--despite-suspension takes one freeze, suspension or policy version; to unfreeze, first install a policy that reinstates or replaces the keys".to_owned()),
         }
     }
 
     /// Accepts records that the operator vouches for; see [`Role::Operator`].
-    async fn accept_on_operator_authority(&self, call: &Records) -> Result<Vec<String>, String> {
+    async fn accept_on_operator_authority(
+        &self,
+        call: &Records,
+    ) -> Result<Vec<RecordAnswer>, String> {
         let decoded = decode(call)?;
         let refused = self.replication.accept_records(call, Role::Operator).await;
         let refused = refused.map_err(|refusal| refusal.to_string())?;
-        let is_unattested = self.unattested(call);
-        let lines = decoded.iter().map(|record| {
+        let refusal = |record: &Record| {
             let reason = refused.get(&record.id()).map(ToString::to_string);
             let reason = reason.unwrap_or_else(|| "too many records; submit it again".to_owned());
-            line(record, (!self.knows(record)).then_some(reason), is_unattested(record))
-        });
-        Ok(lines.collect())
+            (!self.knows(record)).then_some(reason)
+        };
+        if let Some(stop) = single_stop(call, &decoded) {
+            return Ok(vec![match refusal(stop).filter(|_| !self.has_ended(stop)) {
+                Some(reason) => answer_record(stop, Some(reason), false),
+                None => self.answer_stop(stop, self.governance.confirm_stop(stop, Ok(()))).await,
+            }]);
+        }
+        let is_unattested = self.unattested(call);
+        Ok(decoded.iter().map(|it| answer_record(it, refusal(it), is_unattested(it))).collect())
+    }
+
+    /// Answers a stop that was submitted by itself, given the confirmed result of its submission.
+    async fn answer_stop(&self, stop: &Record, mut result: Result<(), Refusal>) -> RecordAnswer {
+        // An earlier submission may have stored the retirement and then failed to disable the key.
+        if result.is_ok() && stop.kind() == StatementKind::Retire {
+            result = self.governance.reconcile_retirements().await;
+        }
+        let (outcome, detail) = match result {
+            Ok(()) if self.knows(stop) => (Outcome::InForce, "in force".to_owned()),
+            Ok(()) => {
+                (Outcome::InForce, "an earlier suspension of this key is in force".to_owned())
+            }
+            Err(refusal) if self.has_ended(stop) => {
+                (Outcome::Ended, format!("{refusal}; {}", refusal.0.hint))
+            }
+            Err(refusal) => (Outcome::Refused, refusal.to_string()),
+        };
+        RecordAnswer::new(outcome, format!("{}: {detail}", name(stop)))
     }
 
     /// Returns a predicate for the records of an export that none of its attestations lists, such
@@ -134,14 +189,23 @@ impl HostSubmissions {
         }
     }
 
-    async fn submit(&self, record: v1::Record, origin: Origin) -> Result<(), Refusal> {
-        if record.document.is_empty() {
-            let statements = record.statements;
+    async fn submit(&self, record: &Record, origin: Origin) -> Result<(), Refusal> {
+        let v1::Record { document, statements } = record.into();
+        if document.is_empty() {
             self.governance.submit_action(Order { statements }, origin).await.map(|_| ())
         } else {
-            let policy = InstallPolicy { document: record.document, signatures: record.statements };
+            let policy = InstallPolicy { document, signatures: statements };
             self.governance.install_policy(policy, origin).await.map(|_| ())
         }
+    }
+
+    /// Returns whether a record is a stop that has ended.
+    fn has_ended(&self, record: &Record) -> bool {
+        let (book, now) = {
+            let mut state = self.state.lock();
+            (state.governance.shared(), state.now())
+        };
+        now.is_ok_and(|now| book.check_stop(record, &now.into()).is_err_and(StopError::has_ended))
     }
 
     fn knows(&self, record: &Record) -> bool {
@@ -154,19 +218,35 @@ fn decode(call: &Records) -> Result<Vec<Record>, String> {
     records.collect::<Result<_, _>>().map_err(|failure| failure.message)
 }
 
-/// Formats the answer line of one record. Refusing a record that no node attests is not a failure.
-fn line(record: &Record, refusal: Option<impl core::fmt::Display>, is_unattested: bool) -> String {
-    let name = format!("{} {}", record.kind().first_line(), record.id());
-    match refusal {
-        None => format!("taken: {name}"),
-        Some(reason) if is_unattested => {
-            format!("skipped: {name}: no node attests it, and {reason}")
-        }
-        Some(reason) => format!("refused: {name}: {reason}"),
+/// Returns the stop of a submission that consists of nothing else.
+fn single_stop<'a>(call: &Records, decoded: &'a [Record]) -> Option<&'a Record> {
+    match decoded {
+        [record] if record.is_stop() && call.testimonies.is_empty() => Some(record),
+        _ => None,
     }
 }
 
-fn records(path: &Path) -> Result<Records, String> {
-    Records::decode(&*read_file(path)?)
+fn name(record: &Record) -> String {
+    format!("{} {}", record.kind().first_line(), record.id())
+}
+
+/// Answers whether a record was accepted. Refusing a record that no node attests is not a failure.
+fn answer_record(
+    record: &Record,
+    refusal: Option<impl core::fmt::Display>,
+    is_unattested: bool,
+) -> RecordAnswer {
+    let name = name(record);
+    match refusal {
+        None => RecordAnswer::new(Outcome::Accepted, name),
+        Some(reason) if is_unattested => {
+            RecordAnswer::new(Outcome::Skipped, format!("{name}: no node attests it, and {reason}"))
+        }
+        Some(reason) => RecordAnswer::new(Outcome::Refused, format!("{name}: {reason}")),
+    }
+}
+
+fn records(file: &Result<Vec<u8>, String>) -> Result<Records, String> {
+    Records::decode(file.as_deref().map_err(Clone::clone)?)
         .map_err(|error| format!("not a file of governance records: {error}"))
 }

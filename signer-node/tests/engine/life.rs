@@ -175,10 +175,7 @@ async fn one_person_stops_everything_and_a_quorum_resumes_it() {
     };
     assert!(!state.frozen);
     // Replaying the old freeze has no effect.
-    let Ok(Answer::FreezeState(state)) = cluster.call(0, Call::Order(freeze)).await else {
-        panic!("no answer")
-    };
-    assert!(!state.frozen);
+    assert_eq!(code(cluster.call(0, Call::Order(freeze)).await), FailureCode::Conflict);
     cluster.sign(&[0, 1], &signed, &[approval]).await.unwrap();
 }
 

@@ -27,5 +27,6 @@ mod secrets;
 #[path = "../../../.ci/skip.rs"]
 mod skip;
 mod snapshots;
+mod stops;
 mod transfers;
 mod versions;

@@ -15,7 +15,7 @@ use crate::cluster::*;
 const DAY: u64 = 24 * HOUR;
 
 /// Returns all records of a node with its attestation.
-async fn records(cluster: &Cluster, node: usize) -> v1::Records {
+pub(crate) async fn records(cluster: &Cluster, node: usize) -> v1::Records {
     match cluster.call(node, Call::RecordsQuery(v1::RecordsQuery::default())).await {
         Ok(Answer::Records(records)) => records,
         other => panic!("{other:?}"),
@@ -193,7 +193,13 @@ async fn a_suspension_that_arrives_after_it_has_expired_lifts_no_freeze() {
 }
 
 /// Submits a file on a node's host, and returns the answer.
-async fn hand_in(cluster: &Cluster, node: usize, ending: &str, bytes: &[u8], mode: u32) -> String {
+pub(crate) async fn hand_in(
+    cluster: &Cluster,
+    node: usize,
+    ending: &str,
+    bytes: &[u8],
+    mode: u32,
+) -> String {
     let folder = host::folder(&cluster.config(node).store);
     std::fs::create_dir_all(&folder).unwrap();
     let file = folder.join("one").with_extension(ending);

@@ -104,10 +104,12 @@ export async function signRemoval(target) {
   const { removal = "", text = "", credential_id } = await post("addresses/removal", target);
   const [record, statement] = [parse(removal), parse(text)];
   const recipient = [target.chain, target.address, target.tag].filter(Boolean).join("\t");
+  // A removal carries its statement's nonce as the id of an addition that cannot exist.
+  const nonce = "0".repeat(32) + /^nonce: (.*)$/m.exec(text)?.[1];
   const isRequested =
     record.kind === "quorate/address-removal/v1" &&
     record.says("list", [target.list]) &&
-    record.says("addition", target.addition ? [target.addition] : []) &&
+    record.says("addition", target.addition ? [nonce, target.addition] : [nonce]) &&
     record.says("recipient", target.addition ? [] : [recipient]) &&
     statement.kind === "quorate/policy/v1" &&
     statement.says("person", [document.body.dataset.person]) &&

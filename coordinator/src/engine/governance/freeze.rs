@@ -1,18 +1,18 @@
 //! Governance actions: one approver can freeze signing or suspend a credential; lifting a freeze
 //! takes a quorum.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use prost::bytes::Bytes;
 use quorate_policy::{
     governance::Phase,
-    records::{Moment, Record, RecordId},
-    statement::{SignedStatement, StatementKind},
+    records::{Moment, Record, RecordError, RecordId},
+    statement::{SignedStatement, Statement, StatementKind},
     time::format_utc,
 };
 use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame};
 
-use super::{Governance, decode_statement, verify_statement};
+use super::{Governance, decode_statement, policies::refused, stops::lacking, verify_statement};
 use crate::{clock, engine::deadlines::Wake, links::Link};
 
 /// Maximum statements in one governance action.
@@ -20,7 +20,7 @@ const MAX_STATEMENTS: usize = 64;
 /// Maximum freezes listed in a `FreezeState`.
 const MAX_LISTED_FREEZES: usize = 32;
 /// Timeout for a node to verify and store a governance action.
-const ACTION_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const ACTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn name(record: &RecordId) -> Bytes {
     Bytes::copy_from_slice(record.as_bytes())
@@ -102,35 +102,37 @@ impl Governance {
     }
 
     /// Applies a governance action durably and sends it to every connected node. Only statements of
-    /// `kinds` are accepted.
+    /// `kinds` are accepted. Returns the numbers of the nodes that lack a freeze or a suspension.
     ///
     /// # Errors
-    /// `MALFORMED`, `NOT_AUTHORISED`, `REPLAYED`, or `CONFLICT` if nothing is frozen.
+    /// `MALFORMED`, `NOT_AUTHORISED`, `REPLAYED`, `CONFLICT` if nothing is frozen, or as
+    /// [`Self::deliver_stop`].
     pub(crate) async fn apply_actions(
         self: &Arc<Self>,
         statements: Vec<Bytes>,
         kinds: &[StatementKind],
-    ) -> Result<(), Failure> {
+    ) -> Result<Vec<u32>, Failure> {
         let resumes = kinds.contains(&StatementKind::Unfreeze);
         if resumes || statements.is_empty() || statements.len() > MAX_STATEMENTS {
             return self.apply_action(statements, kinds).await;
         }
         // A statement that needs no quorum is an action of its own, even if several arrive
         // together.
-        let mut outcome = Ok(());
+        let (mut outcome, mut nodes) = (Ok(()), BTreeSet::new());
         for alone in statements.chunks(1) {
             let done = self.apply_action(alone.to_vec(), kinds).await;
+            let done = done.map(|lacking| nodes.extend(lacking));
             // A refused statement must not keep the others from taking effect.
             outcome = outcome.and(done);
         }
-        outcome
+        outcome.map(|()| nodes.into_iter().collect())
     }
 
     async fn apply_action(
         self: &Arc<Self>,
         statements: Vec<Bytes>,
         kinds: &[StatementKind],
-    ) -> Result<(), Failure> {
+    ) -> Result<Vec<u32>, Failure> {
         let malformed = |message: String| {
             Failure::new(FailureCode::Malformed, message)
                 .hint("correct the input; resending it unchanged will fail")
@@ -146,41 +148,69 @@ impl Governance {
         if signed.iter().any(|signed| !kinds.contains(&signed.statement().kind())) {
             return Err(malformed("a statement is of the wrong kind for this call".to_owned()));
         }
-        let record = Record::order(signed.clone());
+        let record = Record::order(signed);
         let record = record.ok_or_else(|| {
             malformed(
                 "a governance action must be one freeze, one suspension, or the unfreezes of a quorum".to_owned(),
             )
         })?;
-        let _one_at_a_time = self.lock_administration().await;
-        let now_ms = clock::now_ms();
-        let (id, kind) = (record.id(), record.kind());
-        if self.policies.records().follows(&id) {
-            let failure =
-                Failure::new(FailureCode::Replayed, "this governance action was already applied");
-            return Err(failure.hint("sign a new statement"));
+        let one_at_a_time = self.lock_administration().await;
+        let stored = self.store_action(record).await?;
+        if stored.is_stop() {
+            drop(one_at_a_time);
+            return Ok(lacking(&self.deliver_stop(stored).await?));
         }
-        if let [alone] = signed.as_slice()
+        let told = self.links.all().into_iter().map(|link| {
+            let statements = statements.clone();
+            async move { send_action(&link, statements).await }
+        });
+        futures_util::future::join_all(told).await;
+        Ok(Vec::new())
+    }
+
+    /// Stores a governance action, and returns the record for the nodes. For a repeated stop that is
+    /// the stored one, because a repetition may carry any signature. The caller holds the
+    /// administration lock.
+    async fn store_action(self: &Arc<Self>, record: Record) -> Result<Record, Failure> {
+        let (book, now_ms) = (self.book(), clock::now_ms());
+        let (id, now, signed) = (record.id(), Moment::of_wall(now_ms), record.statements());
+        match book.accepted(&id) {
+            Some((stored, _)) if record.is_stop() => return Ok(stored.clone()),
+            Some(_) => {
+                let message = "this governance action was already applied";
+                return Err(
+                    Failure::new(FailureCode::Replayed, message).hint("sign a new statement")
+                );
+            }
+            None => {}
+        }
+        if let [alone] = signed
             && record.only_stops()
             && alone.assertion().is_some()
         {
             // The records would refuse it too, but without saying what is wrong with the assertion.
             verify_statement(&*self.policies.in_force(now_ms)?, alone)?;
         }
-        let after = self.policies.with(record, now_ms)?;
-        self.record_sign_counts(&signed).await?;
+        let first = signed.first();
+        let after = match (book.with(record.clone(), now), first.map(SignedStatement::statement)) {
+            (Ok(after), _) => after,
+            (Err(error @ RecordError::Suspended { .. }), Some(Statement::Suspend(suspend))) => {
+                let earlier = book.lasting_suspension_of(suspend, &now);
+                let earlier = earlier.and_then(|id| book.accepted(&id));
+                return earlier.map(|(stored, _)| stored.clone()).ok_or_else(|| {
+                    refused(&error).hint("this statement is for its earlier key; sign a new one")
+                });
+            }
+            (Err(error), _) => return Err(refused(&error)),
+        };
+        self.record_sign_counts(signed).await?;
         self.store_records(after, &[id]).await?;
-        let by = signed.first().map(SignedStatement::person);
-        tracing::warn!(order = event_name(kind), by, "governance action applied");
+        let by = first.map(SignedStatement::person);
+        tracing::warn!(order = event_name(record.kind()), by, "governance action applied");
         let resumes_ms = self.freeze_state().lifts_ms;
         // Evaluate waiting requests again, because one of their approvals may no longer count.
         self.deadlines.add(resumes_ms.max(now_ms), Wake::AllRequests);
-        let told = self.links.all().into_iter().map(|link| {
-            let statements = statements.clone();
-            async move { send_action(&link, statements).await }
-        });
-        futures_util::future::join_all(told).await;
-        Ok(())
+        Ok(record)
     }
 
     /// Sends the current freeze state to a node whose build has no governance records.

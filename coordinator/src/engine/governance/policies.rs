@@ -18,8 +18,8 @@ use quorate_policy::{
         check_keepers, classify,
     },
     internal::{
-        OptionalFamilies, address_book::RecordKind, check_tightening, policy_needs_decoding,
-        transfers::policy_needs_transfers,
+        OptionalFamilies, StopError, address_book::RecordKind, check_tightening,
+        policy_needs_decoding, transfers::policy_needs_transfers,
     },
     keepers::Keepers,
     records::{self, Acceptance, Moment, Record, RecordError, RecordId},
@@ -30,7 +30,7 @@ use quorate_proto::{
     versions,
 };
 
-use super::{Governance, decode_statement, freeze, quota_holders::History};
+use super::{Governance, decode_statement, freeze, quota_holders::History, stops::stop_failure};
 use crate::{
     clock,
     engine::deadlines::Wake,
@@ -45,7 +45,7 @@ mod restrictions;
 /// Maximum loosened items listed in the explanation of a delay.
 const MAX_PARTS: usize = 8;
 /// Timeout for a node to verify and store a policy.
-const INSTALL_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const INSTALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The governance records in memory: the policy chain, freezes and suspended credentials.
 #[derive(Debug)]
@@ -87,8 +87,9 @@ fn signed_document(document: &Bytes, signatures: &[Bytes]) -> Result<SignedDocum
 }
 
 /// Converts the error of a refused record into a failure for the caller.
-fn refused(error: &RecordError) -> Failure {
+pub(super) fn refused(error: &RecordError) -> Failure {
     let code = match error {
+        RecordError::Lifted => return stop_failure(StopError::Unfrozen),
         RecordError::Policy(GovernanceError::Document(_))
         | RecordError::Freeze(FreezeError::WrongKind { .. }) => FailureCode::Malformed,
         RecordError::Policy(GovernanceError::AlreadyInstalled { .. })
@@ -102,8 +103,7 @@ fn refused(error: &RecordError) -> Failure {
         }
         RecordError::Policy(GovernanceError::Quorum { .. }) => FailureCode::NotAuthorised,
         RecordError::Policy(_) => FailureCode::Denied,
-        RecordError::Lifted
-        | RecordError::Suspended { .. }
+        RecordError::Suspended { .. }
         | RecordError::Freeze(FreezeError::NotFrozen | FreezeError::Thawing { .. }) => {
             FailureCode::Conflict
         }

@@ -234,7 +234,7 @@ impl Governance {
             Subject::Unfreeze(_) => {
                 let kinds = [StatementKind::Unfreeze, StatementKind::Lift];
                 let applied = self.apply_actions(request.signatures, &kinds).await;
-                applied.map(|()| (self.freeze_state().lifts_ms.max(clock::now_ms()), Vec::new()))
+                applied.map(|_| (self.freeze_state().lifts_ms.max(clock::now_ms()), Vec::new()))
             }
         };
         let (effective_ms, nodes) = match installed {

@@ -55,6 +55,18 @@ pub(in crate::engine) fn verify_statement(
 /// Validity of a statement drafted by the coordinator, in milliseconds: one day.
 const LIFETIME_MS: u64 = 24 * 3_600_000;
 
+/// Generates the nonce of a statement or a removal.
+///
+/// # Errors
+/// `UNAVAILABLE` if the system has no randomness.
+pub(crate) fn random_nonce() -> Result<[u8; 16], Failure> {
+    let mut nonce = [0; 16];
+    getrandom::fill(&mut nonce).map_err(|_| {
+        Failure::new(FailureCode::Unavailable, "failed to generate a nonce").hint("try again")
+    })?;
+    Ok(nonce)
+}
+
 impl Governance {
     /// Returns the common fields of a new statement.
     ///
@@ -65,10 +77,7 @@ impl Governance {
         person: &str,
         credential: &str,
     ) -> Result<Common, Failure> {
-        let mut nonce = [0; 16];
-        getrandom::fill(&mut nonce).map_err(|_| {
-            Failure::new(FailureCode::Unavailable, "failed to generate a nonce").hint("try again")
-        })?;
+        let nonce = random_nonce()?;
         let issued_ms = clock::now_ms();
         Ok(Common {
             cluster: self.cluster.cluster_id.to_string(),

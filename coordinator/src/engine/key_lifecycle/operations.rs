@@ -242,7 +242,8 @@ impl Operations {
         let mut ended = BTreeMap::new();
         for entry in self.table().values() {
             let status = entry.status.borrow();
-            let is_authorised = matches!(status.state.as_str(), "running" | "done");
+            // A retirement fails only because too many nodes lack it, and that undoes nothing.
+            let is_authorised = matches!(status.state.as_str(), "running" | "done" | "failed");
             if let (true, Some(Matter::Retire(matter))) = (is_authorised, &entry.matter) {
                 ended.insert(matter.key.key, status.statements.clone());
             }

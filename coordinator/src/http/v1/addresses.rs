@@ -23,6 +23,7 @@ use crate::{
     address_book::entry::{EntryFields, FieldError, read_recipients, select_list},
     api::addresses::{MAX_WARNINGS, show_entry},
     clock,
+    engine::random_nonce,
 };
 
 const TEXT: Parameter = Parameter {
@@ -286,7 +287,7 @@ async fn draft_removal(call: Call, body: RemovalTargets) -> Result<AddressDocume
         let id = hexadecimal::array(&format!("additions[{index}]"), id)?;
         removal.additions.insert(RecordId::from_bytes(id));
     }
-    Ok(AddressDocument::of(&AddressRecord::Removal(removal)))
+    Ok(AddressDocument::of(&AddressRecord::Removal(removal.with_nonce(random_nonce()?))))
 }
 
 fn checked(body: SignedPolicy, kind: RecordKind) -> Result<wire::InstallPolicy, Problem> {

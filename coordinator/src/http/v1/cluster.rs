@@ -108,6 +108,9 @@ struct FreezeState {
     lifts_ms: Option<u64>,
     /// The freezes that an unfreeze has to name.
     standing: Vec<Freeze>,
+    /// The numbers of the nodes that lack the freeze that was just submitted. Left out if none does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lacking: Option<Vec<u32>>,
 }
 
 /// A freeze signed by one person.
@@ -130,6 +133,7 @@ impl From<wire::FreezeState> for FreezeState {
             since_ms: present(wire.since_ms),
             lifts_ms: present(wire.lifts_ms),
             standing: standing.collect(),
+            lacking: None,
         }
     }
 }
@@ -160,6 +164,9 @@ impl From<wire::Suspended> for Suspension {
 #[derive(Serialize, ToSchema)]
 struct Suspensions {
     suspended: Vec<Suspension>,
+    /// The numbers of the nodes that lack the suspension that was just submitted. Left out if none does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lacking: Option<Vec<u32>>,
 }
 
 /// A signer node.
@@ -268,8 +275,9 @@ async fn drain(call: Call, body: Drain) -> Result<Node, Problem> {
 }
 
 async fn freeze(call: Call, body: SignedStatements) -> Result<FreezeState, Problem> {
-    let state = call.calls.freeze(Hex::bytes(body.statements)).await;
-    Ok(state.map_err(Problem::about("statements"))?.into())
+    let outcome = call.calls.freeze(Hex::bytes(body.statements)).await;
+    let (state, lacking) = outcome.map_err(Problem::about("statements"))?;
+    Ok(FreezeState { lacking: Some(lacking).filter(|it| !it.is_empty()), ..state.into() })
 }
 
 async fn unfreeze(call: Call, body: SignedStatements) -> Result<FreezeState, Problem> {
@@ -278,6 +286,7 @@ async fn unfreeze(call: Call, body: SignedStatements) -> Result<FreezeState, Pro
 }
 
 async fn suspend(call: Call, body: SignedStatements) -> Result<Suspensions, Problem> {
-    let all = call.calls.suspend(Hex::bytes(body.statements)).await;
-    Ok(Suspensions { suspended: each(all.map_err(Problem::about("statements"))?) })
+    let outcome = call.calls.suspend(Hex::bytes(body.statements)).await;
+    let (all, lacking) = outcome.map_err(Problem::about("statements"))?;
+    Ok(Suspensions { suspended: each(all), lacking: Some(lacking).filter(|it| !it.is_empty()) })
 }

@@ -91,15 +91,15 @@ async fn recipients_are_drafted_signed_listed_and_removed() {
     let target = json!({"list": "payees", "recipients": [{"address": OTHER}]});
     let removal = served.book("removals/draft", &target).await.ok();
     served.book("removals", &signed(&removal, "alice")).await.refused(403, "");
-    let removed = served.book("removals", &signed(&removal, "erin")).await.ok();
-    let nodes = removed["nodes"].as_array().expect("nodes");
-    assert_eq!(
-        nodes.iter().filter(|node| node["failure"].is_object()).count(),
-        3,
-        "none is connected"
-    );
+    assert_ne!(served.book("removals/draft", &target).await.ok()["record"], removal["record"]);
+    // No node is connected. The removal fails, and stays in force at the coordinator.
+    served.book("removals", &signed(&removal, "erin")).await.refused(503, "");
     assert_eq!(served.entries("state=removed").await["items"][0]["removal"], removal["record"]);
     let restored = served.book("additions/draft", &body).await.ok();
     let document = restored["additions"][0]["document"].as_str().expect("a document");
     assert!(document.contains(removal["record"].as_str().expect("an id")), "{document}");
+    for person in ["alice", "erin"] {
+        served.book("additions", &signed(&restored["additions"][0], person)).await.ok();
+    }
+    served.book("removals", &signed(&removal, "erin")).await.refused(409, "");
 }

@@ -224,11 +224,9 @@ async fn order(served: &Served) {
     let unfreeze = of(sign(&Statement::Unfreeze(Unfreeze { common: common(OPERATOR) })));
     served.post(MACHINE, "/v1/unfreeze", &unfreeze).await.refused(409, "");
     let body = of(freeze(OPERATOR));
-    assert_eq!(served.post(MACHINE, "/v1/freeze", &body).await.ok()["frozen"], true);
-    assert_eq!(
-        served.post(MACHINE, "/v1/freeze", &body).await.refused(409, "")["code"],
-        "replayed"
-    );
+    for _ in 0..2 {
+        assert_eq!(served.post(MACHINE, "/v1/freeze", &body).await.ok()["frozen"], true);
+    }
 
     let suspend = of(sign(&Statement::Suspend(Suspend {
         common: common(OPERATOR),

@@ -81,7 +81,8 @@ async fn submit_files(context: &Context, args: &SubmitArgs) -> Result<Reply, Fai
     })
 }
 
-/// Submits a record. The exit code is 11 unless every node has it.
+/// Submits a record. An addition succeeds if every node has it, and a removal if too few nodes to
+/// sign lack it.
 async fn submit(
     client: &Client,
     record: &AddressRecord,
@@ -114,6 +115,11 @@ async fn submit(
         "record": id.to_string(), "kind": kind.to_string(), "list": record.header().list.as_str(),
         "effective_ms": outcome.effective_ms, "nodes": nodes, "lacking": lacking,
     });
-    let exit = if lacking.is_empty() { Exit::Done } else { Exit::CheckFailed };
+    // An older coordinator does not fail a removal that too many nodes lack.
+    let too_many = match kind {
+        RecordKind::Addition => 1,
+        RecordKind::Removal => usize::from(client.cluster().threshold),
+    };
+    let exit = if lacking.len() < too_many { Exit::Done } else { Exit::CheckFailed };
     Ok(Reply::new(lines.join("\n"), json).exit(exit))
 }

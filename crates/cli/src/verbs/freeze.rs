@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use quorate_client::{Client, Error};
+use quorate_client::{Client, Error, internal::deliver_freeze};
 use quorate_policy::{
     records::{Record, RecordId},
     statement::{Common, Freeze, Lift, MAX_LIFTED, SignedStatement, Statement, Unfreeze},
@@ -41,8 +41,19 @@ fn sign_freeze(context: &Context, person: &PersonArgs) -> Result<Signing, Fail> 
 }
 
 pub(super) async fn send(context: &Context, signed: &SignedStatement) -> Result<Reply, Fail> {
-    let sent = async { Ok(context.connect("client").await?.freeze(signed).await?) };
-    Ok(state_reply(&sent.await.map_err(hint_bypass)?))
+    let sent = async { Ok(deliver_freeze(&context.connect("client").await?, signed).await?) };
+    let delivered = sent.await.map_err(hint_bypass)?;
+    Ok(with_lacking(state_reply(&delivered.state), &delivered.lacking))
+}
+
+/// Adds the nodes that lack a stop, which are too few to sign, to its reply.
+pub(super) fn with_lacking(reply: Reply, lacking: &[u32]) -> Reply {
+    let warn = |reply: Reply, node| {
+        reply.line(&format!(
+            "WARNING: node {node} lacks it until it reconnects, or until `quorate node order` delivers it on its host"
+        ))
+    };
+    lacking.iter().fold(reply, warn).field("lacking", json!(lacking))
 }
 
 /// Adds a hint on bypassing an unavailable coordinator to a failed freeze or suspension.

@@ -5,6 +5,7 @@ mod vetoes;
 
 use std::path::Path;
 
+use quorate_client::internal::{DeliveredStop, deliver_suspension};
 use quorate_policy::{
     statement::{SignedStatement, Statement, Suspend},
     time::format_utc,
@@ -68,8 +69,9 @@ pub(super) async fn send(
     signer: Option<&PersonArgs>,
 ) -> Result<Reply, Fail> {
     let client = context.connect("client").await.map_err(freeze::hint_bypass)?;
-    let list = client.suspend(signed).await;
-    let list = list.map_err(|error| freeze::hint_bypass(error.into()))?;
+    let delivered = deliver_suspension(&client, signed).await;
+    let DeliveredStop { state: list, lacking } =
+        delivered.map_err(|error| freeze::hint_bypass(error.into()))?;
     let lines = list.suspended.iter().map(|one| {
         let since = format_utc(one.since_ms);
         format!(
@@ -87,7 +89,7 @@ pub(super) async fn send(
         })
     });
     let json = json!({"suspended": objects.collect::<Vec<_>>()});
-    let reply = Reply::new(lines.collect::<String>(), json);
+    let reply = freeze::with_lacking(Reply::new(lines.collect::<String>(), json), &lacking);
     let reply = vetoes::add(reply, context, &client, suspended, signer).await;
     Ok(additions::add(reply, &client, suspended.0).await)
 }

@@ -141,7 +141,7 @@ async fn recipients_are_imported_paid_listed_and_removed() {
     run(&world, &format!("address remove {two} --out gone.txt @alice"), 0);
     run(&world, "address submit gone.txt --statement gone.alice.statement", 0);
     world.cluster.crash_node(3).expect("the process was running");
-    assert_eq!(answer(&world, &format!("address remove {one} @alice"), 11)["lacking"], json!([3]));
+    assert_eq!(answer(&world, &format!("address remove {one} @alice"), 0)["lacking"], json!([3]));
     assert!(!can_pay(&world, "removed", [1; 32]).await);
     run(&world, &format!("address add {one} --label Müller --list payees --out back.txt"), 0);
     for signer in ["alice", "bob"] {

@@ -238,17 +238,16 @@ async fn guardian_restrictions_reach_every_node_and_approvers_can_lift_them() {
         format!("blocklist import list.csv --name sdn --source ministry --date 2026-11-30 {SIEM}");
     assert!(run_expecting(&world, &import, 3).contains("list.csv:3: TBD;later"));
     let import = import + " --skip-invalid";
-    let first = run_expecting(&world, &format!("--json {import}"), 11);
-    let first: Value = serde_json::from_str(&first).expect("JSON");
-    assert_eq!((&first["new"], &first["skipped"][0]["line"]), (&json!(21), &json!(3)));
-    assert!(run_expecting(&world, &import, 11).contains("only 1 of the 2 nodes"));
+    assert!(run_expecting(&world, &import, 6).contains("at node 1, but 2 nodes lack it"));
+    let first = json(&world, "blocklist list");
+    assert_eq!(first["lists"][0]["addresses"], 21);
     world.cluster.start_node(2).expect("it starts");
     world.cluster.connected(2).await.expect("two nodes");
     let again = json(&world, &import);
     let part = &again["restrictions"][0];
-    assert_eq!(again["new"], 0);
-    assert_eq!(part["record"], first["restrictions"][0]["record"]);
-    assert_eq!(part["nodes"].as_array().map(Vec::len), Some(2));
+    assert_eq!((&again["new"], &again["skipped"][0]["line"]), (&json!(0), &json!(3)));
+    assert_eq!(part["record"], first["lists"][0]["records"][0]);
+    assert_eq!(part["nodes"][2]["failure"], "the node is not connected");
     // A guardian's entries are separate from the approvers' list of the same name.
     assert_eq!(json(&world, &import.replace(SIEM, "--out sdn.toml"))["new"], 21);
     let limit = format!("tighten limit --wallet hot --window 1h --reason alert-7 {SIEM} --max");

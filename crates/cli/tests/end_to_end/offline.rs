@@ -29,7 +29,7 @@ pub(crate) fn run(root: &Path, line: &str, code: i32) -> Value {
     serde_json::from_slice(&output.stdout).expect("JSON")
 }
 
-fn by(name: &str) -> String {
+pub(crate) fn by(name: &str) -> String {
     format!("--person {name} --credential key --key people/{name}.key")
 }
 

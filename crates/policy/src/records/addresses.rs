@@ -19,7 +19,7 @@ pub(crate) use self::entry::Quoted;
 pub use self::entry::{Entry, EntryError, Recipient};
 pub use self::error::AddressBookError;
 pub use self::index::AcceptedAddition;
-pub(super) use self::index::{AcceptedRemoval, TokenAccount, derive_token_accounts};
+pub(super) use self::index::{AcceptedRemoval, RemovalUsage, TokenAccount, derive_token_accounts};
 pub(crate) use self::index::{AddressIndex, FoundEntry};
 pub use self::labels::EntryLabel;
 pub(crate) use self::labels::entry_in_force;

@@ -10,6 +10,7 @@ mod evaluate;
 mod legacy;
 mod replicate;
 mod restricting;
+pub(crate) mod stops;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,7 +20,9 @@ use self::evaluate::Basis;
 pub use self::evaluate::Origin;
 pub use self::replicate::{Disagreement, Replication, Role};
 use super::acceptance::Effect;
-use super::addresses::{AcceptedAddition, AcceptedRemoval, AddressIndex, AddressRecord};
+use super::addresses::{
+    AcceptedAddition, AcceptedRemoval, AddressIndex, AddressRecord, RemovalUsage,
+};
 use super::chain::{Chain, id_of};
 use super::freezes::{Freeze, Freezes, Lift, Lifted};
 use super::{
@@ -201,7 +204,8 @@ impl Book {
                     return Err(OrderError::Empty.into());
                 };
                 let (signer, since_ms) = (by(), at.wall_ms);
-                let new = AcceptedRemoval { record: id, signer, since_ms, unmatched };
+                let usage = RemovalUsage::of(&removal, unmatched);
+                let new = AcceptedRemoval { record: id, signer, since_ms, usage };
                 Arc::make_mut(&mut self.addresses).remove(new, removal);
             }
             (Effect::Restriction { guardian }, _) => self.restrict(record, guardian, at)?,

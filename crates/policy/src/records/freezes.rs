@@ -98,6 +98,11 @@ impl Freezes {
         self.lifts.iter().any(|lift| lift.covers(freeze))
     }
 
+    /// Returns whether a known unfreeze lifts the freeze with this id, which need not be known.
+    pub(super) fn has_ended(&self, id: &RecordId) -> bool {
+        self.is_named(id) || self.freezes.iter().any(|one| one.record == *id && self.is_lifted(one))
+    }
+
     /// The freezes that no unfreeze covers, not even a pending one.
     pub(super) fn unlifted(&self) -> impl Iterator<Item = &Freeze> {
         self.freezes.iter().filter(|one| !self.is_lifted(one))

@@ -4,6 +4,7 @@ mod definition;
 mod format;
 mod pages;
 mod payments;
+mod stops;
 
 use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::{Address, Asset, Chain};

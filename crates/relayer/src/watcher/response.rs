@@ -3,7 +3,10 @@
 
 use std::path::PathBuf;
 
-use quorate_client::{Error, Retry};
+use quorate_client::{
+    Error, Fix, Retry,
+    internal::{deliver_freeze, unfrozen_nodes},
+};
 use quorate_policy::{
     chain::Chain,
     statement::{Common, Freeze, MACHINE_CREDENTIAL, SignedStatement, Statement},
@@ -67,15 +70,16 @@ impl Responder {
         SignedStatement::sign_with(&statement, &*cluster.key).await.map_err(unavailable)
     }
 
-    /// Freezes signing. Returns false if it is frozen already, with no end in sight.
+    /// Freezes signing. Returns false if a freeze is already in force at enough nodes.
     async fn freeze(&mut self, watcher: &Watcher, incident: PathBuf) -> Result<bool, Error> {
         let client = &watcher.cluster.client;
         self.undelivered.take_if(|it| it.statement().common().expires_ms <= now_ms());
         let statement = match &self.undelivered {
             Some(statement) => statement.clone(),
             None => {
-                let state = client.cluster_info().await.ok().and_then(|info| info.freeze);
-                if state.is_some_and(|state| state.frozen && state.lifts_ms == 0) {
+                let threshold = usize::from(client.cluster().threshold);
+                let info = client.cluster_info().await;
+                if info.is_ok_and(|info| unfrozen_nodes(&info).len() < threshold) {
                     return Ok(false);
                 }
                 let statement = Self::sign_freeze(watcher).await?;
@@ -87,8 +91,15 @@ impl Responder {
                 self.undelivered.insert(statement).clone()
             }
         };
-        client.freeze(&statement).await?;
-        self.undelivered = None;
+        let delivered = deliver_freeze(client, &statement).await;
+        // The next step replaces a freeze that has ended, or that an older coordinator calls a replay.
+        if let Ok(_) | Err(Error::Fix(Fix::Conflict { .. } | Fix::Malformed { .. })) = delivered {
+            self.undelivered = None;
+        }
+        let lacking = delivered?.lacking;
+        if !lacking.is_empty() {
+            tracing::warn!(?lacking, "some nodes lack the freeze, but too few to sign");
+        }
         Ok(true)
     }
 }

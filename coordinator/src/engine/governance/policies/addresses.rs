@@ -62,7 +62,8 @@ impl Governance {
     /// Stores a fully signed addition or removal durably and sends it to every connected node.
     ///
     /// # Errors
-    /// Any refusal by the governance rules. An accepted record is sent again without error.
+    /// Any refusal by the governance rules; for a removal, also as [`Self::deliver_stop`]. An
+    /// accepted record is sent again.
     pub(crate) async fn submit_address_record(
         self: &Arc<Self>,
         request: v1::InstallPolicy,
@@ -71,20 +72,16 @@ impl Governance {
         let record = RecordId::of_text(&signed.document);
         let (book, now_ms) = self.store_address_record(&record, signed).await?;
         // A resubmission may carry any signatures, so the nodes get the accepted ones.
-        let accepted = book.accepted(&record).map(|(record, _)| v1::Record::from(record));
-        let v1::Record { document, statements: signatures } = accepted.unwrap_or_default();
-        // Sent without the administration lock, so that a hanging node cannot delay a freeze.
-        let mut nodes = self.broadcast_policy(&v1::InstallPolicy { document, signatures }).await;
-        let retired = book.retired_nodes(&Moment::of_wall(now_ms));
-        for node in self.cluster.nodes.iter().filter(|node| !retired.contains(&node.index)) {
-            let index = u32::from(node.index);
-            if nodes.iter().all(|answer| answer.index != index) {
-                let failure = Failure::new(FailureCode::NotYet, "the node is not connected")
-                    .hint("it gets the record when it reconnects");
-                nodes.push(v1::NodePolicy { index, state: None, failure: Some(failure) });
+        let nodes = match book.accepted(&record).map(|(accepted, _)| accepted) {
+            Some(removal) if removal.is_stop() => self.deliver_stop(removal.clone()).await?,
+            addition => {
+                let v1::Record { document, statements: signatures } =
+                    addition.map(v1::Record::from).unwrap_or_default();
+                // Sent without the administration lock, so that a hanging node cannot delay a freeze.
+                let install = v1::InstallPolicy { document, signatures };
+                self.with_absent_nodes(self.broadcast_policy(&install).await)
             }
-        }
-        nodes.sort_by_key(|answer| answer.index);
+        };
         let effective_ms = book.accepted_addition(&record).map_or(now_ms, |it| it.effective_ms);
         Ok(AddressRecordOutcome { record, effective_ms, nodes })
     }

@@ -10,8 +10,8 @@ use quorate_policy::{
         restriction::{self, Restriction},
     },
     governance::{Installed, SignedDocument},
-    internal::{OptionalFamilies, policy_needs_decoding, restriction_needs_decoding},
-    records::{Moment, RecordId, RestrictionError, Room},
+    internal::{OptionalFamilies, StopError, policy_needs_decoding, restriction_needs_decoding},
+    records::{Moment, Record, RecordId, RestrictionError, Room},
 };
 use quorate_proto::{
     v1::{self, Failure, FailureCode},
@@ -22,7 +22,10 @@ use quorate_service::metrics::{Figure, Scrape};
 use super::{off_runtime, refused, signed_document};
 use crate::{
     clock,
-    engine::{deadlines::Wake, governance::Governance},
+    engine::{
+        deadlines::Wake,
+        governance::{Governance, stops::stop_failure},
+    },
 };
 
 const IN_FORCE: Figure = Figure::gauge(
@@ -42,7 +45,7 @@ fn restriction_failure(error: &RestrictionError) -> Failure {
             FailureCode::Denied,
             "`quorate tighten lift` drafts a policy that frees space; a freeze still works",
         ),
-        RestrictionError::Lifted => (FailureCode::Conflict, "give it another `issued`"),
+        RestrictionError::Lifted => return stop_failure(StopError::Lifted),
         RestrictionError::Unknown(_) => {
             (FailureCode::Unknown, "`quorate policy show` lists the valid names")
         }
@@ -55,8 +58,8 @@ impl Governance {
     /// Stores a restriction durably and sends it to every connected node.
     ///
     /// # Errors
-    /// Any refusal by the governance rules; `VERSION` if a node's build cannot enforce it. A
-    /// restriction that is already in force is sent again without error.
+    /// Any refusal by the governance rules; `VERSION` if a node's build cannot enforce it; or as
+    /// [`Self::deliver_stop`]. A restriction that is already in force is sent again.
     pub(crate) async fn restrict(
         self: &Arc<Self>,
         request: v1::InstallPolicy,
@@ -69,11 +72,9 @@ impl Governance {
         let signed = signed_document(&request.document, &request.signatures)?;
         let record = RecordId::of_text(&signed.document);
         self.store_restriction(&record, &signed).await?;
-        // Sent without the administration lock, so that a hanging node cannot make restrictions
-        // delay a freeze or a suspension.
         Ok(v1::RestrictionAdded {
             record: Bytes::copy_from_slice(record.as_bytes()),
-            nodes: self.broadcast_policy(&request).await,
+            nodes: self.deliver_stop(Record::Policy(signed)).await?,
         })
     }
 

@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use prost::bytes::Bytes;
+use quorate_core::id::PartyIndex;
 use quorate_policy::statement::{Exportation, Retirement};
 use quorate_proto::v1::{self, FailureCode, coordinator_frame, node_frame};
 use tokio_util::sync::CancellationToken;
@@ -21,6 +22,19 @@ const EXPORT_PAUSE: Duration = Duration::from_secs(2);
 /// Timeout for a node to verify and store a retirement or export.
 const NODE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Sends a key's retirement to a node. Returns true if the node acknowledged it.
+async fn send_retirement(link: &Link, statements: Vec<Bytes>) -> bool {
+    let retire = coordinator_frame::Body::Retire(v1::Retire { statements });
+    match link.call(retire, NODE_TIMEOUT).await {
+        Ok(node_frame::Body::KeyState(_)) => true,
+        Ok(_) => false,
+        Err(error) => {
+            tracing::warn!(node = link.index(), %error, "failed to send a key retirement");
+            false
+        }
+    }
+}
+
 impl KeyLifecycle {
     /// Marks retired and exported keys as ended.
     pub(in crate::engine::key_lifecycle) fn mark_ended_keys(&self) {
@@ -34,45 +48,65 @@ impl KeyLifecycle {
         }
     }
 
+    /// Sends a retirement to the key's members. The operation fails if a threshold of them lack it;
+    /// the key stays retired, and they get it when they return.
     pub(super) async fn run_retirement(self: Arc<Self>, id: OperationId, matter: Retirement) {
         self.mark_ended_keys();
         let name = matter.key.key;
-        let told = self.holders(&name).into_iter().map(|link| {
-            let lifecycle = &self;
-            async move {
-                let acked = lifecycle.retire_at(&link, &name).await;
-                v1::OrderNode {
-                    node: u32::from(link.index()),
-                    member: true,
-                    connected: true,
-                    acked,
-                    ..Default::default()
-                }
-            }
+        let statements = self.operations.inspect(&id, |status| status.statements.clone());
+        let sent = self.holders(&name).into_iter().map(|link| {
+            let statements = statements.clone().unwrap_or_default();
+            async move { send_retirement(&link, statements).await.then(|| link.index()) }
         });
-        let nodes = join_all(told).await;
+        let acked = join_all(sent).await.into_iter().flatten().collect();
+        let (nodes, failure) = self.retirement_progress(&name, &acked);
+        let state = if failure.is_none() { "done" } else { "failed" };
         self.update_key_status(&id, &name, |key| {
-            "done".clone_into(&mut key.stage);
+            state.clone_into(&mut key.stage);
             key.nodes = nodes;
             key.ended_ms = clock::now_ms();
         });
-        self.end_operation(&id, "done", None).await;
+        self.end_operation(&id, state, failure).await;
     }
 
-    /// Sends a key's retirement to a node. Returns true if the node acknowledged it.
-    pub(super) async fn retire_at(&self, link: &Link, name: &KeyIdBytes) -> bool {
-        let ended = self.operations.retired_keys();
-        let Some(statements) = ended.get(name).cloned() else {
-            return false;
+    /// Returns the state of each member of a retired key, and a failure if those that have not
+    /// acknowledged the retirement can still sign.
+    fn retirement_progress(
+        &self,
+        name: &KeyIdBytes,
+        acked: &BTreeSet<u16>,
+    ) -> (Vec<v1::OrderNode>, Option<v1::Failure>) {
+        let key = self.keys.get(name);
+        let is_member = |index: &PartyIndex| {
+            let node = self.links.roster().node_id(*index);
+            key.as_ref().zip(node).is_none_or(|(key, node)| key.package.index_of(&node).is_some())
         };
-        let retire = coordinator_frame::Body::Retire(v1::Retire { statements });
-        match link.call(retire, NODE_TIMEOUT).await {
-            Ok(node_frame::Body::KeyState(_)) => true,
-            Ok(_) => false,
-            Err(error) => {
-                tracing::warn!(node = link.index(), %error, "failed to send a key retirement");
-                false
-            }
+        let nodes = self.links.members().filter(is_member).map(|index| v1::OrderNode {
+            node: u32::from(index.get()),
+            member: true,
+            connected: self.links.get(index.get()).is_some(),
+            acked: acked.contains(&index.get()),
+            ..Default::default()
+        });
+        let nodes: Vec<v1::OrderNode> = nodes.collect();
+        let lacking = nodes.iter().filter(|it| !it.acked).map(|it| it.node.to_string());
+        let lacking: Vec<String> = lacking.collect();
+        let threshold = key.map_or(self.cluster.threshold, |key| key.package.params().threshold());
+        let failure = (lacking.len() >= usize::from(threshold)).then(|| {
+            let message = format!(
+                "the key is retired at the coordinator and its other members, but nodes {} lack the retirement and {threshold} can sign",
+                lacking.join(", ")
+            );
+            let hint = "they get it when they return; then retire the key again to confirm that";
+            refuse(FailureCode::Unavailable, message, hint)
+        });
+        (nodes, failure)
+    }
+
+    /// Sends a key's retirement to a node that has missed it.
+    pub(super) async fn retire_at(&self, link: &Link, name: &KeyIdBytes) {
+        if let Some(statements) = self.operations.retired_keys().remove(name) {
+            send_retirement(link, statements).await;
         }
     }
 

@@ -170,22 +170,21 @@ pub(super) async fn run(context: &Context, args: &RemoveArgs) -> Result<Reply, F
         warnings.push("entries with a memo stay, unless --tag names it".to_owned());
     }
 
-    // Dated like its statement, so that both runs with --ssh-body build the same removal.
-    let dated = |issued_ms| {
-        let header = Header::new(&session.policy, list.id.clone(), issued_ms);
-        let (additions, recipients) = (removal.additions.clone(), removal.recipients.clone());
-        AddressRecord::Removal(Removal { header, additions, recipients })
+    // It has its statement's date and nonce, so that both runs with --ssh-body build the same one.
+    let draft = |common: &Common| {
+        let header = Header::new(&session.policy, list.id.clone(), common.issued_ms);
+        AddressRecord::Removal(Removal { header, ..removal.clone() }.with_nonce(common.nonce))
     };
     let output = context.output;
     output.must_see("You are about to sign a removal. It takes effect immediately:");
-    output.must_read(&dated(0).describe());
+    output.must_read(&AddressRecord::Removal(removal.clone()).describe());
     for entry in covered.iter().take(MAX_SHOWN) {
         output.must_see(&format!("covers     {}", list::line(entry).trim_end()));
     }
     for warning in &warnings {
         output.must_see(&format!("warning    {warning}"));
     }
-    let consent = |common: Common| Statement::Policy(dated(common.issued_ms).consent(common));
+    let consent = |common: Common| Statement::Policy(draft(&common).consent(common));
     let check = |statement: &Statement| match *statement == consent(statement.common().clone()) {
         true => Ok(()),
         false => Err(Fail::invalid("the signed body is not for this removal")),
@@ -194,7 +193,7 @@ pub(super) async fn run(context: &Context, args: &RemoveArgs) -> Result<Reply, F
     let Signing::Done(signed) = signing.await? else {
         return Ok(args.signer.written());
     };
-    let record = dated(signed.statement().common().issued_ms);
+    let record = draft(signed.statement().common());
     let reply = match &args.out {
         Some(out) => write_files(out, &record, &signed)?,
         None => submit(&session.client, &record, &[*signed]).await?,

@@ -3,7 +3,7 @@
 
 use quorate_policy::records::Record;
 use quorate_proto::v1::{self, Records};
-use quorate_signer_node::host;
+use quorate_signer_node::host::{self, answer::Outcome};
 use serde_json::json;
 
 use crate::{
@@ -73,9 +73,21 @@ fn names(records: &Records) -> Result<Vec<String>, Fail> {
 async fn deliver(context: &Context, args: &NodeRecordArgs, ending: &str) -> Result<Reply, Fail> {
     let records = gather(args)?;
     names(&records)?;
-    let text = deliver_records(context, &args.config, ending, &records).await?;
-    let lines: Vec<&str> = text.lines().collect();
-    let refused = lines.iter().any(|line| line.starts_with("refused"));
-    let exit = if refused { Exit::Denied } else { Exit::Done };
-    Ok(Reply::new(text.trim_end(), json!({"records": lines})).exit(exit))
+    let answers = deliver_records(context, &args.config, ending, &records).await?;
+    let lines: Vec<&str> = answers.iter().map(|it| it.line.as_str()).collect();
+    let outcomes: Vec<&str> = answers.iter().map(|it| it.outcome.as_str()).collect();
+    let reply = Reply::new(lines.join("\n"), json!({"records": lines, "outcomes": outcomes}));
+    if answers.iter().any(|it| it.outcome.is_failure()) {
+        return Ok(reply.exit(Exit::Denied));
+    }
+    let is_stop = |record| Record::try_from(record).is_ok_and(|record| record.is_stop());
+    let is_unconfirmed = !args.statements.is_empty()
+        && records.records.iter().any(is_stop)
+        && !answers.iter().any(|it| it.outcome == Outcome::InForce);
+    if is_unconfirmed {
+        let warning = "WARNING: the node has the stop, but its older build does not say whether it is in force. \
+            A newly signed stop is; one that was used before may have ended, so sign a new one";
+        return Ok(reply.line(warning).exit(Exit::CheckFailed));
+    }
+    Ok(reply)
 }

@@ -152,25 +152,34 @@ impl PolicySession {
         if let Some(out) = &order.out {
             return write_files(out, texts, sign);
         }
-        let mut taken = Submissions::default();
+        let (mut taken, mut failure) = (Submissions::default(), None);
         for text in texts {
             let signed = sign(text)?;
             let signed = signed.ok_or_else(|| {
                 Fail::new(Exit::Usage, "pass --person and --signing-key, or --out")
             })?;
-            let added = taken.add(&self.client, text, &[signed]).await;
-            added.map_err(|fail| match (taken.objects.len(), fail.exit) {
-                (0, Exit::Waiting) => fail.hint(
-                    "write it with --out FILE, have each approver sign it with `quorate policy sign FILE`, then run `quorate policy activate FILE`",
-                ),
-                (0, _) => fail,
-                (done, _) => fail.hint(format_args!(
-                    "{done} of {} parts were submitted; the same command submits the rest",
-                    texts.len()
-                )),
-            })?;
+            if let Err(fail) = taken.add(&self.client, text, &[signed]).await {
+                // The nodes that are connected must get every part, even if too many are not.
+                let may_continue = fail.exit == Exit::Unavailable;
+                failure = failure.or(Some(fail));
+                if !may_continue {
+                    break;
+                }
+            }
         }
-        Ok(taken.reply())
+        let Some(fail) = failure else {
+            return Ok(taken.reply());
+        };
+        Err(match (taken.objects.len(), fail.exit) {
+            (0, Exit::Waiting) => fail.hint(
+                "write it with --out FILE, have each approver sign it with `quorate policy sign FILE`, then run `quorate policy activate FILE`",
+            ),
+            (0, _) | (_, Exit::Conflict) => fail,
+            (done, _) => fail.hint(format_args!(
+                "{done} of {} parts are in force; the same command submits the rest",
+                texts.len()
+            )),
+        })
     }
 }
 
@@ -179,7 +188,7 @@ impl PolicySession {
 pub(super) struct Submissions {
     human: String,
     objects: Vec<Value>,
-    /// A node refused one, or too few nodes accepted it.
+    /// A threshold of nodes lack one. Only an older coordinator answers that with success.
     is_short: bool,
 }
 
@@ -199,7 +208,8 @@ impl Submissions {
         );
         let took = added.nodes.iter().filter(|node| node.failure.is_none());
         let (took, needed) = (took.count(), usize::from(client.cluster().threshold));
-        self.is_short |= took < needed || took < added.nodes.len();
+        let members = added.nodes.len().max(members(client).await);
+        self.is_short |= members.saturating_sub(took) >= needed;
         if took < needed {
             self.human.push_str(&format!(
                 "only {took} of the {needed} nodes needed to replicate it have it, so the others may never receive it: order or import it again when they are back\n"
@@ -212,6 +222,13 @@ impl Submissions {
         let exit = if self.is_short { Exit::CheckFailed } else { Exit::Done };
         Reply::new(self.human, json!({"restrictions": self.objects})).exit(exit)
     }
+}
+
+/// Returns the number of nodes that are not retired. An older coordinator lists only the connected
+/// ones in its answer to a restriction.
+async fn members(client: &Client) -> usize {
+    let info = client.cluster_info().await;
+    info.map_or_else(|_| client.cluster().nodes.len(), |info| info.nodes.len())
 }
 
 /// Writes the first restriction to `out`, the second to `out` with `-2` after its stem, and so on.

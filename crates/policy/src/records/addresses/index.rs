@@ -39,8 +39,31 @@ pub(in crate::records) struct AcceptedRemoval {
     pub(in crate::records) record: RecordId,
     pub(in crate::records) signer: String,
     pub(in crate::records) since_ms: u64,
-    /// The number of its targets that removed nothing when it was accepted.
-    pub(in crate::records) unmatched: usize,
+    pub(in crate::records) usage: RemovalUsage,
+}
+
+/// The number of unmatched targets that are free for each target that removes an entry. An ordinary
+/// removal has some: its nonce, and the address without a memo on every chain of the list.
+const FREE_TARGETS_PER_MATCH: usize = 32;
+
+/// The share of its signer's quota that a removal uses.
+///
+/// An entry is removed only once, so the book's history bounds everything that is free.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::records) struct RemovalUsage {
+    /// It removed nothing at all when it was accepted.
+    pub(in crate::records) is_unmatched: bool,
+    /// The number of its unmatched targets that are not free.
+    pub(in crate::records) targets: usize,
+}
+
+impl RemovalUsage {
+    /// Returns the usage of a removal of whose targets `unmatched` removed nothing.
+    pub(in crate::records) fn of(removal: &Removal, unmatched: usize) -> Self {
+        let matched = removal.targets().saturating_sub(unmatched);
+        let free = matched.saturating_mul(FREE_TARGETS_PER_MATCH);
+        Self { is_unmatched: matched == 0, targets: unmatched.saturating_sub(free) }
+    }
 }
 
 /// A token account of an entry's address.
@@ -222,7 +245,8 @@ impl AddressIndex {
     /// A removal that covers an entry.
     pub(in crate::records) fn removed_by(&self, found: FoundEntry<'_>) -> Option<RecordId> {
         let Addition { header, restores, .. } = &found.accepted.addition;
-        // The text of a removal is predictable, so an addition could name future ones in advance.
+        // A removal without a nonce is predictable, so an addition could name it in advance. Dates
+        // count for the others too, because earlier builds cannot tell the two apart.
         let is_restored = |id: &RecordId| {
             restores.contains(id)
                 && self.removal_dates.get(id).is_some_and(|ms| *ms <= header.issued_ms)

@@ -53,7 +53,7 @@ pub struct Addition {
 pub struct Removal {
     /// The list.
     pub header: Header,
-    /// The additions whose entries are all removed.
+    /// The additions whose entries are all removed, and the [nonce](Self::with_nonce), if any.
     pub additions: BTreeSet<RecordId>,
     /// The recipients that are removed, whichever addition has them.
     pub recipients: BTreeSet<Recipient>,
@@ -174,7 +174,34 @@ impl Addition {
     }
 }
 
+/// The start of the id that carries a removal's nonce. Finding a text with such a hash is
+/// infeasible.
+const NONCE_PREFIX: [u8; 16] = [0; 16];
+
 impl Removal {
+    /// Adds random bytes, so that the removal is a new record that no addition can override in
+    /// advance.
+    ///
+    /// They are written as the id of an addition that cannot exist. Earlier builds therefore read
+    /// the removal and give it the same effect; with a new line they would refuse it.
+    #[must_use]
+    pub fn with_nonce(mut self, nonce: [u8; 16]) -> Self {
+        let mut id = [0; 32];
+        id.iter_mut().zip(NONCE_PREFIX.into_iter().chain(nonce)).for_each(|(to, from)| *to = from);
+        self.additions.insert(RecordId::from_bytes(id));
+        self
+    }
+
+    /// The additions that it names, without the nonce.
+    fn named_additions(&self) -> impl Iterator<Item = &RecordId> {
+        self.additions.iter().filter(|id| !id.as_bytes().starts_with(&NONCE_PREFIX))
+    }
+
+    /// The number of its targets. The nonce counts as one that removes nothing.
+    pub(in crate::records) fn targets(&self) -> usize {
+        self.additions.len().saturating_add(self.recipients.len())
+    }
+
     /// Renders the canonical text.
     #[must_use]
     pub fn render(&self) -> Vec<u8> {
@@ -257,10 +284,13 @@ impl AddressRecord {
         };
         let (verb, recipients, additions, preposition) = match self {
             Self::Addition(it) => ("add", it.entries.len(), 0, "to"),
-            Self::Removal(it) => ("remove", it.recipients.len(), it.additions.len(), "from"),
+            Self::Removal(it) => {
+                ("remove", it.recipients.len(), it.named_additions().count(), "from")
+            }
         };
         let parts = [counted(recipients, "recipient"), counted(additions, "whole addition")];
         let what = Vec::from_iter(parts.into_iter().flatten()).join(" and ");
+        let what = if what.is_empty() { "nothing" } else { &what };
         format!("{verb} {what} {preposition} address list {}", self.header().list)
     }
 
@@ -274,9 +304,10 @@ impl AddressRecord {
                 lines.extend(restores.iter().map(restored));
                 lines.extend(entries.iter().map(Entry::to_string));
             }
-            Self::Removal(Removal { additions, recipients, .. }) => {
-                lines.extend(additions.iter().map(|id| format!("every entry of addition {id}")));
-                lines.extend(recipients.iter().map(Recipient::to_string));
+            Self::Removal(removal) => {
+                let additions = removal.named_additions();
+                lines.extend(additions.map(|id| format!("every entry of addition {id}")));
+                lines.extend(removal.recipients.iter().map(Recipient::to_string));
             }
         }
         lines

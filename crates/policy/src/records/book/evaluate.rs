@@ -387,7 +387,8 @@ impl Evaluation<'_> {
             return Err(FreezeError::NotEntitled { name }.into());
         }
         let most = if self.is_first_hand() { 1 } else { MAX_SUSPENSIONS_PER_KEY };
-        let same = self.book.suspended(&self.now).filter(|one| one.key == key);
+        // One that a pending version reinstates has ended, and must not keep out its successor.
+        let same = self.book.lasting_suspensions().filter(|one| one.key == key);
         if same.count() >= most {
             return Err(RecordError::Suspended {
                 holder: suspend.holder.clone(),

@@ -1,6 +1,7 @@
 //! Freezes, unfreezes and suspensions: their stored rows and their direct submission.
 
-use quorate_policy::records::{Book, Moment, Origin, Record};
+use quorate_policy::internal::StopError;
+use quorate_policy::records::{Book, Moment, Origin, Record, RecordError};
 use quorate_policy::statement::SignedStatement;
 use quorate_proto::v1::FailureCode;
 
@@ -54,17 +55,24 @@ pub(crate) fn evaluate_action(
     now: Moment,
 ) -> Result<Decision, Refusal> {
     let used = |statement| is_used(book, statement);
-    // A repeated action is answered with the current state and has no effect.
+    let unchanged = || Decision { book: book.clone(), accepted: Vec::new() };
     if record.statements().iter().all(used) {
-        let (book, accepted) = (book.clone(), Vec::new());
-        return Ok(Decision { book, accepted });
+        return Ok(unchanged());
     }
     if record.statements().iter().any(used) {
         let message = "a statement of this order was used before";
         let hint = "have fresh statements signed";
         return Err(Refusal::new(FailureCode::Replayed, message, hint));
     }
-    let after = book.submit(record.clone(), origin, now);
-    let after = after.map_err(|error| record_refused(&error))?;
-    Ok(Decision::of(book, after, record.id()))
+    match book.submit(record.clone(), origin, now) {
+        Ok(after) => Ok(Decision::of(book, after, record.id())),
+        // The signature is valid, and an earlier suspension already has the effect.
+        Err(RecordError::Suspended { .. }) => Ok(unchanged()),
+        Err(error) => Err(record_refused(&error)),
+    }
+}
+
+/// Converts the reason why a stop is not in force into a refusal.
+pub(crate) fn stop_refused(error: StopError) -> Refusal {
+    Refusal::new(FailureCode::Conflict, error.to_string(), error.hint())
 }

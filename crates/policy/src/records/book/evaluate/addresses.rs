@@ -11,7 +11,7 @@ use crate::id::PersonId;
 use crate::records::acceptance::Effect;
 use crate::records::addresses::{
     AcceptedAddition, Addition, AddressBookError, AddressRecord, MAX_BOOK_ENTRIES,
-    MAX_RECORD_ENTRIES, Removal, count_under, derive_token_accounts,
+    MAX_RECORD_ENTRIES, Removal, RemovalUsage, count_under, derive_token_accounts,
 };
 use crate::records::chain::id_of;
 use crate::records::{Moment, Record, RecordError, RecordId};
@@ -28,8 +28,8 @@ const MAX_WAITING_PER_SIGNER: usize = 256;
 /// number of records within what attestation pages can list.
 const MAX_HISTORY: usize = 500_000;
 
-/// The maximum number of removals by one person, under one policy version, with a target that
-/// removed nothing. Other removals are bounded by the entries that they remove.
+/// The maximum number of removals by one person, under one policy version, that removed nothing at
+/// all. Other removals are bounded by the entries that they remove.
 const MAX_UNMATCHED_PER_SIGNER: usize = 256;
 
 fn check_quota(
@@ -45,7 +45,7 @@ impl Book {
     ///
     /// # Errors
     /// [`AddressBookError`]. Resubmitting an accepted record succeeds and changes nothing, unless
-    /// it was vetoed.
+    /// it was vetoed. [`Self::check_stop`] tells whether a removal is in force.
     #[doc(hidden)]
     pub fn with_address_record(
         &self,
@@ -200,13 +200,17 @@ impl Evaluation<'_> {
         };
         let (index, signer) = (&self.book.addresses, signature.person());
         let unmatched = index.count_unmatched(removal);
-        if unmatched > 0 && self.basis.attested().is_none() {
+        let usage = RemovalUsage::of(removal, unmatched);
+        if usage.targets > 0 && self.basis.attested().is_none() {
             let own = index.removals().iter();
             let own = own.filter(|it| it.signer == signer && it.since_ms >= policy_ms);
-            let own: Vec<usize> = own.map(|it| it.unmatched).filter(|count| *count > 0).collect();
-            let what = || format!("removals by {signer} with a target that is not in the list");
-            check_quota(own.len().saturating_add(1), MAX_UNMATCHED_PER_SIGNER, what)?;
-            let targets = own.into_iter().fold(unmatched, usize::saturating_add);
+            let own = own.map(|it| it.usage).chain([usage]);
+            if usage.is_unmatched {
+                let count = own.clone().filter(|it| it.is_unmatched).count();
+                let what = || format!("removals by {signer} that remove nothing");
+                check_quota(count, MAX_UNMATCHED_PER_SIGNER, what)?;
+            }
+            let targets = own.map(|it| it.targets).fold(0, usize::saturating_add);
             let what = || format!("targets of removals by {signer} that are not in the list");
             check_quota(targets, MAX_RECORD_ENTRIES, what)?;
         }

@@ -1,0 +1,43 @@
+//! A subcommand reports success for a stop only where it is in force.
+
+use serde_json::json;
+
+use crate::{
+    offline::{by, run},
+    world::TestCluster,
+};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stop_fails_once_it_has_ended_or_while_enough_nodes_lack_it() {
+    let mut world = TestCluster::new(1_000_000_000, 1_000_000).await;
+    let root = &world.cluster.layout().root().to_owned();
+    let (send, on_host) = ("freeze --statement used", "node order --config node-1/node.toml");
+    run(root, &format!("freeze {} --out used", by("alice")), 0);
+    for _ in 0..2 {
+        assert_eq!(run(root, send, 0)["lacking"], json!([]));
+    }
+    let on_host = format!("{on_host} --statement used");
+    assert_eq!(run(root, &on_host, 0)["outcomes"], json!(["in_force"]));
+    for name in ["alice", "bob"] {
+        run(root, &format!("unfreeze {} --freeze used --out {name}.lift", by(name)), 0);
+    }
+    run(root, "unfreeze --statement alice.lift --statement bob.lift", 0);
+    assert!(run(root, send, 8).to_string().contains("sign a new one"));
+    assert_eq!(run(root, &on_host, 4)["outcomes"], json!(["ended"]));
+
+    world.cluster.crash_node(3).expect("the process was running");
+    let suspend = format!("suspend backend key {}", by("alice"));
+    for _ in 0..2 {
+        assert_eq!(run(root, &suspend, 0)["lacking"], json!([3]));
+    }
+    world.cluster.crash_node(2).expect("the process was running");
+    let failure = run(root, &format!("freeze {}", by("alice")), 6).to_string();
+    assert!(failure.contains("at node 1,") && failure.contains("node 2 lacks it"), "{failure}");
+
+    let signer = |name| by(name).replace("--key", "--signing-key") + " --yes";
+    let order = run(root, &format!("key retire hot --reason unused {}", signer("alice")), 5);
+    let order = order["order"].as_str().expect("an id");
+    let failure = run(root, &format!("order sign {order} {}", signer("bob")), 9).to_string();
+    assert!(failure.contains("nodes 2, 3 lack the retirement"), "{failure}");
+    assert_eq!(run(root, "key show hot", 0)["state"], "retired");
+}

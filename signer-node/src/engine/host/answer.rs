@@ -1,0 +1,113 @@
+//! The node's answer to governance records that its operator submits: one outcome and one line of
+//! text for each record.
+//!
+//! The CLI and the node may be of different releases. A submission therefore asks for outcomes in a
+//! field that earlier nodes ignore, and a node answers in plain text unless it is asked.
+
+use prost::Message;
+use quorate_proto::v1::Records;
+use serde_json::Value;
+
+/// The result of submitting one record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// The node has the record. For a stop, this does not say whether it is in force.
+    Accepted,
+    /// The record is a stop, and it is in force.
+    InForce,
+    /// The record is a stop that another record has ended.
+    Ended,
+    /// The node refused the record.
+    Refused,
+    /// The record is part of an export, and the node does not need it.
+    Skipped,
+}
+
+impl Outcome {
+    const ALL: [Self; 5] =
+        [Self::Accepted, Self::InForce, Self::Ended, Self::Refused, Self::Skipped];
+
+    /// The name in answers and in JSON output.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Accepted => "accepted",
+            Self::InForce => "in_force",
+            Self::Ended => "ended",
+            Self::Refused => "refused",
+            Self::Skipped => "skipped",
+        }
+    }
+
+    /// Returns whether the submission failed for this record.
+    #[must_use]
+    pub const fn is_failure(self) -> bool {
+        matches!(self, Self::Ended | Self::Refused)
+    }
+
+    /// The first word of the line. Earlier CLIs recognise a failure by it.
+    const fn label(self) -> &'static str {
+        match self {
+            Self::Accepted | Self::InForce => "taken",
+            Self::Ended | Self::Refused => "refused",
+            Self::Skipped => "skipped",
+        }
+    }
+}
+
+/// The node's answer for one record, or for a file that it cannot read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecordAnswer {
+    /// The result.
+    pub outcome: Outcome,
+    /// The text for the operator.
+    pub line: String,
+}
+
+impl RecordAnswer {
+    pub(super) fn new(outcome: Outcome, detail: impl core::fmt::Display) -> Self {
+        Self { outcome, line: format!("{}: {detail}", outcome.label()) }
+    }
+}
+
+/// The fields that a submission has in addition to those of [`Records`].
+#[derive(Message)]
+struct SubmissionOptions {
+    #[prost(bool, tag = "1000")]
+    wants_outcomes: bool,
+}
+
+/// Encodes records as a submission that asks for outcomes.
+#[must_use]
+pub fn encode_submission(records: &Records) -> Vec<u8> {
+    [records.encode_to_vec(), SubmissionOptions { wants_outcomes: true }.encode_to_vec()].concat()
+}
+
+/// Returns the lines of the answer file, in the form that the submission asks for.
+pub(super) fn encode_answer(submission: &[u8], answers: Vec<RecordAnswer>) -> Vec<String> {
+    if !SubmissionOptions::decode(submission).is_ok_and(|options| options.wants_outcomes) {
+        return answers.into_iter().map(|answer| answer.line).collect();
+    }
+    let pairs = answers.iter().map(|it| Value::from([it.outcome.as_str(), it.line.as_str()]));
+    vec![Value::from_iter(pairs).to_string()]
+}
+
+/// Decodes an answer in either form. An outcome that this build does not know counts as a refusal.
+#[must_use]
+pub fn decode_answer(text: &str) -> Vec<RecordAnswer> {
+    let Ok(pairs) = serde_json::from_str::<Vec<(String, String)>>(text) else {
+        return text.lines().map(decode_plain_line).collect();
+    };
+    let decode = |(name, line): (String, String)| {
+        let outcome = Outcome::ALL.into_iter().find(|it| it.as_str() == name);
+        RecordAnswer { outcome: outcome.unwrap_or(Outcome::Refused), line }
+    };
+    pairs.into_iter().map(decode).collect()
+}
+
+/// A plain line has no outcome but its first word, and never confirms that a stop is in force.
+fn decode_plain_line(line: &str) -> RecordAnswer {
+    let mut outcomes = [Outcome::Refused, Outcome::Skipped].into_iter();
+    let outcome = outcomes.find(|it| line.starts_with(it.label())).unwrap_or(Outcome::Accepted);
+    RecordAnswer { outcome, line: line.to_owned() }
+}
