@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use prost::Message;
 use quorate_policy::internal::address_book::{AttestationSet, AttestedBatch};
-use quorate_policy::records::{RecordId, Testimony};
+use quorate_policy::records::{Record, RecordId, Testimony};
 use thiserror::Error;
 
 use crate::v1::{self, coordinator_frame, node_frame};
@@ -219,10 +219,10 @@ pub fn coordinator_frame(frame: &v1::CoordinatorFrame) -> Result<(), FrameError>
 /// beside them. It always fits [`RECORDS`] if the export's own messages did.
 #[must_use]
 pub fn record_pages(all: &v1::Records) -> Vec<v1::Records> {
-    let (mut empty, mut address_pages) = (v1::Records::default(), AttestationSet::default());
+    let (mut empty, mut attestation_pages) = (v1::Records::default(), AttestationSet::default());
     for bytes in &all.testimonies {
         match Testimony::decode(bytes) {
-            Ok(page) if page.is_address_page() => address_pages.extend([page]),
+            Ok(page) if page.is_page() => attestation_pages.extend([page]),
             _ => empty.testimonies.push(bytes.clone()),
         }
     }
@@ -230,10 +230,13 @@ pub fn record_pages(all: &v1::Records) -> Vec<v1::Records> {
     let room = if fixed <= REQUEST / 2 { REQUEST } else { RECORDS }.saturating_sub(fixed);
     let (mut pages, mut records) = (Vec::new(), all.records.iter().peekable());
     while pages.is_empty() || records.peek().is_some() {
-        let (mut page, mut batch) = (empty.clone(), AttestedBatch::new(&address_pages, room));
+        let (mut page, mut batch) = (empty.clone(), AttestedBatch::new(&attestation_pages, room));
         while let Some(record) = records.next_if(|record| {
             let size = prost::encoding::message::encoded_len(1, *record);
-            batch.add(&RecordId::of_text(&record.document), size)
+            // The id of a governance action covers its statements, because it has no document.
+            let action = record.document.is_empty().then(|| Record::try_from(*record).ok());
+            let id = action.flatten().map(|action| action.id());
+            batch.add(&id.unwrap_or_else(|| RecordId::of_text(&record.document)), size)
         }) {
             page.records.push(record.clone());
         }

@@ -76,6 +76,8 @@ mod late;
 mod limits;
 #[path = "end_to_end/links.rs"]
 mod links;
+#[path = "end_to_end/long_history.rs"]
+mod long_history;
 #[path = "end_to_end/messages.rs"]
 mod messages;
 #[path = "end_to_end/monitoring.rs"]

@@ -1,13 +1,16 @@
 //! Calls for operators and governors: wallets, cluster state, policies and freezes.
 
-use std::{collections::BTreeMap, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use quorate_policy::{
     chain::{Chain, Family},
-    internal::address_book::{AttestationSet, RecordKind},
+    internal::address_book::{AttestationSet, RecordKind, export_cursor},
     internal::{DecodeContext, SummaryVersion, WalletRef, decode_payload},
     message,
-    records::{Record, Testimony},
+    records::{MAX_ENTRIES, Record, RecordId, Testimony},
     statement::SignedStatement,
     transaction::{self, Scheme, Transaction, WalletKeys},
 };
@@ -289,10 +292,15 @@ impl Client {
     pub async fn records(&self) -> Result<v1::Records, Error> {
         let (mut records, mut pages) = (Vec::new(), AttestationSet::default());
         // The last addition and the last removal stand for all earlier ones.
-        let (mut have, mut last) = (Vec::new(), BTreeMap::new());
+        let (mut history, mut last) = (Vec::<RecordId>::new(), BTreeMap::new());
+        let mut received = BTreeSet::new();
         loop {
+            // A cursor stands for the older part of a long history.
+            let (older, recent) = history.split_at(history.len().saturating_sub(MAX_ENTRIES));
+            let cursor = older.last().map(export_cursor);
+            let have = recent.iter().chain(&cursor).chain(last.values());
             let query =
-                v1::RecordsQuery { have: have.iter().chain(last.values()).cloned().collect() };
+                v1::RecordsQuery { have: have.map(|id| id.as_bytes().to_vec().into()).collect() };
             let more = self
                 .call_operator(|mut api| async move { api.export_records(query).await })
                 .await?;
@@ -304,13 +312,18 @@ impl Client {
                 return Ok(v1::Records { records, testimonies });
             }
             let attestations = more.testimonies.iter().filter_map(|it| Testimony::decode(it).ok());
-            pages.extend(attestations.filter(Testimony::is_address_page));
+            pages.extend(attestations.filter(Testimony::is_page));
             for sent in more.records {
                 let record = Record::try_from(&sent).map_err(|it| Error::from_failure(&it))?;
-                let id = record.id().as_bytes().to_vec().into();
+                let id = record.id();
+                if !received.insert(id) {
+                    return Err(Error::wrong_answer(
+                        "the export repeats a record; upgrade the coordinator if it is older, and export again",
+                    ));
+                }
                 match record.address_kind() {
                     Some(kind) => last.extend([(kind, id)]),
-                    None => have.push(id),
+                    None => history.push(id),
                 }
                 records.push(sent);
             }

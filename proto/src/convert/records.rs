@@ -14,7 +14,7 @@ use crate::v1::{self, Failure, FailureCode};
 /// The maximum number of main attestations in one message. It exceeds the maximum number of nodes.
 pub const MAX_TESTIMONIES: usize = 64;
 
-/// The maximum number of attestations in one message, including the pages of the address book.
+/// The maximum number of attestations in one message, including pages.
 const MAX_WITH_PAGES: usize = 1_024;
 
 fn malformed(what: impl core::fmt::Display) -> Failure {
@@ -63,13 +63,13 @@ pub fn record_names(query: &v1::RecordsQuery) -> Result<Vec<RecordId>, FieldErro
 
 /// Returns the newest validly signed attestation of each node of this cluster. Invalid ones are
 /// skipped: a relay cannot forge attestations, and one invalid attestation does not affect the
-/// rest. The attestation pages of the address book are left out.
+/// rest. Attestation pages are left out.
 #[must_use]
 pub fn testimonies(records: &v1::Records, cluster: &ClusterFile) -> BTreeMap<u16, Testimony> {
     attestations(records, cluster).main().map(|it| (it.node, Testimony::clone(it))).collect()
 }
 
-/// Like [`testimonies`], with the attestation pages of the address book.
+/// Like [`testimonies`], with the attestation pages.
 #[doc(hidden)]
 #[must_use]
 pub fn attestations(records: &v1::Records, cluster: &ClusterFile) -> AttestationSet {
@@ -77,7 +77,7 @@ pub fn attestations(records: &v1::Records, cluster: &ClusterFile) -> Attestation
     // Of two attestations with the same time, the first in the message is kept.
     for (position, bytes) in records.testimonies.iter().enumerate().take(MAX_WITH_PAGES).rev() {
         match Testimony::decode(bytes) {
-            Ok(attestation) if position >= MAX_TESTIMONIES && !attestation.is_address_page() => {}
+            Ok(attestation) if position >= MAX_TESTIMONIES && !attestation.is_page() => {}
             Ok(attestation) if attestation.is_by_node_of(cluster) => newest.extend([attestation]),
             Ok(attestation) => tracing::warn!(
                 node = attestation.node,

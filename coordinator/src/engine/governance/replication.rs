@@ -12,7 +12,7 @@ use prost::{Message as _, bytes::Bytes};
 use quorate_policy::{
     evaluate::MAX_SKEW_MS,
     governance::GovernanceError,
-    internal::address_book::{AttestationSet, AttestedBatch, RecordKind},
+    internal::address_book::{AttestationSet, AttestedBatch, RecordKind, export_cursor},
     records::{Book, Disagreement, Moment, Record, RecordError, RecordId, Role, Testimony},
     statement::StatementKind,
 };
@@ -105,9 +105,9 @@ impl Governance {
             if theirs.as_ref() == self.policies.digest() {
                 return;
             }
-            let asked = self.address_query();
+            let asked = self.query(link.index());
             match self.exchange_records(link).await {
-                Ok(now) if now == theirs && self.address_query() == asked => break,
+                Ok(now) if now == theirs && self.query(link.index()) == asked => break,
                 Ok(now) => theirs = now,
                 Err(reason) => {
                     tracing::warn!(
@@ -160,12 +160,12 @@ impl Governance {
         self.attestations().combined(node)
     }
 
-    /// Returns the address book's part of a query. It changes while replication makes progress.
-    fn address_query(&self) -> Vec<RecordId> {
+    /// Returns the ids of a query to a node. They change while replication makes progress.
+    fn query(&self, node: u16) -> Vec<RecordId> {
         let disputed: BTreeSet<_> = self.replication().disagreements.keys().copied().collect();
         let is_disputed =
             |id: &RecordId| disputed.len() >= MAX_DISAGREEMENTS || disputed.contains(id);
-        self.book().address_query(&self.attestations(), &BTreeSet::new(), is_disputed)
+        self.book().query(node, &self.attestations(), &BTreeSet::new(), is_disputed)
     }
 
     /// Fetches a complete attestation from a node that has the same records. Nodes that are behind
@@ -182,9 +182,9 @@ impl Governance {
         });
         // Nodes that are behind may have connected before this one.
         for link in core::iter::once(Arc::clone(link)).chain(late) {
-            // The attestation of a large address book takes several messages.
+            // The attestation of many records takes several messages.
             for _ in 0..MAX_EXCHANGES {
-                let asked = self.address_query();
+                let asked = self.query(link.index());
                 if let Err(reason) = self.exchange_records(&link).await {
                     tracing::warn!(
                         node = link.index(),
@@ -192,7 +192,7 @@ impl Governance {
                         "failed to exchange governance records"
                     );
                 }
-                if self.address_query() == asked {
+                if self.query(link.index()) == asked {
                     break;
                 }
             }
@@ -214,9 +214,7 @@ impl Governance {
 
     /// Exchanges records once in each direction. Returns the node's new records digest.
     async fn exchange_records(self: &Arc<Self>, link: &Arc<Link>) -> Result<Bytes, String> {
-        let own = self.policies.records();
-        let known = own.records().filter(|(_, record, _)| record.address_kind().is_none());
-        let have = known.map(|(id, ..)| *id).chain(self.address_query());
+        let have = self.query(link.index()).into_iter();
         let have = have.map(|id| Bytes::copy_from_slice(id.as_bytes()));
         let query = v1::RecordsQuery { have: have.collect() };
         let query = coordinator_frame::Body::RecordsQuery(query);
@@ -246,22 +244,26 @@ impl Governance {
         let plausible = self.attestations().plausible(&self.book());
         let confirmed = plausible.confirmed_additions(self.cluster.threshold, lacks);
         let confirmed: BTreeSet<RecordId> = confirmed.into_iter().collect();
-        self.bundle(&self.policies.records(), |id, record| match record.address_kind() {
+        let own = self.policies.records();
+        let missing = replicated(&own).filter(|(id, record)| match record.address_kind() {
             None => lacks(id),
             Some(RecordKind::Removal) => can_read(link, record) && lacks(id),
             Some(RecordKind::Addition) => can_read(link, record) && confirmed.contains(id),
-        })
+        });
+        // A freeze must not wait for the history before it.
+        let unlifted: BTreeSet<RecordId> = own.unlifted_freezes().collect();
+        let (freezes, others): (Vec<_>, Vec<_>) =
+            missing.partition(|(id, _)| unlifted.contains(id));
+        self.bundle(freezes.into_iter().chain(others))
     }
 
-    /// Returns as many of the wanted records as fit, in the order of replication, with the
-    /// attestations that they need.
-    fn bundle(&self, own: &Book, wanted: impl Fn(&RecordId, &Record) -> bool) -> v1::Records {
+    /// Returns as many of the records as fit, in their order, with the attestations that they need.
+    fn bundle<'a>(&self, wanted: impl Iterator<Item = (RecordId, &'a Record)>) -> v1::Records {
         let said = self.attestations();
         let mut testimonies: Vec<Bytes> = said.main().map(|said| said.encode().into()).collect();
         let used: usize = testimonies.iter().map(Bytes::len).sum();
         let room = MESSAGE_BYTES.saturating_sub(used).max(MESSAGE_BYTES / 2);
         let mut batch = AttestedBatch::new(&said, room);
-        let wanted = replicated(own).filter(|(id, record)| wanted(id, record));
         let records = wanted.map_while(|(id, record)| {
             let record = v1::Record::from(record);
             batch.add(&id, record.encoded_len()).then_some(record)
@@ -282,8 +284,10 @@ impl Governance {
         // An attestation dated ahead by a wrong clock would hide all later ones.
         said.retain(|said| said.said_ms <= latest_ms);
         let attestations: Vec<Arc<Testimony>> = {
+            let book = self.book();
             let newest = &mut self.replication().attestations;
             newest.merge(&said);
+            newest.drop_distant_pages(&book);
             // A node that has lost its store attests less than it did. Its older attestations stay
             // true.
             newest.iter().chain(said.iter()).cloned().collect()
@@ -341,7 +345,8 @@ impl Governance {
     }
 
     /// Returns the records that the caller lacks, as many as fit, with the nodes' attestations. A
-    /// caller that lists an addition or a removal has all earlier ones of that kind.
+    /// caller that lists an addition or a removal has all earlier ones of that kind. An
+    /// [`export_cursor`] says the same of the other records.
     ///
     /// # Errors
     /// `MALFORMED` for an invalid record id.
@@ -359,10 +364,12 @@ impl Governance {
         let mut reached = BTreeSet::new();
         for id in own.replication_order().into_iter().rev() {
             let kind = own.accepted(&id).and_then(|(record, _)| record.address_kind());
-            reached.extend(kind.filter(|_| have.contains(&id)));
-            have.extend(kind.filter(|kind| reached.contains(kind)).map(|_| id));
+            if have.contains(&kind.map_or_else(|| export_cursor(&id), |_| id)) {
+                reached.insert(kind);
+            }
+            have.extend(reached.contains(&kind).then_some(id));
         }
-        Ok(self.bundle(&own, |id, _| !have.contains(id)))
+        Ok(self.bundle(replicated(&own).filter(|(id, _)| !have.contains(id))))
     }
 
     /// Imports records that an operator has exported, and sends them to the nodes.

@@ -31,7 +31,7 @@ pub use self::record::{Addition, AddressRecord, Header, RecordKind, Removal};
 pub(super) use self::signatures::count as count_under;
 pub use self::signatures::{SignatureCount, count_signatures};
 pub use self::warnings::{EntryWarning, WarningKind, warnings};
-pub use super::pages::{AttestationSet, AttestedBatch};
+pub use super::pages::{AttestationSet, AttestedBatch, HistoryAnswer, export_cursor};
 pub use crate::document::address_list::{AddressList, ListId, vetoes_additions};
 
 /// The maximum number of entries in an addition, and of targets in a removal.

@@ -23,7 +23,7 @@ use super::acceptance::Effect;
 use super::addresses::{
     AcceptedAddition, AcceptedRemoval, AddressIndex, AddressRecord, RemovalUsage,
 };
-use super::chain::{Chain, id_of};
+use super::chain::{Chain, VersionLink, id_of};
 use super::freezes::{Freeze, Freezes, Lift, Lifted};
 use super::{
     Acceptance, Moment, Record, RecordError, RecordId, Restricted, Standing, Version, attestation,
@@ -165,7 +165,10 @@ impl Book {
         self.digest = Arc::default();
     }
 
-    pub(super) const fn cluster(&self) -> &ClusterFile {
+    /// The cluster file.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn cluster(&self) -> &ClusterFile {
         &self.cluster
     }
 
@@ -303,18 +306,22 @@ impl Book {
         self.freezes.waiting(now).chain(pending).chain(additions).collect()
     }
 
-    /// Returns the entries of this party's [`Testimony`](super::Testimony). They attest applied
-    /// records, report pending ones, and omit vetoed ones. Address book records are attested
-    /// separately, in pages.
-    #[must_use]
-    pub fn attestation(&self, now: &Moment) -> BTreeMap<RecordId, u64> {
-        let mut entries = self.reported(now, |record| record.address_kind().is_none());
-        entries.extend(self.page_counts());
-        entries.insert(attestation::marker(), 0);
-        entries
+    /// The freezes that no unfreeze covers, not even a pending one.
+    #[doc(hidden)]
+    pub fn unlifted_freezes(&self) -> impl Iterator<Item = RecordId> {
+        self.freezes.unlifted().map(|freeze| freeze.record)
     }
 
-    fn reported(&self, now: &Moment, include: fn(&Record) -> bool) -> BTreeMap<RecordId, u64> {
+    /// The versions that were not vetoed, oldest first.
+    pub(super) fn version_links(&self) -> impl Iterator<Item = VersionLink> {
+        self.chain.version_links()
+    }
+
+    pub(super) fn reported(
+        &self,
+        now: &Moment,
+        include: fn(&Record) -> bool,
+    ) -> BTreeMap<RecordId, u64> {
         let (waiting, vetoed) = (self.waiting(now), self.vetoed());
         let entries = self.entries.iter().filter(|(_, entry)| include(&entry.record));
         let entries = entries.filter(|(id, entry)| entry.outcome.is_ok() && !vetoed.contains(id));

@@ -26,10 +26,21 @@ pub struct Version {
     pub signed_ms: Option<u64>,
 }
 
+/// The place of a version in its chain.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct VersionLink {
+    pub(super) id: RecordId,
+    pub(super) number: u64,
+    /// The version that its `prev_hash` names. The party may have skipped it.
+    pub(super) parent: Option<RecordId>,
+}
+
 /// An [`Installed`] without its parsed document, which is large and rarely needed again.
 #[derive(Debug)]
 struct Link {
     id: RecordId,
+    number: u64,
+    parent: Option<RecordId>,
     record: Arc<Record>,
     change: Change,
     effective_ms: u64,
@@ -102,6 +113,11 @@ impl Chain {
         self.links.iter().map(|link| link.id)
     }
 
+    /// Like [`Self::ids`], with each version's number and parent.
+    pub(super) fn version_links(&self) -> impl Iterator<Item = VersionLink> {
+        self.links.iter().map(|it| VersionLink { id: it.id, number: it.number, parent: it.parent })
+    }
+
     /// Returns the version that was active at a past time, or the first version for any earlier
     /// time.
     pub(super) fn id_at(&self, at_ms: u64) -> Option<RecordId> {
@@ -154,6 +170,8 @@ impl Chain {
         self.links.truncate(position.map_or(0, |at| at.saturating_add(1)));
         self.links.push(Arc::new(Link {
             id,
+            number: newest.document.version(),
+            parent: newest.document.prev_hash().map(id_of),
             record: Arc::clone(record),
             change,
             effective_ms,

@@ -1,17 +1,20 @@
-//! Attestation and replication of the address book, in pages.
+//! Attestation and replication of governance records in pages.
 //!
-//! A node's *main* attestation lists every record except additions and removals. Those are listed
-//! in further attestations, *pages*, in the order in which the node accepted them, so that old
-//! pages do not change. Marker entries give each page its number, and the main attestation the
-//! number of pages.
+//! Additions and removals are not listed in a node's *main* attestation, and neither is a long
+//! [`history`]. They are listed in further attestations, *pages*, in the order in which the node
+//! accepted them, so that old pages do not change. Marker entries give each page its number, and
+//! the main attestation the number of pages.
 //!
-//! A query cannot list every address record that its sender has. It lists the pages that the sender
-//! holds, and the records from them that it wants; see [`Book::address_query`].
+//! A query cannot list every record that its sender has. It lists the pages that the sender holds,
+//! and the records from them that it wants; see [`Book::query`].
+
+mod history;
 
 use core::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+pub use self::history::{HistoryAnswer, export_cursor};
 use super::addresses::RecordKind;
 use super::attestation::{marker, waiting};
 use super::{Book, Moment, RecordId, Testimony};
@@ -20,36 +23,82 @@ use crate::digest::{self, Hasher, Tag};
 /// The number of records in a page, and the most that a party reads from one message.
 const PAGE_RECORDS: usize = 1_024;
 
-/// The maximum number of pages of each kind for one node.
+/// The maximum number of address pages of each kind for one node, and the most pages of the history
+/// that a party keeps beyond the size of its own.
 const MAX_PAGES: u64 = 512;
 
-/// The maximum number of additions with a threshold of attestations that one query asks for.
+/// The maximum number of records of one kind with a threshold of attestations in one query.
 const MAX_WANTED: usize = 4 * PAGE_RECORDS;
 
 /// The number of pages that a party reads beyond those that an honest node certainly has.
 const PAGES_AHEAD: u64 = 2;
 
-/// The kind and number of a page; `None` for a main attestation.
-type Page = Option<(RecordKind, u64)>;
+/// The kind of records in a page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum PageKind {
+    /// Policy versions.
+    Versions,
+    /// Governance actions and restrictions.
+    Actions,
+    Address(RecordKind),
+}
 
-fn derived_id(purpose: &str, kind: RecordKind) -> RecordId {
-    let fields = [purpose.as_bytes(), kind.first_line().as_bytes()];
+impl PageKind {
+    const HISTORY: [Self; 2] = [Self::Versions, Self::Actions];
+    const REMOVALS: Self = Self::Address(RecordKind::Removal);
+    const ADDITIONS: Self = Self::Address(RecordKind::Addition);
+    /// The history comes first, because its pages also have the number marker of additions.
+    const ALL: [Self; 4] = [Self::Versions, Self::Actions, Self::REMOVALS, Self::ADDITIONS];
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Versions => "versions",
+            Self::Actions => "actions",
+            Self::Address(kind) => kind.first_line(),
+        }
+    }
+
+    /// The entries of a page that name no record.
+    fn markers(self) -> [RecordId; 4] {
+        [marker(), number_marker(self), number_marker(Self::ADDITIONS), history::floor_marker()]
+    }
+
+    const fn is_valid(self, number: u64, entries: usize) -> bool {
+        match self {
+            // Each version may come with its parent.
+            Self::Versions => entries <= 2 * PAGE_RECORDS + 5,
+            Self::Actions => entries <= PAGE_RECORDS + 3,
+            Self::Address(_) => number < MAX_PAGES && entries <= PAGE_RECORDS + 2,
+        }
+    }
+}
+
+/// The kind and number of a page; `None` for a main attestation.
+type Page = Option<(PageKind, u64)>;
+
+/// The number of pages that list this many records.
+fn pages_for(records: usize) -> u64 {
+    u64::try_from(records.div_ceil(PAGE_RECORDS)).unwrap_or(u64::MAX)
+}
+
+fn derived_id(purpose: &str, kind: PageKind) -> RecordId {
+    let fields = [purpose.as_bytes(), kind.name().as_bytes()];
     RecordId::from_bytes(digest::hash(Tag::ATTESTATION_PAGE, &fields))
 }
 
 /// The entry whose value is a page's number.
-fn number_marker(kind: RecordKind) -> RecordId {
+fn number_marker(kind: PageKind) -> RecordId {
     derived_id("number", kind)
 }
 
 /// The entry of a main attestation whose value is the number of pages.
-fn count_marker(kind: RecordKind) -> RecordId {
+fn count_marker(kind: PageKind) -> RecordId {
     derived_id("count", kind)
 }
 
-/// The id by which a query shows that its sender can read pages.
+/// The id by which a query shows that its sender can read address pages.
 fn support_marker() -> RecordId {
-    derived_id("supported", RecordKind::Addition)
+    derived_id("supported", PageKind::ADDITIONS)
 }
 
 /// The id by which a query shows that its sender holds a node's page.
@@ -68,19 +117,19 @@ fn wanted(id: &RecordId) -> RecordId {
 impl Testimony {
     fn page(&self) -> Page {
         let number = |kind| Some((kind, *self.entries.get(&number_marker(kind))?));
-        RecordKind::ALL.into_iter().find_map(number)
+        PageKind::ALL.into_iter().find_map(number)
     }
 
-    /// Returns whether this is a page of additions or removals, not a node's main attestation.
+    /// Returns whether this is a page, not a node's main attestation.
     #[doc(hidden)]
     #[must_use]
-    pub fn is_address_page(&self) -> bool {
+    pub fn is_page(&self) -> bool {
         self.page().is_some()
     }
 
     /// Returns whether this main attestation shows that its node no longer has an older page,
     /// because it has lost its store.
-    fn outdates(&self, (kind, number): (RecordKind, u64), page: &Self) -> bool {
+    fn outdates(&self, (kind, number): (PageKind, u64), page: &Self) -> bool {
         page.said_ms < self.said_ms
             && self.entries.get(&count_marker(kind)).is_none_or(|count| *count <= number)
     }
@@ -101,9 +150,8 @@ impl Extend<Testimony> for AttestationSet {
     fn extend<I: IntoIterator<Item = Testimony>>(&mut self, all: I) {
         for attestation in all {
             let key = (attestation.page(), attestation.node);
-            let is_valid = |(_, number)| {
-                number < MAX_PAGES && attestation.entries.len() <= PAGE_RECORDS.saturating_add(2)
-            };
+            let is_valid =
+                |(kind, number)| PageKind::is_valid(kind, number, attestation.entries.len());
             if key.0.is_none_or(is_valid) {
                 let id = held(attestation.node, &attestation.entries);
                 self.insert(key, HeldAttestation { attestation: Arc::new(attestation), id });
@@ -141,12 +189,19 @@ impl AttestationSet {
         });
     }
 
+    /// Drops the pages that are far beyond the book's own, which bounds the memory that a malicious
+    /// node can fill. Real pages come into range as the book accepts the earlier ones.
+    pub fn drop_distant_pages(&mut self, book: &Book) {
+        let limit = book.page_count(PageKind::Versions).saturating_add(MAX_PAGES);
+        self.0.retain(|(page, _), _| page.is_none_or(|(_, number)| number < limit));
+    }
+
     /// Keeps only the attestations that satisfy a predicate.
     pub fn retain(&mut self, keep: impl Fn(&Testimony) -> bool) {
         self.0.retain(|_, it| keep(&it.attestation));
     }
 
-    /// All attestations: the main ones, then the pages of removals, then those of additions.
+    /// All attestations: the main ones, then the pages of the history, of removals and of additions.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<Testimony>> {
         self.0.values().map(|it| &it.attestation)
     }
@@ -156,7 +211,7 @@ impl AttestationSet {
         self.0.iter().take_while(|((page, _), _)| page.is_none()).map(|(_, it)| &it.attestation)
     }
 
-    fn pages(&self, kind: RecordKind) -> impl Iterator<Item = &Testimony> {
+    fn pages(&self, kind: PageKind) -> impl Iterator<Item = &Testimony> {
         let all = self.0.iter().filter(move |((page, _), _)| page.is_some_and(|it| it.0 == kind));
         all.map(|(_, it)| &*it.attestation)
     }
@@ -178,7 +233,7 @@ impl AttestationSet {
             let honest = counts.into_iter().nth_back(rank).unwrap_or_default();
             (kind, honest.max(book.page_count(kind)).saturating_add(PAGES_AHEAD))
         };
-        let limits = BTreeMap::from(RecordKind::ALL.map(limit));
+        let limits = BTreeMap::from(PageKind::ALL.map(limit));
         let mut kept = self.clone();
         kept.0.retain(|(page, _), _| {
             page.is_none_or(|(kind, number)| limits.get(&kind).is_some_and(|it| number < *it))
@@ -188,8 +243,8 @@ impl AttestationSet {
 
     /// Returns the first records of a kind that each node lists. Each node has its own allowance,
     /// so that made-up records cannot crowd out real ones.
-    fn first_listed(&self, kind: RecordKind, include: impl Fn(&RecordId) -> bool) -> Vec<RecordId> {
-        let markers = [marker(), number_marker(kind)];
+    fn first_listed(&self, kind: PageKind, include: impl Fn(&RecordId) -> bool) -> Vec<RecordId> {
+        let markers = kind.markers();
         let mut by_node: BTreeMap<u16, Vec<RecordId>> = BTreeMap::new();
         for page in self.pages(kind) {
             let listed = by_node.entry(page.node).or_default();
@@ -216,9 +271,18 @@ impl AttestationSet {
         threshold: u16,
         include: impl Fn(&RecordId) -> bool,
     ) -> Vec<RecordId> {
-        let markers = [marker(), number_marker(RecordKind::Addition)];
+        self.confirmed(PageKind::ADDITIONS, threshold, include)
+    }
+
+    fn confirmed(
+        &self,
+        kind: PageKind,
+        threshold: u16,
+        include: impl Fn(&RecordId) -> bool,
+    ) -> Vec<RecordId> {
+        let markers = kind.markers();
         let (mut nodes, mut confirmed) = (BTreeMap::<_, BTreeSet<u16>>::new(), Vec::new());
-        for page in self.pages(RecordKind::Addition) {
+        for page in self.pages(kind) {
             for id in page.entries.keys().filter(|id| !markers.contains(id) && include(id)) {
                 let nodes = nodes.entry(id).or_default();
                 if nodes.insert(page.node) && nodes.len() == usize::from(threshold) {
@@ -244,7 +308,7 @@ impl<'a> AttestedBatch<'a> {
     /// Starts a message with `room` bytes for records and pages.
     #[must_use]
     pub fn new(attestations: &'a AttestationSet, room: usize) -> Self {
-        let pages = RecordKind::ALL.into_iter().flat_map(|kind| attestations.pages(kind));
+        let pages = PageKind::ALL.into_iter().flat_map(|kind| attestations.pages(kind));
         Self { available: pages.collect(), selected: Vec::new(), records: 0, room }
     }
 
@@ -274,18 +338,20 @@ impl<'a> AttestedBatch<'a> {
 }
 
 impl Book {
-    /// The entries of the main attestation that count this party's pages.
-    pub(super) fn page_counts(&self) -> impl Iterator<Item = (RecordId, u64)> {
-        let counts = RecordKind::ALL.map(|kind| (count_marker(kind), self.page_count(kind)));
+    /// The entries of the main attestation that count this party's address pages.
+    fn address_page_counts(&self) -> impl Iterator<Item = (RecordId, u64)> {
+        let kinds = RecordKind::ALL.map(PageKind::Address);
+        let counts = kinds.map(|kind| (count_marker(kind), self.page_count(kind)));
         counts.into_iter().filter(|(_, pages)| *pages > 0)
     }
 
-    fn page_count(&self, kind: RecordKind) -> u64 {
-        let records = match kind {
-            RecordKind::Addition => self.address_index().additions().len(),
-            RecordKind::Removal => self.address_index().removals().len(),
-        };
-        u64::try_from(records.div_ceil(PAGE_RECORDS)).unwrap_or(u64::MAX)
+    /// The number of this party's pages; for the history, an upper bound.
+    fn page_count(&self, kind: PageKind) -> u64 {
+        pages_for(match kind {
+            PageKind::Versions | PageKind::Actions => self.records().count(),
+            PageKind::Address(RecordKind::Addition) => self.address_index().additions().len(),
+            PageKind::Address(RecordKind::Removal) => self.address_index().removals().len(),
+        })
     }
 
     /// Returns the entries of this party's main attestation, then those of all its pages.
@@ -293,7 +359,8 @@ impl Book {
     #[must_use]
     pub fn attestations(&self, now: &Moment) -> Vec<BTreeMap<RecordId, u64>> {
         let pages = RecordKind::ALL.into_iter().flat_map(|kind| self.attestation_pages(kind, now));
-        core::iter::once(self.attestation(now)).chain(pages).collect()
+        let history = self.history_pages(now).into_iter().flatten();
+        core::iter::once(self.attestation(now)).chain(history).chain(pages).collect()
     }
 
     /// Returns the entries of this party's attestation pages for one kind of record.
@@ -311,7 +378,7 @@ impl Book {
             Some((if is_waiting { waiting(id) } else { *id }, acceptance.at().wall_ms))
         };
         let page = |(number, ids): (u64, &[RecordId])| {
-            let markers = [(marker(), 0), (number_marker(kind), number)];
+            let markers = [(marker(), 0), (number_marker(PageKind::Address(kind)), number)];
             ids.iter().filter_map(report).chain(markers).collect()
         };
         (0..MAX_PAGES).zip(index.ids(kind).chunks(PAGE_RECORDS)).map(page).collect()
@@ -322,17 +389,28 @@ impl Book {
     #[doc(hidden)]
     #[must_use]
     pub fn replication_order(&self) -> Vec<RecordId> {
-        let others =
-            self.records().filter(|(id, it, _)| it.address_kind().is_none() && self.follows(id));
-        let mut others: Vec<(u64, RecordId)> =
-            others.map(|(id, _, at)| (at.wall_ms, *id)).collect();
-        others.sort_unstable();
         let addresses = RecordKind::ALL.into_iter().flat_map(|it| self.address_index().ids(it));
-        others.into_iter().map(|(_, id)| id).chain(addresses).collect()
+        self.history_order().into_iter().chain(addresses).collect()
     }
 
-    /// Returns the part of a query that concerns the address book: the pages that this party
-    /// holds, and the records in them that it lacks and has not `refused`.
+    /// Returns the ids of a query to a node. They change as long as replication makes progress.
+    /// The arguments are those of [`Self::address_query`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn query(
+        &self,
+        node: u16,
+        attestations: &AttestationSet,
+        refused: &BTreeSet<RecordId>,
+        is_disputed: impl Fn(&RecordId) -> bool,
+    ) -> Vec<RecordId> {
+        let mut query = self.history_query((node, attestations), refused, &is_disputed);
+        query.extend(self.address_query(attestations, refused, is_disputed));
+        query.into_iter().collect()
+    }
+
+    /// Returns the part of a query that concerns the address book: all pages that this party
+    /// holds, and the address records in them that it lacks and has not `refused`.
     ///
     /// An addition with too few attestations cannot be accepted. It is requested only until it
     /// `is_disputed`: its text is needed to raise a [`Disagreement`](super::Disagreement).
@@ -349,7 +427,7 @@ impl Book {
         query.insert(support_marker());
         let (attestations, index) = (attestations.plausible(self), self.address_index());
         let lacks = |id: &RecordId| !self.contains(id) && !refused.contains(id);
-        query.extend(attestations.first_listed(RecordKind::Removal, lacks).iter().map(wanted));
+        query.extend(attestations.first_listed(PageKind::REMOVALS, lacks).iter().map(wanted));
         // A page lists a waiting addition under a derived id.
         let derived = LazyCell::new(|| {
             BTreeSet::from_iter(index.additions().iter().map(|it| waiting(&it.record)))
@@ -359,7 +437,7 @@ impl Book {
         query.extend(confirmed.iter().take(MAX_WANTED).map(wanted));
         let is_unknown =
             |id: &RecordId| lacks(id) && !is_disputed(id) && !index.is_named_by_removal(id);
-        let unknown = attestations.first_listed(RecordKind::Addition, is_unknown);
+        let unknown = attestations.first_listed(PageKind::ADDITIONS, is_unknown);
         query.extend(unknown.iter().map(wanted));
         query.into_iter().collect()
     }

@@ -31,6 +31,7 @@ mod headlines;
 mod keys;
 mod limits;
 mod lint;
+mod long_history;
 mod manual;
 mod messages;
 mod orders;

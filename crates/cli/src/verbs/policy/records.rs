@@ -25,8 +25,7 @@ pub(super) async fn export(context: &Context, args: &PolicyExportArgs) -> Result
     let records = client.records().await?;
     disk::write_new(&args.out, &records.encode_to_vec())?;
     let attestations = records.testimonies.iter().filter_map(|it| Testimony::decode(it).ok());
-    let (count, nodes) =
-        (records.records.len(), attestations.filter(|it| !it.is_address_page()).count());
+    let (count, nodes) = (records.records.len(), attestations.filter(|it| !it.is_page()).count());
     let mut human = format!(
         "wrote {}: {count} records, attested by {nodes} nodes\nIt contains no secret; export again after every change of the policy or the address book.",
         args.out.display()

@@ -48,7 +48,7 @@ impl RecordOffer {
         attestation
     }
 
-    /// Returns the attestations, and as many records outside `have` as fit into `room` bytes.
+    /// Returns the attestations, and as many of the records that `have` asks for as fit into `room` bytes.
     pub(crate) fn response(
         &self,
         local: &NodeIdentity,
@@ -57,19 +57,12 @@ impl RecordOffer {
     ) -> Records {
         let Self { book, now, others } = self;
         let own = &self.attest(local, book.attestation(now));
-        let mut missing: Vec<(&Moment, &Record)> = book
-            .records()
-            .filter(|(id, it, _)| {
-                it.address_kind().is_none() && !have.contains(id) && own.mentions(id)
-            })
-            .map(|(_, record, at)| (at, record))
-            .collect();
+        let mut owed = book.history_answer(local.index.get(), have, now);
         #[cfg(test)]
         if broken(GovernanceRule::AllReplicated) {
-            missing.retain(|(_, record)| matches!(record, Record::Policy(_)));
+            owed.freezes.clear();
+            owed.records.retain(|id| matches!(book.accepted(id), Some((Record::Policy(_), _))));
         }
-        // Oldest first, because later records depend on earlier ones.
-        missing.sort_unstable_by_key(|(at, _)| at.wall_ms);
         let (mut left, for_records) = (room, room.saturating_sub(ATTESTATION_BYTES));
         let mut said: Vec<Bytes> = Vec::new();
         for one in core::iter::once(own).chain(others.iter().map(Arc::as_ref)) {
@@ -81,18 +74,31 @@ impl RecordOffer {
                 said.push(one.into());
             }
         }
-        let mut records = Vec::new();
-        for (_, record) in missing {
-            let record = quorate_proto::v1::Record::from(record);
-            let Some(rest) = left.checked_sub(record.encoded_len().saturating_add(FRAMING)) else {
-                continue;
+        let mut response = Records { records: Vec::new(), testimonies: said };
+        self.add_records(&owed.freezes, &mut response, &mut left);
+        for page in core::mem::take(&mut owed.pages) {
+            let page = self.attest(local, page).encode();
+            // The requester asks again, and then knows which records it lacks.
+            let Some(rest) = left.checked_sub(page.len().saturating_add(FRAMING)) else {
+                return response;
             };
             left = rest;
-            records.push(record);
+            response.testimonies.push(page.into());
         }
-        let mut response = Records { records, testimonies: said };
+        self.add_records(&owed.records, &mut response, &mut left);
         self.add_address_book(local, have, &mut response, left);
         response
+    }
+
+    /// Adds the records that fit into the `left` bytes.
+    fn add_records(&self, ids: &[RecordId], response: &mut Records, left: &mut usize) {
+        for (record, _) in ids.iter().filter_map(|id| self.book.accepted(id)) {
+            let record = quorate_proto::v1::Record::from(record);
+            if let Some(rest) = left.checked_sub(record.encoded_len().saturating_add(FRAMING)) {
+                *left = rest;
+                response.records.push(record);
+            }
+        }
     }
 
     /// Adds the attestation pages and the address book records that a query asks for, and stops at

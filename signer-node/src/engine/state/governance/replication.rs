@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use quorate_core::id::NodeId;
+use quorate_core::identity::IdentityPublic;
 use quorate_policy::evaluate::MAX_SKEW_MS;
 use quorate_policy::internal::address_book::AttestationSet;
 use quorate_policy::records::{Book, Disagreement, Moment, RecordError, RecordId, Role, Testimony};
@@ -41,8 +42,8 @@ pub(crate) struct ReplicationState {
     replicating_peers: BTreeSet<NodeId>,
     /// Peers with an unanswered query.
     asked: BTreeSet<NodeId>,
-    /// The address book's part of the last query to each peer.
-    address_queries: BTreeMap<NodeId, Vec<RecordId>>,
+    /// The last query to each peer.
+    queries: BTreeMap<NodeId, Vec<RecordId>>,
     /// The records that each peer has shown and this node has refused. Kept by peer, so that a bad
     /// copy from one does not hide a good one from another.
     refused: BTreeMap<NodeId, RefusedRecords>,
@@ -105,6 +106,7 @@ impl Governance {
         // An attestation dated in the future by a wrong clock would hide all later ones.
         said.retain(|said| said.said_ms <= now.wall_ms.saturating_add(MAX_SKEW_MS));
         self.replication.attestations.merge(&said);
+        self.replication.attestations.drop_distant_pages(&self.book);
         // Drops the settled disagreements, to make room for those of this message.
         self.count_disagreements(now);
         // A node that has lost its store attests less than it did. Its older attestations stay
@@ -160,37 +162,35 @@ impl Governance {
         if *summary == self.digest(now) {
             return None;
         }
-        let addresses = self.address_query(&from);
-        Some(self.open_query(from, addresses))
+        let ids = self.query_ids(&from)?;
+        Some(self.open_query(from, ids))
     }
 
-    /// Returns another query for a peer that has answered, as long as the replication of the address
-    /// book makes progress.
+    /// Returns another query for a peer that has answered, as long as replication makes progress.
     pub(crate) fn follow_up_query(&mut self, from: NodeId) -> Option<Vec<u8>> {
-        let addresses = self.address_query(&from);
-        let is_new = self.replication.address_queries.get(&from) != Some(&addresses);
-        is_new.then(|| self.open_query(from, addresses))
+        let ids = self.query_ids(&from)?;
+        let is_new = self.replication.queries.get(&from) != Some(&ids);
+        is_new.then(|| self.open_query(from, ids))
     }
 
-    fn refused_from(&self, peer: &NodeId) -> impl Iterator<Item = &RecordId> {
-        self.replication.refused.get(peer).into_iter().flat_map(RefusedRecords::ids)
-    }
-
-    fn address_query(&self, peer: &NodeId) -> Vec<RecordId> {
-        let refused = self.refused_from(peer).copied().collect();
-        let ReplicationState { attestations, disagreements, .. } = &self.replication;
+    /// `None` for a peer outside the cluster.
+    fn query_ids(&self, peer: &NodeId) -> Option<Vec<RecordId>> {
+        let ReplicationState { attestations, disagreements, refused, .. } = &self.replication;
+        let refused =
+            refused.get(peer).into_iter().flat_map(RefusedRecords::ids).copied().collect();
         let is_disputed =
             |id: &RecordId| disagreements.len() >= MAX_RECORDS || disagreements.contains_key(id);
-        self.book().address_query(attestations, &refused, is_disputed)
+        let node = self.book().cluster().nodes.iter().find(|node| {
+            IdentityPublic::from_bytes(&node.identity).is_ok_and(|key| key.node_id() == *peer)
+        })?;
+        Some(self.book().query(node.index, attestations, &refused, is_disputed))
     }
 
-    fn open_query(&mut self, peer: NodeId, addresses: Vec<RecordId>) -> Vec<u8> {
-        let known = self.book().records().filter(|(_, record, _)| record.address_kind().is_none());
-        let have = known.map(|(id, ..)| id).chain(self.refused_from(&peer)).chain(&addresses);
-        let query = RecordsQuery { have: have.map(|id| id.as_bytes().to_vec().into()).collect() };
+    fn open_query(&mut self, peer: NodeId, ids: Vec<RecordId>) -> Vec<u8> {
+        let have = ids.iter().map(|id| id.as_bytes().to_vec().into()).collect();
         self.replication.asked.insert(peer);
-        self.replication.address_queries.insert(peer, addresses);
-        [vec![RECORDS, QUERY], query.encode_to_vec()].concat()
+        self.replication.queries.insert(peer, ids);
+        [vec![RECORDS, QUERY], RecordsQuery { have }.encode_to_vec()].concat()
     }
 
     /// Closes the open query to a peer. Returns whether there was one.

@@ -46,8 +46,11 @@ impl Replicator<'_> {
                 break;
             }
             // A threshold includes an honest node. If all of them skipped the ancestor, it may
-            // never arrive.
-            let omits_it = |attestation: &Testimony, _| !attestation.entries.contains_key(&parent);
+            // never arrive. A page says nothing about the versions before its own.
+            let omits_it = |attestation: &Testimony, _| {
+                attestation.covers_version(number.saturating_sub(1))
+                    && !attestation.entries.contains_key(&parent)
+            };
             if self.attestations.time(&candidate.id, omits_it).is_some() {
                 break;
             }

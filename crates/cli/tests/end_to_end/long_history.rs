@@ -1,0 +1,87 @@
+//! A history of more records than one attestation can list reaches every party.
+
+use std::{
+    fs,
+    time::{Duration, Instant},
+};
+
+use cli::{local::LocalCluster, people, sample};
+use prost::Message as _;
+use quorate_policy::{
+    records::{MAX_ENTRIES, Record, RecordId},
+    statement::{Freeze, Lift, SignedStatement, Statement},
+};
+use quorate_proto::v1;
+
+use crate::{
+    verbs::{ok, quorate},
+    world::{WAIT_TIMEOUT, start_cluster},
+};
+
+const UNFREEZES: usize = MAX_ENTRIES + 500;
+
+/// Returns the cheapest record of which there can be any number: an unfreeze that lifts nothing.
+fn unfreeze(cluster: &LocalCluster, number: usize) -> v1::Record {
+    let freezes = vec![RecordId::of_text(&number.to_be_bytes())];
+    let common = people::common(cluster.id(), "alice", sample::CREDENTIAL).expect("a header");
+    let signed = cluster.sign("alice", &Statement::Lift(Lift { common, freezes }));
+    wire(signed.expect("a signature"))
+}
+
+fn wire(statement: SignedStatement) -> v1::Record {
+    (&Record::order(vec![statement]).expect("an action")).into()
+}
+
+/// Waits until all nodes have the same records, and returns an export of `count` records.
+async fn export_when_replicated(cluster: &LocalCluster, count: usize) -> v1::Records {
+    let (client, begun) = (cluster.client("operator").await.expect("a client"), Instant::now());
+    loop {
+        let nodes = client.cluster_info().await.expect("the cluster").nodes;
+        let digests =
+            Vec::from_iter(nodes.iter().filter_map(|it| Some(&it.status.as_ref()?.records)));
+        if matches!(digests[..], [one, two, three] if one == two && two == three)
+            && let Ok(export) = client.records().await
+            && export.records.len() == count
+        {
+            return export;
+        }
+        assert!(begun.elapsed() < 10 * WAIT_TIMEOUT, "the records were not replicated");
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_long_history_is_replicated_exported_and_imported() {
+    let (mut cluster, _dir) = start_cluster().await;
+    let root = &cluster.layout().root().to_owned();
+    let mut sample = cluster.made().sample.clone();
+    sample.quorum = 1;
+    "0s".clone_into(&mut sample.unfreeze_delay);
+    cluster.install(&sample).await.expect("the policy");
+    cluster.crash_coordinator().expect("the process was running");
+
+    let mut records = Vec::from_iter((0..UNFREEZES).map(|number| unfreeze(&cluster, number)));
+    let common = people::common(cluster.id(), "bob", sample::CREDENTIAL).expect("a header");
+    records.push(wire(cluster.sign("bob", &Statement::Freeze(Freeze { common })).expect("signed")));
+    let file = v1::Records { records, testimonies: Vec::new() };
+    fs::write(root.join("records"), file.encode_to_vec()).expect("written");
+    for config in ["node-1/node.toml", "node-2/node.toml"] {
+        ok(&quorate(root, &["node", "accept", "records", "--config", config, "--yes", "--json"]));
+    }
+    cluster.start_coordinator().expect("it starts");
+    cluster.connected(3).await.expect("all nodes");
+    let export = export_when_replicated(&cluster, UNFREEZES + 2).await;
+
+    // Without nodes, the coordinator has only the export's attestations.
+    cluster.crash_coordinator().expect("the process was running");
+    cluster.lose_coordinator_store().expect("a store");
+    for node in cluster.indexes() {
+        cluster.crash_node(node).expect("the process was running");
+    }
+    cluster.start_coordinator().expect("it starts");
+    cluster.connected(0).await.expect("the coordinator");
+    fs::write(root.join("export"), export.encode_to_vec()).expect("written");
+    ok(&quorate(root, &["policy", "import", "export", "--json"]));
+    let imported = ok(&quorate(root, &["policy", "export", "--out", "again", "--json"]));
+    assert_eq!(imported["records"], UNFREEZES + 2);
+}
