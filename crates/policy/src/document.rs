@@ -125,6 +125,7 @@ impl fmt::Debug for PolicyHash {
 /// A parsed and validated policy document. [`crate::governance`] checks its signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Document {
+    schema: u8,
     policy_id: PolicyId,
     version: u64,
     prev_hash: Option<PolicyHash>,
@@ -207,6 +208,23 @@ impl Document {
     /// Every problem with its line and path; see the module documentation.
     pub fn parse(bytes: &[u8]) -> Result<Self, DocumentError> {
         parse_toml(bytes, MAX_DOCUMENT, read)
+    }
+
+    /// Checks that the schema is not lower than that of `before`. A higher schema makes the
+    /// classification of later changes stricter, so one governor must not be able to undo it.
+    ///
+    /// Only new documents are checked: earlier releases accepted a lower schema.
+    ///
+    /// # Errors
+    /// The schema is lower.
+    #[doc(hidden)]
+    pub fn check_schema_kept(&self, before: &Self) -> Result<(), DocumentError> {
+        if self.schema >= before.schema {
+            return Ok(());
+        }
+        let message = format!("the schema cannot be lowered; keep schema = {}", before.schema);
+        let problem = Problem { line: 1, column: 1, path: "schema".to_owned(), message };
+        Err(DocumentError { problems: vec![problem] })
     }
 
     /// The id of the policy, shared by all its versions.
@@ -459,11 +477,11 @@ fn parse_toml<T>(
 
 fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Document> {
     let schema = table.required("schema", problems, |v, p| match v.number(p)? {
-        1 => Some(()),
+        1 => Some(1),
         // The same syntax. Older builds refuse it, so its changes need not be classified as they did.
         2 => {
             p.note_decoding_syntax();
-            Some(())
+            Some(2)
         }
         other => v.fault(format!("unsupported schema {other}; use schema 1 or 2"), p),
     });
@@ -541,8 +559,8 @@ fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Documen
         // be reported as undefined.
         check::check(&parts, problems);
     }
-    schema?;
     Some(Document {
+        schema: schema?,
         policy_id: policy_id?,
         version: version?.into(),
         prev_hash,

@@ -193,12 +193,28 @@ pub fn install(
     now_ms: u64,
 ) -> Result<Installed, GovernanceError> {
     let when = SignatureCheck::Fresh(now_ms);
-    install_after(current, cluster, signed, Succession::Next, when, now_ms)
+    succeed(current, cluster, signed, Succession::Next, when, now_ms)
 }
 
 /// Like [`install`], with explicit rules for succession and signatures. The delay starts at
-/// `from_ms`.
+/// `from_ms`. A newly submitted document must also keep the schema; [`install`] cannot ask for
+/// that, because it also replays stored histories.
 pub(crate) fn install_after(
+    current: Option<&Installed>,
+    cluster: &ClusterFile,
+    signed: &SignedDocument,
+    succession: Succession,
+    when: SignatureCheck,
+    from_ms: u64,
+) -> Result<Installed, GovernanceError> {
+    let next = succeed(current, cluster, signed, succession, when, from_ms)?;
+    if let (Some(current), SignatureCheck::Fresh(_)) = (current, when) {
+        next.document.check_schema_kept(&current.document)?;
+    }
+    Ok(next)
+}
+
+fn succeed(
     current: Option<&Installed>,
     cluster: &ClusterFile,
     signed: &SignedDocument,

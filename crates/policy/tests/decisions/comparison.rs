@@ -91,9 +91,14 @@ fn every_change_is_reported() {
         let Ok(new) = Document::parse(edit.as_bytes()) else {
             continue;
         };
-        if new != old && (new.version(), new.prev_hash()) == (old.version(), old.prev_hash()) {
+        // Only a default may be removed without effect. A changed value must be reported even if
+        // the parsed document does not keep it.
+        let is_new_value = edit.lines().count() == text.lines().count() && edit != text;
+        let is_same_version = (new.version(), new.prev_hash()) == (old.version(), old.prev_hash());
+        if (new != old || is_new_value) && is_same_version {
             changed += 1;
-            assert!(!compare(&old, &new).differences.is_empty(), "{edit}");
+            let line = edit.lines().zip(text.lines()).find(|(new, old)| new != old);
+            assert!(!compare(&old, &new).differences.is_empty(), "{line:?}");
         }
     }
     assert!(changed > 100, "{changed}");

@@ -46,6 +46,7 @@ mod replication;
 mod restrictions;
 mod retired_nodes;
 mod rules;
+mod schema;
 mod search;
 mod security_key;
 mod solana;

@@ -67,6 +67,7 @@ fn validate_policy(
     let document = Document::parse(&unsigned.document).map_err(|error| invalid_policy(&error))?;
     check_keepers(&document, cluster).map_err(|error| invalid_policy(&error))?;
     if let Some(current) = current {
+        document.check_schema_kept(current.document()).map_err(|error| invalid_policy(&error))?;
         check_tightening(current.document(), &document).map_err(|error| invalid_policy(&error))?;
     }
     governance.check_builds(current, &document, now_ms)?;

@@ -104,6 +104,7 @@ const fn single(name: &'static str, keys: &'static [Key<Document>]) -> Section<D
 const DOCUMENT: Section<Document> = single(
     "document",
     keys![
+        "schema": schema => text,
         "policy_id": policy_id => text,
         "cluster_id": cluster_id => text,
         "not_before": not_before_ms => instant,

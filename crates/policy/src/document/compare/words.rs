@@ -32,6 +32,7 @@ pub const PARTS: &[(&str, &str)] = &[
 
 /// Every [`FieldChange::key`], with its English name.
 pub const KEYS: &[(&str, &str)] = &[
+    ("schema", "schema"),
     ("policy_id", "policy id"),
     ("cluster_id", "cluster"),
     ("not_before", "valid from"),
