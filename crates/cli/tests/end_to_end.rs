@@ -130,6 +130,8 @@ mod sinks;
 mod skip;
 #[path = "end_to_end/stops.rs"]
 mod stops;
+#[path = "end_to_end/substituted_keys.rs"]
+mod substituted_keys;
 #[path = "end_to_end/tour.rs"]
 mod tour;
 #[path = "end_to_end/transfer_commands.rs"]

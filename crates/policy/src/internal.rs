@@ -26,6 +26,7 @@ pub use crate::chains::{
     all_kinds, families, family_of_address, implementation, kind_class, token_accounts,
     token_address, token_at,
 };
+pub use crate::document::compare::first_governors::{GovernorMismatch, governor_mismatches};
 pub use crate::document::notation::{policy_needs_decoding, restriction_needs_decoding};
 pub use crate::ed25519::use_ed25519_verifier;
 pub use crate::evaluate::entry::explain_as;

@@ -36,6 +36,7 @@ mod restriction;
 pub(super) mod review;
 pub(super) mod sign;
 pub(super) mod tighten;
+mod wallet_keys;
 mod warnings;
 
 /// Runs the subcommand.

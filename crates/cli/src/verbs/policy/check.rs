@@ -6,7 +6,7 @@ use quorate_policy::{
     cluster::ClusterFile,
     document::{Document, PolicyHash},
     governance::{GovernanceError, check_keepers},
-    internal::transfers::lint_transfers,
+    internal::{governor_mismatches, transfers::lint_transfers},
     lint::{Advice, Level, Nodes, credentials, lint, waits_on_solana},
 };
 use serde_json::{Value, json};
@@ -88,6 +88,20 @@ pub(super) fn cluster_of(
         })?;
     }
     Ok(cluster)
+}
+
+/// Refuses a first policy that substitutes a governor of the cluster file, if that is available.
+pub(super) fn first_governors(context: &Context, document: &Document) -> Result<(), Fail> {
+    let cluster = cluster(context, document).filter(|_| document.prev_hash().is_none());
+    let found = cluster.iter().flat_map(|cluster| governor_mismatches(document, cluster));
+    let problems = Vec::from_iter(found.filter(|it| it.is_substitution()).map(|it| it.to_string()));
+    if problems.is_empty() {
+        return Ok(());
+    }
+    let problems = problems.join("; ");
+    Err(Fail::invalid(format_args!("the first policy contradicts the cluster file: {problems}")).hint(
+        "do not sign this draft, and tell the other governors; give each first governor exactly their key from the cluster file, and change keys in a later version",
+    ))
 }
 
 /// Returns the document's cluster file if it is available. Effective limits depend on it.

@@ -164,6 +164,10 @@ impl Review {
         previous: Option<&Document>,
         waiting: Option<&Waiting>,
     ) -> Result<Self, Fail> {
+        match previous {
+            Some(previous) => document.check_schema_kept(previous).map_err(Fail::invalid)?,
+            None => check::first_governors(context, document)?,
+        }
         let (policy_id, version) = (document.policy_id().clone(), document.version());
         let comparison = previous.map(|previous| compare(previous, document));
         let (what, lines) = match &comparison {

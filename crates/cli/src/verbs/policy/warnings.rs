@@ -8,21 +8,26 @@ use quorate_policy::{
         compare::{NewKey, cautions},
     },
     id::{CredentialId, PrincipalId},
-    internal::check_tightening,
+    internal::{check_tightening, governor_mismatches},
     records::RecordId,
 };
 use quorate_proto::v1::{ClusterInfo, Suspended};
 
-use super::{check, restriction::words, sign::FETCH_TIMEOUT};
+use super::{check, restriction::words, sign::FETCH_TIMEOUT, wallet_keys};
 use crate::context::Context;
 
 const KEEPERS: &str = "more than one quota holder (keeper) changes: if the coordinator withholds this document from some nodes, the old and the new holders can each spend the quota that they do not share; change one at a time";
 
+const UNCHECKED_GOVERNORS: &str =
+    "cannot check the first governors' keys; pass the agreed cluster file with --cluster FILE";
+
 /// Returns the warnings, one sentence each.
 pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document) -> Vec<String> {
-    let cautions = cautions(old, new, check::cluster(context, new).as_ref());
+    let cluster = check::cluster(context, new);
+    let cautions = cautions(old, new, cluster.as_ref());
     let mut all = Vec::from_iter(cautions.new_keys.iter().map(new_key));
     all.extend(old.and_then(|old| check_tightening(old, new).err()).map(|it| it.to_string()));
+    all.extend(old.and_then(|old| new.check_schema_kept(old).err()).map(|it| it.to_string()));
     if !cautions.reinstated.is_empty() {
         let suspended = cluster_info(context).await.unwrap_or_default().suspended;
         all.extend(cautions.reinstated.iter().map(|record| reinstated(record, &suspended)));
@@ -37,7 +42,12 @@ pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document
     all.extend(cautions.several_keepers_change.then(|| KEEPERS.to_owned()));
     if old.is_none() && new.prev_hash().is_none() {
         all.extend(absent_nodes(cluster_info(context).await));
+        all.extend(cluster.is_none().then(|| UNCHECKED_GOVERNORS.to_owned()));
     }
+    if let Some(cluster) = cluster.filter(|_| new.prev_hash().is_none()) {
+        all.extend(governor_mismatches(new, &cluster).iter().map(ToString::to_string));
+    }
+    all.extend(wallet_keys::warnings(context, old, new).await);
     all
 }
 
@@ -65,7 +75,7 @@ fn new_key(key: &NewKey) -> String {
     format!("ask the holder of {} for its check code: {}", key.name, key.check_code)
 }
 
-async fn cluster_info(context: &Context) -> Option<ClusterInfo> {
+pub(super) async fn cluster_info(context: &Context) -> Option<ClusterInfo> {
     let info = async { context.connect("client").await.ok()?.cluster_info().await.ok() };
     tokio::time::timeout(FETCH_TIMEOUT, info).await.ok()?
 }
