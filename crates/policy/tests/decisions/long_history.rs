@@ -22,7 +22,7 @@ fn action(statement: quorate_policy::statement::SignedStatement) -> Record {
 /// record, and nothing checks their signatures.
 static SOURCE: LazyLock<(Vec<Record>, Book)> = LazyLock::new(|| {
     let governance = GOVERNANCE.replace(", { group = \"board\", min = 1 }", "");
-    let governance = governance.replace(", \"siem\"", "").replace(", delay = \"4h\"", "");
+    let governance = governance.replace(", \"siem\"", "").replace("4h", "0s");
     let people = ["erin", "frank"].map(|name| person(name, "\"security\"", &["laptop"])).concat();
     let (mut book, mut versions, mut parent) = (Book::new(cluster()), Vec::new(), None);
     for number in 1..=VERSIONS {
