@@ -33,7 +33,8 @@ def noise(world: World, count: int = 2) -> None:
 
 def _pay_with_receipt(world: World) -> None:
     if payment := payments.pay_any(world):
-        payments.check_evidence(world, payment)
+        payments.check_receipt(world, payment, world.cluster.backend)
+        payments.check_status(world, payment)
 
 
 def _stop_and_lift(world: World) -> None:
@@ -79,9 +80,6 @@ def forge_in_isolation(world: World, new: list[int]) -> None:
     cluster.wait_until_connected()
     policies.forge(world)
     recovery.start_and_probe(world, new)
-    # The coordinator has played a hostile one, and may keep the forged version. It is replaced.
-    backups.lose_coordinator(world)
-    cluster.start(cluster.coordinator)
 
 
 def _total_loss(world: World) -> None:

@@ -43,6 +43,8 @@ def joining_node(world: World) -> None:
     backups.lose_coordinator(world)
     new = keys.enroll(world)
     steps.forge_in_isolation(world, [new])
+    # A coordinator that saw only a joining node has accepted the forged version, and keeps it.
+    backups.lose_coordinator(world)
     recovery.wait_until_healed(world)
     keys.replace_node(world, lost, new)
     # Only the new node can complete the threshold now.
@@ -114,9 +116,13 @@ def receipts(world: World) -> None:
     """Every kind of payment has a receipt: each wallet, each source of recipients, with and without approvals."""
     noise(world)
     recipients = world.decisions.address_book[: len(Chain)] + world.decisions.policy.recipients
+    paid = []
     for recipient, wallet, coins in itertools.product(recipients, WALLETS, (1, LARGE_COINS)):
         if recipient.chain is wallet.chain:
-            payments.check_evidence(world, payments.pay(world, wallet, recipient, coins))
+            paid.append(payments.pay(world, wallet, recipient, coins))
+            payments.check_receipt(world, paid[-1], world.cluster.backend)
+    for payment in paid:
+        payments.check_status(world, payment)
 
 
 def mix(world: World) -> None:

@@ -75,9 +75,8 @@ def probe_stop(world: World, stop: Stop, wallets: tuple[Wallet, ...] = WALLETS, 
             _try_forbidden(world, wallet, recipient, 1, seconds)
 
 
-def check_evidence(world: World, payment: Payment) -> None:
-    """The backend gets the receipt, and it and the governors read the outcome, each with their own certificate."""
-    check_receipt(world, payment, world.cluster.backend)
+def check_status(world: World, payment: Payment) -> None:
+    """The backend and the governors can read the outcome of a payment, each with their own certificate."""
     for party in (world.cluster.backend, world.governor()):
         party.run("transfer" if payment.wallet.is_relayed else "request", "status", payment.request_id)
 
