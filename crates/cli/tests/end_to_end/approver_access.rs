@@ -37,7 +37,8 @@ fn sign(
 
 #[track_caller]
 fn assert_not_authorised<T: std::fmt::Debug>(result: Result<T, Error>) {
-    assert!(matches!(result, Err(Error::Fix(Fix::NotAuthorised { .. }))), "{result:?}");
+    let error = result.expect_err("a refusal");
+    assert!(matches!(error, Error::Fix(Fix::NotAuthorised { .. })), "{error:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
