@@ -229,6 +229,10 @@ impl Client {
         if let Some(obstacle) = status.obstacle() {
             return Err(obstacle);
         }
+        if status.withholds_signatures() {
+            let message = "the coordinator reports the request as signed, and gives its signatures only to its initiator; do not send it again";
+            return Err(crate::error::Fix::NotAuthorised { message: message.to_owned() }.into());
+        }
         let wallet = self.wallet(&own_intent(id, &status)?.intent().wallet).await?;
         Released::check(id, status, &wallet)
     }

@@ -344,6 +344,11 @@ pub struct Status {
 }
 
 impl Status {
+    /// Returns whether the coordinator gives the request's signatures only to other callers.
+    pub(crate) fn withholds_signatures(&self) -> bool {
+        self.reasons.iter().any(|reason| reason.code == "signatures_withheld")
+    }
+
     /// Returns the error that explains why no signature is available, or `None` if the request is
     /// released.
     #[must_use]

@@ -72,9 +72,14 @@ async fn current(client: &Client, status: Status) -> Result<Reply, Fail> {
     if status.state != State::Released {
         return Ok(shown(&status));
     }
-    let id = status.id;
-    let end = client.accept(status).await;
-    Ok(released(&end.map_err(|error| failed(id, error))?))
+    let (id, unverified) = (status.id, shown(&status));
+    match client.accept(status).await {
+        Ok(end) => Ok(released(&end)),
+        Err(Error::Fix(Fix::NotAuthorised { message })) => {
+            Ok(unverified.line(&format!("not verified: {message}")))
+        }
+        Err(error) => Err(failed(id, error)),
+    }
 }
 
 /// Describes a transfer or retry. Its request's state does not say whether it is paid.

@@ -89,8 +89,7 @@ pub(super) fn check_attempt(
     wallet: &Wallet,
 ) -> Result<bool, Error> {
     // A coordinator reads transfers from its store, but open requests from memory, which can lag.
-    let is_withheld = attempt.reasons.iter().any(|reason| reason.code == "signatures_withheld");
-    if is_withheld || matches!(attempt.state, State::Reserved | State::Signing) {
+    if attempt.withholds_signatures() || matches!(attempt.state, State::Reserved | State::Signing) {
         return Ok(false);
     }
     let signed = SignedIntent::decode(&transfer.signed_intent).map_err(Error::wrong_answer)?;
