@@ -8,7 +8,10 @@ use std::{
 };
 
 use quorate_policy::cluster::ClusterFile;
-use quorate_proto::{channel::identity::Leaf, settings::sync_folder_of};
+use quorate_proto::{
+    channel::identity::{Leaf, Role},
+    settings::sync_folder_of,
+};
 
 use super::{Party, TrustRoot, read_text, root::certificates};
 use crate::{fail::Fail, interrupt, layout::Layout};
@@ -37,7 +40,9 @@ impl HostDir {
     /// Creates the subdirectories that a new party needs in its directory.
     pub(crate) fn create(root: &Path, party: &Party) -> Result<Self, Fail> {
         let dir = match party {
-            Party::Node { .. } | Party::Coordinator { .. } => Self::service(root),
+            Party::Node { .. } | Party::Coordinator { .. } | Party::Renewal(Role::Node(_)) => {
+                Self::service(root)
+            }
             Party::Operator => Self::holder(root, "operator"),
             _ => Self::holder(root, "client"),
         };

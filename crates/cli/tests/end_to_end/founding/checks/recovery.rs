@@ -58,7 +58,10 @@ fn a_lost_node_directory_and_coordinator_key_are_replaced() {
     assert_eq!(changed(&it.ok("setup review r1.certificate --dir r1")), expected.concat());
     it.admit("r1", "--service node-1");
     assert!(it.read("r1/node.toml").contains("index = 1"));
-    assert!(it.path("r1/store.key").exists() && !it.path("r1/node.db").exists());
+    for file in ["store.key", "tls.key", "tls.pem", "ca.pem", "crl.pem"] {
+        assert!(it.path("r1").join(file).exists(), "node.toml names {file}");
+    }
+    assert!(!it.path("r1/node.db").exists());
 }
 
 #[test]
