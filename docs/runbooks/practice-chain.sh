@@ -1,0 +1,128 @@
+# shellcheck shell=bash disable=SC2154,SC2034
+# The part of practice.sh for runbooks that need a chain: anvil, the wallet `eth`, a relayer and a watcher.
+
+recipient=0x1111111111111111111111111111111111111111
+
+# rpc METHOD [PARAMETERS] calls the chain, with the answer in $output.
+rpc() {
+  curl -fsS --noproxy '*' -H 'content-type: application/json' -o "$output" "http://$chain_address" \
+    -d "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"$1\",\"params\":[${2:-}]}" 2>/dev/null && grep -q '"result"' "$output"
+}
+
+# Sends one ether to the wallet, and sets BLOCK to a block before that.
+deposit() {
+  rpc eth_blockNumber
+  values[BLOCK]=$(($(grep -o '0x[0-9a-f]*' "$output")))
+  rpc eth_sendTransaction "{\"from\":\"0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266\",\"to\":\"$wallet\",\"value\":\"0xde0b6b3a7640000\"}"
+  rpc evm_mine
+}
+
+# transfer IDEMPOTENCY_KEY STATE sends a transfer, and waits for a state.
+transfer() {
+  on payroll "quorate transfer --wallet eth --amount '0.01 coins' --to $recipient --idempotency-key $1 --until $2"
+}
+
+# Lets five minutes pass. A debug build whose clock is already set ahead skips them instead.
+wait_five_minutes() {
+  local name
+  if [[ ! ${QUORATE_CLOCK_AHEAD:-} ]]; then
+    echo "waiting for five minutes" && sleep 310 && return
+  fi
+  QUORATE_CLOCK_AHEAD=$((${QUORATE_CLOCK_AHEAD%d} * 1440 + 6))m
+  for name in node1 node2 node3 coordinator; do stop $name; done
+  for name in coordinator node1 node2 node3; do start $name; done
+  connected 3
+}
+
+# Prints the public key of a machine from `setup backend`.
+key_of() { sed -n 's/^key = "\(.*\)"/\1/p' "$practice/$1/home/$1/policy-entry.toml"; }
+
+# Prints the configuration of the relayer or the watcher.
+service_config() {
+  cat <<END
+id = "$1"
+key = "$1/client/initiator.key"
+cluster = "$1/cluster.toml"
+
+[tls]
+ca = "$1/ca/ca.pem"
+crl = "$1/ca/crl.pem"
+cert = "$1/client/tls.pem"
+key = "$1/client/tls.key"
+
+[chain.local]
+id = "ethereum:31337"
+confirmations = 1
+poll_interval = "500ms"
+
+[endpoint.local]
+chain = "local"
+url = "http://$chain_address"
+END
+  [[ $1 == relayer ]] || printf '\n[watch]\n'
+}
+
+# Starts the chain, and adds the wallet, the relayer and the watcher to the policy. Starts neither service.
+add_chain() {
+  local name anvil ahead=${QUORATE_CLOCK_AHEAD:-0d}
+  anvil=${QUORATE_ANVIL:-$(command -v anvil)} || fail "this runbook needs Foundry's anvil on the PATH"
+  "$anvil" --silent --host "${chain_address%:*}" --port "${chain_address#*:}" --block-time 1 \
+    --timestamp $((EPOCHSECONDS + ${ahead%d} * 86400)) >"$practice/chain.log" 2>&1 &
+  pids[chain]=$!
+  for name in relayer watcher; do
+    on $name 'quorate setup backend NAME --cluster-id CLUSTER_ID --dir NAME'
+    admit $name $name "--client $name"
+    service_config $name | install -o "${users[$name]%:*}" /dev/stdin "$practice/$name/home/$name.toml"
+  done
+  on olga 'quorate key create eth --scheme ecdsa'
+  wallet=$(grep -Eo -m 1 '0x[0-9a-fA-F]{40}' "$output")
+  on alice 'quorate policy edit chain.toml --no-editor'
+  cat >>"$practice/alice/home/chain.toml" <<END
+
+[[wallet]]
+id = "eth"
+key_id = "${values[KEY_ID]}"
+chain = "ethereum:31337"
+kinds = ["transfer"]
+max_fee = "10000000000000000"
+
+[[address]]
+label = "supplier"
+chain = "ethereum:31337"
+to = "$recipient"
+assets = ["native"]
+added = "2026-01-01T00:00:00Z"
+usable_after = "2026-01-01T00:00:00Z"
+
+[[rule]]
+id = "suppliers"
+effect = "allow"
+match = { wallet = "eth", kind = ["transfer"], to = "allowlist", initiator = ["payroll"] }
+
+[[relayer]]
+id = "relayer"
+key = "$(key_of relayer)"
+wallets = ["eth"]
+retry_approvals = [{ group = "treasury", min = 2 }]
+
+[[guardian]]
+id = "watcher"
+key = "$(key_of watcher)"
+END
+  on alice 'quorate proposal open chain.toml'
+  on bob 'quorate proposal sign PROPOSAL'
+  has_version 2
+  eventually rpc eth_blockNumber
+  deposit
+}
+
+# Sends a transfer whose recipient refuses it after it was broadcast, and then accepts payments again.
+revert_transfer() {
+  rpc evm_setIntervalMining 0
+  transfer "$1" sent
+  rpc anvil_setCode "\"$recipient\",\"0x60006000fd\""
+  rpc evm_mine
+  rpc anvil_setCode "\"$recipient\",\"0x\""
+  rpc evm_setIntervalMining 1
+  eventually shows payroll "quorate transfer status --idempotency-key $1" unknown
+}
