@@ -201,7 +201,7 @@ impl Client {
     /// Lists the cluster's keys with their sharing, holders, age and next refresh time.
     ///
     /// # Errors
-    /// [`Fix::NotAuthorised`] unless this certificate is an operator's.
+    /// [`Fix::NotAuthorised`] unless this certificate is an approver's or an operator's.
     pub async fn keys(&self) -> Result<Vec<v1::KeyInfo>, Error> {
         if let Some(saved) = self.saved() {
             return saved.key_list();

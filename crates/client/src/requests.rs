@@ -231,7 +231,7 @@ impl Client {
         }
         if status.withholds_signatures() {
             let message = "the coordinator reports the request as signed, and gives its signatures only to its initiator; do not send it again";
-            return Err(crate::error::Fix::NotAuthorised { message: message.to_owned() }.into());
+            return Err(Fix::NotAuthorised { message: message.to_owned() }.into());
         }
         let wallet = self.wallet(&own_intent(id, &status)?.intent().wallet).await?;
         Released::check(id, status, &wallet)

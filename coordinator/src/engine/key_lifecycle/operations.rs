@@ -352,18 +352,8 @@ impl KeyLifecycle {
         self.check_subject(&submitted.matter)?;
         let policy = self.governance.policy_at(now_ms).ok();
         let document = policy.as_ref().map(|policy| policy.document());
-        // Report a statement that does not count, instead of leaving its sender waiting.
-        if let Err(OrderError::Quorum { ignored, .. }) =
-            authorise(document, &self.cluster, &submitted.signed, now_ms)
-            && !ignored.is_empty()
-        {
-            let message = format!("a statement does not count: {}", ignored.join(", "));
-            return Err(refuse(
-                FailureCode::NotAuthorised,
-                message,
-                "sign it with a credential enrolled in the policy",
-            ));
-        }
+        let check = |signed: &[SignedStatement]| authorise(document, &self.cluster, signed, now_ms);
+        let submitted = admission::verified(submitted, check)?;
         if known.as_ref().is_some_and(|it| subject_of(it).as_ref() != Some(&submitted.matter)) {
             return Err(refuse(
                 FailureCode::Conflict,
@@ -374,7 +364,7 @@ impl KeyLifecycle {
         let is_new = known.is_none();
         let stored = known.map(|known| known.statements).unwrap_or_default();
         let signed = admission::merge(read(&[stored, submitted.statements.clone()].concat())?);
-        let missing = match authorise(document, &self.cluster, &signed.signed, now_ms) {
+        let missing = match check(&signed.signed) {
             Ok(_) => Vec::new(),
             Err(OrderError::Quorum { missing, .. }) => missing,
             Err(error @ OrderError::Never) => {

@@ -75,6 +75,12 @@ async fn approvers_read_and_sign_key_operations_and_gain_nothing_else() {
     let preview = bob.submit_order(&brief, true).await.expect("a dry run");
     assert_eq!((preview.state.as_str(), preview.expires_ms), ("running", opened.expires_ms));
 
+    // A quorum does not carry a forged statement, which would displace the one that expires earlier.
+    let forged = sign(&world, &matter, ("bob", "alice"), 2 * HOUR_MS);
+    let padded = [brief[0].clone(), signed[0][0].clone(), forged];
+    let padded = bob.submit_order(&padded, true).await.expect("a dry run");
+    assert_eq!((padded.state.as_str(), padded.statements), ("running", preview.statements));
+
     assert_not_authorised(bob.cancel_order(matter.request()).await);
     assert_not_authorised(bob.drain_node(1, true).await);
     assert_not_authorised(bob.create_key("more", "ed25519", 2, |_| ()).await);

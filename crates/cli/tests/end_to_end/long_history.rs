@@ -23,13 +23,16 @@ const UNFREEZES: usize = MAX_ENTRIES + 500;
 /// Returns the cheapest record of which there can be any number: an unfreeze that lifts nothing.
 fn unfreeze(cluster: &LocalCluster, number: usize) -> v1::Record {
     let freezes = vec![RecordId::of_text(&number.to_be_bytes())];
-    let common = people::common(cluster.id(), "alice", sample::CREDENTIAL).expect("a header");
-    let signed = cluster.sign("alice", &Statement::Lift(Lift { common, freezes }));
-    wire(signed.expect("a signature"))
+    let sign = |person| {
+        let common = people::common(cluster.id(), person, sample::CREDENTIAL).expect("a header");
+        let lift = Lift { common, freezes: freezes.clone() };
+        cluster.sign(person, &Statement::Lift(lift)).expect("a signature")
+    };
+    wire(["alice", "bob"].map(sign).into())
 }
 
-fn wire(statement: SignedStatement) -> v1::Record {
-    (&Record::order(vec![statement]).expect("an action")).into()
+fn wire(statements: Vec<SignedStatement>) -> v1::Record {
+    (&Record::order(statements).expect("an action")).into()
 }
 
 /// Waits until all nodes have the same records, and returns an export of `count` records.
@@ -55,14 +58,14 @@ async fn a_long_history_is_replicated_exported_and_imported() {
     let (mut cluster, _dir) = start_cluster().await;
     let root = &cluster.layout().root().to_owned();
     let mut sample = cluster.made().sample.clone();
-    sample.quorum = 1;
     "0s".clone_into(&mut sample.unfreeze_delay);
     cluster.install(&sample).await.expect("the policy");
     cluster.crash_coordinator().expect("the process was running");
 
     let mut records = Vec::from_iter((0..UNFREEZES).map(|number| unfreeze(&cluster, number)));
     let common = people::common(cluster.id(), "bob", sample::CREDENTIAL).expect("a header");
-    records.push(wire(cluster.sign("bob", &Statement::Freeze(Freeze { common })).expect("signed")));
+    let freeze = cluster.sign("bob", &Statement::Freeze(Freeze { common })).expect("signed");
+    records.push(wire(vec![freeze]));
     let file = v1::Records { records, testimonies: Vec::new() };
     fs::write(root.join("records"), file.encode_to_vec()).expect("written");
     for config in ["node-1/node.toml", "node-2/node.toml"] {

@@ -60,11 +60,11 @@ async fn approval_screen(backend: &Backend, root: &Path) {
     // The nodes signed no summary under a policy that the coordinator made up.
     let shown = shown_offline(root, text(&id), |state| {
         let policy = state.policy.as_mut().expect("a policy");
-        let forged = String::from_utf8_lossy(&policy.document).replace("USDC", "JUNK");
+        let forged = String::from_utf8_lossy(&policy.document).replace("eth-hot", "eth-own");
         let hash = quorate_policy::document::PolicyHash::of(forged.as_bytes());
         (policy.hash, policy.document) = (hash.as_bytes().to_vec().into(), forged.into());
     });
-    assert!(!shown.contains(&wallet) && !shown.contains("is JUNK"), "{shown}");
+    assert!(!shown.contains("belongs to") && !shown.contains(&token), "{shown}");
 }
 
 fn waiting_transfer(backend: &Backend, root: &Path) {

@@ -1,14 +1,19 @@
 //! A signer notices keys that the author of a policy has substituted.
 
-use std::{fs, path::Path};
+use std::{
+    fs,
+    path::Path,
+    time::{Duration, Instant},
+};
 
 use cli::sample::{Sample, SampleWallet};
+use quorate_client::keys::confirmed_by;
 use quorate_policy::{credential::CredentialKey, passkey::SoftwareAuthenticator};
 use serde_json::Value;
 
 use crate::{
     verbs::quorate,
-    world::{PAYEE, WALLET, start_cluster},
+    world::{PAYEE, WAIT_TIMEOUT, WALLET, start_cluster},
 };
 
 const BOB: &str = "--person bob --credential key --signing-key people/bob.key --yes --json";
@@ -39,6 +44,12 @@ async fn substituted_keys_in_a_first_policy_are_refused_or_named() {
         assert_eq!(exit, Some(0), "{reply}");
         reply
     };
+    // The nodes' confirmations reach the coordinator with their next status.
+    let (client, begun) = (cluster.client("operator").await.expect("a client"), Instant::now());
+    while confirmed_by(client.cluster(), &client.key(WALLET).await.expect("the key")).len() < 3 {
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "the nodes have not confirmed the key");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
     let reply = sign("", &honest.render());
     assert!(!reply.contains("first governor") && !reply.contains("new key"), "{reply}");
 
@@ -77,7 +88,7 @@ async fn substituted_keys_in_a_first_policy_are_refused_or_named() {
         ("", renamed(Some(&other)), "caro1 is not a first governor"),
         ("", forged.clone(), "only 0 of the 2 required nodes"),
         (" --as client", forged, "only 0 of the 2 required nodes"),
-        (" --as client", honest.render(), "only an operator can verify"),
+        (" --as client", honest.render(), "this certificate cannot verify"),
         (" --cluster nowhere.toml", honest.render(), "cannot check the first governors' keys"),
     ] {
         let reply = sign(flags, &text);

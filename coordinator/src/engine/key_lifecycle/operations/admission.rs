@@ -1,10 +1,12 @@
 //! Bounds what one signer can add to the key operations that wait. Every person in the policy can
 //! submit statements, including those whom no quorum needs, and none may crowd out the others.
 
+use core::slice;
+
 use quorate_policy::statement::SignedStatement;
 use quorate_proto::v1::{Failure, FailureCode};
 
-use super::{Operations, Submission, refuse};
+use super::{MALFORMED_HINT, Matter, Operations, OrderError, Submission, refuse};
 
 /// Maximum operations of one first signer that wait, or that expired within [`EXPIRED_WINDOW_MS`].
 const MAX_UNSTARTED: usize = 32;
@@ -16,6 +18,33 @@ pub(crate) enum Submitter {
     Approver,
     /// An operator, who can also cancel operations to make room.
     Operator,
+}
+
+/// Keeps only the statements that count, because any other could displace one in [`merge`].
+///
+/// # Errors
+/// There are too many, or the sender would be left waiting with a statement that does not count.
+pub(super) fn verified(
+    all: Submission,
+    authorise: impl Fn(&[SignedStatement]) -> Result<Matter, OrderError>,
+) -> Result<Submission, Failure> {
+    match authorise(&all.signed) {
+        Err(OrderError::Quorum { ignored, .. }) if !ignored.is_empty() => {
+            let message = format!("a statement does not count: {}", ignored.join(", "));
+            let hint = "sign it with a credential enrolled in the policy";
+            return Err(refuse(FailureCode::NotAuthorised, message, hint));
+        }
+        Err(error @ OrderError::TooMany { .. }) => {
+            return Err(refuse(FailureCode::Malformed, error.to_string(), MALFORMED_HINT));
+        }
+        _ => {}
+    }
+    let counts = |(_, signed): &(_, SignedStatement)| match authorise(slice::from_ref(signed)) {
+        Err(OrderError::Quorum { ignored, .. }) => ignored.is_empty(),
+        _ => true,
+    };
+    let (statements, signed) = all.statements.into_iter().zip(all.signed).filter(counts).unzip();
+    Ok(Submission { matter: all.matter, statements, signed })
 }
 
 /// Keeps one statement for each credential: the one that expires last, in the place of the first.

@@ -10,8 +10,7 @@ use quorate_proto::v1::{ClusterInfo, KeyInfo};
 use super::{check, sign::FETCH_TIMEOUT, warnings::cluster_info};
 use crate::{context::Context, output::printable};
 
-const ASK_OPERATOR: &str =
-    "have an operator confirm the id with `quorate key list` before you sign";
+const CONFIRM: &str = "confirm the id with `quorate key list` before you sign";
 
 /// Returns a warning for each wallet with a new key that fewer than a threshold of nodes confirm.
 pub(super) async fn warnings(
@@ -33,7 +32,7 @@ pub(super) async fn warnings(
     let problem = |id: &[u8; 32]| match (&cluster, &listed, &info) {
         (Some(cluster), Some(listed), _) => unconfirmed(cluster, listed, id),
         (Some(cluster), None, Some(info)) => Some(unverified(cluster, info, id)),
-        _ => Some(format!("the nodes cannot be asked to confirm it; {ASK_OPERATOR}")),
+        _ => Some(format!("the nodes cannot be asked to confirm it; {CONFIRM}")),
     };
     let warnings = wallets.into_iter().filter_map(|wallet| {
         let (problem, key) = (problem(&wallet.key_id)?, hex::encode(wallet.key_id));
@@ -57,8 +56,8 @@ fn unconfirmed(cluster: &ClusterFile, listed: &[KeyInfo], id: &[u8; 32]) -> Opti
     too_few(cluster, count)
 }
 
-/// Only an operator gets the package that is needed to verify the signatures, so this reports the
-/// coordinator's claim.
+/// Only approvers and operators get the package that is needed to verify the signatures, so this
+/// reports the coordinator's claim.
 fn unverified(cluster: &ClusterFile, info: &ClusterInfo, id: &[u8; 32]) -> String {
     let states = cluster.nodes.iter().filter_map(|node| {
         let node = info.nodes.iter().find(|it| it.index == u32::from(node.index))?;
@@ -67,13 +66,13 @@ fn unverified(cluster: &ClusterFile, info: &ClusterInfo, id: &[u8; 32]) -> Strin
     let names = Vec::from_iter(states.map(|key| printable(&key.name)));
     too_few(cluster, names.len()).unwrap_or_else(|| {
         let name = names.first().cloned().unwrap_or_default();
-        format!("the coordinator lists it as key {name}, which only an operator can verify; {ASK_OPERATOR}")
+        format!("the coordinator lists it as key {name}, which this certificate cannot verify; {CONFIRM}")
     })
 }
 
 fn too_few(cluster: &ClusterFile, count: usize) -> Option<String> {
     let threshold = cluster.threshold;
     (count < usize::from(threshold)).then(|| {
-        format!("only {count} of the {threshold} required nodes confirm it, so it may not be this cluster's key; {ASK_OPERATOR}")
+        format!("only {count} of the {threshold} required nodes confirm it, so it may not be this cluster's key; {CONFIRM}")
     })
 }

@@ -269,13 +269,31 @@ impl AddressIndex {
             self.addition(id).is_some_and(|it| it.addition.header.list == *list)
                 && self.removal_of_addition(list, id).is_none()
         };
-        let has_recipient = |Recipient { chain, address, tag }: &Recipient| {
-            let by_asset = self.lists.get(list).into_iter().flat_map(|list| &list.entries);
-            let mut on_chain = by_asset.filter(|((own, _), _)| own == chain);
-            on_chain.any(|(_, keys)| self.live(keys, *address, tag.as_deref()).next().is_some())
-        };
+        let is_absent = |recipient: &&Recipient| self.live_of(list, recipient).next().is_none();
         let additions = removal.additions.iter().filter(|id| !has_addition(id)).count();
-        additions.saturating_add(removal.recipients.iter().filter(|it| !has_recipient(it)).count())
+        additions.saturating_add(removal.recipients.iter().filter(is_absent).count())
+    }
+
+    /// Returns whether a recipient of an accepted removal is in force or waiting again. For an
+    /// addition that it names, only additions count that are not older than the removal.
+    pub(in crate::records) fn is_overridden(&self, removal: &Removal) -> bool {
+        let (list, issued_ms) = (&removal.header.list, removal.header.issued_ms);
+        let is_later = |it: FoundEntry<'_>| it.accepted.addition.header.issued_ms >= issued_ms;
+        let named = removal.additions.iter().filter_map(|id| self.addition(id));
+        let mut entries = named.flat_map(|it| &it.addition.entries);
+        removal.recipients.iter().any(|it| self.live_of(list, it).next().is_some())
+            || entries.any(|it| self.live_of(list, &it.recipient).any(is_later))
+    }
+
+    /// The entries of a recipient that are in force or waiting, once for each asset.
+    fn live_of<'a>(
+        &'a self,
+        list: &ListId,
+        recipient: &'a Recipient,
+    ) -> impl Iterator<Item = FoundEntry<'a>> + use<'a> {
+        let by_asset = self.lists.get(list).into_iter().flat_map(|list| &list.entries);
+        let on_chain = by_asset.filter(|((chain, _), _)| *chain == recipient.chain);
+        on_chain.flat_map(|(_, keys)| self.live(keys, recipient.address, recipient.tag.as_deref()))
     }
 
     fn keys(&self, list: &ListId, chain: Chain, asset: Asset) -> Option<&BTreeSet<EntryKey>> {

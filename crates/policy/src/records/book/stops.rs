@@ -97,7 +97,7 @@ impl Book {
     fn has_live_target(&self, removal: &[u8]) -> bool {
         matches!(
             AddressRecord::parse(removal),
-            Ok(AddressRecord::Removal(it)) if self.addresses.count_unmatched(&it) < it.targets()
+            Ok(AddressRecord::Removal(it)) if self.addresses.is_overridden(&it)
         )
     }
 

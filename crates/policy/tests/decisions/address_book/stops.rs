@@ -93,6 +93,18 @@ fn a_removal_ends_when_one_recipient_is_added_again_and_a_new_nonce_renews_it() 
 }
 
 #[test]
+fn the_removal_of_an_addition_ends_when_one_of_its_recipients_is_added_again() {
+    let listed = add(&book(&text(RULE)), [1, 2].map(numbered).into(), NOW);
+    let addition = listed.records().find(|(_, it, _)| it.address_kind().is_some()).unwrap().0;
+    let stop = removal(&listed, &[], &[*addition], NOW);
+    let record = Record::Policy(signed(&stop, &["erin"], NOW));
+    let other = add(&offer(&listed, &stop, &["erin"], NOW).unwrap(), vec![numbered(3)], NOW);
+    assert_eq!(check(&other, &record, NOW), Ok(()));
+    let again = add(&other, vec![numbered(2)], NOW);
+    assert_eq!(check(&again, &record, NOW), Err(StopError::AddedAgain));
+}
+
+#[test]
 fn a_nonce_uses_the_released_syntax_and_is_not_described() {
     let plain = removal(&book(&text(RULE)), &[numbered(1)], &[], NOW);
     let record = with_nonce(plain.clone(), 7);
