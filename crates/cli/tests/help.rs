@@ -82,6 +82,7 @@ fn every_example_parses() {
     collect(&command(), &mut examples);
     assert!(examples.len() > 30, "examples were found: {}", examples.len());
     for example in examples {
+        let example = example.replace("--policy 9c41…", &format!("--policy {:064}", 0));
         // Every second piece is inside double quotes, and is one word.
         let pieces = example.split(['>', '|']).next().unwrap_or_default().split('"').enumerate();
         let words = pieces.flat_map(|(index, piece)| match index % 2 {

@@ -54,7 +54,11 @@ fn filled(word: String) -> String {
     match word.as_str() {
         "CLUSTER_ID" => "c-01".to_owned(),
         "CODE" => "0".repeat(32),
-        "FINGERPRINT" => "0".repeat(64),
+        "N" => "1".to_owned(),
+        "NAME" => "north".to_owned(),
+        "FINGERPRINT" | "HASH" | "PIN" | "RECOVERY_KEY" | "RETRY" | "SHARING" | "TRANSFER" => {
+            "0".repeat(64)
+        }
         _ => word,
     }
 }
@@ -125,12 +129,13 @@ fn problems(page: &str) -> (usize, Vec<String>) {
 
 #[test]
 fn every_documented_command_parses() {
-    let mut all = 0;
+    let (mut all, mut wrong) = (0, Vec::new());
     for (path, page) in pages() {
         let (count, problems) = problems(&page);
         all += count;
-        assert!(problems.is_empty(), "{}: {problems:#?}", path.display());
+        wrong.extend(problems.iter().map(|problem| format!("{}: {problem}", path.display())));
     }
+    assert!(wrong.is_empty(), "{wrong:#?}");
     assert!(all > 80, "commands were found: {all}");
 }
 

@@ -3094,7 +3094,8 @@ pub mod operator_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Operators only.
+    /// For operators. An approver who is a person in the policy may also read keys, key operations and
+    /// records, and submit signed key operations and policies.
     #[derive(Debug, Clone)]
     pub struct OperatorClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -3520,7 +3521,8 @@ pub mod operator_server {
             request: tonic::Request<super::Records>,
         ) -> std::result::Result<tonic::Response<super::PolicyInfo>, tonic::Status>;
     }
-    /// Operators only.
+    /// For operators. An approver who is a person in the policy may also read keys, key operations and
+    /// records, and submit signed key operations and policies.
     #[derive(Debug)]
     pub struct OperatorServer<T> {
         inner: Arc<T>,

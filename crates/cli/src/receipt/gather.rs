@@ -237,7 +237,7 @@ impl Sources<'_> {
             None => {
                 let keys = self.client.keys().await.map_err(|error| {
                     Fail::from(error).hint(
-                        "no wallet in the active policy uses this request's key, and only operators can list other keys; pass an operator's directory with --as",
+                        "no wallet in the active policy uses this request's key, and only approvers and operators can list other keys; pass such a directory with --as",
                     )
                 })?;
                 let info = keys.iter().find(|info| info.key_id[..] == *id);

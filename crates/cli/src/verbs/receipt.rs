@@ -180,7 +180,15 @@ fn receipt_reply(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply 
     row("fingerprint", fingerprint.clone());
     rows.push("Limits over time, delays, freezes and suspensions rest on the signed statements of the attesting nodes.".to_owned());
     if !checked.additions.is_empty() {
-        rows.push("They also attest that each recipient was in its list: accepted, past its delay and not removed.".to_owned());
+        // Nodes also log the rule of a list that once had the recipient, because its conditions apply.
+        let has_several_rules = checked.attestations.iter().any(|logged| {
+            let rules = logged.entry.details.get("rules").and_then(|it| it.as_array());
+            rules.is_some_and(|rules| rules.len() > 1)
+        });
+        rows.push(match has_several_rules {
+            false => "They also attest that each recipient was in its list: accepted, past its delay and not removed.",
+            true => "They logged several rules, and not which one allowed each recipient. Another rule may have allowed the payment after a removal.",
+        }.to_owned());
     }
     if by.is_none() {
         rows.push("To verify it, pass your own cluster file with --cluster, or get the fingerprint from the cluster's operator and pass it with --fingerprint.".to_owned());

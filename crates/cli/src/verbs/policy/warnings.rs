@@ -96,7 +96,7 @@ fn lifted(record: &RecordId, listed: &[Listed]) -> String {
     }
 }
 
-/// Describes a reinstated credential. Only operators can read the records, so the names are as the
+/// Describes a reinstated credential. Not everyone can read the records, so the names are as the
 /// coordinator reports them.
 fn reinstated(record: &RecordId, suspended: &[Suspended]) -> String {
     let named = || {

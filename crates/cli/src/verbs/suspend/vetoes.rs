@@ -47,7 +47,9 @@ pub(super) async fn add(
         let verb = match signed {
             Some(false) => continue,
             Some(true) => "signed",
-            None => "may have signed (reading the signers needs an operator's certificate)",
+            None => {
+                "may have signed (reading the signers needs an approver's or operator's certificate)"
+            }
         };
         let (kind, what) = change.version.map_or_else(
             || ("unfreeze", "a waiting unfreeze".to_owned()),
@@ -89,7 +91,7 @@ async fn waiting(context: &Context, client: &Client) -> Result<Vec<WaitingChange
     Ok(changes)
 }
 
-/// The governance records, which only an operator may read.
+/// The governance records, which only approvers and operators may read.
 async fn records(context: &Context) -> Option<Vec<Record>> {
     let export = context.connect("operator").await.ok()?.records().await.ok()?;
     export.records.iter().map(|record| Record::try_from(record).ok()).collect()

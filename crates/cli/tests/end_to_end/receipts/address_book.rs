@@ -317,8 +317,14 @@ async fn a_receipt_has_the_additions_that_allowed_its_payment() {
     let (restored, additions) = receipt(&cluster, "restored", &restored);
     assert_eq!(ids(&additions), [&again]);
 
-    // A genuine addition from a later policy version is not evidence for an earlier payment.
+    // With several rules, the nodes do not attest which one allowed a recipient.
     let root = cluster.layout().root();
+    for (file, is_one_rule) in [("solana.json", true), ("bitcoin-outputs.json", false)] {
+        let said = expect_exit(&quorate(root, &["receipt", "verify", file]), 0);
+        assert_eq!(said.contains("not removed"), is_one_rule, "{said}");
+    }
+
+    // A genuine addition from a later policy version is not evidence for an earlier payment.
     let mut early: Value =
         serde_json::from_slice(&fs::read(root.join("solana.json")).expect("a file")).expect("JSON");
     early["address_book"] = restored["address_book"].clone();
