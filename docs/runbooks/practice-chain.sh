@@ -59,7 +59,7 @@ poll_interval = "500ms"
 chain = "local"
 url = "http://$chain_address"
 END
-  [[ $1 == relayer ]] || printf '\n[watch]\n'
+  [[ $1 == relayer ]] || printf '\n[watch]\nignore_wallets = ["hot"]\n'
 }
 
 # Starts the chain, and adds the wallet, the relayer and the watcher to the policy. Starts neither service.

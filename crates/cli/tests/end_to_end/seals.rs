@@ -230,7 +230,7 @@ fn a_store_under_a_tpm_opens_only_with_that_tpm_and_boot_state() {
                 .args(["--ctrl", &format!("type=unixio,path={socket}.ctrl")])
                 .args(["--server", &format!("type=unixio,path={socket}")]),
         );
-        until("the TPM", || rig.path("tpm.socket").exists());
+        until("the TPM", || UnixStream::connect(&socket).is_ok());
         server
     };
     rig.configure(

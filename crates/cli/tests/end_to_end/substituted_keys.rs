@@ -96,11 +96,12 @@ async fn substituted_keys_in_a_first_policy_are_refused_or_named() {
     }
 
     let add = format!(
-        "wallet add cold --draft draft.toml --from-key {} --chain solana:devnet --daily-limit 9 --approve-above 1 --json",
+        "wallet add cold --draft draft.toml --from-key {} --chain solana:devnet --json",
         "09".repeat(32)
     );
     fs::write(root.join("draft.toml"), honest.render()).expect("written");
-    let reply = quorate(root, &Vec::from_iter(add.split(' '))).stdout;
+    let limits = ["--daily-limit", "9 SOL", "--approve-above", "1 SOL"];
+    let reply = quorate(root, &Vec::from_iter(add.split(' ').chain(limits))).stdout;
     let reply = String::from_utf8_lossy(&reply);
     assert!(reply.contains("wallet cold has the new key"), "{reply}");
 
