@@ -30,12 +30,19 @@ impl Cluster {
         self.stage(node).is_some_and(|(stage, _)| stage == "governance")
     }
 
-    /// Ticks a node until a condition holds.
+    /// Ticks every running node, because the one that must dial may do so only in its tick.
+    async fn tick_all(&self) {
+        for node in (0..self.clocks.len()).filter(|node| self.runs(*node)) {
+            self.engine(node).tick().await.unwrap();
+        }
+    }
+
+    /// Ticks the nodes until a condition holds for one.
     async fn tick_until(&self, node: usize, is_done: impl Fn() -> bool) {
         let begun = Instant::now();
         while !is_done() {
             assert!(begun.elapsed() < PATIENCE, "{:?}", recovery_waits(&self.engine(node)));
-            self.engine(node).tick().await.unwrap();
+            self.tick_all().await;
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
@@ -78,6 +85,7 @@ impl Cluster {
                 return answer;
             }
             (request.page, request.records) = (request.page + 1, v1::Records::default());
+            self.tick_all().await;
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }

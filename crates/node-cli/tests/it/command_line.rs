@@ -36,7 +36,8 @@ fn every_subcommand_has_examples_that_parse() {
         let examples = help.lines().filter_map(|line| line.strip_prefix("  "));
         for example in examples.map(|line| line.trim_start_matches("sudo ")) {
             assert!(example.starts_with("quorate-node "), "{example}");
-            command().try_get_matches_from(example.split(' ')).expect(example);
+            let whole = example.replace("9c41…", &"0".repeat(64));
+            command().try_get_matches_from(whole.split(' ')).expect(example);
         }
         subcommand.get_subcommands().for_each(check);
     }
