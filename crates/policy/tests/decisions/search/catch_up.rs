@@ -313,7 +313,6 @@ impl World {
 }
 
 #[test]
-#[expect(clippy::print_stdout, reason = "prints the counts quoted in docs/internals/simulator.md")]
 fn a_restored_node_ends_with_the_true_history_or_not_at_all() {
     let (violations, states, ended) = World::new(None).search(None);
     println!("catching up: {states} states, {ended} ended stages");
