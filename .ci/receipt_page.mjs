@@ -243,7 +243,7 @@ test("both verifiers check the address book's records", async (t) => {
     ["no addition", withRecords(good, { additions: [] }), /1 to 10000 entries/],
     ["an addition twice", withRecords(good, { additions: [addition, addition] }), /twice/],
     ["another label", withAddition(good, { text: replaceExisting(text, "Acme", "Acne") }), /not a consent/],
-    ["too few signatures", withAddition(good, { statements: statements.slice(1) }), quorum],
+    ["too few signatures", withAddition(good, { statements: statements.slice(0, 1) }), quorum],
     ["one signer twice", withAddition(good, { statements: [statements[0], statements[0]] }), quorum],
     ["signatures of another addition", withAddition(good, { statements: outputs.address_book.additions[0].statements }), /not a consent/],
     ["an entry for another recipient", withAddition(good, { entries: [addition.entries[0] + 1] }), unrelated],

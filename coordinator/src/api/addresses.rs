@@ -18,6 +18,7 @@ use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
 
 use super::{Api, Calls, lists::DEFAULT_PAGE};
+pub(crate) use crate::engine::random_nonce;
 use crate::{clock, engine::Governance};
 
 /// Maximum page size over gRPC.

@@ -21,9 +21,8 @@ use super::{
 };
 use crate::{
     address_book::entry::{EntryFields, FieldError, read_recipients, select_list},
-    api::addresses::{MAX_WARNINGS, show_entry},
+    api::addresses::{MAX_WARNINGS, random_nonce, show_entry},
     clock,
-    engine::random_nonce,
 };
 
 const TEXT: Parameter = Parameter {

@@ -107,4 +107,15 @@ async fn approvers_read_and_sign_key_operations_and_gain_nothing_else() {
     run("policy edit veto.toml --no-editor");
     run(&format!("policy sign veto.toml {signer} --out veto.statement"));
     assert_eq!(run("policy activate veto.toml --statement veto.statement")["version"], 2);
+
+    // Suspensions cannot block a key operation: a suspended key counts where a quorum needs it.
+    for holder in ["bob", "carol"] {
+        let signer = "--person alice --credential key --signing-key people/alice.key";
+        let line = format!("suspend {holder} key {signer} --json");
+        ok(&quorate(root, &Vec::from_iter(line.split(' '))));
+    }
+    let key = bob.keys().await.expect("the keys").remove(0);
+    let matter = Matter::Retire(ceremony::draft_retirement(&key, "unused").expect("a draft"));
+    let both = ["alice", "bob"].map(|person| sign(&world, &matter, (person, person), HOUR_MS));
+    assert_eq!(bob.submit_order(&both, true).await.expect("a dry run").state, "running");
 }

@@ -29,6 +29,7 @@ pub(super) fn verified(
     authorise: impl Fn(&[SignedStatement]) -> Result<Matter, OrderError>,
 ) -> Result<Submission, Failure> {
     match authorise(&all.signed) {
+        Ok(_) => {}
         Err(OrderError::Quorum { ignored, .. }) if !ignored.is_empty() => {
             let message = format!("a statement does not count: {}", ignored.join(", "));
             let hint = "sign it with a credential enrolled in the policy";
@@ -37,13 +38,20 @@ pub(super) fn verified(
         Err(error @ OrderError::TooMany { .. }) => {
             return Err(refuse(FailureCode::Malformed, error.to_string(), MALFORMED_HINT));
         }
-        _ => {}
+        Err(_) => return Ok(all),
     }
-    let counts = |(_, signed): &(_, SignedStatement)| match authorise(slice::from_ref(signed)) {
-        Err(OrderError::Quorum { ignored, .. }) => ignored.is_empty(),
-        _ => true,
-    };
-    let (statements, signed) = all.statements.into_iter().zip(all.signed).filter(counts).unzip();
+    let mut kept: Vec<_> = all.statements.into_iter().zip(all.signed).enumerate().collect();
+    for (position, (_, signed)) in kept.clone() {
+        let alone = authorise(slice::from_ref(&signed));
+        if matches!(alone, Err(OrderError::Quorum { ignored, .. }) if !ignored.is_empty()) {
+            // A suspended key does not count alone, but does in a quorum that needs it.
+            let others = kept.iter().filter(|(other, _)| *other != position);
+            if authorise(&others.map(|(_, (_, it))| it.clone()).collect::<Vec<_>>()).is_ok() {
+                kept.retain(|(other, _)| *other != position);
+            }
+        }
+    }
+    let (statements, signed) = kept.into_iter().map(|(_, it)| it).unzip();
     Ok(Submission { matter: all.matter, statements, signed })
 }
 

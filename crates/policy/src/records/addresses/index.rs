@@ -274,15 +274,13 @@ impl AddressIndex {
         additions.saturating_add(removal.recipients.iter().filter(is_absent).count())
     }
 
-    /// Returns whether a recipient of an accepted removal is in force or waiting again. For an
-    /// addition that it names, only additions count that are not older than the removal.
+    /// Returns whether a recipient of an accepted removal, or of an addition that it names, is in
+    /// force or waiting.
     pub(in crate::records) fn is_overridden(&self, removal: &Removal) -> bool {
-        let (list, issued_ms) = (&removal.header.list, removal.header.issued_ms);
-        let is_later = |it: FoundEntry<'_>| it.accepted.addition.header.issued_ms >= issued_ms;
         let named = removal.additions.iter().filter_map(|id| self.addition(id));
-        let mut entries = named.flat_map(|it| &it.addition.entries);
-        removal.recipients.iter().any(|it| self.live_of(list, it).next().is_some())
-            || entries.any(|it| self.live_of(list, &it.recipient).any(is_later))
+        let added = named.flat_map(|it| &it.addition.entries).map(|it| &it.recipient);
+        let mut recipients = removal.recipients.iter().chain(added);
+        recipients.any(|it| self.live_of(&removal.header.list, it).next().is_some())
     }
 
     /// The entries of a recipient that are in force or waiting, once for each asset.

@@ -32,7 +32,7 @@ pub enum StopError {
     #[error("this restriction has ended: a policy version has lifted it, or will after its delay")]
     Lifted,
     /// An addition overrides the removal for at least one recipient.
-    #[error("this removal has ended: a recipient that it names was added again")]
+    #[error("this removal has ended: another addition lists one of its recipients")]
     AddedAgain,
 }
 
@@ -54,7 +54,7 @@ impl StopError {
                 "sign a new one, with another `issued`; import a block list under a new name"
             }
             Self::AddedAgain => {
-                "sign a new one with `quorate address remove`; another signature on this file changes nothing"
+                "sign a new one with `quorate address remove` and that recipient's address; another signature on this file changes nothing"
             }
         }
     }

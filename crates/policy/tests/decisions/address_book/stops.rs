@@ -102,6 +102,11 @@ fn the_removal_of_an_addition_ends_when_one_of_its_recipients_is_added_again() {
     assert_eq!(check(&other, &record, NOW), Ok(()));
     let again = add(&other, vec![numbered(2)], NOW);
     assert_eq!(check(&again, &record, NOW), Err(StopError::AddedAgain));
+    // Removing the first addition once more leaves the recipient listed.
+    let later = removal(&again, &[], &[*addition], NOW + 60_000);
+    let repeated = offer(&again, &later, &["erin"], NOW + 60_000).unwrap();
+    let later = Record::Policy(signed(&later, &["erin"], NOW + 60_000));
+    assert_eq!(check(&repeated, &later, NOW + 60_000), Err(StopError::AddedAgain));
 }
 
 #[test]
