@@ -47,8 +47,17 @@ async fn a_full_disk_refuses_forgets_nothing_and_still_stops() {
     assert_eq!(code(cluster.call(0, Call::Order(freeze.clone())).await), FailureCode::Unavailable);
     drop(file);
     std::fs::remove_file(&ballast).unwrap();
-    let again = cluster.request(&[0, 1], &signed, &approval).await;
-    assert_eq!(code(cluster.share(0, &again).await), FailureCode::Frozen);
+    // The audit log may have failed too, and refuses first until its retry.
+    let begun = std::time::Instant::now();
+    let refused = loop {
+        let again = cluster.request(&[0, 1], &signed, &approval).await;
+        let refused = cluster.share(0, &again).await.unwrap_err();
+        if refused.code() != FailureCode::Unavailable || begun.elapsed() > PATIENCE / 6 {
+            break refused;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(250)).await;
+    };
+    assert_eq!(refused.code(), FailureCode::Frozen, "{refused:?}");
     // Sent again, it is stored; then a quorum resumes, and the node signs, restarted or not.
     let Ok(Answer::FreezeState(state)) = cluster.call(0, Call::Order(freeze)).await else {
         panic!("not stored")

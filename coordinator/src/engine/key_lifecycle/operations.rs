@@ -356,7 +356,7 @@ impl KeyLifecycle {
         let submitted = admission::verified(submitted, check)?;
         if known.as_ref().is_some_and(|it| subject_of(it).as_ref() != Some(&submitted.matter)) {
             return Err(refuse(
-                FailureCode::Conflict,
+                FailureCode::Malformed,
                 "another key operation has this request id",
                 "draft a new key operation",
             ));
