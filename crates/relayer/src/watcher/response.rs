@@ -12,6 +12,7 @@ use quorate_policy::{
     statement::{Common, Freeze, MACHINE_CREDENTIAL, SignedStatement, Statement},
     time::format_utc,
 };
+use quorate_proto::v1::ClusterInfo;
 
 use super::{
     OpenIncident, StepError, Task, Wait, Watcher, events,
@@ -32,6 +33,13 @@ pub(super) struct Responder {
 
 fn unavailable(error: impl std::fmt::Display) -> Error {
     Retry::Unavailable { message: error.to_string() }.into()
+}
+
+/// A new freeze is needless only if one is in force at the coordinator and at enough nodes. The
+/// nodes' statuses alone do not show that, because they may predate an unfreeze.
+fn is_frozen(info: &ClusterInfo, threshold: usize) -> bool {
+    info.freeze.as_ref().is_some_and(|state| state.frozen && state.lifts_ms == 0)
+        && unfrozen_nodes(info).len() < threshold
 }
 
 impl Responder {
@@ -79,7 +87,7 @@ impl Responder {
             None => {
                 let threshold = usize::from(client.cluster().threshold);
                 let info = client.cluster_info().await;
-                if info.is_ok_and(|info| unfrozen_nodes(&info).len() < threshold) {
+                if info.is_ok_and(|info| is_frozen(&info, threshold)) {
                     return Ok(false);
                 }
                 let statement = Self::sign_freeze(watcher).await?;
@@ -133,5 +141,33 @@ impl Task for Responder {
         });
         answer.await?;
         Ok(Wait::None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_proto::v1::{FreezeState, NodeInfo, NodeStatus};
+
+    use super::*;
+
+    #[test]
+    fn a_freeze_counts_only_if_the_coordinator_and_enough_nodes_report_it() {
+        let running = FreezeState::default();
+        let frozen = FreezeState { frozen: true, ..FreezeState::default() };
+        let lifting = FreezeState { lifts_ms: 1, ..frozen.clone() };
+        let node = |state: &FreezeState| NodeInfo {
+            status: Some(NodeStatus { freeze: Some(state.clone()), ..NodeStatus::default() }),
+            ..NodeInfo::default()
+        };
+        for (coordinator, nodes, expected) in [
+            (&frozen, [&frozen, &frozen, &running], true),
+            (&frozen, [&frozen, &lifting, &running], false),
+            (&running, [&frozen; 3], false),
+            (&lifting, [&frozen; 3], false),
+        ] {
+            let (freeze, nodes) = (Some(coordinator.clone()), nodes.map(node).into());
+            let info = ClusterInfo { freeze, nodes, ..ClusterInfo::default() };
+            assert_eq!(is_frozen(&info, 2), expected, "{info:?}");
+        }
     }
 }
