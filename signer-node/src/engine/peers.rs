@@ -196,6 +196,11 @@ impl Peers {
         begun
     }
 
+    /// Returns whether a peer waits for this node to dial.
+    pub(crate) fn is_dial_requested(&self) -> bool {
+        self.tunnels().is_dial_requested()
+    }
+
     /// Asks the peers that should dial this node to do so, if they have not.
     pub(crate) fn request_dials(&self) {
         let tunnels = self.tunnels();

@@ -84,6 +84,8 @@ pub(crate) struct Tunnels {
     identity: TunnelIdentity,
     peers: BTreeMap<NodeId, Peer>,
     breaks: u64,
+    /// Set if a peer has asked for a session since this node last dialled.
+    is_dial_requested: bool,
 }
 
 impl Tunnels {
@@ -93,7 +95,7 @@ impl Tunnels {
             let key = *roster.get(&node)?.identity.as_bytes();
             Some((node, Peer { key, dials: me < node, route: Route::Over(0), live: None }))
         });
-        Self { me, identity, peers: peers.collect(), breaks: 0 }
+        Self { me, identity, peers: peers.collect(), breaks: 0, is_dial_requested: false }
     }
 
     /// Drops every session that used a closed link. The returned frames ask the dialling peers
@@ -126,6 +128,10 @@ impl Tunnels {
         self.breaks
     }
 
+    pub(crate) const fn is_dial_requested(&self) -> bool {
+        self.is_dial_requested
+    }
+
     /// Asks the dialling peers without a session to start one.
     pub(crate) fn request_dials(&self, up: &[u32]) -> Vec<TunnelFrame> {
         let waiting = self.peers.iter();
@@ -136,6 +142,7 @@ impl Tunnels {
     /// Dials every peer that this node dials and has no session with. `up` lists the connected
     /// links in order.
     pub(crate) fn dial(&mut self, up: &[u32]) -> Vec<(NodeId, Vec<TunnelFrame>)> {
+        self.is_dial_requested = false;
         let (me, identity) = (self.me, &self.identity);
         let idle = self.peers.iter_mut().filter(|(_, peer)| peer.dials && peer.live.is_none());
         idle.filter_map(|(node, peer)| {
@@ -227,6 +234,7 @@ impl Tunnels {
                 // Only the peer itself requests a dial; any other reset may come from a relay that
                 // cannot reach it.
                 peer.route = if asks { Route::Over(link) } else { Route::After(link) };
+                self.is_dial_requested |= asks;
             }
             return Some((from, ReceiveOutcome::default()));
         }

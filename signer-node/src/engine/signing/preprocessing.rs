@@ -75,8 +75,9 @@ impl Preprocessor {
             let aged = reading.map(|reading| self.pools.lock().age(reading.boot_ms));
             aged.is_ok() && state.keyring.has_shares()
         };
-        // All nonces need peer sessions, because clone detection runs over them.
-        if needs_sessions {
+        // All nonces need peer sessions, because clone detection runs over them. A node without
+        // shares dials on request, or a restored peer would report it as silent.
+        if needs_sessions || self.peers.is_dial_requested() {
             self.dialer.redial();
         }
         self.refill_pools();
