@@ -222,6 +222,25 @@ async fn a_silent_node_blocks_the_operator_until_it_is_discounted() {
 }
 
 #[tokio::test]
+async fn a_running_node_without_shares_is_not_silent() {
+    // The node with the lower id dials, and ids are random.
+    let (mut cluster, policy, restored) = loop {
+        let (cluster, policy) = ready(4).await;
+        let id = |node| cluster.engine(node).node();
+        if let Some(dialled) = (0..3).find(|node| id(3) < id(*node)) {
+            break (cluster, policy, dialled);
+        }
+    };
+    // The clocks stand still, so no later tick dials for the periodic comparison of records.
+    cluster.tick_all().await;
+    cluster.back_up(restored)(&mut cluster).await;
+    // With one member missing, peers cannot vouch.
+    let lost = (restored + 1) % 3;
+    cluster.stop(lost).await;
+    cluster.recover_first(restored, &policy, &[cluster.config(lost).index]).await;
+}
+
+#[tokio::test]
 async fn a_loosening_that_waited_at_the_backup_is_not_revived() {
     let mut cluster = Cluster::ready().await;
     let first = cluster.document(&[WALLET_RULES]);
@@ -300,4 +319,20 @@ async fn a_joining_node_refuses_a_history_without_its_anchor() {
     assert!(!cluster.policy_at(2).active);
     cluster.recover_first(2, &policy, &[]).await;
     assert!(cluster.policy_at(2).active);
+}
+
+#[tokio::test]
+async fn a_key_that_is_in_too_few_backups_is_not_blamed_on_lost_nodes() {
+    let (mut cluster, policy) = ready(3).await;
+    let (second, third) = (cluster.back_up(1), cluster.back_up(2));
+    cluster.generate("late", "ed25519").await;
+    for restore in [cluster.back_up(0), second, third] {
+        restore(&mut cluster).await;
+    }
+    cluster.recover_first(0, &policy, &[]).await;
+    let said = [cluster.attestation(1, 0).await, cluster.attestation(2, 0).await];
+    cluster.catch_up(0, &said).await.unwrap();
+    let wait = recovery_waits(&cluster.engine(0)).pop().unwrap();
+    assert!(wait.cause.contains("key late") && wait.peers.is_empty(), "{wait:?}");
+    assert!(wait.remedy.contains("restore this node again"), "{wait:?}");
 }

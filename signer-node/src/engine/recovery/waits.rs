@@ -41,6 +41,8 @@ impl Recovery {
         {
             let remedy = if refusal.code() == FailureCode::NeedCertificate {
                 format!("keep the other members connected, then run `quorate key refresh {name}`")
+            } else if refusal.code() == FailureCode::Unknown {
+                "restore the other members from backups that have this key; if there are none, keep its backup and restore this node again without it".to_owned()
             } else if peers.is_empty() {
                 format!(
                     "restore more members; to count a node again that --without has named, run without that flag: {RECOVER}"

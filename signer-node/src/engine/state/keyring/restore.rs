@@ -222,6 +222,18 @@ impl Keyring {
         self.iter().filter(|(_, held)| held.unconfirmed).find_map(|(key, held)| {
             let refusal = check_confirmed(held, key, &self.attestations, &gone).err()?;
             let public = held.lineage.active();
+            let may_have_it = |node: &&NodeId| {
+                let mut said = self.attestations.iter().filter(|it| it.signer() == **node);
+                said.all(|it| it.keys.contains_key(key))
+            };
+            if refusal.code() != FailureCode::NeedCertificate
+                && public.nodes().values().filter(may_have_it).count()
+                    < public.params().threshold().into()
+            {
+                let message = "too few of its members have the key";
+                let refusal = Refusal::new(FailureCode::Unknown, message, "restore more members");
+                return Some((held.name.as_str(), BTreeSet::new(), refusal));
+            }
             let agrees = |node: &NodeId| {
                 let said = self.attestations.iter().filter(|it| it.signer() == *node);
                 said.filter_map(|it| it.keys.get(key)).any(|it| it.record == hash_of(public))
