@@ -249,6 +249,7 @@ test("both verifiers check the address book's records", async (t) => {
     ["an entry for another recipient", withAddition(good, { entries: [addition.entries[0] + 1] }), unrelated],
     ["an entry for another memo", withAddition(token, { entries: [token.address_book.additions[0].entries[0] + 1] }), unrelated],
     ["an entry with that memo for another recipient and asset", withAddition(token, { entries: [token.address_book.additions[0].entries[0] + 2] }), unrelated],
+    ["an entry without the payment's Tron memo", withRecords(vector("address-book/tron-memo"), vector("address-book/tron").address_book), unrelated],
     ["an entry that does not exist", withAddition(good, { entries: [9_999] }), /no entry/],
     ["additions for another chain", withRecords(good, { additions: outputs.address_book.additions }), unrelated],
     ["no earlier policy", withRecords(good, { earlier_policies: policies.slice(0, -1) }), /receipt lacks/],

@@ -57,6 +57,11 @@ function attestedDestinations({ attestations, threshold }: Payment): Destination
 
 /** Returns whether a payment carries exactly this tag, or no memo if the tag is empty. */
 function hasTag({ chain, lines }: Payment, tag: string): boolean {
+  if (chain.startsWith("tron:")) {
+    // A long memo continues on further lines.
+    const parts = lines.map((line) => /^memo: "(.*)"$/.exec(line)?.[1] ?? "");
+    return parts.join("") === tag.replace(/[\\"]/g, "\\$&");
+  }
   const memo = chain.startsWith("solana:") ? lines.find((line) => line.startsWith('memo "')) : undefined;
   return memo === (tag ? `memo "${tag.replace(/[\\"']/g, "\\$&")}"` : undefined);
 }

@@ -9562,6 +9562,10 @@ function attestedDestinations({ attestations, threshold }) {
   return debits.filter(({ asset, to, amount }) => asset !== NATIVE || !tokens.has(to + amount));
 }
 function hasTag({ chain: chain2, lines }, tag) {
+  if (chain2.startsWith("tron:")) {
+    const parts = lines.map((line) => /^memo: "(.*)"$/.exec(line)?.[1] ?? "");
+    return parts.join("") === tag.replace(/[\\"]/g, "\\$&");
+  }
   const memo = chain2.startsWith("solana:") ? lines.find((line) => line.startsWith('memo "')) : void 0;
   return memo === (tag ? `memo "${tag.replace(/[\\"']/g, "\\$&")}"` : void 0);
 }
