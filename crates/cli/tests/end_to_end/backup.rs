@@ -361,3 +361,24 @@ async fn swapped_mismatched_and_outdated_backups_restore_no_usable_share() {
     let active = shown["nodes"].as_array().expect("a list");
     assert!(!active.contains(&Value::from(1)), "an outdated share must not be active: {shown}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_loads_the_newest_records_file_of_all_its_folders() {
+    let mut world = TestCluster::new(1_000_000_000, 1_000_000).await;
+    let root = world.cluster.layout().root().to_owned();
+    let run = |line: &str| crate::offline::run(&root, line, 0);
+    world.cluster.create_key("cold").await.expect("a key");
+    let keygen = run("backup keygen --out recovery.key");
+    let recipient = keygen["recovery_key"].as_str().expect("a key");
+    let create = format!("backup create --config node-1/node.toml --recipient {recipient}");
+    run(&format!("{create} --key cold --out day1"));
+    // File names have the time in seconds.
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    run(&format!("{create} --key hot --out day2"));
+    world.cluster.crash_node(1).expect("the process was running");
+    world.cluster.lose_store(1).expect("deleted");
+    let restored = run(
+        "backup restore day1 day2 --recovery-key recovery.key --offline --config node-1/node.toml",
+    );
+    assert!(restored["records"].to_string().contains("day2/"), "{restored}");
+}

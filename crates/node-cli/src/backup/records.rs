@@ -76,11 +76,11 @@ pub(crate) fn find_own(
         _ => PathBuf::from("."),
     };
     let mut files: Vec<PathBuf> = paths.iter().filter(|it| is_records_file(it)).cloned().collect();
-    files.sort_unstable_by(|one, other| other.file_name().cmp(&one.file_name()));
     if files.is_empty() {
         let folders: BTreeSet<PathBuf> = paths.iter().map(folder_of).collect();
         files.extend(folders.iter().flat_map(|folder| list(folder)));
     }
+    files.sort_unstable_by(|one, other| other.file_name().cmp(&one.file_name()));
     files.retain(|path| node_of(path).is_none_or(|named| named == node));
     // The node's own files come before policy exports.
     files.sort_by_key(|path| node_of(path).is_none());
