@@ -32,7 +32,7 @@ use self::shared_writes::SharedWrites;
 use super::KeyLifecycle;
 use crate::{
     clock,
-    engine::governance::decode_statement,
+    engine::governance::{decode_statement, verify_statement},
     error::{from_store, unknown},
     keys::Key,
     store::{KeyOrderRow, StoreError},
@@ -363,7 +363,10 @@ impl KeyLifecycle {
         }
         let is_new = known.is_none();
         let stored = known.map(|known| known.statements).unwrap_or_default();
-        let signed = admission::merge(read(&[stored, submitted.statements.clone()].concat())?);
+        let all = read(&[stored, submitted.statements.clone()].concat())?;
+        let signed = admission::merge(all, |statement| {
+            policy.as_ref().is_some_and(|policy| verify_statement(policy, statement).is_ok())
+        });
         let missing = match check(&signed.signed) {
             Ok(_) => Vec::new(),
             Err(OrderError::Quorum { missing, .. }) => missing,

@@ -2,14 +2,16 @@
 
 use std::path::Path;
 
-use cli::people;
+use cli::{internal::install_policy, people};
 use quorate_client::{Client, Error, Fix, Options, ceremony};
-use quorate_policy::{governance::Matter, statement::SignedStatement};
+use quorate_policy::{document::PolicyHash, governance::Matter, statement::SignedStatement};
 
 use crate::{
     verbs::{ok, quorate},
-    world::TestCluster,
+    world::{TestCluster, start_cluster},
 };
+
+const HOUR_MS: u64 = 3_600_000;
 
 /// Issues a certificate, and connects with it alone.
 async fn connect(root: &Path, kind: &str, name: &str) -> Client {
@@ -43,7 +45,6 @@ fn assert_not_authorised<T: std::fmt::Debug>(result: Result<T, Error>) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn approvers_read_and_sign_key_operations_and_gain_nothing_else() {
-    const HOUR_MS: u64 = 3_600_000;
     let world = TestCluster::new(1_000_000_000, 6_000).await;
     let root = world.cluster.layout().root();
     let bob = connect(root, "approver", "bob").await;
@@ -118,4 +119,33 @@ async fn approvers_read_and_sign_key_operations_and_gain_nothing_else() {
     let matter = Matter::Retire(ceremony::draft_retirement(&key, "unused").expect("a draft"));
     let both = ["alice", "bob"].map(|person| sign(&world, &matter, (person, person), HOUR_MS));
     assert_eq!(bob.submit_order(&both, true).await.expect("a dry run").state, "running");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replaced_keys_statement_does_not_displace_that_of_the_new_key() {
+    let (cluster, dir) = start_cluster().await;
+    let key = cluster.create_key("hot").await.expect("a key");
+    let first = cluster.made().sample.render().replace("\"24h\"", "\"0s\"");
+    install_policy(&cluster, &first).await.expect("installed");
+    let world = TestCluster::around(cluster, dir, key).await;
+    let operator = world.cluster.client("operator").await.expect("a client");
+    let key = operator.key("hot").await.expect("the key");
+    let matter = Matter::Retire(ceremony::draft_retirement(&key, "unused").expect("a draft"));
+    let submit = async |signer, lifetime_ms, dry_run| {
+        let signed = [sign(&world, &matter, signer, lifetime_ms)];
+        operator.submit_order(&signed, dry_run).await.expect("accepted").state
+    };
+    submit(("carol", "carol"), 2 * HOUR_MS, false).await;
+
+    let folder = world.cluster.layout().root().join("people");
+    people::write_key(&folder.join("new.key"), &people::generate_key().expect("a key"))
+        .expect("written");
+    let [old, new] = ["carol.key", "new.key"].map(|file| {
+        hex::encode(people::read_key(&folder.join(file)).expect("a key").verifying_key().to_bytes())
+    });
+    let head = format!("version = 2\nprev_hash = \"{}\"\n", PolicyHash::of(first.as_bytes()));
+    let second = first.replace("version = 1\n", &head).replace(&old, &new);
+    install_policy(&world.cluster, &second).await.expect("installed");
+    submit(("carol", "new"), HOUR_MS, false).await;
+    assert_eq!(submit(("alice", "alice"), HOUR_MS, true).await, "running");
 }

@@ -55,14 +55,15 @@ pub(super) fn verified(
     Ok(Submission { matter: all.matter, statements, signed })
 }
 
-/// Keeps one statement for each credential: the one that expires last, in the place of the first.
-pub(super) fn merge(all: Submission) -> Submission {
-    let expiry = |signed: &SignedStatement| signed.statement().common().expires_ms;
+/// Keeps one statement for each credential, in the place of its first: of those by the key that the
+/// credential has now, the one that expires last.
+pub(super) fn merge(all: Submission, is_current: impl Fn(&SignedStatement) -> bool) -> Submission {
+    let rank = |it: &SignedStatement| (is_current(it), it.statement().common().expires_ms);
     let mut kept: Vec<(_, SignedStatement)> = Vec::new();
     for (bytes, signed) in all.statements.into_iter().zip(all.signed) {
         let signer = (signed.person(), signed.credential());
         match kept.iter_mut().find(|(_, it)| (it.person(), it.credential()) == signer) {
-            Some(earlier) if expiry(&earlier.1) < expiry(&signed) => *earlier = (bytes, signed),
+            Some(earlier) if rank(&earlier.1) < rank(&signed) => *earlier = (bytes, signed),
             Some(_) => {}
             None => kept.push((bytes, signed)),
         }
