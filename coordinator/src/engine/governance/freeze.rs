@@ -155,10 +155,16 @@ impl Governance {
             )
         })?;
         let one_at_a_time = self.lock_administration().await;
-        let stored = self.store_action(record).await?;
+        let stored = self.store_action(record.clone()).await?;
         if stored.is_stop() {
             drop(one_at_a_time);
-            return Ok(lacking(&self.deliver_stop(stored).await?));
+            let is_earlier_suspension = stored.id() != record.id();
+            let mut delivered = self.deliver_stop(stored).await;
+            // Nodes refuse an earlier suspension if its own signer was suspended there first.
+            if is_earlier_suspension && !delivered.as_ref().is_ok_and(|it| lacking(it).is_empty()) {
+                delivered = self.deliver_stop(record).await.or(delivered);
+            }
+            return Ok(lacking(&delivered?));
         }
         let told = self.links.all().into_iter().map(|link| {
             let statements = statements.clone();

@@ -34,6 +34,14 @@ pub(super) fn lacking(nodes: &[v1::NodePolicy]) -> Vec<u32> {
     nodes.iter().filter(|node| node.failure.is_some()).map(|node| node.index).collect()
 }
 
+/// Describes the nodes that have not stored a stop. One that answers `CONFLICT` has stored it.
+fn undelivered(nodes: &[v1::NodePolicy]) -> impl Iterator<Item = String> {
+    nodes.iter().filter_map(|node| {
+        let failure = node.failure.as_ref().filter(|it| it.code() != FailureCode::Conflict)?;
+        Some(format!("node {} lacks it: {}", node.index, failure.message))
+    })
+}
+
 /// Converts the reason why a stop is not in force into a failure for the caller.
 pub(super) fn stop_failure(error: StopError) -> Failure {
     Failure::new(FailureCode::Conflict, error.to_string()).hint(error.hint())
@@ -107,7 +115,10 @@ impl Governance {
         record: Record,
     ) -> Result<Vec<v1::NodePolicy>, Failure> {
         let record = Arc::new(record);
-        self.check_stop(&record).await?;
+        // A removal that fails for one recipient still removes the others, so the nodes need it.
+        if record.address_kind().is_none() {
+            self.check_stop(&record).await?;
+        }
         let links = self.links.all();
         let answers = links.iter().map(|link| async {
             let answer = send_stop(link, &record).await;
@@ -117,7 +128,7 @@ impl Governance {
             answer
         });
         let nodes = self.with_absent_nodes(join_all(answers).await);
-        self.check_stop(&record).await?;
+        self.check_stop(&record).await.map_err(|it| it.reasons(undelivered(&nodes)))?;
         check_coverage(&nodes, usize::from(self.cluster.threshold))?;
         Ok(nodes)
     }

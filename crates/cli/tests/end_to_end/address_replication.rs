@@ -133,3 +133,35 @@ async fn an_address_book_is_restored_from_nodes_and_from_an_export() {
     }
     wait_for_book(&cluster, &digest).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_removal_that_leaves_a_recipient_listed_still_reaches_the_nodes() {
+    let (mut cluster, _dir) = start_cluster().await;
+    let text = cluster.made().sample.render() + LIST;
+    cli::internal::install_policy(&cluster, &text).await.expect("installed");
+    let document = Document::parse(text.as_bytes()).expect("a policy");
+    let header = Header::new(&document, "payees".parse().expect("a name"), 0);
+    let operator = cluster.client("operator").await.expect("a client");
+    let submit = async |record: &AddressRecord, names| {
+        let signatures = consents(&cluster, names, |common| record.consent(common));
+        operator.submit_address_record(&record.render(), &signatures).await
+    };
+    let [kept, removed] = [vec![entry(0)], vec![entry(0), entry(1)]].map(|entries| {
+        let (header, policy) = (header.clone(), PolicyHash::of(text.as_bytes()));
+        AddressRecord::Addition(Addition { header, policy, restores: [].into(), entries })
+    });
+    for addition in [&kept, &removed] {
+        submit(addition, &["alice", "bob"][..]).await.expect("accepted");
+    }
+    let additions = [RecordId::of_text(&removed.render())].into();
+    let removal = AddressRecord::Removal(Removal { header, additions, recipients: [].into() });
+    let error = submit(&removal, &["carol"][..]).await.expect_err("one recipient stays listed");
+    assert!(error.to_string().contains("covers only its addition"), "{error}");
+
+    let digest = operator.cluster_info().await.expect("the cluster").records;
+    cluster.crash_coordinator().expect("the process was running");
+    cluster.lose_coordinator_store().expect("deleted");
+    cluster.start_coordinator().expect("it starts");
+    cluster.connected(3).await.expect("all nodes reconnect");
+    wait_for_book(&cluster, &digest).await;
+}

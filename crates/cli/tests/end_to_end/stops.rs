@@ -41,3 +41,22 @@ async fn a_stop_fails_once_it_has_ended_or_while_enough_nodes_lack_it() {
     assert!(failure.contains("nodes 2, 3 lack the retirement"), "{failure}");
     assert_eq!(run(root, "key show hot", 0)["state"], "retired");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_suspension_is_delivered_if_the_nodes_refuse_the_stored_one() {
+    let mut world = TestCluster::new(1_000_000_000, 1_000_000).await;
+    let (root, cluster) = (&world.cluster.layout().root().to_owned(), &mut world.cluster);
+    for node in 1..=3 {
+        cluster.crash_node(node).expect("the process was running");
+    }
+    run(root, &format!("suspend backend key {}", by("bob")), 6);
+    run(root, &format!("suspend bob key {} --out bob.stop", by("alice")), 0);
+    cluster.crash_coordinator().expect("the process was running");
+    for node in 1..=3 {
+        cluster.start_node(node).expect("it starts");
+        run(root, &format!("node order --config node-{node}/node.toml --statement bob.stop"), 0);
+    }
+    cluster.start_coordinator().expect("it starts");
+    cluster.connected(3).await.expect("all nodes reconnect");
+    assert_eq!(run(root, &format!("suspend backend key {}", by("alice")), 0)["lacking"], json!([]));
+}

@@ -269,18 +269,14 @@ impl AddressIndex {
             self.addition(id).is_some_and(|it| it.addition.header.list == *list)
                 && self.removal_of_addition(list, id).is_none()
         };
-        let is_absent = |recipient: &&Recipient| self.live_of(list, recipient).next().is_none();
+        let is_absent = |recipient: &&Recipient| !self.has_live_entry(list, recipient);
         let additions = removal.additions.iter().filter(|id| !has_addition(id)).count();
         additions.saturating_add(removal.recipients.iter().filter(is_absent).count())
     }
 
-    /// Returns whether a recipient of an accepted removal, or of an addition that it names, is in
-    /// force or waiting.
-    pub(in crate::records) fn is_overridden(&self, removal: &Removal) -> bool {
-        let named = removal.additions.iter().filter_map(|id| self.addition(id));
-        let added = named.flat_map(|it| &it.addition.entries).map(|it| &it.recipient);
-        let mut recipients = removal.recipients.iter().chain(added);
-        recipients.any(|it| self.live_of(&removal.header.list, it).next().is_some())
+    /// Returns whether a recipient has an entry that is in force or waiting.
+    pub(in crate::records) fn has_live_entry(&self, list: &ListId, recipient: &Recipient) -> bool {
+        self.live_of(list, recipient).next().is_some()
     }
 
     /// The entries of a recipient that are in force or waiting, once for each asset.

@@ -34,6 +34,12 @@ pub enum StopError {
     /// An addition overrides the removal for at least one recipient.
     #[error("this removal has ended: another addition lists one of its recipients")]
     AddedAgain,
+    /// The removal of a whole addition leaves one of its recipients listed.
+    #[error("this removal covers only its addition: another one lists one of the same recipients")]
+    StillListed,
+    /// The removal names an addition of another list.
+    #[error("this removal does not remove an addition that it names: that is in another list")]
+    OtherList,
 }
 
 impl StopError {
@@ -56,6 +62,10 @@ impl StopError {
             Self::AddedAgain => {
                 "sign a new one with `quorate address remove` and that recipient's address; another signature on this file changes nothing"
             }
+            Self::StillListed => {
+                "check `quorate address list`, and remove by its address each recipient that must not be paid"
+            }
+            Self::OtherList => "sign a new one, with the addition's own list as `--list`",
         }
     }
 }
@@ -84,8 +94,7 @@ impl Book {
                 self.newest().is_some_and(|it| it.has_lifted(&id)).then_some(StopError::Lifted)
             }
             (Record::Policy(signed), _) => {
-                let is_overridden = self.follows(&id) && self.has_live_target(&signed.document);
-                is_overridden.then_some(StopError::AddedAgain)
+                self.follows(&id).then(|| self.removal_error(&signed.document)).flatten()
             }
         };
         match ended {
@@ -94,11 +103,20 @@ impl Book {
         }
     }
 
-    fn has_live_target(&self, removal: &[u8]) -> bool {
-        matches!(
-            AddressRecord::parse(removal),
-            Ok(AddressRecord::Removal(it)) if self.addresses.is_overridden(&it)
-        )
+    /// A removal is in force if none of its recipients, and none of its additions', can be paid.
+    fn removal_error(&self, text: &[u8]) -> Option<StopError> {
+        let Ok(AddressRecord::Removal(removal)) = AddressRecord::parse(text) else { return None };
+        let list = &removal.header.list;
+        let is_listed = |recipient| self.addresses.has_live_entry(list, recipient);
+        let additions = removal.additions.iter().filter_map(|id| self.addresses.addition(id));
+        if additions.clone().any(|it| it.addition.header.list != *list) {
+            return Some(StopError::OtherList);
+        }
+        if removal.recipients.iter().any(is_listed) {
+            return Some(StopError::AddedAgain);
+        }
+        let mut entries = additions.flat_map(|it| &it.addition.entries);
+        entries.any(|it| is_listed(&it.recipient)).then_some(StopError::StillListed)
     }
 
     /// Any suspension of the credential's key counts, because a second one is not stored.

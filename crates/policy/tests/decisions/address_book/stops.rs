@@ -101,12 +101,27 @@ fn the_removal_of_an_addition_ends_when_one_of_its_recipients_is_added_again() {
     let other = add(&offer(&listed, &stop, &["erin"], NOW).unwrap(), vec![numbered(3)], NOW);
     assert_eq!(check(&other, &record, NOW), Ok(()));
     let again = add(&other, vec![numbered(2)], NOW);
-    assert_eq!(check(&again, &record, NOW), Err(StopError::AddedAgain));
+    assert_eq!(check(&again, &record, NOW), Err(StopError::StillListed));
     // Removing the first addition once more leaves the recipient listed.
     let later = removal(&again, &[], &[*addition], NOW + 60_000);
     let repeated = offer(&again, &later, &["erin"], NOW + 60_000).unwrap();
     let later = Record::Policy(signed(&later, &["erin"], NOW + 60_000));
-    assert_eq!(check(&repeated, &later, NOW + 60_000), Err(StopError::AddedAgain));
+    assert_eq!(check(&repeated, &later, NOW + 60_000), Err(StopError::StillListed));
+}
+
+#[test]
+fn the_removal_of_an_addition_under_another_list_is_not_in_force() {
+    let two_lists = text(&(list().replace("vendors", "other") + RULE));
+    let listed = add(&book(&two_lists), vec![numbered(1)], NOW);
+    let addition = listed.records().find(|(_, it, _)| it.address_kind().is_some()).unwrap().0;
+    let stop = AddressRecord::Removal(Removal {
+        header: Header::new(policy(&listed).document(), ListId::parse("other").unwrap(), NOW),
+        additions: [*addition].into(),
+        recipients: [].into(),
+    });
+    let after = offer(&listed, &stop, &["erin"], NOW).unwrap();
+    let record = Record::Policy(signed(&stop, &["erin"], NOW));
+    assert_eq!(check(&after, &record, NOW), Err(StopError::OtherList));
 }
 
 #[test]
