@@ -305,7 +305,17 @@ impl Evaluation<'_> {
                 _ => Err(RecordError::NoPolicy),
             };
         };
-        self.under_each_policy(present, |document| self.under(document))
+        let outcome = self.under_each_policy(present, |document| self.under(document));
+        if self.record.kind() == StatementKind::Retire && self.predates_first_policy() {
+            return outcome.or_else(|_| self.retirement(None));
+        }
+        outcome
+    }
+
+    /// Returns whether the record is attested as of a time when the first governors still decided.
+    fn predates_first_policy(&self) -> bool {
+        let first = self.book.chain.ids().next().and_then(|id| self.book.accepted(&id));
+        self.basis.attested().zip(first).is_some_and(|(at, (_, it))| at.wall_ms < it.at.wall_ms)
     }
 
     /// Runs a check under the current policy. An attested record may also be valid under the policy

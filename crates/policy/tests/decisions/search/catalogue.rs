@@ -187,6 +187,13 @@ impl Item {
         Self::version(terms, &["erin", "frank"], FOUNDED_MS)
     }
 
+    /// This version with a change to its text that [`Terms`] cannot express.
+    pub(super) fn edited(&self, from: &str, to: &str) -> Self {
+        let signed =
+            support::signed_document(&self.terms().text().replace(from, to), self.signers, NOW);
+        Self::new(self.action, self.signers, Record::Policy(signed))
+    }
+
     /// Another first version, which the founders' keys can sign at any time.
     pub(super) fn forged_first() -> Self {
         Self::version(Terms { max_fee: 900_000, ..Self::first().terms() }, &["erin", "grace"], NOW)
@@ -297,7 +304,11 @@ impl Item {
         Self::suspend_at(holder, by, BACK_DATED_MS)
     }
 
-    fn suspend_at(holder: &'static str, by: &'static [&'static str], issued_ms: u64) -> Self {
+    pub(super) fn suspend_at(
+        holder: &'static str,
+        by: &'static [&'static str],
+        issued_ms: u64,
+    ) -> Self {
         Self::order(Action::Suspend(holder), by, |name| {
             sign(&Statement::Suspend(Suspend {
                 common: common(name, credential(name), issued_ms),

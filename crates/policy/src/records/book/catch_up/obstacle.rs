@@ -107,7 +107,7 @@ impl Obstacle {
                 format!("{ask}; leave that file out only if they know that it is wrong")
             }
             Self::LackingStops { node, .. } => format!(
-                "they are key retirements, or their signers no longer count: if they are genuine, pass the records file that `backup create` writes on node {node}; if the node lies, add --without {node}"
+                "they are key retirements, or their signers no longer count: if they are genuine, pass the records file that `backup create` writes on node {node}; if the node lies, add --without {node}; if the file does not help, do both and retire those keys again"
             ),
             Self::MissingVersion(_) => {
                 "check the hash, and pass a records file or a policy export that has this version"

@@ -10,7 +10,8 @@
 //! | another node's report | if its signer counts now | for an operator, if its signers count now; it waits in full |
 //! | no node | if its signer counts now | never: it may have been waiting or vetoed |
 //!
-//! A key retirement is final, so it needs one of the first two rows.
+//! A key retirement is final, so it needs the first row, or another node's file and signers that
+//! count now.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,11 +21,11 @@ use super::{CatchUp, CaughtUp, Obstacle, RecordClass};
 use crate::document::Document;
 use crate::records::acceptance::Effect;
 use crate::records::addresses::{AddressBookError, AddressRecord};
-use crate::records::book::evaluate::Basis;
+use crate::records::book::evaluate::{Basis, suspended_key};
 use crate::records::book::{Book, parse_address_record};
 use crate::records::chain::id_of;
 use crate::records::{Acceptance, Record, RecordError, RecordId, Testimony};
-use crate::statement::StatementKind;
+use crate::statement::{Statement, StatementKind};
 
 /// The party that has named the policy.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -108,7 +109,8 @@ impl<'a> Rebuild<'a> {
             let listed_ms = self.times(id).first().copied();
             let basis = match self.confirmed_time(id, record) {
                 Some(at_ms) => Basis::Attested(now.earlier(at_ms)),
-                None if is_retirement || self.authority == Authority::Backup => continue,
+                None if self.authority == Authority::Backup => continue,
+                None if is_retirement && self.filed_time(id).is_none() => continue,
                 None if is_stop => Basis::Unconfirmed,
                 None if self.authority == Authority::Operator && listed_ms.is_some() => {
                     Basis::Unconfirmed
@@ -220,10 +222,19 @@ impl<'a> Rebuild<'a> {
             // One node's time must not keep a version waiting that the signatures show to be due.
             for at_ms in listed_ms.into_iter().chain([record.signed_ms()]).chain(signed.min()) {
                 let basis = Basis::Mirrored(now.earlier(at_ms));
-                let acceptance = match &parent {
+                let mut acceptance = match &parent {
                     Some(parent) => book.evaluate_after(parent, (id, record), basis, now)?,
                     None => return book.evaluate(id, record, basis, now),
                 };
+                // A wait in the base may have ended while this node could not learn of its veto.
+                if let Effect::Version { vetoes, effective_ms, .. } = &mut acceptance.effect
+                    && let Some((listed_ms, next)) = listed_ms.zip(this.document(&id))
+                {
+                    let times = (listed_ms.max(record.signed_ms()), *effective_ms);
+                    vetoes.extend(book.missed_vetoes(&next, times, now));
+                    vetoes.sort_unstable();
+                    vetoes.dedup();
+                }
                 match acceptance.effect {
                     Effect::Version { effective_ms, .. } if effective_ms > now.wall_ms => {
                         until_ms = Some(effective_ms);
@@ -265,6 +276,15 @@ impl<'a> Rebuild<'a> {
         basis: Basis,
     ) -> Result<Acceptance, RecordError> {
         let (book, now) = (&self.result.book, self.known.now);
+        if let Some(signed_for) = self.key_when_signed(record).filter(|key| self.is_present(key)) {
+            let mut acceptance = book.evaluate(id, record, basis, now)?;
+            if let Effect::Suspension { key } = &mut acceptance.effect
+                && !self.is_present(key)
+            {
+                *key = signed_for;
+            }
+            return Ok(acceptance);
+        }
         if basis != Basis::Unconfirmed {
             return book.evaluate(id, record, basis, now);
         }
@@ -277,18 +297,58 @@ impl<'a> Rebuild<'a> {
                 return Err(AddressBookError::Vetoed.into());
             }
         }
+        // A suspension stays with the key that had the name when it was signed and applied. Only if
+        // it cannot apply to a present key is an earlier time believed.
+        let times = self.times(&id);
+        let as_of = |at_ms| self.suspension_of_removed_key(id, record, at_ms);
+        if let Some(acceptance) = times.last().and_then(|it| as_of(record.signed_ms().max(*it))) {
+            return Ok(acceptance);
+        }
         book.evaluate(id, record, basis, now)
-            .or_else(|error| self.suspension_of_removed_key(id, record).ok_or(error))
+            .or_else(|error| times.first().copied().and_then(as_of).ok_or(error))
     }
 
     /// Accepts the suspension of a key that the policy no longer has, whoever signed it at the
     /// time. It is the usual trace of a removal, and cannot harm any present signer.
-    fn suspension_of_removed_key(&self, id: RecordId, record: &Record) -> Option<Acceptance> {
+    fn suspension_of_removed_key(
+        &self,
+        id: RecordId,
+        record: &Record,
+        at_ms: u64,
+    ) -> Option<Acceptance> {
+        if record.kind() != StatementKind::Suspend {
+            return None;
+        }
         let (book, now) = (&self.result.book, self.known.now);
-        let at = now.earlier(*self.times(&id).first()?);
+        let at = now.earlier(at_ms);
         let acceptance = book.evaluate(id, record, Basis::Attested(at), now).ok()?;
         let Effect::Suspension { key } = &acceptance.effect else { return None };
-        (!book.in_force(&now)?.document().has_key(key)).then_some(acceptance)
+        (!self.is_present(key)).then_some(acceptance)
+    }
+
+    fn is_present(&self, key: &str) -> bool {
+        self.result.book.in_force(&self.known.now).is_some_and(|it| it.document().has_key(key))
+    }
+
+    /// Returns the key that a suspension named when it was signed. Each version counts from the
+    /// earliest time that a node gives, so that none can move the suspension to a replaced key by
+    /// dating the replacement later.
+    fn key_when_signed(&self, record: &Record) -> Option<String> {
+        let Statement::Suspend(suspend) = record.statements().first()?.statement() else {
+            return None;
+        };
+        let book = &self.result.book;
+        let activation_ms = |id: &RecordId| {
+            let (version, Acceptance { at, effect, .. }) = book.accepted(id)?;
+            let Effect::Version { effective_ms, .. } = effect else { return None };
+            let earliest_ms =
+                self.times(id).first().map_or(at.wall_ms, |it| version.signed_ms().max(*it));
+            Some(effective_ms.saturating_sub(at.wall_ms.saturating_sub(earliest_ms)))
+        };
+        let was_active =
+            |id: &RecordId| activation_ms(id).is_some_and(|ms| ms <= record.signed_ms());
+        let policy = book.chain.installed(&book.chain.ids().rfind(was_active)?).ok()?;
+        suspended_key(policy.document(), suspend).ok()
     }
 
     /// The times at which the nodes that count have applied a record, ascending.
@@ -313,20 +373,25 @@ impl<'a> Rebuild<'a> {
     fn confirmed_time(&self, id: &RecordId, record: &Record) -> Option<u64> {
         let CatchUp { base, provisional, node, .. } = self.known;
         let rank = usize::from(base.cluster.threshold).saturating_sub(1);
-        let files = self.files.get(id);
-        let own = files.and_then(|by_node| by_node.get(&node));
+        let own = self.files.get(id).and_then(|by_node| by_node.get(&node));
         let confirmed = self.times(id).get(rank).or(own).copied();
         let is_stop = is_reversible_stop(record) || record.kind() == StatementKind::Retire;
         if confirmed.is_some() || !is_stop {
             return confirmed;
         }
-        let filed = files.into_iter().flatten().filter(|(node, _)| !self.retired.contains(node));
         // A history with another first version is the work of other signers than the cluster's.
         let is_related =
             |book: &Book| book.chain.ids().next() == self.result.book.chain.ids().next();
         let applied = base.accepted(id).filter(|_| is_related(base));
         let applied_ms = applied.map(|(_, it)| it.at.wall_ms);
         let attested = provisional.attested_stop(id).filter(|_| is_related(provisional));
-        filed.map(|(_, at_ms)| *at_ms).max().or(applied_ms).or(attested)
+        // With a past time, one hostile node and removed governors could retire a key for good.
+        self.filed_time(id).filter(|_| is_reversible_stop(record)).or(applied_ms).or(attested)
+    }
+
+    /// The latest time that the operator's files give for a record.
+    fn filed_time(&self, id: &RecordId) -> Option<u64> {
+        let filed = self.files.get(id)?.iter().filter(|(node, _)| !self.retired.contains(node));
+        filed.map(|(_, at_ms)| *at_ms).max()
     }
 }

@@ -74,13 +74,39 @@ impl Book {
         next: &Document,
         now: Moment,
     ) -> Vec<&Arc<AcceptedAddition>> {
+        self.with_changed_list(self.addresses.waiting(now), next, now)
+    }
+
+    /// Returns the additions that were waiting when a version was accepted or took effect, and that
+    /// it vetoed, even if their wait has since ended here.
+    pub(in crate::records::book) fn missed_vetoes(
+        &self,
+        next: &Document,
+        (at_ms, effective_ms): (u64, u64),
+        now: Moment,
+    ) -> Vec<RecordId> {
+        let was_waiting = |it: &AcceptedAddition| {
+            let is_later = self.accepted(&it.record).is_some_and(|(_, it)| at_ms < it.at.wall_ms);
+            it.effective_ms > if is_later { effective_ms } else { at_ms }
+        };
+        let (all, vetoed) = (self.addresses.additions().iter(), self.addresses.vetoed());
+        let waiting = all.filter(|it| was_waiting(it) && !vetoed.contains(&it.record));
+        self.with_changed_list(waiting, next, now).iter().map(|it| it.record).collect()
+    }
+
+    fn with_changed_list<'a>(
+        &self,
+        additions: impl Iterator<Item = &'a Arc<AcceptedAddition>>,
+        next: &Document,
+        now: Moment,
+    ) -> Vec<&'a Arc<AcceptedAddition>> {
         let before = self.in_force(&now).map(|it| it.document().list_terms()).unwrap_or_default();
         let after = next.list_terms();
         let is_changed = |it: &&Arc<AcceptedAddition>| {
             let list = &it.addition.header.list;
             before.get(list) != after.get(list)
         };
-        self.addresses.waiting(now).filter(is_changed).collect()
+        additions.filter(is_changed).collect()
     }
 
     /// Returns the ids of the additions that a version vetoes. If it is attested, it spares those
