@@ -372,8 +372,6 @@ async fn a_restore_loads_the_newest_records_file_of_all_its_folders() {
     let recipient = keygen["recovery_key"].as_str().expect("a key");
     let create = format!("backup create --config node-1/node.toml --recipient {recipient}");
     run(&format!("{create} --key cold --out day1"));
-    // File names have the time in seconds.
-    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
     run(&format!("{create} --key hot --out day2"));
     world.cluster.crash_node(1).expect("the process was running");
     world.cluster.lose_store(1).expect("deleted");

@@ -49,6 +49,12 @@ fn listings(attestations: &[Arc<Testimony>]) -> Listings {
     all
 }
 
+/// The date of a record's earliest statement. Unlike the latest, a peer cannot raise it by adding one.
+fn first_signed_ms(record: &Record) -> u64 {
+    let issued = record.statements().iter().map(|it| it.statement().common().issued_ms);
+    issued.min().unwrap_or_default()
+}
+
 pub(super) struct Rebuild<'a> {
     known: CatchUp<'a>,
     authority: Authority,
@@ -218,9 +224,9 @@ impl<'a> Rebuild<'a> {
         let outcome = self.accept(id, |this, record| {
             let book = &this.result.book;
             let listed_ms = this.confirmed_time(&id, record).or_else(|| this.times(&id).pop());
-            let signed = record.statements().iter().map(|it| it.statement().common().issued_ms);
             // One node's time must not keep a version waiting that the signatures show to be due.
-            for at_ms in listed_ms.into_iter().chain([record.signed_ms()]).chain(signed.min()) {
+            for at_ms in listed_ms.into_iter().chain([record.signed_ms(), first_signed_ms(record)])
+            {
                 let basis = Basis::Mirrored(now.earlier(at_ms));
                 let mut acceptance = match &parent {
                     Some(parent) => book.evaluate_after(parent, (id, record), basis, now)?,
@@ -230,7 +236,7 @@ impl<'a> Rebuild<'a> {
                 if let Effect::Version { vetoes, effective_ms, .. } = &mut acceptance.effect
                     && let Some((listed_ms, next)) = listed_ms.zip(this.document(&id))
                 {
-                    let times = (listed_ms.max(record.signed_ms()), *effective_ms);
+                    let times = (listed_ms.max(first_signed_ms(record)), *effective_ms);
                     vetoes.extend(book.missed_vetoes(&next, times, now));
                     vetoes.sort_unstable();
                     vetoes.dedup();
@@ -338,17 +344,21 @@ impl<'a> Rebuild<'a> {
             return None;
         };
         let book = &self.result.book;
-        let activation_ms = |id: &RecordId| {
-            let (version, Acceptance { at, effect, .. }) = book.accepted(id)?;
-            let Effect::Version { effective_ms, .. } = effect else { return None };
-            let earliest_ms =
-                self.times(id).first().map_or(at.wall_ms, |it| version.signed_ms().max(*it));
-            Some(effective_ms.saturating_sub(at.wall_ms.saturating_sub(earliest_ms)))
-        };
-        let was_active =
-            |id: &RecordId| activation_ms(id).is_some_and(|ms| ms <= record.signed_ms());
+        // The signer's clock may be ahead.
+        let signed_ms = record.signed_ms().min(self.trusted_time(&record.id()).unwrap_or(u64::MAX));
+        let was_active = |id: &RecordId| self.may_be_active(id, signed_ms) == Some(true);
         let policy = book.chain.installed(&book.chain.ids().rfind(was_active)?).ok()?;
         suspended_key(policy.document(), suspend).ok()
+    }
+
+    /// Returns whether an accepted version was in force at a time, by the base or else by any node.
+    fn may_be_active(&self, id: &RecordId, at_ms: u64) -> Option<bool> {
+        let (version, Acceptance { at, effect, .. }) = self.result.book.accepted(id)?;
+        let Effect::Version { effective_ms, .. } = effect else { return None };
+        let listed_ms = self.times(id).first().copied().filter(|_| !self.known.base.follows(id));
+        let earliest_ms = listed_ms.map_or(at.wall_ms, |it| it.max(first_signed_ms(version)));
+        let from_ms = effective_ms.saturating_sub(at.wall_ms.saturating_sub(earliest_ms));
+        Some(from_ms <= at_ms && self.document(id)?.not_before_ms() <= at_ms)
     }
 
     /// The times at which the nodes that count have applied a record, ascending.
@@ -369,12 +379,17 @@ impl<'a> Rebuild<'a> {
         times
     }
 
+    /// The time by which a threshold of nodes, or else this one, had applied a record.
+    fn trusted_time(&self, id: &RecordId) -> Option<u64> {
+        let rank = usize::from(self.known.base.cluster.threshold).saturating_sub(1);
+        let own = self.files.get(id).and_then(|by_node| by_node.get(&self.known.node));
+        self.times(id).get(rank).or(own).copied()
+    }
+
     /// The time as of which a record is evaluated, if there are grounds to trust one.
     fn confirmed_time(&self, id: &RecordId, record: &Record) -> Option<u64> {
-        let CatchUp { base, provisional, node, .. } = self.known;
-        let rank = usize::from(base.cluster.threshold).saturating_sub(1);
-        let own = self.files.get(id).and_then(|by_node| by_node.get(&node));
-        let confirmed = self.times(id).get(rank).or(own).copied();
+        let CatchUp { base, provisional, .. } = self.known;
+        let confirmed = self.trusted_time(id);
         let is_stop = is_reversible_stop(record) || record.kind() == StatementKind::Retire;
         if confirmed.is_some() || !is_stop {
             return confirmed;

@@ -147,6 +147,13 @@ fn a_suspension_does_not_move_between_a_key_and_its_replacement() {
     assert_eq!([&suspended.0, &survivor.0, &recovered].map(is_usable), [false, true, true]);
     assert_eq!(stops_of(&recovered), stops_of(&survivor.0));
 
+    // The signer's clock dates the suspension of the old key after the replacement.
+    let ahead = Item::suspend_at("grace", &["erin"], moment(1).wall_ms);
+    let just_before = Moment::of_wall(moment(1).wall_ms - support::MINUTE);
+    let survivor = base.then(&replacement, moment(0)).then(&ahead, just_before);
+    let case = Case { file_of: Some(1), ..Case::new(&base, &survivor) };
+    assert!(is_usable(&case.recover(replacement.id).unwrap().book));
+
     // A hostile peer dates the replacement after a suspension of the new key.
     let suspension = Item::suspend_at("grace", &["erin"], moment(1).wall_ms);
     let survivor = base.then(&replacement, moment(0)).then(&suspension, moment(1));
