@@ -158,8 +158,11 @@ impl Fixture {
             let transfer = ChainCluster::withdrawal("1 USDC", 1, &format!("wd-{number}"));
             ids.push(self.chain.send(&transfer).await.expect("a transfer"));
         }
+        // Each transfer has its own timeout, so that only a stall fails, not a slow machine.
+        for id in ids.drain(..TRANSFERS / 2) {
+            self.chain.wait_for(id, TransferState::Final).await.expect("paid");
+        }
         // Blocks are final two blocks later, and the relayer sends the dropped transactions again.
-        self.chain.wait_for(ids[TRANSFERS / 2], TransferState::Final).await.expect("half are paid");
         self.rpc("anvil_reorg", json!([1, []])).await;
         self.watched.process.crash().expect("a running watcher");
         for id in ids {
