@@ -12,6 +12,9 @@ use crate::config::Unlock;
 pub use crate::engine::backup::records::{
     BackupRecords, export_with_records, restore_with_records,
 };
+pub use crate::engine::host::answer::{
+    RecordAnswer, RecordOutcome, decode_answer, encode_submission,
+};
 pub use crate::engine::recovery::request::{
     Answer, ENDING as RECOVER, MAX_SUPPLIED_BYTES, Outcome, Request,
 };

@@ -10,8 +10,7 @@
 //! A stop that is submitted by itself succeeds only if it is in force afterwards. An export also
 //! contains ended stops, which are accepted as history.
 
-#[doc(hidden)]
-pub mod answer;
+pub(crate) mod answer;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -23,7 +22,7 @@ use quorate_policy::statement::StatementKind;
 use quorate_proto::convert::records::attestations;
 use quorate_proto::v1::{self, InstallPolicy, Order, Records};
 
-use self::answer::{Outcome, RecordAnswer, encode_answer};
+use self::answer::{RecordAnswer, RecordOutcome, encode_answer};
 use crate::engine::governance::GovernanceService;
 use crate::engine::governance::replication::Replication;
 use crate::engine::identity::NodeIdentity;
@@ -82,8 +81,9 @@ impl HostSubmissions {
                     (Ok(records), _) => self.despite_suspension(&records).await,
                     (Err(reason), _) => Err(reason),
                 };
-                let answers = outcome
-                    .unwrap_or_else(|reason| vec![RecordAnswer::new(Outcome::Refused, reason)]);
+                let answers = outcome.unwrap_or_else(|reason| {
+                    vec![RecordAnswer::new(RecordOutcome::Refused, reason)]
+                });
                 let lines: Vec<&str> = answers.iter().map(|it| it.line.as_str()).collect();
                 tracing::warn!(file = %path.display(), ?lines, "processed governance records submitted on this host");
                 write_answer(&path, &encode_answer(&file.unwrap_or_default(), answers));
@@ -110,11 +110,12 @@ impl HostSubmissions {
             };
             answers.push(match refusal {
                 Some(_) if self.has_ended(record) && self.knows(record) => {
-                    RecordAnswer::new(Outcome::Accepted, name(record))
+                    RecordAnswer::new(RecordOutcome::Accepted, name(record))
                 }
-                Some(_) if self.has_ended(record) => {
-                    RecordAnswer::new(Outcome::Skipped, format!("{}: it has ended", name(record)))
-                }
+                Some(_) if self.has_ended(record) => RecordAnswer::new(
+                    RecordOutcome::Skipped,
+                    format!("{}: it has ended", name(record)),
+                ),
                 refusal => answer_record(record, refusal, is_unattested(record)),
             });
         }
@@ -167,14 +168,14 @@ impl HostSubmissions {
             result = self.governance.reconcile_retirements().await;
         }
         let (outcome, detail) = match result {
-            Ok(()) if self.knows(stop) => (Outcome::InForce, "in force".to_owned()),
+            Ok(()) if self.knows(stop) => (RecordOutcome::InForce, "in force".to_owned()),
             Ok(()) => {
-                (Outcome::InForce, "an earlier suspension of this key is in force".to_owned())
+                (RecordOutcome::InForce, "an earlier suspension of this key is in force".to_owned())
             }
             Err(refusal) if self.has_ended(stop) => {
-                (Outcome::Ended, format!("{refusal}; {}", refusal.0.hint))
+                (RecordOutcome::Ended, format!("{refusal}; {}", refusal.0.hint))
             }
-            Err(refusal) => (Outcome::Refused, refusal.to_string()),
+            Err(refusal) => (RecordOutcome::Refused, refusal.to_string()),
         };
         RecordAnswer::new(outcome, format!("{}: {detail}", name(stop)))
     }
@@ -238,11 +239,12 @@ fn answer_record(
 ) -> RecordAnswer {
     let name = name(record);
     match refusal {
-        None => RecordAnswer::new(Outcome::Accepted, name),
-        Some(reason) if is_unattested => {
-            RecordAnswer::new(Outcome::Skipped, format!("{name}: no node attests it, and {reason}"))
-        }
-        Some(reason) => RecordAnswer::new(Outcome::Refused, format!("{name}: {reason}")),
+        None => RecordAnswer::new(RecordOutcome::Accepted, name),
+        Some(reason) if is_unattested => RecordAnswer::new(
+            RecordOutcome::Skipped,
+            format!("{name}: no node attests it, and {reason}"),
+        ),
+        Some(reason) => RecordAnswer::new(RecordOutcome::Refused, format!("{name}: {reason}")),
     }
 }
 

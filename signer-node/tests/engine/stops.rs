@@ -3,8 +3,8 @@
 use prost::Message as _;
 use quorate_policy::statement::{SignedStatement, Statement, Suspend};
 use quorate_proto::v1::{self, FailureCode, coordinator_frame::Body as Call};
-use signer_node::host::answer::{Outcome, decode_answer, encode_submission};
 use signer_node::host::{DESPITE_SUSPENSION, JUDGED, VOUCHED};
+use signer_node::internal::{RecordOutcome, decode_answer, encode_submission};
 
 use crate::cluster::*;
 use crate::replication::{hand_in, records};
@@ -14,7 +14,12 @@ fn alone(order: &v1::Order) -> v1::Records {
     v1::Records { records: vec![record], ..v1::Records::default() }
 }
 
-async fn outcomes(cluster: &Cluster, node: usize, ending: &str, all: &v1::Records) -> Vec<Outcome> {
+async fn outcomes(
+    cluster: &Cluster,
+    node: usize,
+    ending: &str,
+    all: &v1::Records,
+) -> Vec<RecordOutcome> {
     let answer = hand_in(cluster, node, ending, &encode_submission(all), 0o600).await;
     decode_answer(&answer).iter().map(|it| it.outcome).collect()
 }
@@ -25,13 +30,13 @@ async fn a_lifted_freeze_fails_on_every_path_but_is_accepted_in_an_export() {
     cluster.keep_apart();
     let freeze = cluster.freeze("alice", 1);
     for ending in [JUDGED, VOUCHED, DESPITE_SUSPENSION] {
-        assert_eq!(outcomes(&cluster, 0, ending, &alone(&freeze)).await, [Outcome::InForce]);
+        assert_eq!(outcomes(&cluster, 0, ending, &alone(&freeze)).await, [RecordOutcome::InForce]);
     }
     cluster.call(0, Call::Order(freeze.clone())).await.unwrap();
     cluster.advance(1_000);
     cluster.call(0, Call::Order(cluster.unfreeze(&["erin", "frank"], 2))).await.unwrap();
     for ending in [JUDGED, VOUCHED, DESPITE_SUSPENSION] {
-        assert_eq!(outcomes(&cluster, 0, ending, &alone(&freeze)).await, [Outcome::Ended]);
+        assert_eq!(outcomes(&cluster, 0, ending, &alone(&freeze)).await, [RecordOutcome::Ended]);
     }
     assert_eq!(code(cluster.call(0, Call::Order(freeze.clone())).await), FailureCode::Conflict);
     // An earlier CLI does not ask for outcomes, and reads the first word.
@@ -40,7 +45,7 @@ async fn a_lifted_freeze_fails_on_every_path_but_is_accepted_in_an_export() {
 
     let export = records(&cluster, 0).await;
     for (node, ending) in [(0, JUDGED), (0, VOUCHED), (1, VOUCHED)] {
-        assert_eq!(outcomes(&cluster, node, ending, &export).await, [Outcome::Accepted; 3]);
+        assert_eq!(outcomes(&cluster, node, ending, &export).await, [RecordOutcome::Accepted; 3]);
     }
 }
 
@@ -54,9 +59,11 @@ async fn a_second_suspension_succeeds_only_with_a_valid_signature() {
         let signed = SignedStatement::sign(&statement, &key(signer)).unwrap();
         alone(&v1::Order { statements: vec![signed.encode().into()] })
     };
-    for (nonce, signer, expected) in
-        [(1, "erin", Outcome::InForce), (2, "erin", Outcome::InForce), (3, "bob", Outcome::Refused)]
-    {
+    for (nonce, signer, expected) in [
+        (1, "erin", RecordOutcome::InForce),
+        (2, "erin", RecordOutcome::InForce),
+        (3, "bob", RecordOutcome::Refused),
+    ] {
         assert_eq!(outcomes(&cluster, 0, JUDGED, &suspension(nonce, signer)).await, [expected]);
     }
     assert_eq!(cluster.engine(0).status().suspended.len(), 1);
@@ -65,6 +72,6 @@ async fn a_second_suspension_succeeds_only_with_a_valid_signature() {
 #[test]
 fn an_earlier_nodes_answer_never_confirms_a_stop() {
     let answers = decode_answer("taken: quorate/freeze/v1 00: in force\nrefused: x\nskipped: y\n");
-    let found: Vec<Outcome> = answers.iter().map(|it| it.outcome).collect();
-    assert_eq!(found, [Outcome::Accepted, Outcome::Refused, Outcome::Skipped]);
+    let found: Vec<RecordOutcome> = answers.iter().map(|it| it.outcome).collect();
+    assert_eq!(found, [RecordOutcome::Accepted, RecordOutcome::Refused, RecordOutcome::Skipped]);
 }

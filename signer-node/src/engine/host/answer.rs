@@ -10,7 +10,7 @@ use serde_json::Value;
 
 /// The result of submitting one record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum RecordOutcome {
     /// The node has the record. For a stop, this does not say whether it is in force.
     Accepted,
     /// The record is a stop, and it is in force.
@@ -23,7 +23,7 @@ pub enum Outcome {
     Skipped,
 }
 
-impl Outcome {
+impl RecordOutcome {
     const ALL: [Self; 5] =
         [Self::Accepted, Self::InForce, Self::Ended, Self::Refused, Self::Skipped];
 
@@ -59,13 +59,13 @@ impl Outcome {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordAnswer {
     /// The result.
-    pub outcome: Outcome,
+    pub outcome: RecordOutcome,
     /// The text for the operator.
     pub line: String,
 }
 
 impl RecordAnswer {
-    pub(super) fn new(outcome: Outcome, detail: impl core::fmt::Display) -> Self {
+    pub(super) fn new(outcome: RecordOutcome, detail: impl core::fmt::Display) -> Self {
         Self { outcome, line: format!("{}: {detail}", outcome.label()) }
     }
 }
@@ -99,15 +99,16 @@ pub fn decode_answer(text: &str) -> Vec<RecordAnswer> {
         return text.lines().map(decode_plain_line).collect();
     };
     let decode = |(name, line): (String, String)| {
-        let outcome = Outcome::ALL.into_iter().find(|it| it.as_str() == name);
-        RecordAnswer { outcome: outcome.unwrap_or(Outcome::Refused), line }
+        let outcome = RecordOutcome::ALL.into_iter().find(|it| it.as_str() == name);
+        RecordAnswer { outcome: outcome.unwrap_or(RecordOutcome::Refused), line }
     };
     pairs.into_iter().map(decode).collect()
 }
 
 /// A plain line has no outcome but its first word, and never confirms that a stop is in force.
 fn decode_plain_line(line: &str) -> RecordAnswer {
-    let mut outcomes = [Outcome::Refused, Outcome::Skipped].into_iter();
-    let outcome = outcomes.find(|it| line.starts_with(it.label())).unwrap_or(Outcome::Accepted);
+    let mut outcomes = [RecordOutcome::Refused, RecordOutcome::Skipped].into_iter();
+    let outcome =
+        outcomes.find(|it| line.starts_with(it.label())).unwrap_or(RecordOutcome::Accepted);
     RecordAnswer { outcome, line: line.to_owned() }
 }

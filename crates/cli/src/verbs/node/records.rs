@@ -3,7 +3,7 @@
 
 use quorate_policy::records::Record;
 use quorate_proto::v1::{self, Records};
-use quorate_signer_node::host::{self, answer::Outcome};
+use quorate_signer_node::{host, internal::RecordOutcome};
 use serde_json::json;
 
 use crate::{
@@ -83,7 +83,7 @@ async fn deliver(context: &Context, args: &NodeRecordArgs, ending: &str) -> Resu
     let is_stop = |record| Record::try_from(record).is_ok_and(|record| record.is_stop());
     let is_unconfirmed = !args.statements.is_empty()
         && records.records.iter().any(is_stop)
-        && !answers.iter().any(|it| it.outcome == Outcome::InForce);
+        && !answers.iter().any(|it| it.outcome == RecordOutcome::InForce);
     if is_unconfirmed {
         let warning = "WARNING: the node has the stop, but its older build does not say whether it is in force. \
             A newly signed stop is; one that was used before may have ended, so sign a new one";
