@@ -53,6 +53,7 @@ fn main() {
     };
     let folder = tempfile::tempdir().expect("a folder");
     let node = make(folder.path());
+    first_start(folder.path());
     for portion in 0..portions {
         let day = |number: u64| number.saturating_mul(DAYS).checked_div(portions);
         let (from, to) = (day(portion), day(portion.saturating_add(1)));
@@ -67,6 +68,15 @@ fn main() {
     add_addresses(folder.path(), entries);
     println!("with an address book of {entries} entries");
     start_in_child(folder.path());
+}
+
+/// Only a node whose first start finds an unused store accepts a first policy without its peers.
+fn first_start(folder: &Path) {
+    tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
+        let engine = Engine::open(&config(folder), Arc::new(|| Ok(time(0)))).expect("a node");
+        engine.tick().await.expect("a tick");
+        engine.close().await;
+    });
 }
 
 fn start_in_child(folder: &Path) {
