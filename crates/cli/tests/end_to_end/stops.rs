@@ -1,10 +1,12 @@
 //! A subcommand reports success for a stop only where it is in force.
 
+use std::time::{Duration, Instant};
+
 use serde_json::json;
 
 use crate::{
     offline::{by, run},
-    world::TestCluster,
+    world::{TestCluster, WAIT_TIMEOUT},
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -40,6 +42,25 @@ async fn a_stop_fails_once_it_has_ended_or_while_enough_nodes_lack_it() {
     let failure = run(root, &format!("order sign {order} {}", signer("bob")), 9).to_string();
     assert!(failure.contains("nodes 2, 3 lack the retirement"), "{failure}");
     assert_eq!(run(root, "key show hot", 0)["state"], "retired");
+
+    // A coordinator that has lost the operation learns the key's state from the nodes.
+    let cluster = &mut world.cluster;
+    for node in [2, 3] {
+        cluster.start_node(node).expect("it starts");
+    }
+    cluster.connected(3).await.expect("all nodes reconnect");
+    let order = run(root, &format!("key retire hot --reason unused {}", signer("alice")), 5);
+    let order = order["order"].as_str().expect("an id");
+    run(root, &format!("order sign {order} {}", signer("bob")), 0);
+    cluster.crash_coordinator().expect("the process was running");
+    cluster.lose_coordinator_store().expect("deleted");
+    cluster.start_coordinator().expect("it starts");
+    cluster.connected(3).await.expect("all nodes reconnect");
+    let (operator, started) = (cluster.client("operator").await.expect("a client"), Instant::now());
+    while !operator.key("hot").await.is_ok_and(|key| key.state == "retired") {
+        assert!(started.elapsed() < WAIT_TIMEOUT, "{:?}", operator.key("hot").await);
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

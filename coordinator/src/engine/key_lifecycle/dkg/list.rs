@@ -68,13 +68,17 @@ impl KeyLifecycle {
         info.nodes = self.active_on(key);
         info.holders = self.holders_of(key);
         let states = info.holders.iter().filter_map(|one| one.state.as_ref());
+        // A new store lacks the operation. One report is too little, because this state ends the
+        // reminders to refresh.
+        let retired = states.clone().filter(|state| state.state == "retired");
+        let is_retired = retired.count() >= usize::from(key.package.params().threshold());
         let reported: BTreeSet<&str> = states.map(|state| state.state.as_str()).collect();
         // Show the worst state that any node reports: a false report can only cause an alert.
         if self.operations.exported_keys().contains(&key_id) || reported.contains("exported") {
             "exported".clone_into(&mut info.state);
         } else if reported.contains("conflict") {
             "conflict".clone_into(&mut info.state);
-        } else if key.ended {
+        } else if key.ended || is_retired {
             "retired".clone_into(&mut info.state);
         }
         if let Some(due) = self.refresh_schedule(key, now_ms) {
