@@ -130,6 +130,9 @@ class Failure(BaseModel):
     reasons: List[str]
 
 
+LackingItem = TypeAliasType("LackingItem", Annotated[int, Field(ge=0)])
+
+
 class GroupNeed(BaseModel):
     """
     The approvals required from a group, the number given, and the possible approvers.
@@ -509,6 +512,12 @@ class Suspensions(BaseModel):
     model_config = ConfigDict(
         extra="ignore",
     )
+    lacking: Annotated[
+        List[LackingItem] | None,
+        Field(
+            description="The numbers of the nodes that lack the suspension that was just submitted. Left out if none does."
+        ),
+    ] = None
     suspended: List[Suspension]
 
 
@@ -803,6 +812,12 @@ class FreezeState(BaseModel):
         extra="ignore",
     )
     frozen: bool
+    lacking: Annotated[
+        List[LackingItem] | None,
+        Field(
+            description="The numbers of the nodes that lack the freeze that was just submitted. Left out if none does."
+        ),
+    ] = None
     lifts_ms: Annotated[int | None, Field(description="The time at which a signed unfreeze takes effect.", ge=0)] = None
     since_ms: Annotated[int | None, Field(ge=0)] = None
     standing: Annotated[List[Freeze], Field(description="The freezes that an unfreeze has to name.")]
