@@ -25,6 +25,8 @@ impl Tag {
     pub(crate) const ATTESTATION_PAGE: Self = Self("testimony/page");
     /// A wallet's id; the result is the address under which ledgers count its cancellations.
     pub(crate) const CANCELLATIONS: Self = Self("transfer/cancellations");
+    /// The message that a node signs to close a transfer.
+    pub(crate) const CLOSING: Self = Self("transfer/closing");
     /// The on-chain resource that a transaction consumes.
     pub const CONFLICT_KEY: Self = Self("conflict-key");
     /// The lines shown to an approver.

@@ -12,6 +12,7 @@
 //! All attempts of one *round* use the same conflict key, so the chain confirms at most one.
 
 mod attempt;
+mod closing;
 mod decode;
 mod initiator;
 mod intent;
@@ -22,6 +23,9 @@ mod rounds;
 mod terms;
 
 pub use self::attempt::{Attempt, Claim, MAX_CLAIMS, MAX_ROUNDS, RoundEnd};
+pub use self::closing::{
+    ClosingCommitment, HolderQuorum, MAX_COMMITMENTS, MAX_HOLDER_SETS, verify_closing,
+};
 pub(crate) use self::decode::{chain_conflict_keys, decode};
 pub(crate) use self::initiator::check_initiator;
 pub use self::initiator::{authenticate, embedded_intents};
