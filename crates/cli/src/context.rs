@@ -3,7 +3,7 @@
 use std::{path::Path, time::Duration};
 
 use quorate_client::{
-    Client, Error, Fix, Options,
+    Client, Error, Fix, NodePins, Options,
     connect::{ClusterState, DEFAULT_TIMEOUT},
 };
 use quorate_node_cli::inbox::Spinner;
@@ -82,6 +82,7 @@ impl Context {
         let name = names.find(|name| cluster.with_file_name(name).exists()).unwrap_or(usual);
         let mut options = Options::beside(cluster, name);
         options.timeout = timeout;
+        options.node_pins = Some(NodePins::cluster_file());
         if let Some(dir) = &self.common.identity {
             options.tls.cert = dir.join("tls.pem");
             options.tls.key = dir.join("tls.key");

@@ -20,6 +20,7 @@ use crate::{
     fail::Fail,
     local::{LocalCluster, free_address, free_addresses, postgres::Server},
     output::{Output, Reply},
+    receipt::Roster,
     sample,
 };
 
@@ -171,10 +172,13 @@ fn connection(
     let dir = std::path::absolute(dir)
         .map_err(|e| Fail::failed(format_args!("{}: {e}", dir.display())))?;
     let path = |below: &str| dir.join(below).display().to_string();
+    let roster = Roster::read(&dir.join("cluster.toml"))?;
+    let identities = Vec::from_iter(roster.nodes().map(|(_, identity)| hex::encode(identity)));
     let mut lines = vec![
         ("pids", pids.to_owned()),
         ("cluster", path("cluster.toml")),
         ("cluster_id", cluster_id.to_owned()),
+        ("node_identities", identities.join(" ")),
         ("http", web.origin()),
         ("metrics_targets", path(TARGETS)),
         ("initiator", sample::INITIATOR.to_owned()),

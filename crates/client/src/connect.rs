@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_policy::{cluster::ClusterFile, internal::SummaryVersion};
+use quorate_policy::{cluster::ClusterFile, governance::Installed, internal::SummaryVersion};
 use quorate_proto::{
     channel::{
         config::Files,
@@ -22,7 +22,11 @@ use quorate_proto::{
         event::Refusal,
         identity::SpkiPin,
     },
-    internal::{bounded, summary_version},
+    internal::{
+        bounded,
+        closings::{TransferClosing, closings_client::ClosingsClient},
+        summary_version,
+    },
     v1::{
         self, allowances_client::AllowancesClient, operator_client::OperatorClient,
         quorate_client::QuorateClient, readings_client::ReadingsClient,
@@ -35,6 +39,7 @@ pub use self::offline::ClusterState;
 use crate::{
     admin::Wallet,
     error::{Error, Fix, Retry},
+    transfer::NodePins,
 };
 
 /// The default timeout of one call. It is longer than the coordinator holds a submission before
@@ -57,13 +62,22 @@ pub struct Options {
     /// Connect only to this coordinator, as `host:port`. By default the client fails over among
     /// those in the cluster file.
     pub coordinator: Option<String>,
+    /// The nodes whose commitments must prove that a transfer is void or failed. Without pins,
+    /// those states are the coordinator's claim.
+    pub node_pins: Option<NodePins>,
 }
 
 impl Options {
     /// Options for explicit files.
     #[must_use]
     pub fn new(cluster: &Path, tls: Files) -> Self {
-        Self { cluster: cluster.to_owned(), tls, timeout: DEFAULT_TIMEOUT, coordinator: None }
+        Self {
+            cluster: cluster.to_owned(),
+            tls,
+            timeout: DEFAULT_TIMEOUT,
+            coordinator: None,
+            node_pins: None,
+        }
     }
 
     /// Options for the layout that `quorate cluster init` writes: `ca/` and `IDENTITY/` beside the
@@ -93,6 +107,9 @@ pub struct Client {
     /// The last known range of each wallet that has deposit addresses.
     pub(crate) child_ranges:
         Arc<Mutex<BTreeMap<String, quorate_policy::internal::deposit::ChildRange>>>,
+    pub(crate) node_pins: Option<NodePins>,
+    /// The latest policy whose signatures this client has verified back to the cluster file.
+    pub(crate) verified_policy: Arc<tokio::sync::Mutex<Option<Installed>>>,
     /// The saved cluster state; set only in an offline client.
     saved: Option<Arc<ClusterState>>,
 }
@@ -128,6 +145,8 @@ impl Client {
             timeout: options.timeout,
             wallets: Arc::default(),
             child_ranges: Arc::default(),
+            node_pins: options.node_pins.clone(),
+            verified_policy: Arc::default(),
             saved: None,
         })
     }
@@ -182,6 +201,23 @@ impl Client {
                 ),
                 _ => status,
             })
+        })
+        .await
+    }
+
+    /// Fetches a transfer's closing, unverified. An older coordinator yields an empty one.
+    pub(crate) async fn call_closing(
+        &self,
+        query: v1::TransferQuery,
+    ) -> Result<TransferClosing, Error> {
+        let mut service = ClosingsClient::new(self.channel.clone());
+        self.with_timeout(async move {
+            match service.get_closing(query).await {
+                Err(status) if status.code() == tonic::Code::Unimplemented => {
+                    Ok(tonic::Response::new(TransferClosing::default()))
+                }
+                answer => answer,
+            }
         })
         .await
     }

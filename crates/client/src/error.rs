@@ -138,6 +138,13 @@ pub enum Retry {
         /// The cause.
         message: String,
     },
+    /// The coordinator denied a call about a transfer, without proof that the transfer is unpaid.
+    /// Only a client with [`NodePins`](crate::NodePins) returns it.
+    #[error("the coordinator refused the call, but the transfer may still be paid: {message}")]
+    OutcomeUnknown {
+        /// The refusal.
+        message: String,
+    },
 }
 
 /// A security error that must not be retried.
@@ -212,6 +219,9 @@ impl Error {
                 "use a certificate of the right role, or a credential that the policy names"
             }
             Self::Fix(Fix::Unknown { .. }) => "check the name or id",
+            Self::Retry(Retry::OutcomeUnknown { .. }) => {
+                "remove the cause, then repeat the call with the same idempotency key"
+            }
             Self::Retry(_) => "retry later; resubmit a payment as exactly the same bytes",
             Self::Stop(_) => "do not retry; keep the logs and investigate",
         }

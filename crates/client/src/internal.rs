@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use quorate_proto::internal::members::FormerMembers;
 use quorate_proto::internal::receipts::receipts_client::ReceiptsClient;
 use quorate_proto::v1::{allowances_client::AllowancesClient, transfers_client::TransfersClient};
 use tonic::transport::Channel;
@@ -14,12 +15,21 @@ use crate::{
     status::{RequestId, Status},
 };
 
+pub use crate::pay_once::{KeyConflict, submit};
 pub use crate::stops::{DeliveredStop, deliver_freeze, deliver_suspension, unfrozen_nodes};
 
 /// Returns the gRPC client of the transfers service, on the client's failover channel.
 #[must_use]
 pub fn transfers(client: &Client) -> TransfersClient<Channel> {
     client.transfers_api()
+}
+
+/// Returns a client on the same connection that does not verify closings.
+#[must_use]
+pub fn without_node_pins(client: &Client) -> Client {
+    let mut client = client.clone();
+    client.node_pins = None;
+    client
 }
 
 /// Returns the gRPC client of the allowances service, on the client's failover channel.
@@ -77,4 +87,13 @@ pub async fn wait_until(
 ) -> Result<Status, Error> {
     let stop = |status: &Status| status.state.has_ended() || stop(status);
     client.until(id, deadline_after(patience)?, patience, &mut |_| (), stop).await
+}
+
+/// Returns the retired nodes that may still have a share of a key that pays transfers. The report
+/// is not verified, and is empty from an older coordinator.
+///
+/// # Errors
+/// [`Error::Retry`] if the coordinator is unreachable.
+pub async fn former_members(client: &Client) -> Result<Vec<FormerMembers>, Error> {
+    client.former_members().await
 }

@@ -82,5 +82,5 @@ pub use quorate_policy::initiator;
 pub use review::Review;
 pub use signer::Signer;
 pub use status::{RequestId, State, Status};
-pub use transfer::{Transfer, TransferState, TransferStatus};
+pub use transfer::{NodePins, Transfer, TransferState, TransferStatus};
 pub use verify::Released;

@@ -2,11 +2,16 @@
 //! transaction.
 //!
 //! ```no_run
-//! use std::time::Duration;
+//! use std::{path::Path, time::Duration};
 //!
-//! use quorate_client::{Client, Error, Transfer, TransferState};
+//! use quorate_client::{Client, Error, NodePins, Options, Transfer, TransferState};
 //!
-//! # async fn pay(client: &Client, key: &ed25519_dalek::SigningKey) -> Result<(), Error> {
+//! # async fn pay(key: &ed25519_dalek::SigningKey) -> Result<(), Error> {
+//! let mut options = Options::beside(Path::new("custody/cluster.toml"), "client");
+//! // With pins, a transfer is void or failed only if the nodes' commitments prove it.
+//! options.node_pins = Some(NodePins::cluster_file());
+//! let client = Client::connect(&options).await?;
+//!
 //! let recipient = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
 //! let transfer = Transfer::new("eth-hot", "25 USDC", recipient, "withdrawal-777", "backend");
 //!
@@ -15,8 +20,7 @@
 //! let status = client.wait_for_transfer(id, Duration::from_secs(1800)).await?;
 //! match status.state {
 //!     TransferState::Final => println!("paid in {}", status.transaction_hash),
-//!     TransferState::Void if status.vouched_by == "nodes" => println!("never signed"),
-//!     TransferState::Failed => println!("not paid: {}", status.detail),
+//!     TransferState::Void | TransferState::Failed => println!("not paid: {}", status.detail),
 //!     _ => println!("may still be paid: {}", status.detail),
 //! }
 //! # Ok(()) }
@@ -25,7 +29,9 @@
 //! A transfer is also a request with the same id, so approvers use [`Client::review`] and
 //! [`Client::decide`].
 
+mod closing;
 mod follow;
+mod pins;
 mod status;
 mod verify;
 
@@ -39,14 +45,16 @@ use quorate_policy::{
     internal::{
         Units, WrittenAmount,
         deposit::WalletSelector,
-        transfers::{MAX_EARLIER_HASHES, RetryIntent, TransferIntent},
+        transfers::{MAX_EARLIER_HASHES, RetryIntent, RoundKey, TransferIntent},
     },
     statement::{Cancel, SignedStatement, Statement},
 };
 use quorate_proto::v1;
 
 pub use self::{
+    closing::CLOSING_UNVERIFIED,
     follow::{Balance, TransferPage, TransferQuery},
+    pins::NodePins,
     status::{TransferAttempt, TransferState, TransferStatus},
 };
 use crate::{
@@ -199,7 +207,9 @@ impl Client {
             return Err(refusal.clone());
         }
         match self.transfer_by_key(initiator, idempotency_key).await {
-            Err(Error::Fix(Fix::Unknown { .. } | Fix::Malformed { .. })) => Err(refusal.clone()),
+            Err(Error::Fix(Fix::Unknown { .. } | Fix::Malformed { .. })) => {
+                Err(self.distrust_denial(refusal.clone()))
+            }
             found => found,
         }
     }
@@ -292,15 +302,15 @@ impl Client {
             let request = v1::SubmitRequest { signed_intent: prepared.as_bytes().to_vec().into() };
             self.call_transfers(|mut api| async move { api.submit_transfer(request).await })
         });
-        TransferStatus::from_wire(answer.await?, self.cluster_id())
+        self.read_transfer(answer.await?).await
     }
 
-    /// Cancels a transfer for which nothing is signed, or whose transactions observers have
-    /// confirmed as unpaid. It then becomes [`Void`](TransferState::Void) or
+    /// Stops a transfer, and succeeds if it is then [`Void`](TransferState::Void) or
     /// [`Failed`](TransferState::Failed).
     ///
     /// # Errors
-    /// [`Fix::NotAuthorised`] for anybody but its initiator, [`Fix::Conflict`] if it may be signed.
+    /// [`Fix::NotAuthorised`] for anybody but its initiator. [`Fix::Conflict`] if it is not closed:
+    /// the coordinator has nothing more signed, but a signed transaction can still be confirmed.
     pub async fn cancel_transfer(
         &self,
         id: RequestId,
@@ -312,8 +322,15 @@ impl Client {
         let common = initiator_common(self.cluster_id(), initiator)?;
         let statement = Statement::Cancel(Cancel { common, request: *id.as_bytes() });
         let signed = SignedStatement::sign_with(&statement, key).await;
-        self.cancel(id, &signed.map_err(|error| unsigned(&error))?).await?;
-        self.transfer(id).await
+        let signed = signed.map_err(|error| unsigned(&error))?;
+        self.cancel(id, &signed).await.map_err(|error| self.distrust_denial(error))?;
+        let status = self.transfer(id).await?;
+        if self.node_pins.is_some() && !status.is_closing_verified {
+            let message =
+                format!("transfer {id} is not closed and may still be paid; follow its state");
+            return Err(Fix::Conflict { message }.into());
+        }
+        Ok(status)
     }
 
     /// Asks the approvers to allow another round for a transfer in state
@@ -336,7 +353,8 @@ impl Client {
         if status.retry_id.is_some() {
             return Ok(status);
         }
-        let payload = retry_of(&status, now_ms)?.encode();
+        let conflict_key = self.closing(id).await?.conflict_key;
+        let payload = retry_of(&status, &conflict_key, now_ms)?.encode();
         RetryIntent::decode(&payload).map_err(malformed)?;
         // The time allows a new retry after a rejected one.
         let idempotency_key = format!("retry/{id}/{}/{now_ms}", status.round);
@@ -359,7 +377,11 @@ fn key_conflict(earlier: &TransferStatus, refusal: &Error) -> Error {
 }
 
 /// Builds the retry that ends a transfer's current round.
-fn retry_of(status: &TransferStatus, now_ms: u64) -> Result<RetryIntent, Error> {
+fn retry_of(
+    status: &TransferStatus,
+    conflict_key: &str,
+    now_ms: u64,
+) -> Result<RetryIntent, Error> {
     let refuse = |why: &str| Fix::Conflict {
         message: format!("transfer {} cannot be retried: {why}", status.id),
     };
@@ -371,13 +393,16 @@ fn retry_of(status: &TransferStatus, now_ms: u64) -> Result<RetryIntent, Error> 
         let why = "it has expired; check its transactions on the chain before you pay another way";
         return Err(refuse(why).into());
     }
+    let transfer = SignedIntent::decode(&status.signed_intent).map_err(Error::wrong_answer)?;
+    let round = u8::try_from(status.round).unwrap_or(u8::MAX);
+    if !conflict_key.is_empty() {
+        let key = RoundKey::parse(conflict_key).map_err(Error::wrong_answer)?;
+        return Ok(RetryIntent::new(transfer, round, key));
+    }
+    // An older coordinator or node knows only a list of hashes.
     let hashes = status.attempts.iter().rev().map(|attempt| &attempt.transaction_hash);
     let hashes = hashes.filter(|hash| !hash.is_empty()).take(MAX_EARLIER_HASHES.into());
-    Ok(RetryIntent {
-        transfer: SignedIntent::decode(&status.signed_intent).map_err(Error::wrong_answer)?,
-        round: u8::try_from(status.round).unwrap_or(u8::MAX),
-        earlier_hashes: hashes.cloned().collect(),
-    })
+    Ok(RetryIntent::unverified(transfer, round, hashes.cloned().collect()))
 }
 
 #[cfg(test)]

@@ -34,12 +34,14 @@ pub(crate) enum TransferCommand {
         after_help = "Examples:\n  quorate transfer list --state open\n  quorate transfer list --transaction-hash 0x9f2c… --json"
     )]
     List(TransferListArgs),
-    /// Cancel a transfer for which nothing is signed yet
-    #[command(after_help = "Examples:\n  quorate transfer cancel 5f0c…")]
+    /// Stop a transfer; a transaction that is already signed can still be confirmed
+    #[command(
+        after_help = "Examples:\n  quorate transfer cancel 5f0c…\nThe exit code is 0 if the transfer is closed and unpaid, 5 if it can still be paid, and 8 if it is paid."
+    )]
     Cancel(TransferCancelArgs),
     /// Ask the approvers to allow another round for a transfer whose state is unknown
     #[command(
-        after_help = "Examples:\n  quorate transfer retry 5f0c… --note \"reverted in block 812; token was paused\"\nCheck the transfer's transactions on the chain first. If one of them paid, the retry pays again."
+        after_help = "Examples:\n  quorate transfer retry 5f0c… --note \"reverted in block 812; token was paused\"\nThe approvers are shown the nonce, coin or transaction to look up on the chain. If it paid, the retry pays again, except on Solana."
     )]
     Retry(TransferRetryArgs),
     /// Pay the rows of a CSV file; running it again never pays a row twice
@@ -213,8 +215,8 @@ pub(crate) struct TransferImportArgs {
     /// Also send new rows that an earlier transfer may have paid under another idempotency key
     #[arg(long)]
     pub(crate) allow_repeats: bool,
-    /// Send a new transfer for each row whose last one is void or failed, according to the nodes or
-    /// observers
+    /// Send a new transfer for each row whose transfers are all void or failed, as the nodes'
+    /// commitments prove
     #[arg(long)]
     pub(crate) resend_unpaid: bool,
     /// Write the state of each row to this CSV file; it replaces only an earlier results file

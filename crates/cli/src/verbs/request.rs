@@ -23,7 +23,7 @@ use quorate_policy::{
 };
 use serde_json::{Value, json};
 
-use super::transfer::report;
+use super::transfer::{cancellation_outcome, report, unproven};
 pub use crate::transactions::solana::transfer;
 use crate::{
     args::{
@@ -88,7 +88,7 @@ pub(super) async fn with_transfer(
     status: &Status,
     id: RequestId,
 ) -> Result<Reply, Fail> {
-    let transfer = client.transfer(id).await?;
+    let transfer = client.transfer(id).await.map_err(|error| unproven(error.into()))?;
     let mut human = report::text(client, &transfer).await;
     if status.id != id && status.state.has_ended() && status.state != State::Released {
         human.push_str(&format!("\nretry {} is {}: {}", status.id, status.state, status.why()));
@@ -97,7 +97,12 @@ pub(super) async fn with_transfer(
         Exit::Ended if status.state == State::Denied => Exit::Denied,
         exit => exit,
     };
-    Ok(Reply::new(human, object(status)).field("transfer", report::object(&transfer)).exit(exit))
+    let mut reply = Reply::new(human, object(status)).field("transfer", report::object(&transfer));
+    if status.state.has_ended() && status.state != State::Released && !transfer.is_closing_verified
+    {
+        reply = reply.field("warning", NOT_PROOF.into());
+    }
+    Ok(reply.exit(exit))
 }
 
 /// Converts an error about a submitted request, and adds the id by which to follow it.
@@ -267,6 +272,12 @@ async fn cancel(context: &Context, args: &DecideArgs) -> Result<Reply, Fail> {
                 ));
             }
             let status = client.cancel(id, &signed).await?;
+            if transfer_of(&status) == Some(id) {
+                let transfer = client.transfer(id).await.map_err(|error| unproven(error.into()))?;
+                let (exit, outcome) = cancellation_outcome(&transfer);
+                let reply = shown(&status).field("transfer", report::object(&transfer));
+                return Ok(reply.line(outcome).exit(exit));
+            }
             let exit =
                 if status.state == State::Cancelled { Exit::Done } else { exit_of(status.state) };
             Ok(shown(&status).exit(exit))

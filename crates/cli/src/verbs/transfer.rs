@@ -8,7 +8,7 @@ mod results;
 use std::time::Duration;
 
 use quorate_client::{
-    Client, Error, Fix, RequestId, State, Transfer, TransferState, TransferStatus,
+    Client, Error, Fix, RequestId, Retry, State, Transfer, TransferState, TransferStatus,
     transfer::TransferQuery,
 };
 use quorate_coordinator::internal::read_address;
@@ -41,8 +41,26 @@ const KEY_DECIMALS: u8 = 40;
 const REPEAT_HINT: &str =
     "run the same command again; it follows the transfer if it has arrived, and never pays twice";
 
+/// The hint after a refusal by the coordinator, such as during a freeze.
+const REFUSED_HINT: &str = "this does not show that the transfer is unpaid; remove the cause, then run the same command again";
+
 pub(super) async fn run(context: &Context, args: TransferArgs) -> Result<Reply, Fail> {
-    match args.command.unwrap_or(TransferCommand::Send(args.send)) {
+    let command = args.command.unwrap_or(TransferCommand::Send(args.send));
+    // The denial of a retry is about that request, and not about its transfer.
+    let is_retry = matches!(command, TransferCommand::Retry(_));
+    dispatch(context, command).await.map_err(|fail| if is_retry { fail } else { unproven(fail) })
+}
+
+/// Keeps the exit codes of void and failed transfers from an error, which proves nothing.
+pub(super) fn unproven(fail: Fail) -> Fail {
+    match fail.exit {
+        Exit::Denied | Exit::Ended => Fail::new(Exit::Unavailable, fail.message).hint(REFUSED_HINT),
+        _ => fail,
+    }
+}
+
+async fn dispatch(context: &Context, command: TransferCommand) -> Result<Reply, Fail> {
+    match command {
         TransferCommand::Send(args) => send(context, args).await,
         TransferCommand::Status(args) => status(context, &args).await,
         TransferCommand::List(args) => list(context, args).await,
@@ -53,9 +71,15 @@ pub(super) async fn run(context: &Context, args: TransferArgs) -> Result<Reply, 
         TransferCommand::Cancel(args) => {
             let (id, (initiator, key)) = (parse_id(&args.id)?, open_initiator(&args.initiator)?);
             let client = context.connect("client").await?;
-            let status = client.cancel_transfer(id, &initiator, &*key).await?;
-            let exit = if is_unpaid(&status) { Exit::Done } else { Exit::Conflict };
-            Ok(report::reply(&client, &status).await.exit(exit))
+            let status = match client.cancel_transfer(id, &initiator, &*key).await {
+                Err(Error::Fix(Fix::Conflict { message })) => {
+                    context.output.note(&printable(&message));
+                    client.transfer(id).await?
+                }
+                closed => closed?,
+            };
+            let (exit, outcome) = cancellation_outcome(&status);
+            Ok(report::reply(&client, &status).await.line(outcome).exit(exit))
         }
         TransferCommand::Retry(args) => {
             let (id, (initiator, key)) = (parse_id(&args.id)?, open_initiator(&args.initiator)?);
@@ -63,6 +87,20 @@ pub(super) async fn run(context: &Context, args: TransferArgs) -> Result<Reply, 
             let status = client.retry_transfer(id, &initiator, &args.note, &*key).await?;
             Ok(report::reply(&client, &status).await.exit(exit_of(&status, TargetState::Final)))
         }
+    }
+}
+
+/// Returns the exit code and the meaning of a transfer's state after its cancellation.
+pub(super) const fn cancellation_outcome(status: &TransferStatus) -> (Exit, &'static str) {
+    match status.state {
+        _ if is_unpaid(status) => (Exit::Done, "The transfer is closed and unpaid."),
+        TransferState::Final => {
+            (Exit::Conflict, "The cancellation came too late: the transfer is paid.")
+        }
+        _ => (
+            Exit::Waiting,
+            "The transfer is not closed: a signed transaction can still be confirmed. It is unpaid only once it is void or failed.",
+        ),
     }
 }
 
@@ -109,6 +147,7 @@ async fn send(context: &Context, args: TransferSendArgs) -> Result<Reply, Fail> 
         return Ok(Reply::new(format!("wrote {}; nothing was sent", path.display()), json));
     }
     let failure = |error| match error {
+        Error::Retry(Retry::OutcomeUnknown { .. }) => Fail::from(error).hint(REFUSED_HINT),
         Error::Retry(_) => Fail::from(error).hint(REPEAT_HINT),
         other => other.into(),
     };
@@ -204,9 +243,9 @@ fn is_done(status: &TransferStatus, target: TargetState) -> bool {
         || (status.state == TransferState::Unknown && status.retry_id.is_none())
 }
 
-/// Returns whether a transfer is not paid and never will be.
+/// Returns whether the nodes have proved that a transfer is not paid and never will be.
 const fn is_unpaid(status: &TransferStatus) -> bool {
-    matches!(status.state, TransferState::Void | TransferState::Failed)
+    status.is_closing_verified
 }
 
 /// An unknown transfer is waiting, since scripts would take any other code for a failure.
@@ -217,7 +256,7 @@ pub(super) fn exit_of(status: &TransferStatus, target: TargetState) -> Exit {
         TransferState::Sent => TargetState::Sent,
         TransferState::Included => TargetState::Included,
         TransferState::Final => TargetState::Final,
-        TransferState::Void | TransferState::Failed => return Exit::Ended,
+        _ if is_unpaid(status) => return Exit::Ended,
         _ => return Exit::Waiting,
     };
     if reached >= target { Exit::Done } else { Exit::Waiting }

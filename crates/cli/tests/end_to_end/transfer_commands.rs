@@ -4,20 +4,19 @@ use std::{
     fs,
     path::Path,
     process::{Command, Output},
-    time::Instant,
 };
 
 use cli::{
     internal::{ChainCluster, find_anvil},
     local::LocalCluster,
 };
+use ed25519_dalek::SigningKey;
+use quorate_client::TransferState;
+use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{
-    skip,
-    world::{QUORATE, WAIT_TIMEOUT},
-};
+use crate::{skip, world::QUORATE};
 
 /// A cluster on a chain, and a profile of its backend.
 pub(crate) struct Backend {
@@ -84,6 +83,14 @@ impl Backend {
         fs::write(self.dir.path().join("c").join(name), text).expect("a file");
     }
 
+    /// Writes an edited copy of the cluster file, and returns the flag that selects it.
+    fn edited_cluster(&self, edit: impl FnOnce(&mut ClusterFile)) -> &'static str {
+        let mut file = ClusterFile::parse(self.read("cluster.toml").as_bytes()).expect("valid");
+        edit(&mut file);
+        self.write("edited.toml", &file.render());
+        "--cluster edited.toml"
+    }
+
     async fn tokens(&self, customer: u8) -> u64 {
         let account = ChainCluster::customer(customer);
         self.chain.anvil.tokens(&self.chain.token, &account).await.expect("a balance")
@@ -105,7 +112,10 @@ async fn repeated_transfer_commands_pay_once() {
     approvals_and_receipts(&backend).await;
     payout_files(&backend).await;
     retry(&backend).await;
-    unconfirmed_void_row(&mut backend);
+    cancel_signed(&backend).await;
+    unverified_closings(&backend);
+    closings(&mut backend);
+    freeze(&backend);
 }
 
 async fn single_transfers(backend: &Backend) {
@@ -207,10 +217,6 @@ async fn payout_files(backend: &Backend) {
     import(&denied, "--yes", 9);
     let corrected = denied.replace(&unlisted, &b);
     import(&corrected, "--yes", 8);
-    let started = Instant::now();
-    while backend.run("transfer status --idempotency-key inv-7", 4)["vouched_by"] != "nodes" {
-        assert!(started.elapsed() < WAIT_TIMEOUT, "the nodes do not confirm that it is void");
-    }
     for flags in ["--yes --resend-unpaid", "--yes --resend-unpaid", ""] {
         assert_eq!(
             import(&corrected, flags, 0)["rows"][0]["transfer"]["idempotency_key"],
@@ -238,8 +244,12 @@ async fn retry(backend: &Backend) {
     assert_eq!(first["retry_id"], again["retry_id"]);
     backend.run(&format!("transfer status {}", text(&first["retry_id"])), 3);
     let shown = backend.decide("approve", text(&first["retry_id"]), "carol");
-    for line in ["MAY ALREADY BE PAID", text(&sent["transaction_hash"]), "the transfer as unknown"]
-    {
+    for line in [
+        "MAY ALREADY BE PAID",
+        "that round used nonce",
+        text(&sent["transaction_hash"]),
+        "the transfer as unknown",
+    ] {
         assert!(shown.replace(['\n', ' ', '|'], "").contains(&line.replace(' ', "")), "{shown}");
     }
     backend.run(&format!("transfer status {id} --wait 60 --until included"), 0);
@@ -252,13 +262,79 @@ async fn retry(backend: &Backend) {
     );
 }
 
-/// After a restore the coordinator can call a paid transfer void, so its word alone resends nothing.
-fn unconfirmed_void_row(backend: &mut Backend) {
-    backend.chain.cluster.crash_node(3).expect("it runs");
-    let unlisted = ChainCluster::customer(251);
-    backend.write("pay.csv", &format!("to,amount,reference\n{unlisted},8 USDC,inv-8"));
-    for _ in 0..2 {
+async fn cancel_signed(backend: &Backend) {
+    backend.chain.anvil.set_mining(false).await.expect("anvil");
+    let sent = backend.run(&format!("{} --until sent", send("6_USDC", 7)), 0);
+    let id = text(&sent["transfer_id"]);
+    assert_eq!(backend.run(&format!("transfer cancel {id}"), 5)["closing_verified"], false);
+    backend.chain.anvil.set_mining(true).await.expect("anvil");
+    let id = id.parse().expect("an id");
+    backend.chain.wait_for(id, TransferState::Final).await.expect("it is still paid");
+    assert_eq!(backend.tokens(7).await, 6_000_000);
+}
+
+/// Returns a node that is not in the running cluster.
+fn absent_node(index: u8) -> NodeEntry {
+    let identity = SigningKey::from_bytes(&[index; 32]).verifying_key().to_bytes();
+    NodeEntry { index: index.into(), identity, exchange: [index; 32] }
+}
+
+/// To a client that pins other nodes, the cluster's commitments are forgeries.
+fn unverified_closings(backend: &Backend) {
+    let other = backend.edited_cluster(|file| {
+        file.nodes = vec![file.nodes[0], absent_node(2), absent_node(3)];
+    });
+    let run = |line: &str, exit| backend.run(&format!("{line} {other}"), exit);
+    let import = |row: String, exit| {
+        backend.write("pay.csv", &format!("to,amount,reference\n{row}"));
         let line = "transfer import pay.csv --wallet eth-hot --yes --resend-unpaid";
-        assert_eq!(backend.run(line, 9)["rows"][0]["transfer"]["idempotency_key"], "inv-8");
+        run(line, exit)["rows"][0]["transfer"].take()
+    };
+    let denied = run(&format!("{} --idempotency-key inv-9", send("9_USDC", 251)), 5);
+    let id = text(&denied["transfer_id"]);
+    for status in [
+        &denied,
+        &run(&format!("transfer status {id}"), 5),
+        &run("transfer status --idempotency-key inv-9", 5),
+        &run("transfer list --state void", 0)["transfers"][0],
+        &run(&format!("request status {id} --wait 60"), 5)["transfer"],
+        &import(format!("{},9 USDC,inv-9", ChainCluster::customer(251)), 5),
+    ] {
+        let found = ["transfer_id", "state", "unknown_reason"].map(|field| text(&status[field]));
+        assert_eq!(found, [id, "unknown", "closing_unverified"]);
+        assert!(text(&status["next_step"]).starts_with("Do not refund"), "{status}");
     }
+    let waiting = run(&format!("{} --wait 0", send("21,000_USDC", 1)), 5);
+    run(&format!("transfer cancel {}", text(&waiting["transfer_id"])), 5);
+    let resent = import(format!("{},7 USDC,inv-7", ChainCluster::customer(4)), 0);
+    assert_eq!(resent["idempotency_key"], "inv-7#2");
+}
+
+/// A denial closes with one node down, also if the cluster file lists nodes without quota.
+fn closings(backend: &mut Backend) {
+    backend.chain.cluster.crash_node(3).expect("it runs");
+    let denied = backend.run(&send("8_USDC", 251), 4);
+    assert_eq!(denied["closing_verified"], true);
+    let status = |cluster: &str, exit| {
+        backend.run(&format!("transfer status {} {cluster}", text(&denied["transfer_id"])), exit)
+    };
+    let grow = |file: &mut ClusterFile| {
+        file.nodes.extend([4, 5].map(absent_node));
+        file.threshold = 3;
+    };
+    assert_eq!(status(backend.edited_cluster(grow), 4)["state"], "void");
+    // Two of five suffice only under a policy that the file's own governors have signed.
+    let other_governors = backend.edited_cluster(|file| {
+        grow(file);
+        file.genesis.governors[0].key = file.genesis.governors[1].key.clone();
+        file.genesis.governors.truncate(1);
+        file.genesis.min = 1;
+    });
+    assert_eq!(status(other_governors, 5)["state"], "unknown");
+}
+
+/// A refusal has no commitments, so it must not have the exit code of a denied transfer.
+fn freeze(backend: &Backend) {
+    backend.run("freeze --person alice --credential key --signing-key people/alice.key", 0);
+    backend.run(&send("3_USDC", 1), 6);
 }

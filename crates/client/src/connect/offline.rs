@@ -97,6 +97,8 @@ impl Client {
             timeout: DEFAULT_TIMEOUT,
             wallets: Arc::default(),
             child_ranges: Arc::default(),
+            node_pins: None,
+            verified_policy: Arc::default(),
             saved: Some(Arc::new(state)),
         }
     }

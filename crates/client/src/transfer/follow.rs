@@ -93,10 +93,12 @@ impl Client {
 
     async fn get_transfer(&self, query: v1::TransferQuery) -> Result<TransferStatus, Error> {
         let answer = self.call_transfers(|mut api| async move { api.get_transfer(query).await });
-        TransferStatus::from_wire(answer.await.map_err(unknown_request)?, self.cluster_id())
+        let answer = answer.await.map_err(|error| self.distrust_denial(unknown_request(error)))?;
+        self.read_transfer(answer).await
     }
 
-    /// Returns one page of transfers.
+    /// Returns one page of transfers. With node pins, each void, failed or unknown one takes
+    /// another call.
     ///
     /// # Errors
     /// [`Error::Retry`] if the coordinator is unavailable.
@@ -113,8 +115,13 @@ impl Client {
         if list.transfers.is_empty() && !list.next_page.is_empty() {
             return Err(Error::wrong_answer("an empty page that is not the last"));
         }
-        let decode = |wire| TransferStatus::from_wire(wire, self.cluster_id());
-        let transfers = list.transfers.into_iter().map(decode).collect::<Result<_, _>>()?;
+        let mut transfers = Vec::new();
+        for wire in list.transfers {
+            transfers.push(match self.node_pins {
+                Some(_) => self.read_transfer(wire).await?,
+                None => TransferStatus::from_wire(wire, self.cluster_id())?,
+            });
+        }
         Ok(TransferPage { transfers, next: list.next_page.to_vec() })
     }
 
@@ -155,7 +162,7 @@ impl Client {
             }
         };
         match (timeout_at(deadline, watching).await, last) {
-            (Ok(end), _) => end,
+            (Ok(end), _) => end.map_err(|error| self.distrust_denial(error)),
             (Err(_passed), Some(status)) => Ok(status),
             (Err(_passed), None) => self.transfer(id).await,
         }
@@ -172,7 +179,7 @@ impl Client {
             .call_transfers(|mut api| async move { api.watch_transfer(by_id(id)).await })
             .await?;
         while let Some(wire) = stream.message().await.map_err(|s| self.status_error(&s))? {
-            let status = TransferStatus::from_wire(wire, self.cluster_id())?;
+            let status = self.read_transfer(wire).await?;
             let mut status = self.checked_transfer(id, status).await?;
             status.is_transaction_verified = last.as_ref().is_some_and(|last| {
                 last.is_transaction_verified && last.transaction_hash == status.transaction_hash
@@ -210,6 +217,6 @@ impl Client {
     }
 }
 
-fn by_id(id: RequestId) -> v1::TransferQuery {
+pub(super) fn by_id(id: RequestId) -> v1::TransferQuery {
     v1::TransferQuery { transfer_id: id.as_bytes().to_vec().into(), ..v1::TransferQuery::default() }
 }

@@ -26,13 +26,13 @@ pub enum TransferState {
     Included,
     /// It is paid in a final block.
     Final,
-    /// It was never signed and never will be. After a restore of its store the coordinator can be
-    /// wrong, so refund only once [`TransferStatus::vouched_by`] is `nodes`.
+    /// It was never signed and never will be. Without [`NodePins`](super::NodePins) this is the
+    /// coordinator's claim; then refund only if [`TransferStatus::vouched_by`] is `nodes`.
     Void,
     /// The policy's observers state that none of its transactions can pay it, and no other will be
     /// signed.
     Failed,
-    /// It may or may not be paid; somebody must check the chain.
+    /// It may or may not be paid; see [`TransferStatus::unknown_reason`].
     Unknown,
 }
 
@@ -132,6 +132,13 @@ pub struct TransferStatus {
     pub state: TransferState,
     /// The source of the state: `coordinator`, `nodes`, `relayer` or `observers`.
     pub vouched_by: String,
+    /// Whether the commitments of the [pinned nodes](super::NodePins) prove that nothing pays under
+    /// the idempotency key. With pins, it is true exactly for void and failed transfers.
+    pub is_closing_verified: bool,
+    /// A stable code for why the state is unknown, such as
+    /// [`CLOSING_UNVERIFIED`](super::CLOSING_UNVERIFIED). `None` in other states, if the
+    /// coordinator gives none, and in the lists of a client without pins.
+    pub unknown_reason: Option<String>,
     /// One sentence about the state.
     pub detail: String,
     /// The next step; empty if nobody has to act.
@@ -202,6 +209,8 @@ impl TransferStatus {
             expires_ms: intent.expires_ms,
             state,
             vouched_by: wire.vouched_by,
+            is_closing_verified: false,
+            unknown_reason: None,
             detail: wire.detail,
             next_step: wire.next_step,
             fee_cap: payment.fee_cap.map_or(wire.fee_cap, |cap| cap.to_string()),

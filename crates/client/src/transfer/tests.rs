@@ -3,11 +3,15 @@
 use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use bitcoin::secp256k1::{Message, Secp256k1, SecretKey};
 use ed25519_dalek::SigningKey;
-use quorate_policy::internal::transfers::{Attempt, Claim};
-use quorate_proto::keys::DerivationPath;
+use quorate_policy::{
+    cluster::ClusterFile,
+    internal::transfers::{Attempt, Claim},
+};
+use quorate_proto::{internal::closings::TransferClosing, keys::DerivationPath};
+use serde_json::Value;
 
 use super::*;
-use crate::{Released, Status};
+use crate::{Released, Retry, Status, connect::ClusterState};
 
 const RECIPIENT: [u8; 20] = [0x5a; 20];
 
@@ -191,9 +195,114 @@ fn a_transfer_is_never_a_signed_transaction() {
 fn only_an_unexpired_transfer_of_unknown_state_is_retried() {
     let signed = transfer(5, "k");
     let unknown = status(&signed, "unknown", "relayer");
-    assert_eq!(retry_of(&unknown, 2_000).unwrap().transfer, signed);
-    assert!(retry_of(&unknown, unknown.expires_ms).is_err());
+    assert_eq!(retry_of(&unknown, "", 2_000).unwrap().transfer, signed);
+    assert!(retry_of(&unknown, "", unknown.expires_ms).is_err());
     for state in ["waiting", "approved", "signed", "sent", "included", "final", "void"] {
-        assert!(retry_of(&status(&signed, state, "relayer"), 2_000).is_err(), "{state}");
+        assert!(retry_of(&status(&signed, state, "relayer"), "", 2_000).is_err(), "{state}");
     }
+}
+
+#[test]
+fn a_retry_names_the_conflict_key_if_the_coordinator_serves_one() {
+    let unknown = status(&transfer(5, "k"), "unknown", "relayer");
+    let key = format!("nonce:{}:7", Address::Ethereum(RECIPIENT));
+    let payload = retry_of(&unknown, &key, 2_000).unwrap().encode();
+    assert!(payload.ends_with(&[key.as_bytes(), &[0; 4]].concat()));
+    assert!(matches!(retry_of(&unknown, "nonce:7", 2_000), Err(Error::Stop(_))));
+}
+
+/// Returns an unconnected client whose cluster file lists the nodes of the closing vectors.
+fn offline_client(nodes: u8, threshold: u8) -> Client {
+    let key = |seed| hex::encode(SigningKey::from_bytes(&[seed; 32]).verifying_key());
+    let node = |index| {
+        let (identity, exchange) = (key(index), key(!index));
+        format!("{{ index = {index}, identity = '{identity}', exchange = '{exchange}' }}")
+    };
+    let (nodes, other) = (Vec::from_iter((1..=nodes).map(node)).join(", "), key(0));
+    let file = format!(
+        "schema = 1
+        cluster_id = 'c-01'
+        threshold = {threshold}
+        minority_threshold = true
+        coordinator = {{ addr = '127.0.0.1:1', server_name = 'coordinator.c-01', pins = ['{other}'] }}
+        node = [{nodes}]
+        genesis.min = 1
+        genesis.governor = [{{ person = 'alice', credential = 'key', kind = 'ed25519', key = '{other}' }}]"
+    );
+    Client::offline(ClusterFile::parse(file.as_bytes()).unwrap(), ClusterState::default())
+}
+
+fn closing_vectors() -> (SignedIntent, Value) {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../vectors/client/closings.json");
+    let file: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
+    let signed = hex::decode(file["signed_transfer"].as_str().unwrap()).unwrap();
+    (SignedIntent::decode(&signed).unwrap(), file)
+}
+
+fn closing_of(case: &Value) -> TransferClosing {
+    let list = |name: &str| hex_list(&case[name]).into_iter().map(Into::into).collect();
+    TransferClosing {
+        commitments: list("commitments"),
+        waivers: list("waivers"),
+        ..TransferClosing::default()
+    }
+}
+
+fn hex_list(list: &Value) -> Vec<Vec<u8>> {
+    list.as_array()
+        .into_iter()
+        .flatten()
+        .map(|it| hex::decode(it.as_str().unwrap()).unwrap())
+        .collect()
+}
+
+#[tokio::test]
+async fn closings_match_the_vectors() {
+    let ((signed, file), client) = (closing_vectors(), offline_client(3, 2));
+    for case in ["cases", "waiver_cases"].iter().flat_map(|list| file[list].as_array().unwrap()) {
+        let keys = hex_list(&case["identities"]).concat();
+        let mut pins = NodePins::new(keys.as_chunks().0).unwrap();
+        if let Some(needed) = case["needed"].as_u64() {
+            pins = pins.with_needed(needed.try_into().unwrap()).unwrap();
+        }
+        let closed = pins.verify(&client, &signed, &closing_of(case)).await.unwrap();
+        assert_eq!(closed, case["closed"], "{}", case["name"]);
+    }
+}
+
+#[tokio::test]
+async fn without_a_policy_a_cluster_file_needs_its_threshold_of_nodes() {
+    let (signed, file) = closing_vectors();
+    let two = closing_of(&file["cases"][0]);
+    for (nodes, threshold, needed, is_closed) in [
+        (3, 2, 1, true),
+        (5, 2, 1, true),
+        (3, 3, 1, false),
+        (3, 2, 3, false),
+        (5, 3, 1, false),
+        (5, 4, 1, false),
+    ] {
+        let pins = NodePins::cluster_file().with_needed(needed).unwrap();
+        let verdict = pins.verify(&offline_client(nodes, threshold), &signed, &two).await;
+        assert_eq!(verdict == Ok(true), is_closed, "{threshold} of {nodes}");
+    }
+}
+
+#[test]
+fn node_pins_are_distinct_and_need_at_least_a_majority() {
+    let keys = Vec::from_iter((0..33).map(|byte| [byte; 32]));
+    for invalid in [&keys[..0], &keys, &[keys[0]; 2]] {
+        assert!(NodePins::new(invalid).is_err());
+    }
+    let accepts = |needed| NodePins::new(&keys[..4]).unwrap().with_needed(needed).is_ok();
+    assert_eq!([2, 3, 4, 5].map(accepts), [false, true, true, false]);
+}
+
+#[tokio::test]
+async fn with_pins_a_denied_call_has_an_unknown_outcome() {
+    let (mut client, denial) =
+        (offline_client(3, 2), Error::from(Fix::Denied { reasons: Vec::new() }));
+    assert_eq!(client.distrust_denial(denial.clone()), denial);
+    client.node_pins = Some(NodePins::cluster_file());
+    assert!(matches!(client.distrust_denial(denial), Error::Retry(Retry::OutcomeUnknown { .. })));
 }

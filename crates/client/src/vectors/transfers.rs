@@ -5,7 +5,7 @@ use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset},
     intent::{Intent, SignedIntent},
-    internal::transfers::{RetryIntent, TransferIntent},
+    internal::transfers::{RetryIntent, RoundKey, TransferIntent},
 };
 use serde_json::{Value, json};
 
@@ -56,19 +56,21 @@ fn retry_case(transfer: &TransferIntent) -> Value {
         expires_ms: NOW_MS.saturating_add(86_400_000),
         note: String::new(),
     };
-    let retry = RetryIntent {
-        transfer: SignedIntent::sign(intent, &SigningKey::from_bytes(&SEED)).unwrap(),
-        round: 1,
-        earlier_hashes: ["ab", "cd"].map(|byte| format!("0x{}", byte.repeat(32))).into(),
-    };
+    let signed = SignedIntent::sign(intent, &SigningKey::from_bytes(&SEED)).unwrap();
+    let hashes = ["ab", "cd"].map(|byte| format!("0x{}", byte.repeat(32)));
+    let conflict_key = format!("nonce:{PAYEE}:7");
+    let keyed = RetryIntent::new(signed.clone(), 1, RoundKey::parse(&conflict_key).unwrap());
+    let unverified = RetryIntent::unverified(signed.clone(), 1, hashes.to_vec());
     json!({
         "name": "a retry",
         "retry": {
-            "signed_transfer": hex::encode(retry.transfer.encode()),
-            "round": retry.round,
-            "earlier_hashes": retry.earlier_hashes,
+            "signed_transfer": hex::encode(signed.encode()),
+            "round": 1,
+            "earlier_hashes": hashes,
+            "conflict_key": conflict_key,
         },
-        "payload": hex::encode(retry.encode()),
+        "payload": hex::encode(unverified.encode()),
+        "keyed_payload": hex::encode(keyed.encode()),
     })
 }
 

@@ -5,7 +5,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_client::{Client, Error, Fix, Retry, transfer::TransferQuery};
+use quorate_client::{
+    Client, Error, Fix, Retry,
+    internal::without_node_pins,
+    transfer::{CLOSING_UNVERIFIED, TransferQuery},
+};
 use quorate_policy::initiator::InitiatorKey;
 use tokio::{
     task::JoinSet,
@@ -61,7 +65,9 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
     if !args.allow_repeats && rows.iter().any(PayoutRow::is_unsent) {
         let mut query = TransferQuery::default();
         query.limit = RECENT_TRANSFERS;
-        let (recent, _) = retrying(|| read_pages(&client, query.clone())).await?;
+        // The coordinator can omit transfers from a list, so verifying its closings gains nothing.
+        let unpinned = without_node_pins(&client);
+        let (recent, _) = retrying(|| read_pages(&unpinned, query.clone())).await?;
         refuse_repeats(&rows, args.batch.as_deref(), &recent, now_ms()?)?;
     }
     let totals = results::totals(&policy, &rows);
@@ -154,7 +160,7 @@ where
         let outcome = call().await;
         let patience = match &outcome {
             Err(Error::Retry(Retry::Unavailable { .. })) => BUSY_PATIENCE,
-            Err(Error::Retry(_)) => UNREACHABLE_PATIENCE,
+            Err(Error::Retry(Retry::Unreachable { .. })) => UNREACHABLE_PATIENCE,
             _ => return outcome,
         };
         if started.elapsed() >= patience {
@@ -165,32 +171,35 @@ where
 }
 
 /// Finds a row's latest transfer, or the idempotency key of its next one.
+///
+/// A row is unpaid only if all its transfers are closed. One that ended before the nodes gave
+/// closing commitments can have a successor, so the search continues after an unverified closing.
 async fn find_transfer(
     client: Client,
     mut row: PayoutRow,
     resends: bool,
 ) -> Result<PayoutRow, Error> {
+    let mut unverified = None;
     for number in 1..=MAX_TRANSFERS_PER_ROW {
         let key = row.payout.idempotency_key(number);
         let initiator = &row.payout.transfer.initiator;
-        match retrying(|| client.transfer_by_key(initiator, &key)).await {
-            Ok(status) => {
-                row.first_sent_ms.get_or_insert(status.created_ms);
-                row.status = Some(status);
-            }
+        let status = match retrying(|| client.transfer_by_key(initiator, &key)).await {
             Err(Error::Fix(Fix::Unknown { .. })) => {
-                // After a restore, the coordinator alone can call a paid transfer void.
-                if row.status.as_ref().is_none_or(|it| resends && it.vouched_by != "coordinator") {
+                if resends && unverified.is_none() {
                     (row.status, row.number) = (None, number);
                 }
                 break;
             }
-            Err(error) => return Err(error),
-        }
-        if !row.status.as_ref().is_some_and(is_unpaid) {
-            break;
+            found => row.status.insert(found?),
+        };
+        row.first_sent_ms.get_or_insert(status.created_ms);
+        if status.unknown_reason.as_deref() == Some(CLOSING_UNVERIFIED) {
+            unverified = Some(status.clone());
+        } else if !is_unpaid(status) {
+            return Ok(row);
         }
     }
+    row.status = unverified.or(row.status);
     Ok(row)
 }
 

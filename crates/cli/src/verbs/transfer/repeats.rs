@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_client::{TransferState, TransferStatus};
 use quorate_policy::time::format_utc;
 
-use super::{is_unpaid, results::PayoutRow};
+use super::results::PayoutRow;
 use crate::{
     fail::{Exit, Fail},
     output::printable,
@@ -26,7 +26,7 @@ pub(super) fn refuse_conflicts(rows: &[PayoutRow]) -> Result<(), Fail> {
     refuse(
         "these rows differ from the transfers that have their idempotency keys",
         edited.collect(),
-        "restore or delete those rows; a row may change with --resend-unpaid once nodes or observers vouch that its transfer is void or failed",
+        "restore or delete those rows; a row may change with --resend-unpaid once its transfer is void or failed",
     )
 }
 
@@ -38,7 +38,12 @@ pub(super) fn refuse_repeats(
     now_ms: u64,
 ) -> Result<(), Fail> {
     let own = BTreeSet::from_iter(rows.iter().filter_map(|row| Some(row.status.as_ref()?.id)));
-    let others = recent.iter().filter(|it| !is_unpaid(it) && !own.contains(&it.id));
+    // An older coordinator calls a transfer void before the nodes have confirmed that.
+    let may_pay = |it: &TransferStatus| {
+        !matches!(it.state, TransferState::Void | TransferState::Failed)
+            || it.vouched_by == "coordinator"
+    };
+    let others = recent.iter().filter(|it| may_pay(it) && !own.contains(&it.id));
     refuse(
         "these rows equal transfers with another idempotency key or initiator",
         equal_payments(rows, others.clone(), now_ms),

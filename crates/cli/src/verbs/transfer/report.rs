@@ -32,6 +32,12 @@ pub(in crate::verbs) async fn text(client: &Client, status: &TransferStatus) -> 
     row("transfer", &status.id.to_string());
     row("state", &format!("{}, according to the {}", status.state, status.vouched_by));
     row("", &status.detail);
+    row("reason", status.unknown_reason.as_deref().unwrap_or_default());
+    if status.is_closing_verified {
+        row("closed", "nothing pays under its key (the nodes' commitments verified locally)");
+    } else if status.state == TransferState::Unknown {
+        row("warning", "it may be paid, now or later; do not refund it or use a new key");
+    }
     row("payment", &format!("{} to {}", status.amount_text, status.recipient));
     row("memo", &status.memo);
     row("wallet", &format!("{} on {}", status.wallet, status.chain));
@@ -82,8 +88,9 @@ pub(super) fn fee_text(policy: Option<&Document>, status: &TransferStatus) -> St
 /// Describes a transfer on one line.
 pub(super) fn line(status: &TransferStatus) -> String {
     let TransferStatus { id, state, wallet, recipient, idempotency_key, .. } = status;
-    let (by, amount) = (printable(&status.vouched_by), printable(&status.amount_text));
-    let state = format!("{state} ({by})");
+    let source = status.unknown_reason.as_ref().unwrap_or(&status.vouched_by);
+    let (state, amount) =
+        (format!("{state} ({})", printable(source)), printable(&status.amount_text));
     format!("{id} {state:<22} {wallet:<12} {amount:>16} to {recipient} {idempotency_key}")
 }
 
@@ -98,6 +105,7 @@ pub(in crate::verbs) fn object(status: &TransferStatus) -> Value {
     json!({
         "transfer_id": status.id.to_string(), "state": status.state.as_str(), "vouched_by": status.vouched_by,
         "detail": status.detail, "next_step": given(&status.next_step),
+        "unknown_reason": status.unknown_reason, "closing_verified": status.is_closing_verified,
         "wallet": status.wallet, "chain": status.chain, "initiator": status.initiator,
         "idempotency_key": status.idempotency_key, "asset": status.asset, "amount": status.amount,
         "amount_text": status.amount_text, "recipient": status.recipient, "memo": status.memo, "note": status.note,

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fs::File, io::Read as _, path::Path};
 
 use quorate_audit::export::inert;
-use quorate_client::TransferStatus;
+use quorate_client::{TransferState, TransferStatus};
 use quorate_policy::{
     amount::Amount, chain::Asset, document::Document, internal::Units, time::format_utc,
 };
@@ -134,7 +134,7 @@ pub(super) fn reply(totals: &Totals, rows: &[PayoutRow], target: TargetState) ->
     }
     let behind = statuses().filter(|(_, status)| exit_of(status, target) != Exit::Done);
     let behind = behind.map(|(line, it)| {
-        format!("line {line}: {}, transfer {}: {}", it.state, it.id, printable(&it.detail))
+        format!("line {line}: {}, transfer {}: {}", it.state, it.id, printable(&detail(it)))
     });
     let mut lines = vec![shortened(behind.collect())];
     lines.extend(
@@ -144,10 +144,7 @@ pub(super) fn reply(totals: &Totals, rows: &[PayoutRow], target: TargetState) ->
     );
     let has = |exit| statuses().any(|(_, status)| exit_of(status, target) == exit);
     if has(Exit::Ended) {
-        lines.push(
-            "--resend-unpaid sends void and failed rows again, once nodes or observers vouch for that state."
-                .to_owned(),
-        );
+        lines.push("--resend-unpaid sends void and failed rows again.".to_owned());
     }
     if has(Exit::Waiting) {
         lines.push(
@@ -158,6 +155,14 @@ pub(super) fn reply(totals: &Totals, rows: &[PayoutRow], target: TargetState) ->
     let exit = [Exit::Waiting, Exit::Ended].into_iter().find(|exit| has(*exit));
     Reply::new(lines.join("\n").trim_start_matches('\n'), totals.object(rows))
         .exit(exit.unwrap_or(Exit::Done))
+}
+
+/// Describes a row's state, with the next step if it is unknown.
+fn detail(status: &TransferStatus) -> String {
+    match status.state {
+        TransferState::Unknown => format!("{} {}", status.detail, status.next_step),
+        _ => status.detail.clone(),
+    }
 }
 
 /// Writes the results as CSV in which no cell is a spreadsheet formula.
@@ -175,7 +180,7 @@ pub(super) fn save(path: &Path, policy: &Document, rows: &[PayoutRow]) -> Result
                 it.transaction_hash.clone(),
                 report::fee_text(Some(policy), it),
                 it.id.to_string(),
-                it.detail.clone(),
+                detail(it),
             ],
             None => ["unknown", "", "", "", "", UNCONFIRMED].map(str::to_owned),
         };
