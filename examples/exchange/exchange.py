@@ -5,14 +5,16 @@ import sys
 import tomllib
 from pathlib import Path
 
-from quorate_client import LocalKey, SyncClient, TransferOrder
+from quorate_client import LocalKey, NodePins, SyncClient, TransferOrder
 from web3 import Web3
 
 file = sys.argv[1] if len(sys.argv) == 2 else sys.exit("usage: exchange.py CONNECTION_FILE")
 demo = tomllib.loads(Path(file).read_text())
 key = LocalKey(Path(demo["initiator_key"]).read_text())
+# The quota holders' identity keys, from the cluster file. They must prove every `void` and `failed`.
+nodes = NodePins(demo["node_identities"].split())
 # A real exchange adds `pins`, so that the coordinator cannot substitute its own deposit addresses.
-client = SyncClient(demo["http"], cluster_id=demo["cluster_id"], initiator=demo["initiator"], key=key)
+client = SyncClient(demo["http"], cluster_id=demo["cluster_id"], initiator=demo["initiator"], key=key, node_pins=nodes)
 hot, deposits = client.wallet(demo["ethereum_wallet"]), demo["deposit_wallet"]
 
 chain = Web3(Web3.HTTPProvider(demo["rpc_url"]))
@@ -28,7 +30,7 @@ def settle(orders: list[TransferOrder]) -> None:
     """Sends the transfers, and waits until each is paid. After a crash, call it again with the same orders."""
     for transfer in [client.transfers.send(order) for order in orders]:
         paid = client.transfers.wait(transfer.id)
-        # Any other state needs attention. Refund only after `failed`, or `void` vouched for by `nodes`.
+        # Any other state needs attention. Refund only after `void` or `failed`, never after `unknown`.
         if paid.state != "final":
             sys.exit(f"{paid.idempotency_key} is {paid.state}: {paid.detail}")
         print(f"{paid.idempotency_key}: {paid.amount_text} to {paid.recipient} in {paid.transaction_hash}")

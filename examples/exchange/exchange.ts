@@ -10,8 +10,10 @@ const [file] = process.argv.slice(2);
 if (!file) throw new Error("usage: exchange.js CONNECTION_FILE");
 const demo = parse(readFileSync(file, "utf8")) as Record<string, string>;
 const key = await localKey(readFileSync(demo.initiator_key, "utf8"));
+// The quota holders' identity keys, from the cluster file. They must prove every `void` and `failed`.
+const nodePins = { identities: demo.node_identities.split(" ") };
 // A real exchange adds `pins`, so that the coordinator cannot substitute its own deposit addresses.
-const client = new Client({ url: demo.http, clusterId: demo.cluster_id, initiator: demo.initiator, key });
+const client = new Client({ url: demo.http, clusterId: demo.cluster_id, initiator: demo.initiator, key, nodePins });
 const hot = await client.wallet(demo.ethereum_wallet);
 
 const chain = new JsonRpcProvider(demo.rpc_url, undefined, { pollingInterval: 100 });
@@ -21,7 +23,7 @@ const usdc = new Contract(demo.token, abi, await chain.getSigner(2));
 /** Sends a transfer, and waits until it is paid. After a crash, call it again with the same order. */
 async function settle(order: TransferOrder): Promise<void> {
   const paid = await client.transfers.send(order, { until: "final" });
-  // Any other state needs attention. Refund only after `failed`, or `void` vouched for by `nodes`.
+  // Any other state needs attention. Refund only after `void` or `failed`, never after `unknown`.
   if (paid.state !== "final") throw new Error(`${paid.idempotency_key} is ${paid.state}: ${paid.detail}`);
   console.log(`${paid.idempotency_key}: ${paid.amount_text} to ${paid.recipient} in ${paid.transaction_hash}`);
 }

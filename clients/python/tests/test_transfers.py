@@ -9,6 +9,7 @@ from dataclasses import replace
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 from conftest import Reply, Servers
@@ -16,6 +17,7 @@ from quorate_client import (
     Client,
     FixError,
     LocalKey,
+    NodePins,
     Prepared,
     QuorateError,
     RetryError,
@@ -29,9 +31,9 @@ from quorate_client import (
 )
 from quorate_client._transfers.payload import encode_retry
 
-VECTORS, ETHEREUM = (
+VECTORS, ETHEREUM, CLOSINGS = (
     json.loads((Path(__file__).parents[3] / f"vectors/client/{name}.json").read_bytes())
-    for name in ("transfers", "ethereum")
+    for name in ("transfers", "ethereum", "closings")
 )
 *CASES, RETRY = VECTORS["cases"]
 WALLET = ETHEREUM["cases"][0]["wallet"]
@@ -57,18 +59,23 @@ STATUS = {
     "reasons": [],
     "attempts": [{**ATTEMPT, "transaction_hash": it} for it in RETRY["retry"]["earlier_hashes"]],
 }
+VOID = {"state": "void", "vouched_by": "nodes", "next_step": "Pay again.", "attempts": [], "closing_verified": True}
+DENIED, MISSING = ({"code": code, "action": "fix"} for code in ("denied", "unknown"))
+PINS = NodePins(CLOSINGS["cases"][0]["identities"])
 
 
 class Coordinator:
     """Converts and reports as told. An answer with an `action` is a refusal."""
 
-    def __init__(self, servers: Servers) -> None:
+    def __init__(self, servers: Servers, **options: Any) -> None:
         self.conversion: dict[str, str] = {}
-        self.status: dict[str, str] = {}
+        self.status: dict[str, Any] = {}
+        self.closing: dict[str, Any] = MISSING
         self.submission: dict[str, str] = {}
         self.submitted: list[dict[str, Any]] = []
         url = servers.start(self._answer)
-        self.client = SyncClient(url, cluster_id="c-01", initiator="svc.payout", key=LocalKey(VECTORS["seed"]))
+        options = {"cluster_id": "c-01", "initiator": "svc.payout", **options}
+        self.client = SyncClient(url, key=LocalKey(VECTORS["seed"]), **options)
         self.transfers = servers.enter_context(self.client).transfers
 
     def _answer(self, call: BaseHTTPRequestHandler) -> Reply:
@@ -78,6 +85,7 @@ class Coordinator:
             self.submitted.append(json.loads(body)["intent"])
             status |= self.submission
         answers = {"/v1/wallets/hot": WALLET, "/v1/transfers/prepare": {**CONVERSION, **self.conversion}}
+        answers[f"/v1/transfers/{ID}/closing"] = {"transfer_id": ID, "commitments": [], "waivers": [], **self.closing}
         answer = answers.get(call.path, {"items": [status]} if call.path == "/v1/transfers" and not body else status)
         return 400 if "action" in answer else 200, {}, json.dumps(answer).encode()
 
@@ -181,6 +189,79 @@ def test_a_retry_lists_the_earlier_hashes_and_expires_with_its_transfer(
     mock.status = {"state": "unknown"}
     expires_ms = mock.transfers.retry(ID).intent.expires_ms
     assert (mock.submitted[0]["raw_tx"], mock.submitted[0]["expires_ms"]) == (RETRY["payload"], expires_ms)
+
+
+def test_a_retry_names_the_conflict_key_if_the_coordinator_serves_one(
+    mock: Coordinator, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("quorate_client._transfers.client.now_ms", lambda: VECTORS["now_ms"])
+    mock.status, mock.closing = {"state": "unknown"}, {"conflict_key": RETRY["retry"]["conflict_key"]}
+    mock.transfers.retry(ID)
+    assert mock.submitted[0]["raw_tx"] == RETRY["keyed_payload"]
+    mock.closing = {"conflict_key": "a b"}
+    with pytest.raises(StopError):
+        mock.transfers.retry(ID)
+
+
+@pytest.mark.parametrize("case", CLOSINGS["cases"], ids=lambda case: case["name"])
+def test_closings_match_the_vectors(servers: Servers, case: dict[str, Any]) -> None:
+    mock = Coordinator(servers, node_pins=NodePins(case["identities"], case["needed"]))
+    mock.status, mock.closing = VOID, {"commitments": case["commitments"]}
+    status = mock.transfers.get(ID)
+    assert (status.state, status.closing_verified) == (("void", True) if case["closed"] else ("unknown", False))
+
+
+@pytest.mark.parametrize("closing", [{}, {"commitments": [7]}, MISSING, DENIED])
+def test_with_pins_no_call_reports_an_unproven_closing(
+    servers: Servers, closing: dict[str, Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Client, "cancel", AsyncMock())
+    mock = Coordinator(servers, node_pins=PINS)
+    for claim in ({}, {"state": "failed"}, {"state": "failed", "vouched_by": "observers"}):
+        mock.status, mock.closing = {**VOID, **claim}, closing
+        seen = [mock.transfers.send(ORDER), mock.transfers.get_by_key("payout-7"), *mock.transfers.list()]
+        seen.append(mock.transfers.wait(ID, on_status=seen.append))
+        for status in seen:
+            assert (status.state, status.unknown_reason) == ("unknown", "closing_unverified")
+            assert str(status.next_step).startswith("Do not refund")
+        with pytest.raises(FixError, match="may still be paid"):
+            mock.transfers.cancel(ID)
+
+
+def test_without_pins_a_closing_is_not_verified(mock: Coordinator) -> None:
+    mock.status = VOID
+    status = mock.transfers.get(ID)
+    assert (status.state, status.closing_verified) == ("void", False)
+
+
+def test_a_closed_transfer_of_another_cluster_initiator_or_key_is_refused(servers: Servers) -> None:
+    for options, key in (({"cluster_id": "c-02"}, "payout-7"), ({"initiator": "other"}, "payout-7"), ({}, "payout-8")):
+        mock = Coordinator(servers, node_pins=PINS, **options)
+        mock.status, mock.closing = VOID, {"commitments": CLOSINGS["cases"][0]["commitments"]}
+        with pytest.raises(StopError):
+            mock.transfers.send(replace(ORDER, idempotency_key=key))
+        with pytest.raises(StopError):
+            mock.transfers.get_by_key(key)
+
+
+def test_with_pins_a_denied_call_has_an_unknown_outcome(servers: Servers) -> None:
+    mock = Coordinator(servers, node_pins=PINS)
+    mock.status, mock.submission = MISSING, DENIED
+    with pytest.raises(RetryError, match="may still be paid"):
+        mock.transfers.send(ORDER)
+    with pytest.raises(RetryError, match="may still be paid"):
+        mock.transfers.submit(mock.transfers.prepare(ORDER))
+    mock.status = DENIED
+    with pytest.raises(RetryError, match="may still be paid"):
+        mock.transfers.get(ID)
+
+
+def test_invalid_pins_are_refused(servers: Servers) -> None:
+    keys = PINS.identities
+    lists = [NodePins([]), NodePins(["00"]), NodePins(keys[0]), NodePins([*keys, keys[0].upper()])]
+    for pins in (keys, *lists, NodePins(keys, 1), NodePins(keys, 4)):
+        with pytest.raises(FixError, match=r"^node_pins "):
+            Coordinator(servers, node_pins=pins)
 
 
 @pytest.mark.parametrize(

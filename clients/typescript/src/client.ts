@@ -12,6 +12,7 @@ import { parseSelector } from "./selector.js";
 import { type Speaker, signStatement } from "./statement.js";
 import { type Answer, hasEnded, obstacle, readStatus, type Status, wantsBlockhash } from "./status.js";
 import { Transfers } from "./transfers/client.js";
+import type { NodePins } from "./transfers/closing.js";
 import { isTransfer } from "./transfers/payload.js";
 import { type Released, verify } from "./verify.js";
 import { type Pin, readWallet, selectWallet, type Wallet, type WalletAnswer } from "./wallet.js";
@@ -22,6 +23,8 @@ const PAYMENT = [...ACCOUNT, "raw_tx", "initiator", "idempotency_key"] as const;
 export interface Options extends Connection, Speaker {
   /** The address of each wallet, by its id. With pins, any other wallet or key is refused. */
   pins?: Record<string, string | Pin>;
+  /** With node pins, a transfer is `void` or `failed` only if the nodes' commitments prove it. */
+  nodePins?: NodePins;
 }
 
 export interface Waiting {
@@ -53,7 +56,7 @@ export class Client {
       throw malformed("key", "must be an InitiatorKey: `await localKey(text)`");
     this.#options = { ...options };
     this.#http = new Http(this.#options);
-    this.transfers = new Transfers(this, this.#http, this.#options);
+    this.transfers = new Transfers(this, this.#http, this.#options, options.nodePins);
   }
 
   /**

@@ -7,7 +7,15 @@ import { ensure, malformed } from "./errors.js";
 
 export const REQUEST_ID = /^[0-9a-f]{64}$/;
 
-type Tag = "http-token" | "intent" | "intent/signature" | "policy" | "statement";
+type Tag =
+  | "http-token"
+  | "intent"
+  | "intent/signature"
+  | "policy"
+  | "statement"
+  | "transfer/authorization"
+  | "transfer/closing"
+  | "transfer/observation";
 
 export function u64(value: number): Uint8Array {
   return numberToBytesBE(value, 8);

@@ -6,6 +6,7 @@ export { type InitiatorKey, localKey } from "./key.js";
 export type { components, paths } from "./schema.js";
 export type { Status } from "./status.js";
 export type { Balance, TransferFilter, Transfers, TransferWaiting } from "./transfers/client.js";
+export type { NodePins } from "./transfers/closing.js";
 export type { TransferOrder } from "./transfers/order.js";
 export type { TransferIntent } from "./transfers/payload.js";
 export type { TransferState, TransferStatus } from "./transfers/status.js";

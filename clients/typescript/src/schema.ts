@@ -619,6 +619,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/transfers/{id}/closing": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Read the nodes' proof that a transfer is unpaid */
+        get: operations["getClosing"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/unfreeze": {
         parameters: {
             query?: never;
@@ -1406,6 +1423,24 @@ export interface components {
             state: components["schemas"]["RequestState"];
             transaction_hash?: string;
         };
+        /** @description The nodes' closing commitments for a transfer, or the reason why it is not closed. */
+        TransferClosing: {
+            /** @description One for each node that has committed. Empty until they reach the quorum. */
+            commitments: components["schemas"]["Hex"][];
+            /**
+             * @description The current round's conflict key, which a retry copies: `nonce:SENDER:NUMBER`,
+             *     `coin:TXID:INDEX`, `marker:ADDRESS` or `transaction:ID:BYTES`. Left out if the round has no
+             *     attempt or a connected node is too old.
+             */
+            conflict_key?: string;
+            /** @description For `key_taken`: the request that has the idempotency key, as nodes report it. */
+            key_holder?: components["schemas"]["Hex"];
+            transfer_id: components["schemas"]["Hex"];
+            /** @description Only for the state `unknown`: a code such as `nodes_unavailable` or `key_taken`. */
+            unknown_reason?: string;
+            /** @description For a `void` from nodes of an older build: the non-signing commitments of all members. */
+            waivers: components["schemas"]["Hex"][];
+        };
         /** @description A transfer as a person writes it. */
         TransferDraft: {
             /** @description A number and its unit, such as `25 USDC`. */
@@ -1422,7 +1457,7 @@ export interface components {
             next_cursor?: string;
         };
         /**
-         * @description `final` is paid. `failed` is unpaid, and so is `void` once `vouched_by` is `nodes`.
+         * @description `final` is paid. `void` and `failed` are unpaid; `getClosing` returns the proof.
          * @enum {string}
          */
         TransferState: "waiting" | "approved" | "signed" | "sent" | "included" | "final" | "void" | "failed" | "unknown";
@@ -1475,6 +1510,8 @@ export interface components {
             state: string;
             /** @description The hash of the included attempt, or else of the latest signed one. */
             transaction_hash?: string;
+            /** @description Only for the state `unknown`: a code such as `nodes_unavailable` or `key_taken`. */
+            unknown_reason?: string;
             /** Format: int64 */
             updated_ms: number;
             /** @description The source of `state`: `coordinator`, `nodes`, `relayer` or `observers`. */
@@ -2603,6 +2640,30 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["TransferStatus"];
+                };
+            };
+            default: components["responses"]["Problem"];
+        };
+    };
+    getClosing: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                /** @description 32 bytes. */
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Answered */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["TransferClosing"];
                 };
             };
             default: components["responses"]["Problem"];

@@ -5,7 +5,7 @@ import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { describe, test } from "node:test";
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
-import { Client, localKey, Prepared, type TransferOrder } from "../src/index.js";
+import { Client, localKey, type NodePins, type Options, Prepared, type TransferOrder } from "../src/index.js";
 import { decodeTransfer, encodeRetry, encodeTransfer } from "../src/transfers/payload.js";
 import { connect, demo, NEEDS_CHAIN } from "./demo.js";
 
@@ -38,7 +38,13 @@ const STATUS = {
 const problem = (code: string, action = "fix") => Response.json({ code, action, detail: code }, { status: 400 });
 
 /** A client whose coordinator converts and reports as told. A function gives the whole response. */
-async function mocked(conversion: object = {}, status: object = {}, submission = status) {
+async function mocked(
+  conversion: object = {},
+  status: object = {},
+  submission = status,
+  closing: object = () => problem("unknown"),
+  options: Partial<Options> = {},
+) {
   const submitted: { idempotency_key: string; raw_tx: string; expires_ms: number }[] = [];
   const answer = (usual: object, change: object) =>
     typeof change === "function" ? change() : Response.json({ ...usual, ...change });
@@ -47,14 +53,17 @@ async function mocked(conversion: object = {}, status: object = {}, submission =
     clusterId: "c-01",
     initiator: "svc.payout",
     key: await localKey(seed),
+    ...options,
     async fetch(url, { body }) {
       if (url.endsWith("/wallets/hot")) return Response.json(WALLET);
       if (url.endsWith("/prepare")) return answer(CONVERSION, conversion);
+      if (url.endsWith(`/${ID}/closing`)) return answer({}, closing);
+      if (url.endsWith("/transfers") && !body) return Response.json({ items: [{ ...STATUS, ...status }] });
       if (body) submitted.push(JSON.parse(body).intent);
       return answer(STATUS, body ? submission : status);
     },
   });
-  return { transfers: client.transfers, submitted };
+  return { client, transfers: client.transfers, submitted };
 }
 
 test("payloads match the vectors", () => {
@@ -140,6 +149,79 @@ test("a retry lists the earlier hashes and expires with its transfer", async (t)
   assert.deepEqual([submitted[0]?.raw_tx, submitted[0]?.expires_ms], [cases.at(-1).payload, intent.expires_ms]);
 });
 
+test("a retry names the conflict key if the coordinator serves one", async (t) => {
+  t.mock.method(Date, "now", () => vectors("transfers").now_ms);
+  const serving = (closing: object) => mocked({}, { state: "unknown" }, {}, closing);
+  const { transfers, submitted } = await serving({ conflict_key: retry.conflict_key });
+  await transfers.retry(ID);
+  assert.equal(submitted[0]?.raw_tx, cases.at(-1).keyed_payload);
+  await assert.rejects((await serving({ conflict_key: "a b" })).transfers.retry(ID), { code: "wrong_answer" });
+});
+
+describe("with node pins", () => {
+  const closings = vectors("closings").cases;
+  const { identities, commitments } = closings[0];
+  const VOID = { state: "void", vouched_by: "nodes", next_step: "Pay again.", closing_verified: true };
+  const pinned = (status: object, closing: object, options: Partial<Options> = {}) =>
+    mocked({}, status, status, closing, { nodePins: { identities }, ...options });
+
+  test("closings match the vectors", async () => {
+    for (const { name, identities, needed, commitments, closed } of closings) {
+      const nodePins = { identities, needed: needed ?? undefined };
+      const status = await (await pinned(VOID, { commitments }, { nodePins })).transfers.get(ID);
+      assert.deepEqual([status.state, status.closing_verified], [closed ? "void" : "unknown", closed], name);
+    }
+  });
+
+  test("no call reports an unproven closing", async (t) => {
+    for (const claim of [VOID, { ...VOID, state: "failed" }, { ...VOID, state: "failed", vouched_by: "observers" }]) {
+      for (const closing of [{ commitments: [7] }, {}, () => problem("unknown"), () => problem("denied")]) {
+        const { client, transfers } = await pinned(claim, closing);
+        const seen = [await transfers.send(ORDER), await transfers.getByKey("payout-7")];
+        seen.push(await transfers.wait(ID, { onStatus: (status) => seen.push(status) }));
+        seen.push((await transfers.list().next()).value);
+        for (const status of seen) {
+          assert.deepEqual([status.state, status.unknown_reason], ["unknown", "closing_unverified"]);
+          assert.match(`${status.next_step}`, /^Do not refund/);
+        }
+        t.mock.method(client, "cancel", async () => ({}));
+        await assert.rejects(transfers.cancel(ID), { code: "conflict" });
+      }
+    }
+    const unpinned = await (await mocked({}, VOID)).transfers.get(ID);
+    assert.deepEqual([unpinned.state, unpinned.closing_verified], ["void", false]);
+  });
+
+  test("a closed transfer of another cluster, initiator or key is refused", async () => {
+    for (const [options, idempotencyKey] of [
+      [{ clusterId: "c-02" }, "payout-7"],
+      [{ initiator: "other" }, "payout-7"],
+      [{}, "payout-8"],
+    ] as const) {
+      const { transfers } = await pinned(VOID, { commitments }, options);
+      await assert.rejects(transfers.send({ ...ORDER, idempotencyKey }), { code: "wrong_answer" });
+      await assert.rejects(transfers.getByKey(idempotencyKey), { code: "wrong_answer" });
+    }
+  });
+
+  test("a denied call has an unknown outcome", async () => {
+    const unknown = { name: "RetryError", code: "outcome_unknown" };
+    const [denied, missing] = [() => problem("denied"), () => problem("unknown")];
+    const { transfers } = await mocked({}, missing, denied, {}, { nodePins: { identities } });
+    await assert.rejects(transfers.send(ORDER), unknown);
+    await assert.rejects(transfers.submit(await transfers.prepare(ORDER)), unknown);
+    await assert.rejects((await pinned(denied, {})).transfers.get(ID), unknown);
+  });
+
+  test("invalid pins are refused", async () => {
+    const lists = [[], ["00"], identities[0], [...identities, identities[0].toUpperCase()]];
+    const numbers = [1, 4, 2.5].map((needed) => ({ identities, needed }));
+    for (const pins of [null, ...lists.map((identities) => ({ identities })), ...numbers]) {
+      await assert.rejects(pinned({}, {}, { nodePins: pins as NodePins }), { field: "node_pins" });
+    }
+  });
+});
+
 test("bad input is named, and nothing is submitted", async () => {
   const { transfers, submitted } = await mocked();
   for (const [field, change] of [
@@ -181,7 +263,7 @@ describe("a demo with a chain", { ...NEEDS_CHAIN, concurrency: true }, () => {
   });
 
   test("a waiting transfer can be cancelled, and a denied one is void", async () => {
-    const { transfers } = await connect();
+    const { transfers } = await connect({ nodePins: { identities: demo("node_identities").split(" ") } });
     const waiting = await transfers.send(order("1.5 ETH"), { until: "signed", patienceMs: 100 });
     assert.deepEqual([waiting.state, waiting.needs?.groups.length], ["waiting", 1]);
     const ended = transfers.wait(waiting.id);

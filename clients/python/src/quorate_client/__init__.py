@@ -7,6 +7,7 @@ from ._key import InitiatorKey, LocalKey
 from ._status import Status
 from ._sync import SyncClient, SyncTransfers
 from ._transfers.client import TransferFilter, Transfers, TransferWaiting
+from ._transfers.closing import NodePins
 from ._transfers.order import TransferOrder
 from ._transfers.payload import TransferIntent
 from ._transfers.status import TransferStatus
@@ -22,6 +23,7 @@ __all__ = [
     "FixError",
     "InitiatorKey",
     "LocalKey",
+    "NodePins",
     "Order",
     "Pin",
     "Prepared",

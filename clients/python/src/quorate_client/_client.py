@@ -21,6 +21,7 @@ from ._selector import parse_selector
 from ._statement import Matter, sign_statement
 from ._status import Status, obstacle, read_status
 from ._transfers.client import Transfers
+from ._transfers.closing import NodePins
 from ._transfers.payload import TRANSFER
 from ._verify import Released, verify
 from ._wallet import Pin, Wallet, read_wallet, select_wallet
@@ -67,6 +68,7 @@ class Client:
         initiator: The machine's or person's name in the policy.
         credential: For a person, the credential name of `key`.
         pins: The address of each wallet, by its id. With pins, any other wallet or key is refused.
+        node_pins: With node pins, a transfer is `void` or `failed` only if the nodes' commitments prove it.
         tls: The CA to trust and the client certificate to present.
         token: `False` if a client certificate is used. Otherwise the key signs a token for each call.
         timeout: Timeout of one attempt, in seconds.
@@ -84,6 +86,7 @@ class Client:
         key: InitiatorKey,
         credential: str = MACHINE_CREDENTIAL,
         pins: Mapping[str, str | Pin] | None = None,
+        node_pins: NodePins | None = None,
         tls: ssl.SSLContext | None = None,
         token: bool = True,
         timeout: float = DEFAULT_TIMEOUT,
@@ -92,7 +95,7 @@ class Client:
         self._http = Http(url, self._who if token else None, tls, timeout)
         self._pins = pins
         self._wallets: dict[str, Wallet] = {}
-        self.transfers = Transfers(self, self._http, self._who)
+        self.transfers = Transfers(self, self._http, self._who, node_pins)
 
     async def __aenter__(self) -> Self:
         return self

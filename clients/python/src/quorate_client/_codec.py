@@ -12,6 +12,8 @@ from ._errors import ensure, malformed
 
 REQUEST_ID = r"[0-9a-f]{64}"
 
+Tag = Literal["http-token", "intent", "intent/signature", "statement", "transfer/closing"]
+
 
 def now_ms() -> int:
     return time.time_ns() // 1_000_000
@@ -23,7 +25,7 @@ def fields(*values: bytes | str) -> bytes:
     return b"".join(len(value).to_bytes(4) + value for value in encoded)
 
 
-def tagged_hash(tag: Literal["http-token", "intent", "intent/signature", "statement"], *values: bytes | str) -> bytes:
+def tagged_hash(tag: Tag, *values: bytes | str) -> bytes:
     prefix = sha256(f"quorate/policy/v1/{tag}".encode()).digest()
     return sha256(prefix + prefix + fields(*values)).digest()
 

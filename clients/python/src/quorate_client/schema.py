@@ -557,6 +557,37 @@ class TransferAttempt(BaseModel):
     transaction_hash: str | None = None
 
 
+class TransferClosing(BaseModel):
+    """
+    The nodes' closing commitments for a transfer, or the reason why it is not closed.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    commitments: Annotated[
+        List[Hex], Field(description="One for each node that has committed. Empty until they reach the quorum.")
+    ]
+    conflict_key: Annotated[
+        str | None,
+        Field(
+            description="The current round's conflict key, which a retry copies: `nonce:SENDER:NUMBER`,\n`coin:TXID:INDEX`, `marker:ADDRESS` or `transaction:ID:BYTES`. Left out if the round has no\nattempt or a connected node is too old."
+        ),
+    ] = None
+    key_holder: Annotated[
+        Hex | None, Field(description="For `key_taken`: the request that has the idempotency key, as nodes report it.")
+    ] = None
+    transfer_id: Hex
+    unknown_reason: Annotated[
+        str | None,
+        Field(description="Only for the state `unknown`: a code such as `nodes_unavailable` or `key_taken`."),
+    ] = None
+    waivers: Annotated[
+        List[Hex],
+        Field(description="For a `void` from nodes of an older build: the non-signing commitments of all members."),
+    ]
+
+
 class TransferDraft(BaseModel):
     """
     A transfer as a person writes it.
@@ -583,7 +614,7 @@ TransferState = TypeAliasType(
     "TransferState",
     Annotated[
         Literal["waiting", "approved", "signed", "sent", "included", "final", "void", "failed", "unknown"],
-        Field(description="`final` is paid. `failed` is unpaid, and so is `void` once `vouched_by` is `nodes`."),
+        Field(description="`final` is paid. `void` and `failed` are unpaid; `getClosing` returns the proof."),
     ],
 )
 
@@ -626,6 +657,10 @@ class TransferStatus(BaseModel):
     state: Annotated[str, Field(description="A `TransferState`. Treat any other value as `unknown`.")]
     transaction_hash: Annotated[
         str | None, Field(description="The hash of the included attempt, or else of the latest signed one.")
+    ] = None
+    unknown_reason: Annotated[
+        str | None,
+        Field(description="Only for the state `unknown`: a code such as `nodes_unavailable` or `key_taken`."),
     ] = None
     updated_ms: Annotated[int, Field(ge=0)]
     vouched_by: Annotated[

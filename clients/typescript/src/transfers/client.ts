@@ -13,6 +13,7 @@ import {
   malformed,
   NOT_PROOF,
   outcomeUnknown,
+  QuorateError,
   RetryError,
   wrongAnswer,
 } from "../errors.js";
@@ -21,9 +22,10 @@ import { checkIdempotencyKey, type Prepared, signIntent } from "../intent.js";
 import type { Identity } from "../key.js";
 import type { components, paths } from "../schema.js";
 import type { Call } from "../statement.js";
+import { checkNodePins, isClosed, type NodePins, type Quorum } from "./closing.js";
 import { checkOrder, isSameAddress, readConversion, recipientOf, type TransferOrder } from "./order.js";
-import { decodeTransfer, encodeRetry, encodeTransfer } from "./payload.js";
-import { hasReached, PROGRESS, readTransfer, type TransferAnswer, type TransferStatus } from "./status.js";
+import { decodeTransfer, encodeKeyedRetry, encodeRetry, encodeTransfer } from "./payload.js";
+import { hasReached, PROGRESS, readTransfer, type TransferAnswer, type TransferStatus, unverified } from "./status.js";
 
 const DAY_MS = 86_400_000;
 const MAX_EARLIER_HASHES = 64;
@@ -42,6 +44,8 @@ export interface TransferWaiting {
 /** `limit` is the size of a page. */
 export type TransferFilter = Omit<NonNullable<paths["/v1/transfers"]["get"]["parameters"]["query"]>, "cursor">;
 
+type TransferClosing = components["schemas"]["TransferClosing"];
+
 export type Balance = components["schemas"]["Balance"];
 
 /** The transfer calls of a `Client`. A denied transfer is not an error: its state is `void`. */
@@ -49,11 +53,13 @@ export class Transfers {
   readonly #client: Client;
   readonly #http: Http;
   readonly #who: Identity;
+  readonly #pins: Quorum | undefined;
 
-  constructor(client: Client, http: Http, who: Identity) {
+  constructor(client: Client, http: Http, who: Identity, pins?: NodePins) {
     this.#client = client;
     this.#http = http;
     this.#who = who;
+    this.#pins = pins === undefined ? undefined : checkNodePins(pins);
   }
 
   /**
@@ -65,8 +71,9 @@ export class Transfers {
     const deadline = transferDeadline(waiting);
     checkOrder(order);
     const status = await this.prepare(order, signal)
-      .then((prepared) => this.submit(prepared, signal))
-      .catch((error) => this.#findAfterRefusal(order, error, signal));
+      .then((prepared) => this.#submit(prepared, signal))
+      .catch((error) => this.#findAfterRefusal(order, error, signal))
+      .catch((error) => this.#distrustDenial(error));
     return until ? this.#follow(status.id, status, deadline, waiting) : status;
   }
 
@@ -90,13 +97,17 @@ export class Transfers {
 
   /** Submits a signed transfer. Returns the earlier transfer if it has the same idempotency key and payment. */
   async submit(prepared: Prepared, signal?: AbortSignal): Promise<TransferStatus> {
+    return this.#submit(prepared, signal).catch((error) => this.#distrustDenial(error, prepared.id));
+  }
+
+  async #submit(prepared: Prepared, signal?: AbortSignal): Promise<TransferStatus> {
     const { intent } = prepared;
     const payment = decoding(
       () => decodeTransfer(hexToBytes(intent.raw_tx)),
       (why) => malformed("signed_intent", `is not a transfer: ${why}`),
     );
     const answer = await submit<TransferAnswer>(this.#http, "/v1/transfers", prepared, signal);
-    const status = readTransfer(answer.id, answer);
+    const status = await this.#verify(answer.id, answer, signal);
     const isSame =
       (["cluster_id", "wallet", "chain", "initiator", "idempotency_key"] as const).every(
         (field) => status.intent[field] === intent[field],
@@ -107,7 +118,7 @@ export class Transfers {
   }
 
   async get(id: string, signal?: AbortSignal): Promise<TransferStatus> {
-    return readTransfer(id, await this.#read(get(pathOf(id)), signal, id));
+    return this.#verify(id, await this.#read(get(pathOf(id)), signal, id), signal);
   }
 
   /** Returns this initiator's transfer with the idempotency key. */
@@ -115,7 +126,7 @@ export class Transfers {
     const { initiator } = this.#who;
     const query = { initiator, idempotency_key: checkIdempotencyKey(idempotencyKey) };
     const answer = await this.#read(get("/v1/transfers/lookup", query), signal);
-    const status = readTransfer(answer.id, answer);
+    const status = await this.#verify(answer.id, answer, signal);
     if (status.initiator !== initiator || status.idempotency_key !== idempotencyKey) {
       throw wrongAnswer(`transfer ${status.id} has another initiator or idempotency key`);
     }
@@ -130,15 +141,23 @@ export class Transfers {
   /** Lists transfers, newest first. Pages are fetched on demand. */
   async *list(filter: TransferFilter = {}): AsyncGenerator<TransferStatus> {
     for await (const answer of paginate<TransferAnswer>(this.#http, "/v1/transfers", filter)) {
-      yield readTransfer(answer?.id, answer);
+      yield await this.#verify(answer?.id, answer);
     }
   }
 
-  /** Cancels a transfer. Only its initiator may do so, and only before a transaction may have been signed. */
+  /**
+   * Stops one of this initiator's transfers, and succeeds if it is then `void` or `failed`. After a `conflict` the
+   * coordinator has nothing more signed, but a signed transaction can still be confirmed.
+   */
   async cancel(id: string): Promise<TransferStatus> {
     await this.get(id);
-    await this.#client.cancel(id);
-    return this.get(id);
+    await this.#client.cancel(id).catch((error) => this.#distrustDenial(error, id));
+    const status = await this.get(id);
+    if (this.#pins && !status.closing_verified) {
+      const message = `transfer ${id} is not closed and may still be paid; follow its state`;
+      throw new FixError("conflict", message, { request: id });
+    }
+    return status;
   }
 
   /**
@@ -153,8 +172,14 @@ export class Transfers {
       const message = `transfer ${id} is ${state}; only a transfer in the state unknown can be retried`;
       throw new FixError("conflict", message, { request: id });
     }
+    const conflictKey = (await this.#closing(id))?.conflict_key;
     const rawTx = decoding(() => {
       ensure(Number.isInteger(round) && round >= 0 && round < 256, "its round is invalid");
+      if (conflictKey) {
+        ensure(matches(conflictKey, /^[0-9A-Za-z:]{1,2048}$/), "its conflict key is invalid");
+        return encodeKeyedRetry(hexToBytes(status.signed_intent), round, conflictKey);
+      }
+      // An older coordinator or node knows only a list of hashes.
       const hashes = [...new Set(status.attempts.flatMap((attempt) => attempt.transaction_hash ?? []))];
       ensure(
         hashes.every((hash) => matches(hash, /^[0-9A-Za-z]{1,96}$/)),
@@ -171,7 +196,7 @@ export class Transfers {
     // The time in the key lets a rejected retry be requested again.
     const order = { wallet: intent.wallet, rawTx, idempotencyKey: `retry/${id}/${round}/${nowMs}`, note, lifetimeMs };
     const prepared = await signIntent(order, { chain: intent.chain, keyId: intent.key_id }, this.#who, nowMs);
-    return readTransfer(id, await submit(this.#http, "/v1/transfers", prepared));
+    return this.#verify(id, await submit(this.#http, "/v1/transfers", prepared));
   }
 
   /** Returns the balances that relayers last reported. Nobody has verified them. */
@@ -182,9 +207,38 @@ export class Transfers {
     return items;
   }
 
+  /** Checks a status against its ID. With pins, `void` and `failed` need the nodes' commitments for that ID. */
+  async #verify(id: string, answer: TransferAnswer, signal?: AbortSignal): Promise<TransferStatus> {
+    const status = readTransfer(id, answer);
+    if (!this.#pins) return status;
+    if (status.intent.cluster_id !== this.#who.clusterId) throw wrongAnswer(`transfer ${id} is of another cluster`);
+    if (answer.state !== "void" && answer.state !== "failed") return status;
+    const closing = await this.#closing(id, signal).catch((error) => {
+      if (error instanceof QuorateError && !(error instanceof RetryError)) return undefined;
+      throw outcomeUnknown(id, error);
+    });
+    const isProven = status.state !== "unknown" && isClosed(id, closing?.commitments, this.#pins);
+    return isProven ? { ...status, closing_verified: true } : unverified(status);
+  }
+
+  /** Fetches a transfer's closing, unverified. An older coordinator has none. */
+  async #closing(id: string, signal?: AbortSignal): Promise<TransferClosing | undefined> {
+    return this.#http.call<TransferClosing>(get(`${pathOf(id)}/closing`), signal).catch((error) => {
+      if (isNotFound(error)) return undefined;
+      throw error;
+    });
+  }
+
+  /** Rethrows an error. With pins, replaces one that reads as "unpaid", because the coordinator can invent it. */
+  #distrustDenial(cause: unknown, request?: string): never {
+    if (!(this.#pins && cause instanceof QuorateError && ["denied", "ended"].includes(cause.code))) throw cause;
+    const message = `the coordinator refused the call, but the transfer may still be paid: ${cause.message}`;
+    throw new RetryError("outcome_unknown", message, { request, cause });
+  }
+
   async #read(call: Call, signal?: AbortSignal, request?: string): Promise<TransferAnswer> {
     return this.#http.call<TransferAnswer>(call, signal).catch((cause) => {
-      if (!isNotFound(cause)) throw cause;
+      if (!isNotFound(cause)) this.#distrustDenial(cause, request);
       // A coordinator that lost data does not know transfers that were paid.
       throw new FixError("unknown", `${cause.message}; ${NOT_PROOF}`, { request, cause });
     });
@@ -222,7 +276,7 @@ export class Transfers {
       try {
         const heldMs = revision ? Math.min(remainingMs(deadline), MAX_POLL_MS) : 0;
         const poll = get(pathOf(id), { wait_ms: heldMs, revision });
-        status ??= readTransfer(id, await this.#http.once(poll, heldMs, signal));
+        status ??= await this.#verify(id, await this.#http.once(poll, heldMs, signal), signal);
         if (status.revision !== revision) {
           [revision, idle] = [status.revision, 0];
           onStatus?.(status);

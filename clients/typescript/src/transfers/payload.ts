@@ -54,3 +54,8 @@ export function encodeRetry(signedTransfer: Uint8Array, round: number, earlierHa
   const counts = Uint8Array.of(round, earlierHashes.length);
   return concatBytes(RETRY, fields(signedTransfer), counts, fields(...earlierHashes));
 }
+
+/** Encodes a retry that names its round's conflict key in place of hashes. It has no passkey authorization. */
+export function encodeKeyedRetry(signedTransfer: Uint8Array, round: number, conflictKey: string): Uint8Array {
+  return concatBytes(encodeRetry(signedTransfer, round, []), fields(conflictKey, EMPTY));
+}

@@ -8,7 +8,7 @@ import { decodeTransfer, type TransferIntent } from "./payload.js";
 
 export type TransferAnswer = components["schemas"]["TransferStatus"];
 
-/** `failed` is unpaid, and so is `void` once `vouched_by` is `nodes`. */
+/** With node pins, `void` and `failed` are proven unpaid. Without, they are the coordinator's claim. */
 export type TransferState = components["schemas"]["TransferState"];
 
 /** The states on the way to payment, in order. */
@@ -18,6 +18,8 @@ const STATES: readonly string[] = [...PROGRESS, "void", "failed", "unknown"] sat
 /** A transfer. The payment is verified against `id`; the state is a claim of the party in `vouched_by`. */
 export interface TransferStatus extends Omit<TransferAnswer, "state"> {
   state: TransferState;
+  /** Whether the pinned nodes' commitments prove that nothing pays under the idempotency key. */
+  closing_verified?: boolean;
   /** Decoded locally from the bytes that hash to `id`. */
   intent: Intent;
   /** Decoded locally from `intent`. */
@@ -46,8 +48,22 @@ export function readTransfer(id: string, answer: TransferAnswer): TransferStatus
       "a void transfer has a signed transaction",
     );
     const local = { wallet: intent.wallet, amount_text: payment.statedAmount || answer.amount_text };
-    return { ...answer, ...local, state: stateOf(answer), intent, payment };
+    return { ...answer, ...local, state: stateOf(answer), closing_verified: false, intent, payment };
   }, wrongAnswer);
+}
+
+/** Makes an unproven `void` or `failed` unknown, and replaces the sentences that advise a new payment. */
+export function unverified(status: TransferStatus): TransferStatus {
+  return {
+    ...status,
+    state: "unknown",
+    vouched_by: "coordinator",
+    unknown_reason: "closing_unverified",
+    detail: "The coordinator reports that it has ended, but the pinned nodes' commitments do not prove that.",
+    next_step:
+      "Do not refund it or send it under a new idempotency key. Check that the node pins are current and that the " +
+      "cluster is upgraded; otherwise have the operators check the chain and the nodes' audit logs.",
+  };
 }
 
 /** A state of a newer coordinator is `unknown`, and so is a failure that observers have not confirmed. */

@@ -3,7 +3,8 @@
 import asyncio
 import builtins
 import math
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from datetime import timedelta
 from typing import TYPE_CHECKING, Literal, TypedDict, Unpack
@@ -15,6 +16,7 @@ from .._errors import (
     NOT_PROOF,
     AskError,
     FixError,
+    QuorateError,
     RetryError,
     decoding,
     ensure,
@@ -27,9 +29,10 @@ from .._http import Http, get, pause, post
 from .._intent import Order, Prepared, check_idempotency_key, sign_intent
 from .._key import Identity
 from .._statement import Call
+from .closing import NodePins, check_node_pins, is_closed
 from .order import TransferOrder, check_order, is_same_address, read_conversion, recipient_of
-from .payload import TransferIntent, encode_retry
-from .status import PROGRESS, TransferStatus, has_reached, read_transfer
+from .payload import TransferIntent, encode_keyed_retry, encode_retry
+from .status import PROGRESS, TransferStatus, has_reached, read_transfer, unverified
 
 if TYPE_CHECKING:
     from .._client import Client
@@ -65,10 +68,11 @@ class TransferFilter(TypedDict, total=False):
 class Transfers:
     """The transfer calls of a `Client`. A denied transfer is not an error: its state is `void`."""
 
-    def __init__(self, client: "Client", http: Http, who: Identity) -> None:
+    def __init__(self, client: "Client", http: Http, who: Identity, pins: NodePins | None = None) -> None:
         self._client = client
         self._http = http
         self._who = who
+        self._pins = None if pins is None else check_node_pins(pins)
 
     async def send(self, order: TransferOrder, **waiting: Unpack[TransferWaiting]) -> TransferStatus:
         """Prepares and submits a transfer, and with `until` waits for it.
@@ -78,12 +82,13 @@ class Transfers:
         """
         deadline = _deadline(waiting)
         check_order(order)
-        try:
-            status = await self.submit(await self.prepare(order))
-        except (AskError, FixError) as refusal:
-            if refusal.code == "conflict":
-                raise
-            status = await self._find_after_refusal(order, refusal)
+        with self._distrusting_denial():
+            try:
+                status = await self._submit(await self.prepare(order))
+            except (AskError, FixError) as refusal:
+                if refusal.code == "conflict":
+                    raise
+                status = await self._find_after_refusal(order, refusal)
         return await self._follow(status.id, status, deadline, waiting) if "until" in waiting else status
 
     async def prepare(self, order: TransferOrder) -> Prepared:
@@ -100,23 +105,27 @@ class Transfers:
 
     async def submit(self, prepared: Prepared) -> TransferStatus:
         """Submits a signed transfer. Returns the earlier transfer if it has the same idempotency key and payment."""
+        with self._distrusting_denial(prepared.id):
+            return await self._submit(prepared)
+
+    async def _submit(self, prepared: Prepared) -> TransferStatus:
         with decoding(lambda why: malformed("signed_intent", f"is not a transfer: {why}")):
             payment = TransferIntent.decode(bytes.fromhex(prepared.intent.raw_tx))
         answer = await submit(self._http, schema.TransferStatus, "/v1/transfers", prepared)
-        status = read_transfer(answer.id, answer)
+        status = await self._verify(answer.id, answer)
         found = replace(status.payment, stated_amount=payment.stated_amount, fee_cap=payment.fee_cap)
         if found != payment or any(getattr(status.intent, it) != getattr(prepared.intent, it) for it in IDENTITY):
             raise wrong_answer(f"transfer {status.id} is another payment than the submitted {prepared.id}")
         return status
 
     async def get(self, transfer: str) -> TransferStatus:
-        return read_transfer(transfer, await self._read(get(_path(transfer)), transfer))
+        return await self._verify(transfer, await self._read(get(_path(transfer)), transfer))
 
     async def get_by_key(self, idempotency_key: str) -> TransferStatus:
         """Returns this initiator's transfer with the idempotency key."""
         initiator, key = self._who.initiator, check_idempotency_key(idempotency_key)
         answer = await self._read(get("/v1/transfers/lookup", initiator=initiator, idempotency_key=key))
-        status = read_transfer(answer.id, answer)
+        status = await self._verify(answer.id, answer)
         if (status.initiator, status.idempotency_key) != (initiator, key):
             raise wrong_answer(f"transfer {status.id} has another initiator or idempotency key")
         return status
@@ -129,13 +138,21 @@ class Transfers:
         """Lists transfers, newest first. Pages are fetched on demand."""
         async for page in paginate(self._http, schema.TransferPage, "/v1/transfers", query):
             for answer in page.items:
-                yield read_transfer(answer.id, answer)
+                yield await self._verify(answer.id, answer)
 
     async def cancel(self, transfer: str) -> TransferStatus:
-        """Cancels a transfer. Only its initiator may do so, and only before a transaction may have been signed."""
+        """Stops one of this initiator's transfers, and succeeds if it is then `void` or `failed`.
+
+        After a `conflict` the coordinator has nothing more signed, but a signed transaction can still be confirmed.
+        """
         await self.get(transfer)
-        await self._client.cancel(transfer)
-        return await self.get(transfer)
+        with self._distrusting_denial(transfer):
+            await self._client.cancel(transfer)
+        status = await self.get(transfer)
+        if self._pins and not status.closing_verified:
+            message = f"transfer {transfer} is not closed and may still be paid; follow its state"
+            raise FixError("conflict", message, request=transfer)
+        return status
 
     async def retry(self, transfer: str, note: str = "") -> TransferStatus:
         """Asks the approvers to allow a new round for an `unknown` transfer, which may already be paid.
@@ -148,10 +165,8 @@ class Transfers:
         if status.state != "unknown":
             message = f"transfer {transfer} is {status.state}; only a transfer in the state unknown can be retried"
             raise FixError("conflict", message, request=transfer)
-        with decoding(wrong_answer):
-            hashes = [*dict.fromkeys(it.transaction_hash for it in status.attempts if it.transaction_hash)]
-            ensure(all(matches(it, r"[0-9A-Za-z]{1,96}") for it in hashes), "a transaction hash is invalid")
-            payload = encode_retry(bytes.fromhex(status.signed_intent), status.round, hashes[-MAX_EARLIER_HASHES:])
+        closing = await self._closing(transfer)
+        payload = _retry_payload(status, closing.conflict_key if closing else None)
         intent, now = status.intent, now_ms()
         if intent.expires_ms <= now:
             message = f"transfer {transfer} has expired and cannot be retried; {NOT_PROOF}"
@@ -161,16 +176,56 @@ class Transfers:
         # The time in the key lets a rejected retry be requested again.
         request = Order(intent.wallet, payload, f"retry/{transfer}/{status.round}/{now}", note, lifetime)
         prepared = await sign_intent(request, intent.chain, intent.key_id, self._who, now)
-        return read_transfer(transfer, await submit(self._http, schema.TransferStatus, "/v1/transfers", prepared))
+        return await self._verify(transfer, await submit(self._http, schema.TransferStatus, "/v1/transfers", prepared))
 
     async def balances(self, wallet: str | None = None) -> builtins.list[schema.Balance]:
         """Returns the balances that relayers last reported. Nobody has verified them."""
         name = None if wallet is None else identifier("wallet", wallet)
         return (await self._http.call(schema.BalanceList, get("/v1/balances", wallet=name))).items
 
+    async def _verify(self, transfer: str, answer: schema.TransferStatus) -> TransferStatus:
+        """Checks a status against its ID. With pins, `void` and `failed` need the nodes' commitments for that ID."""
+        status = read_transfer(transfer, answer)
+        if self._pins is None:
+            return status
+        if status.intent.cluster_id != self._who.cluster_id:
+            raise wrong_answer(f"transfer {transfer} is of another cluster")
+        if answer.state not in ("void", "failed"):
+            return status
+        try:
+            closing = await self._closing(transfer)
+        except RetryError as error:
+            raise outcome_unknown(transfer, error) from error
+        except QuorateError:
+            closing = None
+        if status.state != "unknown" and closing and is_closed(transfer, closing.commitments, self._pins):
+            return status.model_copy(update={"closing_verified": True})
+        return unverified(status)
+
+    async def _closing(self, transfer: str) -> schema.TransferClosing | None:
+        """Fetches a transfer's closing, unverified. An older coordinator has none."""
+        try:
+            return await self._http.call(schema.TransferClosing, get(f"{_path(transfer)}/closing"))
+        except FixError as error:
+            if error.code != "unknown":
+                raise
+            return None
+
+    @contextmanager
+    def _distrusting_denial(self, transfer: str | None = None) -> Iterator[None]:
+        """With pins, replaces an error that reads as "unpaid", because the coordinator can invent it."""
+        try:
+            yield
+        except QuorateError as error:
+            if self._pins is None or error.code not in ("denied", "ended"):
+                raise
+            message = f"the coordinator refused the call, but the transfer may still be paid: {error}"
+            raise RetryError("outcome_unknown", message, request=transfer) from error
+
     async def _read(self, call: Call, transfer: str | None = None) -> schema.TransferStatus:
         try:
-            return await self._http.call(schema.TransferStatus, call)
+            with self._distrusting_denial(transfer):
+                return await self._http.call(schema.TransferStatus, call)
         except FixError as error:
             if error.code != "unknown":
                 raise
@@ -200,7 +255,9 @@ class Transfers:
             try:
                 held = min(remaining(deadline), MAX_POLL) if revision else 0
                 poll = get(_path(transfer), wait_ms=math.ceil(held * 1000), revision=revision)
-                status = status or read_transfer(transfer, await self._http.once(schema.TransferStatus, poll, held))
+                status = status or await self._verify(
+                    transfer, await self._http.once(schema.TransferStatus, poll, held)
+                )
             except (FixError, RetryError) as error:
                 if isinstance(error, FixError) or not remaining(deadline):
                     raise outcome_unknown(transfer, error) from error
@@ -220,6 +277,18 @@ class Transfers:
 
 def _path(transfer: str) -> str:
     return f"/v1/transfers/{request_id(transfer)}"
+
+
+def _retry_payload(status: TransferStatus, conflict_key: str | None) -> bytes:
+    with decoding(wrong_answer):
+        signed = bytes.fromhex(status.signed_intent)
+        if conflict_key:
+            ensure(matches(conflict_key, r"[0-9A-Za-z:]{1,2048}"), "its conflict key is invalid")
+            return encode_keyed_retry(signed, status.round, conflict_key)
+        # An older coordinator or node knows only a list of hashes.
+        hashes = [*dict.fromkeys(it.transaction_hash for it in status.attempts if it.transaction_hash)]
+        ensure(all(matches(it, r"[0-9A-Za-z]{1,96}") for it in hashes), "a transaction hash is invalid")
+        return encode_retry(signed, status.round, hashes[-MAX_EARLIER_HASHES:])
 
 
 def _deadline(waiting: TransferWaiting) -> float:

@@ -48,3 +48,8 @@ class TransferIntent:
 
 def encode_retry(signed_transfer: bytes, round_: int, earlier_hashes: Sequence[str]) -> bytes:
     return RETRY + fields(signed_transfer) + bytes([round_, len(earlier_hashes)]) + fields(*earlier_hashes)
+
+
+def encode_keyed_retry(signed_transfer: bytes, round_: int, conflict_key: str) -> bytes:
+    """Encodes a retry that names its round's conflict key in place of hashes. It has no passkey authorization."""
+    return encode_retry(signed_transfer, round_, []) + fields(conflict_key, b"")

@@ -14,12 +14,14 @@ class TransferStatus(schema.TransferStatus):
     """A transfer. The payment is verified against `id`; the state is a claim of the party in `vouched_by`.
 
     Attributes:
-        state: `failed` is unpaid, and so is `void` once `vouched_by` is `nodes`.
+        state: With node pins, `void` and `failed` are proven unpaid. Without, they are the coordinator's claim.
+        closing_verified: Whether the pinned nodes' commitments prove that nothing pays under the idempotency key.
         intent: Decoded locally from the bytes that hash to `id`.
         payment: Decoded locally from `intent`.
     """
 
     state: schema.TransferState
+    closing_verified: bool = False
     intent: schema.Intent
     payment: TransferIntent
 
@@ -40,8 +42,30 @@ def read_transfer(transfer: str, answer: schema.TransferStatus) -> TransferStatu
         ensure(not (is_signed and answer.state == "void"), "a void transfer has a signed transaction")
     local = {"wallet": intent.wallet, "amount_text": payment.stated_amount or answer.amount_text}
     return TransferStatus.model_validate(
-        {**dict(answer), **local, "state": _state_of(answer), "intent": intent, "payment": payment}
+        {
+            **dict(answer),
+            **local,
+            "state": _state_of(answer),
+            "closing_verified": False,
+            "intent": intent,
+            "payment": payment,
+        }
     )
+
+
+def unverified(status: TransferStatus) -> TransferStatus:
+    """Makes an unproven `void` or `failed` unknown, and replaces the sentences that advise a new payment."""
+    changes = {
+        "state": "unknown",
+        "vouched_by": "coordinator",
+        "unknown_reason": "closing_unverified",
+        "detail": "The coordinator reports that it has ended, but the pinned nodes' commitments do not prove that.",
+        "next_step": (
+            "Do not refund it or send it under a new idempotency key. Check that the node pins are current and that "
+            "the cluster is upgraded; otherwise have the operators check the chain and the nodes' audit logs."
+        ),
+    }
+    return status.model_copy(update=changes)
 
 
 def _state_of(answer: schema.TransferStatus) -> str:
