@@ -73,7 +73,8 @@ pub enum Table {
     Intents,
     /// Debits and released signature shares of requests that are still live.
     Ledger,
-    /// Idempotency keys, bound to their requests for the policy's retention period.
+    /// Idempotency keys, bound to their requests for the policy's retention period, and the
+    /// history of transfers.
     Names,
     /// States of the pair setups with other nodes: prepared, active, poisoned.
     Pairs,

@@ -53,6 +53,10 @@ pub(crate) struct CallSummary {
 }
 
 impl CallSummary {
+    pub(crate) fn of_transfer(name: &'static str, signed: &Bytes) -> Self {
+        Self { name, signed_intent: Some(signed.clone()) }
+    }
+
     pub(crate) fn of(body: Option<&Body>) -> Self {
         let (name, signed_intent) = match body {
             Some(Body::Announce(call)) => ("announce", Some(&call.signed_intent)),

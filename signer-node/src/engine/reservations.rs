@@ -1,14 +1,18 @@
-//! Quota reservations for other signers: proofs, non-signing commitments, refunds and archiving.
+//! Quota reservations for other signers: proofs, refunds and archiving. Also the commitments not to
+//! sign, on which refunds and closings rest.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_audit::Kind;
 use quorate_policy::intent::SignedIntent;
+use quorate_policy::internal::transfers::{MAX_ROUNDS, RoundEnd};
 use quorate_proto::convert::array;
+use quorate_proto::internal::link::{Close, Closing, RoundEvidence};
 use quorate_proto::internal::waivers::WaiverSubject;
 use quorate_proto::link;
 use quorate_proto::v1::{
-    self, Announce, Booked, GiveBack, Kept, Receipt as ReceiptFrame, RoomQuery, Waive,
+    self, Announce, Booked, GiveBack, Kept, Receipt as ReceiptFrame, RoomQuery,
 };
 
 use crate::config::Limits;
@@ -115,18 +119,20 @@ impl Reservations {
 
     /// Signs a non-signing commitment: this node has released no share for a request, a transfer or
     /// a round, and never will.
-    pub(crate) async fn waive(&self, call: &Waive) -> Result<v1::Waiver, Refusal> {
-        let subject = WaiverSubject::decode(&call.signed_intent).map_err(Refusal::malformed)?;
-        let sharing =
-            call.sharing.as_ref().ok_or_else(|| Refusal::malformed("the call names no sharing"))?;
-        if let Some((row, pending)) = self.queue_waiver(&subject, sharing)? {
+    pub(crate) async fn waive(
+        &self,
+        subject: &WaiverSubject,
+        sharing: Option<&v1::Sharing>,
+    ) -> Result<v1::Waiver, Refusal> {
+        let sharing = sharing.ok_or_else(|| Refusal::malformed("the call names no sharing"))?;
+        if let Some((row, pending)) = self.queue_waiver(subject, sharing)? {
             match pending.durable().await {
                 // On a conflict, a concurrent call has already written the row.
                 Ok(_) | Err(StoreError::Conflict { .. }) => self.state.lock().limits.record(&row),
                 Err(error) => return Err(error.into()),
             }
-            self.audit.note_waived(&subject);
-            self.state.lock().check_waived_key(&subject)?;
+            self.audit.note_waived(subject);
+            self.state.lock().check_waived_key(subject)?;
         }
         let local = &self.local;
         let mut waiver = link::Waiver {
@@ -139,6 +145,30 @@ impl Reservations {
         let digest = waiver.digest(local.cluster.cluster_id.as_str());
         waiver.signature = local.identity.sign(&digest);
         Ok(v1::Waiver { waiver: waiver.encode().into() })
+    }
+
+    /// Signs a closing commitment, once this node durably refuses the transfer.
+    pub(crate) async fn close(&self, call: &Close) -> Result<Closing, Refusal> {
+        let transfer = SignedIntent::decode(&call.signed_transfer).map_err(Refusal::malformed)?;
+        let ends = read_round_ends(&call.rounds)?;
+        let (is_new, pending) = {
+            let mut state = self.state.lock();
+            let now = state.now()?;
+            let capacity = Capacity {
+                live_intents: self.limits.live_intents,
+                check_space: &|| self.state.check_space(),
+            };
+            let is_new = state.requests.closed(&transfer)?.is_none();
+            let effects = state.begin_closing(&transfer, &ends, now, &capacity)?;
+            (is_new, self.state.commit(&state, effects))
+        };
+        if is_new {
+            self.audit.note_request(Kind::REQUEST, "closed", transfer.digest());
+        }
+        pending.durable().await?;
+        let mut state = self.state.lock();
+        let now = state.now()?;
+        Ok(Closing { commitment: state.closing_commitment(&transfer, now)?.into() })
     }
 
     /// Refunds the reservation of a request that no possible signer has signed or will sign.
@@ -228,4 +258,15 @@ impl Reservations {
         self.state.lock().limits.mark_archived();
         Ok(true)
     }
+}
+
+fn read_round_ends(rounds: &[RoundEvidence]) -> Result<BTreeMap<u8, RoundEnd>, Refusal> {
+    if rounds.len() > usize::from(MAX_ROUNDS) {
+        return Err(Refusal::malformed("too many rounds"));
+    }
+    let read = |evidence: &RoundEvidence| {
+        let round = u8::try_from(evidence.round).map_err(Refusal::malformed)?;
+        Ok((round, RoundEnd::decode(&evidence.end).map_err(Refusal::malformed)?))
+    };
+    rounds.iter().map(read).collect()
 }

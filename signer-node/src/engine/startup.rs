@@ -115,6 +115,7 @@ pub(crate) fn load(config: &Config, time: &TimeSource) -> Result<Loaded, OpenErr
     let (mut state, mut first_rows) =
         load_state(&local, &contents, keyring, disk, mark.witnessed_ms)?;
     first_rows.extend(resume_catch_up(&mut state, &local.cluster, &contents, mark.wall_ms)?);
+    first_rows.extend(resume_history(&mut state.requests, &contents, mark.wall_ms)?);
     write_first(&store, first_rows, mark)?;
     let (pair_table, failure_file) = restore_pairs(&local, &contents, &vault, &config.store)?;
     let recorder = open_recorder(config, &local, time)?;
@@ -214,6 +215,27 @@ fn resume_catch_up(
         (!rows.is_caught_up).then_some(SharingRecord::CaughtUp { at_ms: now_ms })
     };
     Ok(first.as_ref().map(append_sharing_record))
+}
+
+/// Sets the time from which the store has the history of transfers. Returns the rows that start the
+/// history, at the first start of a store with this build.
+fn resume_history(
+    requests: &mut Requests,
+    contents: &Contents,
+    now_ms: u64,
+) -> Result<Vec<Change>, StoreError> {
+    for row in contents.rows(Table::Sharings) {
+        let record = SharingRecord::decode(&row.body).map_err(damaged_row(Table::Sharings, row))?;
+        if let SharingRecord::Upgraded { at_ms } = record {
+            requests.set_upgrade_time(at_ms);
+            return Ok(Vec::new());
+        }
+    }
+    let at_ms = if contents.mark.is_some() { now_ms } else { 0 };
+    requests.set_upgrade_time(at_ms);
+    let mut rows = requests.first_history_rows(at_ms);
+    rows.push(append_sharing_record(&SharingRecord::Upgraded { at_ms }));
+    Ok(rows)
 }
 
 fn load_intents(contents: &Contents) -> Result<Intents, StoreError> {

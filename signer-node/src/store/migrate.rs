@@ -11,7 +11,7 @@ use crate::engine::state::requests::idempotency::binding_of_announcement;
 use crate::seal::Vault;
 
 /// The layout version; increased with every change of the layout.
-pub(super) const LAYOUT: i64 = 6;
+pub(super) const LAYOUT: i64 = 7;
 
 /// Migrates a store from layout `found` to the current one.
 pub(super) fn migrate(
@@ -27,6 +27,8 @@ pub(super) fn migrate(
             4 => {}
             // Layout 6 has rows for catching up, the first of which the start writes.
             5 => {}
+            // Layout 7 keeps the history of transfers, which the start begins.
+            6 => {}
             _ => {
                 let what = format!("layout {layout} was never released");
                 return Err(damaged("meta", 0, what));

@@ -8,11 +8,17 @@ use quorate_policy::chain::{Address, Asset};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::internal::transfers::{
     Attempt, Claim, Marker, RoundEnd, SolanaOptions, TransferIntent, round_id, solana_attempt,
+    verify_closing,
 };
+use quorate_proto::internal::cause::Cause;
+use quorate_proto::internal::link::{self, Close, RoundEvidence, transfer_call};
 use quorate_proto::internal::waivers::{MAX_ATTEMPT_EVIDENCE, WaiverSubject};
 use quorate_proto::v1::{
     self, Failure, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
+use signer_node::config::Unlock;
+use signer_node::seal::{Owner, Secret};
+use signer_node::store::{Change, Store, Table};
 
 use crate::cluster::*;
 use crate::reshare::Wish;
@@ -62,7 +68,7 @@ impl Cluster {
         let wallet = Address::from_bytes(self.keys["hot"].public_key().try_into().unwrap());
         let payment = TransferIntent::decode(&transfer.intent().raw_tx).unwrap();
         let options = SolanaOptions { blockhash: [salt; 32], unit_limit: 60_000, unit_price: 1 };
-        let marker = Marker::of(transfer, round);
+        let marker = Marker::of(transfer);
         let claim = Claim {
             transfer: transfer.clone(),
             conflict_key: round_id(&transfer.digest(), round),
@@ -155,7 +161,8 @@ async fn a96_an_attempt_needs_its_quorum_and_binds_its_transfer_durably() {
     let (other_bytes, same_key) = (cluster.attempt(&transfer, &[], 3), cluster.pay(SOL, 1));
     assert_eq!(code(cluster.announce(2, &other_bytes).await), FailureCode::Conflict);
     assert_eq!(code(cluster.announce(2, &same_key).await), FailureCode::Conflict);
-    assert_eq!(code(cluster.withdraw_transfer(2, &transfer).await), FailureCode::Conflict);
+    cluster.withdraw_transfer(2, &transfer).await.unwrap();
+    assert_eq!(code(cluster.announce(2, &attempt).await), FailureCode::Denied);
     for round in [None, Some(0)] {
         assert_eq!(code(cluster.waive_transfer(2, &transfer, round).await), FailureCode::Conflict);
     }
@@ -250,4 +257,146 @@ async fn a_leaving_dealer_without_the_certificate_neither_signs_nor_waives_a_tra
     assert!(refusal.message.starts_with("an unfinished reshare removes this node"), "{refusal:?}");
     let refusal = cluster.waive_transfer(2, &cluster.transfer(3), None).await.unwrap_err();
     assert!(refusal.message.starts_with("a reshare of the key is unfinished"), "{refusal:?}");
+}
+
+impl Cluster {
+    /// Asks a node for its closing commitment, with evidence for round 0.
+    async fn close(
+        &self,
+        node: usize,
+        transfer: &SignedIntent,
+        end: Option<&RoundEnd>,
+    ) -> Result<Bytes, Cause> {
+        let evidence = end.map(|end| RoundEvidence { round: 0, end: end.encode().into() });
+        let call = Close {
+            signed_transfer: transfer.encode().into(),
+            rounds: evidence.into_iter().collect(),
+        };
+        let call = link::Call::Transfer(transfer_call::Kind::Close(call));
+        match signer_node::internal::call(&self.engine(node), call).await.unwrap() {
+            link::Answer::Closing(closing) => Ok(closing.commitment),
+            link::Answer::Refusal(_, cause) => Err(cause),
+            link::Answer::Body(other) => panic!("{other:?}"),
+        }
+    }
+
+    fn is_closed(&self, transfer: &SignedIntent, commitments: &[Bytes]) -> bool {
+        let holders = self.roster.members().map(|it| *it.identity.as_bytes()).collect();
+        verify_closing(&transfer.digest(), commitments, &holders, 2)
+    }
+
+    /// Restarts a node on its store as layout 6 had it: without the history of these transfers.
+    async fn upgrade(&mut self, node: usize, transfers: &[&SignedIntent]) {
+        const UPGRADED: [u8; 1] = [20];
+        self.stop(node).await;
+        let secret = Secret::read(&Unlock::KeyFile(self.home(node).join("store.key"))).unwrap();
+        let owner = Owner::new("c-01", *self.id(node).as_bytes());
+        let open = || Store::open(&self.config(node).store, &secret, owner.clone()).ok();
+        let (store, contents, _) = patiently(open).await.unwrap();
+        let table = Table::Sharings;
+        let mut changes = vec![Change::Prune { table, through: u64::MAX }];
+        let kept = contents.rows(table).iter().filter(|row| row.key != UPGRADED);
+        changes.extend(kept.map(|it| Change::Append {
+            table,
+            key: it.key.clone(),
+            body: it.body.clone(),
+        }));
+        for transfer in transfers {
+            let key = [&[1], round_id(&transfer.digest(), 0).as_slice()].concat();
+            assert!(store.lookup(Table::Names, &key).unwrap().is_some());
+            changes.push(Change::Remove { table: Table::Names, key });
+        }
+        store.commit(changes, contents.mark.unwrap()).durable().await.unwrap();
+        store.close().await;
+        self.start(node).await.unwrap();
+    }
+
+    /// Advances the clocks to a week after a transfer's expiry, and has the nodes forget it.
+    async fn outlive(&self, transfer: &SignedIntent, salt: u8) {
+        self.advance(transfer.intent().expires_ms - self.now() + 7 * 24 * HOUR);
+        for node in 0..3 {
+            self.announce(node, &self.pay(SOL, salt)).await.unwrap();
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_quorum_closes_a_transfer_and_its_idempotency_key_for_good() {
+    for (rule, quorum) in [("", 2), ("acknowledgements = \"strict\"", 3)] {
+        let mut cluster = with_rule(rule).await;
+        let (transfer, mut commitments) = (cluster.transfer(1), Vec::new());
+        for node in 0..quorum {
+            assert!(!cluster.is_closed(&transfer, &commitments));
+            commitments.push(cluster.close(node, &transfer, None).await.unwrap());
+        }
+        assert!(cluster.is_closed(&transfer, &commitments));
+        assert!(!cluster.is_closed(&cluster.transfer(2), &commitments));
+
+        cluster.restart(0).await;
+        for refused in [&transfer, &cluster.attempt(&transfer, &[], 3)] {
+            assert_eq!(code(cluster.announce(0, refused).await), FailureCode::Denied);
+        }
+        assert_eq!(code(cluster.announce(0, &cluster.pay(SOL, 1)).await), FailureCode::Conflict);
+        assert_eq!(cluster.close(0, &transfer, None).await.unwrap(), commitments[0]);
+    }
+}
+
+#[tokio::test]
+async fn a_forged_transfer_or_one_with_a_taken_key_is_not_closed() {
+    let cluster = with_rule("").await;
+    let forged = SignedIntent::sign(cluster.transfer(1).intent().clone(), &key(RELAYER)).unwrap();
+    let raw = cluster.pay(SOL, 1);
+    for refused in [&forged, &raw] {
+        assert_eq!(cluster.close(0, refused, None).await, Err(Cause::Unspecified));
+    }
+    cluster.announce(0, &raw).await.unwrap();
+    let taken = Cause::KeyTaken { holder: Some(raw.digest()) };
+    assert_eq!(cluster.close(0, &cluster.transfer(1), None).await, Err(taken));
+}
+
+#[tokio::test]
+async fn a_week_after_expiry_an_unsigned_round_can_be_waived_and_a_signed_one_cannot() {
+    let cluster = with_rule("").await;
+    let (unsigned, signed) = (cluster.transfer(1), cluster.transfer(2));
+    cluster.announce(0, &cluster.attempt(&unsigned, &[], 3)).await.unwrap();
+    cluster.first_share([0, 1], &cluster.attempt(&signed, &[], 4), &[]).await.unwrap();
+    cluster.outlive(&signed, 5).await;
+
+    let open = Err(Cause::RoundOpen { round: 0 });
+    assert_eq!(cluster.close(0, &signed, None).await, open);
+    assert_eq!(code(cluster.waive_transfer(0, &signed, Some(0)).await), FailureCode::Conflict);
+    let mut waivers = Vec::new();
+    for node in 0..3 {
+        assert_eq!(
+            cluster.close(0, &unsigned, Some(&RoundEnd::Waived(waivers.clone()))).await,
+            open
+        );
+        waivers.push(cluster.waive_transfer(node, &unsigned, Some(0)).await.unwrap());
+    }
+    cluster.close(0, &unsigned, Some(&RoundEnd::Waived(waivers))).await.unwrap();
+
+    cluster.advance(366 * 24 * HOUR);
+    assert_eq!(cluster.close(0, &signed, None).await, Err(Cause::HistoryLost));
+}
+
+#[tokio::test]
+async fn an_upgrade_keeps_the_bindings_of_open_transfers_and_allows_no_later_solana_round() {
+    let mut cluster = with_rule("").await;
+    let expired = cluster.transfer(1);
+    cluster.outlive(&expired, 2).await;
+    let (bound, untouched) = (cluster.transfer(3), cluster.transfer(4));
+    cluster.announce(0, &cluster.attempt(&bound, &[], 5)).await.unwrap();
+    cluster.upgrade(0, &[&bound]).await;
+
+    let ended = [RoundEnd::Waived(Vec::new())];
+    let later_round = cluster.attempt(&untouched, &ended, 6);
+    assert_eq!(code(cluster.announce(0, &later_round).await), FailureCode::Denied);
+    cluster.announce(1, &later_round).await.unwrap();
+
+    cluster.outlive(&bound, 7).await;
+    assert_eq!(cluster.close(0, &bound, None).await, Err(Cause::RoundOpen { round: 0 }));
+    cluster.restart(0).await;
+    assert_eq!(cluster.close(0, &expired, None).await, Err(Cause::PredatesUpgrade));
+    cluster.close(0, &untouched, None).await.unwrap();
+    cluster.announce(0, &cluster.attempt(&cluster.transfer(8), &ended, 9)).await.unwrap();
 }

@@ -188,6 +188,7 @@ fn apply_record(
         SharingRecord::Nodes { .. } | SharingRecord::Late { .. } | SharingRecord::Lost { .. } => {}
         SharingRecord::CatchingUp { .. }
         | SharingRecord::CaughtUp { .. }
+        | SharingRecord::Upgraded { .. }
         | SharingRecord::Discounted { .. } => {}
         SharingRecord::Retired { key, .. } => {
             let history = history.get_mut(&key).ok_or_else(unknown)?;

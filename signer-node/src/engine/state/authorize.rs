@@ -1,5 +1,6 @@
 //! Decides whether this node may contribute to a signature, and debits the request.
 
+mod closing;
 mod late_blockhash;
 mod retired_nodes;
 mod transfers;
@@ -21,6 +22,7 @@ use quorate_policy::meter::Meter;
 use quorate_policy::part::Part;
 use quorate_policy::statement::SignedStatement;
 use quorate_proto::convert::wallet_keys::PackageKeys;
+use quorate_proto::internal::cause::Cause;
 use quorate_proto::internal::waivers::MAX_ATTEMPT_EVIDENCE;
 use quorate_proto::v1::{self, FailureCode};
 use tonic::codegen::Bytes;
@@ -36,7 +38,7 @@ use super::requests::idempotency::Quorum;
 use super::requests::intents::SeenIntent;
 use crate::clock::Now;
 use crate::engine::active_share::ActiveShare;
-use crate::failure::{Cause, Refusal};
+use crate::failure::Refusal;
 #[cfg(test)]
 use crate::simulator::mutant::{Bug, LimitRule, broken, permissive_policy};
 use crate::store::Change;

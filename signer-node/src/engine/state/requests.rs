@@ -2,6 +2,7 @@
 
 pub(crate) mod attempts;
 mod bindings;
+pub(crate) mod history;
 pub(crate) mod idempotency;
 pub(crate) mod intents;
 pub(crate) mod sync;
@@ -13,6 +14,8 @@ use quorate_core::id::NodeId;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::evaluate::MAX_SKEW_MS;
 use quorate_policy::intent::SignedIntent;
+use quorate_policy::internal::transfers::PayloadKind;
+use quorate_proto::internal::cause::Cause;
 use quorate_proto::link::Receipt as FirstSeen;
 use quorate_proto::v1::FailureCode;
 use tonic::codegen::Bytes;
@@ -35,6 +38,9 @@ pub(crate) struct Requests {
     /// A peer's bindings that are not durable here yet.
     incoming: KeyBindings,
     disk: Arc<dyn Lookup>,
+    /// The time at which the store began to keep the [`history`], in Unix milliseconds; zero if it
+    /// always has.
+    upgraded_ms: u64,
 }
 
 impl Requests {
@@ -45,6 +51,7 @@ impl Requests {
             sync: KeySyncProgress::default(),
             incoming: KeyBindings::new(),
             disk,
+            upgraded_ms: 0,
         }
     }
 
@@ -131,6 +138,9 @@ impl Requests {
         let active = governance.active(&now)?;
         wallet_of(active.document(), intent)?;
         self.intents.expire(now.certain_ms);
+        if PayloadKind::of(&intent.raw_tx) == Some(PayloadKind::Transfer) {
+            self.check_not_stopped(limits, signed)?;
+        }
         let attempt = self.check_attempt(limits, now, signed)?;
         if let Some(seen) = self.intents.get(&digest).cloned() {
             self.check_key_not_blocked(&seen)?;
@@ -156,19 +166,21 @@ impl Requests {
         Ok((seen, rows.into()))
     }
 
-    /// Withdraws a request. There are no effects if it is unknown or already withdrawn.
+    /// Withdraws a request. There are no effects if it is unknown or already withdrawn. A transfer
+    /// gets no further attempts, but those that are signed can still pay.
     pub(crate) fn withdraw(
         &mut self,
         limits: &LimitState,
         digest: [u8; 32],
     ) -> Result<Effects, Refusal> {
-        if self.may_be_signed(limits, &digest) {
+        if limits.ledger().may_be_signed(&digest) {
             let message = "a share for this request may have left; it cannot be withdrawn";
             return Err(Refusal::new(
                 FailureCode::Conflict,
                 message,
                 "wait for the request to expire",
-            ));
+            )
+            .with_cause(Cause::MayBeSigned));
         }
         if self.intents.get(&digest).is_none() || self.intents.withdrawn(&digest) {
             return Ok(Effects::default());

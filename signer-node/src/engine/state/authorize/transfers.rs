@@ -86,7 +86,9 @@ impl State {
             }
             quorum.since_ms = quorum.since_ms.min(now.witnessed(earliest_use_ms(transfer)));
         }
-        obligations.waived.iter().try_for_each(|round| self.check_waived_round(now, round))?;
+        for round in &obligations.waived {
+            self.check_waived_round(now, round, obligations.is_strict)?;
+        }
         Ok(quorum)
     }
 

@@ -1,7 +1,9 @@
 //! Non-signing commitments: when this node gives one, and when those of others end a round.
 //!
 //! They prove that nothing was signed only if they cover everybody who has held the key since a
-//! transfer was made.
+//! transfer was made. A removed member that never learned of its removal still holds it, and so do
+//! the members of a superseded reshare. Under a strict rule, and for a closing, they must therefore
+//! cover every node that is not retired.
 
 use std::collections::BTreeSet;
 
@@ -9,6 +11,8 @@ use quorate_core::id::NodeId;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::intent::Intent;
 use quorate_policy::internal::transfers::WaivedRound;
+use quorate_proto::internal::cause::Cause;
+use quorate_proto::internal::compat::MAY_BE_SIGNED;
 use quorate_proto::internal::waivers::{WaiverSubject, signer_of};
 use quorate_proto::link::Waiver;
 use quorate_proto::v1::{self, FailureCode};
@@ -38,7 +42,10 @@ impl State {
         let (signed, digest) = (&subject.signed, subject.id());
         let intent = signed.intent();
         // The commitments of this sharing's members must together cover every possible signer.
-        let transfer_key = subject.is_transfer().then(|| self.key_of(intent)).transpose()?;
+        let transfer_key = match subject.round {
+            Some(_) => self.keyring.get(&intent.key_id),
+            None => subject.is_transfer().then(|| self.key_of(intent)).transpose()?,
+        };
         if let Some(key) = transfer_key {
             self.public_key_of(now, signed, Some(sharing), None)?;
             members_since(key, intent)?;
@@ -47,19 +54,11 @@ impl State {
         if self.limits.ledger().is_waiver_durable(&digest) {
             return Ok(None);
         }
-        let forgotten = intent.expires_ms.saturating_add(ENTRY_RETENTION_MS) <= now.wall_ms
-            || intent.created_ms <= self.limits.unknown_until_ms(now)
-            || now.forgotten.may_have(intent.created_ms, intent.expires_ms);
-        let may_be_signed = self.requests.may_be_signed(&self.limits, &digest);
-        #[cfg(test)]
-        let may_be_signed = may_be_signed && !broken(LimitRule::NoRefundAfterSigning);
-        if may_be_signed || forgotten {
-            let message = "a share for this request may have been released";
-            let hint = "its reservation counts until it is outside every limit window";
-            return Err(Refusal::new(FailureCode::Conflict, message, hint));
-        }
+        self.check_unsigned(subject, now)?;
         transfer_key.map_or(Ok(()), check_no_pending_reshare)?;
-        if self.requests.intents().get(&signed.digest()).is_none() {
+        if subject.is_transfer() {
+            self.check_transfer_origin(signed, now)?;
+        } else if self.requests.intents().get(&signed.digest()).is_none() {
             self.governance.check_origin(&self.local, now, signed)?;
         }
         // A restored node refuses requests that predate its restore, which works only if creation
@@ -80,8 +79,29 @@ impl State {
         self.limits.begin_waiver(digest, intent.expires_ms);
         let row = LedgerRow::Waived { intent: digest, expires_ms: intent.expires_ms };
         let mut rows = vec![row.append()];
-        rows.extend(is_whole_transfer(subject).then(|| Requests::unsigned_key_row(signed)));
+        rows.extend(is_whole_transfer(subject).then(|| Requests::key_row(signed, false)));
         Ok(Some((row, rows.into())))
+    }
+
+    /// Checks that this node has released no share for the subject, and would remember one.
+    fn check_unsigned(&self, subject: &WaiverSubject, now: Now) -> Result<(), Refusal> {
+        let (intent, id) = (subject.signed.intent(), subject.id());
+        let is_round = subject.round.is_some();
+        let is_forgotten = intent.expires_ms.saturating_add(ENTRY_RETENTION_MS) <= now.wall_ms
+            || intent.created_ms <= self.limits.unknown_until_ms(now)
+            || now.forgotten.may_have(intent.created_ms, intent.expires_ms);
+        let may_be_signed = self.requests.may_be_signed(&self.limits, &id)
+            || is_round && self.requests.has_signed_round(&id)?;
+        #[cfg(test)]
+        let may_be_signed = may_be_signed && !broken(LimitRule::NoRefundAfterSigning);
+        let cause = match (may_be_signed, is_forgotten) {
+            (true, _) => Cause::MayBeSigned,
+            (false, true) if is_round => return self.check_history(&subject.signed, now),
+            (false, true) => Cause::HistoryLost,
+            (false, false) => return Ok(()),
+        };
+        let hint = "its reservation counts until it is outside every limit window";
+        Err(Refusal::new(FailureCode::Conflict, MAY_BE_SIGNED, hint).with_cause(cause))
     }
 
     /// Refuses to waive a whole transfer whose idempotency key belongs to another request. A void
@@ -94,13 +114,24 @@ impl State {
         Ok(())
     }
 
-    /// Checks that every member has committed not to sign in a round.
-    pub(super) fn check_waived_round(&self, now: Now, round: &WaivedRound) -> Result<(), Refusal> {
+    /// Checks that every possible signer has committed not to sign in a round.
+    pub(super) fn check_waived_round(
+        &self,
+        now: Now,
+        round: &WaivedRound,
+        needs_all_nodes: bool,
+    ) -> Result<(), Refusal> {
         let (local, transfer) = (&self.local, round.transfer.intent());
-        let key = self.key_of(transfer)?;
-        let (mut missing, retired) = (members_since(key, transfer)?, self.retired_nodes(now));
+        let (key, retired) = (self.keyring.get(&transfer.key_id), self.retired_nodes(now));
+        let mut missing =
+            key.map(|key| members_since(key, transfer)).transpose()?.unwrap_or_default();
+        #[cfg(test)]
+        let needs_all_nodes = needs_all_nodes && !broken(TransferRule::FormerMembersWaive);
+        if needs_all_nodes || key.is_none() {
+            missing.extend(local.roster.nodes().filter(|node| !retired.contains(node)));
+        }
         // A later sharing may have members that this node does not know.
-        let active = place_of(key.lineage.active());
+        let active = key.map_or((u32::MAX, u32::MAX), |key| place_of(key.lineage.active()));
         #[cfg(test)]
         let active = if broken(TransferRule::KnownSharingWaives) { (u32::MAX, 0) } else { active };
         let is_known =
@@ -124,11 +155,11 @@ impl State {
         }
         let missing: Vec<NodeId> = missing.into_iter().collect();
         let message = format!(
-            "{} members have given no valid non-signing commitment for round {}",
+            "{} nodes have given no valid non-signing commitment for round {}",
             missing.len(),
             round.round
         );
-        let refusal = Refusal::new(FailureCode::NotYet, message, "ask every member for one");
+        let refusal = Refusal::new(FailureCode::NotYet, message, "ask every node for one");
         Err(refusal.with_reasons(vec![format!("missing nodes: {:?}", local.indices(&missing))]))
     }
 }
@@ -152,7 +183,7 @@ fn members_since(key: &KnownKey, transfer: &Intent) -> Result<BTreeSet<NodeId>, 
             FailureCode::Conflict,
             "the key's members have changed since the transfer was made, so earlier ones may have signed it",
             "check the chain; only a retry or observers can end this round",
-        ));
+        ).with_cause(Cause::MembersChanged));
     }
     Ok(members)
 }

@@ -106,6 +106,9 @@ pub(crate) enum SharingRecord {
     /// From `at_ms` (witnessed time) on, the operator discounts these nodes as well as the lost
     /// ones.
     Discounted { at_ms: u64, nodes: Vec<u16> },
+    /// From `at_ms` (Unix milliseconds) on, the store keeps the history of transfers. Zero in a
+    /// store that always has.
+    Upgraded { at_ms: u64 },
 }
 
 impl SharingRecord {
@@ -123,6 +126,7 @@ impl SharingRecord {
             Self::Lost { .. } => Writer::new().u8(15).finish(),
             Self::CatchingUp { .. } => Writer::new().u8(17).finish(),
             Self::CaughtUp { .. } => Writer::new().u8(18).finish(),
+            Self::Upgraded { .. } => Writer::new().u8(20).finish(),
             Self::Discounted { .. } => self.encode(),
             Self::Joined { key, place, .. } => at(11, key, *place).finish(),
             Self::Inherited { key, place, .. } => at(12, key, *place).finish(),
@@ -188,6 +192,7 @@ impl SharingRecord {
             Self::Lost { nodes } => Writer::new().u8(15).fixed(&[0; 32]).list(&numbers(nodes)),
             Self::CatchingUp { anchor } => Writer::new().u8(17).fixed(anchor),
             Self::CaughtUp { at_ms } => Writer::new().u8(18).fixed(&[0; 32]).u64(*at_ms),
+            Self::Upgraded { at_ms } => Writer::new().u8(20).fixed(&[0; 32]).u64(*at_ms),
             Self::Discounted { at_ms, nodes } => {
                 Writer::new().u8(19).fixed(&[0; 32]).u64(*at_ms).list(&numbers(nodes))
             }
@@ -270,6 +275,7 @@ impl SharingRecord {
             19 if key == [0; 32] => {
                 Self::Discounted { at_ms: reader.u64()?, nodes: read_numbers(&mut reader)? }
             }
+            20 if key == [0; 32] => Self::Upgraded { at_ms: reader.u64()? },
             _ => return Err(BAD),
         };
         reader.finish()?;
@@ -341,6 +347,7 @@ mod tests {
             SharingRecord::Late { before_ms: 8 },
             SharingRecord::Nodes { from_ms: 8, nodes: vec![1, 2] },
             SharingRecord::Lost { nodes: vec![3] },
+            SharingRecord::Upgraded { at_ms: 9 },
             SharingRecord::CatchingUp { anchor: [4; 32] },
             SharingRecord::CaughtUp { at_ms: 9 },
             SharingRecord::Discounted { at_ms: 9, nodes: vec![3] },

@@ -7,14 +7,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_policy::chain::Chain;
 use quorate_policy::evaluate::MAX_SKEW_MS;
 use quorate_policy::intent::SignedIntent;
-use quorate_policy::internal::transfers::{self, Attempt, Claim, PayloadKind, RoundEnd};
+use quorate_policy::internal::implementation;
+use quorate_policy::internal::transfers::{self, Attempt, Claim, PayloadKind, RoundEnd, round_id};
+use quorate_proto::internal::cause::Cause;
 use quorate_proto::v1::FailureCode;
 use sha2::{Digest as _, Sha256};
 
 use super::Requests;
 use super::bindings::Binding;
+use super::history::history_row;
 use super::idempotency::key_digest;
 use super::intents::{IntentRecord, SeenIntent, intent_row};
 use crate::clock::Now;
@@ -33,6 +37,8 @@ pub(crate) struct AttemptFacts {
     bindings: Vec<Binding>,
     /// The marks that a share sets: one for each transfer, and one for its round.
     share_marks: Vec<Binding>,
+    /// The names of the bindings and marks that the history keeps.
+    lasting: BTreeSet<[u8; 32]>,
 }
 
 /// Returns the transfers that a request pays; none unless it is an attempt.
@@ -45,7 +51,7 @@ pub(crate) fn claims_of(signed: &SignedIntent) -> Result<Vec<Claim>, Refusal> {
 }
 
 /// Returns the name that is bound once a share may have been released for a transfer or round.
-fn share_mark(id: &[u8; 32]) -> [u8; 32] {
+pub(super) fn share_mark(id: &[u8; 32]) -> [u8; 32] {
     Sha256::new_with_prefix(b"quorate/share-mark/v1").chain_update(id).finalize().into()
 }
 
@@ -82,7 +88,8 @@ fn check_transfer_is_current(
         if broken(TransferRule::NothingAfterLoss) { 0 } else { unknown_until_ms };
     if unknown_until_ms > 0 && intent.created_ms <= unknown_until_ms {
         let message = "a transfer predates this node's store, so its conflict key is unknown here";
-        return Err(Refusal::new(FailureCode::Denied, message, "ask other nodes"));
+        return Err(Refusal::new(FailureCode::Denied, message, "ask other nodes")
+            .with_cause(Cause::HistoryLost));
     }
     Ok(())
 }
@@ -115,16 +122,20 @@ impl Requests {
                 ));
             }
             check_transfer_is_current(limits, now, transfer)?;
+            self.check_not_stopped(limits, transfer)?;
             self.check_claim_not_void(limits, &claim)?;
+            self.check_single_marker(&claim)?;
             if !keys.insert(key_digest(transfer)) {
                 return Err(Refusal::denied(
                     "two transfers of the attempt have one idempotency key",
                 ));
             }
-            // Waivers can be requested for a day after the expiry.
+            // A whole transfer can be waived for a day after its expiry.
             let until_ms = transfer.intent().expires_ms.saturating_add(ENTRY_RETENTION_MS);
             let mark = |id| Binding { name: share_mark(&id), value: id, until_ms };
             facts.share_marks.extend([transfer.digest(), claim.round_id()].map(mark));
+            let rounds = (0..=claim.round()).map(|round| round_id(&transfer.digest(), round));
+            facts.lasting.extend(rounds.chain([share_mark(&claim.round_id())]));
             #[cfg(test)]
             if broken(TransferRule::OneTransferPerKey) {
                 continue;
@@ -136,19 +147,47 @@ impl Requests {
         Ok(facts)
     }
 
+    /// Refuses a transfer that this node has withdrawn, waived or closed.
+    pub(super) fn check_not_stopped(
+        &self,
+        limits: &LimitState,
+        transfer: &SignedIntent,
+    ) -> Result<(), Refusal> {
+        let id = transfer.digest();
+        let (is_void, is_closed) = (self.is_void(limits, &id), self.closed(transfer)?.is_some());
+        #[cfg(test)]
+        let is_void = is_void && !broken(TransferRule::VoidTransferUnsigned);
+        #[cfg(test)]
+        let is_closed = is_closed && !broken(TransferRule::ClosedTransferUnsigned);
+        if !is_void && !is_closed {
+            return Ok(());
+        }
+        let message = format!("transfer {} was withdrawn", hex::encode(id));
+        Err(Refusal::denied(message).with_cause(Cause::TransferStopped))
+    }
+
+    /// Refuses a later Solana round that an earlier build may have signed with a marker of its own.
+    fn check_single_marker(&self, claim: &Claim) -> Result<(), Refusal> {
+        let transfer = claim.transfer.intent();
+        let family = Chain::parse(&transfer.chain).ok().map(|it| implementation(it.family()));
+        let has_marker = family.and_then(|it| it.transfers()?.numbered_attempts()).is_some();
+        if claim.round() > 0 && self.predates_upgrade(transfer) && has_marker {
+            let message = "a Solana transfer from before this node's upgrade gets no later round";
+            let refusal =
+                Refusal::new(FailureCode::Denied, message, "check the chain for its payment");
+            return Err(refusal.with_cause(Cause::PredatesUpgrade));
+        }
+        Ok(())
+    }
+
     fn check_claim_not_void(&self, limits: &LimitState, claim: &Claim) -> Result<(), Refusal> {
         let is_void = |id: [u8; 32]| self.is_void(limits, &id);
-        let (is_withdrawn, is_waived) =
-            (is_void(claim.transfer.digest()), is_void(claim.round_id()));
-        #[cfg(test)]
-        let is_withdrawn = is_withdrawn && !broken(TransferRule::VoidTransferUnsigned);
+        let is_waived = is_void(claim.round_id());
         #[cfg(test)]
         let is_waived = is_waived && !broken(TransferRule::WaivedRoundUnsigned);
         let is_void_retry =
             |end: &RoundEnd| matches!(end, RoundEnd::Retry(retry) if is_void(retry.digest()));
-        let reason = if is_withdrawn {
-            "was withdrawn"
-        } else if is_waived {
+        let reason = if is_waived {
             "has a non-signing commitment for this round"
         } else if claim.ended.iter().any(is_void_retry) {
             "relies on a retry that was withdrawn"
@@ -162,7 +201,9 @@ impl Requests {
     fn check_bindings(&self, signed: &SignedIntent) -> Result<Vec<Binding>, Refusal> {
         let mut own = BTreeMap::new();
         let check = |binding: transfers::Binding| {
-            let (name, value, until_ms) = (binding.name, binding.value, binding.expires_ms);
+            let (name, value) = (binding.name, binding.value);
+            // A closing at the expiry must see a binding whose row is still being written.
+            let until_ms = binding.expires_ms.saturating_add(ENTRY_RETENTION_MS);
             #[cfg(test)]
             let until_ms = if broken(TransferRule::BoundUntilExpiry) {
                 signed.intent().expires_ms
@@ -193,13 +234,18 @@ impl Requests {
         facts: AttemptFacts,
         is_share: bool,
     ) -> Vec<Change> {
-        let AttemptFacts { transfers, mut bindings, share_marks } = facts;
+        let AttemptFacts { transfers, mut bindings, share_marks, lasting } = facts;
         #[cfg(test)]
         let is_share = is_share && !broken(TransferRule::NoWaiverAfterShare);
         if is_share {
             bindings.extend(share_marks);
         }
-        let mut rows = Vec::new();
+        let kept = bindings.iter().filter(|binding| lasting.contains(&binding.name));
+        let mut rows: Vec<Change> = kept.map(history_row).collect();
+        #[cfg(test)]
+        if broken(TransferRule::BindingsOutliveExpiry) {
+            rows.clear();
+        }
         if !bindings.is_empty() {
             let record = IntentRecord::Bound(bindings);
             rows.push(intent_row(&record));

@@ -1,7 +1,7 @@
 //! Write-once values: the conflict key of each round, and marks that a share may have been released.
 //!
 //! They are rows of the intent log, so they are all in memory, and the copying of idempotency keys
-//! neither sends nor changes them.
+//! neither sends nor changes them. [`super::history`] keeps some of them longer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,6 +51,13 @@ impl Bindings {
     pub(super) fn insert(&mut self, binding: Binding) {
         self.values.entry(binding.name).or_insert(binding.value);
         self.by_expiry.insert((binding.until_ms, binding.name));
+    }
+
+    /// Returns the bindings that are kept beyond a time.
+    pub(super) fn after(&self, wall_ms: u64) -> impl Iterator<Item = Binding> {
+        self.by_expiry.range((wall_ms, [0; 32])..).filter_map(|&(until_ms, name)| {
+            Some(Binding { name, value: *self.values.get(&name)?, until_ms })
+        })
     }
 
     pub(super) fn expire(&mut self, wall_ms: u64) {

@@ -20,6 +20,7 @@ use std::collections::BTreeSet;
 use quorate_core::id::NodeId;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::internal::transfers::acknowledgement_quorum;
+use quorate_proto::internal::cause::Cause;
 use quorate_proto::link::Receipt;
 use quorate_proto::v1::FailureCode;
 use sha2::{Digest as _, Sha256};
@@ -133,7 +134,8 @@ fn key_in_use(other: &[u8; 32], may_be_signed: bool) -> Refusal {
         format!("this idempotency key was used for another intent: request {other}; {left}")
     };
     let hint = quorate_proto::convert::KEY_TAKEN_HINT;
-    Refusal::new(FailureCode::Conflict, message, hint)
+    let holder = (*other != NO_REQUEST).then_some(*other);
+    Refusal::new(FailureCode::Conflict, message, hint).with_cause(Cause::KeyTaken { holder })
 }
 
 impl Requests {
@@ -161,10 +163,11 @@ impl Requests {
         Err(key_in_use(&other, may_be_signed))
     }
 
-    /// Builds the row that binds the idempotency key of an unsigned request, which need not be live.
+    /// Builds the row that binds the idempotency key of a request, which need not be live.
     /// Other requests with that key are refused only once the row is durable.
-    pub(crate) fn unsigned_key_row(signed: &SignedIntent) -> Change {
-        let (key, body) = (key_digest(signed).to_vec(), encode_binding(&signed.digest(), false));
+    pub(crate) fn key_row(signed: &SignedIntent, may_be_signed: bool) -> Change {
+        let (key, body) =
+            (key_digest(signed).to_vec(), encode_binding(&signed.digest(), may_be_signed));
         Change::Put { table: Table::Names, key, body }
     }
 
@@ -183,10 +186,19 @@ impl Requests {
 
     /// Returns whether the key is durably bound to this request, and no incoming page disputes it.
     pub(crate) fn is_key_bound_to(&self, seen: &SeenIntent) -> bool {
-        let body = self.disk.lookup(Table::Names, &seen.name).ok().flatten();
+        self.is_bound(&seen.name, &seen.intent)
+    }
+
+    /// Like [`Self::is_key_bound_to`], for a request that need not be live.
+    pub(crate) fn has_key(&self, signed: &SignedIntent) -> bool {
+        self.is_bound(&key_digest(signed), &signed.digest())
+    }
+
+    fn is_bound(&self, name: &[u8; 32], digest: &[u8; 32]) -> bool {
+        let body = self.disk.lookup(Table::Names, name).ok().flatten();
         let bound = body.and_then(|body| decode_binding(&body).ok());
-        bound.is_some_and(|(request, _)| request == seen.intent)
-            && self.check_incoming(&seen.name, &seen.intent).is_ok()
+        bound.is_some_and(|(request, _)| request == *digest)
+            && self.check_incoming(name, digest).is_ok()
     }
 
     /// Checks that the page being copied does not bind the key to another request.

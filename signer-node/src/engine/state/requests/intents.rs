@@ -120,6 +120,10 @@ impl Intents {
         self.bindings.get(name)
     }
 
+    pub(super) const fn bindings(&self) -> &Bindings {
+        &self.bindings
+    }
+
     pub(crate) fn get(&self, intent: &[u8; 32]) -> Option<&SeenIntent> {
         self.seen.get(intent)
     }
