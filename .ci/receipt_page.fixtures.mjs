@@ -130,13 +130,14 @@ export function reattest(receipt, details) {
 /**
  * Rebuilds a receipt that alice and bob have approved, with new keys for them and the initiator.
  * `credential` is alice's. `editPolicy` changes the policy's text, and `editRawTx` the transaction's hexadecimal digits.
+ * `editStatement` changes the text of each approval. `signer` is the machine or relayer that gets the initiator's new key.
  */
-export function rebuild(receipt, { credential = ed25519Credential(), editPolicy = (text) => text, editRawTx = (hex) => hex }) {
+export function rebuild(receipt, { credential = ed25519Credential(), editPolicy = (text) => text, editRawTx = (hex) => hex, editStatement = (text) => text, signer = "backend" }) {
   const [credentials, initiator] = [{ alice: credential, bob: ed25519Credential() }, ed25519Key()];
   const policy = editPolicy(
     receipt.policy
       .replace(/(id = "(alice|bob)"\n[^]*?)kind = "ed25519"\nkey = "\w+"/g, (_, head, person) => head + credentials[person].toml)
-      .replace(/(?<=id = "backend"\nkey = ")\w+/, initiator.point.toString("hex")),
+      .replace(new RegExp(`(?<=id = "${signer}"\nkey = ")\\w+`), initiator.point.toString("hex")),
   );
 
   const intent = fromHex(receipt.intent).subarray(0, -64);
@@ -149,8 +150,7 @@ export function rebuild(receipt, { credential = ed25519Credential(), editPolicy 
   const request = id.toString("hex");
 
   const statements = receipt.statements.map(fromHex).map((statement) => {
-    const body = statement
-      .toString("utf8", 5, 5 + statement.readUInt32BE(1))
+    const body = editStatement(statement.toString("utf8", 5, 5 + statement.readUInt32BE(1)))
       .replace(receipt.request, request)
       .replace(/(?<=^policy: ).*/m, policyHash("policy", policy).toString("hex"));
     const [, person] = /^person: (.*)/m.exec(body);

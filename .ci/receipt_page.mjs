@@ -165,15 +165,16 @@ function replaceExisting(text, pattern, replacement) {
   return changed;
 }
 
-/** Asserts that the page and the CLI both accept a receipt, or both reject it and the page gives this reason. */
+/** Asserts that the page and the CLI both accept a receipt, or both reject it and the page gives this reason. Returns the CLI's output. */
 async function assertBothAgree(receipt, reason) {
   const file = join(folder, "receipt.json");
   writeFileSync(file, JSON.stringify(receipt));
-  const { status, stderr } = spawnSync(QUORATE, ["receipt", "verify", file], { cwd: folder, env: { PATH: process.env.PATH }, encoding: "utf8" });
+  const { status, stdout, stderr } = spawnSync(QUORATE, ["receipt", "verify", file, "--json"], { cwd: folder, env: { PATH: process.env.PATH }, encoding: "utf8" });
   assert.ok((reason ? [EXIT_NOT_A_RECEIPT, EXIT_INVALID] : [EXIT_NO_TRUST_ANCHOR]).includes(status), `the CLI exited with ${status}: ${stderr}`);
   const [verdict, explanation] = [await verifyInPage(receipt), await page.innerText("#explanation")];
   assert.equal(verdict, reason ? "refused" : "consistent", explanation);
   if (reason) assert.match(explanation, reason);
+  return JSON.parse(stdout);
 }
 
 test("the page agrees with the CLI where a library's default differs", async (t) => {
@@ -267,6 +268,77 @@ test("both verifiers check the address book's records", async (t) => {
   await verifyInPage(good);
   assert.match(await page.innerText("#additions"), /Acme.*payees.*carol, .*under policy version 1/s);
   await screenshot("address-book");
+});
+
+test("both verifiers check the transfers of an attempt", async (t) => {
+  await page.fill("#fingerprint", "");
+  t.after(() => page.fill("#fingerprint", fingerprint));
+  const earlierRounds = {
+    observed: "round 0: observed as unpaid by observer",
+    "retry-hashes": "round 0: retried at the request of payroll",
+    "retry-passkey": "round 0: retried at the request of dana",
+    "solana-round-marker": "round 0: retried at the request of payroll",
+    waived: "round 0: never signed, as the nodes attest",
+  };
+  for (const file of readdirSync(join(VECTORS, "transfers"))) {
+    const name = file.slice(0, -5);
+    await t.test(name, async () => {
+      const good = vector(`transfers/${name}`);
+      const cli = await assertBothAgree(good);
+      await page.fill("#fingerprint", cli.fingerprint);
+      const verdict = await verifyInPage(good);
+      const texts = (selector) => page.locator(selector).allTextContents();
+      const shown = await Promise.all([1, 2, 4].map((column) => texts(`#transfers td:nth-child(${column})`)));
+      const approvals = [await texts("#approvals strong"), await texts("#approvals code")];
+      assert.equal(await page.locator("img").count(), 0);
+      await screenshot(`transfer-${name}`);
+      await page.fill("#fingerprint", "");
+      assert.equal(verdict, "verified");
+      assert.deepEqual(shown, [
+        cli.transfers.map((it) => it.transfer_id),
+        cli.transfers.map((it) => `${it.initiator}, with idempotency key ${it.idempotency_key}`),
+        cli.transfers.map(() => earlierRounds[name] ?? "none"),
+      ]);
+      assert.deepEqual(approvals, [cli.approvals.map((it) => it.person), cli.approvals.map((it) => it.given_to)]);
+      for (const field of ["intent", "signed_tx"]) {
+        await assertBothAgree({ ...good, [field]: mutations(good[field]).next().value }, /(intent|signatures): /);
+      }
+      if (good.statements.length > 0) await assertBothAgree({ ...good, statements: [] }, /missing from the receipt/);
+      if (good.address_book) await assertBothAgree({ ...good, address_book: undefined }, /addition of a recipient is missing/);
+    });
+  }
+
+  // The relayer and the nodes sign each change again, so only the check of the changed part can detect it.
+  const rebuilt = (name, options) => fixtures.rebuild(vector(`transfers/${name}`), { signer: name === "bitcoin-batch" ? "scripted-relayer" : "relayer", ...options });
+  const hex = (text) => Buffer.from(text).toString("hex");
+  const withPayload = (name, pattern, digits) => rebuilt(name, { editRawTx: (raw) => replaceExisting(raw, pattern, digits) });
+  const withPolicy = (name, pattern, text) => rebuilt(name, { editPolicy: (policy) => replaceExisting(policy, pattern, text) });
+  const withApprovals = (name, pattern, text) => rebuilt(name, { editStatement: (body) => replaceExisting(body, pattern, text) });
+  const batch = vector("transfers/bitcoin-batch");
+  const cases = [
+    ...["bitcoin-batch", "observed", "passkey", "retry-hashes", "retry-passkey"].map((name) => [`${name}, rebuilt`, rebuilt(name)]),
+    ["another relayer's attempt", withPolicy("observed", 'id = "relayer"', 'id = "other"'), /not the wallet's relayer/],
+    ["another relayer's signature", rebuilt("observed", { signer: "scripted-relayer" }), /intent: a signature does not verify/],
+    ["an altered second transfer", withPayload("bitcoin-batch", hex("batch-2"), hex("batch-3")), /not signed by a key of payroll/],
+    ["an idempotency key twice", withPayload("bitcoin-batch", hex("batch-2"), hex("batch-1")), /same idempotency key/],
+    ["a transfer of another wallet", withPayload("observed", hex("eth-relayed"), hex("sol-relayed")), /another cluster, wallet/],
+    ["an altered transfer of a passkey", withPayload("passkey", hex("src=x"), hex("src=y")), /not authorised by a passkey of dana/],
+    ["an altered retry of a passkey", withPayload("retry-passkey", hex("retry-1"), hex("retry-2")), /not authorised by a passkey of dana/],
+    ["an altered retry", withPayload("retry-hashes", hex("unpaid on"), hex("repaid on")), /not signed by a key of payroll/],
+    ["a retry of another transfer", withPayload("retry-hashes", new RegExp(`^(.*)${hex("payment-")}`), (_, head) => head + hex("payment_")), /another transfer or round/],
+    ["a forged observation", withPayload("observed", /.{64}$/, "0".repeat(64)), /too few observers/],
+    ["an observation of another round", withPayload("observed", new RegExp(`(?<=${hex("observer")}.{64})00`), "01"), /another transfer, round/],
+    ["observers that do not count", withPolicy("observed", "observers = 1\n", ""), /too few observers/],
+    ["trailing bytes", withPayload("observed", /$/, "00"), /trailing bytes/],
+    ["approvals of another request", withApprovals("retry-hashes", /(?<=^request: ).*/m, "0".repeat(64)), /another request/],
+    ["approvals of another amount", withApprovals("bitcoin-batch", /(?<=^line: transfer )/m, "9"), /another request/],
+  ];
+  for (const [name, receipt, reason] of cases) await t.test(name, () => assertBothAgree(receipt, reason));
+
+  // The nodes log one list of approvers, so the page cannot tell which transfer of a batch lacks an approval.
+  assert.equal(await verifyInPage({ ...batch, statements: batch.statements.slice(1) }), "consistent");
+  assert.equal(await page.locator("#approvals tr").count(), batch.statements.length - 1);
+  assert.match(await page.innerText("#transfers"), /0\.1 BTC to bc1q.*0\.2 BTC to bc1q/s);
 });
 
 /** Yields copies of the value with one change each, covering every field. */

@@ -1,6 +1,8 @@
 // The parts of a policy that the page reads. The nodes validate a policy before they sign under it, so the page does
 // not validate it again.
 
+import { parseSelector } from "../src/selector.js";
+
 type OneOrMore = string | string[];
 
 export interface Policy {
@@ -11,11 +13,20 @@ export interface Policy {
   retired_nodes?: number[];
   gate?: { id: string };
   machine?: { id: string; key: string }[];
+  relayer?: Relayer[];
+  observer?: { id: string; key: string }[];
   person?: { id: string; groups?: OneOrMore; credential?: Credential[] }[];
   address?: { chain: string; to: string; assets: OneOrMore }[];
   address_list?: { id: string; add: { group: string; min: number } }[];
   rule?: { id: string; match?: RuleMatch }[];
   wallet?: { id: string; key_id: string; chain: string; path?: string; children?: string }[];
+}
+
+interface Relayer {
+  id: string;
+  key: string;
+  wallets: OneOrMore;
+  observers?: number;
 }
 
 export interface RuleMatch {
@@ -42,6 +53,12 @@ export function listOf(value: OneOrMore | undefined): string[] {
 /** Returns the name that intents and additions have for a chain of the policy. */
 export function canonicalChain(name: string): string {
   return name === "bitcoin:testnet4" ? "bitcoin:testnet" : name;
+}
+
+/** Returns the relayer of a wallet or of its deposit address. */
+export function relayerOf(policy: Policy, selector: string): Relayer | undefined {
+  const { id } = parseSelector(selector);
+  return policy.relayer?.find(({ wallets }) => listOf(wallets).includes(id));
 }
 
 /** Returns a signer's credentials. A machine has one, named `key`. */

@@ -3,17 +3,19 @@
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { taggedHash } from "../src/codec.js";
 import { ensure } from "../src/errors.js";
-import type { Intent } from "../src/intent.js";
+import { type Intent, Prepared } from "../src/intent.js";
 import { childPath, parseChildRange, parseSelector } from "../src/selector.js";
 import { type AddressRecords, type VerifiedAddition, verifyAdditions } from "./additions.js";
 import { COORDINATOR, type VerifiedEntry, verifyProof } from "./audit.js";
 import { fromHex, hasFields, isStringList, parseToml, sha256Of } from "./encoding.js";
+import { verifyIntent } from "./initiators.js";
 import { deriveKey, type KeyRecord, verifyKey } from "./key.js";
 import { canonicalChain, type Policy } from "./policy.js";
 import { checkRecipients } from "./recipients.js";
 import { checkQuorum, checkRoster, checkTrustAnchor, type Roster } from "./roster.js";
-import { type Approval, verifyIntent, verifyStatements } from "./statements.js";
+import { type Approval, verifyStatements } from "./statements.js";
 import { verifyTransaction } from "./transaction.js";
+import { embeddedRequests, type VerifiedTransfer, verifyPayload } from "./transfers.js";
 
 const FORMAT = "quorate/receipt/v1";
 const STRING_FIELDS = ["format", "intent", "policy", "request", "signed_tx"];
@@ -51,6 +53,7 @@ export interface VerifiedReceipt {
   /** Whether the recipients could be compared with the additions, if a rule names an address list. */
   areRecipientsChecked: boolean;
   intent: Intent;
+  transfers: VerifiedTransfer[];
   path: string;
   policyVersion: number;
   policyHash: string;
@@ -163,7 +166,7 @@ export async function verifyReceipt(text: string, trustAnchor: string, distruste
       "the nodes logged a different transaction summary",
     );
   });
-  const request = await inField("intent", () => verifyIntent(policy, fromHex(receipt.intent)));
+  const request = await inField("intent", () => verifyIntent(policy, Prepared.fromBytes(fromHex(receipt.intent))));
   const { intent } = request;
   const path = await inField("intent", () => {
     ensure(
@@ -180,15 +183,17 @@ export async function verifyReceipt(text: string, trustAnchor: string, distruste
     ensure(wallet.children, "its wallet has no deposit addresses");
     return ["m", ...childPath(parseChildRange(wallet.children), child)].join("/");
   });
+  const { raw, transfers } = await inField("intent", () => verifyPayload(policy, request));
+  const embedded = transfers.flatMap(embeddedRequests);
   const replaced = await inField("replaced", async () => {
     if (receipt.replaced === null) return undefined;
-    const earlier = await verifyIntent(policy, fromHex(receipt.replaced));
+    const earlier = await verifyIntent(policy, Prepared.fromBytes(fromHex(receipt.replaced)));
     const count = details.filter(({ replaces }) => replaces === earlier.id).length;
     ensure(count >= roster.threshold, "too few nodes have counted its approvals");
     return earlier;
   });
   const { approvals, blockhashes } = await inField("statements", () =>
-    verifyStatements(receipt.statements, { policy, policyHash, request, replaced, summaries }),
+    verifyStatements(receipt.statements, { policy, policyHash, request, replaced, embedded, summaries }),
   );
   await inField("lines", () => {
     ensure(
@@ -210,7 +215,7 @@ export async function verifyReceipt(text: string, trustAnchor: string, distruste
   const unsupportedFormat = await inField("signatures", () =>
     verifyTransaction(
       { ...deriveKey(rootKey, path), chain: intent.chain },
-      { raw: fromHex(intent.raw_tx), signatures, signedTx: fromHex(receipt.signed_tx), blockhashes },
+      { raw, signatures, signedTx: fromHex(receipt.signed_tx), blockhashes },
     ),
   );
   const release = await inField("release", async () => {
@@ -230,6 +235,7 @@ export async function verifyReceipt(text: string, trustAnchor: string, distruste
     additions,
     areRecipientsChecked,
     intent,
+    transfers,
     path,
     policyVersion: policy.version,
     policyHash,

@@ -1,21 +1,21 @@
-// Verifies intents and statements against the keys in the policy.
+// Verifies statements against the keys in the policy.
 
 import { bytesToHex } from "@noble/hashes/utils.js";
 import { Reader, taggedHash, utf8 } from "../src/codec.js";
 import { ensure } from "../src/errors.js";
-import { Prepared } from "../src/intent.js";
+import type { Prepared } from "../src/intent.js";
 import { verifyEd25519Strict } from "./ed25519.js";
 import { fromHex } from "./encoding.js";
+import { verifyInitiator } from "./initiators.js";
 import { verifyPasskeyApproval } from "./passkey.js";
 import { credentialsOf, type Policy } from "./policy.js";
 import { verifySsh } from "./ssh.js";
+import type { EmbeddedRequest } from "./transfers.js";
 
 const MAX_STATEMENTS = 256;
 const VERSION = 1;
 /** The most that a signer's clock may be ahead of a node's. */
 const MAX_SKEW_MS = 5 * 60 * 1000;
-/** The start of a transfer, retry or attempt in an intent's `raw_tx`. */
-const TRANSFER_PAYLOAD = bytesToHex(new TextEncoder().encode("\0quorate/"));
 /** Signature types: 64 bytes of Ed25519, or text for an SSH signature or a passkey assertion. */
 const RAW_SIGNATURE = 1;
 const TEXT_SIGNATURE = 2;
@@ -36,8 +36,8 @@ export interface Approval {
   credential: string;
   keyType: string;
   issued: string;
-  /** The ID of the replaced request, if the approval was given to that one. */
-  carriedOverFrom: string | undefined;
+  /** The approved request, unless it is the receipt's own. */
+  givenTo: { kind: "replaced request" | EmbeddedRequest["kind"]; id: string } | undefined;
   /** The version of this request's summary that the approval covers. */
   summary: string[] | undefined;
 }
@@ -48,29 +48,9 @@ export interface StatementContext {
   policyHash: string;
   request: Prepared;
   replaced: Prepared | undefined;
+  embedded: EmbeddedRequest[];
   /** The versions of the transaction summary. */
   summaries: string[][];
-}
-
-/** Decodes an intent and verifies its initiator's signature. */
-export async function verifyIntent(policy: Policy, bytes: Uint8Array): Promise<Prepared> {
-  const request = Prepared.fromBytes(bytes);
-  ensure(
-    !request.intent.raw_tx.startsWith(TRANSFER_PAYLOAD),
-    "this page cannot verify the receipt of a transfer; use `quorate receipt verify`",
-  );
-  const hash = taggedHash("intent/signature", fromHex(request.id));
-  await verifyInitiator(policy, request.intent.initiator, hash, fromHex(request.signature));
-  return request;
-}
-
-async function verifyInitiator(policy: Policy, initiator: string, hash: Uint8Array, signature: Uint8Array) {
-  const keys = credentialsOf(policy, initiator).filter(({ kind }) => kind === "ed25519");
-  const results = await Promise.allSettled(keys.map(({ key }) => verifyEd25519Strict(fromHex(key), hash, signature)));
-  ensure(
-    results.some(({ status }) => status === "fulfilled"),
-    `it is not signed by a key of ${initiator}`,
-  );
 }
 
 function readStatement(bytes: Uint8Array): Statement {
@@ -113,12 +93,22 @@ async function verifySignature(policy: Policy, { person, credential, body, signa
   return "passkey";
 }
 
+/** Returns whether a signed summary has a transfer's amount and recipient. Only the CLI renders the other lines. */
+function showsPayment({ lines }: Statement, { payment }: EmbeddedRequest): boolean {
+  return lines.some(
+    (line) => line.startsWith(`transfer ${payment.amount} `) && line.endsWith(` to ${payment.recipient}`),
+  );
+}
+
 async function verifyApproval(statement: Statement, context: StatementContext): Promise<Approval> {
   const { kind, person, credential, field } = statement;
-  const { policy, policyHash, request, replaced, summaries } = context;
+  const { policy, policyHash, request, replaced, embedded, summaries } = context;
   ensure(kind === "quorate/approval/v1" && field("decision") === "approve", "a statement is not an approval");
   const keyType = await verifySignature(policy, statement);
-  const carriedOverFrom = field("request") === replaced?.id ? replaced?.id : undefined;
+  const givenTo: Approval["givenTo"] =
+    replaced && field("request") === replaced.id
+      ? { kind: "replaced request", id: replaced.id }
+      : embedded.find((it) => it.id === field("request") && showsPayment(statement, it));
   // The summary may be preceded by headlines that use names from the policy.
   const covers = (lines: string[]) => {
     const signed = statement.lines.slice(-lines.length);
@@ -126,12 +116,12 @@ async function verifyApproval(statement: Statement, context: StatementContext): 
   };
   const summary = field("request") === request.id ? summaries.find(covers) : undefined;
   ensure(
-    (summary || carriedOverFrom) && field("policy") === policyHash,
+    (summary || givenTo) && field("policy") === policyHash,
     `the approval by ${person} is for another request or policy`,
   );
   const issued = field("issued");
   ensure(issued !== undefined, `the approval by ${person} has no issue time`);
-  return { person, credential, keyType, issued, carriedOverFrom, summary };
+  return { person, credential, keyType, issued, givenTo, summary };
 }
 
 /** Verifies a consent to the addition with this ID that was given by `signedMs`, and returns its signer. */
@@ -154,7 +144,7 @@ export async function verifyConsent(hex: string, policy: Policy, id: string, sig
 /** Returns the approvals, and the late blockhashes that the initiator has signed. */
 export async function verifyStatements(encoded: string[], context: StatementContext) {
   ensure(encoded.length <= MAX_STATEMENTS, `there are more than ${MAX_STATEMENTS}`);
-  const { policy, request } = context;
+  const { policy, request, embedded } = context;
   const approvals: Approval[] = [];
   const blockhashes: string[] = [];
   const bodies = new Set<string>();
@@ -177,7 +167,8 @@ export async function verifyStatements(encoded: string[], context: StatementCont
       // The risk gate's signature covers the decoded transaction, which only the CLI has. Its answer is not an
       // approval and is not shown.
       const allows = kind === "quorate/approval/v1" && /^risk gate: (go|ask)$/.test(lines[0] ?? "");
-      ensure(allows && field("request") === request.id, "the risk gate refused, or its answer is for another request");
+      const isRelated = [request, ...embedded].some(({ id }) => id === field("request"));
+      ensure(allows && isRelated, "the risk gate refused, or its answer is for another request");
     } else {
       approvals.push(await verifyApproval(statement, context));
     }

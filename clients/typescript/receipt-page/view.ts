@@ -2,9 +2,11 @@
 
 import type { VerifiedAddition } from "./additions.js";
 import { COORDINATOR, type VerifiedEntry } from "./audit.js";
+import type { RoundEnd } from "./payloads.js";
 import type { VerifiedReceipt } from "./receipt.js";
 import { fingerprintOf } from "./roster.js";
 import type { Approval } from "./statements.js";
+import type { VerifiedTransfer } from "./transfers.js";
 
 type Content = Node | string;
 type VerdictState = "idle" | "busy" | "verified" | "partial" | "consistent" | "refused";
@@ -34,9 +36,31 @@ function formatTime(iso: string): string {
   return iso.replace("T", " ").replace(/(\.\d+)?Z$/, " UTC");
 }
 
-function approvalRow({ person, credential, keyType, issued, carriedOverFrom }: Approval): Content[] {
-  const request = carriedOverFrom
-    ? createElement("span", "the replaced request ", createElement("code", carriedOverFrom))
+function describeRoundEnd(end: RoundEnd): string {
+  switch (end.kind) {
+    case "retry":
+      return `retried at the request of ${end.request.intent.initiator}`;
+    case "observed":
+      return `observed as unpaid by ${end.observations.map(({ observer }) => observer).join(", ")}`;
+    case "waived":
+      return "never signed, as the nodes attest";
+  }
+}
+
+function transferRow({ request: { id, intent }, payment, ended }: VerifiedTransfer): Content[] {
+  const amount = payment.statedAmount || `${payment.amount} base units of ${payment.asset}`;
+  const memo = payment.memo && ` with memo ${JSON.stringify(payment.memo)}`;
+  return [
+    createElement("code", id),
+    `${intent.initiator}, with idempotency key ${intent.idempotency_key}`,
+    createElement("span", `${amount} to `, createElement("code", payment.recipient), memo),
+    ended.map((end, round) => `round ${round}: ${describeRoundEnd(end)}`).join("; ") || "none",
+  ];
+}
+
+function approvalRow({ person, credential, keyType, issued, givenTo }: Approval): Content[] {
+  const request = givenTo
+    ? createElement("span", `the ${givenTo.kind} `, createElement("code", givenTo.id))
     : "this request";
   return [createElement("strong", person), `${credential} (${keyType})`, formatTime(issued), request];
 }
@@ -77,6 +101,8 @@ export function showReceipt(verified: VerifiedReceipt): void {
     "Requested by": `${intent.initiator}, with idempotency key ${intent.idempotency_key}`,
     Request: createElement("code", receipt.request),
   });
+  fillTable("transfers", verified.transfers.map(transferRow));
+  element("attempt").hidden = verified.transfers.length === 0;
   fillTable("approvals", approvals.map(approvalRow));
   element("approved").hidden = approvals.length === 0;
   element("unapproved").hidden = approvals.length > 0;

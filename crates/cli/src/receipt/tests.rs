@@ -113,6 +113,28 @@ fn receipts_from_before_and_during_an_upgrade_verify() {
 }
 
 #[test]
+fn receipts_of_transfers_verify() {
+    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../../vectors/receipts/transfers");
+    for (name, transfers, approvals) in [
+        ("approved", 1, 2),
+        ("bitcoin-batch", 2, 4),
+        ("cancellation", 0, 0),
+        ("fee-bump", 1, 2),
+        ("observed", 1, 0),
+        ("passkey", 1, 0),
+        ("retry-hashes", 1, 2),
+        ("retry-passkey", 1, 2),
+        ("solana-round-marker", 1, 2),
+        ("waived", 1, 0),
+    ] {
+        let receipt = Receipt::read(&PathBuf::from(format!("{dir}/{name}.json"))).expect(name);
+        let checked = receipt.check().expect(name);
+        assert_eq!(checked.transfers.len(), transfers, "{name}");
+        assert_eq!(checked.votes.len(), approvals, "{name}");
+    }
+}
+
+#[test]
 fn genuine_parts_of_other_receipts_are_rejected() {
     let (good, other) = (vector("ethereum-approved"), vector("ethereum-text"));
     let own = fingerprint(&good);

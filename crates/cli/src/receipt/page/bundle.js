@@ -4680,47 +4680,6 @@ function isStringList(value) {
   return Array.isArray(value) && value.every((item) => typeof item === "string");
 }
 
-// src/selector.ts
-var LAST_INDEX = 2 ** 31 - 1;
-var INDEX = "(0|[1-9][0-9]{0,9})";
-var SELECTOR = new RegExp(`^([^/]*)(?:/${INDEX})?(?:/to/${INDEX})?$`);
-var RANGE = new RegExp(`^m((?:/[0-9]+)*)/(?:\\*|${INDEX}-${INDEX})$`);
-function parseSelector(text) {
-  const [, id, ...parts] = typeof text === "string" && SELECTOR.exec(text) || [];
-  const [child, toChild] = parts.map((part) => part === void 0 ? void 0 : Number(part));
-  if (id === void 0 || Math.max(child ?? 0, toChild ?? 0) > LAST_INDEX) {
-    throw malformed("wallet", "must be ID, ID/7, ID/to/9 or ID/7/to/9, with indices below 2^31");
-  }
-  return { id: identifier("wallet", id), child, toChild };
-}
-function parseChildRange(text) {
-  const [, parent, first = 0, last = LAST_INDEX] = RANGE.exec(text ?? "") ?? [];
-  ensure(parent !== void 0, "the wallet has no valid range of deposit addresses");
-  return { parentPath: parent.split("/").slice(1).map(Number), first: Number(first), last: Number(last) };
-}
-function checkChild({ first, last }, index) {
-  if (!Number.isInteger(index) || !(index >= first && index <= last) || index < 0 || index > LAST_INDEX) {
-    throw malformed("child", `${index} is outside the wallet's range ${first}-${last}`);
-  }
-  return index;
-}
-function childPath(range, index) {
-  return [...range.parentPath, checkChild(range, index)];
-}
-
-// receipt-page/policy.ts
-function listOf(value) {
-  return typeof value === "string" ? [value] : value ?? [];
-}
-function canonicalChain(name) {
-  return name === "bitcoin:testnet4" ? "bitcoin:testnet" : name;
-}
-function credentialsOf(policy, name) {
-  const machine = policy.machine?.find(({ id }) => id === name);
-  if (machine) return [{ id: "key", kind: "ed25519", key: machine.key }];
-  return policy.person?.find(({ id }) => id === name)?.credential ?? [];
-}
-
 // node_modules/@noble/hashes/legacy.js
 var Rho160 = /* @__PURE__ */ Uint8Array.from([
   7,
@@ -8310,6 +8269,34 @@ function planMessage(key, text) {
   return (signatures) => RawWitness.encode(only(witnesses(key, toSign, spends, signatures)));
 }
 
+// src/selector.ts
+var LAST_INDEX = 2 ** 31 - 1;
+var INDEX = "(0|[1-9][0-9]{0,9})";
+var SELECTOR = new RegExp(`^([^/]*)(?:/${INDEX})?(?:/to/${INDEX})?$`);
+var RANGE = new RegExp(`^m((?:/[0-9]+)*)/(?:\\*|${INDEX}-${INDEX})$`);
+function parseSelector(text) {
+  const [, id, ...parts] = typeof text === "string" && SELECTOR.exec(text) || [];
+  const [child, toChild] = parts.map((part) => part === void 0 ? void 0 : Number(part));
+  if (id === void 0 || Math.max(child ?? 0, toChild ?? 0) > LAST_INDEX) {
+    throw malformed("wallet", "must be ID, ID/7, ID/to/9 or ID/7/to/9, with indices below 2^31");
+  }
+  return { id: identifier("wallet", id), child, toChild };
+}
+function parseChildRange(text) {
+  const [, parent, first = 0, last = LAST_INDEX] = RANGE.exec(text ?? "") ?? [];
+  ensure(parent !== void 0, "the wallet has no valid range of deposit addresses");
+  return { parentPath: parent.split("/").slice(1).map(Number), first: Number(first), last: Number(last) };
+}
+function checkChild({ first, last }, index) {
+  if (!Number.isInteger(index) || !(index >= first && index <= last) || index < 0 || index > LAST_INDEX) {
+    throw malformed("child", `${index} is outside the wallet's range ${first}-${last}`);
+  }
+  return index;
+}
+function childPath(range, index) {
+  return [...range.parentPath, checkChild(range, index)];
+}
+
 // node_modules/@noble/hashes/sha3.js
 var _0n11 = BigInt(0);
 var _1n9 = BigInt(1);
@@ -9032,6 +9019,23 @@ var Prepared = class _Prepared {
   }
 };
 
+// receipt-page/policy.ts
+function listOf(value) {
+  return typeof value === "string" ? [value] : value ?? [];
+}
+function canonicalChain(name) {
+  return name === "bitcoin:testnet4" ? "bitcoin:testnet" : name;
+}
+function relayerOf(policy, selector) {
+  const { id } = parseSelector(selector);
+  return policy.relayer?.find(({ wallets }) => listOf(wallets).includes(id));
+}
+function credentialsOf(policy, name) {
+  const machine = policy.machine?.find(({ id }) => id === name);
+  if (machine) return [{ id: "key", kind: "ed25519", key: machine.key }];
+  return policy.person?.find(({ id }) => id === name)?.credential ?? [];
+}
+
 // node_modules/@noble/curves/nist.js
 var p256_CURVE = /* @__PURE__ */ (() => ({
   p: BigInt("0xffffffff00000001000000000000000000000000ffffffffffffffffffffffff"),
@@ -9113,6 +9117,129 @@ function checkAuthenticatorData(data, rpId) {
   ensure(has(USER_PRESENT) && has(USER_VERIFIED), "the passkey has not verified its user");
 }
 
+// receipt-page/payloads.ts
+var KINDS = ["transfer", "attempt", "retry"];
+var MAX_CLAIMS = 50;
+var MAX_ROUNDS = 16;
+var MAX_ITEMS = 64;
+var [RETRY, OBSERVED, WAIVED] = [0, 1, 2];
+function headerOf(kind) {
+  return utf8ToBytes(`\0quorate/${kind}/v1\0`);
+}
+function payloadKindOf({ intent }) {
+  return KINDS.find((kind) => intent.raw_tx.startsWith(bytesToHex(headerOf(kind))));
+}
+function readerOf({ intent }, kind) {
+  const [raw, header] = [fromHex(intent.raw_tx), headerOf(kind)];
+  ensure(startsWith(raw, header), "an embedded intent has the wrong kind of payload");
+  return new Reader(raw.subarray(header.length));
+}
+function readList(reader, max, readItem) {
+  const length = reader.number(1);
+  ensure(length <= max, `a list has more than ${max} items`);
+  return Array.from({ length }, readItem);
+}
+function decodeObservation(bytes) {
+  const reader = new Reader(bytes);
+  const subject = {
+    observer: utf8(reader.field()),
+    transfer: bytesToHex(reader.take(32)),
+    round: reader.number(1),
+    conflictKey: bytesToHex(reader.take(32))
+  };
+  reader.take(8);
+  const [body, signature] = [bytes.subarray(0, reader.offset), reader.take(64)];
+  reader.finish();
+  return { ...subject, body, signature };
+}
+function readRoundEnd(reader) {
+  const tag = reader.number(1);
+  if (tag === RETRY) return { kind: "retry", request: Prepared.fromBytes(reader.field()) };
+  ensure(tag === OBSERVED || tag === WAIVED, "a round ends with an unknown kind of evidence");
+  const items = readList(reader, MAX_ITEMS, () => reader.field());
+  return tag === OBSERVED ? { kind: "observed", observations: items.map(decodeObservation) } : { kind: "waived" };
+}
+function decodeAttempt(attempt) {
+  const reader = readerOf(attempt, "attempt");
+  const transaction3 = reader.field();
+  reader.take(1);
+  const claims = readList(reader, MAX_CLAIMS, () => {
+    const transfer = Prepared.fromBytes(reader.field());
+    reader.take(32);
+    return { transfer, ended: readList(reader, MAX_ROUNDS - 1, () => readRoundEnd(reader)) };
+  });
+  reader.finish();
+  return { transaction: transaction3, claims };
+}
+function decodeRetry(retry) {
+  const reader = readerOf(retry, "retry");
+  const [transfer, round] = [Prepared.fromBytes(reader.field()), reader.number(1)];
+  const hashes = readList(reader, MAX_ITEMS, () => reader.field());
+  const isAtEnd = 2 * (headerOf("retry").length + reader.offset) === retry.intent.raw_tx.length;
+  const [, authorization = new Uint8Array()] = hashes.length > 0 || isAtEnd ? [] : [reader.field(), reader.field()];
+  reader.finish();
+  return { transfer, round, authorization };
+}
+function authorizationOf(request) {
+  const kind = payloadKindOf(request);
+  if (kind !== "transfer") return kind === "retry" ? decodeRetry(request).authorization : new Uint8Array();
+  const reader = readerOf(request, kind);
+  reader.field();
+  reader.take(32);
+  for (let skipped = 0; skipped < 4; skipped++) reader.field();
+  return reader.field();
+}
+
+// receipt-page/initiators.ts
+async function ensureAny(checks, message) {
+  const results = await Promise.allSettled(checks);
+  ensure(
+    results.some(({ status }) => status === "fulfilled"),
+    message
+  );
+}
+function challengeOf({ intent, bytes }, authorization) {
+  const payload2 = concatBytes(fromHex(intent.raw_tx).subarray(0, -fields(authorization).length), fields(""));
+  const unauthorized = concatBytes(
+    bytes.subarray(0, 1),
+    // The version.
+    fields(intent.cluster_id),
+    fromHex(intent.key_id),
+    fields(intent.wallet, intent.chain, payload2, intent.initiator, intent.idempotency_key),
+    u64(intent.created_ms),
+    u64(intent.expires_ms),
+    fields(intent.note ?? "")
+  );
+  return taggedHash2("transfer/authorization", unauthorized);
+}
+function verifyInitiator(policy, initiator, hash, signature) {
+  const keys = credentialsOf(policy, initiator).filter(({ kind }) => kind === "ed25519");
+  const checks = keys.map(({ key }) => verifyEd25519Strict(fromHex(key), hash, signature));
+  return ensureAny(checks, `it is not signed by a key of ${initiator}`);
+}
+async function verifyIntent(policy, request) {
+  const { initiator, wallet } = request.intent;
+  const [hash, signature] = [taggedHash2("intent/signature", fromHex(request.id)), fromHex(request.signature)];
+  const authorization = authorizationOf(request);
+  if (payloadKindOf(request) === "attempt") {
+    const relayer = relayerOf(policy, wallet);
+    ensure(relayer?.id === initiator, "its initiator is not the wallet's relayer");
+    await verifyEd25519Strict(fromHex(relayer.key), hash, signature);
+  } else if (authorization.length > 0) {
+    ensure(
+      signature.every((byte) => byte === 0),
+      "it has both a signature and a passkey authorization"
+    );
+    const [challenge2, assertion] = [challengeOf(request, authorization), utf8(authorization)];
+    const passkeys = credentialsOf(policy, initiator).filter((credential) => credential.kind === "passkey");
+    const checks = passkeys.map((passkey) => verifyPasskey(passkey, challenge2, assertion));
+    await ensureAny(checks, `it is not authorised by a passkey of ${initiator}`);
+  } else {
+    await verifyInitiator(policy, initiator, hash, signature);
+  }
+  return request;
+}
+
 // receipt-page/ssh.ts
 var MAGIC = utf8ToBytes("SSHSIG");
 var NAMESPACE = "quorate";
@@ -9161,27 +9288,8 @@ function verifyEcdsa(point, message, signature) {
 var MAX_STATEMENTS = 256;
 var VERSION2 = 1;
 var MAX_SKEW_MS = 5 * 60 * 1e3;
-var TRANSFER_PAYLOAD = bytesToHex(new TextEncoder().encode("\0quorate/"));
 var RAW_SIGNATURE = 1;
 var TEXT_SIGNATURE = 2;
-async function verifyIntent(policy, bytes) {
-  const request = Prepared.fromBytes(bytes);
-  ensure(
-    !request.intent.raw_tx.startsWith(TRANSFER_PAYLOAD),
-    "this page cannot verify the receipt of a transfer; use `quorate receipt verify`"
-  );
-  const hash = taggedHash2("intent/signature", fromHex(request.id));
-  await verifyInitiator(policy, request.intent.initiator, hash, fromHex(request.signature));
-  return request;
-}
-async function verifyInitiator(policy, initiator, hash, signature) {
-  const keys = credentialsOf(policy, initiator).filter(({ kind }) => kind === "ed25519");
-  const results = await Promise.allSettled(keys.map(({ key }) => verifyEd25519Strict(fromHex(key), hash, signature)));
-  ensure(
-    results.some(({ status }) => status === "fulfilled"),
-    `it is not signed by a key of ${initiator}`
-  );
-}
 function readStatement(bytes) {
   const reader = new Reader(bytes);
   ensure(reader.number(1) === VERSION2, "unknown version");
@@ -9218,24 +9326,29 @@ async function verifySignature(policy, { person, credential, body, signature }) 
   await verifyPasskeyApproval(enrolled, hash, signature);
   return "passkey";
 }
+function showsPayment({ lines }, { payment: payment2 }) {
+  return lines.some(
+    (line) => line.startsWith(`transfer ${payment2.amount} `) && line.endsWith(` to ${payment2.recipient}`)
+  );
+}
 async function verifyApproval(statement, context) {
   const { kind, person, credential, field: field2 } = statement;
-  const { policy, policyHash, request, replaced, summaries } = context;
+  const { policy, policyHash, request, replaced, embedded, summaries } = context;
   ensure(kind === "quorate/approval/v1" && field2("decision") === "approve", "a statement is not an approval");
   const keyType = await verifySignature(policy, statement);
-  const carriedOverFrom = field2("request") === replaced?.id ? replaced?.id : void 0;
+  const givenTo = replaced && field2("request") === replaced.id ? { kind: "replaced request", id: replaced.id } : embedded.find((it) => it.id === field2("request") && showsPayment(statement, it));
   const covers = (lines) => {
     const signed = statement.lines.slice(-lines.length);
     return signed.length === lines.length && signed.every((line, index) => line === lines[index]);
   };
   const summary = field2("request") === request.id ? summaries.find(covers) : void 0;
   ensure(
-    (summary || carriedOverFrom) && field2("policy") === policyHash,
+    (summary || givenTo) && field2("policy") === policyHash,
     `the approval by ${person} is for another request or policy`
   );
   const issued = field2("issued");
   ensure(issued !== void 0, `the approval by ${person} has no issue time`);
-  return { person, credential, keyType, issued, carriedOverFrom, summary };
+  return { person, credential, keyType, issued, givenTo, summary };
 }
 async function verifyConsent(hex2, policy, id, signedMs) {
   const statement = readStatement(fromHex(hex2));
@@ -9250,7 +9363,7 @@ async function verifyConsent(hex2, policy, id, signedMs) {
 }
 async function verifyStatements(encoded, context) {
   ensure(encoded.length <= MAX_STATEMENTS, `there are more than ${MAX_STATEMENTS}`);
-  const { policy, request } = context;
+  const { policy, request, embedded } = context;
   const approvals = [];
   const blockhashes = [];
   const bodies = /* @__PURE__ */ new Set();
@@ -9271,7 +9384,8 @@ async function verifyStatements(encoded, context) {
       blockhashes.push(blockhash);
     } else if (person === policy.gate?.id) {
       const allows = kind === "quorate/approval/v1" && /^risk gate: (go|ask)$/.test(lines[0] ?? "");
-      ensure(allows && field2("request") === request.id, "the risk gate refused, or its answer is for another request");
+      const isRelated = [request, ...embedded].some(({ id }) => id === field2("request"));
+      ensure(allows && isRelated, "the risk gate refused, or its answer is for another request");
     } else {
       approvals.push(await verifyApproval(statement, context));
     }
@@ -9685,6 +9799,91 @@ function verifyTransaction(key, payload2) {
   }
 }
 
+// src/transfers/payload.ts
+var TRANSFER = utf8ToBytes("\0quorate/transfer/v1\0");
+var RETRY2 = utf8ToBytes("\0quorate/retry/v1\0");
+var AMOUNT_BYTES = 32;
+var EMPTY2 = new Uint8Array();
+function isTransfer(raw) {
+  return startsWith(raw, TRANSFER);
+}
+function decodeTransfer(raw) {
+  const reader = new Reader(raw);
+  ensure(isTransfer(reader.take(TRANSFER.length)), "the intent is not a transfer");
+  const payment2 = {
+    asset: utf8(reader.field()),
+    amount: bytesToNumberBE(reader.take(AMOUNT_BYTES)),
+    statedAmount: utf8(reader.field()),
+    recipient: utf8(reader.field()),
+    memo: utf8(reader.field())
+  };
+  const cap = reader.field();
+  ensure(cap.length === 0 || cap.length === AMOUNT_BYTES, "the fee cap must have 32 bytes");
+  reader.field();
+  reader.finish();
+  return { ...payment2, feeCap: cap.length === 0 ? void 0 : bytesToNumberBE(cap) };
+}
+
+// receipt-page/transfers.ts
+var SENDER_FIELDS = ["cluster_id", "wallet", "key_id", "chain"];
+async function verifyEmbedded(policy, embedded, outer) {
+  ensure(
+    SENDER_FIELDS.every((name) => embedded.intent[name] === outer.intent[name]),
+    "a transfer or retry names another cluster, wallet, key or chain"
+  );
+  await verifyIntent(policy, embedded);
+}
+async function verifyObservation(policy, observation) {
+  const observer = policy.observer?.find(({ id }) => id === observation.observer);
+  ensure(observer, "the policy has no such observer");
+  const hash = taggedHash2("transfer/observation", observation.body);
+  await verifyEd25519Strict(fromHex(observer.key), hash, observation.signature);
+  return observation;
+}
+async function verifyRoundEnd(policy, transfer, round, end) {
+  if (end.kind === "waived") return end;
+  if (end.kind === "retry") {
+    const retry = decodeRetry(end.request);
+    ensure(retry.transfer.id === transfer.id && retry.round === round, "a retry is for another transfer or round");
+    await verifyEmbedded(policy, end.request, transfer);
+    return end;
+  }
+  const conflictKey = end.observations[0]?.conflictKey;
+  ensure(
+    end.observations.every((it) => it.transfer === transfer.id && it.round === round && it.conflictKey === conflictKey),
+    "an observation is for another transfer, round or conflict key"
+  );
+  const results = await Promise.allSettled(end.observations.map((it) => verifyObservation(policy, it)));
+  const valid = results.flatMap((result) => result.status === "fulfilled" ? [result.value] : []);
+  const observations = [...new Map(valid.map((it) => [it.observer, it])).values()];
+  const required = relayerOf(policy, transfer.intent.wallet)?.observers;
+  ensure(required && observations.length >= required, `too few observers have ended round ${round}`);
+  return { kind: "observed", observations };
+}
+async function verifyPayload(policy, request) {
+  const kind = payloadKindOf(request);
+  if (kind === void 0) return { raw: fromHex(request.intent.raw_tx), transfers: [] };
+  ensure(kind === "attempt", `nodes never sign a ${kind} itself`);
+  const { transaction: transaction3, claims } = decodeAttempt(request);
+  const keys = claims.map(({ transfer: { intent } }) => JSON.stringify([intent.initiator, intent.idempotency_key]));
+  ensure(new Set(keys).size === keys.length, "two of its transfers have the same idempotency key");
+  const transfers = [];
+  for (const { transfer, ended } of claims) {
+    const payment2 = decodeTransfer(fromHex(transfer.intent.raw_tx));
+    await verifyEmbedded(policy, transfer, request);
+    const verified2 = await Promise.all(ended.map((end, round) => verifyRoundEnd(policy, transfer, round, end)));
+    transfers.push({ request: transfer, payment: payment2, ended: verified2 });
+  }
+  return { raw: transaction3, transfers };
+}
+function embeddedRequests({ request, payment: payment2, ended }) {
+  const retries = ended.filter((end) => end.kind === "retry");
+  return [
+    { kind: "transfer", id: request.id, payment: payment2 },
+    ...retries.map((end) => ({ kind: end.kind, id: end.request.id, payment: payment2 }))
+  ];
+}
+
 // receipt-page/receipt.ts
 var FORMAT = "quorate/receipt/v1";
 var STRING_FIELDS = ["format", "intent", "policy", "request", "signed_tx"];
@@ -9776,7 +9975,7 @@ async function verifyReceipt(text, trustAnchor, distrusted) {
       "the nodes logged a different transaction summary"
     );
   });
-  const request = await inField("intent", () => verifyIntent(policy, fromHex(receipt.intent)));
+  const request = await inField("intent", () => verifyIntent(policy, Prepared.fromBytes(fromHex(receipt.intent))));
   const { intent } = request;
   const path = await inField("intent", () => {
     ensure(
@@ -9793,16 +9992,18 @@ async function verifyReceipt(text, trustAnchor, distrusted) {
     ensure(wallet.children, "its wallet has no deposit addresses");
     return ["m", ...childPath(parseChildRange(wallet.children), child)].join("/");
   });
+  const { raw, transfers } = await inField("intent", () => verifyPayload(policy, request));
+  const embedded = transfers.flatMap(embeddedRequests);
   const replaced = await inField("replaced", async () => {
     if (receipt.replaced === null) return void 0;
-    const earlier = await verifyIntent(policy, fromHex(receipt.replaced));
+    const earlier = await verifyIntent(policy, Prepared.fromBytes(fromHex(receipt.replaced)));
     const count = details.filter(({ replaces }) => replaces === earlier.id).length;
     ensure(count >= roster.threshold, "too few nodes have counted its approvals");
     return earlier;
   });
   const { approvals, blockhashes } = await inField(
     "statements",
-    () => verifyStatements(receipt.statements, { policy, policyHash, request, replaced, summaries })
+    () => verifyStatements(receipt.statements, { policy, policyHash, request, replaced, embedded, summaries })
   );
   await inField("lines", () => {
     ensure(
@@ -9824,7 +10025,7 @@ async function verifyReceipt(text, trustAnchor, distrusted) {
     "signatures",
     () => verifyTransaction(
       { ...deriveKey(rootKey, path), chain: intent.chain },
-      { raw: fromHex(intent.raw_tx), signatures, signedTx: fromHex(receipt.signed_tx), blockhashes }
+      { raw, signatures, signedTx: fromHex(receipt.signed_tx), blockhashes }
     )
   );
   const release = await inField("release", async () => {
@@ -9844,6 +10045,7 @@ async function verifyReceipt(text, trustAnchor, distrusted) {
     additions,
     areRecipientsChecked,
     intent,
+    transfers,
     path,
     policyVersion: policy.version,
     policyHash,
@@ -9874,8 +10076,28 @@ function fillDescriptionList(id, items) {
 function formatTime(iso) {
   return iso.replace("T", " ").replace(/(\.\d+)?Z$/, " UTC");
 }
-function approvalRow({ person, credential, keyType, issued, carriedOverFrom }) {
-  const request = carriedOverFrom ? createElement("span", "the replaced request ", createElement("code", carriedOverFrom)) : "this request";
+function describeRoundEnd(end) {
+  switch (end.kind) {
+    case "retry":
+      return `retried at the request of ${end.request.intent.initiator}`;
+    case "observed":
+      return `observed as unpaid by ${end.observations.map(({ observer }) => observer).join(", ")}`;
+    case "waived":
+      return "never signed, as the nodes attest";
+  }
+}
+function transferRow({ request: { id, intent }, payment: payment2, ended }) {
+  const amount = payment2.statedAmount || `${payment2.amount} base units of ${payment2.asset}`;
+  const memo = payment2.memo && ` with memo ${JSON.stringify(payment2.memo)}`;
+  return [
+    createElement("code", id),
+    `${intent.initiator}, with idempotency key ${intent.idempotency_key}`,
+    createElement("span", `${amount} to `, createElement("code", payment2.recipient), memo),
+    ended.map((end, round) => `round ${round}: ${describeRoundEnd(end)}`).join("; ") || "none"
+  ];
+}
+function approvalRow({ person, credential, keyType, issued, givenTo }) {
+  const request = givenTo ? createElement("span", `the ${givenTo.kind} `, createElement("code", givenTo.id)) : "this request";
   return [createElement("strong", person), `${credential} (${keyType})`, formatTime(issued), request];
 }
 function additionRows({ entries, signers, policyVersion }) {
@@ -9910,6 +10132,8 @@ function showReceipt(verified2) {
     "Requested by": `${intent.initiator}, with idempotency key ${intent.idempotency_key}`,
     Request: createElement("code", receipt.request)
   });
+  fillTable("transfers", verified2.transfers.map(transferRow));
+  element("attempt").hidden = verified2.transfers.length === 0;
   fillTable("approvals", approvals.map(approvalRow));
   element("approved").hidden = approvals.length === 0;
   element("unapproved").hidden = approvals.length > 0;
