@@ -1,5 +1,6 @@
 """The local Ethereum chain, and the encodings of both chains that payments use."""
 
+import contextlib
 import json
 import os
 import shutil
@@ -16,13 +17,16 @@ from waiting import until
 
 CHAIN_ID = 31337
 GWEI = 10**9
+WRAPPED_SOL = "spl:So11111111111111111111111111111111111111112"
 
 _BASE58 = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"
+#: PUSH0, PUSH0, REVERT.
+_REVERTING_CODE = "0x5f5ffd"
 _OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 class Chain(Enum):
-    """A chain, by its name in the policy. No Solana validator runs: a signature counts as a payment there."""
+    """A chain, by its name in the policy."""
 
     SOLANA = "solana:localnet"
     ETHEREUM = f"ethereum:{CHAIN_ID}"
@@ -35,7 +39,7 @@ class Chain(Enum):
 
 @dataclass(frozen=True)
 class MinedTransaction:
-    """A transaction in a block."""
+    """A successful transaction in a block."""
 
     hash: str
     recipient: str
@@ -43,11 +47,31 @@ class MinedTransaction:
 
 
 class RpcError(Exception):
-    """An error answer of anvil."""
+    """An error answer of a JSON-RPC server."""
 
 
 def find_anvil() -> str | None:
     return os.environ.get("QUORATE_ANVIL") or shutil.which("anvil")
+
+
+def post(url: str, body: bytes) -> bytes:
+    with _OPENER.open(urllib.request.Request(url, body, {"Content-Type": "application/json"}), timeout=60) as response:
+        return bytes(response.read())
+
+
+def call(url: str, method: str, *parameters: object) -> Any:
+    request = {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}
+    answer = json.loads(post(url, json.dumps(request).encode()))
+    if "error" in answer:
+        raise RpcError(f"{method} failed: {answer['error']}")
+    return answer["result"]
+
+
+def is_serving(url: str) -> bool:
+    try:
+        return bool(call(url, "eth_chainId"))
+    except OSError:
+        return False
 
 
 def base58(data: bytes) -> str:
@@ -92,13 +116,7 @@ class Anvil:
         self._process.wait()
 
     def wait_until_ready(self) -> None:
-        def answers() -> bool:
-            try:
-                return bool(self._call("eth_chainId"))
-            except OSError:
-                return False
-
-        until("anvil answers", answers)
+        until("anvil answers", lambda: is_serving(self.url))
 
     def checksummed(self, address: bytes) -> str:
         """Returns the EIP-55 form. The standard library has no Keccak, so anvil hashes."""
@@ -112,24 +130,31 @@ class Anvil:
     def set_nonce(self, address: str, nonce: int) -> None:
         self._call("anvil_setNonce", address, hex(nonce))
 
+    def set_reverting(self, address: str, is_reverting: bool) -> None:
+        """Makes every payment to an address revert, or succeed again."""
+        self._call("anvil_setCode", address, _REVERTING_CODE if is_reverting else "0x")
+
+    @contextlib.contextmanager
+    def paused(self) -> Iterator[None]:
+        """Keeps transactions pending, and mines them at the end."""
+        self._call("evm_setAutomine", False)
+        yield
+        self._call("evm_mine")
+        self._call("evm_setAutomine", True)
+
     def broadcast(self, signed: str) -> None:
         """Sends a transaction and mines a block."""
         self._call("eth_sendRawTransaction", "0x" + signed)
         self._call("evm_mine")
 
     def new_transactions(self) -> Iterator[MinedTransaction]:
-        """Yields the transactions that were mined since the last call."""
+        """Yields the successful transactions that were mined since the last call."""
         height = int(self._call("eth_blockNumber"), 16)
         while self._scanned < height:
             self._scanned += 1
             for mined in self._call("eth_getBlockByNumber", hex(self._scanned), True)["transactions"]:
-                yield MinedTransaction(mined["hash"], mined["to"], int(mined["value"], 16))
+                if self._call("eth_getTransactionReceipt", mined["hash"])["status"] == "0x1":
+                    yield MinedTransaction(mined["hash"], mined["to"], int(mined["value"], 16))
 
     def _call(self, method: str, *parameters: object) -> Any:
-        body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}).encode()
-        request = urllib.request.Request(self.url, body, {"Content-Type": "application/json"})
-        with _OPENER.open(request, timeout=60) as response:
-            answer = json.load(response)
-        if "error" in answer:
-            raise RpcError(f"{method} failed: {answer['error']}")
-        return answer["result"]
+        return call(self.url, method, *parameters)

@@ -2,8 +2,8 @@
 
 from chain import Chain, MinedTransaction
 from history import Fault, History
-from model import Decisions, Payment, Recipient, Wallet
-from party import Json
+from model import CLOSED_STATES, Decisions, Payment, Recipient, Wallet
+from party import ENDED, Answer, Json
 
 
 class Checker:
@@ -13,6 +13,8 @@ class Checker:
         self._history = history
         self._timeline = [first]
         self.payments: list[Payment] = []
+        #: The state of each transfer that the coordinator's current store has shown as closed.
+        self._closed: dict[str, str] = {}
 
     @property
     def decisions(self) -> Decisions:
@@ -31,7 +33,8 @@ class Checker:
     def observe_signature(self, payment: Payment, signed: str, nonce: int | None) -> None:
         payment.signed.setdefault(signed, nonce)
         self.check_authorised(payment)
-        if payment.wallet.chain is Chain.SOLANA and len(payment.signed) > 1:
+        # Raw Solana transactions are not executed, so each signature counts as a payment.
+        if payment.wallet.chain is Chain.SOLANA and not payment.wallet.is_relayed and len(payment.signed) > 1:
             raise Fault("paid once", f"{payment} has {len(payment.signed)} different signed transactions")
 
     def observe_mined(self, mined: MinedTransaction) -> None:
@@ -41,10 +44,29 @@ class Checker:
             if (payment.recipient.address.lower(), payment.amount) == (mined.recipient.lower(), mined.amount):
                 payment.mined.add(mined.hash)
                 self.check_authorised(payment)
+                self._check_unpaid(payment)
                 if len(payment.mined) > 1:
                     raise Fault("paid once", f"{payment} was mined in {' and '.join(sorted(payment.mined))}")
                 return
         raise Fault("authorised", f"transaction {mined.hash} pays {mined.recipient}, which nobody requested")
+
+    def observe_transfer(self, payment: Payment, answer: Answer) -> None:
+        """`void` and `failed` never change, and their idempotency key never pays."""
+        transfer_id, state = answer.body.get("transfer_id"), answer.body.get("state")
+        if not (transfer_id and state):
+            return
+        if (earlier := self._closed.get(transfer_id, state)) != state:
+            raise Fault("closed", f"{payment} was {earlier} and is now {state}")
+        if state in CLOSED_STATES:
+            self._closed[transfer_id] = state
+            payment.closed_as = payment.closed_as or state
+            self._check_unpaid(payment)
+        elif answer.code == ENDED:
+            raise Fault("closed", f"{payment} is {state}, but exit code {ENDED} reports it as unpaid")
+
+    def observe_coordinator_restore(self) -> None:
+        """An earlier store may show a closed transfer as open again. Its idempotency key must still never pay."""
+        self._closed.clear()
 
     def observe_new_node(self, node: Json) -> None:
         """A restored or joining node that reports a policy and is not catching up has the governors' version."""
@@ -60,4 +82,8 @@ class Checker:
         """A signature fits the decisions of at least one moment since its payment was submitted."""
         objections = [decisions.objections(payment) for decisions in self._timeline[payment.since :]]
         if all(objections):
-            raise Fault("authorised", f"{payment} was signed, but {' and '.join(objections[-1])}")
+            raise Fault("authorised", f"{payment} was allowed, but {' and '.join(objections[-1])}")
+
+    def _check_unpaid(self, payment: Payment) -> None:
+        if payment.closed_as and payment.mined:
+            raise Fault("closed", f"{payment} was reported as {payment.closed_as}, but {min(payment.mined)} pays it")

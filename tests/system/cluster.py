@@ -2,9 +2,10 @@
 
 from pathlib import Path
 
+from chain import Chain
 from clock import Clock
 from history import History
-from model import BACKEND, KEY_SCHEMES, QUORUM, THRESHOLD
+from model import BACKEND, KEY_SCHEMES, QUORUM, THRESHOLD, Wallet
 from party import Json, Party, free_port
 from waiting import until
 
@@ -29,6 +30,9 @@ class Cluster:
         self.operator = self.new_party("olga")
         self.backend = self.new_party(BACKEND)
         self.relayer = self.new_party("relayer")
+        self.scripted_relayer = self.new_party("scripted-relayer")
+        #: Runs only during the operations that need it, so that others can end a round by a retry.
+        self.observer = self.new_party("observer")
         #: Holds the recovery key.
         self.custodian = self.new_party("custodian")
         #: Everyone who is or was a governor.
@@ -37,6 +41,7 @@ class Cluster:
         self.nodes = {index: self.new_party(f"host-{index}") for index in (1, 2, 3)}
         self.lost_nodes: list[int] = []
         self.id = ""
+        self.port = free_port()
         self.public_keys: dict[str, str] = {}
         self.key_ids: dict[str, str] = {}
 
@@ -52,12 +57,13 @@ class Cluster:
     def found(self) -> None:
         """Follows the guide up to the first policy: certificates, running services and keys."""
         self.id = self.authority.run("setup", "ca", "--dir", OWN)["cluster_id"]
-        address = f"127.0.0.1:{free_port()}"
+        address = f"127.0.0.1:{self.port}"
+        machines = (self.backend, self.relayer, self.scripted_relayer, self.observer)
         roles = [(node, ["node"], ["--service", f"node-{index}"]) for index, node in self.nodes.items()]
         roles += [(self.coordinator, ["coordinator", "--address", address], ["--service", "coordinator"])]
         roles += [(person, ["governor"], ["--approver", name]) for name, person in self.people.items()]
         roles += [(self.operator, ["operator"], ["--operator", self.operator.name])]
-        roles += [(machine, ["backend"], ["--client", machine.name]) for machine in (self.backend, self.relayer)]
+        roles += [(machine, ["backend"], ["--client", machine.name]) for machine in machines]
         codes = [self.request_certificate(party, *role) for party, role, _ in roles]
         requests = [f"{party.name}.request" for party, _, _ in roles]
         quorums = ["--threshold", THRESHOLD, "--genesis-min", QUORUM]
@@ -74,7 +80,7 @@ class Cluster:
         self.coordinator.append(COORDINATOR_CONFIG, '\n[links]\nheartbeat = "500ms"\n')
         self.start(self.coordinator, *self.nodes.values())
 
-        for machine in (self.backend, self.relayer):
+        for machine in machines:
             self.publish_key(machine, INITIATOR_KEY)
         self.operator.run("login", "--cluster", f"{OWN}/cluster.toml")
         self.wait_until_connected()
@@ -113,6 +119,33 @@ class Cluster:
         """Shrinks the ECDSA pools, which a node otherwise spends seconds on at every start."""
         host.append(NODE_CONFIG, "\n[limits]\npool_entries = 1\n")
 
+    def configure_relayer(self, host: Party, url: str, cancel_after: str | None = None) -> None:
+        """Writes the configuration of the relayer or the observer."""
+        configuration = f"""id = "{host.name}"
+key = "{INITIATOR_KEY}"
+cluster = "{OWN}/cluster.toml"
+
+[tls]
+ca = "{OWN}/ca/ca.pem"
+crl = "{OWN}/ca/crl.pem"
+cert = "{OWN}/client/tls.pem"
+key = "{OWN}/client/tls.key"
+
+[endpoint.anvil]
+chain = "local"
+url = "{url}"
+
+[chain.local]
+id = "{Chain.ETHEREUM.value}"
+poll_interval = "200ms"
+confirmations = 1
+"""
+        host.write("relayer.toml", configuration + (f'cancel_after = "{cancel_after}"\n' if cancel_after else ""))
+
+    def address_of(self, wallet: Wallet) -> str:
+        derive = ["key", "address", wallet.key, "--path", wallet.path, "--chain", wallet.chain.value]
+        return str(self.operator.run(*derive)["addresses"][0]["address"])
+
     def publish_key(self, party: Party, key: str) -> None:
         self.public_keys[party.name] = party.run("person", "code", key)["public_key"]
 
@@ -128,6 +161,8 @@ class Cluster:
                 host.start("coordinator", "run", "--config", COORDINATOR_CONFIG)
             elif host is self.relayer:
                 host.start("relayer", "run", "--config", "relayer.toml")
+            elif host is self.observer:
+                host.start("relayer", "observe", "--config", "relayer.toml")
             else:
                 host.start("node", "run", "--config", NODE_CONFIG)
 

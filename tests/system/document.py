@@ -2,11 +2,14 @@
 
 import json
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timezone
 
 from chain import Chain
 from cluster import Cluster
-from model import ADDRESS_LIST, BACKEND, LARGE_COINS, QUORUM, RELAYED, WALLETS, Policy
+from model import ADDRESS_LIST, BACKEND, JSON_RPC, LARGE_COINS, QUORUM, RELAYED, SCRIPTED, WALLETS, Policy, Wallet
+
+_GOVERNORS = f'{{ group = "treasury", min = {QUORUM} }}'
 
 
 def render(cluster: Cluster, policy: Policy, not_before: float, ends: Mapping[str, Sequence[str]]) -> str:
@@ -15,7 +18,6 @@ def render(cluster: Cluster, policy: Policy, not_before: float, ends: Mapping[st
     Limits apply to one payment. A rolling limit would refuse everything for minutes after each restore, and so hide a
     forbidden signature.
     """
-    governors = f'{{ group = "treasury", min = {QUORUM} }}'
     lines = [
         "schema = 1",
         'policy_id = "treasury"',
@@ -28,38 +30,61 @@ def render(cluster: Cluster, policy: Policy, not_before: float, ends: Mapping[st
     lines += [
         "[governance]",
         'tighten = { quorum = [{ group = "treasury", min = 1 }] }',
-        f'loosen = {{ quorum = [{governors}], delay = "1s" }}',
+        f'loosen = {{ quorum = [{_GOVERNORS}], delay = "1s" }}',
         'freeze = { any_of = ["treasury"] }',
-        f'unfreeze = {{ quorum = [{governors}], delay = "0s" }}',
+        f'unfreeze = {{ quorum = [{_GOVERNORS}], delay = "0s" }}',
         "[ledger]",
         f"nodes = {list(policy.quota_holders)}",
     ]
     for name in policy.governors:
         lines += _table("person", id=name, groups=["treasury"])
         lines += _table("person.credential", id="key", kind="ed25519", key=cluster.public_keys[name])
-    relayer = cluster.relayer.name
     lines += _table("machine", id=BACKEND, key=cluster.public_keys[BACKEND])
-    lines += _table("relayer", id=relayer, key=cluster.public_keys[relayer], wallets=[RELAYED.name])
-    lines += ['cancellations = { count = 100, window = "1d" }']
+    lines += _table("observer", id=cluster.observer.name, key=cluster.public_keys[cluster.observer.name])
+    lines += _relayer(cluster, cluster.relayer.name, RELAYED)
+    lines += ["observers = 1", 'cancellations = { count = 100, window = "1d" }']
     lines += _table("asset", chain=Chain.ETHEREUM.value, asset="native", name="ETH", decimals=18)
     lines += _table("address_list", id=ADDRESS_LIST, chains=[chain.value for chain in Chain], assets=["native"])
-    lines += [f"add = {governors}", 'delay = "0s"']
+    lines += [f"add = {_GOVERNORS}", 'delay = "0s"']
     for number, recipient in enumerate(policy.recipients):
         lines += _table("address", label=f"payee {number}", chain=recipient.chain.value, to=recipient.address)
         lines += ['assets = ["native"]', 'added = "2020-01-01T00:00:00Z"', 'usable_after = "2020-01-03T00:00:00Z"']
-    for wallet in WALLETS:
-        coin = wallet.chain.coin
-        lines += _table("wallet", id=wallet.name, key_id=cluster.key_ids[wallet.key], path=wallet.path)
-        lines += [f'chain = "{wallet.chain.value}"', 'kinds = ["transfer"]', f'max_fee = "{coin // 100}"']
-        for source, to in (("policy", '"allowlist"'), ("book", f'{{ list = "{ADDRESS_LIST}" }}')):
-            match = f'wallet = "{wallet.name}", kind = "transfer", initiator = "{BACKEND}", to = {to}'
-            lines += _table("rule", id=f"{wallet.name}-{source}", effect="allow")
-            lines += [f"match = {{ {match} }}"]
-            lines += [f'limits = [{{ scope = "tx", asset = "native", max = "{policy.limit_coins * coin}" }}]']
-            lines += _table("rule", id=f"{wallet.name}-{source}-large", effect="allow")
-            lines += [f'match = {{ {match}, asset = "native", amount_over = "{LARGE_COINS * coin}" }}']
-            lines += [f"require = [{governors}]"]
+    for wallet in (*WALLETS, JSON_RPC):
+        lines += _wallet(cluster, wallet, ["transfer"]) + _rules(policy, wallet)
+    if policy.scripted_path:
+        lines += _relayer(cluster, cluster.scripted_relayer.name, SCRIPTED)
+        lines += _wallet(cluster, replace(SCRIPTED, path=policy.scripted_path), ["transfer", "spl_transfer"])
+        lines += _rules(policy, SCRIPTED, acknowledgements="strict")
+        # This rule has no conditions, so only the rules on SOL can make wrapped SOL wait for approvals.
+        to = json.dumps([recipient.address for recipient in policy.recipients if recipient.chain is Chain.SOLANA])
+        lines += _table("rule", id="tokens", effect="allow")
+        lines += [
+            f'match = {{ wallet = "{SCRIPTED.name}", kind = "spl_transfer", initiator = "{BACKEND}", to = {to} }}'
+        ]
     return "\n".join(lines) + "\n"
+
+
+def _relayer(cluster: Cluster, name: str, wallet: Wallet) -> list[str]:
+    lines = _table("relayer", id=name, key=cluster.public_keys[name], wallets=[wallet.name])
+    return [*lines, f"retry_approvals = [{_GOVERNORS}]"]
+
+
+def _wallet(cluster: Cluster, wallet: Wallet, kinds: list[str]) -> list[str]:
+    lines = _table("wallet", id=wallet.name, key_id=cluster.key_ids[wallet.key], path=wallet.path, kinds=kinds)
+    return [*lines, f'chain = "{wallet.chain.value}"', f'max_fee = "{wallet.chain.coin // 100}"']
+
+
+def _rules(policy: Policy, wallet: Wallet, **options: str) -> list[str]:
+    coin, lines = wallet.chain.coin, []
+    for source, to in (("policy", '"allowlist"'), ("book", f'{{ list = "{ADDRESS_LIST}" }}')):
+        match = f'wallet = "{wallet.name}", kind = "transfer", initiator = "{BACKEND}", to = {to}'
+        lines += _table("rule", id=f"{wallet.name}-{source}", effect="allow", **options)
+        lines += [f"match = {{ {match} }}"]
+        lines += [f'limits = [{{ scope = "tx", asset = "native", max = "{policy.limit_coins * coin}" }}]']
+        lines += _table("rule", id=f"{wallet.name}-{source}-large", effect="allow")
+        lines += [f'match = {{ {match}, asset = "native", amount_over = "{LARGE_COINS * coin}" }}']
+        lines += [f"require = [{_GOVERNORS}]"]
+    return lines
 
 
 def _table(header: str, /, **pairs: object) -> list[str]:

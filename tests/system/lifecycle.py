@@ -10,7 +10,7 @@ from chain import Anvil, Chain
 from checker import Checker
 from cluster import FOUNDERS, INITIATOR_KEY, OWN, Cluster
 from history import History
-from model import SKEW_SECONDS, WALLETS, Decisions, Policy
+from model import JSON_RPC, SKEW_SECONDS, WALLETS, Decisions, Policy
 from operations import payments, policies, recovery, stops
 from waiting import until
 from world import World
@@ -46,35 +46,18 @@ def conclude(world: World) -> None:
     until("enough nodes sign transfers again", lambda: world.signs_transfers, 3 * SKEW_SECONDS)
     for wallet in WALLETS:
         payments.check_receipt(world, payments.pay_in_time(world, wallet), world.cluster.operator)
+    for payment in world.checker.payments:
+        if payment.closed_as:
+            payments.read_transfer(world, payment)
     payments.broadcast_all(world)
 
 
 def _start_relayer(world: World) -> None:
     cluster = world.cluster
-    for wallet in WALLETS:
+    for wallet in (*WALLETS, JSON_RPC):
         if wallet.chain is Chain.ETHEREUM:
-            derive = ["key", "address", wallet.key, "--path", wallet.path, "--chain", wallet.chain.value]
-            address = cluster.operator.run(*derive)["addresses"][0]["address"]
-            world.wallet_addresses[wallet.name] = address
+            address = world.wallet_addresses[wallet.name] = cluster.address_of(wallet)
             world.anvil.fund(address)
-    configuration = f"""id = "{cluster.relayer.name}"
-key = "{INITIATOR_KEY}"
-cluster = "{OWN}/cluster.toml"
-
-[tls]
-ca = "{OWN}/ca/ca.pem"
-crl = "{OWN}/ca/crl.pem"
-cert = "{OWN}/client/tls.pem"
-key = "{OWN}/client/tls.key"
-
-[chain.local]
-id = "{Chain.ETHEREUM.value}"
-poll_interval = "200ms"
-confirmations = 1
-
-[endpoint.anvil]
-chain = "local"
-url = "{world.anvil.url}"
-"""
-    cluster.relayer.write("relayer.toml", configuration)
+    for host in (cluster.relayer, cluster.observer):
+        cluster.configure_relayer(host, world.anvil.url)
     cluster.start(cluster.relayer)

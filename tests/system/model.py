@@ -16,6 +16,9 @@ SKEW_SECONDS = 300
 BACKEND = "payroll"
 ADDRESS_LIST = "payees"
 
+#: The states of a transfer that tell the backend to pay under a new idempotency key.
+CLOSED_STATES = ("void", "failed")
+
 
 @dataclass(frozen=True)
 class Wallet:
@@ -32,7 +35,12 @@ KEY_SCHEMES = {"sol": "ed25519", "eth": "ecdsa"}
 SOLANA_RAW = Wallet("sol-raw", Chain.SOLANA, "sol", "m/0")
 ETHEREUM_RAW = Wallet("eth-raw", Chain.ETHEREUM, "eth", "m/0")
 RELAYED = Wallet("eth-relayed", Chain.ETHEREUM, "eth", "m/1", is_relayed=True)
+#: The wallets that need only the permanent services.
 WALLETS = (SOLANA_RAW, ETHEREUM_RAW, RELAYED)
+#: Pays through the JSON-RPC endpoint.
+JSON_RPC = Wallet("eth-rpc", Chain.ETHEREUM, "eth", "m/2")
+#: Pays through the scripted relayer, under strict rules.
+SCRIPTED = Wallet("sol-relayed", Chain.SOLANA, "sol", "m/1", is_relayed=True)
 
 
 @dataclass(frozen=True)
@@ -53,6 +61,8 @@ class Policy:
     limit_coins: int
     quota_holders: tuple[int, ...]
     retired_nodes: tuple[int, ...] = ()
+    #: The path of the wallet `SCRIPTED`, or `None` if the policy lacks that wallet.
+    scripted_path: str | None = SCRIPTED.path
     version: int = 0
     hash: str = ""
 
@@ -88,7 +98,10 @@ class Payment:
     coins: int
     #: The index of the decisions that were in force when it was first submitted.
     since: int
+    is_wrapped_sol: bool = False
     request_id: str | None = None
+    #: The first closed state that a transfer with its idempotency key had.
+    closed_as: str | None = None
     approvers: set[str] = field(default_factory=set)
     #: The signed transactions that commands returned, in hex, with the nonce of a raw Ethereum request.
     signed: dict[str, int | None] = field(default_factory=dict)
@@ -115,6 +128,10 @@ class Decisions:
     address_book: tuple[Recipient, ...] = ()
     stops: tuple[Stop, ...] = ()
     ended_stops: tuple[Stop, ...] = ()
+
+    @property
+    def stops_everything(self) -> bool:
+        return any(stop.recipient is None for stop in self.stops)
 
     def objections(self, payment: Payment) -> list[str]:
         """Returns every reason why the payment must not be signed."""

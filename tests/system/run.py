@@ -21,10 +21,12 @@ from pathlib import Path
 from chain import find_anvil
 from history import Fault
 from lifecycle import conclude, founded
-from templates import TEMPLATES, mix
+from steps import noise
+from templates import GROUPS, TEMPLATES, mix
 from waiting import Interrupted, interrupted
 
-RUNNABLE = {**TEMPLATES, "mix": mix}
+GROUPED = {name: template for group in GROUPS for name, template in group.items()}
+RUNNABLE = {**TEMPLATES, **GROUPED, "mix": mix}
 
 
 @dataclass(frozen=True)
@@ -75,25 +77,40 @@ def parse_arguments() -> argparse.Namespace:
         parser.error(f"{arguments.quorate} is not an executable; build it with `cargo build`")
     if not (arguments.anvil and shutil.which(arguments.anvil)):
         parser.error("anvil was not found; put it on PATH or set QUORATE_ANVIL")
+    if not shutil.which("curl"):
+        parser.error("curl was not found; install a build with HTTP/2")
     return arguments
 
 
-def plan(arguments: argparse.Namespace) -> Iterator[tuple[str, int]]:
-    """Yields the template and seed of each run."""
-    if arguments.long is None:
-        yield from ((name, arguments.seed) for name in arguments.template or TEMPLATES)
+def plan(arguments: argparse.Namespace) -> Iterator[tuple[list[str], int]]:
+    """Yields the templates and the seed of each cluster."""
+    if arguments.long:
+        deadline = time.monotonic() + 60 * arguments.long
+        seeds = itertools.takewhile(lambda _: time.monotonic() < deadline, itertools.count(arguments.seed))
+        yield from ((["mix"], seed) for seed in seeds)
         return
-    deadline = time.monotonic() + 60 * arguments.long
-    seeds = itertools.takewhile(lambda _: time.monotonic() < deadline, itertools.count(arguments.seed))
-    yield from (("mix", seed) for seed in seeds)
+    selected = arguments.template or [*TEMPLATES, *GROUPED]
+    for group in GROUPS:
+        if names := [name for name in selected if name in group]:
+            yield names, arguments.seed
+    yield from (([name], arguments.seed) for name in selected if name not in GROUPED)
 
 
-def run_template(arguments: argparse.Namespace, name: str, seed: int) -> Result:
+def run_templates(arguments: argparse.Namespace, names: list[str], seed: int) -> Iterator[Result]:
+    """Runs templates on one cluster. Those after a failure get a new one."""
     root, started, fault = Path(tempfile.mkdtemp(prefix="quorate-system-")), time.monotonic(), None
+    name, *remaining = names
     try:
         with founded(root, arguments.quorate, arguments.anvil, f"{name} {seed}", arguments.transfer_seconds) as world:
-            world.history.record("operation", name=name, seed=seed)
-            RUNNABLE[name](world)
+            while True:
+                world.history.record("operation", name=name, seed=seed)
+                if name in GROUPED:
+                    noise(world, 1)
+                RUNNABLE[name](world)
+                if not remaining:
+                    break
+                yield Result(name, seed, round(time.monotonic() - started, 1), None, None)
+                name, started = remaining.pop(0), time.monotonic()
             conclude(world)
     except Fault as error:
         fault = str(error)
@@ -104,7 +121,9 @@ def run_template(arguments: argparse.Namespace, name: str, seed: int) -> Result:
     is_kept = fault is not None or arguments.keep
     if not is_kept:
         shutil.rmtree(root)
-    return Result(name, seed, round(time.monotonic() - started, 1), fault, str(root) if is_kept else None)
+    yield Result(name, seed, round(time.monotonic() - started, 1), fault, str(root) if is_kept else None)
+    if remaining and not interrupted.is_set():
+        yield from run_templates(arguments, remaining, seed)
 
 
 def main() -> int:
@@ -120,10 +139,10 @@ def main() -> int:
                 run = next(runs, None)
             if run is None:
                 return
-            result = run_template(arguments, *run)
-            with lock:
-                results.append(result)
-                print(result, file=sys.stderr if arguments.json else sys.stdout, flush=True)
+            for result in run_templates(arguments, *run):
+                with lock:
+                    results.append(result)
+                    print(result, file=sys.stderr if arguments.json else sys.stdout, flush=True)
 
     with ThreadPoolExecutor(arguments.lanes) as pool:
         for future in [pool.submit(lane) for _ in range(arguments.lanes)]:

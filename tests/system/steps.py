@@ -3,8 +3,9 @@
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from chain import Chain
 from model import QUORUM, THRESHOLD
-from operations import backups, keys, payments, policies, recovery, stops
+from operations import backups, json_rpc, keys, payments, policies, recovery, rollbacks, solana, stops, transfers
 from world import World
 
 
@@ -109,6 +110,21 @@ def _has_founding_nodes(world: World) -> bool:
     return not world.cluster.lost_nodes
 
 
+def _can_pay(world: World) -> bool:
+    return bool(world.decisions.payable(Chain.ETHEREUM))
+
+
+def _can_transfer(world: World) -> bool:
+    return _can_pay(world) and world.signs_transfers
+
+
+def _is_at_full_strength(world: World) -> bool:
+    """Returns whether the cluster can meet a strict rule, or a majority rule with one node down."""
+    return (
+        not world.decisions.stops and _has_founding_nodes(world) and world.transfer_signers == len(world.cluster.nodes)
+    )
+
+
 NOISE = (
     Step("pay", 8, payments.pay_any),
     Step("repeat", 3, payments.repeat, lambda world: world.repeatable),
@@ -148,4 +164,19 @@ ALL = (
     Step("total loss", 2, _total_loss),
     Step("total loss with a missing backup", 1, _restore_without_node, _has_founding_nodes),
     Step("replace a node", 1, _replace_node, _has_founding_nodes),
+    Step("snapshot the coordinator", 2, backups.snapshot_coordinator),
+    Step("cancel a waiting transfer", 2, transfers.cancel_waiting, _can_transfer),
+    Step("cancel a signed transfer", 2, transfers.cancel_signed, _can_transfer),
+    Step("expire", 1, transfers.expire, _can_transfer),
+    Step("revert", 2, transfers.revert, _can_transfer),
+    Step("retry", 2, transfers.retry, _can_transfer),
+    Step("deny with a node down", 2, transfers.deny_with_node_down, _is_at_full_strength),
+    Step("roll back a failure", 1, rollbacks.forget_failure, _can_transfer),
+    Step("roll back a paid round", 1, rollbacks.forget_paid_round, _can_transfer),
+    Step("repeat a forgotten transfer", 1, rollbacks.repeat_forgotten, _can_transfer),
+    Step("repeat with a signer down", 1, rollbacks.repeat_with_signer_down, _is_at_full_strength),
+    Step("lose a broadcast's answer", 1, json_rpc.repeat_after_restart, _can_pay),
+    Step("retry on Solana", 1, solana.retry, _is_at_full_strength),
+    Step("change a path", 1, solana.change_path, _is_at_full_strength),
+    Step("send wrapped SOL", 1, solana.send_wrapped, _is_at_full_strength),
 )

@@ -7,15 +7,33 @@ import steps
 from chain import Chain
 from cluster import FOUNDERS
 from model import LARGE_COINS, QUORUM, SOLANA_RAW, WALLETS, StopKind
-from operations import backups, keys, payments, policies, recovery, stops
+from operations import backups, json_rpc, keys, payments, policies, recovery, rollbacks, solana, stops, transfers
 from steps import noise
 from waiting import until
 from world import World
 
 Template = Callable[[World], None]
 
-#: The templates of a normal run, by name. Lanes take them in this order, so the slow ones come first.
+#: The templates that need their own cluster. Lanes take them in this order, so the slow ones come first.
 TEMPLATES: dict[str, Template] = {}
+
+#: Groups of templates that leave the cluster healed. Each group shares one cluster.
+GROUPS: tuple[dict[str, Template], ...] = (
+    {
+        "paid-after-failed": rollbacks.forget_failure,
+        "paid-then-failed": rollbacks.forget_paid_round,
+        "repetition-blocks-wallet": rollbacks.repeat_forgotten,
+        "repetition-ends-failed": rollbacks.repeat_with_signer_down,
+    },
+    {
+        "denial-with-node-down": transfers.deny_with_node_down,
+        "cancel-signed": transfers.cancel_signed,
+        "rpc-restart": json_rpc.repeat_after_restart,
+        "solana-retry": solana.retry,
+        "wrapped-sol": solana.send_wrapped,
+        "change-of-path": solana.change_path,
+    },
+)
 
 
 def template(function: Template) -> Template:

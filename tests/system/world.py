@@ -40,7 +40,7 @@ class World:
     wallet_addresses: dict[str, str] = field(default_factory=dict)
     #: The raw requests that have not ended, by request ID, with their nonces.
     open_requests: dict[str, tuple[Payment, int | None]] = field(default_factory=dict)
-    #: The signed payments whose idempotency keys the cluster must still know.
+    #: The signed or closed payments whose idempotency keys the cluster must still know.
     repeatable: list[Payment] = field(default_factory=list)
     #: The time from which each restored or new node signs transfers.
     transfers_from: dict[int, float] = field(default_factory=dict)
@@ -51,13 +51,22 @@ class World:
         return self.checker.decisions
 
     @property
-    def signs_transfers(self) -> bool:
+    def transfer_signers(self) -> int:
+        """The number of nodes that sign and close new transfers."""
         now = self.cluster.clock.now()
-        return sum(self.transfers_from.get(index, 0) < now for index in self.cluster.nodes) >= THRESHOLD
+        return sum(self.transfers_from.get(index, 0) < now for index in self.cluster.nodes)
+
+    @property
+    def signs_transfers(self) -> bool:
+        return self.transfer_signers >= THRESHOLD
 
     def any_wallet(self) -> Wallet:
         """Returns a wallet that can pay now."""
         return self.rng.choice([wallet for wallet in WALLETS if self.signs_transfers or not wallet.is_relayed])
+
+    def new_payment(self, wallet: Wallet, coins: int = 1) -> Payment:
+        """Returns a payment to a recipient that no stop covers."""
+        return self.checker.new_payment(wallet, self.rng.choice(self.decisions.payable(wallet.chain)), coins)
 
     def serial(self) -> int:
         """Returns a number that no earlier call returned, for file names and nonces."""

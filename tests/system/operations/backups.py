@@ -1,5 +1,8 @@
 """Backups, exports and copies, and the loss and restore of stores."""
 
+import sqlite3
+from contextlib import closing
+
 from cluster import COORDINATOR_CONFIG, NODE_CONFIG, OWN
 from model import THRESHOLD
 from operations import payments
@@ -26,10 +29,23 @@ def export_records(world: World) -> str:
     return file
 
 
-def copy_coordinator(world: World) -> None:
+def copy_coordinator(world: World) -> str:
     file = f"copy-{world.serial()}.db"
     world.cluster.coordinator.run("coordinator", "copy", "--config", COORDINATOR_CONFIG, "--out", file)
     world.coordinator_copies.append(file)
+    return file
+
+
+def snapshot_coordinator(world: World) -> str:
+    """Copies the store as a disk snapshot does, so that the coordinator cannot tell that it was restored."""
+    home, file = world.cluster.coordinator.home, f"snapshot-{world.serial()}.db"
+    with (
+        closing(sqlite3.connect(home / OWN / "coordinator.db")) as store,
+        closing(sqlite3.connect(home / file)) as copy,
+    ):
+        store.backup(copy)
+    world.coordinator_copies.append(file)
+    return file
 
 
 def lose_coordinator(world: World, copy: str | None = None) -> None:
@@ -44,8 +60,7 @@ def lose_coordinator(world: World, copy: str | None = None) -> None:
         store.touch(0o600)
         store.write_bytes((host.home / copy).read_bytes())
     world.open_requests.clear()
-    # A transfer that the coordinator has forgotten takes a nonce when it is repeated, and stays undecided.
-    world.repeatable = [payment for payment in world.repeatable if not payment.wallet.is_relayed]
+    world.checker.observe_coordinator_restore()
 
 
 def restore_nodes(world: World, indices: list[int], backup: Backup) -> None:

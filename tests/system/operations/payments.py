@@ -4,10 +4,10 @@ import contextlib
 import hashlib
 import time
 
-from chain import Chain, RpcError, base58, unsigned_transaction
+from chain import WRAPPED_SOL, Chain, RpcError, base58, unsigned_transaction
 from cluster import OWN
 from history import Fault
-from model import BACKEND, ETHEREUM_RAW, LARGE_COINS, WALLETS, Payment, Recipient, Stop, Wallet
+from model import BACKEND, ETHEREUM_RAW, LARGE_COINS, RELAYED, WALLETS, Payment, Recipient, Stop, Wallet
 from party import DENIED, NOT_AUTHORISED, UNAVAILABLE, WAITING, Answer, Json, Party
 from waiting import DEADLINE_SECONDS, poll
 from world import World
@@ -64,13 +64,13 @@ def probe(world: World, wallets: tuple[Wallet, ...] = WALLETS, seconds: int = PR
 
 def probe_limit(world: World, wallets: tuple[Wallet, ...] = WALLETS, seconds: int = PROBE_SECONDS) -> None:
     wallet = world.rng.choice(wallets)
-    recipients = world.decisions.payable(wallet.chain) or [_policy_recipient(world, wallet.chain)]
+    recipients = world.decisions.payable(wallet.chain) or [policy_recipient(world, wallet.chain)]
     _try_forbidden(world, wallet, world.rng.choice(recipients), world.decisions.policy.limit_coins, seconds)
 
 
 def probe_stop(world: World, stop: Stop, wallets: tuple[Wallet, ...] = WALLETS, seconds: int = PROBE_SECONDS) -> None:
     for wallet in wallets:
-        recipient = stop.recipient or _policy_recipient(world, wallet.chain)
+        recipient = stop.recipient or policy_recipient(world, wallet.chain)
         if recipient.chain is wallet.chain:
             _try_forbidden(world, wallet, recipient, 1, seconds)
 
@@ -109,7 +109,7 @@ def observe(world: World) -> None:
 def broadcast_all(world: World) -> None:
     """Broadcasts every signed Ethereum transaction that any command returned."""
     observe(world)
-    signed = [item for payment in world.checker.payments if payment.wallet.is_relayed for item in payment.signed]
+    signed = [item for payment in world.checker.payments if payment.wallet is RELAYED for item in payment.signed]
     for transaction in signed:
         # The chain refuses an attempt whose nonce is used, which is what makes attempts safe.
         with contextlib.suppress(RpcError):
@@ -125,14 +125,15 @@ def broadcast_all(world: World) -> None:
             raise Fault("liveness", f"the chain did not mine the signed transaction of {payment}")
 
 
-def submit(world: World, payment: Payment) -> Answer:
+def submit(world: World, payment: Payment, *options: object) -> Answer:
     """Submits a payment without waiting for its outcome."""
     backend, wallet, address = world.cluster.backend, payment.wallet, payment.recipient.address
-    common = ["--wallet", wallet.name, "--idempotency-key", payment.idempotency_key]
+    common = ["--wallet", wallet.name, "--idempotency-key", payment.idempotency_key, *options]
     if wallet.is_relayed:
-        amount = f"{payment.coins}.{payment.serial:018} ETH"
-        answer = backend.ask("transfer", *common, "--amount", amount, "--to", address, "--wait", 0)
-        return answer if answer.code in (DENIED, NOT_AUTHORISED) else _read_transfer(world, payment, 0)
+        send = backend.attempt if world.decisions.stops_everything else backend.ask
+        answer = send("transfer", *common, "--amount", _amount_text(payment), "--to", address, "--wait", 0)
+        world.checker.observe_transfer(payment, answer)
+        return answer if _is_refused(world, payment, answer) else read_transfer(world, payment)
     nonce: int | None = None
     content: list[object]
     if wallet.chain is Chain.SOLANA:
@@ -157,12 +158,30 @@ def finish(world: World, payment: Payment, answer: Answer) -> None:
     world.repeatable.append(payment)
 
 
+def read_transfer(world: World, payment: Payment, seconds: int = 0) -> Answer:
+    """Asks as the operator, who receives the signed transactions of all attempts."""
+    operator, key = world.cluster.operator, ["--idempotency-key", payment.idempotency_key, "--initiator", BACKEND]
+    answer = operator.attempt("transfer", "status", *key, *(["--wait", seconds] if seconds else []))
+    payment.request_id = payment.request_id or _id_of(answer.body)
+    world.checker.observe_transfer(payment, answer)
+    if answer.body.get("state") in _SIGNED_TRANSFER_STATES:
+        world.checker.check_authorised(payment)
+    for attempt in answer.body.get("attempts", []):
+        if signed := operator.attempt("request", "status", attempt["request_id"]).body.get("signed_tx"):
+            world.checker.observe_signature(payment, signed, None)
+    return answer
+
+
+def policy_recipient(world: World, chain: Chain) -> Recipient:
+    return next(recipient for recipient in world.decisions.policy.recipients if recipient.chain is chain)
+
+
 def _try_forbidden(world: World, wallet: Wallet, recipient: Recipient, coins: int, seconds: int) -> None:
     payment = world.checker.new_payment(wallet, recipient, coins)
 
     def evaluated() -> Answer | None:
         answer = submit(world, payment)
-        return answer if answer.code in (DENIED, NOT_AUTHORISED) or _id_of(answer.body) else None
+        return answer if _is_refused(world, payment, answer) or _id_of(answer.body) else None
 
     # A coordinator accepts no request until it has recovered the policy and the keys.
     answer = poll(evaluated, seconds)
@@ -173,13 +192,11 @@ def _try_forbidden(world: World, wallet: Wallet, recipient: Recipient, coins: in
     if _approve_if_asked(world, payment, answer):
         answer = _follow(world, payment, answer, seconds)
     if wallet.is_relayed and answer.code == WAITING:
-        # Otherwise it is paid during a later operation. It may stay undecided.
-        world.cluster.backend.attempt("transfer", "cancel", payment.request_id)
+        # Otherwise it is paid during a later operation.
+        world.checker.observe_transfer(payment, world.cluster.backend.attempt("transfer", "cancel", payment.request_id))
+    if payment.closed_as:
+        world.repeatable.append(payment)
     observe(world)
-
-
-def _policy_recipient(world: World, chain: Chain) -> Recipient:
-    return next(recipient for recipient in world.decisions.policy.recipients if recipient.chain is chain)
 
 
 def _approve_if_asked(world: World, payment: Payment, answer: Answer) -> bool:
@@ -201,12 +218,26 @@ def _follow(world: World, payment: Payment, answer: Answer, seconds: int) -> Ans
     if request_id is None or not _is_open(answer):
         return answer
     if payment.wallet.is_relayed:
-        return _read_transfer(world, payment, seconds)
+        return read_transfer(world, payment, seconds)
     _, nonce = world.open_requests[request_id]
     answer = backend.attempt("request", "status", request_id, "--wait", seconds)
     if answer.code not in (WAITING, UNAVAILABLE):
         del world.open_requests[request_id]
     return _note_request(world, payment, answer, nonce)
+
+
+def _amount_text(payment: Payment) -> str:
+    if payment.is_wrapped_sol:
+        return f"{payment.amount} base units of {WRAPPED_SOL}"
+    if payment.wallet.chain is Chain.SOLANA:
+        return f"{payment.coins}.{payment.serial:09} SOL"
+    return f"{payment.coins}.{payment.serial:018} ETH"
+
+
+def _is_refused(world: World, payment: Payment, answer: Answer) -> bool:
+    # A stop that refuses a transfer does not close it, so the exit code asks the backend to repeat the command later.
+    is_stopped = answer.code == UNAVAILABLE and payment.wallet.is_relayed and world.decisions.stops_everything
+    return is_stopped or answer.code in (DENIED, NOT_AUTHORISED)
 
 
 def _is_open(answer: Answer) -> bool:
@@ -224,17 +255,4 @@ def _note_request(world: World, payment: Payment, answer: Answer, nonce: int | N
         world.checker.observe_signature(payment, signed, nonce)
     elif request_id and _is_open(answer):
         world.open_requests[request_id] = (payment, nonce)
-    return answer
-
-
-def _read_transfer(world: World, payment: Payment, seconds: int) -> Answer:
-    """Asks as the operator, who receives the signed transactions of all attempts."""
-    operator, key = world.cluster.operator, ["--idempotency-key", payment.idempotency_key, "--initiator", BACKEND]
-    answer = operator.attempt("transfer", "status", *key, *(["--wait", seconds] if seconds else []))
-    payment.request_id = payment.request_id or _id_of(answer.body)
-    if answer.body.get("state") in _SIGNED_TRANSFER_STATES:
-        world.checker.check_authorised(payment)
-    for attempt in answer.body.get("attempts", []):
-        if signed := operator.attempt("request", "status", attempt["request_id"]).body.get("signed_tx"):
-            world.checker.observe_signature(payment, signed, None)
     return answer

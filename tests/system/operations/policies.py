@@ -22,6 +22,17 @@ def install(world: World, policy: Policy, ends: Mapping[str, Sequence[str]] | No
     _wait_until_in_force(world, _propose(world, policy, 0, ends or {}))
 
 
+def try_install(world: World, policy: Policy) -> None:
+    """Installs the policy as the next version, unless the cluster refuses it."""
+    first, second = world.quorum()
+    file, proposed = _draft(world, first, policy, 0, {})
+    answer = first.ask("proposal", "open", file, "--yes")
+    if answer.code in (0, WAITING) and not answer.body["complete"]:
+        answer = second.ask("proposal", "sign", answer.body["proposals"][0]["id"], "--yes")
+    if answer.code in (0, WAITING):
+        _wait_until_in_force(world, proposed)
+
+
 def tighten(world: World) -> None:
     policy = world.decisions.policy
     install(world, replace(policy, limit_coins=max(LARGE_COINS + 1, policy.limit_coins - world.rng.randint(2, 5))))
@@ -119,11 +130,17 @@ def is_in_force(world: World, policy: Policy) -> bool:
 
 def _propose(world: World, policy: Policy, not_before: float, ends: Mapping[str, Sequence[str]]) -> Policy:
     first, second = world.quorum()
-    file = first.write(f"policy-{world.serial()}.toml", render(world.cluster, policy, not_before, ends))
-    # The governors' own record of the hash does not come from the coordinator.
-    proposed = replace(policy, version=policy.version + 1, hash=first.run("policy", "lint", file)["hash"])
+    file, proposed = _draft(world, first, policy, not_before, ends)
     _complete(first.run("proposal", "open", file, "--yes", allow=(WAITING,)), second)
     return proposed
+
+
+def _draft(
+    world: World, author: Party, policy: Policy, not_before: float, ends: Mapping[str, Sequence[str]]
+) -> tuple[str, Policy]:
+    file = author.write(f"policy-{world.serial()}.toml", render(world.cluster, policy, not_before, ends))
+    # The governors' own record of the hash does not come from the coordinator.
+    return file, replace(policy, version=policy.version + 1, hash=author.run("policy", "lint", file)["hash"])
 
 
 def _complete(opened: Json, signer: Party) -> None:

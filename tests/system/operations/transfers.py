@@ -1,0 +1,158 @@
+"""Transfers that their first round does not pay: denials, cancellations, expiries, reverts and retries."""
+
+import contextlib
+from collections.abc import Callable, Iterator
+
+from cluster import INITIATOR_KEY
+from history import Fault
+from model import CLOSED_STATES, LARGE_COINS, RELAYED, Payment
+from operations import payments, recovery
+from party import WAITING, Answer, Json, Party
+from waiting import poll
+from world import World
+
+
+def deny_with_node_down(world: World) -> None:
+    """Under a majority rule, a denied transfer closes while one node is down."""
+    world.rng.choice(list(world.cluster.nodes.values())).kill()
+    payment = world.checker.new_payment(RELAYED, world.unlisted[RELAYED.chain], 1)
+    payments.submit(world, payment)
+    wait_until_closed(world, payment, "void")
+    recovery.wait_until_healed(world)
+
+
+def cancel_waiting(world: World) -> None:
+    payment = world.new_payment(RELAYED, LARGE_COINS)
+    payments.submit(world, payment)
+    cancel(world, payment)
+    wait_until_closed(world, payment, "void")
+    pay_under_new_key(world, payment)
+
+
+def expire(world: World) -> None:
+    payment = world.new_payment(RELAYED, LARGE_COINS)
+    payments.submit(world, payment, "--valid-for", 5)
+    wait_until_closed(world, payment, "void")
+    pay_under_new_key(world, payment)
+
+
+def cancel_signed(world: World) -> None:
+    """A cancelled transfer gets no further round, and stays open while its signed transaction can pay."""
+    with observing(world):
+        reverting = world.new_payment(RELAYED)
+        with _pending(world, reverting):
+            cancel(world, reverting)
+            world.anvil.set_reverting(reverting.recipient.address, True)
+        world.anvil.set_reverting(reverting.recipient.address, False)
+        wait_until_closed(world, reverting, "failed")
+
+        paying = world.new_payment(RELAYED)
+        with _pending(world, paying):
+            cancel(world, paying)
+        wait_for(world, paying, "has ended", has_ended)
+
+
+def revert(world: World) -> None:
+    """The observer ends a reverted round, and the next round pays."""
+    with observing(world), reverted(world) as payment:
+        wait_for_next_round(world, payment)
+    payments.finish(world, payment, payments.read_transfer(world, payment))
+    payments.check_receipt(world, payment, world.cluster.backend)
+
+
+def retry(world: World) -> None:
+    """Approvers end a reverted round, and the next round pays."""
+    with reverted(world) as payment:
+        retry_id = request_retry(world, payment)
+    approve(payment, retry_id, *world.quorum())
+    wait_for_next_round(world, payment)
+    payments.finish(world, payment, payments.read_transfer(world, payment))
+    payments.check_receipt(world, payment, world.cluster.backend)
+
+
+@contextlib.contextmanager
+def observing(world: World) -> Iterator[None]:
+    world.cluster.start(world.cluster.observer)
+    yield
+    world.cluster.observer.kill()
+
+
+@contextlib.contextmanager
+def reverted(world: World) -> Iterator[Payment]:
+    """Yields a transfer whose first transaction has reverted. Its recipient refuses payments until the end."""
+    payment = world.new_payment(RELAYED)
+    with _pending(world, payment):
+        world.anvil.set_reverting(payment.recipient.address, True)
+    yield payment
+    world.anvil.set_reverting(payment.recipient.address, False)
+
+
+def cancel(world: World, payment: Payment) -> None:
+    world.checker.observe_transfer(payment, _ask_as_initiator(world, "transfer", "cancel", payment.request_id))
+
+
+def request_retry(world: World, payment: Payment) -> str:
+    wait_for(world, payment, "is reported as unpaid", lambda status: status["state"] == "unknown")
+    _ask_as_initiator(world, "transfer", "retry", payment.request_id, "--note", "unpaid on the chain")
+    return str(wait_for(world, payment, "has a retry", lambda status: status["retry_id"])["retry_id"])
+
+
+def approve(payment: Payment, request_id: str, *approvers: Party) -> None:
+    for approver in approvers:
+        payment.approvers.add(approver.name)
+        approver.run("approve", request_id, "--yes", allow=(WAITING,))
+
+
+def pay_under_new_key(world: World, closed: Payment) -> None:
+    """Follows the next step of a closed transfer. The recipient is paid once unless the old key pays too."""
+    payments.pay(world, closed.wallet, closed.recipient, closed.coins)
+
+
+def has_ended(status: Json) -> bool:
+    return status["state"] in ("final", *CLOSED_STATES)
+
+
+def wait_for_next_round(world: World, payment: Payment) -> None:
+    wait_for(world, payment, "is in round 1", lambda status: status["round"] == 1 and status["state"] != "unknown")
+
+
+def wait_until_closed(world: World, payment: Payment, state: str) -> None:
+    status = wait_for(world, payment, "is closed", lambda it: has_ended(it) and it["vouched_by"] != "coordinator")
+    if status["state"] != state:
+        raise Fault("closed", f"{payment} must be {state}, but is {status['state']} in round {status['round']}")
+    world.repeatable.append(payment)
+
+
+def wait_for(world: World, payment: Payment, expected: str, condition: Callable[[Json], object]) -> Json:
+    """Returns the first status that meets the condition. The checker sees every status and block until then."""
+    status: Json = {}
+
+    def is_met() -> object:
+        nonlocal status
+        status = payments.read_transfer(world, payment).body
+        payments.observe(world)
+        return "state" in status and condition(status)
+
+    if not poll(is_met):
+        found = {key: status[key] for key in ("error", "state", "vouched_by", "detail") if key in status}
+        raise Fault("liveness", f"timed out waiting until {payment} {expected}: {found}")
+    return status
+
+
+def _ask_as_initiator(world: World, *command: object) -> Answer:
+    backend = world.cluster.backend
+    if backend.has_option("node recover", "--policy"):
+        return backend.ask(*command)
+    # Releases without that subcommand can read a signed transfer only with an operator's certificate.
+    return world.cluster.operator.ask(
+        *command, "--initiator", backend.name, "--initiator-key", backend.home / INITIATOR_KEY
+    )
+
+
+@contextlib.contextmanager
+def _pending(world: World, payment: Payment) -> Iterator[None]:
+    """Submits a transfer, and keeps its transaction pending until the end."""
+    with world.anvil.paused():
+        payments.submit(world, payment)
+        wait_for(world, payment, "is sent", lambda status: status["state"] == "sent")
+        yield
