@@ -59,6 +59,10 @@ max_fee = "{SOL}"
 id = "all"
 effect = "allow"
 match = {{ wallet = "hot" }}
+[[rule]]
+id = "merges"
+effect = "allow"
+match = {{ wallet = "hot", kind = "own_account", to = STAKES }}
 """
 Instructions = list[Instruction]
 
@@ -339,9 +343,10 @@ def main() -> int:
     totals: Counter[str] = Counter()
     covered: set[str] = set()
     problems = []
+    policy = POLICY.replace("STAKES", str([str(stake) for stake in (world.delegated, world.third_party_stake, *world.idle)]))
 
     with tempfile.TemporaryDirectory(prefix="quorate-differential-") as home:
-        evaluator = Evaluator(args.quorate.resolve(), Path(home), "solana:localnet", bytes(world.wallet.pubkey()), POLICY)
+        evaluator = Evaluator(args.quorate.resolve(), Path(home), "solana:localnet", bytes(world.wallet.pubkey()), policy)
         for index in range(args.count):
             names, transaction = generate(world, rng, list(OPERATIONS)[index % len(OPERATIONS)])
             message = to_bytes_versioned(transaction.message)

@@ -15,7 +15,7 @@ use quorate_policy::{
 use quorate_proto::{
     channel::identity::Role,
     v1::{self, Failure, FailureCode, proposals_client::ProposalsClient},
-    versions::{ADMINISTRATION, DECODING},
+    versions::{ADMINISTRATION, CLOSING, DECODING},
 };
 use tonic::transport::Channel;
 
@@ -242,18 +242,35 @@ async fn a_policy_that_an_older_node_cannot_read_is_refused_when_it_is_opened() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_policy_with_deposit_addresses_is_refused_while_an_older_node_is_connected() {
+async fn a_policy_with_newer_syntax_is_refused_while_an_older_node_is_connected() {
     let (cluster, running, service, first) = founded().await;
-    let hello = v1::Hello { highest_version: DECODING - 1, ..hello(&cluster, 1, [7; 16]) };
-    let older =
-        greet_with(&cluster, &running, &cluster.identities[0], hello).await.expect("greets");
-    connected(&cluster, &running, true).await;
-    let next = with_limit(&first, 30_000_000)
-        .replace("[[wallet]]\n", "[[wallet]]\nchildren = \"m/1/*\"\n");
-    refused(service.open(&next, "erin").await, FailureCode::Version, "node 1 cannot read");
-    drop(older);
-    connected(&cluster, &running, false).await;
-    service.open(&next, "erin").await.expect("opened");
+    for (version, old, new) in [
+        (DECODING, "[[wallet]]\n", "[[wallet]]\nchildren = \"m/1/*\"\n"),
+        (CLOSING, "schema = 1", "schema = 3"),
+    ] {
+        let hello = v1::Hello { highest_version: version - 1, ..hello(&cluster, 1, [7; 16]) };
+        let older =
+            greet_with(&cluster, &running, &cluster.identities[0], hello).await.expect("greets");
+        connected(&cluster, &running, true).await;
+        let next = with_limit(&first, 30_000_000).replace(old, new);
+        refused(service.open(&next, "erin").await, FailureCode::Version, "node 1 cannot read");
+        drop(older);
+        connected(&cluster, &running, false).await;
+        service.open(&next, "erin").await.expect("opened");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_proposal_cannot_change_the_path_of_a_wallet_with_a_relayer() {
+    let (cluster, running) = start("");
+    let service = Proposals::at(&cluster, &running).await;
+    let key = hex::encode(person_key("relayer").verifying_key().to_bytes());
+    let relayer = format!("[[relayer]]\nid = 'relayer'\nkey = '{key}'\nwallets = ['hot']\n");
+    let first = first_policy(&cluster) + &relayer;
+    service.open(&first, "erin").await.expect("installed");
+    let moved = with_limit(&first, 1).replace("[[wallet]]\n", "[[wallet]]\npath = 'm/7'\n");
+    let failure = service.open(&moved, "erin").await.expect_err("refused");
+    assert!(failure.message.contains("wallet hot has had a relayer"), "{failure:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -39,6 +39,7 @@ pub(crate) mod relayer;
 pub mod restriction;
 mod retired;
 mod rule;
+pub(crate) mod semantics;
 pub(crate) mod smart_account;
 pub(crate) mod target;
 mod typed;
@@ -478,12 +479,12 @@ fn parse_toml<T>(
 fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Document> {
     let schema = table.required("schema", problems, |v, p| match v.number(p)? {
         1 => Some(1),
-        // The same syntax. Older builds refuse it, so its changes need not be classified as they did.
-        2 => {
+        // The same syntax. Older builds refuse them, so changes need not be classified as they did.
+        schema @ (2 | 3) => {
             p.note_decoding_syntax();
-            Some(2)
+            u8::try_from(schema).ok()
         }
-        other => v.fault(format!("unsupported schema {other}; use schema 1 or 2"), p),
+        other => v.fault(format!("unsupported schema {other}; use schema 1, 2 or 3"), p),
     });
     let policy_id = table.required("policy_id", problems, |v, p| v.parsed(p, PolicyId::parse));
     let version = table.required("version", problems, |v, p| match v.number(p)? {

@@ -28,6 +28,7 @@ mod conditions;
 pub(crate) mod destinations;
 mod earlier;
 pub(crate) mod entry;
+pub(crate) mod explicit;
 mod gate;
 mod late;
 mod limits;
@@ -40,16 +41,16 @@ mod reason;
 mod remedies;
 pub(crate) mod request;
 mod rules;
+pub(crate) mod strict;
 pub(crate) mod transfers;
 mod validity;
 mod votes;
-mod wrapped;
+pub(crate) mod wrapped;
 
 use std::collections::BTreeSet;
 
 use crate::amount::Amount;
 use crate::chain::Chain;
-use crate::chains::context::SummaryVersion;
 use crate::conflict::ConflictKey;
 use crate::document::{Document, PolicyHash};
 use crate::governance::Installed;
@@ -361,7 +362,8 @@ pub fn explain(
     approvals: &[SignedStatement],
     facts: &Facts<'_>,
 ) -> Explanation {
-    entry::explain_as(SummaryVersion::V2, (document, hash), keys, intent, approvals, facts)
+    let evaluation = Evaluation::new((document, hash), keys, approvals, facts);
+    entry::explanation(decide(&evaluation, intent, &FirstSeen::new()))
 }
 
 enum Decision {

@@ -15,6 +15,7 @@ mod freeze;
 mod install;
 mod key_operation;
 mod quorum;
+pub(crate) mod senders;
 
 pub(crate) use self::classify::rule_contains;
 pub use self::classify::{Change, Classification, classify};

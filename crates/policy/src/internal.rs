@@ -28,9 +28,12 @@ pub use crate::chains::{
 };
 pub use crate::document::compare::first_governors::{GovernorMismatch, governor_mismatches};
 pub use crate::document::notation::{policy_needs_decoding, restriction_needs_decoding};
+pub use crate::document::semantics::policy_needs_closing;
 pub use crate::ed25519::use_ed25519_verifier;
 pub use crate::evaluate::entry::explain_as;
 pub use crate::governance::classify::{UnsafeTightening, check_tightening};
+pub use crate::governance::senders::{check_sender_history, check_senders_kept};
+pub use crate::lint::semantics::lint_semantics;
 pub use crate::reading::units::{format_amount, network_unit};
 pub use crate::records::book::stops::StopError;
 pub use crate::text::label::{LabelError, MAX_LABEL_CHARS, check_label, label_skeleton};
@@ -85,8 +88,10 @@ pub mod transfers {
     };
     pub use crate::evaluate::attempt::FirstSeen;
     pub use crate::evaluate::entry::{evaluate_with, explain_with, obligations};
+    pub use crate::evaluate::strict::may_be_strict;
     pub use crate::evaluate::transfers::is_ready;
     pub use crate::lint::transfers::lint_transfers;
+    pub use crate::records::book::closing_terms::{ClosingTerms, closing_terms, was_authentic};
     pub use crate::transfers::*;
 }
 

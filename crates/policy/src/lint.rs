@@ -4,6 +4,7 @@ mod address_lists;
 mod calls;
 mod credentials;
 mod limits;
+pub(crate) mod semantics;
 mod smart_accounts;
 pub(crate) mod transfers;
 mod units;
@@ -17,6 +18,7 @@ use crate::document::relayer::{relayer_of, relayers};
 use crate::document::{
     AddressEntry, Destinations, Document, Effect, Gate, Match, Rule, Scope, Wallet,
 };
+use crate::evaluate::wrapped::covers_coins;
 use crate::governance::rule_contains;
 use crate::id::{GroupId, PrincipalId, RuleId};
 
@@ -247,7 +249,8 @@ fn never_matches(document: &Document, rule: &Rule) -> Option<String> {
             && rule.matches.kinds.as_ref().is_none_or(|wanted| wanted.contains(kind))
             && rule.matches.assets.as_ref().is_none_or(|assets| assets.iter().any(asset_fits))
     };
-    if !kinds.iter().any(possible) {
+    let governs_wrapped = kinds.contains(&Kind::SplTransfer) && covers_coins(&rule.matches);
+    if !kinds.iter().any(possible) && !governs_wrapped {
         return Some("none of its wallets makes a transfer of these kinds and assets".to_owned());
     }
     // A person can also initiate a transfer with a passkey.

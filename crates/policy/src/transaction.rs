@@ -138,6 +138,8 @@ pub(crate) struct Remarks {
     /// Transfers, by [`Transfer::instruction`], that pay the rent of a new account of their
     /// recipient. They are never sweeps: a token's issuer can prevent that account from being closed.
     pub(crate) rent_transfers: BTreeSet<usize>,
+    /// Transfers, by [`Transfer::instruction`], that merge one stake account into another.
+    pub(crate) stake_merges: BTreeSet<usize>,
     /// A reason to deny the request whatever the rules say. It is not a [`Refusal`], so that
     /// payments signed before the check existed still decode.
     pub(crate) violation: Option<Violation>,

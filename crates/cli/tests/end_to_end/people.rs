@@ -164,6 +164,11 @@ fn signers_are_warned(dir: &Path) {
     let cyrillic = draft.replace("exchange-x usdc", "exch\u{430}nge-x");
     fs::write(dir.join("moved.toml"), cyrillic).expect("written");
     assert_output(&run(dir, compare), 0, "labels that look alike");
+    let moved = draft.replace("id      = \"cold-sol\"", "id = \"cold-sol\"\npath = \"m/7\"");
+    fs::write(dir.join("moved.toml"), moved).expect("written");
+    assert_output(&run(dir, compare), 0, "has had a relayer");
+    let sign = format!("{} --previous full.toml", SIGN.replace("policy-2", "moved"));
+    assert_output(&run(dir, &sign), 3, "has had a relayer");
 
     let line = draft.split('"').find(|text| text.starts_with("ssh-ed25519 ")).expect("alice's");
     fs::write(dir.join("id.pub"), format!("\u{feff}{line}\r\n")).expect("written");

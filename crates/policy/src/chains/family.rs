@@ -142,6 +142,11 @@ pub trait ChainFamily: Sync + RefUnwindSafe {
         false
     }
 
+    /// Returns whether the decoder reports stake merges, which need a rule for their destination.
+    fn has_stake_merges(&self) -> bool {
+        false
+    }
+
     /// Returns whether a transaction pool that holds `old` rejects `new` for raising the fee too
     /// little. False unless both are unsigned transactions of this family.
     fn is_underpriced_replacement(&self, _old: &[u8], _new: &[u8]) -> bool {

@@ -10,6 +10,7 @@ use super::rules::Matched;
 use super::votes::{Subject, Votes};
 use super::{Facts, Missing, Needs, blocked, limits, validity};
 use crate::chains::context::SummaryVersion;
+use crate::document::semantics::Semantics;
 use crate::document::{Document, PolicyHash};
 use crate::id::PrincipalId;
 use crate::intent::SignedIntent;
@@ -23,6 +24,7 @@ use crate::transaction::WalletKeys;
 #[derive(Clone, Copy)]
 pub(super) struct Evaluation<'a> {
     pub(super) version: SummaryVersion,
+    pub(super) semantics: Semantics,
     pub(super) document: &'a Document,
     pub(super) hash: &'a PolicyHash,
     pub(super) keys: &'a dyn WalletKeys,
@@ -56,6 +58,17 @@ impl<'a> Candidate<'a> {
 }
 
 impl<'a> Evaluation<'a> {
+    /// Returns an evaluation with this build's decoders and semantics.
+    pub(super) const fn new(
+        (document, hash): (&'a Document, &'a PolicyHash),
+        keys: &'a dyn WalletKeys,
+        statements: &'a [SignedStatement],
+        facts: &Facts<'a>,
+    ) -> Self {
+        let (version, semantics) = (SummaryVersion::V2, Semantics::Current);
+        Self { version, semantics, document, hash, keys, statements, facts: *facts }
+    }
+
     /// Authenticates and decodes a request.
     pub(super) fn request(&self, signed: &SignedIntent) -> Result<Request<'a>, Vec<Reason>> {
         Request::check(self.document, self.keys, signed, self.facts.now_ms, self.version)
@@ -65,7 +78,7 @@ impl<'a> Evaluation<'a> {
     pub(super) fn find_rules(&self, request: &Request<'a>) -> Matched<'a> {
         let Facts { now_ms, ledger, .. } = self.facts;
         let now = Moment { wall_ms: now_ms, witnessed_ms: ledger.witnessed(now_ms) };
-        Matched::find(self.document, request, ledger.reached(now_ms), &now)
+        Matched::find(self.document, request, ledger.reached(now_ms), &now, self.semantics)
     }
 
     /// Checks the wallet's bounds, the rules, the block lists and the limits.

@@ -6,13 +6,14 @@ use super::conditions::Evaluation;
 use super::reason::{Code, Reason};
 use super::{Approved, Decision, Denied, Explanation, Facts, Verdict, decide};
 use crate::chains::context::SummaryVersion;
+use crate::deposit::wallet_id;
 use crate::document::{Document, PolicyHash};
 use crate::governance::Installed;
 use crate::intent::SignedIntent;
 use crate::statement::SignedStatement;
 use crate::time::format_utc;
 use crate::transaction::WalletKeys;
-use crate::transfers::Obligations;
+use crate::transfers::{Obligations, PayloadKind, embedded_intents};
 
 /// Like [`evaluate`](super::evaluate), but also approves attempts. Before it signs one, the caller
 /// must check its [`obligations`] and store its [`bindings`](crate::transfers::bindings).
@@ -32,8 +33,15 @@ pub fn evaluate_with(
         let reason = Reason::new(Code::PolicyNotInForce, message).remedy(remedy);
         return Verdict::Denied(Denied { reasons: vec![reason] });
     }
-    let evaluation = evaluation(SummaryVersion::V2, (document, hash), keys, approvals, facts);
-    match decide(&evaluation, intent, first_seen) {
+    let evaluation = Evaluation::new((document, hash), keys, approvals, facts);
+    let mut decision = decide(&evaluation, intent, first_seen);
+    if let Err(reason) = check_sender(installed, intent) {
+        match &mut decision {
+            Decision::Denied(reasons) => reasons.push(reason),
+            _ => decision = Decision::Denied(vec![reason]),
+        }
+    }
+    match decision {
         Decision::Denied(reasons) => Verdict::Denied(Denied { reasons }),
         Decision::Needs(needs) => Verdict::Needs(needs),
         Decision::Pass(pass) => Verdict::Approved(Box::new(Approved {
@@ -45,6 +53,32 @@ pub fn evaluate_with(
     }
 }
 
+/// Denies a transfer, with its attempts and retries, if another policy version pays it from another
+/// address.
+fn check_sender(installed: &Installed, signed: &SignedIntent) -> Result<(), Reason> {
+    let wallet = wallet_id(&signed.intent().wallet);
+    let Some(period) = installed.senders.period(wallet) else {
+        return Ok(());
+    };
+    let embedded = embedded_intents(signed.intent());
+    let intents = embedded.iter().chain([signed]).map(SignedIntent::intent);
+    let mut transfers =
+        intents.filter(|it| PayloadKind::of(&it.raw_tx) == Some(PayloadKind::Transfer));
+    let Some(transfer) = transfers.find(|it| !period.contains(&it.created_ms)) else {
+        return Ok(());
+    };
+    let (side, bound_ms) = match transfer.created_ms < period.start {
+        true => ("before", period.start),
+        false => ("from", period.end),
+    };
+    let message = format!(
+        "a policy version changes the path of wallet {wallet}, so transfers created {side} {} have another sending address",
+        format_utc(bound_ms)
+    );
+    let remedy = "check on the chain whether that address has paid this transfer";
+    Err(Reason::new(Code::KeyMismatch, message).remedy(remedy))
+}
+
 /// Returns the checks that remain for an attempt that pays transfers, or `None` for any other
 /// request.
 #[must_use]
@@ -52,7 +86,7 @@ pub const fn obligations(approved: &Approved) -> Option<&Obligations> {
     approved.pass.obligations.as_ref()
 }
 
-/// Like [`explain`](super::explain), with the first-seen times of an attempt's transfers.
+/// Like [`explain_as`], for the receipt of an attempt, with the first-seen times of its transfers.
 #[must_use]
 pub fn explain_with(
     policy: (&Document, &PolicyHash),
@@ -62,12 +96,11 @@ pub fn explain_with(
     facts: &Facts<'_>,
     first_seen: &FirstSeen,
 ) -> Explanation {
-    let evaluation = evaluation(SummaryVersion::V2, policy, keys, approvals, facts);
-    explanation(decide(&evaluation, intent, first_seen))
+    explain_signed(&Evaluation::new(policy, keys, approvals, facts), intent, first_seen)
 }
 
-/// Like [`explain`](super::explain), with the decoders of one summary version, for the receipts of
-/// payments that an older build signed.
+/// Like [`explain`](super::explain), for the receipt of a payment that an older build may have
+/// signed, with the decoders of one summary version.
 #[must_use]
 pub fn explain_as(
     version: SummaryVersion,
@@ -77,21 +110,27 @@ pub fn explain_as(
     approvals: &[SignedStatement],
     facts: &Facts<'_>,
 ) -> Explanation {
-    let evaluation = evaluation(version, policy, keys, approvals, facts);
-    explanation(decide(&evaluation, intent, &FirstSeen::new()))
+    let evaluation = Evaluation { version, ..Evaluation::new(policy, keys, approvals, facts) };
+    explain_signed(&evaluation, intent, &FirstSeen::new())
 }
 
-const fn evaluation<'a>(
-    version: SummaryVersion,
-    (document, hash): (&'a Document, &'a PolicyHash),
-    keys: &'a dyn WalletKeys,
-    statements: &'a [SignedStatement],
-    facts: &Facts<'a>,
-) -> Evaluation<'a> {
-    Evaluation { version, document, hash, keys, statements, facts: *facts }
+/// Accepts a request that any build which reads the policy would sign, because a receipt does not
+/// name the build.
+fn explain_signed(
+    evaluation: &Evaluation<'_>,
+    intent: &SignedIntent,
+    first_seen: &FirstSeen,
+) -> Explanation {
+    let semantics = evaluation.document.oldest_semantics();
+    explanation(match decide(evaluation, intent, first_seen) {
+        Decision::Denied(_) | Decision::Needs(_) if semantics != evaluation.semantics => {
+            decide(&Evaluation { semantics, ..*evaluation }, intent, first_seen)
+        }
+        decision => decision,
+    })
 }
 
-fn explanation(decision: Decision) -> Explanation {
+pub(super) fn explanation(decision: Decision) -> Explanation {
     match decision {
         Decision::Denied(reasons) => Explanation::Denied(Denied { reasons }),
         Decision::Needs(needs) => Explanation::Needs(needs),

@@ -6,10 +6,9 @@ use super::Facts;
 use super::reason::{Code, Reason};
 use super::request::Request;
 use super::rules::Matched;
-use super::wrapped;
 use crate::amount::Amount;
 use crate::chain::{Address, Asset};
-use crate::document::{Limit, Rule, Scope};
+use crate::document::{Limit, Scope};
 use crate::ledger::{ScopeKey, unlocks, window_start};
 use crate::meter::{Counted, Meter, Metered, Weighed};
 use crate::time::{Period, format_utc};
@@ -34,23 +33,11 @@ pub(super) fn check(
         known.limit = known.limit.min(asked.limit);
     };
     let demands = demands(request);
-    let mut reasons_of = |rule: &Rule, limit: &Limit, destinations: &BTreeSet<Address>| {
-        let reasons = check_limit(limit, destinations, (request, &demands), facts, &mut note);
-        let reasons = reasons.into_iter().take(MAX_DENIALS);
-        reasons.map(|reason| reason.rule(&rule.id)).collect::<Vec<_>>()
-    };
     for found in matched.allow().iter().filter(|found| !found.rule.limits.is_empty()) {
         let destinations = Matched::destinations(found, request);
         for limit in &found.rule.limits {
-            denials.extend(reasons_of(found.rule, limit, &destinations));
-        }
-    }
-    for (rule, destinations) in wrapped::coin_rules(request) {
-        for limit in rule.limits.iter().filter(|limit| limit.asset == Some(Asset::Native)) {
-            // The rule may also have matched, with the same result.
-            let mut reasons = reasons_of(rule, limit, &destinations);
-            reasons.retain(|reason| !denials.contains(reason));
-            denials.extend(reasons);
+            let reasons = check_limit(limit, &destinations, (request, &demands), facts, &mut note);
+            denials.extend(reasons.into_iter().take(MAX_DENIALS).map(|it| it.rule(&found.rule.id)));
         }
     }
     metered.into_values().collect()

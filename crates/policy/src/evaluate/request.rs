@@ -18,7 +18,7 @@ use crate::reading::summary::lines_v2;
 use crate::time::format_utc;
 use crate::transaction::request::decode_from;
 use crate::transaction::{self, Remarks, Transaction, Transfer, Violation, WalletKeys};
-use crate::transfers::check_initiator;
+use crate::transfers::{check_initiator, has_authorization};
 
 /// A request's transaction and the amounts that limits count for it.
 #[derive(Clone, Debug)]
@@ -58,6 +58,8 @@ pub(super) struct Request<'d> {
     /// The version of the decoders; version 1 only when a receipt of an older build is verified.
     pub(super) version: SummaryVersion,
     pub(super) initiator: PrincipalId,
+    /// Whether its initiator authorised it with a passkey.
+    pub(super) is_by_passkey: bool,
     pub(super) transaction: Transaction,
     pub(super) remarks: Remarks,
     pub(super) debits: Vec<Debit>,
@@ -128,6 +130,7 @@ impl<'d> Request<'d> {
         });
         match (transaction, initiator) {
             (Some(transaction), Some(initiator)) if reasons.is_empty() => {
+                let initiator = (initiator, has_authorization(&intent.raw_tx));
                 Self::add_up(document, (wallet, sender.path), version, initiator, transaction)
                     .map_err(|reason| vec![reason])
             }
@@ -139,7 +142,7 @@ impl<'d> Request<'d> {
         document: &'d Document,
         (wallet, path): (&'d Wallet, Vec<u32>),
         version: SummaryVersion,
-        initiator: PrincipalId,
+        (initiator, is_by_passkey): (PrincipalId, bool),
         (transaction, remarks): (Transaction, Remarks),
     ) -> Result<Self, Reason> {
         let fee = Debit {
@@ -183,6 +186,7 @@ impl<'d> Request<'d> {
             path,
             version,
             initiator,
+            is_by_passkey,
             transaction,
             remarks,
             debits,
@@ -213,7 +217,8 @@ impl<'d> Request<'d> {
             violation: transfer.remarks.violation.clone(),
             ..Remarks::default()
         };
-        let (sender, initiator) = ((self.wallet, self.path.clone()), transfer.initiator.clone());
+        let sender = (self.wallet, self.path.clone());
+        let initiator = (transfer.initiator.clone(), transfer.is_by_passkey);
         let payment =
             Self::add_up(self.document, sender, self.version, initiator, (transaction, remarks))?;
         Ok(Self { debits: self.debits.clone(), ..payment })

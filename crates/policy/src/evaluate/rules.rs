@@ -4,12 +4,14 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::calls::{self, Authority, CallMatcher};
+use super::explicit::ExplicitOperation;
 use super::reach::{Reach, Recipient, field_addresses, has_token_accounts, is_null, recipients};
 use super::reason::{Code, Reason};
 use super::request::Request;
-use super::{lists, messages, remedies};
+use super::{lists, messages, remedies, wrapped};
 use crate::chain::{Address, Chain, Kind};
 use crate::chains::calls::Decoding;
+use crate::document::semantics::Semantics;
 use crate::document::target::NO_TARGET;
 use crate::document::{AddressEntry, Destinations, Document, Effect, Rule};
 use crate::records::Moment;
@@ -40,7 +42,7 @@ pub(super) enum Fit {
 pub(super) struct RuleMatch<'d> {
     pub(super) rule: &'d Rule,
     pub(super) transfers: BTreeSet<usize>,
-    /// The transfers that its conditions apply to, whether or not it allows them.
+    /// The transfers that its conditions or its denial apply to, whether or not it matches them.
     indirect: BTreeSet<usize>,
 }
 
@@ -64,7 +66,9 @@ impl<'d> Matched<'d> {
         request: &Request<'d>,
         now_ms: u64,
         now: &Moment,
+        semantics: Semantics,
     ) -> Self {
+        let is_current = semantics == Semantics::Current;
         let mut matched = Self::default();
         let mut fields: BTreeSet<Address> = field_addresses(request).into_keys().collect();
         // In a field the zero address means "none": every Safe transaction has it twice.
@@ -87,6 +91,13 @@ impl<'d> Matched<'d> {
             let (mut transfers, mut indirect) = (BTreeSet::new(), BTreeSet::new());
             let each = request.transaction.transfers.iter().zip(&reached);
             for (index, (transfer, reached)) in each.enumerate() {
+                if is_current && wrapped::matches_as_coin(rule, request, transfer, &context.reach) {
+                    indirect.insert(index);
+                }
+                let adds_only_conditions = is_current
+                    && rule.effect == Effect::Allow
+                    && ExplicitOperation::of(request, transfer)
+                        .is_some_and(|it| !it.is_explicit_in(rule));
                 let views = matcher.views(index, transfer);
                 let decoded = views.decoded.map(|authority| (transfer, authority, Some(reached)));
                 let enclosing =
@@ -102,6 +113,7 @@ impl<'d> Matched<'d> {
                         indirect.insert(index);
                     }
                     match (fit, authority) {
+                        _ if adds_only_conditions => {}
                         (Fit::No, _) | (_, Authority::Conditions) => {}
                         (Fit::Yes, Authority::Decides) => transfers.extend([index]),
                         (Fit::Yes, Authority::DecidesAs(kind)) => {
@@ -178,6 +190,9 @@ impl<'d> Matched<'d> {
             let message = match calls {
                 Some(calls) => {
                     format!("a deny rule matches{calls}, and no other rule can overrule it")
+                }
+                None if found.transfers.is_empty() => {
+                    "a deny rule on the native coin also matches its wrapped form, and no other rule can overrule it".to_owned()
                 }
                 None => "a deny rule matches and no other rule can overrule it".to_owned(),
             };
@@ -271,7 +286,8 @@ impl<'d> Matched<'d> {
         let unknown =
             calls::unknown_call_remedy(transfer).filter(|_| is_unknown && near().next().is_none());
         let built_in = remedies::built_in_remedy(request, index, transfer);
-        let remedies = [change, listed, in_list, argument, unknown, built_in];
+        let explicit = ExplicitOperation::of(request, transfer).map(ExplicitOperation::remedy);
+        let remedies = [explicit, change, listed, in_list, argument, unknown, built_in];
         let remedies: Vec<String> = remedies.into_iter().flatten().collect();
         if remedies.is_empty() { reason } else { reason.remedy(remedies.join("; or ")) }
     }

@@ -23,7 +23,8 @@
 //!   While there is one, the quota holders are unchanged and no default fee cap rises. A machine
 //!   that is limited to top-ups stays so.
 //! * No function gets a new definition, or loses its definition while a rule allows its calls.
-//! * Each new allow rule is contained in an old one.
+//! * Each new allow rule is contained in an old one. If it allows a passkey's transfers or stake
+//!   merges, that old rule allowed them too.
 //! * Each old deny rule is contained in a new one.
 //! * Wherever an old allow rule matched, new rules impose its conditions, or nothing is allowed any
 //!   more.
@@ -31,8 +32,8 @@
 //! # Stability
 //! Nodes classify their stored history again at each start. For two documents that a release reads,
 //! [`Classification::change`] must therefore never change, not even towards a more precise result.
-//! The reasons may. Such a result ignores nested calls and wrapped coins, so [`check_tightening`]
-//! refuses a new version for which that makes a difference.
+//! The reasons may. Such a result can ignore nested calls, wrapped coins, passkeys and stake merges,
+//! so [`check_tightening`] refuses a new version for which that makes a difference.
 
 mod address_lists;
 mod allow_list;
@@ -42,7 +43,7 @@ mod matches;
 mod relayers;
 mod rules;
 mod tightening;
-mod wrapped;
+pub(crate) mod wrapped;
 
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -102,7 +103,8 @@ pub fn classify(old: &Document, new: &Document) -> Classification {
     compare_address_lists(old, new, &mut loosened);
     compare_smart_accounts(old, new, &mut loosened);
     compare_assets(old, new, &mut loosened);
-    compare_rules(old, new, Nesting::between(old, new), &mut loosened);
+    let semantics = old.oldest_semantics().max(new.oldest_semantics());
+    compare_rules(old, new, Nesting::between(old, new), semantics, &mut loosened);
     compare_defence(old, new, &mut loosened);
     compare_relayers(old, new, &mut loosened);
     let change = if loosened.is_empty() { Change::Tighten } else { Change::Loosen };

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::classify::{Change, classify};
 use super::error::GovernanceError;
 use super::quorum::{self, Consent, SignatureCheck, UNSUSPENDED_GOVERNOR};
+use super::senders::{SenderHistory, check_sender_history};
 use crate::cluster::ClusterFile;
 use crate::codec::{CodecError, Reader, Writer};
 use crate::document::address_list::ListId;
@@ -86,16 +87,18 @@ pub struct Installed {
     pub(crate) lifted: BTreeSet<RecordId>,
     /// The address lists of this version and of earlier ones.
     pub(crate) list_ids: BTreeSet<ListId>,
+    pub(crate) senders: SenderHistory,
 }
 
 impl Installed {
-    /// Creates the accepted successor of `before`.
+    /// Creates the successor of `before`, which this party accepted at `accepted_ms`.
     pub(crate) fn after(
         before: Option<&Self>,
         document: Document,
         hash: PolicyHash,
         change: Change,
         effective_ms: u64,
+        accepted_ms: u64,
     ) -> Self {
         let mut reinstated = document.reinstates().clone();
         reinstated.extend(before.iter().flat_map(|before| &before.reinstated));
@@ -103,7 +106,10 @@ impl Installed {
         lifted.extend(before.iter().flat_map(|before| &before.lifted));
         let earlier = before.into_iter().flat_map(|before| &before.list_ids);
         let list_ids = document.address_lists().keys().chain(earlier).cloned().collect();
-        Self { document, hash, change, effective_ms, reinstated, lifted, list_ids }
+        // A replicated version is back-dated, but this party has signed under the old one until now.
+        let senders = before.map(|before| before.senders.clone()).unwrap_or_default();
+        let senders = senders.after(&document, effective_ms.max(accepted_ms));
+        Self { document, hash, change, effective_ms, reinstated, lifted, list_ids, senders }
     }
 
     /// Checks that `next` does not define a deleted address list again, which would revive its
@@ -197,8 +203,8 @@ pub fn install(
 }
 
 /// Like [`install`], with explicit rules for succession and signatures. The delay starts at
-/// `from_ms`. A newly submitted document must also keep the schema; [`install`] cannot ask for
-/// that, because it also replays stored histories.
+/// `from_ms`. A newly submitted document must also keep the schema and the sending addresses;
+/// [`install`] cannot ask for that, because it also replays stored histories.
 pub(crate) fn install_after(
     current: Option<&Installed>,
     cluster: &ClusterFile,
@@ -210,6 +216,7 @@ pub(crate) fn install_after(
     let next = succeed(current, cluster, signed, succession, when, from_ms)?;
     if let (Some(current), SignatureCheck::Fresh(_)) = (current, when) {
         next.document.check_schema_kept(&current.document)?;
+        check_sender_history(current, &next.document)?;
     }
     Ok(next)
 }
@@ -270,7 +277,7 @@ fn succeed(
         }
     };
     let effective_ms = ready_ms.max(document.not_before_ms());
-    Ok(Installed::after(current, document, hash, change, effective_ms))
+    Ok(Installed::after(current, document, hash, change, effective_ms, from_ms))
 }
 
 /// Checks that a document's retired nodes and quota holders exist in the cluster, and that the

@@ -3,7 +3,6 @@
 use super::{Advice, Level, Nodes};
 use crate::document::relayer::{Relayer, relayer_of, relayers};
 use crate::document::{Document, Effect, Rule};
-use crate::passkey::initiation::initiators;
 use crate::transfers::acknowledgement_quorum;
 
 /// Returns the findings about a document's relayers. With `nodes`, they include the number of
@@ -16,7 +15,7 @@ pub fn lint_transfers(document: &Document, nodes: Option<Nodes>) -> Vec<Advice> 
     };
     let allows = document.rules().iter().filter(|rule| rule.effect == Effect::Allow);
     let (served, others): (Vec<&Rule>, Vec<&Rule>) = allows.partition(is_served);
-    let mut found = open_to_passkeys(document, &served);
+    let mut found = Vec::new();
     let (strict, majority): (Vec<&Rule>, Vec<&Rule>) =
         served.into_iter().partition(|rule| document.is_strict(rule));
     for (rules, is_strict) in [(majority, false), (strict, true)] {
@@ -31,24 +30,6 @@ pub fn lint_transfers(document: &Document, nodes: Option<Nodes>) -> Vec<Advice> 
     }
     found.extend(relayers(document).flat_map(|relayer| options(document, relayer)));
     found
-}
-
-/// Warns of each rule that may have been written for machines, but lets one passkey prompt pay.
-fn open_to_passkeys(document: &Document, rules: &[&Rule]) -> Vec<Advice> {
-    if initiators(document).next().is_none() {
-        return Vec::new();
-    }
-    let open = rules.iter().filter(|it| it.require.is_empty() && it.matches.initiators.is_none());
-    let advice = |rule: &&Rule| {
-        let message = "it lets anybody with a passkey initiate a transfer without approvals";
-        let details = [
-            "a passkey has no screen, so whoever controls the console chooses what it signs",
-            "name the initiators in match.initiator, or require approvals",
-        ];
-        let advice = Advice::new(Level::Warning, message.to_owned(), &details);
-        Advice { rule: Some(rule.id.clone()), ..advice }
-    };
-    open.map(advice).collect()
 }
 
 fn acknowledgements(

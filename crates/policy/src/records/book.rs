@@ -5,6 +5,7 @@
 //! revisits it.
 
 pub(crate) mod catch_up;
+pub(crate) mod closing_terms;
 mod deprecated;
 mod evaluate;
 mod legacy;

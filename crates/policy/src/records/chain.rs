@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::{Moment, Record, RecordError, RecordId};
 use crate::document::address_list::{ListId, ListTerms};
 use crate::document::{Document, PolicyHash};
+use crate::governance::senders::SenderHistory;
 use crate::governance::{Change, GovernanceError, Installed};
 
 /// A policy document that was accepted.
@@ -48,6 +49,17 @@ struct Link {
     lifted: BTreeSet<RecordId>,
     list_ids: BTreeSet<ListId>,
     list_terms: BTreeMap<ListId, ListTerms>,
+    senders: SenderHistory,
+    transfer_terms: TransferTerms,
+}
+
+/// The facts about a version that closing a transfer needs, so that its document is rarely parsed.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct TransferTerms {
+    /// The later of its activation and its acceptance by this party, in Unix milliseconds.
+    applied_ms: u64,
+    pub(super) has_strict_rule: bool,
+    pub(super) key_retention_ms: u64,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -126,6 +138,15 @@ impl Chain {
         link.or_else(|| self.links.first()).map(|link| link.id)
     }
 
+    /// Returns the versions that this party may have applied since a past time, and a pending one.
+    pub(super) fn applied_since(
+        &self,
+        at_ms: u64,
+    ) -> impl Iterator<Item = (RecordId, TransferTerms)> {
+        let first = self.links.iter().rposition(|link| link.transfer_terms.applied_ms <= at_ms);
+        self.links.iter().skip(first.unwrap_or(0)).map(|link| (link.id, link.transfer_terms))
+    }
+
     /// Returns the activation time of the first version after `from`, pending or not, that changes
     /// the terms of an address list.
     pub(super) fn next_list_change(&self, from: &RecordId, list: &ListId) -> Option<u64> {
@@ -150,6 +171,7 @@ impl Chain {
             reinstated: link.reinstated.clone(),
             lifted: link.lifted.clone(),
             list_ids: link.list_ids.clone(),
+            senders: link.senders.clone(),
         }))
     }
 
@@ -163,9 +185,22 @@ impl Chain {
         decided: Moment,
     ) -> Result<(), RecordError> {
         let document = parse(record)?;
-        let previous = base.map(|base| self.installed(&base)).transpose()?;
+        let mut previous = base.map(|base| self.installed(&base)).transpose()?;
         let hash = PolicyHash::from_bytes(*id.as_bytes());
-        let newest = Installed::after(previous.as_deref(), document, hash, change, effective_ms);
+        let newest = Installed::after(
+            previous.as_deref(),
+            document,
+            hash,
+            change,
+            effective_ms,
+            decided.wall_ms,
+        );
+        if let Some(previous) = &mut previous {
+            let senders = previous.senders.until(&newest.senders);
+            if senders != previous.senders {
+                Arc::make_mut(previous).senders = senders;
+            }
+        }
         let position = self.links.iter().rposition(|link| Some(link.id) == base);
         self.links.truncate(position.map_or(0, |at| at.saturating_add(1)));
         self.links.push(Arc::new(Link {
@@ -179,6 +214,12 @@ impl Chain {
             lifted: newest.lifted.clone(),
             list_ids: newest.list_ids.clone(),
             list_terms: newest.document.list_terms(),
+            senders: newest.senders.clone(),
+            transfer_terms: TransferTerms {
+                applied_ms: effective_ms.max(decided.wall_ms),
+                has_strict_rule: !newest.document.transfer_settings().strict_rules.is_empty(),
+                key_retention_ms: newest.document.names().as_ms(),
+            },
         }));
         let issued = record.statements().iter();
         // A version is pushed a second time when attestations end its delay.

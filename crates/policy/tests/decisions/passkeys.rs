@@ -13,7 +13,7 @@ use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::internal::passkeys::{
     MAX_BATCH, authorize, batch_challenge, is_authorized, sign_batch, transfer_challenge,
 };
-use quorate_policy::internal::transfers::{TransferIntent, lint_transfers};
+use quorate_policy::internal::transfers::TransferIntent;
 use quorate_policy::lint::{self, Level};
 use quorate_policy::passkey::{Assertion, Passkey, SoftwareAuthenticator};
 use quorate_policy::records::{Book, Moment, Record};
@@ -51,8 +51,12 @@ fn enrolled(passkey: &Passkey) -> String {
 
 /// The usual document, in which Bob and the governors have a passkey too.
 fn text(more: &str) -> String {
+    with_passkeys(document(&format!("{RULE}{more}")))
+}
+
+pub(crate) fn with_passkeys(text: String) -> String {
     let names = GOVERNORS.into_iter().chain(["bob"]);
-    names.fold(document(&format!("{RULE}{more}")), |text, name| {
+    names.fold(text, |text, name| {
         text.replace(&laptop(name), &(laptop(name) + &enrolled(&passkey(name))))
     })
 }
@@ -450,7 +454,7 @@ fn lint_warns_where_passkeys_alone_can_loosen_reshare_or_export() {
     }
 }
 
-fn bobs_assertion(challenge: &[u8; 32], flags: u8) -> Assertion {
+pub(crate) fn bobs_assertion(challenge: &[u8; 32], flags: u8) -> Assertion {
     answer("bob", &authenticator_data(RP_ID, flags), client_data(challenge).as_bytes()).unwrap()
 }
 
@@ -569,18 +573,4 @@ fn a_group_that_lets_a_passkey_initiate_transfers_is_a_loosening() {
         assert!(reasons("", before, after).is_empty());
     }
     assert!(reasons(&relayer(), "'treasury'", "").is_empty());
-}
-
-#[test]
-fn lint_warns_where_one_passkey_prompt_can_pay() {
-    let is_warned = |text: &str| {
-        let found = lint_transfers(&parse(text), None);
-        found.iter().any(|it| it.level == Level::Warning && it.message.contains("passkey"))
-    };
-    let rule = |matches: &str| {
-        format!("{}[[rule]]\nid = 'open'\neffect = 'allow'\nmatch = {{ {matches} }}\n", relayer())
-    };
-    assert!(is_warned(&text(&rule(""))));
-    assert!(!is_warned(&text(&rule("initiator = 'svc:payout'"))));
-    assert!(!is_warned(&text(&relayer())) && !is_warned(&document(&rule(""))));
 }

@@ -3,8 +3,12 @@
 mod bitcoin;
 mod ethereum;
 mod policies;
+mod retries;
 mod rounds;
+mod semantics;
+mod senders;
 mod solana;
+mod strict;
 #[cfg(feature = "tron")]
 mod tron;
 

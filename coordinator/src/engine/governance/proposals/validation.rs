@@ -10,7 +10,7 @@ use quorate_policy::{
     },
     internal::{
         address_book::{AddressRecord, RecordKind},
-        check_tightening,
+        check_sender_history, check_tightening,
     },
     records::{Book, Moment, RecordId},
     statement::{SignedStatement, Statement},
@@ -68,6 +68,7 @@ fn validate_policy(
     check_keepers(&document, cluster).map_err(|error| invalid_policy(&error))?;
     if let Some(current) = current {
         document.check_schema_kept(current.document()).map_err(|error| invalid_policy(&error))?;
+        check_sender_history(current, &document).map_err(|error| invalid_policy(&error))?;
         check_tightening(current.document(), &document).map_err(|error| invalid_policy(&error))?;
     }
     governance.check_builds(current, &document, now_ms)?;

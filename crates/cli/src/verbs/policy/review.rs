@@ -13,7 +13,10 @@ use quorate_policy::{
     },
     governance::Change,
     id::{ClusterId, PolicyId},
-    internal::address_book::{AddressRecord, RecordKind},
+    internal::{
+        address_book::{AddressRecord, RecordKind},
+        check_senders_kept,
+    },
     records::RecordId,
     statement::{Common, Lift, MAX_LIFTED, PolicyConsent, Statement},
     time::{Period, format_utc},
@@ -165,7 +168,10 @@ impl Review {
         waiting: Option<&Waiting>,
     ) -> Result<Self, Fail> {
         match previous {
-            Some(previous) => document.check_schema_kept(previous).map_err(Fail::invalid)?,
+            Some(previous) => {
+                document.check_schema_kept(previous).map_err(Fail::invalid)?;
+                check_senders_kept(previous, document).map_err(Fail::invalid)?;
+            }
             None => check::first_governors(context, document)?,
         }
         let (policy_id, version) = (document.policy_id().clone(), document.version());

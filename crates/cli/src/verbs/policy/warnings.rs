@@ -8,7 +8,7 @@ use quorate_policy::{
         compare::{NewKey, cautions},
     },
     id::{CredentialId, PrincipalId},
-    internal::{check_tightening, governor_mismatches},
+    internal::{check_senders_kept, check_tightening, governor_mismatches},
     records::RecordId,
 };
 use quorate_proto::v1::{ClusterInfo, Suspended};
@@ -28,6 +28,7 @@ pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document
     let mut all = Vec::from_iter(cautions.new_keys.iter().map(new_key));
     all.extend(old.and_then(|old| check_tightening(old, new).err()).map(|it| it.to_string()));
     all.extend(old.and_then(|old| new.check_schema_kept(old).err()).map(|it| it.to_string()));
+    all.extend(old.and_then(|old| check_senders_kept(old, new).err()).map(|it| it.to_string()));
     if !cautions.reinstated.is_empty() {
         let suspended = cluster_info(context).await.unwrap_or_default().suspended;
         all.extend(cautions.reinstated.iter().map(|record| reinstated(record, &suspended)));

@@ -34,6 +34,8 @@ pub(super) struct MessageEffects {
     pub(super) rent: u64,
     /// The instructions whose transfer is the rent of a new token account.
     pub(super) rent_transfers: BTreeSet<usize>,
+    /// The instructions that merge stake accounts.
+    pub(super) stake_merges: BTreeSet<usize>,
     pub(super) memo: Option<String>,
     pub(super) references: BTreeSet<Address>,
     pub(super) nonce_account: Option<Address>,

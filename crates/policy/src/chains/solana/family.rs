@@ -109,6 +109,7 @@ impl ChainFamily for Solana {
             is_attempt_only: effects.marker.is_some(),
             fee_payer: Some(fee_payer),
             rent_transfers: effects.rent_transfers,
+            stake_merges: effects.stake_merges,
             violation: effects.overfunded_nonce.map(overfunded_nonce),
             ..Remarks::default()
         };
@@ -154,6 +155,10 @@ impl ChainFamily for Solana {
     }
 
     fn has_memos(&self) -> bool {
+        true
+    }
+
+    fn has_stake_merges(&self) -> bool {
         true
     }
 

@@ -9,6 +9,7 @@ use crate::chains::attempts::AttemptView;
 use crate::chains::context::DecodeContext;
 use crate::chains::family::WalletRef;
 use crate::deposit::sweep::holds;
+use crate::document::semantics::Semantics;
 use crate::evaluate::conditions::Evaluation;
 use crate::evaluate::reason::{Code, Reason};
 use crate::evaluate::request::Request;
@@ -43,6 +44,7 @@ pub(super) fn check<'a>(
         transaction,
         remarks,
         claims: &claims,
+        is_historical: evaluation.semantics == Semantics::Legacy,
         reached_ms: evaluation.facts.ledger.reached(evaluation.facts.now_ms),
     };
     check_payments(transaction, &transfers).map_err(mismatch)?;

@@ -10,6 +10,7 @@ use crate::chains::family_of_address;
 use crate::chains::hooks::TokenAccounts;
 use crate::document::address_list::ListId;
 use crate::document::notation::policy_needs_decoding;
+use crate::document::semantics::Semantics;
 use crate::document::target::RuleTarget;
 use crate::document::{Destinations, Document, Match, Rule};
 use crate::id::WalletId;
@@ -213,9 +214,11 @@ impl<'m> Selection<'m> {
         })
     }
 
-    /// Returns whether this allow rule can allow wrapped coins that the limits of `coins` bound.
-    pub(super) fn may_allow_wrapped(&self, coins: &Selection<'_>) -> bool {
-        let payers = self.wrapped_payers.get_or_init(|| wrapped_payers(self.document, self.rule));
+    /// Returns whether this allow rule can allow wrapped coins that `coins` governs. The cache
+    /// assumes that one selection is compared under one semantics.
+    pub(super) fn may_allow_wrapped(&self, coins: &Selection<'_>, semantics: Semantics) -> bool {
+        let payers =
+            self.wrapped_payers.get_or_init(|| wrapped_payers(self.document, self.rule, semantics));
         let wallets = coins.matches.wallets.as_ref();
         payers.iter().any(|id| wallets.is_none_or(|wallets| wallets.contains(*id)))
             && !set_disjoint(self.matches.initiators.as_ref(), coins.matches.initiators.as_ref())

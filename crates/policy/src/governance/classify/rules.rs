@@ -6,13 +6,17 @@ use super::allow_list::Losses;
 use super::definitions::compare_definitions;
 use super::matches::{Nesting, Selection};
 use super::wrapped::coin_limits;
+use crate::document::semantics::Semantics;
 use crate::document::{Destinations, Document, Effect, Limit, Match, Rule};
+use crate::evaluate::explicit::ExplicitOperation;
+use crate::evaluate::wrapped::covers_coins;
 use crate::ledger::bucket_ms;
 
 pub(super) fn compare_rules(
     old: &Document,
     new: &Document,
     nesting: Nesting,
+    semantics: Semantics,
     loosened: &mut Vec<String>,
 ) {
     compare_definitions(old, new, loosened);
@@ -32,6 +36,15 @@ pub(super) fn compare_rules(
     for (allow, selection) in &new_rules.allow {
         if !has_container(&old_rules.allow, allow, selection) {
             loosened.push(format!("rule {} allows what no single rule allowed before", allow.id));
+        } else if semantics == Semantics::Current {
+            let is_gained = |it: &ExplicitOperation| {
+                it.is_explicit_in(allow)
+                    && !old_rules.allows_explicitly(*it, allow, selection)
+                    && it.may_match(new, allow)
+            };
+            let gained = ExplicitOperation::ALL.into_iter().filter(is_gained);
+            loosened
+                .extend(gained.map(|it| format!("rule {} newly allows {}", allow.id, it.name())));
         }
     }
     let mut is_unproven = false;
@@ -50,8 +63,9 @@ pub(super) fn compare_rules(
             is_unproven = true;
             dropped = new_rules.dropped_conditions(old_rule, &selection, false);
         }
-        if dropped.is_empty() && new_rules.drops_wrapped_limit(allow, &selection) {
-            dropped.push("a limit that also bounds wrapped coins is raised or removed".to_owned());
+        if dropped.is_empty() {
+            let wrapped = new_rules.dropped_for_wrapped(old_rule, &selection, semantics);
+            dropped.extend(wrapped.iter().map(|what| format!("for wrapped coins, {what}")));
         }
         loosened.extend(dropped.into_iter().map(|what| format!("rule {}: {what}", allow.id)));
     }
@@ -83,18 +97,50 @@ impl<'d> Rules<'d> {
         Self { document, allow, deny, nesting }
     }
 
-    /// Returns whether these rules allow wrapped coins without an old rule's limits on the coin. A
-    /// deny rule for the coin does not help, because it does not match the token.
-    fn drops_wrapped_limit(&self, old: &Rule, reach: &Selection<'_>) -> bool {
-        let Some(limits) = coin_limits(old).filter(|_| self.nesting != Nesting::Ignored) else {
-            return false;
+    /// Returns whether one of these rules allows an operation wherever `narrow` matches it.
+    fn allows_explicitly(
+        &self,
+        operation: ExplicitOperation,
+        like: &Rule,
+        narrow: &Selection<'_>,
+    ) -> bool {
+        let mut candidates = same_name(&self.allow, like).into_iter().chain(&self.allow);
+        candidates.any(|(rule, wide)| operation.is_explicit_in(rule) && wide.contains(narrow))
+    }
+
+    /// Like [`missing_conditions`], including strict acknowledgements.
+    fn missing(&self, (old, was_strict): (&Rule, bool), covering: &[&Rule]) -> Vec<String> {
+        let mut missing = missing_conditions(old, covering);
+        if was_strict && !covering.iter().any(|rule| self.document.is_strict(rule)) {
+            missing.push("strict acknowledgements are no longer required".to_owned());
+        }
+        missing
+    }
+
+    /// The conditions of an old rule on the coin without which these rules allow wrapped coins. Deny
+    /// rules on the coin are not counted, because older builds do not apply them to the token.
+    fn dropped_for_wrapped(
+        &self,
+        (old, was_strict): (&Rule, bool),
+        reach: &Selection<'_>,
+        semantics: Semantics,
+    ) -> Vec<String> {
+        if self.nesting == Nesting::Ignored || !covers_coins(&old.matches) {
+            return Vec::new();
+        }
+        let missing = |covering: &[&Rule]| match semantics {
+            Semantics::Legacy => missing_conditions(&coin_limits(old), covering),
+            Semantics::Current => self.missing((old, was_strict), covering),
         };
         let covers = |(_, selection): &&Selected<'_>| selection.contains(reach);
-        let is_kept = |covering: &[&Rule]| missing_conditions(&limits, covering).is_empty();
-        let covering = || self.allow.iter().filter(covers).map(|(rule, _)| *rule);
-        !same_name(&self.allow, old).filter(covers).is_some_and(|(rule, _)| is_kept(&[rule]))
-            && self.allow.iter().any(|(_, other)| other.may_allow_wrapped(reach))
-            && !is_kept(&covering().collect::<Vec<_>>())
+        let successor = same_name(&self.allow, old).filter(covers).map(|(rule, _)| *rule);
+        if missing(successor.as_slice()).is_empty()
+            || !self.allow.iter().any(|(_, other)| other.may_allow_wrapped(reach, semantics))
+        {
+            return Vec::new();
+        }
+        let covering = self.allow.iter().filter(covers).map(|(rule, _)| *rule);
+        missing(&covering.collect::<Vec<_>>())
     }
 
     /// The conditions of an old allow rule that these rules no longer impose on everything in its
@@ -108,13 +154,7 @@ impl<'d> Rules<'d> {
         reach: &Selection<'_>,
         is_list_shorter: bool,
     ) -> Vec<String> {
-        let missing = |covering: &[&Rule]| {
-            let mut missing = missing_conditions(old, covering);
-            if was_strict && !covering.iter().any(|rule| self.document.is_strict(rule)) {
-                missing.push("strict acknowledgements are no longer required".to_owned());
-            }
-            missing
-        };
+        let missing = |covering: &[&Rule]| self.missing((old, was_strict), covering);
         let overlapping = || {
             let allow = self.allow.iter();
             allow.filter(|(_, other)| other.may_allow_part_of(reach, self.nesting))

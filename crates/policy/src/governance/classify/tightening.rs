@@ -4,15 +4,17 @@ use super::matches::Nesting;
 use super::rules::compare_rules;
 use super::{Change, classify};
 use crate::document::Document;
+use crate::document::semantics::Semantics;
 
-/// Error for a version that is classified as a tightening, but lifts conditions from nested calls or
-/// wrapped coins.
+/// Error for a version that is classified as a tightening, but may allow something new.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "this version is refused as a tightening, because it lifts conditions from decoded contract calls or wrapped coins ({reason}); set schema = 2 to submit it as a loosening, or keep the rule and add a deny rule"
+    "this version is refused as a tightening, because it may allow more ({reason}); set schema = {schema} to submit it as a loosening, or keep the rules and add a deny rule"
 )]
 pub struct UnsafeTightening {
     reason: String,
+    /// The lowest schema under which it is classified as a loosening.
+    schema: u8,
 }
 
 /// Checks a newly submitted version against its predecessor.
@@ -23,14 +25,22 @@ pub struct UnsafeTightening {
 /// # Errors
 /// [`UnsafeTightening`].
 pub fn check_tightening(old: &Document, new: &Document) -> Result<(), UnsafeTightening> {
-    if Nesting::between(old, new) != Nesting::Ignored {
+    if old.oldest_semantics().max(new.oldest_semantics()) == Semantics::Current {
         return Ok(());
     }
-    let mut loosened = Vec::new();
-    compare_rules(old, new, Nesting::BuiltIn, &mut loosened);
-    match loosened.into_iter().next() {
+    let nesting = match Nesting::between(old, new) {
+        Nesting::Ignored => Nesting::BuiltIn,
+        nesting => nesting,
+    };
+    let first_reason = |semantics| {
+        let mut loosened = Vec::new();
+        compare_rules(old, new, nesting, semantics, &mut loosened);
+        loosened.into_iter().next()
+    };
+    match first_reason(Semantics::Current) {
         Some(reason) if classify(old, new).change == Change::Tighten => {
-            Err(UnsafeTightening { reason })
+            let schema = if first_reason(Semantics::Legacy).is_some() { 2 } else { 3 };
+            Err(UnsafeTightening { reason, schema })
         }
         _ => Ok(()),
     }

@@ -7,7 +7,7 @@
 //!
 //! A merge succeeds only if both accounts have the same authorities and lockups in force. If the
 //! destination is activating, an inactive source is delegated to its validator. The message does not
-//! name that validator, so no rule can check it, and the summary says so.
+//! name that validator, so a rule must list the destination instead.
 
 use super::{Draft, repeated};
 use crate::chain::{Address, Kind};
@@ -102,6 +102,7 @@ impl Draft<'_> {
     ) -> Result<(), MessageError> {
         // The delegation of a new account is counted as its funding, which would be too little.
         self.check_existing(destination, instruction)?;
+        self.effects.stake_merges.insert(instruction);
         self.effects.lines.push(render::merge(&source, &destination));
         let headline = render::headline::merge(&source, &destination);
         Ok(self.move_within_wallet((source, destination), 0, headline, instruction)?)
