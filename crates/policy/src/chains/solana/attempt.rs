@@ -12,8 +12,9 @@ use crate::amount::Amount;
 use crate::chain::{Address, Asset, Chain};
 use crate::chains::attempts::{AttemptView, TransferSupport, require};
 use crate::chains::token_address;
+use crate::intent::SignedIntent;
 use crate::time::format_utc;
-use crate::transfers::TransferIntent;
+use crate::transfers::{RoundKey, TransferIntent};
 
 /// The most attempts of one round. Each may fail on the chain and still pay its fee.
 pub const MAX_NUMBERED_ATTEMPTS: u8 = 8;
@@ -164,9 +165,13 @@ impl TransferSupport for SolanaTransfers {
         Some(MAX_NUMBERED_ATTEMPTS)
     }
 
-    /// The marker follows from the round.
+    /// The marker follows from the transfer, so a round has no key to choose.
     fn conflict_keys(&self, attempt: &AttemptView<'_>) -> Vec<[u8; 32]> {
         attempt.claims.iter().map(|(claim, _)| claim.round_id()).collect()
+    }
+
+    fn round_key(&self, transfer: &SignedIntent, sender: Address, _: &[u8]) -> Option<RoundKey> {
+        Marker::of(transfer).address(sender).map(RoundKey::Marker)
     }
 
     fn check_attempt(&self, attempt: &AttemptView<'_>) -> Result<(), String> {
@@ -174,17 +179,29 @@ impl TransferSupport for SolanaTransfers {
         let message = Message::parse(attempt.raw).map_err(|error| error.to_string())?;
         let options = SolanaOptions::of(&message)
             .ok_or("it must set the compute unit limit and then the unit price")?;
-        let expected = match attempt.claims {
-            [(claim, transfer)] => {
-                let marker = Marker::of(&claim.transfer, claim.round());
-                solana_attempt(wallet, &marker, transfer, SolanaToken::of(&message), options)
+        let is_attempt = |expected: Option<Vec<u8>>| expected.as_deref() == Some(attempt.raw);
+        let is_exact = if let [(claim, transfer)] = attempt.claims {
+            let token = SolanaToken::of(&message);
+            let has =
+                |marker| is_attempt(solana_attempt(wallet, &marker, transfer, token, options));
+            if has(Marker::of(&claim.transfer)) {
+                true
+            } else if has(Marker::legacy(&claim.transfer, claim.round())) {
+                let outdated =
+                    "it has a marker for its round, not for its transfer; upgrade the relayer";
+                require([(attempt.is_historical, outdated)])?;
+                true
+            } else {
+                false
             }
-            _ => solana_reclaim(wallet, &reclaimed_markers(&message, attempt.reached_ms)?, options),
+        } else {
+            let markers = reclaimed_markers(&message, attempt.reached_ms)?;
+            is_attempt(solana_reclaim(wallet, &markers, options))
         };
         require([
             (
-                expected.as_deref() == Some(attempt.raw),
-                "it must hold exactly its round's marker, the compute budget and the payment, or only reclaim markers",
+                is_exact,
+                "it must hold exactly its transfer's marker, the compute budget and the payment, or only reclaim markers",
             ),
             (options.blockhash != OPEN, "it needs a recent blockhash"),
             (

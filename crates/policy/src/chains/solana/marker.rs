@@ -1,7 +1,7 @@
-//! Markers: empty accounts that make the attempts of a round mutually exclusive.
+//! Markers: empty accounts that make the attempts of a transfer mutually exclusive.
 //!
-//! Every attempt first creates its round's marker, which fails if the marker exists. A failed
-//! transaction leaves none, so at most one attempt succeeds, whatever its blockhash.
+//! Every attempt first creates its transfer's marker, which fails if the marker exists. A failed
+//! transaction leaves none, so at most one attempt succeeds, whatever its round or blockhash.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -24,8 +24,8 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 /// The days for which a marker must remain after the last day of its transfer.
 const RETENTION_DAYS: u64 = 7;
 
-/// The marker of one round. Its seed is the prefix, the transfer's last day since 1970 in four
-/// hexadecimal digits, and the first 18 bytes of the round id in base64url.
+/// The marker of a transfer. Its seed is the prefix, the transfer's last day since 1970 in four
+/// hexadecimal digits, and the first 18 bytes of round 0's id in base64url.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Marker {
     seed: String,
@@ -33,9 +33,16 @@ pub struct Marker {
 }
 
 impl Marker {
-    /// Returns the marker of a transfer's round.
+    /// Returns the marker that all attempts of a transfer create.
     #[must_use]
-    pub fn of(transfer: &SignedIntent, round: u8) -> Self {
+    pub fn of(transfer: &SignedIntent) -> Self {
+        Self::legacy(transfer, 0)
+    }
+
+    /// Returns the marker that older builds gave a round. It does not exclude the attempts of other
+    /// rounds, so it only serves to recognise transactions that are already signed.
+    #[must_use]
+    pub fn legacy(transfer: &SignedIntent, round: u8) -> Self {
         let last_day = u16::try_from(transfer.intent().expires_ms / DAY_MS).unwrap_or(u16::MAX);
         let mut seed = format!("{SEED_PREFIX}{last_day:04x}");
         URL_SAFE_NO_PAD.encode_string(round_id(&transfer.digest(), round), &mut seed);

@@ -46,7 +46,7 @@ pub(super) enum Action {
         /// Whether the account has a key, which signs too.
         signs: bool,
     },
-    /// Creates the marker of a transfer's round.
+    /// Creates the marker of a transfer.
     CreateMarker(Address),
     /// Deactivates a stake from the next epoch on.
     Deactivate(Address),

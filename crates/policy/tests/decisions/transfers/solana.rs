@@ -1,8 +1,9 @@
 //! Transfers on Solana, and their markers.
 
+use quorate_policy::evaluate::Explanation;
 use quorate_policy::internal::transfers::{
-    MARKER_LAMPORTS, Marker, SolanaOptions, SolanaToken, bindings, round_id, solana_attempt,
-    solana_reclaim,
+    MARKER_LAMPORTS, Marker, RoundEnd, SolanaOptions, SolanaToken, bindings, explain_with,
+    round_id, solana_attempt, solana_reclaim,
 };
 use quorate_policy::solana::build::{self, Instruction, NONCE_ACCOUNT_LAMPORTS};
 use quorate_policy::solana::{OPEN, TokenProgram, Version, associated_token_account};
@@ -34,13 +35,13 @@ fn patched(raw: &[u8], from: &[u8], to: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn an_attempt_needs_exactly_the_marker_of_its_round() {
+fn an_attempt_needs_exactly_the_marker_of_its_transfer() {
     assert_eq!(MARKER_LAMPORTS, solana_rent::Rent::default().minimum_balance(0));
     let party = party(ANYWHERE);
     let payment =
         TransferIntent { memo: "tag 7".to_owned(), ..payment(Asset::Native, SOL, place(1)) };
     let transfer = party.transfer(&payment, "1");
-    let marker = Marker::of(&transfer, 0);
+    let marker = Marker::of(&transfer);
     assert_eq!(Marker::from_seed(marker.seed().as_bytes()), Some(marker.clone()));
     let build =
         |marker, payment, options| solana_attempt(own(), marker, payment, None, options).unwrap();
@@ -62,12 +63,12 @@ fn an_attempt_needs_exactly_the_marker_of_its_round() {
     let other_memo = TransferIntent { memo: "tag 8".to_owned(), ..payment.clone() };
     let lamports = MARKER_LAMPORTS.to_le_bytes();
     let (next_round, of_other) =
-        (Marker::of(&transfer, 1), Marker::of(&party.transfer(&payment, "2"), 0));
+        (Marker::legacy(&transfer, 1), Marker::of(&party.transfer(&payment, "2")));
     for (raw, words) in [
-        (compile(&unmarked), "round's marker"),
-        (compile(&nonced), "round's marker"),
-        (build(&next_round, &payment, OPTIONS), "round's marker"),
-        (build(&of_other, &payment, OPTIONS), "round's marker"),
+        (compile(&unmarked), "transfer's marker"),
+        (compile(&nonced), "transfer's marker"),
+        (build(&next_round, &payment, OPTIONS), "transfer's marker"),
+        (build(&of_other, &payment, OPTIONS), "transfer's marker"),
         (patched(&good, &lamports, &[0; 8]), "reserved"),
         (
             patched(
@@ -108,7 +109,7 @@ fn tokens_go_to_the_recipients_associated_account_and_meet_its_rules() {
     for program in [TokenProgram::Token, TokenProgram::Token2022] {
         let build = |payment| {
             let token = Some(SolanaToken { program, decimals: 6 });
-            let raw = solana_attempt(own(), &Marker::of(&transfer, 0), payment, token, OPTIONS);
+            let raw = solana_attempt(own(), &Marker::of(&transfer), payment, token, OPTIONS);
             attempt(&party, &transfer, raw.unwrap(), 0)
         };
         let account = associated_token_account(&owner, &mint, program).unwrap();
@@ -133,7 +134,7 @@ fn tokens_go_to_the_recipients_associated_account_and_meet_its_rules() {
 fn only_the_relayer_uses_markers_and_reclaims_them_after_a_week() {
     let mut party = party(ANYWHERE);
     let payment = payment(Asset::Native, SOL, place(1));
-    let marker = Marker::of(&party.transfer(&payment, "1"), 0);
+    let marker = Marker::of(&party.transfer(&payment, "1"));
     let create = solana_attempt(own(), &marker, &payment, None, OPTIONS).unwrap();
     let reclaim = solana_reclaim(own(), core::slice::from_ref(&marker), OPTIONS).unwrap();
     let as_nonce = Instruction::create_nonce_account(own(), marker.seed(), NONCE_ACCOUNT_LAMPORTS);
@@ -152,4 +153,31 @@ fn only_the_relayer_uses_markers_and_reclaims_them_after_a_week() {
     party.approved(&signed, &[]);
     party.now_ms -= 1;
     party.assert_denied(&signed, Code::Undecodable, "cannot be reclaimed before");
+}
+
+#[test]
+fn a_later_round_has_the_same_marker_except_in_old_receipts() {
+    let party = party(ANYWHERE);
+    let payment = payment(Asset::Native, SOL, place(1));
+    let transfer = party.transfer(&payment, "1");
+    let [shared, per_round] = [0, 1].map(|round| {
+        let raw = solana_attempt(own(), &Marker::legacy(&transfer, round), &payment, None, OPTIONS);
+        let ended = vec![RoundEnd::Waived(vec![vec![1]])];
+        let claim = Claim { ended, ..claim(&transfer, round_id(&transfer.digest(), 1)) };
+        party.attempt(raw.unwrap(), 0, vec![claim])
+    });
+    party.approved(&shared, &[]);
+    party.assert_denied(&per_round, Code::Undecodable, "upgrade the relayer");
+    for signed in [shared, per_round] {
+        let facts = Facts {
+            now_ms: party.now_ms,
+            first_seen_ms: None,
+            frozen: false,
+            ledger: &party.ledger.view(signed.digest()),
+            share_of_limit: Fraction::WHOLE,
+        };
+        let policy = (party.policy.document(), party.policy.hash());
+        let receipt = explain_with(policy, &*party.keys, &signed, &[], &facts, &party.first_seen);
+        assert!(matches!(receipt, Explanation::WouldSign { .. }), "{receipt:?}");
+    }
 }
