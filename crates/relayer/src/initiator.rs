@@ -2,9 +2,8 @@
 
 use std::{fmt, time::Duration};
 
-use quorate_client::{Client, Error, Fix, Order, RequestId, State};
+use quorate_client::{Client, Error, Fix, Order, RequestId, State, internal};
 use quorate_policy::initiator::InitiatorKey;
-use quorate_proto::convert::holder_of_key;
 use sha2::{Digest as _, Sha256};
 
 /// The most requests for one purpose. Each that ends unsigned uses up an idempotency key.
@@ -51,12 +50,9 @@ impl Initiator {
         for number in 0..MAX_REQUESTS {
             order.idempotency_key = format!("{kind}:{name:.32}:{number}");
             let prepared = client.prepare_with(&order, &*self.key).await?;
-            let message = match client.submit(&prepared).await {
-                Err(Error::Fix(Fix::Conflict { message })) => message,
-                result => return result.map(|status| status.id),
-            };
-            let Some(id) = holder_of_key(&message).and_then(|id| id.parse().ok()) else {
-                return Err(Fix::Conflict { message }.into());
+            let id = match internal::submit(client, &prepared).await? {
+                Ok(status) => return Ok(status.id),
+                Err(conflict) => conflict.holder,
             };
             match client.status(id).await {
                 Ok(status) if status.state == State::Released || !status.state.has_ended() => {

@@ -5,7 +5,7 @@ use std::{convert::Infallible, net::SocketAddr, time::Duration};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::{
     Request, Response, StatusCode,
-    body::{Bytes, Incoming},
+    body::{Buf, Bytes, Incoming},
     header::{CONTENT_TYPE, HeaderValue},
     server::conn::http1,
     service::service_fn,
@@ -24,7 +24,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause after a failed `accept`, such as for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-pub(crate) type JsonResponse = Response<Full<Bytes>>;
+pub(crate) type JsonResponse<B = Bytes> = Response<Full<B>>;
 
 /// Refuses an address that other machines could reach.
 pub(crate) fn check_address(listen: SocketAddr) -> Result<(), String> {
@@ -37,12 +37,13 @@ pub(crate) fn check_address(listen: SocketAddr) -> Result<(), String> {
 }
 
 /// Answers requests until the future is dropped.
-pub(crate) async fn serve<F>(
+pub(crate) async fn serve<B, F>(
     listener: TcpListener,
     respond: impl Fn(Request<Incoming>) -> F + Clone + Send + 'static,
 ) -> Infallible
 where
-    F: Future<Output = JsonResponse> + Send + 'static,
+    B: Buf + Send + 'static,
+    F: Future<Output = JsonResponse<B>> + Send + 'static,
 {
     let mut connections = JoinSet::new();
     loop {
@@ -62,6 +63,8 @@ where
         // When the caller disconnects, hyper drops the call, so its answer counts as not delivered.
         let mut builder = http1::Builder::new();
         builder.timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT).half_close(false);
+        // Without this, hyper may copy a body to a buffer, and it would look written too early.
+        builder.writev(true);
         connections.spawn(builder.serve_connection(TokioIo::new(stream), handler));
     }
 }
@@ -75,7 +78,11 @@ pub(crate) async fn read_body(request: Request<Incoming>, limit: usize) -> Resul
 }
 
 pub(crate) fn response(status: StatusCode, json: String) -> JsonResponse {
-    let mut response = Response::new(Full::from(json));
+    response_of(status, json.into())
+}
+
+pub(crate) fn response_of<B: Buf>(status: StatusCode, json: B) -> JsonResponse<B> {
+    let mut response = Response::new(Full::new(json));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     response

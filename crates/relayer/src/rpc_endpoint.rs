@@ -1,11 +1,13 @@
 //! An Ethereum JSON-RPC endpoint that signs through the cluster, for tools such as `cast`.
 //!
-//! It submits raw requests, not transfers, because its callers poll one transaction hash. It keeps
-//! nothing on disk: a repeated call finds its request by a derived idempotency key.
+//! It submits raw requests, not transfers, because its callers poll one transaction hash. A
+//! repeated call finds its nonce in the journal, and its request by a derived idempotency key.
 
 mod account;
+mod body;
 mod calls;
 mod http;
+mod journal;
 mod methods;
 mod protocol;
 mod signing;
@@ -14,14 +16,23 @@ mod tests;
 mod transaction;
 mod upstream;
 
-use std::{fmt, io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    fmt, io,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use quorate_client::Client;
 use quorate_policy::{chain::Chain, initiator::InitiatorKey};
 use tokio::net::TcpListener;
 use zeroize::Zeroizing;
 
-use self::{account::Account, methods::Methods, signing::Signer, upstream::Upstream};
+use self::{
+    account::Account, calls::Calls, journal::CallJournal, methods::Methods, signing::Signer,
+    upstream::Upstream,
+};
 
 /// The settings of an [`RpcServer`].
 pub struct RpcServerSettings {
@@ -33,6 +44,8 @@ pub struct RpcServerSettings {
     pub upstreams: Vec<String>,
     /// The ids or selectors of wallets on one EVM chain.
     pub wallets: Vec<String>,
+    /// The directories in which a wallet's journal is looked for, or else created, in order.
+    pub journal_dirs: Vec<PathBuf>,
     /// The initiator's id in the policy.
     pub initiator: String,
     /// The initiator's key.
@@ -55,6 +68,9 @@ pub enum RpcServerError {
     /// A setting is invalid.
     #[error("{0}")]
     Settings(String),
+    /// A journal could not be opened.
+    #[error("{0}")]
+    Journal(String),
     /// A wallet could not be fetched.
     #[error(transparent)]
     Cluster(#[from] quorate_client::Error),
@@ -88,7 +104,8 @@ impl RpcServer {
     pub async fn bind(client: Client, settings: RpcServerSettings) -> Result<Self, RpcServerError> {
         let RpcServerSettings { listen, token, .. } = settings;
         http::check_settings(listen, &token).map_err(RpcServerError::Settings)?;
-        let (chain_id, accounts) = accounts(&client, &settings.wallets).await?;
+        let (chain_id, accounts) =
+            accounts(&client, &settings.wallets, &settings.journal_dirs).await?;
         let upstream =
             Upstream::new(chain_id, &settings.upstreams).map_err(RpcServerError::Settings)?;
         upstream.check().await.map_err(|error| RpcServerError::Upstream(error.to_string()))?;
@@ -106,9 +123,12 @@ impl RpcServer {
         self.address
     }
 
-    /// Returns the id and address of each wallet.
-    pub fn accounts(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.methods.accounts.iter().map(|it| (it.wallet.id.as_str(), it.wallet.address.as_str()))
+    /// Returns the id, address and journal of each wallet.
+    pub fn accounts(&self) -> impl Iterator<Item = (&str, &str, &Path)> {
+        self.methods
+            .accounts
+            .iter()
+            .map(|it| (it.wallet.id.as_str(), it.wallet.address.as_str(), it.calls.journal_path()))
     }
 
     /// Answers calls until the future is dropped.
@@ -122,8 +142,12 @@ impl RpcServer {
     }
 }
 
-/// Fetches the wallets, and returns their chain id and accounts.
-async fn accounts(client: &Client, ids: &[String]) -> Result<(u64, Vec<Account>), RpcServerError> {
+/// Fetches the wallets, opens their journals, and returns their chain id and accounts.
+async fn accounts(
+    client: &Client,
+    ids: &[String],
+    journal_dirs: &[PathBuf],
+) -> Result<(u64, Vec<Account>), RpcServerError> {
     let (mut chain_id, mut accounts) = (None, Vec::<Account>::new());
     for id in ids {
         let wallet = client.wallet(id).await?;
@@ -138,7 +162,8 @@ async fn accounts(client: &Client, ids: &[String]) -> Result<(u64, Vec<Account>)
         if accounts.iter().any(|other| other.address == address) {
             return Err(refuse("has the address of another wallet; name only one of them"));
         }
-        accounts.push(Account::new(wallet, address));
+        let calls = CallJournal::open(journal_dirs, own, address).and_then(Calls::load);
+        accounts.push(Account::new(wallet, address, calls.map_err(RpcServerError::Journal)?));
     }
     let chain_id =
         chain_id.ok_or_else(|| RpcServerError::Settings("no wallet given".to_owned()))?;

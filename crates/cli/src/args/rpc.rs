@@ -35,6 +35,10 @@ pub(crate) struct RpcServeArgs {
     /// The file with the token that callers must send; created if it does not exist
     #[arg(long, value_name = "FILE")]
     pub(crate) token_file: PathBuf,
+    /// The directory for the journals, which keep a repeated call from paying twice. Default: that of
+    /// the token file, or ~/.local/state/quorate if that is not writable
+    #[arg(long, value_name = "DIR")]
+    pub(crate) journal_dir: Option<PathBuf>,
     /// The loopback address to listen on
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8545")]
     pub(crate) listen: SocketAddr,

@@ -1,6 +1,10 @@
 //! `quorate rpc serve`.
 
-use std::{path::Path, time::Duration};
+use std::{
+    env,
+    path::{self, Path, PathBuf},
+    time::Duration,
+};
 
 use quorate_node_cli::service;
 use quorate_relayer::internal::{RpcServer, RpcServerError, RpcServerSettings};
@@ -25,6 +29,7 @@ pub(super) async fn serve(context: &Context, args: RpcServeArgs) -> Result<Reply
     let settings = RpcServerSettings {
         listen: args.listen,
         token: read_or_create_token(&args.token_file)?,
+        journal_dirs: journal_dirs(&args),
         upstreams: args.upstreams,
         wallets: args.wallets,
         initiator,
@@ -36,8 +41,9 @@ pub(super) async fn serve(context: &Context, args: RpcServeArgs) -> Result<Reply
         RpcServer::bind(context.connect("client").await?, settings).await.map_err(failure)?;
     service::start_logging(if context.common.quiet { "warn" } else { "info" })
         .map_err(Fail::from_shared)?;
-    for (wallet, address) in server.accounts() {
+    for (wallet, address, journal) in server.accounts() {
         context.output.note(&format!("account {address} is wallet {wallet}"));
+        context.output.note(&format!("its journal is {}", journal.display()));
     }
     let (address, file) = (server.address(), args.token_file.display());
     context.output.note(&format!("listening on http://{address}/TOKEN; the token is in {file}"));
@@ -46,6 +52,18 @@ pub(super) async fn serve(context: &Context, args: RpcServeArgs) -> Result<Reply
         () = stop => {}
     }
     output::from_shared(Ok(service::stopped()))
+}
+
+/// Returns the directories for journals, in order. A token file may be on a read-only mount.
+fn journal_dirs(args: &RpcServeArgs) -> Vec<PathBuf> {
+    if let Some(dir) = &args.journal_dir {
+        return vec![dir.clone()];
+    }
+    let token_file = path::absolute(&args.token_file).ok();
+    let token_dir = token_file.and_then(|file| Some(file.parent()?.to_owned()));
+    let dir = |name| env::var_os(name).map(PathBuf::from).filter(|dir| dir.is_absolute());
+    let state = dir("XDG_STATE_HOME").or_else(|| Some(dir("HOME")?.join(".local/state")));
+    token_dir.into_iter().chain(state.map(|state| state.join("quorate"))).collect()
 }
 
 fn read_or_create_token(path: &Path) -> Result<Zeroizing<String>, Fail> {
@@ -62,6 +80,7 @@ fn read_or_create_token(path: &Path) -> Result<Zeroizing<String>, Fail> {
 fn failure(error: RpcServerError) -> Fail {
     match error {
         RpcServerError::Settings(message) => Fail::invalid(message),
+        RpcServerError::Journal(message) => Fail::failed(message),
         RpcServerError::Cluster(error) => error.into(),
         RpcServerError::Upstream(_) => Fail::new(Exit::Unavailable, error)
             .hint("check that --upstream is a running node of the wallet's chain"),

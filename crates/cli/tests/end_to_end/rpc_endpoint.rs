@@ -2,7 +2,7 @@
 
 use std::{
     io::{BufRead as _, BufReader},
-    process::{Child, Stdio},
+    process::{Child, Command, Stdio},
     time::{Duration, Instant},
 };
 
@@ -31,13 +31,18 @@ impl Drop for Endpoint {
 }
 
 impl Endpoint {
-    async fn start(backend: &Backend, wait: u64) -> Self {
-        let from = backend.chain.client.wallet("eth-hot").await.expect("a wallet").address;
+    fn command(backend: &Backend, wait: u64) -> Command {
         let upstream = backend.chain.anvil.url();
         let line = format!(
             "rpc serve --wallet eth-hot --upstream {upstream} --token-file token --listen 127.0.0.1:0 --wait {wait}"
         );
-        let process = backend.command(&line).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
+        backend.command(&line)
+    }
+
+    async fn start(backend: &Backend, wait: u64) -> Self {
+        let from = backend.chain.client.wallet("eth-hot").await.expect("a wallet").address;
+        let process =
+            Self::command(backend, wait).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
         let mut endpoint = Self { process: process.expect("it starts"), url: String::new(), from };
         let mut log = BufReader::new(endpoint.process.stderr.as_mut().expect("a pipe")).lines();
         let address = log.find_map(|line| {
@@ -114,6 +119,15 @@ async fn the_rpc_endpoint_pays_each_call_once_without_nonce_gaps() {
     rpc.call(&json!([rpc.payment(1, 16, Some(4)), rpc.payment(1, 16, Some(3))])).await;
     assert_eq!(balance(&backend, 1).await, 1 + 4 + 4 + 16 + 16);
 
+    // A replacement that fails does not swallow the next equal payment.
+    backend.chain.anvil.set_mining(false).await.expect("anvil");
+    let first = rpc.result(&rpc.payment(4, 3, None)).await;
+    let mut underpriced = rpc.payment(4, 3, Some(5));
+    underpriced["params"][0]["gasPrice"] = json!("0x1");
+    assert!(rpc.call(&underpriced).await["error"].is_object());
+    backend.chain.anvil.set_mining(true).await.expect("anvil");
+    assert_ne!(rpc.result(&rpc.payment(4, 3, None)).await, first);
+
     let stranger = ChainCluster::customer(9);
     for (body, code) in [
         (rpc.payment(1, 1, Some(0)), -32003),
@@ -136,12 +150,16 @@ async fn the_rpc_endpoint_pays_each_call_once_without_nonce_gaps() {
             break pending["request_id"].clone();
         }
     };
-    rpc.result(&small).await;
+    let second = Endpoint::command(&backend, 2).output().expect("it starts");
+    let refusal = String::from_utf8([second.stdout, second.stderr].concat()).expect("text");
+    assert!(refusal.contains("in use by another process"), "{refusal}");
     assert_eq!(balance(&backend, 2).await, 7);
     drop(rpc);
 
-    // After a restart the call finds its request, which keeps its nonce.
-    let rpc = Endpoint::start(&backend, 2).await;
+    // After SIGKILL, the first call finds its transaction, and the second its request and nonce.
+    let mut rpc = Endpoint::start(&backend, 2).await;
+    rpc.result(&small).await;
+    assert_eq!(balance(&backend, 2).await, 7);
     assert_eq!(rpc.pending(&large).await, pending);
     assert_eq!(rpc.pending(&small).await, pending);
     for person in ["alice", "bob"] {
@@ -158,13 +176,19 @@ async fn the_rpc_endpoint_pays_each_call_once_without_nonce_gaps() {
     assert_eq!([balance(&backend, 2).await, balance(&backend, 3).await], [14, LARGE]);
 
     // Somebody else broadcasts the approved transaction before the call is repeated.
-    let third = rpc.pending(&large).await;
-    for person in ["alice", "bob"] {
-        backend.decide("approve", text(&third), person);
+    for (is_restarted, total) in [(false, 2 * LARGE), (true, 3 * LARGE)] {
+        let request = rpc.pending(&large).await;
+        for person in ["alice", "bob"] {
+            backend.decide("approve", text(&request), person);
+        }
+        let released = backend.run(&format!("request status {} --wait 60", text(&request)), 0);
+        let bytes = json!([format!("0x{}", text(&released["signed_tx"]))]);
+        let hash = backend.chain.anvil.call("eth_sendRawTransaction", bytes).await.expect("anvil");
+        if is_restarted {
+            drop(rpc);
+            rpc = Endpoint::start(&backend, 2).await;
+        }
+        assert_eq!(rpc.result(&large).await, hash);
+        assert_eq!(balance(&backend, 3).await, total);
     }
-    let released = backend.run(&format!("request status {} --wait 60", text(&third)), 0);
-    let bytes = json!([format!("0x{}", text(&released["signed_tx"]))]);
-    let hash = backend.chain.anvil.call("eth_sendRawTransaction", bytes).await.expect("anvil");
-    assert_eq!(rpc.result(&large).await, hash);
-    assert_eq!(balance(&backend, 3).await, 2 * LARGE);
 }

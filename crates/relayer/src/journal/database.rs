@@ -17,7 +17,7 @@ const IDENTITY: &str = "
     CREATE TABLE identity (owner TEXT NOT NULL, instance TEXT NOT NULL) STRICT;
     PRAGMA user_version = 1;";
 
-/// The file of a relayer's or watcher's journal.
+/// The file of a service's journal.
 #[derive(Clone, Debug)]
 pub(crate) struct Database {
     connection: Arc<Mutex<Connection>>,
@@ -70,14 +70,21 @@ impl Database {
         &self,
         work: impl FnOnce(&Transaction<'_>) -> Result<T, JournalError> + Send + 'static,
     ) -> Result<T, JournalError> {
-        let connection = Arc::clone(&self.connection);
-        let task = tokio::task::spawn_blocking(move || {
-            let mut connection = connection.lock().unwrap_or_else(PoisonError::into_inner);
-            let tx = connection.transaction()?;
-            let result = work(&tx)?;
-            tx.commit()?;
-            Ok(result)
-        });
-        task.await.map_err(storage)?
+        let database = self.clone();
+        tokio::task::spawn_blocking(move || database.transact_blocking(work))
+            .await
+            .map_err(storage)?
+    }
+
+    /// Like [`Self::transact`], on the calling thread.
+    pub(crate) fn transact_blocking<T>(
+        &self,
+        work: impl FnOnce(&Transaction<'_>) -> Result<T, JournalError>,
+    ) -> Result<T, JournalError> {
+        let mut connection = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
+        let tx = connection.transaction()?;
+        let result = work(&tx)?;
+        tx.commit()?;
+        Ok(result)
     }
 }

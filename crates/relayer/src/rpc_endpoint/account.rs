@@ -1,8 +1,7 @@
 //! Sends the transactions of one account, one at a time, so that its nonces have no gaps.
 //!
-//! A transaction is first broadcast only while its caller waits. A caller that gave up earlier finds
-//! the nonce unused, so its repeated call derives the same idempotency key, even after a restart.
-//! From the broadcast until a caller has the hash, equal calls share a record in [`Calls`].
+//! A call keeps its nonce until another transaction has taken it, so that all transactions of one
+//! call exclude each other. A transaction is first broadcast only while its caller waits.
 
 use std::{
     collections::BTreeMap,
@@ -18,13 +17,14 @@ use tokio::{
 };
 
 use super::{
-    calls::{Broadcast, Calls, Delivery, MAX_CALLS},
+    calls::{CallHandle, Calls, REPEAT},
+    journal::Submission,
     protocol::{CallError, RESOURCE_UNAVAILABLE, TRANSACTION_REJECTED},
-    signing::{CallDigest, DERIVED_KEYS, Signer, call_digest, lock},
+    signing::{DERIVED_KEYS, Signer, call_digest, lock},
     transaction::{SignedTransaction, TransactionCall},
     upstream::Upstream,
 };
-use crate::rpc::RpcError;
+use crate::{evm::nonce_use::NonceUse, rpc::RpcError};
 
 /// The time for which an upstream node may not count a transaction that it has accepted.
 const UPSTREAM_LAG: Duration = Duration::from_secs(60);
@@ -44,29 +44,36 @@ struct Reservation {
     created: Instant,
 }
 
+/// A transaction that the chain has.
+enum SentTransaction {
+    /// It may be pending, and then can be broadcast again.
+    Accepted(SignedTransaction),
+    Mined {
+        hash: B256,
+        nonce: u64,
+    },
+}
+
 pub(super) struct Account {
     pub(super) wallet: Wallet,
     pub(super) address: Address,
-    calls: Calls,
+    pub(super) calls: Arc<Calls>,
     /// Locked from the choice of a nonce until its broadcast.
     recent: AsyncMutex<Recent>,
     /// Wakes the calls whose nonce is ahead.
     next_nonce: watch::Sender<u64>,
     reservation: Mutex<Option<Reservation>>,
-    /// The nonces and digests of calls that were submitted for signing but not broadcast, by effect.
-    unsent: Mutex<BTreeMap<B256, (u64, CallDigest)>>,
 }
 
 impl Account {
-    pub(super) fn new(wallet: Wallet, address: Address) -> Self {
+    pub(super) fn new(wallet: Wallet, address: Address, calls: Arc<Calls>) -> Self {
         Self {
             wallet,
             address,
-            calls: Calls::default(),
+            calls,
             recent: AsyncMutex::default(),
             next_nonce: watch::Sender::new(0),
             reservation: Mutex::default(),
-            unsent: Mutex::default(),
         }
     }
 
@@ -81,30 +88,32 @@ impl Account {
         upstream: &Upstream,
         signer: &Signer,
         call: &TransactionCall,
-    ) -> Result<(B256, Delivery), CallError> {
-        let delivery = self.calls.join(call)?;
-        let record = Arc::clone(&delivery.record);
-        let mut broadcast = record.broadcast.lock().await;
-        if let Broadcast::Accepted(hash) = *broadcast {
-            return Ok((hash, delivery));
+    ) -> Result<(B256, CallHandle), CallError> {
+        let handle = self.calls.join((call.effect.digest(), call.nonce), signer.lifetime)?;
+        let _exclusive = handle.exclusive().await;
+        if let Some(hash) = handle.hash() {
+            return Ok((hash, handle));
         }
         let (mut recent, next) = self.turn(upstream, call.nonce).await?;
-        let earlier = match resume(upstream, &mut broadcast, call.nonce.unwrap_or(next)).await? {
-            None => self.sent_by_others((upstream, signer), call, next).await?,
-            resumed => resumed,
+        let sent = match resume((upstream, signer), call, next, &handle).await? {
+            Some(sent) => sent,
+            None => SentTransaction::Accepted(
+                self.sign_and_broadcast((upstream, signer), call, next, &handle).await?,
+            ),
         };
-        let signed = match earlier {
-            Some(signed) => signed,
-            None => self.sign_and_broadcast((upstream, signer), call, next, &mut broadcast).await?,
+        let (hash, nonce) = match sent {
+            SentTransaction::Mined { hash, nonce } => (hash, nonce),
+            SentTransaction::Accepted(signed) => {
+                let (hash, nonce) = (signed.hash, signed.nonce);
+                recent.insert(nonce, (Instant::now(), signed));
+                (hash, nonce)
+            }
         };
-        let (hash, nonce) = (signed.hash, signed.nonce);
         tracing::info!(wallet = self.wallet.id, nonce, %hash, "transaction sent");
-        *broadcast = Broadcast::Accepted(hash);
+        handle.accept(hash, nonce, nonce == next);
         lock(&self.reservation).take_if(|it| it.nonce == nonce);
-        lock(&self.unsent).retain(|_, (unsent, _)| *unsent != nonce);
-        recent.insert(nonce, (Instant::now(), signed));
         self.next_nonce.send_replace(next.max(nonce.saturating_add(1)));
-        Ok((hash, delivery))
+        Ok((hash, handle))
     }
 
     /// Waits until the account is free and every nonce below `wanted` is used. Returns the lock and
@@ -152,46 +161,12 @@ impl Account {
         Ok(next)
     }
 
-    /// Returns the transaction of an equal call if somebody else has broadcast it. The coordinator
-    /// and its clients can do that, and the repeated call must then not take the next nonce.
-    async fn sent_by_others(
-        &self,
-        (upstream, signer): (&Upstream, &Signer),
-        call: &TransactionCall,
-        next: u64,
-    ) -> Result<Option<SignedTransaction>, CallError> {
-        let effect = call.effect.digest();
-        let unsent = lock(&self.unsent).get(&effect).copied();
-        let Some((nonce, digest)) = unsent.filter(|(nonce, _)| *nonce < call.nonce.unwrap_or(next))
-        else {
-            return Ok(None);
-        };
-        let released = match signer.open_request(&digest) {
-            Some(id) => match signer.client.fetch(id).await {
-                Err(error @ Error::Retry(_)) => return Err(error.into()),
-                fetched => fetched.ok(),
-            },
-            None => None,
-        };
-        let signed = released.and_then(|released| SignedTransaction::decode(released.signed_tx()));
-        if let Some(signed) = signed.filter(|it| (it.nonce, &it.effect) == (nonce, &call.effect))
-            && upstream.has(&signed).await?
-        {
-            return Ok(Some(signed));
-        }
-        lock(&self.unsent).remove(&effect);
-        let message = format!(
-            "an equal call was submitted with nonce {nonce}, which another sender has used since; check that the transaction with that nonce is not this payment before you repeat the call"
-        );
-        Err(CallError::new(TRANSACTION_REJECTED, message))
-    }
-
     async fn sign_and_broadcast(
         &self,
         (upstream, signer): (&Upstream, &Signer),
         call: &TransactionCall,
         next: u64,
-        broadcast: &mut Broadcast,
+        handle: &CallHandle,
     ) -> Result<SignedTransaction, CallError> {
         let (nonce, effect) = (call.nonce.unwrap_or(next), call.effect.digest());
         if nonce < next && nonce < upstream.transaction_count(self.address, "latest").await? {
@@ -209,12 +184,14 @@ impl Account {
             let created = Instant::now();
             *lock(&self.reservation) = Some(Reservation { nonce, effect, request, created });
         };
-        if nonce == next {
-            let mut unsent = lock(&self.unsent);
-            if unsent.len() >= MAX_CALLS {
-                unsent.pop_first();
-            }
-            unsent.insert(effect, (nonce, digest));
+        let new = Submission { nonce, digest, signed: None, successor: None };
+        let earlier = handle.submission();
+        // A failed replacement is not kept: the next equal payment would take the transaction that
+        // it was to replace for its own. Its caller has chosen the nonce, so a repetition is safe.
+        let is_replacement = nonce < next && earlier.is_none();
+        let mut submission = Submission { digest, ..earlier.unwrap_or(new) };
+        if !is_replacement {
+            handle.store(Some(submission.clone())).await?;
         }
         let mut rejected = Vec::new();
         loop {
@@ -229,8 +206,8 @@ impl Account {
                 .ok_or_else(|| {
                     CallError::internal("it signed another transaction").of_request(id)
                 })?;
-            *broadcast = Broadcast::Started(signed.clone());
-            lock(&self.unsent).remove(&effect);
+            submission.signed = Some(signed.clone());
+            handle.store(Some(submission.clone())).await?;
             match upstream.broadcast(&signed).await {
                 Ok(()) => return Ok(signed),
                 // The fees of an earlier call may be out of date. A new version has the same nonce.
@@ -238,6 +215,10 @@ impl Account {
                     if signed.unsigned != raw && rejected.len() < DERIVED_KEYS =>
                 {
                     rejected.push(id);
+                }
+                Err(error @ RpcError::Rejected { .. }) if is_replacement => {
+                    handle.store(None).await?;
+                    return Err(error.into());
                 }
                 Err(error) => return Err(broadcast_error(&signed, error)),
             }
@@ -278,29 +259,72 @@ impl Account {
     }
 }
 
-/// Repeats a broadcast whose outcome is not known. Returns `None` if the call needs a transaction
-/// with `nonce`, which cannot be confirmed in addition to an earlier one.
+/// Returns the transaction that an equal call has caused. Returns `None` only if there was no such
+/// call, or if it had the nonce that this one will use.
 async fn resume(
-    upstream: &Upstream,
-    broadcast: &mut Broadcast,
-    nonce: u64,
-) -> Result<Option<SignedTransaction>, CallError> {
-    let Broadcast::Started(signed) = &*broadcast else {
+    (upstream, signer): (&Upstream, &Signer),
+    call: &TransactionCall,
+    next: u64,
+    handle: &CallHandle,
+) -> Result<Option<SentTransaction>, CallError> {
+    let wanted = call.nonce.unwrap_or(next);
+    let Some(earlier) = handle.submission().or_else(|| handle.take_over(wanted)) else {
         return Ok(None);
     };
-    match upstream.broadcast(signed).await {
-        Ok(()) => Ok(Some(signed.clone())),
-        Err(RpcError::Rejected { .. }) if signed.nonce == nonce => Ok(None),
-        Err(RpcError::Rejected { message, .. }) => {
-            let message = format!(
-                "an equal call has signed transaction {}, which is now rejected ({message}); check that it is not on the chain before you repeat the call",
-                signed.hash
-            );
-            *broadcast = Broadcast::NotStarted;
-            Err(CallError::new(TRANSACTION_REJECTED, message))
+    if let Some(signed) = &earlier.signed {
+        // The equal call may have ended before its write was on disk.
+        handle.store(Some(earlier.clone())).await?;
+        match upstream.broadcast(signed).await {
+            Ok(()) => return Ok(Some(SentTransaction::Accepted(signed.clone()))),
+            // A node also rejects a mined transaction that it has not indexed.
+            Err(RpcError::Rejected { .. }) => {}
+            Err(error) => return Err(broadcast_error(signed, error)),
         }
-        Err(error) => Err(broadcast_error(signed, error)),
     }
+    let nonce = earlier.nonce;
+    let cause = if nonce < next {
+        if let Some(signed) = sent_by_others((upstream, signer), call, &earlier).await? {
+            return Ok(Some(SentTransaction::Accepted(signed)));
+        }
+        match upstream.nonce_use(call, &earlier).await {
+            Ok(Some(NonceUse::SameCall(hash))) => {
+                return Ok(Some(SentTransaction::Mined { hash, nonce }));
+            }
+            Ok(Some(NonceUse::OtherCall(hash))) => {
+                handle.store(None).await?;
+                let message = format!(
+                    "an equal call had nonce {nonce}, which transaction {hash} has used for something else; wait until that transaction is final before you send this payment again"
+                );
+                return Err(CallError::new(TRANSACTION_REJECTED, message));
+            }
+            Ok(None) => "the upstream node shows no mined transaction with that nonce".to_owned(),
+            Err(error) => format!("looking it up failed, and may need an archive node ({error})"),
+        }
+    } else {
+        format!("this call would use nonce {wanted}")
+    };
+    if nonce == wanted {
+        return Ok(None);
+    }
+    let message =
+        format!("an equal call may have been sent with nonce {nonce}, and {cause}; {REPEAT}");
+    Err(CallError::new(RESOURCE_UNAVAILABLE, message))
+}
+
+/// Returns the transaction of an equal call's open request if somebody else has broadcast it. The
+/// coordinator and its clients can do that.
+async fn sent_by_others(
+    (upstream, signer): (&Upstream, &Signer),
+    call: &TransactionCall,
+    earlier: &Submission,
+) -> Result<Option<SignedTransaction>, RpcError> {
+    let Some(id) = signer.open_request(&earlier.digest) else { return Ok(None) };
+    let released = signer.client.fetch(id).await.ok();
+    let signed = released.and_then(|released| SignedTransaction::decode(released.signed_tx()));
+    Ok(match signed.filter(|it| (it.nonce, &it.effect) == (earlier.nonce, &call.effect)) {
+        Some(signed) if upstream.has(&signed).await? => Some(signed),
+        _ => None,
+    })
 }
 
 /// Passes on a node's rejection unchanged, because tools interpret its text.
@@ -309,10 +333,7 @@ fn broadcast_error(signed: &SignedTransaction, error: RpcError) -> CallError {
         RpcError::Rejected { .. } => error.into(),
         _ => CallError::new(
             RESOURCE_UNAVAILABLE,
-            format_args!(
-                "transaction {} may have been sent; repeat the same call ({error})",
-                signed.hash
-            ),
+            format_args!("transaction {} may have been sent; {REPEAT} ({error})", signed.hash),
         ),
     }
 }

@@ -1,86 +1,264 @@
-//! Joins equal calls from their broadcast until a caller has the transaction's hash.
+//! Joins equal calls until a caller has the transaction's hash.
+//!
+//! A call is in the journal from before its request is submitted until after its hash is written to
+//! a caller's socket. A crash can therefore merge two equal payments, but not repeat one.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
     sync::{Arc, Mutex},
     time::Duration,
 };
 
 use alloy_primitives::B256;
-use tokio::{sync::Mutex as AsyncMutex, time::Instant};
+use tokio::{
+    sync::{Mutex as AsyncMutex, OwnedMutexGuard},
+    time::Instant,
+};
 
 use super::{
+    journal::{CallJournal, CallKey, Submission},
     protocol::{CallError, RESOURCE_UNAVAILABLE},
     signing::lock,
-    transaction::{SignedTransaction, TransactionCall},
 };
 
 /// The maximum number of calls that are running or whose answer nobody has received.
 pub(super) const MAX_CALLS: usize = 4096;
-/// The time for which an answer that nobody has received is kept.
-const UNDELIVERED_FOR: Duration = Duration::from_secs(24 * 3600);
-
-/// The digest of a call's effect, and its nonce if the caller gave one.
-type CallKey = (B256, Option<u64>);
+/// The time for which a call is kept after its last caller has left. It starts again at a restart,
+/// so that neither an outage nor a wrong clock shortens it.
+const RETENTION: Duration = Duration::from_secs(24 * 3600);
+/// The advice after an error that leaves a call's outcome open. It states [`RETENTION`].
+pub(super) const REPEAT: &str = "repeat the same call within 24 hours";
 
 /// The calls of one account that are running or whose answer nobody has received.
-#[derive(Clone, Default)]
-pub(super) struct Calls(Arc<Mutex<BTreeMap<CallKey, Arc<CallRecord>>>>);
+pub(super) struct Calls {
+    table: Mutex<CallTable>,
+    /// Locked before `table`, so that changes reach the disk in order.
+    journal: Mutex<CallJournal>,
+    path: PathBuf,
+}
+
+struct CallTable {
+    records: BTreeMap<i64, CallRecord>,
+    /// The ids whose rows in the journal are out of date.
+    changed: BTreeSet<i64>,
+}
 
 /// The state that equal calls share.
-pub(super) struct CallRecord {
-    created: Instant,
-    pub(super) broadcast: AsyncMutex<Broadcast>,
-}
-
-pub(super) enum Broadcast {
-    NotStarted,
-    /// It may have reached the chain.
-    Started(SignedTransaction),
-    Accepted(B256),
-}
-
-/// The record of a call whose answer is ready. Dropping it keeps the record for an equal call.
-pub(super) struct Delivery {
-    calls: Calls,
+struct CallRecord {
     key: CallKey,
-    pub(super) record: Arc<CallRecord>,
+    /// Each caller has a reference, and one at a time has the lock.
+    callers: Arc<AsyncMutex<()>>,
+    last_used: Instant,
+    submission: Option<Submission>,
+    /// The hash of the transaction that the chain has accepted.
+    hash: Option<B256>,
+    /// The number of responses with that hash that are written or being written.
+    responses: usize,
 }
 
-impl Delivery {
-    /// Notes that a caller has the answer, so that the next equal call is a new payment.
-    pub(super) fn confirm(self) {
-        let mut calls = lock(&self.calls.0);
-        if calls.get(&self.key).is_some_and(|record| Arc::ptr_eq(record, &self.record)) {
-            calls.remove(&self.key);
+impl CallRecord {
+    fn new(key: CallKey, submission: Option<Submission>) -> Self {
+        Self {
+            key,
+            callers: Arc::default(),
+            last_used: Instant::now(),
+            submission,
+            hash: None,
+            responses: 0,
         }
+    }
+
+    fn is_abandoned(&self) -> bool {
+        Arc::strong_count(&self.callers) == 1
+    }
+
+    fn is_unsent(&self) -> bool {
+        self.hash.is_none() && self.submission.as_ref().is_none_or(|it| it.signed.is_none())
+    }
+}
+
+impl CallTable {
+    /// Removes the abandoned calls that have no nonce or have expired.
+    fn prune(&mut self, lifetime: Duration) {
+        self.records.retain(|id, record| {
+            // An unsent call's request can still be signed until it expires.
+            let extra = if record.is_unsent() { lifetime } else { Duration::ZERO };
+            if record.is_abandoned() && record.last_used.elapsed() > RETENTION.saturating_add(extra)
+            {
+                self.changed.insert(*id);
+                return false;
+            }
+            !record.is_abandoned() || record.submission.is_some()
+        });
+    }
+
+    /// Adds a call. In a full table it replaces the oldest one that was never broadcast, so that
+    /// denied calls cannot stop the account.
+    fn add(&mut self, key: CallKey) -> Option<i64> {
+        if self.records.len() >= MAX_CALLS {
+            let unsent = self.records.iter().filter(|(_, it)| it.is_abandoned() && it.is_unsent());
+            let id = *unsent.min_by_key(|(_, it)| it.last_used)?.0;
+            self.records.remove(&id);
+            self.changed.insert(id);
+        }
+        let id = self.records.last_key_value().map_or(Some(0), |(id, _)| id.checked_add(1))?;
+        self.records.insert(id, CallRecord::new(key, None));
+        Some(id)
     }
 }
 
 impl Calls {
-    /// Returns the record of an equal call whose answer nobody has received, or a new one.
-    pub(super) fn join(&self, call: &TransactionCall) -> Result<Delivery, CallError> {
-        let is_abandoned = |record: &Arc<CallRecord>| Arc::strong_count(record) == 1;
-        let mut calls = lock(&self.0);
-        calls.retain(|_, record| {
-            let is_unsent =
-                record.broadcast.try_lock().is_ok_and(|it| matches!(*it, Broadcast::NotStarted));
-            !(is_abandoned(record) && (is_unsent || record.created.elapsed() > UNDELIVERED_FOR))
-        });
-        let (effect, own) = (call.effect.digest(), call.nonce);
+    pub(super) fn load(journal: CallJournal) -> Result<Arc<Self>, String> {
+        let stored = journal.load()?.into_iter();
+        let records = stored.map(|(id, (key, it))| (id, CallRecord::new(key, Some(it)))).collect();
+        let table = Mutex::new(CallTable { records, changed: BTreeSet::new() });
+        Ok(Arc::new(Self { table, path: journal.path().to_owned(), journal: Mutex::new(journal) }))
+    }
+
+    pub(super) fn journal_path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Joins an equal call whose answer nobody has received, or starts a new one. `lifetime` is that
+    /// of requests.
+    pub(super) fn join(
+        self: &Arc<Self>,
+        key: CallKey,
+        lifetime: Duration,
+    ) -> Result<CallHandle, CallError> {
+        let mut table = lock(&self.table);
+        table.prune(lifetime);
+        let open = || table.records.iter().filter(|(_, it)| it.responses == 0);
         // A tool that chooses nonces itself repeats a lost call with the next one.
-        let mut equal = calls.range((effect, None)..=(effect, Some(u64::MAX)));
-        let abandoned = equal.find(|(_, record)| is_abandoned(record)).map(|(key, _)| *key);
-        let key =
-            abandoned.filter(|_| !calls.contains_key(&(effect, own))).unwrap_or((effect, own));
-        if calls.len() >= MAX_CALLS && !calls.contains_key(&key) {
-            let message = format!("{MAX_CALLS} transactions are in progress; retry later");
-            return Err(CallError::new(RESOURCE_UNAVAILABLE, message));
+        let lost =
+            || open().find(|(_, it)| it.key.0 == key.0 && it.is_abandoned() && !it.is_unsent());
+        let equal = open().find(|(_, it)| it.key == key).or_else(lost).map(|(id, _)| *id);
+        let id = equal.or_else(|| table.add(key));
+        let (id, record) = id.and_then(|id| table.records.get_key_value(&id)).ok_or_else(|| {
+            let message =
+                format!("{MAX_CALLS} transactions are in progress; repeat the same call later");
+            CallError::new(RESOURCE_UNAVAILABLE, message)
+        })?;
+        let callers = Arc::clone(&record.callers);
+        Ok(CallHandle { calls: Arc::clone(self), id: *id, callers, is_responding: false })
+    }
+
+    /// Writes the changed calls to the journal. After an error, the next write includes them.
+    fn flush(&self) -> Result<(), String> {
+        let journal = lock(&self.journal);
+        let changes = {
+            let mut table = lock(&self.table);
+            let ids = std::mem::take(&mut table.changed);
+            let row = |it: &CallRecord| Some((it.key, it.submission.clone()?));
+            Vec::from_iter(ids.into_iter().map(|id| (id, table.records.get(&id).and_then(row))))
+        };
+        if changes.is_empty() {
+            return Ok(());
         }
-        let record = calls.entry(key).or_insert_with(|| {
-            let broadcast = AsyncMutex::new(Broadcast::NotStarted);
-            Arc::new(CallRecord { created: Instant::now(), broadcast })
+        journal.write(&changes).inspect_err(|error| {
+            tracing::error!(error, "journal write failed");
+            lock(&self.table).changed.extend(changes.iter().map(|(id, _)| id));
+        })
+    }
+}
+
+/// One caller's reference to a call. Dropping it keeps the call for an equal one.
+pub(super) struct CallHandle {
+    calls: Arc<Calls>,
+    id: i64,
+    callers: Arc<AsyncMutex<()>>,
+    is_responding: bool,
+}
+
+impl CallHandle {
+    fn with_record<T: Default>(&self, access: impl FnOnce(&mut CallRecord) -> T) -> T {
+        lock(&self.calls.table).records.get_mut(&self.id).map(access).unwrap_or_default()
+    }
+
+    /// Waits until no other caller works on the call.
+    pub(super) async fn exclusive(&self) -> OwnedMutexGuard<()> {
+        Arc::clone(&self.callers).lock_owned().await
+    }
+
+    pub(super) fn hash(&self) -> Option<B256> {
+        self.with_record(|record| record.hash)
+    }
+
+    pub(super) fn submission(&self) -> Option<Submission> {
+        self.with_record(|record| record.submission.clone())
+    }
+
+    /// Takes over the submission of an abandoned, unsent call with the same effect and a nonce up to
+    /// `nonce`. Joining could not do that, because equal calls with rising nonces arrive in any order.
+    pub(super) fn take_over(&self, nonce: u64) -> Option<Submission> {
+        let mut table = lock(&self.calls.table);
+        let CallTable { records, changed } = &mut *table;
+        let (effect, _) = records.get(&self.id)?.key;
+        let equal = records.iter_mut().filter(|(_, it)| it.key.0 == effect);
+        let mut unsent = equal.filter(|(_, it)| it.is_abandoned() && it.is_unsent());
+        let (id, submission) = unsent
+            .find_map(|(id, it)| Some((*id, it.submission.take_if(|it| it.nonce <= nonce)?)))?;
+        changed.extend([id, self.id]);
+        Some(records.get_mut(&self.id)?.submission.insert(submission).clone())
+    }
+
+    fn set(&self, submission: Option<Submission>) {
+        self.with_record(|record| record.submission = submission);
+        lock(&self.calls.table).changed.insert(self.id);
+    }
+
+    /// Replaces the call's submission, and waits until that is on disk.
+    pub(super) async fn store(&self, submission: Option<Submission>) -> Result<(), CallError> {
+        self.set(submission);
+        let calls = Arc::clone(&self.calls);
+        let flushed = tokio::task::spawn_blocking(move || calls.flush()).await;
+        flushed.map_err(CallError::internal)?.map_err(CallError::internal)
+    }
+
+    /// Notes that the chain has accepted the call's transaction with this nonce. If the nonce was
+    /// free until then, the unsent calls that had it give it up.
+    pub(super) fn accept(&self, hash: B256, nonce: u64, was_free: bool) {
+        let mut table = lock(&self.calls.table);
+        let CallTable { records, changed } = &mut *table;
+        for (id, record) in records {
+            if *id == self.id {
+                record.hash = Some(hash);
+            } else if let Some(other) = record.submission.as_mut().filter(|it| it.nonce == nonce) {
+                other.successor = Some(hash);
+                if was_free && record.is_unsent() {
+                    record.submission = None;
+                }
+                changed.insert(*id);
+            }
+        }
+    }
+
+    /// Notes that the hash is about to be written to the caller, who may then make an equal payment
+    /// at once. Dropping the handle before [`Self::confirm`] undoes this.
+    pub(super) fn start_response(&mut self) {
+        self.is_responding = true;
+        self.with_record(|record| record.responses = record.responses.saturating_add(1));
+    }
+
+    /// Deletes the calls whose hashes have been written to their caller. It blocks, because a task
+    /// could be lost at shutdown.
+    pub(super) fn confirm(mut handles: Vec<Self>) {
+        for handle in &mut handles {
+            handle.is_responding = false;
+            handle.set(None);
+        }
+        for handle in &handles {
+            let _logged = handle.calls.flush();
+        }
+    }
+}
+
+impl Drop for CallHandle {
+    fn drop(&mut self) {
+        self.with_record(|record| {
+            record.last_used = Instant::now();
+            record.responses = record.responses.saturating_sub(self.is_responding.into());
         });
-        Ok(Delivery { calls: self.clone(), key, record: Arc::clone(record) })
     }
 }

@@ -12,10 +12,11 @@ use subtle::ConstantTimeEq as _;
 use zeroize::Zeroizing;
 
 use super::{
+    body::ResponseBody,
     methods::Methods,
     protocol::{self, CallError, INVALID_REQUEST, UNAUTHORIZED},
 };
-use crate::loopback::{self, JsonResponse, response};
+use crate::loopback::{self, JsonResponse, response_of};
 
 /// The maximum size of a request body, in bytes.
 const MAX_BODY: usize = 1 << 20;
@@ -36,7 +37,7 @@ pub(super) fn check_settings(listen: SocketAddr, token: &str) -> Result<(), Stri
 }
 
 impl Service {
-    pub(super) async fn respond(&self, request: Request<Incoming>) -> JsonResponse {
+    pub(super) async fn respond(&self, request: Request<Incoming>) -> JsonResponse<ResponseBody> {
         if let Err((status, message)) = admit(&request, &self.token) {
             return refusal(status, CallError::new(UNAUTHORIZED, message));
         }
@@ -47,8 +48,10 @@ impl Service {
             }
         };
         match protocol::respond(&body, |call| self.methods.call(call)).await {
-            Some(json) => response(StatusCode::OK, json),
-            None => response(StatusCode::NO_CONTENT, String::new()),
+            Some(body) => response_of(StatusCode::OK, body),
+            None => {
+                response_of(StatusCode::NO_CONTENT, ResponseBody::new(String::new(), Vec::new()))
+            }
         }
     }
 }
@@ -92,6 +95,6 @@ fn is_loopback(host: &HeaderValue) -> bool {
     })
 }
 
-fn refusal(status: StatusCode, error: CallError) -> JsonResponse {
-    response(status, protocol::error_without_id(error))
+fn refusal(status: StatusCode, error: CallError) -> JsonResponse<ResponseBody> {
+    response_of(status, protocol::error_without_id(error))
 }

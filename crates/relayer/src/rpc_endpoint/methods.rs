@@ -72,7 +72,7 @@ impl Methods {
             "eth_signTypedData_v4" => self.sign_typed_data(&call).await,
             method if FORWARDED.contains(&method) => {
                 let result = self.upstream.read(method, call.params()?).await?;
-                Ok(Answer { result, delivery: None })
+                Ok(Answer { result, call: None })
             }
             // viem tries this after some errors, and reports the first error only for this code.
             "wallet_sendTransaction" => Err(CallError::new(METHOD_NOT_FOUND, "method not found")),
@@ -95,8 +95,8 @@ impl Methods {
         let account = self.account(transaction.from)?;
         let sending = account.send(&self.upstream, &self.signer, &transaction);
         let outcome = timeout(self.patience, sending).await;
-        let (hash, delivery) = outcome.map_err(|_| timed_out(account.reserving_request()))??;
-        Ok(Answer { delivery: Some(delivery), ..Answer::of(&hash)? })
+        let (hash, handle) = outcome.map_err(|_| timed_out(account.reserving_request()))??;
+        Ok(Answer { call: Some(handle), ..Answer::of(&hash)? })
     }
 
     async fn sign_transaction(&self, call: &Call) -> Result<Answer, CallError> {

@@ -4,11 +4,11 @@ use std::fmt::Display;
 
 use futures_util::future::join_all;
 use quorate_client::{Ask, Error, Fix};
-use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json, value::RawValue};
 
-use super::calls::Delivery;
-use crate::rpc::RpcError;
+use super::{body::ResponseBody, calls::CallHandle};
+use crate::rpc::{RpcError, present};
 
 /// The maximum number of calls in a batch, which is also the most that ethers sends.
 const MAX_BATCH: usize = 100;
@@ -94,10 +94,6 @@ pub(super) struct Call {
     params: Option<Box<RawValue>>,
 }
 
-fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
-    Value::deserialize(deserializer).map(Some)
-}
-
 impl Call {
     /// Parses all parameters.
     pub(super) fn params<T: DeserializeOwned>(&self) -> Result<T, CallError> {
@@ -123,20 +119,20 @@ impl Call {
 /// The result of a call.
 pub(super) struct Answer {
     pub(super) result: Box<RawValue>,
-    /// Confirmed once the whole response is ready for a caller that is still connected.
-    pub(super) delivery: Option<Delivery>,
+    /// The call whose hash is the result.
+    pub(super) call: Option<CallHandle>,
 }
 
 impl Answer {
     pub(super) fn of(result: &impl Serialize) -> Result<Self, CallError> {
         let result = serde_json::value::to_raw_value(result).map_err(CallError::internal)?;
-        Ok(Self { result, delivery: None })
+        Ok(Self { result, call: None })
     }
 }
 
 /// Runs the call or batch in a request body. Returns `None` if it holds only notifications, which
 /// are not run: nobody would learn their result.
-pub(super) async fn respond<F>(body: &[u8], run: impl Fn(Call) -> F) -> Option<String>
+pub(super) async fn respond<F>(body: &[u8], run: impl Fn(Call) -> F) -> Option<ResponseBody>
 where
     F: Future<Output = Result<Answer, CallError>>,
 {
@@ -155,9 +151,10 @@ where
             Err(error) => (id, Err(error)),
         }
     }));
-    let responses: Vec<String> = outcomes.await.into_iter().map(encode).collect();
+    let (responses, calls): (Vec<_>, Vec<_>) = outcomes.await.into_iter().map(encode).unzip();
     let joined = responses.join(",");
-    (!responses.is_empty()).then(|| if is_batch { format!("[{joined}]") } else { joined })
+    let json = if is_batch { format!("[{joined}]") } else { joined };
+    (!responses.is_empty()).then(|| ResponseBody::new(json, calls.into_iter().flatten().collect()))
 }
 
 /// Returns the calls in a body, and whether they are a batch.
@@ -186,16 +183,15 @@ fn parse(json: &RawValue) -> Result<Call, CallError> {
     })
 }
 
-fn encode((id, outcome): (Value, Result<Answer, CallError>)) -> String {
+fn encode((id, outcome): (Value, Result<Answer, CallError>)) -> (String, Option<CallHandle>) {
     match outcome {
-        Ok(Answer { result, delivery }) => {
-            delivery.into_iter().for_each(Delivery::confirm);
-            format!(r#"{{"jsonrpc":"2.0","id":{id},"result":{}}}"#, result.get())
+        Ok(Answer { result, call }) => {
+            (format!(r#"{{"jsonrpc":"2.0","id":{id},"result":{}}}"#, result.get()), call)
         }
-        Err(error) => json!({"jsonrpc": "2.0", "id": id, "error": error}).to_string(),
+        Err(error) => (json!({"jsonrpc": "2.0", "id": id, "error": error}).to_string(), None),
     }
 }
 
-pub(super) fn error_without_id(error: CallError) -> String {
-    encode((Value::Null, Err(error)))
+pub(super) fn error_without_id(error: CallError) -> ResponseBody {
+    ResponseBody::new(encode((Value::Null, Err(error))).0, Vec::new())
 }

@@ -7,15 +7,20 @@ use std::{
 };
 
 use quorate_client::{
-    Client, Error, Fix, Order, Released, RequestId, State, Status, admin::Wallet,
+    Client, Error, Fix, Order, Released, RequestId, State, Status,
+    admin::Wallet,
+    internal::{self, KeyConflict},
 };
 use quorate_policy::{
     digest::{Tag, hash},
     initiator::InitiatorKey,
 };
-use quorate_proto::{clock::wall_ms, convert::holder_of_key};
+use quorate_proto::clock::wall_ms;
 
-use super::protocol::{CallError, RESOURCE_UNAVAILABLE};
+use super::{
+    calls::REPEAT,
+    protocol::{CallError, RESOURCE_UNAVAILABLE},
+};
 
 /// The number of idempotency keys that are derived from one call. A request that ends unsigned
 /// uses up its key, so the same call then takes the next.
@@ -41,8 +46,8 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 pub(super) fn timed_out(request: Option<RequestId>) -> CallError {
     let error = |message| CallError::new(RESOURCE_UNAVAILABLE, message);
     match request {
-        Some(id) => error("still pending; repeat the same call once it is approved").of_request(id),
-        None => error("the call has not completed in time; repeat the same call"),
+        Some(id) => error(format!("still pending; have it approved, and {REPEAT}")).of_request(id),
+        None => error(format!("the call has not completed in time; {REPEAT}")),
     }
 }
 
@@ -120,12 +125,9 @@ impl Signer {
     ) -> Result<RequestId, Error> {
         let key = |suffix: String| format!("rpc/{}/{suffix}", hex::encode(digest));
         for index in 0..DERIVED_KEYS {
-            let message = match self.submit_as(wallet, raw, key(index.to_string())).await {
-                Err(Error::Fix(Fix::Conflict { message })) => message,
-                submitted => return submitted,
-            };
-            let Some(holder) = holder_of_key(&message).and_then(|id| id.parse().ok()) else {
-                return Err(Fix::Conflict { message }.into());
+            let holder = match self.submit_as(wallet, raw, key(index.to_string())).await? {
+                Ok(id) => return Ok(id),
+                Err(conflict) => conflict.holder,
             };
             match self.client.status(holder).await {
                 Ok(status) if status.state.has_ended() && status.state != State::Released => {}
@@ -136,7 +138,9 @@ impl Signer {
                 Err(error) => return Err(error),
             }
         }
-        self.submit_as(wallet, raw, key(wall_ms().unwrap_or_default().to_string())).await
+        self.submit_as(wallet, raw, key(wall_ms().unwrap_or_default().to_string()))
+            .await?
+            .map_err(Into::into)
     }
 
     async fn submit_as(
@@ -144,10 +148,10 @@ impl Signer {
         wallet: &Wallet,
         raw: &[u8],
         key: String,
-    ) -> Result<RequestId, Error> {
+    ) -> Result<Result<RequestId, KeyConflict>, Error> {
         let mut order = Order::new(&wallet.id, raw.to_vec(), key, &self.initiator);
         order.lifetime = self.lifetime;
         let prepared = self.client.prepare_with(&order, &*self.key).await?;
-        Ok(self.client.submit(&prepared).await?.id)
+        Ok(internal::submit(&self.client, &prepared).await?.map(|status| status.id))
     }
 }

@@ -1,6 +1,8 @@
 //! Access checks and the JSON-RPC envelope. The end-to-end tests cover signing and sending.
 
-use hyper::Request;
+mod journal;
+
+use hyper::{Request, body::Buf as _};
 use serde_json::{Value, json};
 
 use super::{
@@ -46,7 +48,7 @@ fn exposed_addresses_and_short_tokens_are_refused() {
 async fn batches_and_malformed_calls_follow_json_rpc() {
     let answer = async |body: &str| {
         let text = respond(body.as_bytes(), |call: Call| async move { Answer::of(&call.method) });
-        text.await.map_or(Value::Null, |text| serde_json::from_str(&text).unwrap())
+        text.await.map_or(Value::Null, |text| serde_json::from_slice(text.chunk()).unwrap())
     };
     assert_eq!(answer("{").await["error"]["code"], -32700);
     for body in ["[]", "1", r#"{"id":1,"method":"m"}"#, r#"{"jsonrpc":"2.0","id":[],"method":"m"}"#]

@@ -6,9 +6,15 @@ use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
-use super::transaction::SignedTransaction;
+use super::{
+    journal::Submission,
+    transaction::{Effect, SignedTransaction, TransactionCall},
+};
 use crate::{
-    evm::FACTORY,
+    evm::{
+        FACTORY,
+        nonce_use::{self, NonceUse},
+    },
     rpc::{Endpoints, RpcError},
     settings::RpcSettings,
 };
@@ -82,9 +88,20 @@ impl Upstream {
         }
     }
 
+    /// Returns the mined transaction with the nonce of a call's submission, if the nodes show it.
+    pub(super) async fn nonce_use(
+        &self,
+        call: &TransactionCall,
+        submission: &Submission,
+    ) -> Result<Option<NonceUse>, RpcError> {
+        let Effect { to, value, data } = call.effect.clone();
+        let (endpoints, nonce) = (self.endpoints.clone(), (call.from, submission.nonce));
+        nonce_use::find(endpoints, nonce, (to, value, data), submission.successor).await
+    }
+
     /// Returns whether a transaction is pending or in a block.
     pub(super) async fn has(&self, signed: &SignedTransaction) -> Result<bool, RpcError> {
         let known: Value = self.read("eth_getTransactionByHash", json!([signed.hash])).await?;
-        Ok(!known.is_null())
+        Ok(known.get("hash").and_then(|hash| hash.as_str()?.parse().ok()) == Some(signed.hash))
     }
 }
