@@ -41,6 +41,7 @@ use crate::{
 pub(crate) const FACTORY: DriverFactory = DriverFactory {
     identify: |endpoint, chain| Box::pin(node::identify(endpoint, chain)),
     broadcast: |endpoint, signed| Box::pin(node::broadcast(endpoint, signed)),
+    has_expiring_attempts: false,
     create: |account| Ok(Box::new(BitcoinDriver::new(account)?)),
 };
 

@@ -17,7 +17,7 @@ use quorate_policy::{
 use quorate_proto::{clock::wall_ms, v1};
 use tokio::sync::Semaphore;
 
-use crate::{metrics::Metrics, settings::Config, text::printable};
+use crate::{feed::is_terminal, metrics::Metrics, settings::Config, text::printable};
 
 /// The pause after a failed call to the coordinator.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -192,9 +192,9 @@ impl Cluster {
         Ok(())
     }
 
-    /// Asks the nodes to end a round in which nothing was signed. It also succeeds if the round or
-    /// the transfer has already ended.
-    pub(crate) async fn waive(&self, blocked: v1::ChainReport) -> Result<(), Error> {
+    /// Asks the nodes to end a round in which nothing was signed. Returns whether the round or its
+    /// transfer has ended: the coordinator ignores the call for a transfer that it is closing.
+    pub(crate) async fn waive(&self, blocked: v1::ChainReport) -> Result<bool, Error> {
         let round = blocked.round;
         let is_signed = |it: &v1::TransferAttempt| {
             it.round == round && it.state() == v1::RequestState::Released
@@ -209,8 +209,9 @@ impl Cluster {
             Ok(status) if status.attempts.iter().any(is_signed) => {
                 Err(Fix::Conflict { message: "the round has a signed attempt".to_owned() }.into())
             }
+            Ok(status) => Ok(status.round > round || is_terminal(&status.state)),
             // An unknown transfer was archived, or lost in a failover.
-            Ok(_) | Err(Error::Fix(Fix::Unknown { .. })) => Ok(()),
+            Err(Error::Fix(Fix::Unknown { .. })) => Ok(true),
             Err(error) => Err(error),
         }
     }

@@ -30,6 +30,8 @@ pub(crate) type Broadcast = fn(Endpoint, Vec<u8>) -> BoxFuture<'static, Result<(
 pub(crate) struct DriverFactory {
     pub(crate) identify: IdentityCheck,
     pub(crate) broadcast: Broadcast,
+    /// Whether a transaction that is never sent expires. Otherwise it holds up a nonce or coin.
+    pub(crate) has_expiring_attempts: bool,
     /// Creates the driver of one account. The error says why the account is unusable.
     pub(crate) create: fn(Account) -> Result<Box<dyn Driver>, String>,
 }
@@ -56,7 +58,8 @@ impl Account {
 
 /// Reads the chain and builds transactions for one [`Account`].
 pub(crate) trait Driver: Send {
-    /// Returns the progress of each job, in order. Every job has at least one attempt.
+    /// Returns the progress of each job, in order. Every job has an attempt in its own round or in
+    /// an earlier one.
     fn inspect<'a>(&'a mut self, jobs: &'a [Job])
     -> BoxFuture<'a, Result<Vec<Progress>, RpcError>>;
 
@@ -93,13 +96,19 @@ pub(crate) struct Job {
     /// Whether the core accepts a new attempt now: the policy allows one, none is being signed, and
     /// the pause after a refusal has passed.
     pub(crate) may_attempt: bool,
-    /// Whether this round will get no further attempt: the transfer has expired, or a later round
-    /// is waiting.
+    /// Whether this round will get no further attempt: the transfer has expired or is stopped, or a
+    /// later round is waiting.
     pub(crate) is_abandoned: bool,
+    /// Whether the transfer was stopped before its expiry, so that its attempts should not pay.
+    pub(crate) is_stopped: bool,
+    /// Whether the nodes neither sign this round nor waive it.
+    pub(crate) is_unsignable: bool,
     /// The conflict key that the first attempt has fixed.
     pub(crate) conflict_key: Option<Digest>,
     /// The attempts of this round, oldest first. The jobs of a batch share them.
     pub(crate) attempts: Vec<Arc<AttemptRecord>>,
+    /// The attempts that the coordinator lists for earlier rounds, without their signatures.
+    pub(crate) earlier_attempts: Vec<Arc<AttemptRecord>>,
     /// The result of the latest [`Driver::inspect`].
     pub(crate) progress: Progress,
 }

@@ -4,8 +4,10 @@ mod allowances;
 mod blocks;
 mod chain;
 mod fees;
+mod fields;
 pub(crate) mod holdings;
 mod logs;
+pub(crate) mod nonce_use;
 mod nonces;
 mod plan;
 #[cfg(test)]
@@ -34,7 +36,8 @@ use crate::{
     rpc::{Endpoint, RpcError},
 };
 
-pub(crate) const FACTORY: DriverFactory = DriverFactory { identify, broadcast, create };
+pub(crate) const FACTORY: DriverFactory =
+    DriverFactory { identify, broadcast, has_expiring_attempts: false, create };
 
 /// Parts of the errors with which nodes refuse a transaction that needs no further broadcast.
 const ALREADY_SENT: [&str; 6] = [

@@ -9,6 +9,7 @@ use quorate_client::Error;
 use quorate_policy::{
     amount::Amount,
     document::Document,
+    evaluate::Code,
     id::WalletId,
     intent::SignedIntent,
     internal::{
@@ -29,6 +30,8 @@ const MIN_INTERVAL: Duration = Duration::from_millis(50);
 const POLICY_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval of polls for all open transfers, which repair a missed change or a lost report.
 const FULL_INTERVAL: Duration = Duration::from_secs(30);
+/// The reason code of a transfer that accepts no more attempts.
+const TRANSFER_CLOSED: &str = "transfer_closed";
 
 /// A transfer as the coordinator describes it, with the signed parts decoded.
 #[derive(Debug)]
@@ -38,6 +41,8 @@ pub(crate) struct TransferUpdate {
     pub(crate) fee_cap: Amount,
     pub(crate) state: String,
     pub(crate) may_attempt: bool,
+    /// Whether it accepts no more attempts for another reason than its expiry.
+    pub(crate) is_stopped: bool,
     pub(crate) ended: Vec<RoundEnd>,
     /// Oldest first.
     pub(crate) attempts: Vec<ListedAttempt>,
@@ -80,7 +85,9 @@ impl TransferUpdate {
             is_own.then_some(ListedAttempt { attempt, hash, is_authentic })
         });
         let ended = status.round_ends.iter().map(|end| RoundEnd::decode(end).ok());
+        let has_reason = |code: &str| status.reasons.iter().any(|reason| reason.code == code);
         Some(Self {
+            is_stopped: has_reason(TRANSFER_CLOSED) && !has_reason(Code::Expired.as_str()),
             attempts: attempts.collect(),
             ended: ended.collect::<Option<_>>()?,
             fee_cap: fee_cap(wallet, &payment).min(wallet.max_fee),
@@ -94,7 +101,7 @@ impl TransferUpdate {
 
     /// Returns whether the coordinator says that the transfer has ended.
     pub(crate) fn is_closed(&self) -> bool {
-        matches!(self.state.as_str(), "final" | "void" | "failed")
+        is_terminal(&self.state)
     }
 
     /// Returns the selector of the sending address: `ID` or `ID/7`.
@@ -105,6 +112,11 @@ impl TransferUpdate {
             _ => wallet_id(text).to_owned(),
         }
     }
+}
+
+/// Returns whether a transfer in this state has ended.
+pub(crate) fn is_terminal(state: &str) -> bool {
+    matches!(state, "final" | "void" | "failed")
 }
 
 /// The result of one poll.

@@ -16,20 +16,37 @@ use crate::{
     metrics::{Event, Metrics},
     service::{self, Chains, OpenAccount, RunError},
     settings::Config,
-    worker::record_of,
+    worker::{UNPAID, record_of},
 };
 
 /// The age at which an unsettled round is checked although the relayer has not reported it unpaid.
 const STALE_MS: u64 = 600_000;
 const FIRST_PAUSE_MS: u64 = 2_000;
 const MAX_PAUSE_MS: u64 = 300_000;
+/// The time after which a transfer that the coordinator no longer lists is forgotten.
+const UNLISTED_MS: u64 = 3_600_000;
+
+/// The likelihood that a round is unpaid. Each change restarts its checks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Suspicion {
+    None,
+    /// It gets no more attempts.
+    Abandoned,
+    /// The relayer has reported it unpaid.
+    Reported,
+}
 
 /// A round to check.
 struct Candidate {
     account: String,
     job: Job,
-    /// The time of the next check; `None` once the observation is delivered.
-    due_ms: Option<u64>,
+    suspicion: Suspicion,
+    /// The block at which it is proven unpaid. The observation is repeated while the round is
+    /// listed, because a restored coordinator has lost it.
+    proven_at: Option<u64>,
+    listed_ms: u64,
+    /// The time of the next check.
+    due_ms: u64,
     pause_ms: u64,
 }
 
@@ -51,6 +68,8 @@ pub async fn observe(
             for update in feed.next(&cluster).await.updates {
                 track(&mut candidates, &update);
             }
+            let since_ms = now_ms().saturating_sub(UNLISTED_MS);
+            candidates.retain(|_, rounds| rounds.iter().any(|it| it.listed_ms >= since_ms));
             for candidate in candidates.values_mut().flatten() {
                 check_if_due(&cluster, &chains, candidate).await;
             }
@@ -81,12 +100,34 @@ fn track(candidates: &mut BTreeMap<Digest, Vec<Candidate>>, update: &TransferUpd
     let candidate = |(round, end): (u8, Option<&RoundEnd>)| {
         let job = job_of(update, round)?;
         let newest_ms = job.attempts.last().map_or(0, |attempt| attempt.created_ms);
-        let is_unpaid = end.is_some() || update.state == "unknown";
-        let (due_ms, pause_ms) = match known.iter().find(|it| it.job.round == round) {
-            Some(known) if known.pause_ms > 0 => (known.due_ms, known.pause_ms),
-            _ => (Some(if is_unpaid { 0 } else { newest_ms.saturating_add(STALE_MS) }), 0),
+        let report = update.report.as_ref().filter(|it| it.round == u32::from(round));
+        let suspicion = if end.is_some() || report.is_some_and(|it| it.outcome == UNPAID) {
+            Suspicion::Reported
+        } else if update.is_stopped || update.state == "unknown" {
+            Suspicion::Abandoned
+        } else {
+            Suspicion::None
         };
-        Some(Candidate { account: update.account(), job, due_ms, pause_ms })
+        let known = known
+            .iter()
+            .find(|it| (it.job.round, it.job.conflict_key) == (round, job.conflict_key));
+        let is_unchanged =
+            |it: &&Candidate| (it.suspicion, it.job.is_stopped) == (suspicion, job.is_stopped);
+        let (due_ms, pause_ms) = match known.filter(is_unchanged) {
+            Some(known) if known.pause_ms > 0 => (known.due_ms, known.pause_ms),
+            _ if suspicion == Suspicion::None => (newest_ms.saturating_add(STALE_MS), 0),
+            _ => (0, 0),
+        };
+        let (account, proven_at) = (update.account(), known.and_then(|it| it.proven_at));
+        Some(Candidate {
+            account,
+            job,
+            suspicion,
+            proven_at,
+            listed_ms: now_ms(),
+            due_ms,
+            pause_ms,
+        })
     };
     let current: Vec<Candidate> = rounds.filter_map(candidate).collect();
     if !current.is_empty() {
@@ -120,26 +161,29 @@ fn job_of(update: &TransferUpdate, round: u8) -> Option<Job> {
         fee_cap: update.fee_cap,
         may_attempt: false,
         is_abandoned: false,
+        is_stopped: update.is_stopped,
+        is_unsignable: false,
         conflict_key: Some(conflict_key?),
         attempts,
+        earlier_attempts: Vec::new(),
         progress: Progress::Pending,
     })
 }
 
 async fn check_if_due(cluster: &Cluster, chains: &Chains, candidate: &mut Candidate) {
-    if candidate.due_ms.is_none_or(|due_ms| now_ms() < due_ms) {
+    if now_ms() < candidate.due_ms {
         return;
     }
     candidate.pause_ms = candidate.pause_ms.saturating_mul(2).clamp(FIRST_PAUSE_MS, MAX_PAUSE_MS);
-    candidate.due_ms = Some(now_ms().saturating_add(candidate.pause_ms));
+    candidate.due_ms = now_ms().saturating_add(candidate.pause_ms);
     let (transfer, round) = (hex::encode(candidate.job.id), candidate.job.round);
     match check(cluster, chains, candidate).await {
-        Ok(Some(block)) => {
-            candidate.due_ms = None;
+        Ok(Some(block)) if candidate.proven_at.is_none() => {
+            candidate.proven_at = Some(block);
             cluster.metrics.count(Event::Observed);
             tracing::info!(transfer, round, block, "observed a round as unpaid");
         }
-        Ok(None) => {}
+        Ok(_) => {}
         Err(error) => tracing::warn!(transfer, round, error, "failed to check a round; will retry"),
     }
 }
@@ -148,9 +192,12 @@ async fn check_if_due(cluster: &Cluster, chains: &Chains, candidate: &mut Candid
 async fn check(
     cluster: &Cluster,
     chains: &Chains,
-    Candidate { account, job, .. }: &Candidate,
+    Candidate { account, job, proven_at, .. }: &Candidate,
 ) -> Result<Option<u64>, String> {
-    let block = prove_unpaid(chains.open(&cluster.client, account).await?, job).await?;
+    let block = match proven_at {
+        Some(block) => Some(*block),
+        None => prove_unpaid(chains.open(&cluster.client, account).await?, job).await?,
+    };
     let Some((block, conflict_key)) = block.zip(job.conflict_key) else { return Ok(None) };
     let observer = cluster.id.clone();
     let observation =
@@ -182,26 +229,48 @@ mod tests {
     use super::*;
     use crate::{evm::FACTORY, fixtures, scripted_chain};
 
-    #[test]
-    fn rounds_that_a_retry_ended_are_checked_too() {
+    fn retried() -> TransferUpdate {
         let retry = RoundEnd::Retry(fixtures::transfer());
         let listed = |ended, key| ListedAttempt {
             attempt: fixtures::attempt(ended, key),
             hash: None,
             is_authentic: false,
         };
-        let update = TransferUpdate {
+        TransferUpdate {
             transfer: fixtures::transfer(),
             payment: Arc::new(fixtures::payment(Asset::Native)),
             fee_cap: Amount::ZERO,
             state: "unknown".to_owned(),
             may_attempt: false,
+            is_stopped: true,
             ended: vec![retry.clone()],
             attempts: vec![listed(Vec::new(), 1), listed(vec![retry], 2)],
             report: None,
-        };
-        let mut candidates = BTreeMap::new();
+        }
+    }
+
+    #[test]
+    fn a_report_restarts_the_checks_and_a_proof_holds_for_one_key() {
+        let (mut update, mut candidates) = (retried(), BTreeMap::new());
         track(&mut candidates, &update);
+        for it in candidates.values_mut().flatten() {
+            (it.proven_at, it.due_ms, it.pause_ms) = (Some(7), 9, MAX_PAUSE_MS);
+        }
+        let mut after = |update: &TransferUpdate| {
+            track(&mut candidates, update);
+            Vec::from_iter(candidates.values().flatten().map(|it| (it.proven_at, it.due_ms)))
+        };
+        update.report =
+            Some(v1::ChainReport { round: 1, outcome: UNPAID.to_owned(), ..Default::default() });
+        assert_eq!(after(&update), [(Some(7), 9), (Some(7), 0)]);
+        update.attempts[0].attempt = fixtures::attempt(Vec::new(), 3);
+        assert_eq!(after(&update), [(None, 0), (Some(7), 0)]);
+    }
+
+    #[test]
+    fn rounds_that_a_retry_ended_are_checked_too() {
+        let mut candidates = BTreeMap::new();
+        track(&mut candidates, &retried());
         let rounds = candidates.values().flatten().map(|it| (it.job.round, it.job.conflict_key));
         assert_eq!(Vec::from_iter(rounds), [(0, Some([1; 32])), (1, Some([2; 32]))]);
     }

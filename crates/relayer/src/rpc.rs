@@ -9,6 +9,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use quorate_policy::chain::Chain;
+use serde::{Deserialize, Deserializer};
 use tokio::time::{Instant, timeout_at};
 
 pub(crate) use self::endpoint::Endpoint;
@@ -33,6 +34,13 @@ pub(crate) enum RpcError {
     Rejected { code: i64, message: String, data: Option<serde_json::Value> },
     #[error("{0}")]
     Disagreement(String),
+}
+
+/// Reads a field for which `null` is a value, so that only a missing one is `None`.
+pub(crate) fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    deserializer: D,
+) -> Result<Option<T>, D::Error> {
+    T::deserialize(deserializer).map(Some)
 }
 
 /// The endpoints of one chain.

@@ -34,7 +34,7 @@ pub(crate) const MINUTE_MS: u64 = 60_000;
 pub(crate) const DAY_MS: u64 = 24 * 60 * MINUTE_MS;
 
 /// Serves `script`, which gets a JSON-RPC method and its parameters, or else a path and its body. A
-/// result with a `code` is sent as a JSON-RPC error.
+/// result with a `code` is sent as a JSON-RPC error, and one with `raw` as that whole response.
 async fn serve(script: impl Fn(&str, &Value) -> Value + Send + Sync + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let (url, script) =
@@ -47,6 +47,7 @@ async fn serve(script: impl Fn(&str, &Value) -> Value + Send + Sync + 'static) -
             let body: Value = serde_json::from_slice(&body).expect("JSON");
             let answer = match body["method"].as_str().map(|it| script(it, &body["params"])) {
                 Some(error) if error.get("code").is_some() => json!({"error": error}),
+                Some(result) if result.get("raw").is_some() => result["raw"].clone(),
                 Some(result) => json!({"result": result}),
                 None => script(&path, &body),
             };
@@ -109,8 +110,11 @@ pub(crate) fn job(asset: Asset, recipient: Address, age_ms: u64) -> Job {
         fee_cap: Amount::from_u64(100_000),
         may_attempt: true,
         is_abandoned: false,
+        is_stopped: false,
+        is_unsignable: false,
         conflict_key: None,
         attempts: Vec::new(),
+        earlier_attempts: Vec::new(),
         progress: Progress::Pending,
     }
 }

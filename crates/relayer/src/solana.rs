@@ -1,7 +1,7 @@
 //! The Solana driver.
 //!
-//! Every attempt of a round first creates the same marker account, so at most one succeeds. A new
-//! attempt is therefore safe at any time, and the driver waits for expiry only to save fees.
+//! Every attempt of a transfer first creates the same marker account, so at most one succeeds. A
+//! new attempt is therefore safe at any time, and the driver waits for expiry only to save fees.
 
 mod blocks;
 mod history;
@@ -32,6 +32,7 @@ use crate::{
 pub(crate) const FACTORY: DriverFactory = DriverFactory {
     identify: |endpoint, chain| Box::pin(node::identify(endpoint, chain)),
     broadcast: |endpoint, signed| Box::pin(node::broadcast(endpoint, signed)),
+    has_expiring_attempts: true,
     create: |account| Ok(Box::new(SolanaDriver::new(account)?)),
 };
 
@@ -105,5 +106,14 @@ impl Driver for SolanaDriver {
 }
 
 fn marker_of(job: &Job) -> Marker {
-    Marker::of(&job.transfer, job.round)
+    legacy_marker(job).unwrap_or_else(|| Marker::of(&job.transfer))
+}
+
+/// Returns the marker of a later round that an older build has started. Such a round is only
+/// tracked, because a new attempt would not exclude its others.
+fn legacy_marker(job: &Job) -> Option<Marker> {
+    let marker = (job.round > 0).then(|| Marker::legacy(&job.transfer, job.round))?;
+    let seed = marker.seed().as_bytes();
+    let mut messages = job.attempts.iter().map(|attempt| &attempt.transaction);
+    messages.any(|it| it.windows(seed.len()).any(|part| part == seed)).then_some(marker)
 }

@@ -45,7 +45,7 @@ impl GasStation {
         for number in 0..MAX_TOP_UPS {
             let key = format!("gas:{}:{number}", hex::encode(transfer));
             match client.transfer_by_key(&self.initiator, &key).await {
-                Ok(status) if status.state.has_ended() => {
+                Ok(status) if is_over(status.state, &status.transaction_hash) => {
                     earlier.push((status.state == TransferState::Final, status.updated_ms));
                     last = status.detail;
                 }
@@ -65,7 +65,9 @@ impl GasStation {
                     request.note = format!("Gas for transfer {}", hex::encode(transfer));
                     let status = client.send_transfer(&request, &*self.key).await?;
                     return Ok(match status.state {
-                        TransferState::Void => TopUp::Unavailable(status.detail),
+                        TransferState::Void | TransferState::Unknown => {
+                            TopUp::Unavailable(status.detail)
+                        }
                         _ => TopUp::Submitted,
                     });
                 }
@@ -75,6 +77,12 @@ impl GasStation {
         }
         Ok(TopUp::Unavailable(format!("{} were made; the last: {last}", earlier.len())))
     }
+}
+
+/// Returns whether a top-up is no longer waited for. A denied one stays `unknown` until enough nodes
+/// have closed it. Top-ups stay within the wallet, so the next one needs no proof of that.
+fn is_over(state: TransferState, transaction_hash: &str) -> bool {
+    state.has_ended() || (state == TransferState::Unknown && transaction_hash.is_empty())
 }
 
 /// Returns whether another top-up may follow these, each given as whether it was paid and the time
@@ -91,6 +99,12 @@ fn is_due(earlier: &[(bool, u64)], now_ms: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_unknown_top_up_is_waited_for_only_if_it_is_signed() {
+        assert!(is_over(TransferState::Unknown, "") && !is_over(TransferState::Unknown, "0x01"));
+        assert!(!is_over(TransferState::Waiting, ""));
+    }
 
     #[test]
     fn denied_top_ups_are_spread_out_and_paid_ones_are_bounded() {

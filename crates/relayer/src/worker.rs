@@ -26,7 +26,7 @@ use quorate_policy::{
 use quorate_proto::v1;
 use tokio::{sync::Notify, task::JoinSet, time::sleep};
 
-pub(crate) use self::state::record_of;
+pub(crate) use self::{report::UNPAID, state::record_of};
 use self::{
     state::{AccountState, Delivery},
     tasks::TaskResult,
@@ -197,27 +197,19 @@ impl Worker {
         Ok(())
     }
 
-    /// Updates the progress of every round with attempts, and returns the settled ones.
+    /// Updates the progress of every transfer with attempts, and returns the settled ones.
     async fn inspect(&mut self) -> Result<Vec<v1::ChainReport>, RpcError> {
         let mut jobs = self.state.jobs(now_ms());
-        jobs.retain(|job| !job.attempts.is_empty());
+        jobs.retain(|job| !job.attempts.is_empty() || !job.earlier_attempts.is_empty());
         let progress = self.open.driver.inspect(&jobs).await?;
         let mut settled = Vec::new();
-        for (mut job, progress) in jobs.into_iter().zip(progress) {
+        for (job, progress) in jobs.into_iter().zip(progress) {
             if matches!((&job.progress, &progress), (Progress::Included(_), Progress::Pending)) {
                 tracing::warn!(transfer = hex::encode(job.id), "a reorg removed the transaction");
                 self.relayer.cluster.metrics.count(Event::Reorg);
                 self.rebroadcast = Timer::default();
             }
-            job.progress = match progress {
-                // A waiver proves more than the chain can, and needs no approver for the next round.
-                Progress::Unpaid(..) if self.state.is_waivable(&job) => Progress::Used,
-                other => other,
-            };
-            settled.extend(report::settled(&job));
-            if let Some(round) = self.state.round_mut(job.id, job.round) {
-                round.progress = job.progress;
-            }
+            settled.extend(self.state.set_progress(job, progress));
         }
         Ok(settled)
     }
@@ -231,7 +223,7 @@ impl Worker {
         {
             let (event, outcome) = match outcome.as_str() {
                 report::FINAL => (Event::Final, report::FINAL),
-                report::UNPAID => (Event::Unpaid, report::UNPAID),
+                UNPAID => (Event::Unpaid, UNPAID),
                 _ => (Event::Waived, "waived"),
             };
             self.relayer.cluster.metrics.count(event);

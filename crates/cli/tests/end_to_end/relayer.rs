@@ -9,7 +9,7 @@ use std::{
     fs,
     net::SocketAddr,
     path::{Path, PathBuf},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use cli::{
@@ -316,6 +316,36 @@ impl Fixture {
         self.mine(true).await;
     }
 
+    /// The observer also has to end the round that the retry ended.
+    async fn a_cancelled_transfer_frees_its_nonce_and_fails(&mut self) {
+        self.observer.crash().expect("SIGKILL");
+        let id = self.mine_against(REVERTS, "reverted").await;
+        self.mine(false).await;
+        let (client, key) = (&self.chain.client, &self.chain.initiator);
+        let retry = client.retry_transfer(id, INITIATOR, "", key).await.expect("a retry");
+        self.chain.approve(retry.retry_id.expect("its request"), "alice").await.expect("approved");
+        self.reaches(id, TransferState::Sent).await;
+        client.cancel_transfer(id, INITIATOR, key).await.expect_err("it can still be paid");
+        let started = Instant::now();
+        while !self.has_pending_cancellation().await {
+            assert!(started.elapsed() < WAIT_TIMEOUT, "the nonce is not cancelled");
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        let next = self.send("9 USDC").await;
+        self.mine(true).await;
+        self.is_paid_once(next).await;
+        self.reaches(id, TransferState::Unknown).await;
+        self.observer.start().expect("the observer");
+        let failed = self.reaches(id, TransferState::Failed).await;
+        let balance = self.chain.anvil.tokens(&self.chain.token, &failed.recipient).await;
+        assert_eq!(balance.expect("anvil").to_string(), "0");
+    }
+
+    async fn has_pending_cancellation(&self) -> bool {
+        let block = self.rpc("eth_getBlockByNumber", json!(["pending", true])).await;
+        block["transactions"][0]["to"].as_str().is_some_and(|to| to.eq_ignore_ascii_case(&self.hot))
+    }
+
     /// The second instance has an empty journal, and a key that replaces the first one's.
     async fn a_second_instance_takes_over(&mut self) {
         let refused = self.run("run");
@@ -388,6 +418,7 @@ async fn every_transfer_is_paid_once_or_says_why_not() {
     fixture.a_nonce_of_a_raw_request_is_skipped_and_cancelled().await;
     fixture.a_sweep_gets_its_gas().await;
     fixture.an_unpaid_round_needs_approvers_or_observers().await;
+    fixture.a_cancelled_transfer_frees_its_nonce_and_fails().await;
     fixture.an_expired_transfer_is_cancelled().await;
     fixture.a_second_instance_takes_over().await;
     let log = fs::read_to_string(fixture.chain.relayer.log()).expect("the log");

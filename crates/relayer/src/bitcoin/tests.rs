@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::{
-    driver::AttemptState,
+    driver::{AttemptState, SignedTransaction},
     scripted_chain::{MINUTE_MS, abandoned, account, job, workload},
 };
 
@@ -54,6 +54,7 @@ impl Node {
             "getblockcount" => json!(TIP),
             "getblockhash" => json!(hash),
             "getmempoolinfo" => json!({"mempoolminfee": 0.00001}),
+            "getmempoolentry" => json!({"code": -5}),
             "estimatesmartfee" => json!({}),
             "gettxout" if self.is_spent_in_mempool && params[2] == true => Value::Null,
             "gettxout" => {
@@ -133,4 +134,16 @@ async fn deposit_addresses_share_scans() {
     };
     join_all((1..=20).map(check_balance)).await;
     assert!(node.scans.load(Ordering::Relaxed) <= 5);
+}
+
+#[tokio::test]
+async fn a_stopped_transfer_is_cancelled_at_once() {
+    let job = job(Asset::Native, key(2).0, 0);
+    let draft = node(6).plan(&job).await.drafts.remove(0);
+    let signed = SignedTransaction { bytes: Vec::new(), hash: String::new() };
+    let job = abandoned(&job, &draft, AttemptState::Signed(signed));
+    for (is_stopped, claims) in [(false, None), (true, Some(0))] {
+        let plan = node(6).plan(&Job { is_stopped, ..job.clone() }).await;
+        assert_eq!(plan.drafts.first().map(|draft| draft.claims.len()), claims);
+    }
 }

@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::{
     fees::Market,
+    fields,
     transaction::{Call, balanceOfCall, getL1FeeCall},
 };
 use crate::rpc::{Endpoint, Endpoints, RpcError};
@@ -35,17 +36,35 @@ struct Block {
     transactions: Vec<MinedTransaction>,
 }
 
+/// A transaction. A field is `None` if it is missing, null or malformed.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(super) struct MinedTransaction {
     pub(super) hash: B256,
     pub(super) from: Address,
     /// System transactions of rollups may have none.
+    #[serde(default, deserialize_with = "fields::quantity")]
     pub(super) nonce: Option<U256>,
-    pub(super) to: Option<Address>,
-    #[serde(default)]
-    pub(super) value: U256,
-    #[serde(default)]
-    pub(super) input: Bytes,
+    #[serde(default, deserialize_with = "fields::address")]
+    to: Option<Address>,
+    #[serde(default, deserialize_with = "fields::quantity")]
+    value: Option<U256>,
+    #[serde(default, deserialize_with = "fields::data")]
+    input: Option<Bytes>,
+}
+
+impl MinedTransaction {
+    /// Returns whether it makes this call, or `None` if that depends on an unknown field.
+    pub(super) fn makes(&self, call: &Call) -> Option<bool> {
+        let matches = [
+            self.to.map(|to| to == call.to),
+            self.value.map(|value| value == call.value),
+            self.input.as_ref().map(|input| *input == call.input),
+        ];
+        if matches.contains(&Some(false)) {
+            return Some(false);
+        }
+        (!matches.contains(&None)).then_some(true)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -54,6 +73,7 @@ pub(super) struct Receipt {
     pub(super) transaction_hash: B256,
     pub(super) block_hash: B256,
     pub(super) block_number: U64,
+    #[serde(deserialize_with = "fields::status")]
     pub(super) status: U64,
     gas_used: U256,
     #[serde(default)]

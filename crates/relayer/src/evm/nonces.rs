@@ -36,6 +36,17 @@ impl Slot<'_> {
         self.attempts.iter().any(|(record, _)| record.state == AttemptState::Signing)
     }
 
+    pub(super) fn is_stopped(&self) -> bool {
+        self.job.is_some_and(|job| job.is_stopped)
+    }
+
+    /// Returns whether its job will get no further signature, and no other request holds the nonce.
+    pub(super) fn is_dead(&self) -> bool {
+        let conflict = AttemptState::Refused { is_conflict: true };
+        self.job.is_some_and(|job| job.is_stopped || job.is_unsignable)
+            && self.attempts.iter().all(|(record, _)| record.state != conflict)
+    }
+
     pub(super) fn cancellations(&self) -> impl Iterator<Item = &AttemptRecord> {
         self.attempts.iter().map(|(record, _)| &***record).filter(|it| it.claims.is_empty())
     }

@@ -71,10 +71,17 @@ fn event(contract: Address, to: Address) -> Value {
 fn a_token_pays_only_with_its_own_event() {
     let payment = payment(Asset::Erc20(TOKEN.into_array()));
     let silent = Effect::Unpaid(Problem::NoTokenTransfer);
+    let without = |field: &str, empty: Value| {
+        let mut event = event(TOKEN, PAYEE);
+        event[field] = empty;
+        event
+    };
     for (receipt, effect) in [
         (receipt("0x1", &[event(TOKEN, PAYEE)]), Effect::Paid),
         (receipt("0x1", &[event(TOKEN, SENDER)]), silent),
         (receipt("0x1", &[event(PAYEE, PAYEE)]), silent),
+        (receipt("0x1", &[without("data", json!("0x"))]), Effect::Ambiguous),
+        (receipt("0x1", &[without("topics", json!([]))]), Effect::Ambiguous),
         (receipt("0x0", &[]), Effect::Unpaid(Problem::Reverted)),
     ] {
         assert_eq!(effect_of(SENDER, &payment, &receipt), effect);

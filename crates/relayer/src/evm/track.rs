@@ -27,8 +27,8 @@ use crate::{
 pub(super) enum Effect {
     Paid,
     Unpaid(Problem),
-    /// It made the same payment but is no known attempt. It may be an attempt that the coordinator
-    /// has hidden, or another request.
+    /// It may have paid. Either it makes the same payment and is no known attempt, such as one that
+    /// the coordinator has hidden, or the endpoints' answers are incomplete.
     Ambiguous,
 }
 
@@ -123,7 +123,7 @@ impl Tracker {
                 Ok(Some(Mined { receipt, .. })) => (
                     Problem::ConflictKeyUsed,
                     format!(
-                        "{} used the nonce for an equal payment, but is no known attempt; look it up",
+                        "{} used the nonce and may have paid, but it is no known attempt or its receipt is malformed; look it up, and do not pay again",
                         receipt.transaction_hash
                     ),
                 ),
@@ -199,7 +199,7 @@ impl Tracker {
         let Some((transaction, receipt)) = found else { return Ok(None) };
         let (finality, height) = (reader.finality().await?, receipt.block_number.to());
         let is_unpaid = height <= finality.height
-            && is_provably_unpaid(reader, &job.payment, &transaction, &receipt).await?
+            && is_provably_unpaid(reader, job, &transaction, &receipt).await?
             && reader.final_hash(&finality, height).await? == receipt.block_hash;
         Ok(is_unpaid.then_some(height))
     }
@@ -229,11 +229,11 @@ async fn find(
     height: u64,
 ) -> Result<Option<Mined>, RpcError> {
     let hashes = hashes(job);
-    let mined = |receipt: Receipt, is_same_call: bool| {
+    let mined = |receipt: Receipt, may_be_attempt: bool| {
         let is_attempt = hashes.contains(&receipt.transaction_hash);
         let effect = match effect_of(reader.address, &job.payment, &receipt) {
             effect if is_attempt => effect,
-            _ if is_same_call && !receipt.status.is_zero() => Effect::Ambiguous,
+            _ if may_be_attempt && !receipt.status.is_zero() => Effect::Ambiguous,
             _ => Effect::Unpaid(Problem::ConflictKeyUsed),
         };
         Mined { receipt, effect, known_attempts: hashes.len() }
@@ -244,7 +244,7 @@ async fn find(
         }
     }
     let found = search(reader, nonce, height).await?;
-    Ok(found.map(|(transaction, receipt)| mined(receipt, makes_call(&job.payment, &transaction))))
+    Ok(found.map(|(transaction, receipt)| mined(receipt, may_be_attempt(job, &transaction))))
 }
 
 async fn search(
@@ -256,9 +256,10 @@ async fn search(
     Ok(reader.receipt(transaction.hash).await?.map(|receipt| (transaction, receipt)))
 }
 
-fn makes_call(payment: &TransferIntent, transaction: &MinedTransaction) -> bool {
-    let MinedTransaction { to, value, input, .. } = transaction.clone();
-    to.map(|to| Call { to, value, input }) == Call::paying(payment)
+/// Returns `false` only if a transaction provably makes another call than the job's attempts.
+fn may_be_attempt(job: &Job, transaction: &MinedTransaction) -> bool {
+    hashes(job).contains(&transaction.hash)
+        || Call::paying(&job.payment).and_then(|call| transaction.makes(&call)) != Some(false)
 }
 
 /// Returns the effect of an attempt. A token pays only if it emits `Transfer` to the recipient; the
@@ -272,9 +273,16 @@ pub(super) fn effect_of(sender: Address, payment: &TransferIntent, receipt: &Rec
         return Effect::Paid;
     };
     let logs = receipt.logs.iter().filter(|log| log.address == Address::from(token));
-    let mut events = logs.filter_map(|log| Transfer::decode_raw_log(&log.topics, &log.data).ok());
-    if events.any(|it| it.from == sender && it.to == Address::from(to) && !it.amount.is_zero()) {
+    let logs =
+        logs.filter(|log| log.topics.first().is_none_or(|it| *it == Transfer::SIGNATURE_HASH));
+    let events: Vec<_> =
+        logs.map(|log| Transfer::decode_raw_log(&log.topics, &log.data).ok()).collect();
+    let pays =
+        |it: &Transfer| it.from == sender && it.to == Address::from(to) && !it.amount.is_zero();
+    if events.iter().flatten().any(pays) {
         Effect::Paid
+    } else if events.iter().any(Option::is_none) {
+        Effect::Ambiguous
     } else {
         Effect::Unpaid(Problem::NoTokenTransfer)
     }
@@ -283,14 +291,13 @@ pub(super) fn effect_of(sender: Address, payment: &TransferIntent, receipt: &Rec
 /// Returns whether the transaction that used the nonce cannot have paid.
 async fn is_provably_unpaid(
     reader: &ChainReader,
-    payment: &TransferIntent,
+    job: &Job,
     transaction: &MinedTransaction,
     receipt: &Receipt,
 ) -> Result<bool, RpcError> {
+    let payment = &job.payment;
     let ChainAddress::Ethereum(recipient) = payment.recipient else { return Ok(false) };
-    if receipt.status.is_zero()
-        || Call::paying(payment).is_some_and(|_| !makes_call(payment, transaction))
-    {
+    if receipt.status.is_zero() || !may_be_attempt(job, transaction) {
         return Ok(true);
     }
     // A receipt does not show that a token returned false. One that emitted any event may have paid

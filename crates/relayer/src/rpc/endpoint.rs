@@ -15,7 +15,7 @@ use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json, value::RawValue};
 use tokio::sync::Semaphore;
 
-use super::{IdentityCheck, RpcError, transport};
+use super::{IdentityCheck, RpcError, present, transport};
 use crate::{
     settings::{Credentials, EndpointSettings},
     text::printable,
@@ -74,7 +74,8 @@ pub(crate) struct EndpointStats {
 
 #[derive(Deserialize)]
 struct Response<'a> {
-    #[serde(borrow)]
+    /// `None` if it is missing. That is not `null`, which means that something does not exist.
+    #[serde(borrow, default, deserialize_with = "present")]
     result: Option<&'a RawValue>,
     error: Option<ErrorObject>,
 }
@@ -182,11 +183,11 @@ impl Endpoint {
                 self.succeed();
                 Err(RpcError::Rejected { code, message, data })
             }
-            (200, Ok(Response { result, .. })) => {
+            (200, Ok(Response { result: Some(result), .. })) => {
                 self.succeed();
-                Ok(result.unwrap_or(RawValue::NULL).to_owned())
+                Ok(result.to_owned())
             }
-            (200, Err(_)) => Err(self.fail("the response is not JSON-RPC", None)),
+            (200, _) => Err(self.fail("the response is not JSON-RPC", None)),
             _ => Err(self.fail_with_status(&answer)),
         }
     }

@@ -1,8 +1,11 @@
 //! The rules for combining answers. The closures answer by the endpoint's name, without a call.
 
 use futures_util::future::{Ready, ready};
+use quorate_policy::chain::Address;
+use serde_json::{Value, json};
 
 use super::*;
+use crate::scripted_chain;
 
 /// Returns endpoints `rpc-1` to `rpc-4`, of which the last is on another chain.
 fn endpoints(quorum: usize) -> Endpoints {
@@ -40,4 +43,17 @@ async fn one_endpoint_can_neither_raise_nor_lower_a_value() {
     }
     assert!(endpoints(2).ranked(answers([Some(7), None, None, None])).await.is_err());
     assert_eq!(endpoints(2).any(answers([None, Some(7), None, None])).await, Ok(7));
+}
+
+#[tokio::test]
+async fn a_missing_result_is_not_null() {
+    for (response, expected) in
+        [(json!({"result": null}), Some(Value::Null)), (json!({"id": 1}), None)]
+    {
+        let script = move |_: &str, _: &Value| json!({"raw": response});
+        let account =
+            scripted_chain::account("ethereum:1", (Address::Ethereum([1; 20]), &[]), script).await;
+        let answer = account.endpoints.agreed(|it| async move { it.call("get", json!([])).await });
+        assert_eq!(answer.await.ok(), expected);
+    }
 }

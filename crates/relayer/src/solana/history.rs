@@ -1,4 +1,4 @@
-//! Finds the origin of a round's marker in the transaction history, which may be incomplete.
+//! Finds the origin of a transfer's marker in the transaction history, which may be incomplete.
 
 use ed25519_dalek::{Signature, VerifyingKey};
 use quorate_policy::chain::Address;
@@ -16,6 +16,7 @@ use crate::{
 pub(super) struct Entry {
     pub(super) signature: String,
     pub(super) slot: u64,
+    #[serde(deserialize_with = "Option::deserialize")]
     err: Option<IgnoredAny>,
 }
 
@@ -48,14 +49,14 @@ impl<'a> MarkerHistory<'a> {
         Ok(Self { endpoint, sender, marker, entries })
     }
 
-    /// Returns the attempt that paid. The coordinator may have withheld its signature.
+    /// Returns the attempt that paid, in any round. The coordinator may have withheld its signature.
     pub(super) fn payment<'j>(&self, job: &'j Job) -> Option<(&Entry, &'j AttemptRecord)> {
         let key = VerifyingKey::from_bytes(self.sender.solana()?).ok()?;
         self.entries.iter().rev().find_map(|entry| {
             let mut bytes = [0; 64];
             bs58::decode(&entry.signature).onto(&mut bytes).ok()?;
             let signature = Signature::from_bytes(&bytes);
-            let mut attempts = job.attempts.iter();
+            let mut attempts = job.attempts.iter().chain(&job.earlier_attempts);
             let attempt =
                 attempts.find(|it| key.verify_strict(&it.transaction, &signature).is_ok());
             Some((entry, attempt?.as_ref()))
@@ -79,7 +80,7 @@ impl<'a> MarkerHistory<'a> {
         Ok(None)
     }
 
-    /// Returns `None` if the endpoint has pruned the transaction.
+    /// Returns `None` if the endpoint has pruned the transaction, or its answer is incomplete.
     async fn effect(&self, entry: &Entry) -> Result<Option<Effect>, RpcError> {
         // This encoding lists the accounts from lookup tables too.
         let config = json!({
@@ -89,18 +90,22 @@ impl<'a> MarkerHistory<'a> {
         });
         let found: Value =
             self.endpoint.call("getTransaction", json!([entry.signature, config])).await?;
-        let list = |path| found.pointer(path).and_then(Value::as_array).into_iter().flatten();
-        let position = |address: Address| {
-            let name = address.to_string();
-            let mut keys = list("/transaction/message/accountKeys");
-            keys.position(|key| key.get("pubkey").is_some_and(|it| *it == name))
+        Ok(self.parse_effect(&found))
+    }
+
+    fn parse_effect(&self, found: &Value) -> Option<Effect> {
+        let list = |path| found.pointer(path)?.as_array();
+        let address = |key: &Value| {
+            Address::parse(key.get("pubkey")?.as_str()?).ok().filter(|it| it.solana().is_some())
         };
-        let lamports = |path| list(path).nth(position(self.marker)?)?.as_u64();
-        let balances = lamports("/meta/preBalances").zip(lamports("/meta/postBalances"));
-        Ok(balances.map(|(lamports_before, lamports_after)| Effect {
-            lamports_before,
-            lamports_after,
-            is_own: position(self.sender) == Some(0),
-        }))
+        let keys = list("/transaction/message/accountKeys")?;
+        let keys: Vec<Address> = keys.iter().map(address).collect::<Option<_>>()?;
+        let index = keys.iter().position(|key| *key == self.marker)?;
+        let lamports = |path| list(path).filter(|it| it.len() == keys.len())?.get(index)?.as_u64();
+        Some(Effect {
+            lamports_before: lamports("/meta/preBalances")?,
+            lamports_after: lamports("/meta/postBalances")?,
+            is_own: *keys.first()? == self.sender,
+        })
     }
 }

@@ -152,12 +152,18 @@ impl SolanaDriver {
     ) -> Result<(Vec<(&'a Job, u8)>, Vec<(&'a Job, u64)>), RpcError> {
         let (mut due, mut in_flight, mut validity) = (Vec::new(), Vec::new(), BTreeMap::new());
         for job in &work.jobs {
-            if job.progress == Progress::Used && job.attempts.iter().any(|it| it.signed().is_some())
-            {
+            let is_signed = job.attempts.iter().any(|it| it.signed().is_some());
+            if job.progress == Progress::Used && (is_signed || job.attempts.is_empty()) {
                 let marker = marker_of(job).address(self.sender).unwrap_or(self.sender);
-                let detail = format!(
-                    "the transfer may be paid, but the endpoints do not show which transaction created marker {marker}; use endpoints with full history, and do not pay again"
-                );
+                let detail = if is_signed {
+                    format!(
+                        "the transfer may be paid, but the endpoints do not show which transaction created marker {marker}; use endpoints with full history, and do not pay again"
+                    )
+                } else {
+                    format!(
+                        "marker {marker} exists, so no further attempt can pay; look up the transaction that created it, which may have paid the transfer"
+                    )
+                };
                 Obstacle::new(Problem::ConflictKeyUsed, detail).report(job, plan);
             }
             if job.progress != Progress::Pending {

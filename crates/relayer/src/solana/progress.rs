@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::{
     history::MarkerHistory,
-    marker_of,
+    legacy_marker, marker_of,
     message::AttemptTerms,
     node::{
         AtSlot, CONFIRMED, Clock, FINALIZED, accounts, check_count, final_clock, is_blockhash_valid,
@@ -32,6 +32,7 @@ const RECLAIM_MARGIN_MS: u64 = 24 * 60 * 60 * 1000;
 #[serde(rename_all = "camelCase")]
 struct Status {
     slot: u64,
+    #[serde(deserialize_with = "Option::deserialize")]
     err: Option<IgnoredAny>,
     confirmation_status: Option<String>,
 }
@@ -42,10 +43,10 @@ impl Status {
     }
 }
 
-/// Returns the number of the round's next attempt, unless all are used.
+/// Returns the number of the round's next attempt, unless it gets no more.
 pub(super) fn next_number(job: &Job) -> Option<u8> {
     let next = job.attempts.iter().map(|it| it.number.saturating_add(1)).max().unwrap_or(0);
-    (next < MAX_NUMBERED_ATTEMPTS).then_some(next)
+    (next < MAX_NUMBERED_ATTEMPTS && legacy_marker(job).is_none()).then_some(next)
 }
 
 fn inclusion(hash: &str, slot: u64, attempt: Option<&AttemptRecord>) -> Inclusion {
@@ -131,7 +132,7 @@ async fn expiry_slot(
     job: &Job,
 ) -> Result<Option<u64>, RpcError> {
     let mut latest = clock.slot;
-    for attempt in job.attempts.iter().rev() {
+    for attempt in job.earlier_attempts.iter().chain(&job.attempts).rev() {
         // A node that is behind also rejects a blockhash that it has not seen yet.
         let has_seen = clock.time_ms >= attempt.created_ms.saturating_add(CLOCK_MARGIN_MS);
         let Some(terms) = AttemptTerms::parse(&attempt.transaction).filter(|_| has_seen) else {

@@ -31,6 +31,8 @@ struct Node {
     /// The marker's history, newest first.
     history: Vec<(String, Event)>,
     rejects_transactions: bool,
+    /// The entry that replaces the fee payer in every transaction.
+    garbled_payer: Option<Value>,
     calls: Arc<AtomicUsize>,
 }
 
@@ -45,12 +47,16 @@ fn sender() -> Address {
 /// Returns a job whose attempt was reported refused, and the signature of that attempt.
 fn expired_job(age_ms: u64) -> (Job, String) {
     let job = job(Asset::Native, PAYEE, age_ms);
+    attempted(&job, &Marker::of(&job.transfer))
+}
+
+fn attempted(job: &Job, marker: &Marker) -> (Job, String) {
     let options = SolanaOptions { blockhash: [7; 32], unit_limit: 60_000, unit_price: 0 };
-    let transaction = solana_attempt(sender(), &marker_of(&job), &job.payment, None, options);
+    let transaction = solana_attempt(sender(), marker, &job.payment, None, options);
     let draft =
         Draft { transaction: transaction.unwrap(), number: 0, claims: vec![(job.id, [0; 32])] };
     let signature = bs58::encode(key().sign(&draft.transaction).to_bytes()).into_string();
-    (abandoned(&job, &draft, AttemptState::Refused { is_conflict: false }), signature)
+    (abandoned(job, &draft, AttemptState::Refused { is_conflict: false }), signature)
 }
 
 impl Node {
@@ -86,14 +92,18 @@ impl Node {
             "getLatestBlockhash" => at_slot(json!({"blockhash": latest})),
             "isBlockhashValid" => at_slot(json!(params[0] == latest)),
             "getRecentPrioritizationFees" => json!([]),
-            "getSignaturesForAddress" => {
-                self.history.iter().map(|(it, _)| json!({"signature": it, "slot": 400})).collect()
-            }
+            "getSignaturesForAddress" => self
+                .history
+                .iter()
+                .map(|(it, _)| json!({"signature": it, "slot": 400, "err": null}))
+                .collect(),
             "getTransaction" if self.rejects_transactions => json!({"code": -32015}),
             "getTransaction" => {
                 let event = self.history.iter().find(|(it, _)| params[0] == *it);
                 let (payer, before, after) = event.unwrap().1;
-                let keys = [payer.to_string(), marker.to_owned()].map(|it| json!({"pubkey": it}));
+                let [payer, marker] =
+                    [payer.to_string(), marker.to_owned()].map(|it| json!({"pubkey": it}));
+                let keys = [self.garbled_payer.clone().unwrap_or(payer), marker];
                 json!({
                     "transaction": {"message": {"accountKeys": keys}},
                     "meta": {"preBalances": [1, before], "postBalances": [1, after]},
@@ -175,4 +185,36 @@ async fn unfunded_transfers_cost_no_calls() {
     let plan = node.clone().driver(&job).await.plan(&workload(vec![job; 100])).await.unwrap();
     assert_eq!(plan.blocked.iter().filter(|it| it.problem == Problem::NoFunds).count(), 100);
     assert_eq!(node.calls.load(Ordering::Relaxed), 2);
+}
+
+#[tokio::test]
+async fn an_incomplete_transaction_does_not_show_a_third_party() {
+    let (job, _) = expired_job(MINUTE_MS);
+    let paid = Node::with_history(&[(sender(), 0, MARKER_LAMPORTS)]);
+    for payer in [json!({}), Value::Null, json!({"pubkey": null}), json!({"pubkey": ""})] {
+        let node = Node { garbled_payer: Some(payer), ..paid.clone() };
+        assert_eq!(node.progress(&job).await, Progress::Used);
+    }
+}
+
+#[tokio::test]
+async fn a_later_round_recognises_the_payment_of_an_earlier_one() {
+    let (first, signature) = expired_job(MINUTE_MS);
+    let earlier_attempts = first.attempts.clone();
+    let second = Job { round: 1, attempts: Vec::new(), earlier_attempts, ..first.clone() };
+    let history = vec![(signature.clone(), (sender(), 0, MARKER_LAMPORTS))];
+    let mut driver = Node { history, ..Node::with_history(&[]) }.driver(&first).await;
+    let progress = driver.inspect(&[second]).await.unwrap();
+    assert!(matches!(&progress[0], Progress::Final(it) if it.hash == signature), "{progress:?}");
+}
+
+#[tokio::test]
+async fn a_round_with_the_marker_of_an_older_build_is_tracked_but_not_extended() {
+    let job = Job { round: 1, ..job(Asset::Native, PAYEE, 0) };
+    let marker = Marker::legacy(&job.transfer, 1);
+    let (job, signature) = attempted(&job, &marker);
+    assert_eq!((marker_of(&job), progress::next_number(&job)), (marker, None));
+    let history = vec![(signature.clone(), (sender(), 0, MARKER_LAMPORTS))];
+    let progress = Node { history, ..Node::with_history(&[]) }.progress(&job).await;
+    assert!(matches!(&progress, Progress::Final(it) if it.hash == signature), "{progress:?}");
 }

@@ -94,10 +94,12 @@ pub(super) async fn block(
     let field = |name| found.pointer("/block_header/raw_data")?.get(name)?.as_u64();
     let id = found.get("blockID").and_then(|id| hex::decode(id.as_str()?).ok()?.try_into().ok());
     let missing = || RpcError::Invalid(format!("{}: a block is missing", endpoint.name()));
+    // Only the genesis block omits these fields, which are zero there.
+    let required = |name| field(name).or_else(|| number.filter(|it| *it == 0)).ok_or_else(missing);
     Ok(Block {
         id: id.ok_or_else(missing)?,
-        number: field("number").unwrap_or(0),
-        timestamp_ms: field("timestamp").unwrap_or(0),
+        number: required("number")?,
+        timestamp_ms: required("timestamp")?,
     })
 }
 

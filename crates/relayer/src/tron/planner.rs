@@ -81,6 +81,15 @@ fn would_revert(cause: &str) -> Obstacle {
 impl TronDriver {
     pub(super) async fn plan_attempts(&mut self, work: &Workload) -> Result<Plan, RpcError> {
         let mut plan = Plan::default();
+        for job in work.jobs.iter().filter(|job| job.progress == Progress::Used) {
+            // A failed transaction is also `Used` until its block has solidified.
+            let signed = job.attempts.iter().find(|it| it.signed().is_some());
+            if signed.is_some_and(|it| work.now_ms.saturating_sub(it.created_ms) > MAX_BLOCK_AGE_MS)
+            {
+                let detail = "the transaction is in a block, and its receipt proves neither a payment nor a failure; look it up, and do not pay again";
+                Obstacle::new(Problem::ConflictKeyUsed, detail).report(job, &mut plan);
+            }
+        }
         let (mut new, mut in_flight) = (Vec::new(), Vec::new());
         let is_alive = |until_ms: u64| until_ms >= work.now_ms.saturating_add(MIN_LIFETIME_MS);
         for job in work.jobs.iter().filter(|job| job.progress == Progress::Pending) {

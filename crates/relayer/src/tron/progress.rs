@@ -49,7 +49,31 @@ struct Log {
     data: String,
 }
 
+impl Log {
+    fn is_well_formed(&self) -> bool {
+        let is_hex = |text: &str, digits| {
+            text.len() == digits && text.bytes().all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'f'))
+        };
+        let is_other_event =
+            self.topics.first().is_some_and(|it| *it != hex::encode(Transfer::SIGNATURE_HASH));
+        is_hex(&self.address, 40)
+            && self.topics.iter().all(|topic| is_hex(topic, 64))
+            && (is_other_event || (self.topics.len() == 3 && is_hex(&self.data, 64)))
+    }
+}
+
 impl Receipt {
+    /// Returns whether fields that are present prove the problem. The API omits an empty list of
+    /// events, so a call without any looks like one whose events were left out.
+    fn proves(&self, problem: Problem) -> bool {
+        match problem {
+            Problem::NoTokenTransfer => {
+                !self.log.is_empty() && self.log.iter().all(Log::is_well_formed)
+            }
+            _ => self.result == "FAILED" && self.receipt.result != "SUCCESS",
+        }
+    }
+
     /// Returns why the transaction did not pay. The call's return value is ignored, because USDT
     /// returns `false` when it succeeds.
     fn problem(&self, sender: TronAddress, job: &Job) -> Option<Problem> {
@@ -68,7 +92,7 @@ impl Receipt {
             let topics = [Transfer::SIGNATURE_HASH, sender.0.into_word(), recipient.0.into_word()];
             let (token, topics) = (hex::encode(token.0), topics.map(hex::encode));
             let mut logs = self.log.iter().filter(|it| it.address == token && it.topics == topics);
-            logs.any(|log| log.data.bytes().any(|digit| digit != b'0'))
+            logs.any(|log| log.is_well_formed() && log.data.bytes().any(|digit| digit != b'0'))
         })
     }
 
@@ -107,7 +131,10 @@ async fn progress(
     if may_be_solid && let Some(receipt) = receipt(endpoint, SOLID, &id).await? {
         return Ok(match receipt.problem(sender, job) {
             None => Progress::Final(receipt.inclusion()),
-            Some(problem) => Progress::Unpaid(problem, receipt.inclusion()),
+            Some(problem) if receipt.proves(problem) => {
+                Progress::Unpaid(problem, receipt.inclusion())
+            }
+            Some(_) => Progress::Used,
         });
     }
     Ok(match latest {
@@ -131,7 +158,9 @@ async fn receipt(endpoint: &Endpoint, api: &str, id: &str) -> Result<Option<Rece
     if found.is_empty() {
         return Ok(None);
     }
-    let receipt = serde_json::from_value::<Receipt>(found.into()).ok().filter(|it| it.id == id);
+    let receipt = serde_json::from_value::<Receipt>(found.into())
+        .ok()
+        .filter(|it| it.id == id && it.block_number > 0);
     let malformed = || RpcError::Invalid(format!("{}: malformed receipt", endpoint.name()));
     receipt.map(Some).ok_or_else(malformed)
 }

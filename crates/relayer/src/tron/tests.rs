@@ -41,14 +41,44 @@ async fn is_observed(
         |path: &str| if path.ends_with("/getblock") { block(now_ms()) } else { json!({}) };
     let mut driver =
         driver(move |path, body| script(path, body).unwrap_or_else(|| default(path))).await?;
-    let job = job(Asset::Native, Address::parse(TOKEN).unwrap(), 0);
+    let job = expired_job(&driver, Asset::Native, minutes);
+    Some(matches!(driver.observe(&job).await, Ok(Some(_))))
+}
+
+fn expired_job(driver: &TronDriver, asset: Asset, minutes: u64) -> Job {
+    let job = job(asset, Address::parse(TOKEN).unwrap(), 0);
     let expiration_ms = now_ms().saturating_sub(minutes.saturating_mul(MINUTE_MS));
     let envelope =
         Envelope { reference_block: [1; 32], timestamp_ms: 1, expiration_ms, fee_limit: 0 };
     let transaction = encode(driver.sender, &job.payment, envelope).unwrap();
     let draft = Draft { claims: vec![(job.id, id_of(&transaction))], transaction, number: 0 };
-    let observed = driver.observe(&abandoned(&job, &draft, AttemptState::Signing)).await;
-    Some(matches!(observed, Ok(Some(_))))
+    abandoned(&job, &draft, AttemptState::Signing)
+}
+
+#[tokio::test]
+async fn an_incomplete_receipt_proves_nothing() {
+    let (address, topics) = ("22".repeat(20), ["33".repeat(32)]);
+    for (receipt, is_unpaid) in [
+        (json!({"blockNumber": 9, "result": "FAILED"}), true),
+        (json!({"blockNumber": 9, "log": [{"address": address, "topics": topics}]}), true),
+        (json!({"result": "FAILED"}), false),
+        (json!({"blockNumber": 9, "result": "FAILED", "receipt": {"result": "SUCCESS"}}), false),
+        (json!({"blockNumber": 9}), false),
+        (json!({"blockNumber": 9, "log": null}), false),
+        (json!({"blockNumber": 9, "log": [{"address": address}]}), false),
+        (json!({"blockNumber": 9, "log": [{"topics": topics}]}), false),
+    ] {
+        let case = receipt.to_string();
+        let script = move |path: &str, body: &Value| {
+            let mut receipt = receipt.clone();
+            receipt["id"] = body["value"].clone();
+            if path.ends_with("/getblock") { block(now_ms()) } else { receipt }
+        };
+        let Some(mut driver) = driver(script).await else { return };
+        let job = expired_job(&driver, Asset::parse(&format!("trc20:{TOKEN}")).unwrap(), 11);
+        let progress = driver.inspect(&[job]).await;
+        assert_eq!(matches!(progress.as_deref(), Ok([Progress::Unpaid(..)])), is_unpaid, "{case}");
+    }
 }
 
 #[tokio::test]
@@ -59,7 +89,9 @@ async fn an_expiry_needs_a_current_node_with_history() {
 
     let without_old_blocks = |_: &str, body: &Value| body.get("id_or_num").map(|_| json!({}));
     assert_eq!(is_observed(11, without_old_blocks).await, Some(false));
+    let unnumbered = json!({"raw_data": {"timestamp": now_ms()}});
     for (method, answer) in [
+        ("/getblock", json!({"blockID": "11".repeat(32), "block_header": unnumbered})),
         ("/gettransactionbyid", json!({"txID": "11"})),
         ("/gettransactioninfobyid", json!({"success": false, "error": "rate limit"})),
     ] {

@@ -9,7 +9,7 @@ use crate::{
 };
 
 pub(super) const FINAL: &str = "final";
-pub(super) const UNPAID: &str = "unpaid";
+pub(crate) const UNPAID: &str = "unpaid";
 
 fn report(id: Digest, round: u8, outcome: &str) -> v1::ChainReport {
     v1::ChainReport {

@@ -45,9 +45,14 @@ pub(super) struct OpenTransfer {
     is_allowed: bool,
     /// Whether the coordinator says that the transfer has ended.
     is_closed: bool,
+    is_stopped: bool,
     /// The state that the coordinator shows.
     pub(super) state: String,
     ended: Vec<RoundEnd>,
+    /// The listed attempts of the rounds that a retry ended, each with its round.
+    retried: Vec<(u8, Arc<AttemptRecord>)>,
+    /// The progress of the current round until its first attempt.
+    unstarted: Progress,
     pub(super) rounds: BTreeMap<u8, Round>,
     /// The report that the coordinator has, or will get.
     pub(super) reported: Option<v1::ChainReport>,
@@ -64,6 +69,8 @@ pub(super) struct Round {
     /// The time before which no attempt is made.
     pub(super) resume_ms: u64,
     pub(super) waiver: Waiver,
+    /// Whether an attempt was refused after the waiver, so that no outage explains the refusals.
+    is_refused_again: bool,
     pub(super) delivery: Delivery,
 }
 
@@ -93,6 +100,7 @@ impl Round {
     pub(super) fn on_refusal(&mut self, kind: RefusalKind, now_ms: u64) {
         self.refusals = self.refusals.saturating_add(1);
         self.resume_ms = now_ms.saturating_add(pause_ms(self.refusals));
+        self.is_refused_again = self.waiver == Waiver::Refused;
         if let Waiver::From(from_ms) = &mut self.waiver {
             match kind {
                 RefusalKind::Failed if self.refusals > 1 => {}
@@ -111,6 +119,7 @@ impl Round {
             refusals: 0,
             resume_ms: 0,
             waiver: Waiver::From(0),
+            is_refused_again: false,
             delivery: Delivery::NotSent,
         }
     }
@@ -124,8 +133,11 @@ impl OpenTransfer {
             fee_cap: Amount::ZERO,
             is_allowed: false,
             is_closed: false,
+            is_stopped: false,
             state: String::new(),
             ended: Vec::new(),
+            retried: Vec::new(),
+            unstarted: Progress::Pending,
             rounds: BTreeMap::new(),
             reported: None,
         }
@@ -181,13 +193,21 @@ pub(crate) fn record_of(attempt: &SignedAttempt, state: AttemptState) -> Attempt
 }
 
 impl AccountState {
-    /// Takes over the coordinator's view of a transfer, without its attempts.
+    /// Takes over the coordinator's view of a transfer. It adopts no attempt.
     pub(super) fn update(&mut self, update: &TransferUpdate) {
         let new = || OpenTransfer::new(update.transfer.clone(), Arc::clone(&update.payment));
         let transfer = self.transfers.entry(update.transfer.digest()).or_insert_with(new);
         transfer.fee_cap = update.fee_cap;
         transfer.is_allowed = update.may_attempt;
         transfer.is_closed = update.is_closed();
+        transfer.is_stopped = update.is_stopped;
+        let retried = update.attempts.iter().filter_map(|ListedAttempt { attempt, .. }| {
+            let mut claims = attempt.payload.claims.iter();
+            let round = claims.find(|claim| claim.transfer == update.transfer)?.round();
+            matches!(update.ended.get(usize::from(round)), Some(RoundEnd::Retry(_)))
+                .then(|| (round, Arc::new(record_of(attempt, AttemptState::Signing))))
+        });
+        transfer.retried = retried.collect();
         transfer.state.clone_from(&update.state);
         transfer.ended.clone_from(&update.ended);
         transfer.reported.clone_from(&update.report);
@@ -272,6 +292,29 @@ impl AccountState {
         self.transfers.get_mut(&transfer)?.rounds.get_mut(&round)
     }
 
+    /// Stores the result of an inspection, and returns the round's last report if it is settled.
+    pub(super) fn set_progress(
+        &mut self,
+        mut job: Job,
+        progress: Progress,
+    ) -> Option<v1::ChainReport> {
+        job.progress = match progress {
+            // A waiver proves more than the chain can, and needs no approver for the next round.
+            Progress::Unpaid(..) if self.is_waivable(&job) => Progress::Used,
+            other => other,
+        };
+        let transfer = self.transfers.get_mut(&job.id)?;
+        if let Some(round) = transfer.rounds.get_mut(&job.round) {
+            round.progress = job.progress.clone();
+            return report::settled(&job);
+        }
+        // A round without attempts has no outcome. A payment corrects that of the round before it.
+        transfer.unstarted =
+            if job.progress == Progress::Pending { Progress::Pending } else { Progress::Used };
+        job.round = *transfer.rounds.keys().next_back()?;
+        report::settled(&job).filter(|it| it.outcome == report::FINAL)
+    }
+
     /// Calls `change` for each round that an attempt claims.
     pub(super) fn change_rounds(&mut self, attempt: Digest, change: impl Fn(&mut Round)) {
         let Some((attempt, _)) = self.attempts.get(&attempt) else { return };
@@ -305,8 +348,10 @@ impl AccountState {
         let signed = attempts.iter().find(|attempt| attempt.signed().is_some());
         let conflict_key = signed.and_then(|attempt| key_of(attempt)).or(own_key);
         attempts.retain(|attempt| key_of(attempt) == conflict_key);
-        let is_abandoned =
-            now_ms >= intent.expires_ms || transfer.is_closed || number < transfer.current_round();
+        let is_abandoned = now_ms >= intent.expires_ms
+            || transfer.is_closed
+            || transfer.is_stopped
+            || number < transfer.current_round();
         let resume_ms = transfer.rounds.values().map(|round| round.resume_ms).max();
         let may_attempt = transfer.is_allowed
             && !is_abandoned
@@ -316,6 +361,9 @@ impl AccountState {
             && attempts.iter().all(|attempt| attempt.state != AttemptState::Signing)
             && round.is_none_or(|it| matches!(it.waiver, Waiver::From(_) | Waiver::Refused))
             && now_ms >= resume_ms.unwrap_or(0);
+        let is_unsignable = round.is_some_and(|round| round.is_refused_again)
+            && attempts.iter().all(|attempt| attempt.signed().is_none());
+        let earlier = transfer.retried.iter().filter(|(round, _)| *round < number);
         (may_attempt || !attempts.is_empty()).then(|| Job {
             id,
             round: number,
@@ -326,10 +374,19 @@ impl AccountState {
             fee_cap: transfer.fee_cap,
             may_attempt,
             is_abandoned,
+            is_stopped: transfer.is_stopped,
+            is_unsignable,
             conflict_key,
             attempts,
-            progress: round.map_or(Progress::Pending, |round| round.progress.clone()),
+            earlier_attempts: earlier.map(|(_, attempt)| Arc::clone(attempt)).collect(),
+            progress: round.map_or(&transfer.unstarted, |round| &round.progress).clone(),
         })
+    }
+
+    /// Returns whether an attempt pays only transfers that are stopped.
+    pub(super) fn is_unwanted(&self, attempt: &AttemptRecord) -> bool {
+        let is_stopped = |id| self.transfers.get(id).is_some_and(|it| it.is_stopped);
+        !attempt.claims.is_empty() && attempt.claims.iter().all(|(id, _)| is_stopped(id))
     }
 
     /// Returns the claims of a draft, if each of its jobs accepts it.

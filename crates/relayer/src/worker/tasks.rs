@@ -42,7 +42,7 @@ const MAX_BACKLOG: usize = 128;
 pub(super) enum TaskResult {
     Signing(Digest, Result<Vec<u8>, Refusal>),
     Broadcast(Digest, Result<(), RpcError>),
-    Waiver(Digest, u8, Result<(), Error>),
+    Waiver(Digest, u8, Result<bool, Error>),
     TopUp(Result<TopUp, Error>),
 }
 
@@ -141,6 +141,12 @@ impl Worker {
     }
 
     fn broadcast(&mut self, attempt: &AttemptRecord) {
+        // Without a cancellation, only the attempt itself frees its nonce or coin.
+        if self.state.is_unwanted(attempt)
+            && (self.open.factory.has_expiring_attempts || self.may_cancel())
+        {
+            return;
+        }
         let Some(signed) = attempt.signed().filter(|_| self.broadcasting.insert(attempt.id)) else {
             return;
         };
@@ -242,12 +248,16 @@ impl Worker {
         });
     }
 
-    fn on_waiver(&mut self, id: Digest, number: u8, result: &Result<(), Error>) {
+    fn on_waiver(&mut self, id: Digest, number: u8, result: &Result<bool, Error>) {
+        let may_cancel = self.may_cancel();
         let Some(round) = self.state.round_mut(id, number) else { return };
         let retry = Waiver::From(now_ms().saturating_add(WAIVER_PAUSE_MS));
         match result {
+            // The transfer may need observers to close, and they need the key to be used up. Without
+            // cancellations only the next transfer can do that, so the key is freed for it.
+            Ok(false) if may_cancel => round.waiver = Waiver::Refused,
             // The next poll brings the evidence. A transfer has few rounds, so each waits longer.
-            Ok(()) => {
+            Ok(_) => {
                 round.waiver = Waiver::Granted;
                 round.resume_ms =
                     now_ms().saturating_add(pause_ms(u32::from(number).saturating_add(1)));
@@ -255,6 +265,10 @@ impl Worker {
             Err(error) => {
                 let is_signed = matches!(error, Error::Fix(Fix::Conflict { .. }));
                 round.waiver = if is_signed { Waiver::Refused } else { retry };
+                if is_signed {
+                    // The nodes are reachable, so the next attempt shows whether they will ever sign.
+                    round.resume_ms = 0;
+                }
                 tracing::warn!(transfer = hex::encode(id), %error, "failed to waive a round");
             }
         }

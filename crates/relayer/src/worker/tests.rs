@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     cluster::RefusalKind,
-    driver::{AttemptState, Blocked, Draft, Problem, SignedTransaction},
+    driver::{AttemptState, Blocked, Draft, Inclusion, Problem, Progress, SignedTransaction},
     feed::{ListedAttempt, TransferUpdate},
     fixtures::{EXPIRES_MS, attempt, payment, transfer},
 };
@@ -30,6 +30,7 @@ fn update(state: &str, ended: Vec<RoundEnd>) -> TransferUpdate {
         fee_cap: Amount::from_u64(1),
         state: state.to_owned(),
         may_attempt: true,
+        is_stopped: false,
         ended,
         attempts: Vec::new(),
         report: None,
@@ -182,4 +183,43 @@ fn an_obstacle_does_not_hide_a_broadcast_or_a_reorg() {
         let report = report::open(&job, &Delivery::Sent, Some(&obstacle), state);
         assert_eq!(report.expect("a report").outcome, outcome, "{state}");
     }
+}
+
+#[test]
+fn a_stopped_transfer_is_tracked_and_gets_no_attempt() {
+    let mut state = with_attempt(signed());
+    assert!(!state.is_unwanted(&state.jobs(NOW_MS)[0].attempts[0]));
+    state.update(&TransferUpdate { is_stopped: true, ..update("unknown", Vec::new()) });
+    state.forget_idle(EXPIRES_MS);
+    let job = state.jobs(NOW_MS).pop().expect("a job");
+    assert!(job.is_abandoned && state.is_unwanted(&job.attempts[0]) && !accepts(&state, 1, NOW_MS));
+}
+
+#[test]
+fn only_a_refusal_after_a_refused_waiver_makes_a_round_unsignable() {
+    let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
+    for is_unsignable in [false, true] {
+        let round = state.round_mut(transfer().digest(), 0).expect("a round");
+        round.on_refusal(RefusalKind::Failed, NOW_MS);
+        round.waiver = Waiver::Refused;
+        assert_eq!(state.jobs(NOW_MS)[0].is_unsignable, is_unsignable);
+    }
+}
+
+#[test]
+fn a_payment_by_an_earlier_round_ends_a_round_before_its_first_attempt() {
+    let mut state = with_attempt(signed());
+    close(&mut state, report::UNPAID);
+    let retried = update("approved", vec![RoundEnd::Retry(transfer())]);
+    state.update(&TransferUpdate { attempts: vec![listed(1, true, true)], ..retried });
+    let job = state.jobs(NOW_MS).pop().expect("a job");
+    assert_eq!((job.round, job.attempts.len(), job.earlier_attempts.len()), (1, 0, 1));
+    let at = Inclusion { hash: "0x01".to_owned(), block: 1, fee: Amount::ZERO };
+    let funded = Progress::Unpaid(Problem::ConflictKeyUsed, at.clone());
+    assert_eq!(state.set_progress(job.clone(), funded), None);
+    assert_eq!(state.jobs(NOW_MS)[0].progress, Progress::Used);
+    let paid = state.set_progress(job, Progress::Final(at)).expect("a report");
+    state.close(std::slice::from_ref(&paid));
+    assert_eq!(state.transfers[&transfer().digest()].outcome(), Some(&paid));
+    assert!(state.jobs(NOW_MS).is_empty());
 }

@@ -48,7 +48,10 @@ impl BitcoinDriver {
         if let Some((record, attempt)) = sent.filter(|_| required.len() == base.inputs.len()) {
             let starts_cancellation = is_cancelled && !record.claims.is_empty();
             let paid = rate_of(attempt.fee, attempt.weight(&self.keys.sender));
-            if !self.is_replacement_due(record, starts_cancellation || rate > paid, step) {
+            let is_urgent = starts_cancellation && batch.jobs.iter().any(|job| job.is_stopped);
+            if !is_urgent
+                && !self.is_replacement_due(record, starts_cancellation || rate > paid, step)
+            {
                 return Ok(());
             }
             let fees = self.fees_to_outbid(batch).await?.max(attempt.fee);
@@ -160,7 +163,7 @@ fn jobs_to_pay<'a>(
         Some(sent) => sent.claims.iter().map(|(id, _)| open().find(|it| it.id == *id)).collect(),
         None => Some(open().collect()),
     };
-    let detail = "a transfer of this batch has expired or ended, so its fee cannot be raised; the sent transaction can still confirm, so wait";
+    let detail = "a transfer of this batch has expired or is cancelled, so its fee cannot be raised; the sent transaction can still confirm, so wait";
     let jobs = jobs.ok_or_else(|| Obstacle::new(Problem::Expired, detail))?;
     Ok(jobs.iter().all(|job| job.may_attempt).then_some(jobs))
 }

@@ -32,7 +32,8 @@ impl Planner {
         let gaps = gaps.filter(|(nonce, since_ms)| {
             let is_released = self.history.is_released(&step.slots, *nonce)
                 && now_ms.saturating_sub(*since_ms) >= to_ms(self.settings.replace_after);
-            (is_released || has_waited(*since_ms)) && !taken.contains(nonce)
+            let is_dead = step.slots.get(nonce).is_some_and(Slot::is_dead);
+            (is_dead || is_released || has_waited(*since_ms)) && !taken.contains(nonce)
         });
         let mut nonces: Vec<u64> = gaps.map(|(nonce, _)| nonce).collect();
         if !nonces.is_empty() {
@@ -43,7 +44,14 @@ impl Planner {
         for (nonce, slot) in &step.slots {
             let newest_ms = slot.job.and_then(|job| job.attempts.last()).map(|it| it.created_ms);
             let is_abandoned = slot.job.is_some_and(|job| job.is_abandoned);
-            if slot.is_cancelled() || (is_abandoned && newest_ms.is_some_and(has_waited)) {
+            // Waivers end an unsigned round without a fee, so they get some time.
+            let is_old = |ms| now_ms.saturating_sub(ms) >= to_ms(self.settings.replace_after);
+            let is_due =
+                slot.signed_fees().is_some() || (slot.is_dead() && newest_ms.is_some_and(is_old));
+            if slot.is_cancelled()
+                || (slot.is_stopped() && is_due)
+                || (is_abandoned && newest_ms.is_some_and(has_waited))
+            {
                 nonces.push(*nonce);
             }
         }
@@ -52,6 +60,11 @@ impl Planner {
         for nonce in nonces {
             self.cancel_nonce(step, nonce).await?;
         }
+        // The attempt of a stopped transfer is not sent again, so a refused cancellation leaves a gap.
+        let uncancelled = step.slots.iter().find(|(_, slot)| {
+            slot.is_stopped() && !slot.is_cancelled() && slot.cancellations().next().is_some()
+        });
+        let first_gap = first_gap.into_iter().chain(uncancelled.map(|(nonce, _)| *nonce)).min();
         // A nonce beyond the window comes from an earlier or hostile instance.
         let gap = first_gap.unwrap_or(window_end);
         for (nonce, slot) in step.slots.range(gap..) {
@@ -82,6 +95,7 @@ impl Planner {
         let (signed, is_cancelled) =
             (slot.and_then(Slot::signed_fees), slot.is_some_and(Slot::is_cancelled));
         let reserved = slot.map_or(U256::ZERO, Slot::max_cost);
+        let is_withheld = slot.is_some_and(Slot::is_stopped) && !is_cancelled;
         let call = Call::cancelling(self.sender.address);
         let gas = match step.reader.simulate(&call, step.head.height).await? {
             Simulation::Uses(gas) => gas_limit(gas, false),
@@ -92,7 +106,12 @@ impl Planner {
         if is_cancelled && !is_first && signed.is_some_and(|it| !budget.market.is_underpriced(it)) {
             return Ok(());
         }
-        match budget.price(call, gas, to_u256(cap), signed, reserved) {
+        let mut priced = budget.price(call.clone(), gas, to_u256(cap), signed, reserved);
+        if priced.is_err() && is_withheld {
+            // The attempt cannot be outbid. This takes its place if the mempools drop it.
+            priced = budget.price(call, gas, to_u256(cap), None, reserved);
+        }
+        match priced {
             Ok(priced) => step.plan.drafts.push(self.draft(None, &priced.at(nonce))),
             Err(Obstacle { detail, .. }) => tracing::debug!(nonce, detail, "cannot cancel a nonce"),
         }

@@ -14,7 +14,9 @@ use serde_json::{Value, json};
 
 use super::{PAYEE, SENDER, TOKEN, event};
 use crate::{
-    driver::{AttemptState, Draft, Driver, Job, Plan, Problem, SignedTransaction, Workload},
+    driver::{
+        AttemptState, Draft, Driver, Job, Plan, Problem, Progress, SignedTransaction, Workload,
+    },
     evm::{
         FACTORY,
         fees::Fees,
@@ -198,7 +200,8 @@ async fn an_observer_proves_only_calls_that_cannot_have_paid() {
     let other: Address = Address::repeat_byte(9);
     for (to, status, logs, received, is_unpaid) in [
         (TOKEN, "0x0", vec![], 0_u64, true),
-        (other, "0x1", vec![], 0, true),
+        // The hash is that of an attempt, so the endpoint has garbled the transaction.
+        (other, "0x1", vec![], 25, false),
         (TOKEN, "0x1", vec![], 0, true),
         (TOKEN, "0x1", vec![], 25, false),
         (TOKEN, "0x1", vec![event(other, PAYEE)], 25, false),
@@ -221,5 +224,75 @@ async fn an_observer_proves_only_calls_that_cannot_have_paid() {
         .await;
         let block = driver.observe(&job).await.expect("an answer");
         assert_eq!(block.is_some(), is_unpaid, "{to} {status} {received}");
+    }
+}
+
+/// Returns whether an observer and the relayer call a round unpaid. A hidden attempt has paid it,
+/// and the endpoint replaces or omits one field of the transaction or its receipt.
+async fn verdicts(asset: Asset, field: &str, value: Option<Value>) -> [bool; 2] {
+    let job = attempted(asset, 0, AttemptState::Signing);
+    let call = Call::paying(&job.payment).expect("a call");
+    let mut mined = json!({
+        "hash": HASH, "from": SENDER, "nonce": "0x0", "to": call.to, "value": call.value,
+        "input": call.input, "transactionHash": HASH, "blockHash": HASH, "blockNumber": "0x64",
+        "status": "0x1", "gasUsed": "0x1", "logs": [event(TOKEN, PAYEE)],
+    });
+    let fields = mined.as_object_mut().expect("an object");
+    fields.remove(field);
+    fields.extend(value.map(|value| (field.to_owned(), value)));
+    let mut driver = driver(move |method, params| match method {
+        "eth_getTransactionCount" if params[1] == "0x64" => Some(json!("0x1")),
+        "eth_getBlockByNumber" if params[1] == true => Some(json!({"transactions": [mined]})),
+        "eth_getTransactionReceipt" => Some(mined.clone()),
+        _ => None,
+    })
+    .await;
+    let is_observed = matches!(driver.observe(&job).await, Ok(Some(_)));
+    [is_observed, matches!(driver.inspect(&[job]).await.as_deref(), Ok([Progress::Unpaid(..)]))]
+}
+
+#[tokio::test]
+async fn a_missing_or_malformed_field_proves_nothing() {
+    for asset in [Asset::Native, USDC] {
+        for (field, value) in [("to", json!(SENDER)), ("status", json!("0x0"))] {
+            assert_eq!(verdicts(asset, field, Some(value)).await, [true; 2], "{field}");
+        }
+        for field in ["to", "value", "input", "status", "logs"] {
+            let bare = json!(if field == "input" { "0x0" } else { "0x" });
+            for value in [None, Some(Value::Null), Some(json!("")), Some(json!(0)), Some(bare)] {
+                assert_eq!(
+                    verdicts(asset, field, value.clone()).await,
+                    [false; 2],
+                    "{field} {value:?}"
+                );
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_round_that_will_not_pay_does_not_wait_for_cancel_after() {
+    let stopped = |state| Job {
+        may_attempt: false,
+        is_abandoned: true,
+        is_stopped: true,
+        ..attempted(Asset::Native, 0, state)
+    };
+    let refused = |is_conflict| stopped(AttemptState::Refused { is_conflict });
+    let failing = Job { is_abandoned: false, is_stopped: false, ..refused(false) };
+    let behind = || attempted(Asset::Native, 1, signed());
+    for (case, jobs, minutes, cancellations) in [
+        ("signed", vec![stopped(signed())], 0, 1),
+        ("expired", vec![Job { is_stopped: false, ..stopped(signed()) }], 2, 0),
+        ("waivable", vec![refused(false)], 0, 0),
+        ("not waived", vec![refused(false)], 2, 1),
+        ("gap", vec![refused(false), behind()], 0, 1),
+        ("raw request", vec![refused(true), behind()], 2, 0),
+        ("failing", vec![failing.clone(), behind()], 0, 0),
+        ("unsignable", vec![Job { is_unsignable: true, ..failing }, behind()], 0, 1),
+    ] {
+        let plan = plan_after(&mut *driver(growing()).await, &jobs, minutes * MINUTE_MS).await;
+        assert_eq!(plan.drafts.len(), cancellations, "{case}");
+        assert!(plan.drafts.iter().all(|draft| draft.claims.is_empty()), "{case}");
     }
 }
