@@ -7,7 +7,7 @@
 //! initiators, votes and governance actions by approvers. Any admitted caller may read any request
 //! by its id, since approvers have to; an id that this coordinator lacks is always `UNKNOWN`.
 
-use std::{future::Future, sync::Arc};
+use std::{borrow::Borrow, future::Future, sync::Arc};
 
 use quorate_policy::{cluster::ClusterFile, governance::Installed};
 use quorate_proto::{
@@ -26,6 +26,7 @@ use tonic::Extensions;
 pub(crate) use self::{
     calls::{ApproverCalls, Calls, OperatorCalls},
     signatures::SignatureAccess,
+    transfers::ShownTransfer,
 };
 pub(crate) use crate::engine::{Spending, is_final};
 use crate::{
@@ -214,6 +215,17 @@ impl Api {
         &self,
         call: impl Future<Output = Result<T, Failure>> + Send + 'static,
     ) -> Result<T, Failure> {
+        self.run_recorded(call).await
+    }
+
+    /// Like [`Self::run_to_completion`], for an error that carries more than its failure.
+    async fn run_recorded<
+        T: Send + 'static,
+        E: From<Failure> + Borrow<Failure> + Send + 'static,
+    >(
+        &self,
+        call: impl Future<Output = Result<T, E>> + Send + 'static,
+    ) -> Result<T, E> {
         let ended = self.tasks.spawn(call).await;
         let recorder = self.recorder();
         ended
@@ -223,7 +235,7 @@ impl Api {
                     "the call failed unexpectedly; see the coordinator's log",
                 )
             })?
-            .inspect_err(|failure| recorder.note_folded(recorder.refusal(failure)))
+            .inspect_err(|error| recorder.note_folded(recorder.refusal(error.borrow())))
     }
 
     /// Takes one of the slots for callers that watch for changes.

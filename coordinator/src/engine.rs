@@ -88,7 +88,6 @@ impl Engine {
     ) -> Result<Arc<Self>, RunError> {
         let recorder = audit::open(&config, &cluster)?;
         let start = store.begin(clock::now_ms()).await?;
-        transfers.begin_history(clock::now_ms()).await?;
         let signing =
             Signing::new(Arc::clone(&links), config.signing.clone(), start, tasks.clone());
         let resources = Resources {
@@ -109,7 +108,6 @@ impl Engine {
         }
 
         let audit = Arc::new(Audit::new(&resources, recorder));
-        audit.check_event_table().await;
         let governance = Arc::new(Governance::load(&resources).await?);
         let key_lifecycle =
             Arc::new(KeyLifecycle::new(&resources, Arc::clone(&governance), stored_keys));

@@ -7,6 +7,6 @@ pub use crate::address_book::{
     table::{Row, Table, TableError},
 };
 pub use crate::store::transfers::{
-    NewReport, PageBounds, TransferFilter, TransferPage, TransferRecord, TransferState,
-    TransferStore,
+    ClosingObstacle, ClosingOutcome, NewReport, PageBounds, TransferFilter, TransferPage,
+    TransferRecord, TransferState, TransferStore, UnknownReason,
 };

@@ -149,6 +149,7 @@ use transfers::{
     a_retry_opens_a_round_but_proves_nothing, a_transfer_fails_only_when_it_can_no_longer_be_paid,
     a_transfer_is_listed_once_and_archived_only_when_ended,
     a_transfer_that_may_be_signed_never_invites_a_refund,
+    closing::a_denial_is_published_only_with_the_commitments,
     observations_end_a_round_whose_retry_is_withdrawn,
     only_a_reserved_attempt_fixes_the_conflict_key,
     polls_miss_no_change_and_one_instance_has_the_lease,
@@ -157,6 +158,7 @@ use transfers::{
 use votes::one_approver_cannot_crowd_out_a_rejection;
 
 suite! {
+    a_denial_is_published_only_with_the_commitments
     only_a_reserved_attempt_fixes_the_conflict_key
     a_transfer_that_may_be_signed_never_invites_a_refund
     reports_may_come_late_twice_and_out_of_order

@@ -21,22 +21,24 @@ use quorate_policy::{
 };
 use quorate_proto::{
     convert::protocol,
+    internal::closings::TransferClosing,
     v1::{self, Failure, FailureCode},
 };
 
 use self::status::Audience;
+pub(crate) use self::status::ShownTransfer;
 use super::{
     Calls, LIST_BYTES,
     lists::{DEFAULT_PAGE, MAX_PAGE},
 };
 use crate::{
-    error::holder_of_key,
+    error::SubmitError,
     intake,
     store::{
         RequestId,
         transfers::{
-            PageBounds, TransferFilter, TransferRecord, TransferState, is_transaction_hash,
-            payload_of,
+            PageBounds, TransferFilter, TransferRecord, TransferState, UnknownReason,
+            is_transaction_hash, payload_of,
         },
     },
 };
@@ -132,10 +134,7 @@ impl Calls {
 
     /// Submits a transfer or a retry. An equal payment under the same idempotency key returns the
     /// existing transfer.
-    pub(crate) async fn submit_transfer(
-        &self,
-        bytes: Bytes,
-    ) -> Result<v1::TransferStatus, Failure> {
+    pub(crate) async fn submit_transfer(&self, bytes: Bytes) -> Result<ShownTransfer, SubmitError> {
         let hint = "check how the client encodes the transfer; the same bytes will fail again";
         let signed = SignedIntent::decode(&bytes).map_err(|it| malformed(it.to_string(), hint))?;
         let payment = match Payload::decode(&signed.intent().raw_tx) {
@@ -143,9 +142,9 @@ impl Calls {
             Ok(Some(Payload::Retry(_))) => None,
             Ok(_) => {
                 let message = "the intent is neither a transfer nor a retry";
-                return Err(malformed(message, "submit transactions as requests"));
+                return Err(malformed(message, "submit transactions as requests").into());
             }
-            Err(error) => return Err(malformed(error.to_string(), hint)),
+            Err(error) => return Err(malformed(error.to_string(), hint).into()),
         };
         let (requests, queries) =
             (Arc::clone(&self.api.engine.requests), Arc::clone(&self.api.engine.queries));
@@ -153,26 +152,25 @@ impl Calls {
             let status = match requests.submit(bytes).await {
                 Ok(status) => status,
                 Err(failure) => {
-                    let Some((holder, payment)) = holder_of_key(&failure).zip(payment) else {
+                    let Some((holder, payment)) = failure.key_holder.zip(payment) else {
                         return Err(failure);
                     };
-                    let holder = RequestId::from_bytes(holder);
                     let stored = queries.transfers_among(vec![holder]).await?.pop();
                     return stored
                         .filter(|it| is_same_payment(it, &signed, &payment))
                         .ok_or(failure);
                 }
             };
-            // A transfer that was denied for anything but a freeze is stored, as void.
+            // A transfer that was denied for anything but a freeze is stored.
             match refusal(&status)
                 .filter(|it| payment.is_none() || it.code() == FailureCode::Frozen)
             {
-                Some(failure) => Err(failure),
-                None => queries.transfer(RequestId::from_bytes(signed.digest())).await,
+                Some(failure) => Err(failure.into()),
+                None => Ok(queries.transfer(RequestId::from_bytes(signed.digest())).await?),
             }
         };
-        let transfer = self.api.run_to_completion(call).await?;
-        Ok(self.show_transfer(&transfer, Audience::Client))
+        let transfer = self.api.run_recorded(call).await?;
+        Ok(self.show_to_client(&transfer))
     }
 
     /// Logs a refused attempt, of which the store keeps nothing.
@@ -198,17 +196,38 @@ impl Calls {
         queries.transfer_by_key(initiator, key).await
     }
 
-    async fn transfer_status(&self, id: RequestId) -> Result<v1::TransferStatus, Failure> {
+    async fn transfer_status(&self, id: RequestId) -> Result<ShownTransfer, Failure> {
         let transfer = self.api.engine.queries.transfer(id).await?;
-        Ok(self.show_transfer(&transfer, Audience::Client))
+        Ok(self.show_to_client(&transfer))
     }
 
     /// Returns a transfer. The id of a retry also finds it.
     pub(crate) async fn transfer(
         &self,
         query: v1::TransferQuery,
-    ) -> Result<v1::TransferStatus, Failure> {
-        Ok(self.show_transfer(&self.find_transfer(query).await?, Audience::Client))
+    ) -> Result<ShownTransfer, Failure> {
+        Ok(self.show_to_client(&self.find_transfer(query).await?))
+    }
+
+    /// Returns the nodes' closing commitments for a transfer, or the reason why it is not closed.
+    pub(crate) async fn transfer_closing(
+        &self,
+        query: v1::TransferQuery,
+    ) -> Result<TransferClosing, Failure> {
+        let transfer = self.find_transfer(query).await?;
+        let conflict_key = if transfer.state.is_terminal() {
+            None
+        } else {
+            self.api.engine.requests.round_key(&transfer).await?
+        };
+        Ok(TransferClosing {
+            unknown_reason: transfer.unknown_reason().map_or("", UnknownReason::as_str).to_owned(),
+            conflict_key: conflict_key.map(|key| key.to_string()).unwrap_or_default(),
+            transfer_id: transfer.request.status.request_id,
+            commitments: transfer.closing.detail.commitments,
+            key_holder: transfer.closing.detail.key_holder,
+            waivers: transfer.closing.waivers,
+        })
     }
 
     /// Returns the transfers among these requests.
@@ -225,35 +244,35 @@ impl Calls {
     pub(crate) async fn follow_transfer(
         &self,
         query: v1::TransferQuery,
-    ) -> Result<BoxStream<'static, Result<v1::TransferStatus, Failure>>, Failure> {
+    ) -> Result<BoxStream<'static, Result<ShownTransfer, Failure>>, Failure> {
         let slot = self.api.watcher()?;
         let id = self.find_transfer(query).await?.request.id;
         let mut changes = self.api.engine.requests.watch_transfer(id);
         changes.mark_changed();
-        let start = (self.clone(), changes, v1::TransferStatus::default(), slot);
+        let start = (self.clone(), changes, ShownTransfer::default(), slot);
         let statuses = stream::unfold(Some(start), move |watcher| async move {
             let (calls, mut changes, sent, slot) = watcher?;
             loop {
                 changes.changed().await.ok()?;
-                let status = match calls.transfer_status(id).await {
-                    Ok(status) if status == sent => continue,
-                    Ok(status) => status,
+                let shown = match calls.transfer_status(id).await {
+                    Ok(shown) if shown == sent => continue,
+                    Ok(shown) => shown,
                     Err(failure) => return Some((Err(failure), None)),
                 };
-                let state = TransferState::parse(&status.state);
+                let state = TransferState::parse(&shown.status.state);
                 let is_last = state.is_some_and(TransferState::is_terminal);
-                let next = (!is_last).then(|| (calls, changes, status.clone(), slot));
-                return Some((Ok(status), next));
+                let next = (!is_last).then(|| (calls, changes, shown.clone(), slot));
+                return Some((Ok(shown), next));
             }
         });
         Ok(statuses.take_until(self.api.stopping.clone().cancelled_owned()).boxed())
     }
 
-    /// Returns one page of transfers, newest first.
+    /// Returns one page of transfers, newest first, and the token of the next page.
     pub(crate) async fn list_transfers(
         &self,
         query: v1::ListTransfersQuery,
-    ) -> Result<v1::TransferList, Failure> {
+    ) -> Result<(Vec<ShownTransfer>, Bytes), Failure> {
         let is_open = query.state == "open";
         let state = TransferState::parse(&query.state);
         if state.is_none() && !is_open && !query.state.is_empty() {
@@ -269,8 +288,8 @@ impl Calls {
         let limit = if query.limit == 0 { DEFAULT_PAGE } else { query.limit.min(MAX_PAGE) };
         let bounds = PageBounds { after: read_cursor(&query.page)?, limit, bytes: LIST_BYTES };
         let page = self.api.engine.queries.list_transfers(filter, bounds).await?;
-        let transfers = page.transfers.iter().map(|it| self.show_transfer(it, Audience::Client));
-        Ok(v1::TransferList { transfers: transfers.collect(), next_page: write_cursor(page.next) })
+        let transfers = page.transfers.iter().map(|it| self.show_to_client(it));
+        Ok((transfers.collect(), write_cursor(page.next)))
     }
 
     /// Returns the reported balances of a wallet and its deposit addresses, or for an empty name

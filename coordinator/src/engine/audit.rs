@@ -20,7 +20,7 @@ use crate::{
     clock,
     config::Config,
     links::{Links, Witnesses},
-    store::{Store, transfers::TransferStore},
+    store::Store,
 };
 
 mod cosigning;
@@ -61,7 +61,6 @@ pub(crate) struct Audit {
     cluster: Arc<ClusterFile>,
     config: Arc<Config>,
     store: Arc<dyn Store>,
-    transfers: TransferStore,
     released: Arc<ReleasedRequests>,
     links: Arc<Links>,
     tasks: TaskTracker,
@@ -80,7 +79,6 @@ impl Audit {
             cluster: Arc::clone(&resources.cluster),
             config: Arc::clone(&resources.config),
             store: Arc::clone(&resources.store),
-            transfers: resources.transfers.clone(),
             released: Arc::clone(&resources.released),
             links: Arc::clone(&resources.links),
             tasks: resources.tasks.clone(),

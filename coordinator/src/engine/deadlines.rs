@@ -22,6 +22,8 @@ pub(super) enum Wake {
     Quota,
     /// Process one request.
     Request(RequestId),
+    /// Announce a transfer, if it still needs that.
+    Announcement(RequestId),
 }
 
 /// Pending deadlines, in Unix milliseconds.

@@ -18,6 +18,7 @@ use quorate_proto::v1::{self, Failure};
 use tokio::sync::{Notify, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
+use self::transfers::announce::{AnnouncementState, FIRST_REPEAT_MS};
 use super::{
     deadlines::{Deadlines, Wake},
     governance::Governance,
@@ -34,7 +35,7 @@ use crate::{
     state::State,
     store::{
         Record, RequestId, Store, StoreError,
-        transfers::{TransferStore, is_ready, kind_of},
+        transfers::{TransferStore, is_being_closed, is_ready, kind_of},
     },
 };
 
@@ -59,6 +60,8 @@ struct LiveRequest {
     record: Arc<Record>,
     status: watch::Sender<v1::RequestStatus>,
     is_transfer: bool,
+    /// Unused for other requests than transfers.
+    announcement: AnnouncementState,
     /// Whether a task is signing it.
     is_signing: bool,
     /// The number of failed signing attempts.
@@ -76,6 +79,9 @@ pub(crate) struct Requests {
     store: Arc<dyn Store>,
     transfers: TransferStore,
     feed: transfers::TransferFeed,
+    node_calls: transfers::NodeCallSlots,
+    /// Set when a node connects, so that every outstanding closing is tried again.
+    has_new_node: AtomicBool,
     links: Arc<Links>,
     signing: Arc<Signing>,
     deadlines: Arc<Deadlines>,
@@ -121,6 +127,8 @@ impl Requests {
             store: Arc::clone(&resources.store),
             transfers: resources.transfers.clone(),
             feed,
+            node_calls: transfers::NodeCallSlots::new(),
+            has_new_node: AtomicBool::new(false),
             links: Arc::clone(&resources.links),
             signing: Arc::clone(&resources.signing),
             deadlines: Arc::clone(&resources.deadlines),
@@ -154,7 +162,10 @@ impl Requests {
     pub(super) fn start(self: &Arc<Self>) {
         self.tasks.spawn(Arc::clone(self).watch_deadlines());
         self.tasks.spawn(Arc::clone(self).follow_transfers());
+        let closing = Arc::clone(self).close_transfers();
+        self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(closing));
         for id in self.live_ids() {
+            self.announce_again(id);
             self.deadlines.add(clock::now_ms(), Wake::Request(id));
         }
         self.deadlines.add(clock::now_ms(), Wake::Quota);
@@ -166,6 +177,7 @@ impl Requests {
         for key in self.key_lifecycle.keys().all() {
             self.signing.refill(&key, link);
         }
+        self.has_new_node.store(true, Ordering::Relaxed);
         let mut waiting = Vec::new();
         for id in self.live_ids() {
             let Some(record) = self.peek(id) else {
@@ -188,7 +200,6 @@ impl Requests {
             self.reevaluate(id).await;
         }
         self.refund_outstanding().await;
-        self.confirm_outstanding_void().await;
     }
 
     /// Returns the gRPC service through which nodes provide signed transaction summaries.
@@ -264,8 +275,15 @@ impl Requests {
             self.metrics.end(&record, arrived);
         } else {
             let is_transfer = kind == Some(PayloadKind::Transfer);
+            let mut announcement = AnnouncementState::Due;
+            if is_transfer && arrived.is_none() {
+                announcement = AnnouncementState::Delegated;
+                let at_ms = clock::now_ms().saturating_add(FIRST_REPEAT_MS);
+                self.deadlines.add(at_ms, Wake::Announcement(record.id));
+            }
             let live = LiveRequest {
                 is_transfer,
+                announcement,
                 record: Arc::clone(&record),
                 status: watch::Sender::new(record.status.clone()),
                 is_signing: false,
@@ -380,8 +398,11 @@ impl Requests {
     pub(crate) fn waiting(&self) -> Vec<Arc<Record>> {
         let table = self.live();
         let records = table.values().map(|live| &live.record);
-        let waits =
-            |record: &&Arc<Record>| record.state == State::Announced && !is_ready(&record.status);
+        let waits = |record: &&Arc<Record>| {
+            record.state == State::Announced
+                && !is_ready(&record.status)
+                && !is_being_closed(record)
+        };
         records.filter(waits).cloned().collect()
     }
 }

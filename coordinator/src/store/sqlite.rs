@@ -40,6 +40,7 @@ const MIGRATIONS: &[&str] = &[
     include_str!("sqlite/replacements.sql"),
     include_str!("sqlite/transfers.sql"),
     include_str!("sqlite/allowances.sql"),
+    include_str!("sqlite/closing.sql"),
 ];
 
 /// Size of the writer's page cache. It holds the inner pages of all indexes of a large store.

@@ -14,18 +14,27 @@ use super::{
     runner::Runs,
     steps::{
         requests,
-        transfers::{self as steps, balances, history, lists, reports, rounds},
+        transfers::{self as steps, balances, lists, reports, rounds, stopping},
     },
 };
 
+mod closing;
 mod record;
 mod state;
 mod text;
 
-pub(crate) use self::record::{Link, Progress, is_ready, is_transaction_hash, kind_of, payload_of};
+pub(crate) use self::closing::{CLOSING_GRACE_MS, Closing, ClosingDetail};
+pub(crate) use self::record::{
+    Link, Progress, TRANSFER_CLOSED, is_being_closed, is_ready, is_transaction_hash, kind_of,
+    payload_of,
+};
 pub(crate) use self::state::{Outcome, Source};
 pub(super) use self::text::describe_needs;
-pub use self::{record::TransferRecord, state::TransferState};
+pub use self::{
+    closing::{ClosingObstacle, ClosingOutcome, UnknownReason},
+    record::TransferRecord,
+    state::TransferState,
+};
 
 /// The filter of a list of transfers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -86,20 +95,6 @@ pub(crate) struct Change {
     pub(crate) is_request_final: bool,
     /// The terminal state of a transfer that has just reached it.
     pub(crate) ended_as: Option<TransferState>,
-    /// Whether the nodes are to confirm that the transfer is unsigned.
-    pub(crate) needs_waivers: bool,
-}
-
-/// The nodes' answer when asked to commit never to sign a transfer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum NodeConfirmation {
-    /// The commitments of all members of the key.
-    Unsigned(Vec<Bytes>),
-    /// Some members cannot commit, for example because they were restored from a backup.
-    Incomplete,
-    /// Enough members for a signature may have signed it, or another request with its idempotency
-    /// key.
-    Disputed,
 }
 
 /// The open transfers in one state.
@@ -133,16 +128,6 @@ impl TransferStore {
 
     pub(super) fn runner(&self) -> &super::runner::Runner {
         self.0.runner()
-    }
-
-    /// Records that a new store, or a restored copy, has no attempts from before this time.
-    pub(crate) async fn begin_history(&self, now_ms: u64) -> Result<(), StoreError> {
-        self.runner().write(move |db| history::begin(db, now_ms)).await
-    }
-
-    /// Records that attempts from before this time may be lost.
-    pub(crate) async fn restart_history(&self, now_ms: u64) -> Result<(), StoreError> {
-        self.runner().write(move |db| history::restart(db, now_ms)).await
     }
 
     /// Like [`Store::submit`], for a transfer, attempt or retry.
@@ -278,19 +263,48 @@ impl TransferStore {
         self.runner().write(move |db| rounds::waive(db, id, round, &waivers, now_ms)).await
     }
 
-    /// Returns the transfers that ended unsigned and that the nodes can still confirm.
-    pub(crate) async fn unwaived(&self, now_ms: u64) -> Result<Vec<RequestId>, StoreError> {
-        self.runner().read(move |db| rounds::unwaived(db, now_ms)).await
+    /// Records that a majority of quota holders has bound a transfer's idempotency key.
+    pub async fn confirm_announcement(&self, id: RequestId, now_ms: u64) -> Result<(), StoreError> {
+        self.runner().write(move |db| steps::confirm_announcement(db, id, now_ms)).await
     }
 
-    /// Records the nodes' answer about a transfer that ended unsigned.
-    pub(crate) async fn waive_transfer(
+    /// Stops a transfer that the nodes refuse for good.
+    pub(crate) async fn stop_refused(&self, id: RequestId, now_ms: u64) -> Result<(), StoreError> {
+        self.runner().write(move |db| stopping::stop_refused(db, id, now_ms)).await
+    }
+
+    /// Returns at most `limit` transfers whose closing is due by `until_ms`.
+    pub async fn due_closings(
+        &self,
+        until_ms: u64,
+        limit: u32,
+    ) -> Result<Vec<RequestId>, StoreError> {
+        self.runner().read(move |db| steps::closing::due(db, until_ms, limit)).await
+    }
+
+    /// Makes every scheduled closing due.
+    pub async fn reset_closing_back_off(&self, now_ms: u64) -> Result<(), StoreError> {
+        self.runner().write(move |db| steps::closing::reset_back_off(db, now_ms)).await
+    }
+
+    /// Takes a stopped transfer off the schedule, unless it needs closing.
+    pub(crate) async fn unschedule_closing(
         &self,
         id: RequestId,
-        answer: NodeConfirmation,
+        now_ms: u64,
+    ) -> Result<(), StoreError> {
+        self.runner().write(move |db| steps::closing::unschedule(db, id, now_ms)).await
+    }
+
+    /// Stores the result of a try to close a transfer. Does nothing unless it has stopped and no
+    /// stored signature can pay it.
+    pub async fn record_closing(
+        &self,
+        id: RequestId,
+        outcome: ClosingOutcome,
         now_ms: u64,
     ) -> Result<(), StoreError> {
         let runner = self.runner();
-        runner.write(move |db| rounds::waive_transfer(db, id, &answer, now_ms)).await
+        runner.write(move |db| steps::closing::record(db, id, outcome, now_ms)).await
     }
 }

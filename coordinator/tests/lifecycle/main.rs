@@ -8,6 +8,7 @@
     reason = "tests"
 )]
 
+mod closing;
 mod limits;
 mod pairs;
 mod reshare;

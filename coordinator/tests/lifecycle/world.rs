@@ -46,7 +46,7 @@ const NAME: &str = "coordinator.test";
 const CLUSTER: &str = "c-test";
 
 /// Timeout for anything in these tests.
-const PATIENCE: Duration = Duration::from_secs(90);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
 
 pub(crate) fn now_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -58,7 +58,7 @@ fn write(path: &Path, text: &str) {
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)).expect("mode");
 }
 
-fn person_key(name: &str) -> SigningKey {
+pub(crate) fn person_key(name: &str) -> SigningKey {
     let mut seed = [b'.'; 32];
     seed[..name.len()].copy_from_slice(name.as_bytes());
     SigningKey::from_bytes(&seed)
@@ -215,6 +215,20 @@ impl World {
         }
     }
 
+    /// Backs up the store of the running coordinator.
+    pub(crate) fn copy_store(&self) {
+        coordinator::store::Sqlite::copy(&self.path("coordinator.db"), &self.path("copy.db"))
+            .expect("copies");
+    }
+
+    /// Restarts the coordinator on the backup of [`Self::copy_store`].
+    pub(crate) async fn restore_coordinator(&mut self) {
+        self.crash_coordinator().await;
+        self.lose_store();
+        std::fs::copy(self.path("copy.db"), self.path("coordinator.db")).expect("restores");
+        self.start_coordinator().await;
+    }
+
     pub(crate) fn start_node(&mut self, index: u16) {
         let config = self.path(&format!("node-{index}.toml"));
         let config = quorate_signer_node::Config::load(&config).expect("valid");
@@ -254,7 +268,7 @@ impl World {
         }
     }
 
-    async fn channel(&self, role: Role) -> Channel {
+    pub(crate) async fn channel(&self, role: Role) -> Channel {
         let pins = self.file.coordinator.pins.iter();
         dial::connect(Target::new(
             self.files(role),
@@ -558,7 +572,7 @@ impl World {
 }
 
 /// A payment of the wallet; `number` makes it different from others.
-fn transfer(key: &v1::KeyInfo, lamports: u64, number: u8) -> Intent {
+pub(crate) fn transfer(key: &v1::KeyInfo, lamports: u64, number: u8) -> Intent {
     let public: [u8; 32] = key.public_key.as_ref().try_into().expect("32 bytes");
     let raw_tx = build::transfer(
         Address::from_bytes(public),

@@ -300,6 +300,18 @@ fn later(answer: node_frame::Body) -> node_frame::Body {
     node_frame::Body::Share(share)
 }
 
+/// Signs a node's acknowledgement of an announcement.
+pub(crate) fn receipt(identity: &IdentityKey, signed_intent: &[u8]) -> v1::Receipt {
+    let intent = SignedIntent::decode(signed_intent).expect("decodes").digest();
+    let node_id = *identity.public().node_id().as_bytes();
+    let first_seen_ms = now_ms();
+    let signature = identity.sign(&Receipt::digest("c-test", &intent, &node_id, first_seen_ms));
+    v1::Receipt {
+        signed_receipt: Receipt { intent, node_id, first_seen_ms, signature }.encode().into(),
+        ..Default::default()
+    }
+}
+
 impl Actor {
     async fn run(mut self, out: mpsc::Sender<NodeFrame>, mut stream: Streaming<CoordinatorFrame>) {
         while let Ok(Some(frame)) = stream.message().await {
@@ -330,7 +342,7 @@ impl Actor {
             }
             Call::Announce(announce) => {
                 self.announced.fetch_add(1, Ordering::Relaxed);
-                let mut receipt = self.receipt(&announce.signed_intent);
+                let mut receipt = receipt(&self.identity, &announce.signed_intent);
                 if script.keeps() && !announce.parts.is_empty() {
                     let mut books = self.books.lock().expect("lock");
                     match books.vouch(&self.identity, self.share.public(), &announce) {
@@ -485,18 +497,6 @@ impl Actor {
             policy,
             clock_ms: now_ms(),
             keys,
-            ..Default::default()
-        }
-    }
-
-    fn receipt(&self, signed_intent: &[u8]) -> v1::Receipt {
-        let intent = SignedIntent::decode(signed_intent).expect("decodes").digest();
-        let node_id = *self.identity.public().node_id().as_bytes();
-        let first_seen_ms = now_ms();
-        let signature =
-            self.identity.sign(&Receipt::digest("c-test", &intent, &node_id, first_seen_ms));
-        v1::Receipt {
-            signed_receipt: Receipt { intent, node_id, first_seen_ms, signature }.encode().into(),
             ..Default::default()
         }
     }

@@ -11,13 +11,14 @@ use quorate_policy::{
     document::PolicyHash,
     intent::{Intent, SignedIntent},
     internal::transfers::{
-        Attempt, Claim, Marker, Observation, RetryIntent, RoundEnd, SignedObservation,
+        Attempt, Claim, Marker, Observation, RetryIntent, RoundEnd, RoundKey, SignedObservation,
         SolanaOptions, TransferIntent, report_hash, round_id, solana_attempt,
     },
     statement::{PolicyConsent, Statement},
 };
 use quorate_proto::{
     channel::identity::Role,
+    internal::closings::{TransferClosing, closings_client::ClosingsClient},
     v1::{
         self, Failure, FailureCode, RequestState, operator_client::OperatorClient,
         quorate_client::QuorateClient, transfers_client::TransfersClient,
@@ -30,9 +31,11 @@ use super::{
         Cluster, LOOKS, Running, cancellation, common, freeze, now_ms, person_key, sign, signed,
         start, start_again, submission, vote,
     },
-    node::{Node, Script, connect_all, until, wait_connected},
+    node::{Script, connect_all, until, wait_connected},
     server,
 };
+
+mod closing;
 
 const EXPLORERS: &str =
     "[explorers]\n\"solana:devnet\" = \"https://explorer.test/tx/{hash}?net=dev\"\n";
@@ -129,6 +132,11 @@ impl<'a> Client<'a> {
         self.transfers().get_transfer(query(status)).await.expect("answers").into_inner()
     }
 
+    async fn closing(&self, status: &v1::TransferStatus) -> TransferClosing {
+        let closing = ClosingsClient::new(self.channel.clone()).get_closing(query(status)).await;
+        closing.expect("answers").into_inner()
+    }
+
     /// Waits until a transfer has a state, on the word of a party.
     async fn until(
         &self,
@@ -173,7 +181,7 @@ impl<'a> Client<'a> {
         let options =
             SolanaOptions { blockhash: [number + 1; 32], unit_limit: 60_000, unit_price: 1 };
         let (wallet, marker) =
-            (Address::from_bytes(self.cluster.wallet_key()), Marker::of(&transfer, round));
+            (Address::from_bytes(self.cluster.wallet_key()), Marker::of(&transfer));
         let transaction = solana_attempt(wallet, &marker, &payment, None, options).expect("builds");
         let ended = status.round_ends.iter().map(|end| RoundEnd::decode(end).expect("decodes"));
         let intent = transfer.intent().clone();
@@ -296,6 +304,9 @@ async fn a_transfer_is_approved_signed_and_followed_to_its_final_block() {
     client.approve(&first.transfer_id).await;
     assert!(client.get(&first).await.may_attempt);
     assert_eq!(code(client.cancel(&first).await), Some(FailureCode::Conflict));
+    assert_eq!(client.refusal(&first, 1).await, "transfer_closed");
+    let work = relayer.poll_transfers(poll("a", 0, 0)).await.expect("answers").into_inner();
+    assert_eq!(work.transfers[0].reasons[0].code, "transfer_closed");
     assert_eq!(client.cancel(&second).await.expect("cancels"), RequestState::Cancelled);
     client.until(&second, "void", "nodes").await;
     assert_eq!(client.refusal(&second, 0).await, "transfer_closed");
@@ -373,6 +384,7 @@ async fn rounds_end_by_waivers_a_retry_or_observers() {
     let client = Client::new(&cluster, &running, policy).await;
     let nodes =
         connect_all(&cluster, &running, [Script::KeepsAndRefuses(FailureCode::Denied); 3]).await;
+    client.until(&transfer, "approved", "coordinator").await;
     assert_eq!(client.attempt(&transfer, 0).await.expect("answers").state(), RequestState::Failed);
     let transfer = client.waive(&transfer).await.expect("nothing was signed");
     assert_eq!((transfer.round, transfer.may_attempt), (1, true));
@@ -380,7 +392,7 @@ async fn rounds_end_by_waivers_a_retry_or_observers() {
     let transfer = client.sign(&transfer, 0).await;
     assert_eq!(code(client.waive(&transfer).await), Some(FailureCode::Conflict));
 
-    let payload = RetryIntent { transfer: decode(&transfer), round: 1, earlier_hashes: Vec::new() };
+    let payload = RetryIntent::unverified(decode(&transfer), 1, Vec::new());
     let retry = Intent {
         raw_tx: payload.encode(),
         idempotency_key: "retry".into(),
@@ -388,6 +400,12 @@ async fn rounds_end_by_waivers_a_retry_or_observers() {
     };
     assert_eq!(code(client.send(retry.clone()).await), Some(FailureCode::Conflict));
     assert_eq!(client.report(&transfer, "unpaid").await.state, "unknown");
+    // These nodes are too old for a retry that names its conflict key.
+    let closing = client.closing(&transfer).await;
+    assert_eq!((&*closing.unknown_reason, &*closing.conflict_key), ("reported_unpaid", ""));
+    let keyed = RetryIntent::new(decode(&transfer), 1, RoundKey::Coin { txid: [9; 32], vout: 0 });
+    let keyed = Intent { raw_tx: keyed.encode(), ..retry.clone() };
+    assert_eq!(code(client.send(keyed).await), Some(FailureCode::Version));
     let transfer = client.send(retry.clone()).await.expect("accepted");
     assert_eq!(transfer.retry_id, signed(retry).digest()[..]);
     client.approve(&transfer.retry_id).await;
@@ -408,7 +426,8 @@ async fn rounds_end_by_waivers_a_retry_or_observers() {
     // The round that the retry ended can still pay.
     assert_eq!(code(client.cancel(&transfer).await), Some(FailureCode::Conflict));
     client.transfers().submit_observation(observation("observer", 1)).await.expect("stored");
-    assert_eq!(client.cancel(&transfer).await.expect("cancels"), RequestState::Failed);
+    assert_eq!(client.get(&transfer).await.state, "unknown");
+    closing::connect_honest(&cluster, &running).await;
     client.until(&transfer, "failed", "observers").await;
     let watched = client.transfers().watch_transfer(query(&transfer)).await.expect("follows");
     let mut changes = watched.into_inner();
@@ -423,120 +442,35 @@ fn event_names(cluster: &Cluster, status: &v1::TransferStatus) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restored_store_calls_no_paid_transfer_void() {
+async fn nodes_of_an_older_build_make_a_transfer_void_only_all_together() {
     let (cluster, running) = start("");
     let policy = cluster.install(&running, policy(&cluster), 1).await;
     let client = Client::new(&cluster, &running, policy).await;
-    let paid = client.send(client.intent(1, 1_000)).await.expect("accepted");
-    let unpaid = client.send(client.intent(2, 1_000)).await.expect("accepted");
-    running.stop().await;
-    let [store, file, copy, audit] =
-        ["coordinator.db", "file.db", "copy.db", "audit"].map(|it| cluster.folder().join(it));
-    drop(cluster.store());
-    std::fs::copy(&store, &file).expect("copies");
-    coordinator::store::Sqlite::copy(&store, &copy).expect("copies");
+    let mut nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
+    let [unpaid, paid, late] = [1, 2, 3].map(|number| client.intent(number, 50_000_000));
+    let unpaid = client.send(unpaid).await.expect("accepted");
+    assert_eq!((&*unpaid.state, &*unpaid.vouched_by), ("void", "nodes"));
+    assert_eq!(client.closing(&unpaid).await.waivers.len(), 3);
 
-    let running = start_again(&cluster);
-    let nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
-    Client::new(&cluster, &running, policy).await.sign(&paid, 0).await;
-    let books: Vec<_> = nodes.iter().map(|it| it.books.lock().expect("lock").clone()).collect();
-    running.stop().await;
-
-    // The audit log reveals a restore, and so does a copy's mark. A snapshot of the whole machine
-    // has neither.
-    for (backup, keeps_log, is_detected) in
-        [(&file, true, true), (&copy, false, true), (&file, false, false)]
-    {
-        drop(cluster.store());
-        std::fs::copy(backup, &store).expect("restores");
-        if !keeps_log {
-            std::fs::remove_dir_all(&audit).expect("removes");
-        }
-        let running = start_again(&cluster);
-        let client = Client::new(&cluster, &running, policy).await;
-        let nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
-        for (node, books) in nodes.iter().zip(&books) {
-            *node.books.lock().expect("lock") = books.clone();
-        }
-        assert_eq!(client.get(&paid).await.detail.contains("may already be paid"), is_detected);
-        let ended = if is_detected { RequestState::Failed } else { RequestState::Cancelled };
-        for transfer in [&paid, &unpaid] {
-            assert_eq!(client.cancel(transfer).await.expect("ends"), ended);
-        }
-        client.until(&unpaid, "void", "nodes").await;
-        let status = client.until(&paid, "unknown", "nodes").await;
-        assert!(status.next_step.contains("do not refund"), "{}", status.next_step);
-        let request = v1::RequestQuery { request_id: paid.transfer_id.clone() };
-        let request = client.requests().get_request(request).await.expect("answers").into_inner();
-        assert_eq!(request.state(), RequestState::Failed);
-        running.stop().await;
-        let events = event_names(&cluster, &paid);
-        assert_eq!(events.iter().any(|name| name == "payment-void"), !is_detected, "{events:?}");
+    for node in &nodes[..2] {
+        node.books.lock().expect("lock").signed.insert(paid.digest());
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_the_nodes_call_a_transfer_void_that_they_refused_for_a_conflict() {
-    let (cluster, running) = start("");
-    let policy = cluster.install(&running, policy(&cluster), 1).await;
-    let client = Client::new(&cluster, &running, policy).await;
-    let refuses = Script::KeepsAndRefuses(FailureCode::Conflict);
-    let nodes = connect_all(&cluster, &running, [refuses; 3]).await;
-    let transfer = client.send(client.intent(1, 1_000)).await.expect("accepted");
-    assert_eq!(client.attempt(&transfer, 0).await.expect("answers").state(), RequestState::Failed);
-    client.waive(&transfer).await.expect("nothing was signed");
-    assert_eq!(client.cancel(&transfer).await.expect("ends"), RequestState::Failed);
-    client.until(&transfer, "void", "nodes").await;
-
-    // One node cannot have signed, whatever it says.
-    let [disputed, later] = [2, 3].map(|number| client.intent(number, 1_000));
-    nodes[0].books.lock().expect("lock").signed.insert(disputed.digest());
-    let disputed = client.send(disputed).await.expect("accepted");
-    let later = client.send(later).await.expect("accepted");
-    for transfer in [&disputed, &later] {
-        assert_eq!(client.cancel(transfer).await.expect("ends"), RequestState::Cancelled);
-    }
-    client.until(&later, "void", "nodes").await;
-    let status = client.until(&disputed, "void", "coordinator").await;
-    assert!(status.next_step.starts_with("Wait until the nodes"), "{}", status.next_step);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_signer_that_did_not_answer_can_dispute_void_later() {
-    let (cluster, running) = start("");
-    let policy = cluster.install(&running, policy(&cluster), 1).await;
-    let client = Client::new(&cluster, &running, policy).await;
-    let nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
-    let [paid, later] = [1, 2].map(|number| client.intent(number, 1_000));
-    for (node, intent) in [(0, &paid), (1, &paid), (0, &later), (2, &later)] {
-        nodes[node].books.lock().expect("lock").signed.insert(intent.digest());
-    }
-    // With this script, the second signer neither commits nor reports its share.
-    nodes[1].play(Script::Honest);
     let paid = client.send(paid).await.expect("accepted");
-    let later = client.send(later).await.expect("accepted");
-    for transfer in [&paid, &later] {
-        client.cancel(transfer).await.expect("ends");
-    }
-    client.until(&later, "unknown", "nodes").await;
-    assert_eq!(client.get(&paid).await.state, "void");
-    running.stop().await;
+    assert_eq!((&*paid.state, &*paid.vouched_by), ("unknown", "nodes"));
 
-    let running = start_again(&cluster);
-    let mut connected = Vec::new();
-    for (index, node) in (1..).zip(&nodes) {
-        let state = (std::sync::Arc::default(), std::sync::Arc::clone(&node.books));
-        connected.push(Node::connect_as(&cluster, &running, index, Script::Keeps, state).await);
-    }
-    wait_connected(&cluster, &running, connected.len()).await;
-    Client::new(&cluster, &running, policy).await.until(&paid, "unknown", "nodes").await;
+    nodes.pop();
+    let late = client.send(late).await.expect("accepted");
+    client.until(&late, "unknown", "coordinator").await;
+    assert_eq!(client.closing(&late).await.unknown_reason, "nodes_outdated");
+    running.stop().await;
+    assert_eq!(event_names(&cluster, &paid), ["payment-unknown"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transfers_and_raw_requests_have_separate_bounds() {
     let (cluster, running) = start("[limits]\nlive_requests = 1\nopen_transfers = 2\n");
     let policy = cluster.install(&running, policy(&cluster), 1).await;
-    let _nodes = connect_all(&cluster, &running, [Script::Honest; 3]).await;
+    let _nodes = connect_all(&cluster, &running, [Script::Keeps; 3]).await;
     let client = Client::new(&cluster, &running, policy).await;
     let first = client.send(client.intent(1, 1_000)).await.expect("accepted");
     let second = client.send(client.intent(2, 1_000)).await.expect("accepted");
@@ -563,7 +497,8 @@ async fn a_strict_rule_needs_more_acknowledgements() {
     let client = Client::new(&cluster, &running, policy).await;
     let transfer = client.send(client.intent(1, 1_000)).await.expect("accepted");
     let transfer = client.sign(&transfer, 0).await;
-    assert!(nodes.iter().all(|node| node.announced.load(Ordering::Relaxed) == 1));
+    // Each node has acknowledged the transfer and the attempt.
+    assert!(nodes.iter().all(|node| node.announced.load(Ordering::Relaxed) >= 2));
     nodes.pop();
     wait_connected(&cluster, &running, 2).await;
     assert_eq!(code(client.attempt(&transfer, 1).await), Some(FailureCode::Unavailable));
@@ -619,10 +554,16 @@ async fn coordinators_on_one_database_share_transfers_and_the_lease() {
     assert_eq!(work.expect("answers").into_inner().transfers[0].transfer_id, transfer.transfer_id);
     let mut changes =
         backend.transfers().watch_transfer(query(&transfer)).await.expect("follows").into_inner();
+    // Only the other coordinator can reach the nodes.
+    backend.until(&transfer, "approved", "coordinator").await;
     let transfer = relayer.sign(&transfer, 0).await;
     assert_eq!(code(backend.cancel(&transfer).await), Some(FailureCode::Conflict));
     relayer.report(&transfer, "final").await;
     while changes.message().await.expect("goes on").expect("ends with final").state != "final" {}
+
+    closing::connect_honest(&cluster, &two).await;
+    let denied = backend.send(backend.intent(2, 50_000_000)).await.expect("accepted");
+    backend.until(&denied, "void", "nodes").await;
 }
 
 #[test]

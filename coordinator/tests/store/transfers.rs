@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use coordinator::{
     internal::{
-        NewReport, PageBounds, TransferFilter,
+        ClosingOutcome, NewReport, PageBounds, TransferFilter,
         TransferState::{self, Final, Included, Sent, Signed},
         TransferStore,
     },
@@ -22,13 +22,17 @@ use quorate_policy::{
     chain::{Address, Asset, Chain},
     intent::{Intent, SignedIntent},
     internal::transfers::{
-        Attempt, Claim, Observation, RetryIntent, RoundEnd, SignedObservation, TransferIntent,
+        Attempt, Claim, Observation, RetryIntent, RoundEnd, RoundKey, SignedObservation,
+        TransferIntent,
     },
     transaction_hash::transaction_hash,
 };
 use quorate_proto::v1;
 
 use super::{Backend, SqliteBackend, approve, judgement, reason, server, wait};
+
+#[path = "transfers/closing.rs"]
+pub(super) mod closing;
 
 const ALL: PageBounds = PageBounds { after: None, limit: 100, bytes: usize::MAX };
 const NOW: u64 = 1_000;
@@ -108,7 +112,16 @@ impl Stores {
         };
         let signed = sign("payout", key, payment.encode());
         self.submit(&signed, ready()).await;
+        assert_eq!(self.state(&signed).await.0, TransferState::Waiting);
+        self.transfers.confirm_announcement(id_of(&signed), NOW).await.expect("stored");
         signed
+    }
+
+    /// Stores closing commitments that the engine has verified.
+    async fn close(&self, transfer: &SignedIntent) {
+        let commitments = [(1, vec![1].into()), (2, vec![2].into())].into();
+        let outcome = ClosingOutcome::Closed { commitments, is_observed: false };
+        self.transfers.record_closing(id_of(transfer), outcome, NOW).await.expect("stored");
     }
 
     /// Builds an attempt in the current round of each transfer.
@@ -213,10 +226,9 @@ pub(super) async fn only_a_reserved_attempt_fixes_the_conflict_key(backend: &dyn
     stores.pay(&[&transfer], 2, 1).await;
     assert_eq!(codes(&stores.submit(&first, approve(5)).await), ["conflict_key_fixed"]);
 
-    // One closed transfer refuses the whole batch, and fixes no key of the others.
+    // One stopped transfer refuses the whole batch, and fixes no key of the others.
     let (open, cancelled) = (stores.transfer("b").await, stores.transfer("c").await);
-    assert_eq!(stores.step(&cancelled, Event::Cancel).await, Ok(State::Cancelled));
-    assert_eq!(stores.state(&cancelled).await.0, TransferState::Void);
+    assert_eq!(stores.step(&cancelled, Event::Cancel).await, Ok(State::Announced));
     let batch = stores.attempt(&[&open, &cancelled], 3, "batch").await;
     assert_eq!(codes(&stores.submit(&batch, approve(10)).await), ["transfer_closed"]);
     stores.pay(&[&open], 4, 2).await;
@@ -225,13 +237,15 @@ pub(super) async fn only_a_reserved_attempt_fixes_the_conflict_key(backend: &dyn
 pub(super) async fn a_transfer_that_may_be_signed_never_invites_a_refund(backend: &dyn Backend) {
     let stores = Stores::open(backend);
     let (expired, rejected) = (stores.transfer("a").await, stores.transfer("b").await);
-    let hash = stores.pay(&[&expired, &rejected], 1, 1).await;
-    let signing = Err(StoreError::WrongState { found: State::Signing });
-    assert_eq!(stores.step(&expired, Event::Cancel).await, signing);
+    let cancelled = stores.transfer("d").await;
+    let hash = stores.pay(&[&expired, &rejected, &cancelled], 1, 1).await;
+    assert_eq!(stores.step(&cancelled, Event::Cancel).await, Ok(State::Released));
     assert_eq!(stores.step(&expired, Event::Expire).await, Ok(State::Released));
     let denied = stores.requests.decide(id_of(&rejected), None, deny("rejected"), Reach::Sign, NOW);
     denied.await.expect("stored");
-    for transfer in [&expired, &rejected] {
+    for transfer in [&expired, &rejected, &cancelled] {
+        // Only a dishonest node could have completed this quorum.
+        stores.close(transfer).await;
         assert_eq!(stores.state(transfer).await, (Signed, State::Released));
         let bump = stores.attempt(&[transfer], 1, "bump").await;
         assert_eq!(codes(&stores.submit(&bump, approve(5)).await), ["transfer_closed"]);
@@ -239,17 +253,17 @@ pub(super) async fn a_transfer_that_may_be_signed_never_invites_a_refund(backend
         assert_eq!(stores.payment_events(transfer).await, ["signed", "sent", "final"]);
     }
 
-    // Nodes may have released shares for a failed attempt, until they have committed otherwise.
+    // An attempt that is being signed holds the closing back, and a failed one leaves it to the nodes.
     let transfer = stores.transfer("c").await;
     let attempt = stores.attempt(&[&transfer], 2, "lost").await;
     stores.submit(&attempt, approve(5)).await;
+    stores.step(&transfer, Event::Expire).await.expect("stored");
+    stores.close(&transfer).await;
     assert_eq!(stores.step(&attempt, Event::Fail).await, Ok(State::Failed));
-    assert_eq!(stores.step(&transfer, Event::Cancel).await, signing);
-    assert_eq!(stores.step(&transfer, Event::Expire).await, Ok(State::Failed));
-    assert_eq!(stores.state(&transfer).await.0, TransferState::Unknown);
-    stores.requests.give_back(id_of(&attempt), [].into(), NOW).await.expect("stored");
-    assert_eq!(stores.state(&transfer).await, (TransferState::Void, State::Failed));
-    assert_eq!(stores.payment_events(&transfer).await, ["unknown", "void"]);
+    assert_eq!(stores.transfers.due_closings(NOW, 9).await, Ok(vec![id_of(&transfer)]));
+    stores.close(&transfer).await;
+    assert_eq!(stores.state(&transfer).await, (TransferState::Void, State::Expired));
+    assert_eq!(stores.payment_events(&transfer).await, ["void"]);
 }
 
 pub(super) async fn reports_may_come_late_twice_and_out_of_order(backend: &dyn Backend) {
@@ -323,8 +337,9 @@ pub(super) async fn a_transfer_fails_only_when_it_can_no_longer_be_paid(backend:
     assert!(stores.observe(&transfer, "two", 0, 1).await);
     assert_eq!(stores.state(&transfer).await.0, TransferState::Approved);
     assert_eq!(codes(&stores.submit(&outdated, approve(5)).await), ["wrong_round"]);
-    assert_eq!(stores.step(&transfer, Event::Cancel).await, Ok(State::Failed));
-    assert_eq!(stores.state(&transfer).await.0, TransferState::Failed);
+    assert_eq!(stores.step(&transfer, Event::Cancel).await, Ok(State::Announced));
+    stores.close(&transfer).await;
+    assert_eq!(stores.state(&transfer).await, (TransferState::Failed, State::Failed));
     assert_eq!(stores.payment_events(&transfer).await, ["signed", "unknown", "failed"]);
 
     // Waived rounds prove that nothing was signed, and there are only sixteen.
@@ -334,6 +349,7 @@ pub(super) async fn a_transfer_fails_only_when_it_can_no_longer_be_paid(backend:
         let stored = stores.transfers.waive_round(id_of(&waived), round, vec![vec![1].into()], NOW);
         stored.await.expect("stored");
     }
+    stores.close(&waived).await;
     assert_eq!(stores.state(&waived).await, (TransferState::Void, State::Denied));
 }
 
@@ -342,13 +358,15 @@ pub(super) async fn a_retry_opens_a_round_but_proves_nothing(backend: &dyn Backe
     let transfer = stores.transfer("a").await;
     let hash = stores.pay(&[&transfer], 1, 1).await;
     let retry = |name: &str| {
-        let payload =
-            RetryIntent { transfer: transfer.clone(), round: 0, earlier_hashes: Vec::new() };
+        let payload = RetryIntent::unverified(transfer.clone(), 0, Vec::new());
         sign("payout", name, payload.encode())
     };
     let round = async || stores.transfers.transfer(id_of(&transfer)).await.expect("read").round();
     assert_eq!(codes(&stores.submit(&retry("early"), ready()).await), ["wrong_round"]);
     assert!(stores.report(&transfer, 1, "unpaid", "").await);
+    let other = RetryIntent::new(transfer.clone(), 0, RoundKey::Coin { txid: [9; 32], vout: 0 });
+    let other = sign("payout", "other", other.encode());
+    assert_eq!(codes(&stores.submit(&other, ready()).await), ["conflict_key_fixed"]);
 
     stores.submit(&retry("withdrawn"), ready()).await;
     assert_eq!(round().await, 1);
@@ -377,6 +395,14 @@ pub(super) async fn a_retry_opens_a_round_but_proves_nothing(backend: &dyn Backe
     assert_eq!(stores.step(&transfer, Event::Expire).await, Ok(State::Released));
     assert_eq!(stores.state(&transfer).await.0, TransferState::Unknown);
     assert_eq!(stores.requests.request(id_of(&used)).await.expect("read").state, State::Released);
+
+    // They can still end the round that the retry ended.
+    for observer in ["one", "two"] {
+        assert_eq!(stores.transfers.due_closings(NOW, 9).await, Ok(Vec::new()));
+        assert!(stores.observe(&transfer, observer, 0, 1).await);
+    }
+    stores.close(&transfer).await;
+    assert_eq!(stores.state(&transfer).await.0, TransferState::Failed);
 }
 
 pub(super) async fn polls_miss_no_change_and_one_instance_has_the_lease(backend: &dyn Backend) {
@@ -395,6 +421,7 @@ pub(super) async fn polls_miss_no_change_and_one_instance_has_the_lease(backend:
     // These changes have the same time as the submissions.
     stores.pay(&[&transfers[3]], 1, 1).await;
     stores.step(&transfers[0], Event::Cancel).await.expect("stored");
+    stores.close(&transfers[0]).await;
     let (second, next, _) = poll(hot(), 0, next).await;
     let (third, next, _) = poll(hot(), 0, next).await;
     assert_eq!(([&*first, &*second, &*third], next), (["t-0 t-1", "t-2 t-3", "t-4"], None));
@@ -488,7 +515,7 @@ pub(super) async fn observations_end_a_round_whose_retry_is_withdrawn(backend: &
     let transfer = stores.transfer("a").await;
     stores.pay(&[&transfer], 1, 1).await;
     assert!(stores.report(&transfer, 1, "unpaid", "").await);
-    let payload = RetryIntent { transfer: transfer.clone(), round: 0, earlier_hashes: Vec::new() };
+    let payload = RetryIntent::unverified(transfer.clone(), 0, Vec::new());
     let retry = sign("payout", "retry", payload.encode());
     stores.submit(&retry, ready()).await;
     for observer in ["one", "two"] {
@@ -522,7 +549,13 @@ pub(super) async fn a_raw_request_is_found_by_its_hash(backend: &dyn Backend) {
     }
 }
 
-const TABLES: &str = "DROP TABLE transfer; DROP TABLE transfer_link; DROP TABLE request_hash; DROP TABLE relayer_lease; DROP TABLE balance; \
+/// Returns whether PostgreSQL accepts these statements.
+fn psql(url: &str, sql: &str) -> bool {
+    let ran = std::process::Command::new("psql").args([url, "-qc", sql]).output();
+    ran.expect("psql").status.success()
+}
+
+const TABLES: &str = "DROP TABLE transfer_closing; DROP TABLE transfer; DROP TABLE transfer_link; DROP TABLE request_hash; DROP TABLE relayer_lease; DROP TABLE balance; \
     DROP TABLE allowance_report; DROP TABLE revocation;";
 
 /// Stores a raw request, has `downgrade` remove the tables of transfers, and opens the store again.
@@ -547,12 +580,11 @@ async fn a_store_without_the_tables_of_transfers_is_migrated() {
     .await;
     let Some(url) = server::database() else { return };
     let address = coordinator::store::Postgres::address(&url, None).expect("an address");
-    let run = |sql: &str| {
-        let ran = std::process::Command::new("psql").args([&url, "-qc", sql]).output();
-        ran.expect("psql").status.success()
-    };
+    let run = |sql: &str| psql(&url, sql);
     is_migrated(&super::PostgresBackend(Some(address)), || {
-        assert!(run(&format!("{TABLES} DROP FUNCTION quorate_protect_transfer CASCADE")));
+        assert!(run(&format!(
+            "{TABLES} DROP FUNCTION quorate_protect_transfer, quorate_protect_closing CASCADE"
+        )));
     })
     .await;
     // An earlier build on the same database can end raw requests, but not transfers.

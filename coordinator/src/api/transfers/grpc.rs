@@ -1,7 +1,10 @@
-//! The gRPC service `Transfers`.
+//! The gRPC services `Transfers` and `Closings`.
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
-use quorate_proto::v1::{self, transfers_server::Transfers};
+use quorate_proto::{
+    internal::closings::{TransferClosing, closings_server::Closings},
+    v1::{self, transfers_server::Transfers},
+};
 use tonic::{Request, Response, Status};
 
 use crate::api::Api;
@@ -23,7 +26,7 @@ impl Transfers for Api {
         request: Request<v1::SubmitRequest>,
     ) -> Result<Response<v1::TransferStatus>, Status> {
         let calls = self.admit_caller(request.extensions())?;
-        Ok(Response::new(calls.submit_transfer(request.into_inner().signed_intent).await?))
+        Ok(Response::new(calls.submit_transfer(request.into_inner().signed_intent).await?.status))
     }
 
     async fn get_transfer(
@@ -31,7 +34,7 @@ impl Transfers for Api {
         request: Request<v1::TransferQuery>,
     ) -> Result<Response<v1::TransferStatus>, Status> {
         let calls = self.admit_caller(request.extensions())?;
-        Ok(Response::new(calls.transfer(request.into_inner()).await?))
+        Ok(Response::new(calls.transfer(request.into_inner()).await?.status))
     }
 
     async fn watch_transfer(
@@ -39,7 +42,8 @@ impl Transfers for Api {
         request: Request<v1::TransferQuery>,
     ) -> Result<Response<Self::WatchTransferStream>, Status> {
         let calls = self.admit_caller(request.extensions())?;
-        Ok(Response::new(calls.follow_transfer(request.into_inner()).await?.err_into().boxed()))
+        let changes = calls.follow_transfer(request.into_inner()).await?;
+        Ok(Response::new(changes.map_ok(|shown| shown.status).err_into().boxed()))
     }
 
     async fn list_transfers(
@@ -47,7 +51,9 @@ impl Transfers for Api {
         request: Request<v1::ListTransfersQuery>,
     ) -> Result<Response<v1::TransferList>, Status> {
         let calls = self.admit_caller(request.extensions())?;
-        Ok(Response::new(calls.list_transfers(request.into_inner()).await?))
+        let (shown, next_page) = calls.list_transfers(request.into_inner()).await?;
+        let transfers = shown.into_iter().map(|shown| shown.status).collect();
+        Ok(Response::new(v1::TransferList { transfers, next_page }))
     }
 
     async fn list_balances(
@@ -88,5 +94,16 @@ impl Transfers for Api {
     ) -> Result<Response<v1::TransferStatus>, Status> {
         let calls = self.admit_caller(request.extensions())?;
         Ok(Response::new(calls.submit_observation(request.into_inner().signed_observation).await?))
+    }
+}
+
+#[tonic::async_trait]
+impl Closings for Api {
+    async fn get_closing(
+        &self,
+        request: Request<v1::TransferQuery>,
+    ) -> Result<Response<TransferClosing>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        Ok(Response::new(calls.transfer_closing(request.into_inner()).await?))
     }
 }

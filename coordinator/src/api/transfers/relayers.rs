@@ -57,6 +57,7 @@ impl Calls {
         let wait = Duration::from_millis(query.wait_ms.into()).min(longest);
         let poll = Poll {
             wallets: served.flat_map(|it| &it.wallets).map(ToString::to_string).collect(),
+            is_observer: !is_relayer,
             since: query.changed_since_ms,
             wait: if slot.is_some() { wait } else { Duration::ZERO },
             bounds: PageBounds {
@@ -93,7 +94,7 @@ impl Calls {
         let id = protocol::request_id("transfer_id", &request.transfer_id)?;
         let requests = Arc::clone(&self.api.engine.requests);
         self.api.run_to_completion(async move { requests.waive_round(id, request).await }).await?;
-        self.transfer_status(id).await
+        Ok(self.transfer_status(id).await?.status)
     }
 
     pub(super) async fn submit_observation(
@@ -102,6 +103,6 @@ impl Calls {
     ) -> Result<v1::TransferStatus, Failure> {
         let requests = Arc::clone(&self.api.engine.requests);
         let id = self.api.run_to_completion(async move { requests.observe(&signed).await }).await?;
-        self.transfer_status(id).await
+        Ok(self.transfer_status(id).await?.status)
     }
 }

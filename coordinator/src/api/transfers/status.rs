@@ -10,7 +10,7 @@ use quorate_proto::v1;
 use crate::{
     api::Calls,
     intake,
-    store::transfers::{Link, TransferRecord},
+    store::transfers::{Link, TRANSFER_CLOSED, TransferRecord, UnknownReason},
 };
 
 /// The kind of caller that a status is for.
@@ -24,7 +24,37 @@ pub(super) enum Audience {
     Observer,
 }
 
+/// A transfer's status for a client, with the fields that the `v1` message lacks.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct ShownTransfer {
+    pub(crate) status: v1::TransferStatus,
+    pub(crate) unknown_reason: Option<&'static str>,
+}
+
+/// Returns the reasons against an attempt. Relayers and observers are also told that a transfer was
+/// stopped early, which its state does not show.
+fn reasons(transfer: &TransferRecord, audience: Audience) -> Vec<v1::Reason> {
+    let mut reasons = transfer.reasons();
+    if audience != Audience::Client && transfer.is_stopped_early() && !transfer.state.is_terminal()
+    {
+        let message = "the transfer accepts no more attempts".to_owned();
+        reasons.push(v1::Reason {
+            code: TRANSFER_CLOSED.to_owned(),
+            message,
+            ..Default::default()
+        });
+    }
+    reasons
+}
+
 impl Calls {
+    pub(super) fn show_to_client(&self, transfer: &TransferRecord) -> ShownTransfer {
+        ShownTransfer {
+            status: self.show_transfer(transfer, Audience::Client),
+            unknown_reason: transfer.unknown_reason().map(UnknownReason::as_str),
+        }
+    }
+
     pub(super) fn show_transfer(
         &self,
         transfer: &TransferRecord,
@@ -88,7 +118,7 @@ impl Calls {
             created_ms: transfer.request.status.created_ms,
             updated_ms: transfer.updated_ms,
             expires_ms: transfer.progress.expires_ms,
-            reasons: transfer.reasons(),
+            reasons: reasons(transfer, audience),
             needs: transfer.obstacle().needs.clone(),
             may_attempt: transfer.may_attempt(),
             round: transfer.round().into(),

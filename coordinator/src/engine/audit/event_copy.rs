@@ -7,10 +7,7 @@
 use quorate_audit::{Kind, Log, Query};
 
 use super::{Audit, entries::EntryBuilder};
-use crate::{
-    clock,
-    store::{EventRow, StoreError},
-};
+use crate::store::{EventRow, StoreError};
 
 /// Rows read per query.
 const BATCH: u32 = 256;
@@ -79,16 +76,6 @@ impl Audit {
         outcome.is_ok()
     }
 
-    /// Checks that the event table continues the log. Call it before any transfer can expire, since
-    /// a restored store must not declare one void.
-    pub(in crate::engine) async fn check_event_table(&self) {
-        let Some(log) = self.recorder.log() else { return };
-        let mut copied = self.copied.lock().await;
-        if let Err(error) = self.next_rows(log, &mut copied).await {
-            tracing::warn!(%error, "failed to compare the event table with the audit log; will retry");
-        }
-    }
-
     /// Returns whether every event is durably in the log. Only then may the store delete anything.
     pub(in crate::engine) async fn events_are_copied(&self) -> bool {
         self.copy_events().await && self.recorder.flush().await.is_ok()
@@ -139,7 +126,6 @@ impl Audit {
                     rows.retain(|row| row.seq > after);
                     return Ok((after, rows));
                 }
-                self.transfers.restart_history(clock::now_ms()).await?;
                 let common = self.last_common_row(log, after).await?;
                 self.alert_event_table_replaced(after, common);
                 copied.diverged = Some((last, common));

@@ -24,6 +24,9 @@ pub(crate) struct Poll {
     /// The relayer and the instance that needs its lease.
     pub(crate) lease: Option<(String, String)>,
     pub(crate) wallets: BTreeSet<String>,
+    /// Whether it also gets transfers that have long been `unknown`. Observers can still end their
+    /// rounds.
+    pub(crate) is_observer: bool,
     /// The change counter of the previous poll; zero for all open transfers.
     pub(crate) since: u64,
     /// The longest wait for a change.
@@ -79,7 +82,7 @@ impl Queries {
     /// Returns one page of work, waiting for a change if there is none. Returns `None` while another
     /// instance holds the lease.
     pub(crate) async fn poll_transfers(&self, poll: Poll) -> Result<Option<TransferPage>, Failure> {
-        let Poll { lease, wallets, mut since, wait, bounds } = poll;
+        let Poll { lease, wallets, is_observer, mut since, wait, bounds } = poll;
         let deadline = Instant::now().checked_add(wait).unwrap_or_else(Instant::now);
         if let Some((relayer, instance)) = lease {
             let now_ms = clock::now_ms();
@@ -93,7 +96,8 @@ impl Queries {
         }
         let mut changes = self.requests.watch_transfers();
         loop {
-            let page = self.transfers.poll(wallets.clone(), since, bounds, clock::now_ms());
+            let open_at_ms = if is_observer { 0 } else { clock::now_ms() };
+            let page = self.transfers.poll(wallets.clone(), since, bounds, open_at_ms);
             let page = page.await.map_err(from_store)?;
             let is_first = since > 0 && bounds.after.is_none();
             if !is_first || !page.transfers.is_empty() || page.next.is_some() {

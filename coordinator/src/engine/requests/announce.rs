@@ -6,9 +6,10 @@ use std::{sync::Arc, time::Duration};
 use prost::bytes::Bytes;
 use quorate_policy::{
     evaluate::Approved,
-    internal::transfers::{acknowledgement_quorum, obligations},
+    internal::transfers::{PayloadKind, acknowledgement_quorum, obligations},
 };
 use quorate_proto::{
+    internal::cause::Cause,
     link::Receipt,
     v1::{self, coordinator_frame, node_frame},
 };
@@ -16,48 +17,54 @@ use quorate_proto::{
 use super::Requests;
 use crate::{
     clock,
+    engine::deadlines::Wake,
     keys::Key,
     links::{CallError, Link},
     store::{Record, RequestId, transfers::kind_of},
 };
 
 /// Timeout for a node to store an announcement.
-const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Returns whether the nodes must learn of a request now. They learn of a transfer from its
-/// attempts, unless it needs approvals or their first-seen times.
-pub(super) fn needs_announcement(record: &Record) -> bool {
-    let waits =
-        |it: &v1::Needs| !it.groups.is_empty() || it.not_before_ms > record.status.created_ms;
-    record.status.needs.as_ref().is_none_or(waits)
-        || !record.receipts.is_empty()
-        || kind_of(record).is_none()
-}
+pub(super) const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Requests {
     /// Announces a request to every connected node. The others are told when they connect.
-    pub(super) fn announce(self: &Arc<Self>, record: &Record) {
+    pub(super) fn announce(self: &Arc<Self>, record: &Arc<Record>) {
         for link in self.links.all() {
             self.announce_to(&link, record);
         }
     }
 
     /// Announces a request to one node, unless that node has already acknowledged it.
-    pub(super) fn announce_to(self: &Arc<Self>, link: &Arc<Link>, record: &Record) {
-        if record.receipts.contains_key(&link.index()) || !needs_announcement(record) {
-            return;
+    pub(super) fn announce_to(self: &Arc<Self>, link: &Arc<Link>, record: &Arc<Record>) {
+        if kind_of(record) == Some(PayloadKind::Transfer) {
+            // The answers of all nodes are counted together.
+            self.deadlines.add(0, Wake::Announcement(record.id));
+        } else if !record.receipts.contains_key(&link.index()) {
+            let (requests, link, record) = (Arc::clone(self), Arc::clone(link), Arc::clone(record));
+            self.tasks.spawn(async move { requests.collect_acknowledgement(&link, &record).await });
         }
-        let (requests, link, id) = (Arc::clone(self), Arc::clone(link), record.id);
-        let intent = record.status.signed_intent.clone();
-        self.tasks.spawn(async move { requests.request_acknowledgement(&link, id, intent).await });
     }
 
-    async fn request_acknowledgement(&self, link: &Link, id: RequestId, signed_intent: Bytes) {
+    async fn collect_acknowledgement(&self, link: &Link, record: &Record) {
+        if let Ok(receipt) = self.request_acknowledgement(link, record).await {
+            self.store_acknowledgement(link, record.id, receipt).await;
+        }
+    }
+
+    /// Announces a request to a node, and returns its verified acknowledgement.
+    ///
+    /// # Errors
+    /// The cause of the node's refusal; [`Cause::Unspecified`] for any other failure.
+    pub(super) async fn request_acknowledgement(
+        &self,
+        link: &Link,
+        record: &Record,
+    ) -> Result<Bytes, Cause> {
+        let (id, signed_intent) = (record.id, record.status.signed_intent.clone());
         let announce = v1::Announce { signed_intent, ..v1::Announce::default() };
-        let call = link.call(coordinator_frame::Body::Announce(announce), ANNOUNCE_TIMEOUT);
-        match call.await {
+        match link.call(coordinator_frame::Body::Announce(announce), ANNOUNCE_TIMEOUT).await {
             Ok(node_frame::Body::Receipt(receipt)) => {
-                self.store_acknowledgement(link, id, receipt).await;
+                return self.verify_acknowledgement(link, id, receipt).ok_or(Cause::Unspecified);
             }
             Ok(_) => {
                 tracing::warn!(node = link.index(), "unexpected response type to an announcement");
@@ -65,8 +72,12 @@ impl Requests {
             Err(CallError::Gone) => {}
             Err(error) => {
                 tracing::warn!(request = %id, node = link.index(), %error, "failed to announce the request");
+                if let CallError::Refused(_, cause) = error {
+                    return Err(cause);
+                }
             }
         }
+        Err(Cause::Unspecified)
     }
 
     /// Announces a request to more quota holders if its signers and acknowledgements so far are
@@ -103,16 +114,19 @@ impl Requests {
             (asks_all || keepers.contains(&link.index()))
                 && !record.receipts.contains_key(&link.index())
         });
-        let asked = silent.map(|link| async move {
-            let intent = record.status.signed_intent.clone();
-            self.request_acknowledgement(&link, record.id, intent).await;
-        });
+        let asked =
+            silent.map(|link| async move { self.collect_acknowledgement(&link, record).await });
         futures_util::future::join_all(asked).await;
         self.peek(record.id).unwrap_or_else(|| Arc::clone(record))
     }
 
-    /// Stores an acknowledgement if it is for this request and validly signed by this node.
-    async fn store_acknowledgement(&self, link: &Link, id: RequestId, receipt: v1::Receipt) {
+    /// Returns an acknowledgement if it is for this request and validly signed by this node.
+    fn verify_acknowledgement(
+        &self,
+        link: &Link,
+        id: RequestId,
+        receipt: v1::Receipt,
+    ) -> Option<Bytes> {
         let bytes = receipt.signed_receipt;
         let cluster = self.cluster.cluster_id.as_str();
         let member = self.links.roster().get(&link.node());
@@ -123,8 +137,12 @@ impl Requests {
         });
         if !valid {
             tracing::warn!(request = %id, node = link.index(), "dropped an invalid first-seen acknowledgement");
-            return;
         }
+        valid.then_some(bytes)
+    }
+
+    /// Stores a verified acknowledgement.
+    pub(super) async fn store_acknowledgement(&self, link: &Link, id: RequestId, bytes: Bytes) {
         if let Err(error) =
             self.store.add_receipt(id, link.index(), bytes.clone(), clock::now_ms()).await
         {
@@ -162,8 +180,11 @@ impl Requests {
         let (requests, link) = (Arc::clone(self), Arc::clone(link));
         let id = RequestId::from_bytes(intent);
         if self.peek(id).is_some() {
-            self.tasks
-                .spawn(async move { requests.store_acknowledgement(&link, id, receipt).await });
+            self.tasks.spawn(async move {
+                if let Some(receipt) = requests.verify_acknowledgement(&link, id, receipt) {
+                    requests.store_acknowledgement(&link, id, receipt).await;
+                }
+            });
         }
     }
 }

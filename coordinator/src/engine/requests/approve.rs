@@ -9,7 +9,7 @@ use quorate_policy::{
     evaluate::{Code, late_blockhash},
     governance::Installed,
     intent::SignedIntent,
-    internal::{SummaryVersion, passkeys::is_batched},
+    internal::{SummaryVersion, passkeys::is_batched, transfers::PayloadKind},
     statement::{SignedStatement, Statement},
 };
 use quorate_proto::v1::{self, Failure, FailureCode};
@@ -28,6 +28,7 @@ const SKEW_MS: u64 = quorate_policy::evaluate::MAX_SKEW_MS;
 /// The `decision` under which a blockhash is stored among a request's statements.
 const BLOCKHASH: &str = "blockhash";
 const REVIEW_AGAIN: &str = "fetch the request again, review it and sign again";
+const FOLLOW_TRANSFER: &str = "follow the transfer; do not refund it or pay again";
 const UPGRADE_CLIENT: &str = "only version 2 of the transaction summary describes this request; approve it with a current client";
 
 fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure {
@@ -98,7 +99,7 @@ impl Requests {
             .await
             .map_err(from_store)?;
         tracing::info!(request = %id, person = statement.person(), decision, "statement accepted");
-        Ok(self.apply_decision(decided, None).status.clone())
+        self.status_after_closing(&self.apply_decision(decided, None)).await
     }
 
     /// Returns the version of the summary that an approval covers; `None` for a rejection.
@@ -190,7 +191,9 @@ impl Requests {
     ///
     /// # Errors
     /// `UNKNOWN`; `MALFORMED` if the bytes are not a cancellation of it; `NOT_AUTHORISED` for
-    /// anyone but its initiator; `CONFLICT` once a node may have released a signature share.
+    /// anyone but its initiator; `CONFLICT` once a node may have released a signature share. A
+    /// transfer stops in any case, but callers take success for "unpaid", so the answer is
+    /// `CONFLICT` unless the nodes have closed it.
     pub(crate) async fn cancel(
         &self,
         id: RequestId,
@@ -236,8 +239,8 @@ impl Requests {
             StoreError::WrongState { found: State::Signing } if kind_of(&record).is_some() => {
                 refuse(
                     FailureCode::Conflict,
-                    "an attempt of this transfer is or may be signed, so it cannot be cancelled",
-                    "follow the transfer; do not refund it or pay again",
+                    "an attempt that relies on this retry may be signed, so it cannot be cancelled",
+                    FOLLOW_TRANSFER,
                 )
             }
             error => from_store(error),
@@ -245,6 +248,13 @@ impl Requests {
         let record = self.update(moved);
         tracing::info!(request = %id, "request cancelled");
         self.withdraw(&record, "cancelled");
-        Ok(record.status.clone())
+        let status = self.status_after_closing(&record).await?;
+        if kind_of(&record) == Some(PayloadKind::Transfer)
+            && !self.transfers.transfer(id).await.map_err(from_store)?.is_closed()
+        {
+            let message = "the transfer has stopped, but an earlier attempt is or may be signed";
+            return Err(refuse(FailureCode::Conflict, message, FOLLOW_TRANSFER));
+        }
+        Ok(status)
     }
 }

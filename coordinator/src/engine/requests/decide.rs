@@ -6,7 +6,10 @@ use quorate_policy::internal::deposit::wallet_id;
 use quorate_policy::{evaluate::Approved, governance::Installed};
 use quorate_proto::v1::Failure;
 
-use super::{Requests, announce::needs_announcement, transfers::hold_back};
+use super::{
+    Requests,
+    transfers::{announce::needs_first_seen_times, hold_back},
+};
 use crate::{
     clock,
     division::Nodes,
@@ -15,7 +18,9 @@ use crate::{
     keys::Key,
     state::State,
     store::{
-        Decided, Judge, Reach, Record, RequestId, StoreError, bookings::Plan, transfers::kind_of,
+        Decided, Judge, Reach, Record, RequestId, StoreError,
+        bookings::Plan,
+        transfers::{is_being_closed, kind_of},
     },
 };
 
@@ -45,9 +50,9 @@ impl Requests {
     ) -> Arc<Record> {
         let (arrived, intake) = submitted.unzip();
         let Decided { record, changed, token, plan } = decided;
-        // A new policy can add approvals or a delay to a transfer that was never announced.
-        let is_unannounced = || self.peek(record.id).is_some_and(|it| !needs_announcement(&it));
-        let must_announce = changed && record.state == State::Announced && is_unannounced();
+        // A new policy can add approvals or a delay to a transfer.
+        let must_announce =
+            arrived.is_none() && record.receipts.is_empty() && needs_first_seen_times(&record);
         let signing_plan = token.zip(plan);
         let signing_plan =
             signing_plan.map(|(approved, plan)| SigningPlan { approved, plan, intake });
@@ -61,6 +66,10 @@ impl Requests {
             match record.state {
                 State::Reserved | State::Signing => self.start_signing(record.id, signing_plan),
                 State::Denied => self.withdraw(&record, "denied"),
+                // The request of a denied transfer is released if an attempt is signed.
+                state if state == State::Released || is_being_closed(&record) => {
+                    self.withdraw(&record, "denied");
+                }
                 State::Announced if must_announce => self.announce(&record),
                 _ => {}
             }

@@ -7,7 +7,10 @@ use crate::{
     clock,
     engine::deadlines::Wake,
     state::{Event, State},
-    store::{Move, Record, RequestId, StoreError, transfers::is_ready},
+    store::{
+        Move, Record, RequestId, StoreError,
+        transfers::{is_being_closed, is_ready},
+    },
 };
 
 /// Interval for evaluating a request that only waits for time, such as a full limit window or a
@@ -21,7 +24,7 @@ const QUOTA_INTERVAL_MS: u64 = 600_000;
 
 /// Returns the next periodic evaluation of one of `live` requests. The times are fixed for each
 /// request, so that scheduling it twice does not evaluate it twice, and are spread over the interval.
-fn next_recheck(id: RequestId, live: usize, now_ms: u64) -> u64 {
+pub(super) fn next_recheck(id: RequestId, live: usize, now_ms: u64) -> u64 {
     let factor = live.div_ceil(RECHECKS_PER_INTERVAL).next_power_of_two();
     let interval_ms = RECHECK_MS.saturating_mul(u64::try_from(factor).unwrap_or(u64::MAX));
     let offset_ms = u32::from_be_bytes(id.as_bytes().first_chunk().copied().unwrap_or_default());
@@ -31,6 +34,9 @@ fn next_recheck(id: RequestId, live: usize, now_ms: u64) -> u64 {
 
 /// Returns the time at which an announced request is next evaluated.
 fn next_check(record: &Record, live: usize, now_ms: u64) -> u64 {
+    if is_being_closed(record) {
+        return next_recheck(record.id, live, now_ms);
+    }
     let end_ms = expires_ms(record);
     let Some(needs) = &record.status.needs else {
         return end_ms;
@@ -74,6 +80,9 @@ impl Requests {
                 Ok(Wake::Request(id)) => {
                     self.tasks.spawn(Arc::clone(&self).on_deadline(id));
                 }
+                Ok(Wake::Announcement(id)) => {
+                    self.tasks.spawn(Arc::clone(&self).on_announcement_due(id));
+                }
                 Ok(Wake::AllRequests) => {
                     for id in self.live_ids() {
                         self.tasks.spawn(Arc::clone(&self).on_deadline(id));
@@ -106,6 +115,7 @@ impl Requests {
         let Some(record) = self.peek(id) else { return };
         let late = clock::now_ms() >= expires_ms(&record);
         match record.state {
+            State::Announced if is_being_closed(&record) => self.refresh(id).await,
             State::Announced | State::Reserved if late => self.expire(&record).await,
             State::Announced => self.reevaluate(id).await,
             State::Reserved | State::Signing => self.start_signing(id, None),
@@ -118,7 +128,7 @@ impl Requests {
             Ok(record) => {
                 let record = self.update(record);
                 tracing::info!(request = %record.id, "request expired");
-                // A transfer with a signed attempt ends in another state.
+                // A transfer is closed instead.
                 if record.state == State::Expired {
                     self.withdraw(&record, "expired");
                 }

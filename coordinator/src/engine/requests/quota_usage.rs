@@ -78,7 +78,7 @@ impl Requests {
                 Ok(_) => None,
                 Err(error) => {
                     // Older builds cannot parse this query.
-                    if matches!(&error, CallError::Refused(failure) if failure.code() == FailureCode::Malformed)
+                    if matches!(&error, CallError::Refused(failure, _) if failure.code() == FailureCode::Malformed)
                     {
                         link.mark_without_quota_reports();
                     }

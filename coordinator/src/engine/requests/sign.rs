@@ -25,7 +25,7 @@ use crate::{
     intake::{Intake, Stage},
     signing::{MissingProofs, Observations, Signed, SigningFailure, SigningJob},
     state::{Event, State},
-    store::{Decision, Move, Record, RequestId},
+    store::{Decision, Move, Record, RequestId, transfers::is_being_closed},
 };
 
 /// Maximum immediate re-divisions of a request before it backs off.
@@ -138,6 +138,12 @@ impl Requests {
                 Err(failure) => return self.retry_or_expire(&record, failure).await,
             },
         };
+        // A node that missed the withdrawal would still sign.
+        if intake.embedded.iter().any(|it| it.state.is_final() || is_being_closed(it)) {
+            let failure =
+                Failure::new(FailureCode::Denied, "a transfer or retry of the attempt has stopped");
+            return self.fail(&record, failure.hint("read the transfer's status again")).await;
+        }
         let mut avoid = BTreeSet::new();
         let signing_plan = match signing_plan {
             Some(signing_plan) => signing_plan,
@@ -180,7 +186,12 @@ impl Requests {
         };
         let mut last = None;
         for _ in 0..MAX_DIVISIONS {
-            match self.sign_as_planned(&mut job, &mut avoid).await {
+            let signed = self.sign_as_planned(&mut job, &mut avoid).await;
+            if signed.is_err() {
+                // The nodes may know that one of an attempt's transfers has ended.
+                intake.embedded.iter().for_each(|it| self.announce_again(it.id));
+            }
+            match signed {
                 Ok(signed) => return self.release(&record, &job, signed).await,
                 Err(SignError::Other(SigningFailure::Retryable(failure))) => {
                     return self.retry_or_expire(&record, failure).await;

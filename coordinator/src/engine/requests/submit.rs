@@ -12,7 +12,7 @@ use super::{Requests, release};
 use crate::{
     clock,
     engine::conflicts,
-    error::from_store,
+    error::{SubmitError, from_store},
     intake::{self, Stage},
     state::State,
     store::{RequestId, versions::ConflictQuery},
@@ -31,7 +31,7 @@ impl Requests {
     pub(crate) async fn submit(
         self: &Arc<Self>,
         bytes: prost::bytes::Bytes,
-    ) -> Result<v1::RequestStatus, Failure> {
+    ) -> Result<v1::RequestStatus, SubmitError> {
         self.check_accepting()?;
         let arrived = Instant::now();
         let now_ms = clock::now_ms();
@@ -42,7 +42,9 @@ impl Requests {
                 Ok(intake) => intake.in_version(&policy, self.summary_version(&policy)),
                 // The same bytes always get the same answer, even if the policy would now refuse
                 // them.
-                Err(failure) => return self.earlier_submission(&bytes).await.ok_or(failure),
+                Err(failure) => {
+                    return self.earlier_submission(&bytes).await.ok_or_else(|| failure.into());
+                }
             };
         // Transfers and retries are not signed themselves.
         let is_signed = matches!(intake.kind, None | Some(PayloadKind::Attempt));
@@ -52,7 +54,9 @@ impl Requests {
             // A denial may be outdated: one during a freeze is evaluated again.
             Err(busy) => {
                 let earlier = self.earlier_submission(&bytes).await;
-                return earlier.filter(|it| it.state() != v1::RequestState::Denied).ok_or(busy);
+                return earlier
+                    .filter(|it| it.state() != v1::RequestState::Denied)
+                    .ok_or_else(|| busy.into());
             }
         };
         self.load_embedded(&mut intake).await?;
@@ -62,21 +66,33 @@ impl Requests {
         } else {
             let row = intake.row(&policy, self.live_bound(None));
             let decided = self.store.submit(row, judge, self.reach(&intake.key), now_ms);
-            decided.await.map_err(from_store)?
+            decided.await?
         };
         let (fresh, key) = (decided.changed, Arc::clone(&intake.key));
+        let is_transfer = intake.kind == Some(PayloadKind::Transfer);
         let record = self.apply_decision(decided, Some((arrived, intake)));
         drop(load);
         // A request that is signed at once is logged when it ends.
         if fresh && record.state != State::Signing {
             tracing::info!(request = %record.id, wallet = record.status.wallet, state = %record.state, "request accepted");
             if record.state == State::Announced {
-                self.announce(&record);
                 self.signing.prefetch_commitments(&key);
+                if is_transfer {
+                    Box::pin(self.announce_new_transfer(record.id)).await;
+                } else {
+                    self.announce(&record);
+                }
             }
         }
+        if is_transfer && record.state == State::Announced {
+            if !fresh {
+                // The store's answer to its first submission may have been lost.
+                self.load_request(record.id).await?;
+            }
+            return Ok(self.status_after_closing(&*self.record(record.id).await?).await?);
+        }
         if matches!(record.state, State::Reserved | State::Signing) {
-            return self.await_signature(record.id, self.config.limits.submit_wait).await;
+            return Ok(self.await_signature(record.id, self.config.limits.submit_wait).await?);
         }
         Ok(record.status.clone())
     }

@@ -20,10 +20,11 @@ use quorate_policy::{
     },
 };
 use quorate_proto::v1::{self, Failure, FailureCode};
+use tokio::sync::Semaphore;
 
 use super::{Requests, release::too_few_nodes};
 use crate::{
-    error::from_store,
+    error::{SubmitError, from_store},
     intake::{Intake, TOO_FEW_HOLDERS},
     state::State,
     store::{
@@ -31,8 +32,12 @@ use crate::{
     },
 };
 
+pub(super) mod announce;
+mod closing;
 mod feed;
+mod refusals;
 mod reports;
+mod retries;
 mod rounds;
 
 pub(super) use self::feed::TransferFeed;
@@ -43,6 +48,24 @@ const WALLET_CHECK_PAUSE: (Duration, Duration) =
     (Duration::from_secs(1), Duration::from_millis(10));
 /// The number of those evaluations that run at once.
 const WALLET_CHECK_BATCH: usize = 32;
+
+/// The most transfers that are announced, and the most that are closed, in the background at once.
+const BACKGROUND_CALLS: u8 = 32;
+/// The most transfers that are announced or closed at once, including those with a waiting caller.
+const ALL_CALLS: usize = 128;
+
+/// Bounds the calls about transfers, so that thousands of them do not fill a node's send queue.
+pub(super) struct NodeCallSlots {
+    all: Semaphore,
+    /// A background announcement takes one of these first.
+    background: Semaphore,
+}
+
+impl NodeCallSlots {
+    pub(super) fn new() -> Self {
+        Self { all: Semaphore::new(ALL_CALLS), background: Semaphore::new(BACKGROUND_CALLS.into()) }
+    }
+}
 
 /// Returns a transfer's amount with its unit; empty for any other request.
 fn amount_text(policy: &Installed, intake: &Intake) -> String {
@@ -101,13 +124,18 @@ impl Requests {
         intake: &Intake,
         judge: Judge,
         now_ms: u64,
-    ) -> Result<Decided, Failure> {
+    ) -> Result<Decided, SubmitError> {
         let is_attempt = intake.kind == Some(PayloadKind::Attempt);
         let unavailable = || too_few_nodes().hint("nothing was stored; submit the attempt again");
         // A repeated submission gets its stored answer, whatever has happened since.
         let is_new = async || self.record(intake.id).await.is_err();
         if is_attempt && !self.signing.has_quorum(&intake.key) && is_new().await {
-            return Err(unavailable());
+            return Err(unavailable().into());
+        }
+        if let Err(failure) = self.check_retry_support(&intake.signed)
+            && is_new().await
+        {
+            return Err(failure.into());
         }
         let is_by_passkey = *intake.signed.signature() == [0; 64];
         if is_by_passkey && is_new().await {
@@ -115,13 +143,13 @@ impl Requests {
         }
         let row = intake.row(policy, self.live_bound(intake.kind));
         let decided = self.transfers.submit(row, amount_text(policy, intake), judge, now_ms);
-        let decided = decided.await.map_err(from_store)?;
+        let decided = decided.await?;
         if !is_attempt || decided.record.state != State::Denied {
             return Ok(decided);
         }
         let mut reasons = decided.record.status.reasons.iter();
         if let Some(reason) = reasons.find(|reason| reason.code == TOO_FEW_HOLDERS) {
-            return Err(Failure { message: reason.message.clone(), ..unavailable() });
+            return Err(Failure { message: reason.message.clone(), ..unavailable() }.into());
         }
         // Ready transfers are not evaluated periodically, so this is how one learns that a limit is
         // used up, that signing is frozen or that an approval has expired.

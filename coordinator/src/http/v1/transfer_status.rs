@@ -13,6 +13,7 @@ use super::{
     Failure, Hex, each, present,
     status::{Needs, Reason, RequestState},
 };
+use crate::api::ShownTransfer;
 
 const STATES: [&str; 9] =
     ["waiting", "approved", "signed", "sent", "included", "final", "void", "failed", "unknown"];
@@ -30,7 +31,7 @@ impl TransferState {
 impl PartialSchema for TransferState {
     fn schema() -> RefOr<Schema> {
         let about =
-            "`final` is paid. `failed` is unpaid, and so is `void` once `vouched_by` is `nodes`.";
+            "`final` is paid. `void` and `failed` are unpaid; `getClosing` returns the proof.";
         let words = ObjectBuilder::new().schema_type(Type::String).enum_values(Some(STATES));
         words.description(Some(about)).into()
     }
@@ -47,6 +48,9 @@ pub(super) struct TransferStatus {
     state: String,
     /// The source of `state`: `coordinator`, `nodes`, `relayer` or `observers`.
     vouched_by: String,
+    /// Only for the state `unknown`: a code such as `nodes_unavailable` or `key_taken`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unknown_reason: Option<String>,
     /// One sentence about the state.
     detail: String,
     /// Left out if nobody has to act.
@@ -106,13 +110,14 @@ pub(super) fn revision(status: &wire::TransferStatus) -> [u8; 8] {
     Sha256::digest(changing.encode_to_vec()).first_chunk().copied().unwrap_or_default()
 }
 
-impl From<wire::TransferStatus> for TransferStatus {
-    fn from(wire: wire::TransferStatus) -> Self {
+impl From<ShownTransfer> for TransferStatus {
+    fn from(ShownTransfer { status: wire, unknown_reason }: ShownTransfer) -> Self {
         Self {
             revision: hex::encode(revision(&wire)),
             id: Hex(wire.transfer_id),
             state: wire.state,
             vouched_by: wire.vouched_by,
+            unknown_reason: unknown_reason.map(str::to_owned),
             detail: wire.detail,
             next_step: present(wire.next_step),
             signed_intent: Hex(wire.signed_intent),

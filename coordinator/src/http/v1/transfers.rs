@@ -55,6 +55,9 @@ pub(super) fn routes() -> Vec<Route> {
         Route::get("/v1/transfers/{id}", status)
             .named("getTransfer", "Read a transfer, or wait for it")
             .with(&[ID, WAIT, REVISION]),
+        Route::get("/v1/transfers/{id}/closing", closing)
+            .named("getClosing", "Read the nodes' proof that a transfer is unpaid")
+            .with(&[ID]),
         Route::get("/v1/balances", balances)
             .named("listBalances", "List the balances that relayers last reported")
             .with(&[WALLET]),
@@ -97,6 +100,27 @@ struct TransferPage {
     /// Left out on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
+}
+
+/// The nodes' closing commitments for a transfer, or the reason why it is not closed.
+#[derive(Serialize, ToSchema)]
+struct TransferClosing {
+    transfer_id: Hex,
+    /// One for each node that has committed. Empty until they reach the quorum.
+    commitments: Vec<Hex>,
+    /// Only for the state `unknown`: a code such as `nodes_unavailable` or `key_taken`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unknown_reason: Option<String>,
+    /// For `key_taken`: the request that has the idempotency key, as nodes report it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_holder: Option<Hex>,
+    /// The current round's conflict key, which a retry copies: `nonce:SENDER:NUMBER`,
+    /// `coin:TXID:INDEX`, `marker:ADDRESS` or `transaction:ID:BYTES`. Left out if the round has no
+    /// attempt or a connected node is too old.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    conflict_key: Option<String>,
+    /// For a `void` from nodes of an older build: the non-signing commitments of all members.
+    waivers: Vec<Hex>,
 }
 
 /// A balance as a relayer reported it. It is not verified.
@@ -170,13 +194,28 @@ async fn status(call: Call) -> Result<TransferStatus, Problem> {
     if let Some(wait_ms @ 1..) = call.number::<u64>(&WAIT)? {
         let changes = call.calls.follow_transfer(query.clone()).await?;
         let mut changes = pin!(changes.take_until(call.poll_deadline(wait_ms)));
-        while let Some(status) = changes.next().await.transpose()? {
-            if known.map_or_else(|| is_settled(&status), |known| revision(&status) != known) {
-                return Ok(status.into());
+        while let Some(shown) = changes.next().await.transpose()? {
+            let status = &shown.status;
+            if known.map_or_else(|| is_settled(status), |known| revision(status) != known) {
+                return Ok(shown.into());
             }
         }
     }
     Ok(call.calls.transfer(query).await?.into())
+}
+
+async fn closing(call: Call) -> Result<TransferClosing, Problem> {
+    let transfer_id = Bytes::copy_from_slice(&call.id()?);
+    let query = wire::TransferQuery { transfer_id, ..Default::default() };
+    let closing = call.calls.transfer_closing(query).await?;
+    Ok(TransferClosing {
+        transfer_id: Hex(closing.transfer_id),
+        commitments: closing.commitments.into_iter().map(Hex).collect(),
+        unknown_reason: present(closing.unknown_reason),
+        key_holder: Hex::present(closing.key_holder),
+        conflict_key: present(closing.conflict_key),
+        waivers: closing.waivers.into_iter().map(Hex).collect(),
+    })
 }
 
 async fn list(call: Call) -> Result<TransferPage, Problem> {
@@ -192,11 +231,9 @@ async fn list(call: Call) -> Result<TransferPage, Problem> {
         limit: call.limit()?,
         page: call.cursor(|bytes| present(Bytes::copy_from_slice(bytes)))?.unwrap_or_default(),
     };
-    let page = call.calls.list_transfers(query).await.map_err(Problem::about(CURSOR.name))?;
-    Ok(TransferPage {
-        items: each(page.transfers),
-        next_cursor: present(hex::encode(page.next_page)),
-    })
+    let (transfers, next_page) =
+        call.calls.list_transfers(query).await.map_err(Problem::about(CURSOR.name))?;
+    Ok(TransferPage { items: each(transfers), next_cursor: present(hex::encode(next_page)) })
 }
 
 async fn balances(call: Call) -> Result<BalanceList, Problem> {

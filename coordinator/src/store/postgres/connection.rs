@@ -36,6 +36,7 @@ const ADDITIONS: &[(&str, &str)] = &[
     ("request_conflict", include_str!("replacements.sql")),
     ("transfer", include_str!("transfers.sql")),
     ("allowance_report", include_str!("allowances.sql")),
+    ("transfer_closing", include_str!("closing.sql")),
 ];
 
 /// The advisory lock held by the writing coordinator: `quorate1` in ASCII.
@@ -48,7 +49,7 @@ fn settings(number: i64) -> String {
     format!(
         "SET LOCAL synchronous_commit TO on; SET LOCAL statement_timeout TO '30s'; \
          SET LOCAL lock_timeout TO '20s'; SET LOCAL idle_in_transaction_session_timeout TO '10s'; \
-         SET LOCAL quorate.number TO {number}; SET LOCAL quorate.transfers TO 'on'"
+         SET LOCAL quorate.number TO {number}; SET LOCAL quorate.transfers TO 'on'; SET LOCAL quorate.closing TO 'on'"
     )
 }
 

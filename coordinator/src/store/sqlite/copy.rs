@@ -5,7 +5,6 @@ use std::{fs::File, path::Path, time::Duration};
 use rusqlite::{Connection, OpenFlags};
 
 use super::{Sqlite, StoreError, unavailable};
-use crate::store::steps::transfers::history::MARK_AS_COPY;
 
 impl Sqlite {
     /// Copies a consistent snapshot into a file, which must be empty or absent, and syncs it. A
@@ -24,11 +23,6 @@ impl Sqlite {
         store.busy_timeout(Duration::from_secs(5))?;
         let name = to.to_str().ok_or_else(|| failed(to, &"not UTF-8"))?;
         store.execute("VACUUM INTO ?", [name]).map_err(|error| failed(to, &error))?;
-        let marked = Connection::open_with_flags(to, flags).and_then(|copy| {
-            copy.execute(MARK_AS_COPY, [])?;
-            copy.close().map_err(|(_, error)| error)
-        });
-        marked.map_err(|error| failed(to, &error))?;
         File::open(to).and_then(|file| file.sync_all()).map_err(|error| failed(to, &error))
     }
 }

@@ -92,6 +92,7 @@ fn strip(db: &dyn Database, id: RequestId, now_ms: u64) -> Result<(), StoreError
         "DELETE FROM approval WHERE request = ?",
         "DELETE FROM receipt WHERE request = ?",
         "DELETE FROM request_hash WHERE request = ?",
+        "DELETE FROM transfer_closing WHERE id = ?",
         "DELETE FROM transfer WHERE id = ?",
         "DELETE FROM transfer_link WHERE linked = ?",
         "DELETE FROM payment WHERE number = (SELECT rowid FROM request WHERE id = ?)",

@@ -12,7 +12,7 @@ use crate::{state::State, store::transfers::payload_of};
 
 /// Time for which nodes remember a finished request, in milliseconds: one day. Afterwards they can
 /// make no statement about it.
-pub(super) const REMEMBERED_MS: u64 = 86_400_000;
+const REMEMBERED_MS: u64 = 86_400_000;
 
 /// Handles a transition from `before`. The record already has the new state.
 pub(super) fn on_move(

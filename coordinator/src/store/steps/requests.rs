@@ -16,14 +16,14 @@ use super::{
     RequestId, StoreError, bookings, conflicts, debit_versions, exists, hashes,
     ledger::{self, Findings, View},
     ownership, params, refunds, sql, to_sql, trail,
-    transfers::{self, admission, closing},
+    transfers::{self, admission, stopping},
 };
 use crate::{
     state::{Event, State},
     store::{
         Case, Decision,
         bookings::{Books, Plan},
-        transfers::{describe_needs, payload_of},
+        transfers::{describe_needs, is_being_closed, payload_of},
     },
 };
 
@@ -142,6 +142,9 @@ pub(super) fn decide(
     if row.record.state != State::Announced {
         return Err(StoreError::WrongState { found: row.record.state });
     }
+    if is_being_closed(&row.record) {
+        return Ok(Decided { record: row.record, changed: false, token: None, plan: None });
+    }
     let added = match approval {
         Some(approval) => add_approval(db, &mut row.record, approval, now_ms)?,
         None => false,
@@ -171,7 +174,7 @@ pub(super) fn advance(db: &dyn Database, id: RequestId, step: Move) -> Result<Re
     let payload = payload.as_ref();
     if matches!(record.state, State::Reserved | State::Signing) {
         ownership::take(db, id)?;
-    } else if closing::intercept(db, &mut record, payload, step.event, step.now_ms)? {
+    } else if stopping::intercept(db, &mut record, payload, step.event, step.now_ms)? {
         save(db, &mut record, step.now_ms)?;
         transfers::on_request_changed(db, &record, payload, step.now_ms)?;
         return Ok(record);
@@ -311,7 +314,7 @@ fn settle(
             let detail = json!({ "reasons": codes(&reasons) });
             record.status.reasons = reasons;
             record.status.needs = None;
-            if !closing::intercept(db, record, payload, Event::Deny, now_ms)? {
+            if !stopping::intercept(db, record, payload, Event::Deny, now_ms)? {
                 step(db, record, Event::Deny, &detail, now_ms)?;
             }
             Ok((true, None, None))
@@ -355,7 +358,7 @@ fn settle(
     }
 }
 
-fn codes(reasons: &[v1::Reason]) -> Vec<&str> {
+pub(super) fn codes(reasons: &[v1::Reason]) -> Vec<&str> {
     reasons.iter().map(|reason| reason.code.as_str()).collect()
 }
 

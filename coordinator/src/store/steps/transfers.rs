@@ -8,8 +8,7 @@ use quorate_policy::{
 use quorate_proto::v1;
 
 use super::{
-    Database, Record, RequestId, Row, StoreError, exists, hashes, params, refunds::REMEMBERED_MS,
-    requests, to_sql,
+    Database, Record, RequestId, Row, StoreError, exists, hashes, params, requests, to_sql,
 };
 use crate::{
     state::State,
@@ -21,15 +20,15 @@ use crate::{
 
 pub(super) mod admission;
 pub(in crate::store) mod balances;
-pub(super) mod closing;
+pub(in crate::store) mod closing;
 mod events;
-pub(in crate::store) mod history;
 pub(in crate::store) mod lists;
 pub(in crate::store) mod reports;
 pub(in crate::store) mod rounds;
+pub(in crate::store) mod stopping;
 
-/// Time for which relayers and observers still get an `unknown` transfer that accepts no more
-/// attempts, in milliseconds: one week.
+/// Time for which relayers still get an `unknown` transfer that accepts no more attempts, in
+/// milliseconds: one week.
 const UNKNOWN_MS: u64 = 7 * 86_400_000;
 
 const UNREADABLE: StoreError = StoreError::Damaged("a stored transfer cannot be decoded");
@@ -60,8 +59,8 @@ fn read(
     intents: Intents,
 ) -> Result<Option<TransferRecord>, StoreError> {
     let sql = format!(
-        "SELECT state, updated_ms, closes_ms, progress, {} FROM transfer WHERE id = ?",
-        history::COMPLETE_SINCE
+        "SELECT {}, state, updated_ms, closes_ms, progress FROM transfer LEFT JOIN transfer_closing USING (id) WHERE id = ?",
+        closing::COLUMNS
     );
     let Some(mut row) = db.row(&sql, params![id.as_bytes()])? else {
         return Ok(None);
@@ -69,15 +68,14 @@ fn read(
     let request = requests::load_shown(db, id)?;
     let signed = SignedIntent::decode(&request.status.signed_intent).map_err(|_| UNREADABLE)?;
     let mut transfer = TransferRecord {
-        predates_history: signed.intent().created_ms.min(request.status.created_ms)
-            < row.count(4)?,
+        closing: closing::read(&mut row)?,
         request,
-        state: TransferState::parse(&row.take::<String>(0)?).ok_or(UNREADABLE)?,
+        state: TransferState::parse(&row.take::<String>(4)?).ok_or(UNREADABLE)?,
         payment: TransferIntent::decode(&signed.intent().raw_tx).map_err(|_| UNREADABLE)?,
         signed,
-        updated_ms: row.count(1)?,
-        closes_ms: row.take::<Option<i64>>(2)?.map(i64::unsigned_abs),
-        progress: Progress::decode(row.take::<Bytes>(3)?).map_err(|_| UNREADABLE)?,
+        updated_ms: row.count(5)?,
+        closes_ms: row.take::<Option<i64>>(6)?.map(i64::unsigned_abs),
+        progress: Progress::decode(row.take::<Bytes>(7)?).map_err(|_| UNREADABLE)?,
         attempts: Vec::new(),
         retries: Vec::new(),
     };
@@ -121,6 +119,18 @@ pub(super) fn is_reserved(db: &dyn Database, id: RequestId) -> Result<bool, Stor
     }
     let transfer = load(db, id)?;
     Ok(transfer.possibly_signed().any(|attempt| attempt.round == transfer.round()))
+}
+
+pub(in crate::store) fn confirm_announcement(
+    db: &dyn Database,
+    id: RequestId,
+    now_ms: u64,
+) -> Result<(), StoreError> {
+    let mut transfer = load(db, id)?;
+    if !core::mem::take(&mut transfer.progress.is_unannounced) {
+        return Ok(());
+    }
+    save(db, &mut transfer, None, now_ms)
 }
 
 /// Returns the transfers that a request is, pays or retries.
@@ -183,14 +193,18 @@ fn save(
     if let Some(needs) = transfer.request.status.needs.as_ref().filter(|it| it.expires_ms > 0) {
         transfer.progress.expires_ms = needs.expires_ms;
     }
-    if !before.is_terminal() || transfer.progress.is_disputed {
+    // The nodes can contradict a `void` or `failed` of an earlier release.
+    if !before.is_terminal() || transfer.closing_obstacle().is_some() {
         rounds::apply_retries(db, transfer, now_ms)?;
         let last_round = transfer.round_at(MAX_ROUNDS.saturating_sub(1));
         if last_round.is_some_and(|round| round.is_unpaid) && transfer.accepts_attempts() {
-            closing::end_after_last_round(db, transfer, now_ms)?;
+            stopping::stop_after_last_round(db, transfer, now_ms)?;
         }
         transfer.state = transfer.derive_state();
-        closing::follow_state(db, transfer, now_ms)?;
+        stopping::follow_state(db, transfer, now_ms)?;
+    }
+    if !transfer.accepts_attempts() && transfer.state != TransferState::Final {
+        closing::write(db, transfer, now_ms)?;
     }
     events::log_changes(db, transfer, before, signed, now_ms)?;
 
@@ -206,16 +220,14 @@ fn save(
         }
         _ => None,
     };
-    let waive_until_ms = transfer.request.expires_ms.saturating_add(REMEMBERED_MS);
     db.change(
-        "UPDATE transfer SET state = ?, updated_ms = ?, changed = ?, closes_ms = ?, waive_until_ms = ?, transaction_hash = ?, \
+        "UPDATE transfer SET state = ?, updated_ms = ?, changed = ?, closes_ms = ?, transaction_hash = ?, \
          progress = ?, state_since_ms = coalesce(?, state_since_ms) WHERE id = ?",
         params![
             transfer.state.as_str(),
             to_sql(transfer.updated_ms)?,
             to_sql(changed)?,
             transfer.closes_ms.map(to_sql).transpose()?,
-            transfer.needs_waivers().then(|| to_sql(waive_until_ms)).transpose()?,
             transfer.transaction_hash(),
             transfer.progress.encode_to_vec(),
             (transfer.state != before).then(|| to_sql(now_ms)).transpose()?,

@@ -5,13 +5,16 @@ use quorate_policy::{
     intent::SignedIntent,
     internal::transfers::{Payload, PayloadKind, TransferIntent},
 };
-use quorate_proto::v1::{self, FailureCode, RequestState};
+use quorate_proto::v1::{self, RequestState};
 
-use super::{Outcome, TransferState};
+use super::{Closing, Outcome, TransferState};
 use crate::{
     state::State,
     store::{Record, RequestId},
 };
+
+/// Reason code for a transfer that accepts no attempt or retry.
+pub(crate) const TRANSFER_CLOSED: &str = "transfer_closed";
 
 /// Returns the payload of an encoded signed intent; `None` for a raw request.
 pub(crate) fn payload_of(signed_intent: &[u8]) -> Option<Payload> {
@@ -27,6 +30,13 @@ pub(crate) fn kind_of(request: &Record) -> Option<PayloadKind> {
 /// other request waits for a reason.
 pub(crate) fn is_ready(status: &v1::RequestStatus) -> bool {
     status.state() == RequestState::Announced && status.needs.is_some() && status.reasons.is_empty()
+}
+
+/// Returns whether a request is a transfer that has stopped, and ends once the nodes have answered.
+pub(crate) fn is_being_closed(request: &Record) -> bool {
+    request.state == State::Announced
+        && request.status.needs.is_none()
+        && kind_of(request) == Some(PayloadKind::Transfer)
 }
 
 /// One round of a transfer.
@@ -75,15 +85,16 @@ pub(crate) struct Progress {
     /// Whether all members of the key have committed never to sign the transfer.
     #[prost(bool, tag = "9")]
     pub(crate) is_waived: bool,
-    /// Whether the nodes may have signed it although this store has no such attempt.
-    #[prost(bool, tag = "10")]
-    pub(crate) is_disputed: bool,
+    // Earlier releases use tag 10.
     /// The number of its `transfer-report` events.
     #[prost(uint32, tag = "11")]
     pub(crate) report_events: u32,
     /// The number of its `payment-sent` and `payment-unknown` events that reports caused.
     #[prost(uint32, tag = "12")]
     pub(crate) reported_payment_events: u32,
+    /// Whether a majority of quota holders has yet to bind its idempotency key.
+    #[prost(bool, tag = "13")]
+    pub(crate) is_unannounced: bool,
 }
 
 /// An attempt or a retry of a transfer.
@@ -114,9 +125,8 @@ pub struct TransferRecord {
     pub(crate) updated_ms: u64,
     /// The time from which relayers no longer get it, Unix milliseconds.
     pub(crate) closes_ms: Option<u64>,
-    /// Whether it is older than the store's history, which may therefore lack attempts.
-    pub(crate) predates_history: bool,
     pub(crate) progress: Progress,
+    pub(crate) closing: Closing,
     /// Oldest first.
     pub(crate) attempts: Vec<Link>,
     /// Oldest first.
@@ -150,7 +160,7 @@ impl TransferRecord {
 
     /// Returns whether further attempts may be signed, now or later.
     pub(crate) fn accepts_attempts(&self) -> bool {
-        self.request.state == State::Announced
+        self.request.state == State::Announced && self.closing.detail.event.is_empty()
     }
 
     /// Returns the attempts for which a node may have released a share.
@@ -158,23 +168,14 @@ impl TransferRecord {
         self.attempts.iter().filter(|attempt| attempt.may_be_signed)
     }
 
-    /// Returns whether attempts that this store lacks may have paid it: the store was lost or
-    /// restored, or the nodes know another request with its idempotency key.
-    pub(crate) fn may_have_lost_attempts(&self) -> bool {
-        let is_conflict = |attempt: &Link| {
-            attempt.status.failure.as_ref().is_some_and(|it| it.code() == FailureCode::Conflict)
-        };
-        // A released attempt shows that the nodes know the key as this transfer's.
-        let is_refused = self.attempts.iter().any(is_conflict)
-            && self.attempts.iter().all(|attempt| attempt.state != State::Released);
-        !self.progress.is_waived
-            && (self.predates_history || self.progress.is_disputed || is_refused)
+    /// Returns whether an attempt was signed.
+    pub(crate) fn has_signature(&self) -> bool {
+        self.attempts.iter().any(|attempt| attempt.state == State::Released)
     }
 
-    /// Returns whether the nodes have yet to confirm that it ended without a signature.
-    pub(crate) fn needs_waivers(&self) -> bool {
-        let is_answered = self.progress.is_waived || self.progress.is_disputed;
-        !is_answered && !self.accepts_attempts() && self.possibly_signed().next().is_none()
+    /// Returns whether a signed attempt may pay the transfer, or may have paid it.
+    pub(crate) fn has_payable_signature(&self) -> bool {
+        self.payable().any(|attempt| attempt.state == State::Released)
     }
 
     /// Returns the attempts that may pay the transfer, or may have paid it.

@@ -1,12 +1,12 @@
 //! The state of a transfer, which follows from its request, attempts, rounds and reports.
 
-use super::TransferRecord;
+use super::{TransferRecord, UnknownReason};
 use crate::state::State;
 
 /// The state of a transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TransferState {
-    /// The policy does not allow an attempt yet.
+    /// The policy does not allow an attempt yet, or the nodes have yet to answer.
     Waiting,
     /// The policy allows an attempt, and none of this round is signed.
     Approved,
@@ -18,9 +18,9 @@ pub enum TransferState {
     Included,
     /// The relayer has seen an attempt in a final block.
     Final,
-    /// No attempt was signed, and none will be.
+    /// No attempt was signed, and the nodes have closed it.
     Void,
-    /// Observers have confirmed that no signed attempt can pay, and no other will be signed.
+    /// Observers have confirmed that no signed attempt can pay, and the nodes have closed it.
     Failed,
     /// It may or may not be paid.
     Unknown,
@@ -62,7 +62,7 @@ impl TransferState {
         Self::ALL.into_iter().find(|state| state.as_str() == name)
     }
 
-    /// Returns whether the transfer has ended. Only the nodes can still dispute `void`.
+    /// Returns whether the transfer has ended.
     #[must_use]
     pub const fn is_terminal(self) -> bool {
         matches!(self, Self::Final | Self::Void | Self::Failed)
@@ -124,35 +124,41 @@ impl Outcome {
 impl TransferRecord {
     /// Computes the state. Time is no input, so no timeout leads to `failed` or `void`.
     pub(crate) fn derive_state(&self) -> TransferState {
-        let is_settled = !self.accepts_attempts()
-            && self.payable().next().is_none()
-            && !self.may_have_lost_attempts();
+        let is_observed = self.closing.detail.is_observed || self.has_signature();
+        // Clients stop waiting at `unknown`, so it is not shown before the nodes have been asked.
+        let is_unknown = self.state == TransferState::Unknown
+            || self.has_payable_signature()
+            || self.closing_obstacle().is_some();
         let round = self.round();
         let is_signed = self.payable().any(|it| it.round == round && it.state == State::Released);
         match self.chain_outcome() {
             Some(Outcome::Final) => TransferState::Final,
             Some(Outcome::Included) => TransferState::Included,
-            _ if is_settled && self.possibly_signed().next().is_some() => TransferState::Failed,
-            _ if is_settled => TransferState::Void,
+            _ if self.is_closed() && is_observed => TransferState::Failed,
+            _ if self.is_closed() => TransferState::Void,
             Some(Outcome::Unpaid) => TransferState::Unknown,
             Some(Outcome::Sent) => TransferState::Sent,
             _ if is_signed => TransferState::Signed,
-            _ if !self.accepts_attempts() => TransferState::Unknown,
-            _ if self.is_allowed() => TransferState::Approved,
+            _ if !self.accepts_attempts() && is_unknown => TransferState::Unknown,
+            _ if self.is_allowed() && !self.progress.is_unannounced => TransferState::Approved,
             _ => TransferState::Waiting,
         }
     }
 
     /// Returns the party that vouches for the state.
     pub(crate) fn vouched_by(&self) -> Source {
+        let is_refused = matches!(
+            self.unknown_reason(),
+            Some(UnknownReason::KeyTaken | UnknownReason::MayBeSigned)
+        );
         match self.state {
             TransferState::Sent | TransferState::Included | TransferState::Final => Source::Relayer,
             TransferState::Unknown if self.chain_outcome() == Some(Outcome::Unpaid) => {
                 Source::Relayer
             }
-            TransferState::Unknown if self.progress.is_disputed => Source::Nodes,
+            TransferState::Unknown if is_refused => Source::Nodes,
             TransferState::Failed => Source::Observers,
-            TransferState::Void if self.progress.is_waived => Source::Nodes,
+            TransferState::Void if self.is_closed() => Source::Nodes,
             _ => Source::Coordinator,
         }
     }

@@ -1,9 +1,10 @@
-//! Describes the state of a transfer and the next step. Only `void` and `failed` may suggest a new
+//! Describes the state of a transfer and the next step. Only a closed transfer may suggest a new
 //! payment.
 
+use quorate_policy::internal::transfers::round_id;
 use quorate_proto::v1;
 
-use super::{Outcome, Source, TransferRecord, TransferState};
+use super::{Outcome, TransferRecord, TransferState, UnknownReason};
 use crate::state::State;
 
 const CHECK_RELAYER: &str = "Check the relayer's log";
@@ -30,6 +31,50 @@ fn describe_problem(problem: &str) -> (&'static str, &'static str) {
     }
 }
 
+/// Returns the description of an `unknown` transfer, and the next step.
+const fn describe_unknown(reason: UnknownReason) -> (&'static str, &'static str) {
+    const SEARCH: &str = "Search the nodes' audit logs and the chain for its payment";
+    match reason {
+        UnknownReason::ReportedUnpaid => (
+            "The relayer reports it as unpaid",
+            "Check its transactions on the chain, and retry this transfer if none paid",
+        ),
+        UnknownReason::AttemptPayable => (
+            "It accepts no more attempts, and an earlier one may still be paid",
+            "Check its transactions on the chain",
+        ),
+        UnknownReason::Closing => (
+            "It accepts no more attempts, and the nodes are being asked to close it",
+            "Read its status again in a moment",
+        ),
+        UnknownReason::NodesUnavailable => (
+            "It accepts no more attempts, but too few nodes have committed never to sign it",
+            "Bring the missing nodes back, and wait until they have closed it",
+        ),
+        UnknownReason::NodesOutdated => (
+            "It accepts no more attempts, but too few nodes were upgraded in time to close it",
+            "Connect and upgrade all nodes, and read its status again",
+        ),
+        UnknownReason::RoundOpen => (
+            "It accepts no more attempts, but nodes have acknowledged one that may be signed",
+            "Connect all nodes and the observers, and read its status again",
+        ),
+        UnknownReason::MayBeSigned => {
+            ("The nodes may have signed an attempt that has paid it or can still pay it", SEARCH)
+        }
+        UnknownReason::KeyTaken => (
+            "The nodes know another request with its idempotency key, which may have been paid",
+            "Search the nodes' audit logs and the chain for that request's payment",
+        ),
+        UnknownReason::MembersChanged => {
+            ("The key's members have changed, and earlier ones may have signed it", SEARCH)
+        }
+        UnknownReason::HistoryLost => {
+            ("Too few nodes have the records to tell whether it was signed", SEARCH)
+        }
+    }
+}
+
 /// Describes the approvals that a request lacks.
 pub(in crate::store) fn describe_needs(needs: &v1::Needs) -> Vec<String> {
     let describe =
@@ -46,6 +91,15 @@ impl TransferRecord {
         (is_blocked && is_current && !self.state.is_terminal()).then_some(report)
     }
 
+    /// Returns whether the relayer reports that the marker which all rounds share is used up. A
+    /// round with a marker has its own id as its conflict key.
+    fn has_used_marker(&self) -> bool {
+        let (round, report) = (self.round(), self.progress.chain_state.as_ref());
+        let id = round_id(self.request.id.as_bytes(), round);
+        report.is_some_and(|it| it.problem == "conflict_key_used")
+            && self.round_at(round).is_some_and(|it| it.conflict_key == id[..])
+    }
+
     /// Returns the missing approvals, such as `2 of treasury`.
     pub(crate) fn missing_approvals(&self) -> Vec<String> {
         self.obstacle().needs.as_ref().map(describe_needs).unwrap_or_default()
@@ -56,7 +110,8 @@ impl TransferRecord {
     pub(crate) fn reasons(&self) -> Vec<v1::Reason> {
         let mut reasons = self.obstacle().reasons.clone();
         let keeps_remedy = |reason: &v1::Reason| {
-            self.state == TransferState::Void || reason.code.starts_with("approval")
+            (self.state == TransferState::Void && self.is_closed())
+                || reason.code.starts_with("approval")
         };
         for reason in reasons.iter_mut().filter(|reason| !keeps_remedy(reason)) {
             reason.remedy.clear();
@@ -69,7 +124,13 @@ impl TransferRecord {
         let reason = self.obstacle().reasons.first().map(|reason| reason.message.as_str());
         let chain_state = self.progress.chain_state.as_ref();
         let block = chain_state.map_or(0, |report| report.block);
-        let mut text = match (self.state, self.vouched_by()) {
+        let mut text = match (self.state, self.unknown_reason()) {
+            (TransferState::Waiting, _) if !self.accepts_attempts() => {
+                describe_unknown(UnknownReason::Closing).0.to_owned()
+            }
+            (TransferState::Waiting, _) if self.is_allowed() => {
+                "Not ready to sign: too few nodes have recorded its idempotency key".to_owned()
+            }
             (TransferState::Waiting, _) => {
                 let reason = reason.unwrap_or("the policy does not allow it yet");
                 format!("Not ready to sign: {reason}")
@@ -95,27 +156,22 @@ impl TransferRecord {
                 "Observers have confirmed that it was not paid, and it accepts no more attempts"
                     .to_owned()
             }
-            (TransferState::Unknown, Source::Relayer) => {
+            (TransferState::Unknown, Some(reason @ UnknownReason::ReportedUnpaid)) => {
                 let problem = describe_problem(chain_state.map_or("", |it| &it.problem)).0;
-                format!("The relayer reports it as unpaid ({problem}), which nobody has confirmed")
+                format!("{} ({problem}), which nobody has confirmed", describe_unknown(reason).0)
             }
-            (TransferState::Unknown, Source::Nodes) => {
-                "The nodes may have signed a payment under its idempotency key, of which the coordinator has no record"
-                    .to_owned()
-            }
-            (TransferState::Unknown, _) if self.may_have_lost_attempts() => {
-                "It accepts no more attempts, and the coordinator's store may lack one that was signed"
-                    .to_owned()
-            }
-            (TransferState::Unknown, _) => {
-                "It accepts no more attempts, and an earlier one may still be paid".to_owned()
+            (TransferState::Unknown, reason) => {
+                describe_unknown(reason.unwrap_or(UnknownReason::Closing)).0.to_owned()
             }
         };
-        let is_unsigned = matches!(self.state, TransferState::Waiting | TransferState::Approved);
-        if is_unsigned && self.may_have_lost_attempts() {
-            text.push_str(
-                "; it may already be paid by an attempt that the coordinator's store lacks",
-            );
+        let key_holder = &self.closing.detail.key_holder;
+        if !key_holder.is_empty() {
+            text.push_str(&format!(": request {}", hex::encode(key_holder)));
+        }
+        if matches!(self.state, TransferState::Signed | TransferState::Sent)
+            && !self.accepts_attempts()
+        {
+            text.push_str("; it accepts no more attempts, but can still be paid");
         }
         if let Some(report) = self.blocked() {
             text.push_str("; the relayer cannot proceed: ");
@@ -134,31 +190,37 @@ impl TransferRecord {
         let missing = self.missing_approvals().join(" and ");
         let step = match self.state {
             TransferState::Included | TransferState::Final => return String::new(),
-            TransferState::Void if !self.progress.is_waived => {
-                return "Wait until the nodes vouch for this state, or check their audit logs, before you refund it or send a new transfer with a new idempotency key."
+            TransferState::Void | TransferState::Failed if !self.is_closed() => {
+                return "The nodes have not confirmed this state; check their audit logs and the chain before you refund it or pay again."
                     .to_owned();
             }
             TransferState::Void | TransferState::Failed => {
                 return "To pay, send a new transfer with a new idempotency key.".to_owned();
             }
             _ if !missing.is_empty() && self.obstacle() != &self.request.status => {
-                format!("Check the earlier transactions on the chain; the retry needs {missing}")
+                format!("Look up the nonce or coin that the retry shows; the retry needs {missing}")
             }
             TransferState::Waiting if !missing.is_empty() && self.attempts.is_empty() => {
                 return format!("It needs approval by {missing}.");
             }
-            TransferState::Unknown if self.accepts_attempts() => {
-                "Check its transactions on the chain, and retry this transfer if none paid"
+            TransferState::Waiting if !self.accepts_attempts() => {
+                describe_unknown(UnknownReason::Closing).1.to_owned()
+            }
+            TransferState::Waiting if self.is_allowed() => {
+                "Check the nodes with `quorate cluster status`".to_owned()
+            }
+            TransferState::Unknown if self.accepts_attempts() && self.has_used_marker() => {
+                "Look up the transaction that funded its marker, after which no retry can pay"
                     .to_owned()
             }
-            TransferState::Unknown if self.may_have_lost_attempts() => {
-                "Search the nodes' audit logs and the chain for its payment".to_owned()
-            }
-            TransferState::Unknown => {
-                return format!(
-                    "Check its transactions on the chain; {DO_NOT_PAY_AGAIN} while one can be paid."
-                );
-            }
+            TransferState::Unknown => match self.unknown_reason().unwrap_or(UnknownReason::Closing)
+            {
+                reason @ UnknownReason::AttemptPayable => {
+                    let step = describe_unknown(reason).1;
+                    return format!("{step}; {DO_NOT_PAY_AGAIN} while one can be paid.");
+                }
+                reason => describe_unknown(reason).1.to_owned(),
+            },
             _ if !missing.is_empty() => format!("Another attempt needs approval by {missing}"),
             _ => match self.blocked() {
                 Some(report) => describe_problem(&report.problem).1.to_owned(),

@@ -63,7 +63,7 @@ static EVENT_TYPES: [EventType; 18] = [
 ];
 
 /// The members of an event's `data`, each with the detail of the audit entry that it comes from.
-const MEMBERS: [(&str, &str); 30] = [
+const MEMBERS: [(&str, &str); 31] = [
     ("idempotency_key", "key"),
     ("initiator", "initiator"),
     ("wallet", "wallet"),
@@ -76,6 +76,7 @@ const MEMBERS: [(&str, &str); 30] = [
     ("lines", "lines"),
     ("state", "state"),
     ("vouched_by", "vouched_by"),
+    ("unknown_reason", "unknown_reason"),
     ("detail", "reason"),
     ("next_step", "next_step"),
     ("round", "round"),

@@ -96,14 +96,13 @@ impl Requests {
     }
 
     /// Handles the changes after `since`, and returns the new counter.
-    async fn apply_changes(self: &Arc<Self>, since: u64, is_tick: bool) -> Result<u64, StoreError> {
+    async fn apply_changes(&self, since: u64, is_tick: bool) -> Result<u64, StoreError> {
         if is_tick {
             self.feed.watchers().retain(|_, watcher| !watcher.is_closed());
             let open = self.transfers.open_counts(clock::now_ms()).await?;
             *self.feed.open.lock().unwrap_or_else(PoisonError::into_inner) = open;
         }
         let (changes, counter) = self.transfers.changes(since).await?;
-        let mut unsigned = Vec::new();
         for change in &changes {
             if change.is_request_final && self.peek(change.id).is_some() {
                 self.refresh(change.id).await;
@@ -111,19 +110,12 @@ impl Requests {
             if let Some(state) = change.ended_as.filter(|_| self.store.leads()) {
                 self.feed.ended.count(state);
             }
-            if change.needs_waivers && self.store.leads() {
-                unsigned.push(change.id);
-            }
             if let Some(watcher) = self.feed.watchers().get(&change.id) {
                 watcher.send_replace(());
             }
         }
         if !changes.is_empty() {
             self.feed.any.send_replace(());
-        }
-        if !unsigned.is_empty() {
-            let requests = Arc::clone(self);
-            self.tasks.spawn(async move { requests.confirm_void(unsigned).await });
         }
         Ok(counter)
     }

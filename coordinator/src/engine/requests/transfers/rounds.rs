@@ -3,27 +3,30 @@
 
 use std::sync::Arc;
 
-use prost::bytes::Bytes;
 use quorate_policy::{
     evaluate::MAX_SKEW_MS,
     governance::Installed,
-    internal::transfers::{SignedObservation, observations_end_round, observer_key, relayer_of},
+    intent::SignedIntent,
+    internal::transfers::{
+        SignedObservation, may_be_strict, observations_end_round, observer_key, relayer_of,
+    },
 };
 use quorate_proto::{
-    convert::KEY_TAKEN_HINT,
     internal::waivers::WaiverSubject,
     link::Waiver,
     v1::{self, Failure, FailureCode},
+    versions::CLOSING,
 };
 
 use crate::{
     clock,
     engine::requests::{Requests, refunds::WaiverOutcome},
     error::from_store,
+    links::Link,
     state::State,
     store::{
-        RequestId, StoreError,
-        transfers::{NodeConfirmation, Outcome, TransferRecord},
+        RequestId,
+        transfers::{Outcome, TransferRecord},
     },
 };
 
@@ -37,15 +40,12 @@ fn may_be_signed() -> Failure {
         .hint("keep the round's conflict key; only a retry or observers can end the round")
 }
 
-/// Returns whether a node refused its commitment because of a share or an idempotency key. It also
-/// refuses after a change of members, which says nothing against the coordinator's record.
-fn suggests_payment(refusal: &Failure) -> bool {
-    refusal.hint == KEY_TAKEN_HINT || refusal.message.contains("may have been released")
-}
-
 fn member_unavailable() -> Failure {
-    Failure::new(FailureCode::Unavailable, "not every member of the key gave its commitment")
-        .hint("ask again when all nodes are connected")
+    Failure::new(
+        FailureCode::Unavailable,
+        "not every node that may hold the key gave its commitment",
+    )
+    .hint("ask again when all nodes are connected")
 }
 
 impl Requests {
@@ -139,7 +139,7 @@ impl Requests {
             return Err(may_be_signed());
         }
         let subject = WaiverSubject { signed: transfer.signed, round: Some(round) };
-        let waivers = match self.waivers_of_members(&subject).await {
+        let waivers = match self.waivers_for(&subject, self.may_be_strict(&subject.signed)).await {
             WaiverOutcome::Waived(waivers) => waivers,
             WaiverOutcome::MayBeSigned { .. } => return Err(may_be_signed()),
             WaiverOutcome::Unknown => return Err(member_unavailable()),
@@ -151,65 +151,39 @@ impl Requests {
         Ok(())
     }
 
-    /// Asks the nodes to commit never to sign these transfers, which ended unsigned.
-    pub(in crate::engine::requests) async fn confirm_void(&self, ids: Vec<RequestId>) {
-        for id in ids {
-            if self.stopping.is_cancelled() {
-                return;
-            }
-            if let Err(error) = self.confirm_one_void(id).await {
-                tracing::warn!(request = %id, %error, "failed to confirm a void transfer; will retry");
-            }
-        }
+    pub(super) fn may_be_strict(&self, transfer: &SignedIntent) -> bool {
+        self.governance.policy().ok().is_none_or(|it| may_be_strict(it.document(), transfer))
     }
 
-    /// Retries [`Self::confirm_void`] for every transfer that the nodes can still confirm.
-    pub(in crate::engine::requests) async fn confirm_outstanding_void(&self) {
-        match self.transfers.unwaived(clock::now_ms()).await {
-            Ok(ids) => self.confirm_void(ids).await,
-            Err(error) => tracing::warn!(%error, "failed to read void transfers; will retry"),
-        }
-    }
-
-    async fn confirm_one_void(&self, id: RequestId) -> Result<(), StoreError> {
-        let transfer = self.transfers.transfer(id).await?;
-        let subject = WaiverSubject { signed: transfer.signed, round: None };
-        let answer = match self.waivers_of_members(&subject).await {
-            WaiverOutcome::Unknown => return Ok(()),
-            WaiverOutcome::Waived(waivers) => NodeConfirmation::Unsigned(waivers),
-            WaiverOutcome::MayBeSigned { refusals, has_all_answers } => {
-                let nodes = refusals.keys();
-                tracing::warn!(request = %id, ?nodes, "nodes cannot confirm that a transfer is unsigned");
-                // Fewer than a threshold cannot have signed, so a hostile node disputes nothing.
-                let key = self.key_lifecycle.keys().get(&subject.signed.intent().key_id);
-                let threshold = key.map_or(1, |key| key.package.params().threshold());
-                if refusals.values().filter(|it| suggests_payment(it)).count() >= threshold.into() {
-                    NodeConfirmation::Disputed
-                } else if has_all_answers {
-                    NodeConfirmation::Incomplete
-                } else {
-                    // A member that did not answer may be another signer, so all are asked again.
-                    return Ok(());
-                }
-            }
-        };
-        self.transfers.waive_transfer(id, answer, clock::now_ms()).await?;
-        self.feed.notify();
-        Ok(())
-    }
-
-    /// Collects the commitments of exactly the members of the subject's key.
-    async fn waivers_of_members(&self, subject: &WaiverSubject) -> WaiverOutcome {
-        let Some(key) = self.key_lifecycle.keys().get(&subject.signed.intent().key_id) else {
+    /// Collects the commitments of the key's members and of any other node that gives one. With
+    /// `needs_all_nodes`, every node that is not retired must, since a former member may still hold
+    /// a share. A node that commits refuses the subject for good, so none is asked while a needed
+    /// one is disconnected.
+    pub(super) async fn waivers_for(
+        &self,
+        subject: &WaiverSubject,
+        needs_all_nodes: bool,
+    ) -> WaiverOutcome {
+        let key = self.key_lifecycle.keys().get(&subject.signed.intent().key_id);
+        let needed = self.links.members().filter(|_| needs_all_nodes);
+        let needed: Option<Vec<_>> = needed.map(|index| self.links.get(index.get())).collect();
+        let (Some(key), Some(needed)) = (key, needed) else {
             return WaiverOutcome::Unknown;
         };
-        let (id, encoded) = (RequestId::from_bytes(subject.id()), Bytes::from(subject.encode()));
-        let mut outcome = self.collect_waivers(id, &key, &encoded).await;
-        if let WaiverOutcome::Waived(waivers) = &mut outcome {
-            let is_member = |it: Waiver| {
-                key.package.nodes().values().any(|node| *node.as_bytes() == it.node_id)
-            };
-            waivers.retain(|bytes| Waiver::decode(bytes).is_some_and(is_member));
+        // An older build gives no commitment for a key that it does not know.
+        let is_able = |link: &Arc<Link>| {
+            link.version() >= CLOSING || key.package.index_of(&link.node()).is_some()
+        };
+        if !needed.iter().all(is_able) {
+            return WaiverOutcome::Unknown;
+        }
+        let outcome = self.collect_waivers(&key, subject).await;
+        if let WaiverOutcome::Waived(waivers) = &outcome {
+            let waivers = waivers.iter().filter_map(|bytes| Waiver::decode(bytes));
+            let signers: Vec<[u8; 32]> = waivers.map(|waiver| waiver.node_id).collect();
+            if !needed.iter().all(|link| signers.contains(link.node().as_bytes())) {
+                return WaiverOutcome::Unknown;
+            }
         }
         outcome
     }

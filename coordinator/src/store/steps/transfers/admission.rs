@@ -12,7 +12,7 @@ use crate::{
     state::State,
     store::{
         Decision,
-        transfers::{Outcome, Progress, TransferRecord, TransferState},
+        transfers::{Outcome, Progress, TRANSFER_CLOSED, TransferRecord, TransferState},
     },
 };
 
@@ -21,8 +21,6 @@ const MAX_LINKS: usize = 64;
 /// The most bytes of all attempts of one transfer. Its status must fit one response.
 const MAX_ATTEMPT_BYTES: usize = 1_536 << 10;
 
-/// Reason code for a transfer that accepts no attempt or retry.
-pub(super) const TRANSFER_CLOSED: &str = "transfer_closed";
 /// Reason code for a transfer that has reached a bound on its attempts, retries or rounds.
 pub(super) const EXHAUSTED: &str = "attempts_exhausted";
 const WRONG_ROUND: &str = "wrong_round";
@@ -104,6 +102,12 @@ fn check_retry(transfer: &TransferRecord, retry: &RetryIntent) -> Option<v1::Rea
         let message = format!("transfer {id} is in round {round}, not {}", retry.round);
         return reason(WRONG_ROUND, message, READ_AGAIN);
     }
+    let fixed = transfer.round_at(round).map(|it| &it.conflict_key).filter(|key| !key.is_empty());
+    if fixed.zip(retry.conflict_digest()).is_some_and(|(fixed, named)| *fixed != named[..]) {
+        let message =
+            format!("round {round} of transfer {id} has another conflict key than the retry names");
+        return reason("conflict_key_fixed", message, READ_AGAIN);
+    }
     if transfer.chain_outcome() != Some(Outcome::Unpaid) {
         let state = transfer.state.as_str();
         let message =
@@ -159,6 +163,7 @@ pub(in crate::store::steps) fn insert(
             let progress = Progress {
                 amount_text: amount_text.to_owned(),
                 expires_ms: record.expires_ms,
+                is_unannounced: true,
                 ..Progress::default()
             };
             db.change(

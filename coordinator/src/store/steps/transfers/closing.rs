@@ -1,171 +1,160 @@
-//! Ends the request of a transfer or retry.
-//!
-//! Callers refund a request that is denied, cancelled or expired. Once an attempt may have been
-//! signed, the request therefore ends as released or failed, outside the state machine.
+//! Stores the nodes' answers about a stopped transfer, and schedules the next try to close it.
 
-use quorate_policy::internal::transfers::Payload;
-use quorate_proto::v1::{self, Failure, FailureCode};
-use serde_json::json;
+use prost::{Message as _, bytes::Bytes};
+use serde::Deserialize;
+use serde_json::{Value, json};
 
-use super::{
-    Database, Record, RequestId, StoreError,
-    admission::{EXHAUSTED, TRANSFER_CLOSED},
-    load, requests,
-};
-use crate::{
-    state::{Event, State},
-    store::{
-        steps::trail,
-        transfers::{TransferRecord, TransferState},
+use super::{Database, RequestId, Row, StoreError, UNREADABLE, load, params, save, to_sql};
+use crate::store::{
+    steps::trail,
+    transfers::{
+        CLOSING_GRACE_MS, Closing, ClosingDetail, ClosingObstacle, ClosingOutcome, TransferRecord,
+        UnknownReason,
     },
 };
 
-const CHECK_TRANSFER: &str = "read the transfer's status before you refund it or pay again";
+/// The first and the longest pause between tries, in milliseconds.
+const FIRST_PAUSE_MS: u64 = 250;
+const MAX_PAUSE_MS: u64 = 3_600_000;
+/// The factor by which the pause grows.
+const BACK_OFF: u64 = 4;
 
-/// Returns the state in which a transfer's request ends; `None` if nothing may have been signed.
-fn signed_end(transfer: &TransferRecord) -> Option<State> {
-    if transfer.possibly_signed().next().is_none() && !transfer.may_have_lost_attempts() {
-        return None;
-    }
-    let is_released = transfer.payable().any(|attempt| attempt.state == State::Released);
-    Some(if is_released { State::Released } else { State::Failed })
+/// The columns that [`read`] expects at the start of a row.
+pub(super) const COLUMNS: &str = "due_ms, coalesce(tries, 0), detail, waivers";
+
+/// The details of the event `transfer-waived`.
+#[derive(Default, Deserialize)]
+struct WaivedEvent {
+    waivers: Vec<String>,
 }
 
-/// Returns whether an attempt that relies on a retry may have been signed.
-fn is_used(transfer: &TransferRecord, retry: RequestId) -> bool {
-    let retry = transfer.used_retries().find(|it| it.id == retry);
-    retry.is_some_and(|retry| transfer.possibly_signed().any(|it| it.round > retry.round))
+fn waived_event(waivers: &[Bytes]) -> Value {
+    json!({ "waivers": waivers.iter().map(hex::encode).collect::<Vec<_>>() })
 }
 
-/// Handles a denial, cancellation or expiry. Returns true if an attempt may have been signed and
-/// the request has ended here instead. The caller saves the request.
-///
-/// # Errors
-/// [`StoreError::WrongState`] for a cancellation while the transfer may be paid.
-pub(in crate::store::steps) fn intercept(
-    db: &dyn Database,
-    record: &mut Record,
-    payload: Option<&Payload>,
-    event: Event,
-    now_ms: u64,
-) -> Result<bool, StoreError> {
-    let (end, is_payable) = match payload {
-        Some(Payload::Transfer(_)) => {
-            let transfer = load(db, record.id)?;
-            let is_payable = transfer.payable().next().is_some();
-            (signed_end(&transfer), is_payable)
-        }
-        Some(Payload::Retry(retry)) => {
-            let transfer = load(db, RequestId::from_bytes(retry.transfer.digest()))?;
-            (is_used(&transfer, record.id).then_some(State::Released), true)
-        }
-        Some(Payload::Attempt(_)) | None => (None, false),
-    };
-    let Some(end) = end else {
-        return Ok(false);
-    };
-    if event == Event::Cancel && is_payable {
-        return Err(StoreError::WrongState { found: State::Signing });
-    }
-    close(db, record, end, event.as_str(), now_ms)?;
-    Ok(true)
+pub(super) fn read(row: &mut Row) -> Result<Closing, StoreError> {
+    let detail = row.take::<Option<Bytes>>(2)?.unwrap_or_default();
+    let event = row.take::<Option<String>>(3)?.map(|text| serde_json::from_str(&text));
+    let event: WaivedEvent = event.transpose().map_err(|_| UNREADABLE)?.unwrap_or_default();
+    let waivers = event.waivers.iter().map(|text| hex::decode(text).map(Bytes::from));
+    Ok(Closing {
+        due_ms: row.take::<Option<i64>>(0)?.map(i64::unsigned_abs),
+        tries: u32::try_from(row.count(1)?).map_err(|_| UNREADABLE)?,
+        detail: ClosingDetail::decode(detail).map_err(|_| UNREADABLE)?,
+        waivers: waivers.collect::<Result<_, _>>().map_err(|_| UNREADABLE)?,
+    })
 }
 
-/// Ends a request. The caller saves it.
-fn close(
-    db: &dyn Database,
-    record: &mut Record,
-    end: State,
-    cause: &str,
-    now_ms: u64,
-) -> Result<(), StoreError> {
-    record.state = end;
-    record.status.needs = None;
-    for reason in &mut record.status.reasons {
-        CHECK_TRANSFER.clone_into(&mut reason.remedy);
-    }
-    record.status.failure = (end == State::Failed).then(|| {
-        let message = "the transfer accepts no more attempts, and one may have been signed";
-        Failure::new(FailureCode::Conflict, message).hint(CHECK_TRANSFER)
-    });
-    let detail = json!({ "request_state": end.as_str(), "cause": cause });
-    trail::append(db, "transfer-closed", Some(record.id), &detail, now_ms)
-}
-
-fn reason(code: &str, message: &str) -> Vec<v1::Reason> {
-    vec![v1::Reason { code: code.to_owned(), message: message.to_owned(), ..Default::default() }]
-}
-
-/// Ends the request of a transfer whose last round can never pay.
-pub(super) fn end_after_last_round(
+/// Writes the row of a stopped transfer. It is due at once if its closing has just become possible.
+pub(super) fn write(
     db: &dyn Database,
     transfer: &mut TransferRecord,
     now_ms: u64,
 ) -> Result<(), StoreError> {
-    let end = signed_end(transfer).unwrap_or(State::Denied);
-    transfer.request.status.reasons = reason(EXHAUSTED, "the transfer has used all its rounds");
-    close(db, &mut transfer.request, end, "last-round", now_ms)?;
-    requests::save(db, &mut transfer.request, now_ms)
+    let is_needed = transfer.needs_closing();
+    let closing = &mut transfer.closing;
+    if !is_needed {
+        closing.due_ms = None;
+    } else if closing.due_ms.is_none() {
+        (closing.due_ms, closing.tries, closing.detail.since_ms) = (Some(now_ms), 0, now_ms);
+    }
+    db.change(
+        "INSERT INTO transfer_closing (id, due_ms, tries, detail, waivers) VALUES (?, ?, ?, ?, ?) ON CONFLICT (id) \
+         DO UPDATE SET due_ms = excluded.due_ms, tries = excluded.tries, detail = excluded.detail, waivers = excluded.waivers",
+        params![
+            transfer.request.id.as_bytes(),
+            closing.due_ms.map(to_sql).transpose()?,
+            closing.tries,
+            closing.detail.encode_to_vec(),
+            (!closing.waivers.is_empty()).then(|| waived_event(&closing.waivers).to_string())
+        ],
+    )
+    .map(drop)
 }
 
-/// Takes back the denial, cancellation or expiry of a transfer that the nodes may have signed.
-pub(super) fn dispute(
+/// The latest come first, so that a backlog delays no transfer that has just stopped.
+pub(in crate::store) fn due(
     db: &dyn Database,
-    transfer: &mut TransferRecord,
-    now_ms: u64,
-) -> Result<(), StoreError> {
-    transfer.progress.is_disputed = true;
-    if transfer.request.state == State::Failed {
-        return Ok(());
-    }
-    close(db, &mut transfer.request, State::Failed, "disputed", now_ms)?;
-    requests::save(db, &mut transfer.request, now_ms)
+    until_ms: u64,
+    limit: u32,
+) -> Result<Vec<RequestId>, StoreError> {
+    let sql = "SELECT id FROM transfer_closing WHERE due_ms <= ? ORDER BY due_ms DESC LIMIT ?";
+    let rows = db.rows(sql, params![to_sql(until_ms)?, limit])?;
+    rows.into_iter().map(|mut row| row.take(0)).collect()
 }
 
-/// Brings the requests of a transfer and its retries in line with the transfer's state.
-pub(super) fn follow_state(
-    db: &dyn Database,
-    transfer: &mut TransferRecord,
-    now_ms: u64,
-) -> Result<(), StoreError> {
-    // An attempt that was being signed when the request ended may have been released since.
-    let is_signed = transfer.state == TransferState::Final
-        || (transfer.request.state == State::Failed
-            && signed_end(transfer) == Some(State::Released));
-    if is_signed && transfer.request.state != State::Released {
-        transfer.request.status.reasons.clear();
-        close(db, &mut transfer.request, State::Released, transfer.state.as_str(), now_ms)?;
-        requests::save(db, &mut transfer.request, now_ms)?;
-    }
-    if transfer.accepts_attempts() {
-        return Ok(());
-    }
-    let waiting = transfer.retries.iter().filter(|retry| retry.state == State::Announced);
-    for id in waiting.map(|retry| retry.id).collect::<Vec<_>>() {
-        end_retry(db, transfer, id, now_ms)?;
-    }
-    Ok(())
+pub(in crate::store) fn reset_back_off(db: &dyn Database, now_ms: u64) -> Result<(), StoreError> {
+    let sql = "UPDATE transfer_closing SET due_ms = ?1, tries = 1 WHERE due_ms > ?1";
+    db.change(sql, params![to_sql(now_ms)?]).map(drop)
 }
 
-/// Ends a retry that is no longer needed.
-pub(super) fn end_retry(
+pub(in crate::store) fn unschedule(
     db: &dyn Database,
-    transfer: &mut TransferRecord,
     id: RequestId,
     now_ms: u64,
 ) -> Result<(), StoreError> {
-    let mut retry = requests::load(db, id)?;
-    let end = if is_used(transfer, id) {
-        retry.status.reasons.clear();
-        State::Released
-    } else {
-        retry.status.reasons = reason(TRANSFER_CLOSED, "the transfer no longer needs this retry");
-        State::Denied
-    };
-    close(db, &mut retry, end, "transfer", now_ms)?;
-    requests::save(db, &mut retry, now_ms)?;
-    if let Some(link) = transfer.retries.iter_mut().find(|link| link.id == id) {
-        (link.state, link.status) = (end, retry.status);
+    write(db, &mut load(db, id)?, now_ms)
+}
+
+pub(in crate::store) fn record(
+    db: &dyn Database,
+    id: RequestId,
+    outcome: ClosingOutcome,
+    now_ms: u64,
+) -> Result<(), StoreError> {
+    let mut transfer = load(db, id)?;
+    if !transfer.needs_closing() {
+        return Ok(());
     }
-    Ok(())
+    let detail = &mut transfer.closing.detail;
+    let (event, event_detail) = match outcome {
+        ClosingOutcome::Open(obstacle) => return postpone(db, &mut transfer, obstacle, now_ms),
+        ClosingOutcome::Closed { commitments, is_observed } => {
+            let nodes: Vec<u16> = commitments.keys().copied().collect();
+            (detail.commitments, detail.is_observed) =
+                (commitments.into_values().collect(), is_observed);
+            ("transfer-committed", json!({ "nodes": nodes }))
+        }
+        ClosingOutcome::Waived(waivers) => {
+            (transfer.progress.is_waived, transfer.closing.waivers) = (true, waivers);
+            ("transfer-waived", waived_event(&transfer.closing.waivers))
+        }
+    };
+    (detail.obstacle, detail.key_holder) = Default::default();
+    trail::append(db, event, Some(id), &event_detail, now_ms)?;
+    save(db, &mut transfer, None, now_ms)
+}
+
+/// Schedules the next try, and publishes the obstacle unless missing nodes may still answer in time.
+fn postpone(
+    db: &dyn Database,
+    transfer: &mut TransferRecord,
+    ClosingObstacle { reason, is_conclusive, key_holder }: ClosingObstacle,
+    now_ms: u64,
+) -> Result<(), StoreError> {
+    // Only an earlier release made a transfer `void` or `failed` without closing it. That state
+    // stays unless the nodes contradict it.
+    let is_from_earlier_release = transfer.state.is_terminal();
+    let is_unverifiable = is_from_earlier_release && reason == UnknownReason::HistoryLost;
+    let closing = &mut transfer.closing;
+    // Nodes eventually forget the other request, and would then close a transfer whose key has paid.
+    closing.detail.is_abandoned =
+        is_conclusive && (reason == UnknownReason::KeyTaken || is_unverifiable);
+
+    let pause_ms = FIRST_PAUSE_MS.saturating_mul(BACK_OFF.saturating_pow(closing.tries));
+    let due_ms = now_ms.saturating_add(pause_ms.min(MAX_PAUSE_MS));
+    let grace_end_ms = closing.detail.since_ms.saturating_add(CLOSING_GRACE_MS);
+    let is_in_grace = now_ms < grace_end_ms;
+    closing.due_ms = Some(if is_in_grace { due_ms.min(grace_end_ms) } else { due_ms });
+    closing.tries = closing.tries.saturating_add(1);
+
+    let is_published =
+        if is_conclusive { !is_unverifiable } else { !is_from_earlier_release && !is_in_grace };
+    let key_holder = key_holder.map(|id| Bytes::copy_from_slice(&id)).unwrap_or_default();
+    let detail = &mut closing.detail;
+    if !is_published || (detail.obstacle == reason.as_str() && detail.key_holder == key_holder) {
+        return write(db, transfer, now_ms);
+    }
+    (detail.obstacle, detail.key_holder) = (reason.as_str().to_owned(), key_holder);
+    save(db, transfer, None, now_ms)
 }

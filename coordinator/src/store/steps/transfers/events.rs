@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{Database, RequestId, StoreError};
 use crate::store::{
     steps::trail,
-    transfers::{Source, TransferRecord, TransferState},
+    transfers::{Source, TransferRecord, TransferState, UnknownReason},
 };
 
 /// The most events of one kind that a relayer's reports cause for one transfer. Each goes to the
@@ -85,6 +85,7 @@ fn detail(transfer: &TransferRecord, before: TransferState, extra: Value) -> Val
         "state": transfer.state.as_str(),
         "previous_state": before.as_str(),
         "vouched_by": transfer.vouched_by().as_str(),
+        "unknown_reason": transfer.unknown_reason().map(UnknownReason::as_str),
         "round": transfer.round(),
         "why": transfer.detail(),
         "next_step": transfer.next_step(),

@@ -138,9 +138,9 @@ fn page(
     Ok(page)
 }
 
-const CHANGES: &str = "SELECT transfer.id, request.state, CASE WHEN closes_ms > ?1 THEN transfer.state END, waive_until_ms \
+const CHANGES: &str = "SELECT transfer.id, request.state, CASE WHEN closes_ms > ?1 THEN transfer.state END \
      FROM transfer INDEXED BY transfer_changed JOIN request ON request.id = transfer.id WHERE changed > ?1 \
-     UNION ALL SELECT linked, request.state, NULL, NULL FROM transfer INDEXED BY transfer_changed \
+     UNION ALL SELECT linked, request.state, NULL FROM transfer INDEXED BY transfer_changed \
      CROSS JOIN transfer_link CROSS JOIN request WHERE changed > ?1 AND transfer_link.transfer = transfer.id AND is_retry = 1 \
      AND request.id = linked";
 
@@ -158,7 +158,6 @@ pub(in crate::store) fn changes(
             id: row.take(0)?,
             is_request_final: State::parse(&row.take::<String>(1)?).is_some_and(State::is_final),
             ended_as: state.filter(|state| state.is_terminal()),
-            needs_waivers: row.take::<Option<i64>>(3)?.is_some(),
         })
     };
     let changes = db.rows(CHANGES, params![bound(since)])?.into_iter().map(change);

@@ -7,15 +7,12 @@ use quorate_policy::{
 };
 use serde_json::json;
 
-use super::{
-    Database, RequestId, StoreError, UNREADABLE, closing, find, load, params, requests, save,
-    to_sql,
-};
+use super::{Database, RequestId, StoreError, UNREADABLE, load, requests, save, stopping};
 use crate::{
     state::State,
     store::{
         steps::trail,
-        transfers::{NodeConfirmation, Outcome, TransferRecord, is_ready},
+        transfers::{Outcome, TransferRecord, is_ready},
     },
 };
 
@@ -79,6 +76,8 @@ fn end_unpaid(
     now_ms: u64,
 ) -> Result<(), StoreError> {
     transfer.update_round(round, |round| round.is_unpaid = true);
+    // With this evidence, the closing of a stopped transfer is scheduled anew.
+    transfer.closing.due_ms = None;
     transfer.progress.chain_state.take_if(|report| report.round == u32::from(round));
     if round != transfer.round() || round.saturating_add(1) >= MAX_ROUNDS {
         return Ok(());
@@ -86,7 +85,7 @@ fn end_unpaid(
     let waiting =
         transfer.retries.iter().find(|it| it.round == round && it.state == State::Announced);
     if let Some(retry) = waiting.map(|retry| retry.id) {
-        closing::end_retry(db, transfer, retry, now_ms)?;
+        stopping::end_retry(db, transfer, retry, now_ms)?;
     }
     transfer.update_round(round, |round| round.end = evidence.encode().into());
     let cause = if matches!(evidence, RoundEnd::Waived(_)) { "waivers" } else { "observations" };
@@ -142,37 +141,5 @@ pub(in crate::store) fn waive(
     }
     let evidence = RoundEnd::Waived(waivers.iter().map(|waiver| waiver.to_vec()).collect());
     end_unpaid(db, &mut transfer, (round, &evidence), now_ms)?;
-    save(db, &mut transfer, None, now_ms)
-}
-
-pub(in crate::store) fn unwaived(
-    db: &dyn Database,
-    now_ms: u64,
-) -> Result<Vec<RequestId>, StoreError> {
-    let sql = "SELECT id FROM transfer WHERE waive_until_ms IS NOT NULL AND waive_until_ms > ?";
-    db.rows(sql, params![to_sql(now_ms)?])?.into_iter().map(|mut row| row.take(0)).collect()
-}
-
-pub(in crate::store) fn waive_transfer(
-    db: &dyn Database,
-    id: RequestId,
-    answer: &NodeConfirmation,
-    now_ms: u64,
-) -> Result<(), StoreError> {
-    let Some(mut transfer) = find(db, id)?.filter(TransferRecord::needs_waivers) else {
-        return Ok(());
-    };
-    match answer {
-        NodeConfirmation::Unsigned(waivers) => {
-            transfer.progress.is_waived = true;
-            let detail = json!({ "waivers": waivers.iter().map(hex::encode).collect::<Vec<_>>() });
-            trail::append(db, "transfer-waived", Some(id), &detail, now_ms)?;
-        }
-        NodeConfirmation::Incomplete => {
-            let sql = "UPDATE transfer SET waive_until_ms = NULL WHERE id = ?";
-            return db.change(sql, params![id.as_bytes()]).map(drop);
-        }
-        NodeConfirmation::Disputed => closing::dispute(db, &mut transfer, now_ms)?,
-    }
     save(db, &mut transfer, None, now_ms)
 }

@@ -1,0 +1,312 @@
+//! Collects the closing commitments for stopped transfers.
+//!
+//! The store holds the schedule, so that any coordinator can continue. Nodes repeat their answers,
+//! so two tries at once do no harm.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    pin::pin,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
+use prost::bytes::Bytes;
+use quorate_policy::internal::transfers::{
+    ClosingCommitment, MAX_ROUNDS, RoundEnd, verify_closing,
+};
+use quorate_proto::{
+    internal::{
+        cause::Cause,
+        link::{Close, RoundEvidence},
+        waivers::WaiverSubject,
+    },
+    v1::{self, Failure, RequestState},
+    versions::CLOSING,
+};
+
+use super::{
+    BACKGROUND_CALLS,
+    refusals::{Refusals, is_key_taken, majority_of},
+};
+use crate::{
+    clock,
+    engine::requests::{Requests, refunds::WaiverOutcome},
+    links::{CallError, Link},
+    store::{
+        Record, RequestId, StoreError,
+        transfers::{
+            CLOSING_GRACE_MS, ClosingOutcome, TransferRecord, UnknownReason, is_being_closed,
+        },
+    },
+};
+
+/// Timeout for a node to store its commitment.
+const NODE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time for which commitments beyond the quorum are awaited. A client may demand them.
+const LATE_ANSWER_WAIT: Duration = Duration::from_millis(250);
+/// The longest wait of a call that has stopped a transfer. It exceeds the grace period.
+const CALLER_WAIT: Duration = Duration::from_secs(8);
+/// Interval for reading the schedule.
+const INTERVAL: Duration = Duration::from_millis(250);
+/// Time for which other coordinators leave a due transfer to the leader, in milliseconds.
+const LEADER_HEAD_START_MS: u64 = 1_000;
+/// Time after its expiry in which nodes are asked to waive a whole transfer, in milliseconds. After
+/// a day, older builds answer that they may have signed it.
+const WAIVABLE_MS: u64 = 23 * 3_600_000;
+
+/// One try to close a transfer.
+struct ClosingRun {
+    transfer: TransferRecord,
+    /// The identity keys of the quota holders, and the number of them that must commit.
+    identities: BTreeSet<[u8; 32]>,
+    needed: usize,
+    evidence: BTreeMap<u8, Bytes>,
+    /// The answers to the latest call only. A node that committed earlier may have lost its store
+    /// since, and let another request take the idempotency key.
+    commitments: BTreeMap<u16, Bytes>,
+    refusals: Refusals,
+}
+
+impl ClosingRun {
+    fn is_closed(&self) -> bool {
+        let (id, all) = (self.transfer.request.id, Vec::from_iter(self.commitments.values()));
+        verify_closing(id.as_bytes(), &all, &self.identities, self.needed)
+    }
+
+    fn into_closed(self) -> ClosingOutcome {
+        let decoded = self.commitments.values().map(|it| ClosingCommitment::verify(it));
+        let is_observed = decoded.flatten().any(|it| it.is_observed);
+        ClosingOutcome::Closed { commitments: self.commitments, is_observed }
+    }
+
+    /// Returns the rounds for which a node lacks evidence. The store may not know them.
+    fn open_rounds(&self) -> BTreeSet<u8> {
+        let rounds = self.refusals.causes.values().filter_map(|cause| match cause {
+            Cause::RoundOpen { round } if *round < MAX_ROUNDS => Some(*round),
+            _ => None,
+        });
+        rounds.collect()
+    }
+
+    /// Returns whether every quota holder has committed or refused for good.
+    fn has_all_answers(&self) -> bool {
+        self.refusals.holders.iter().all(|node| {
+            self.commitments.contains_key(node) || self.refusals.causes.contains_key(node)
+        })
+    }
+
+    fn subject(&self, round: Option<u8>) -> WaiverSubject {
+        WaiverSubject { signed: self.transfer.signed.clone(), round }
+    }
+}
+
+impl Requests {
+    /// Returns a request's status. If it is a transfer that has just stopped, first waits briefly
+    /// until the nodes' answer is published.
+    pub(in crate::engine::requests) async fn status_after_closing(
+        &self,
+        record: &Record,
+    ) -> Result<v1::RequestStatus, Failure> {
+        if !is_being_closed(record) {
+            return Ok(record.status.clone());
+        }
+        let mut status = self.watch(record.id).await?;
+        let published = Box::pin(async {
+            self.try_closing(record.id).await;
+            // The feed misses a request that ended before it entered the live table.
+            self.refresh(record.id).await;
+            drop(status.wait_for(|it| it.state() != RequestState::Announced).await);
+        });
+        // The latest status is the answer, however the wait ended.
+        self.stopping.run_until_cancelled(tokio::time::timeout(CALLER_WAIT, published)).await;
+        Ok(status.borrow().clone())
+    }
+
+    /// Closes transfers as they become due. Never returns.
+    pub(in crate::engine::requests) async fn close_transfers(self: Arc<Self>) {
+        let started_ms = clock::now_ms();
+        loop {
+            let has_worked = self.close_due(started_ms).await.unwrap_or_else(|error| {
+                tracing::debug!(%error, "failed to read the transfers to close; will retry");
+                false
+            });
+            if !has_worked {
+                tokio::time::sleep(INTERVAL).await;
+            }
+        }
+    }
+
+    /// Tries one batch, and returns whether any result was stored.
+    async fn close_due(&self, started_ms: u64) -> Result<bool, StoreError> {
+        let holders = self.current_holders();
+        let connected = holders.iter().filter(|node| self.links.get(**node).is_some()).count();
+        let lag_ms = match (connected >= majority_of(&holders), self.store.leads()) {
+            (true, true) => 0,
+            (true, false) => LEADER_HEAD_START_MS,
+            // The nodes may be about to connect, or be connected to another coordinator.
+            (false, _) if clock::now_ms().abs_diff(started_ms) < CLOSING_GRACE_MS => {
+                return Ok(false);
+            }
+            (false, _) => CLOSING_GRACE_MS,
+        };
+        let until_ms = clock::now_ms().saturating_sub(lag_ms);
+        let due = self.transfers.due_closings(until_ms, BACKGROUND_CALLS.into()).await?;
+        let has_worked =
+            join_all(due.into_iter().map(|id| self.try_closing(id))).await.contains(&true);
+        // Only between passes, so that a node that keeps reconnecting starves no transfer.
+        if !has_worked && self.has_new_node.swap(false, Ordering::Relaxed) {
+            let reset = self.transfers.reset_closing_back_off(clock::now_ms()).await;
+            reset.inspect_err(|_| self.has_new_node.store(true, Ordering::Relaxed))?;
+        }
+        Ok(has_worked)
+    }
+
+    /// Returns whether the result was stored.
+    async fn try_closing(&self, id: RequestId) -> bool {
+        let stored = self.close_transfer(id).await.inspect_err(|error| {
+            tracing::warn!(request = %id, %error, "failed to close a transfer; will retry");
+        });
+        self.feed.notify();
+        stored.is_ok()
+    }
+
+    async fn close_transfer(&self, id: RequestId) -> Result<(), StoreError> {
+        let transfer = self.transfers.transfer(id).await?;
+        if !transfer.needs_closing() {
+            // Migrations and earlier builds schedule transfers without that check.
+            return self.transfers.unschedule_closing(id, clock::now_ms()).await;
+        }
+        let outcome = self.run_closing(self.begin_closing(transfer)).await;
+        self.transfers.record_closing(id, outcome, clock::now_ms()).await
+    }
+
+    fn begin_closing(&self, transfer: TransferRecord) -> ClosingRun {
+        let holders = self.current_holders();
+        let active = holders.iter().filter(|node| !self.links.is_retired(**node));
+        let identities = active.filter_map(|node| Some(self.cluster.node(*node)?.identity));
+        let mut needed = majority_of(&holders);
+        // Commitments state their own quorums, so at least one must come from an honest node.
+        if self.may_be_strict(&transfer.signed) {
+            let key = self.key_lifecycle.keys().get(&transfer.signed.intent().key_id);
+            let threshold = key.map_or(0, |key| key.package.params().threshold());
+            needed = needed.max(threshold.max(self.cluster.threshold).into());
+        }
+        ClosingRun {
+            identities: identities.collect(),
+            needed,
+            evidence: transfer.round_evidence(),
+            commitments: BTreeMap::new(),
+            refusals: Refusals::new(holders),
+            transfer,
+        }
+    }
+
+    async fn run_closing(&self, mut run: ClosingRun) -> ClosingOutcome {
+        let _slot = self.node_calls.all.acquire().await;
+        let mut asked_rounds = BTreeSet::new();
+        loop {
+            if self.collect_commitments(&mut run).await {
+                return run.into_closed();
+            }
+            let mut has_new_evidence = false;
+            for round in run.open_rounds() {
+                has_new_evidence |=
+                    asked_rounds.insert(round) && self.waive_open_round(&mut run, round).await;
+            }
+            if !has_new_evidence {
+                return self.waive_whole_transfer(&mut run).await;
+            }
+        }
+    }
+
+    /// Asks every node to close the transfer, and returns whether the quorum did.
+    async fn collect_commitments(&self, run: &mut ClosingRun) -> bool {
+        let rounds = run.evidence.iter();
+        let rounds =
+            rounds.map(|(round, end)| RoundEvidence { round: (*round).into(), end: end.clone() });
+        let signed_transfer = run.transfer.request.status.signed_intent.clone();
+        let close = &Close { signed_transfer, rounds: rounds.collect() };
+        let ask = |link: Arc<Link>| async move {
+            (link.close_transfer(close.clone(), NODE_TIMEOUT).await, link)
+        };
+        let mut answers: FuturesUnordered<_> = self.links.all().into_iter().map(ask).collect();
+        run.refusals.causes.clear();
+        run.commitments.clear();
+        while !run.is_closed() {
+            let Some((answer, link)) = answers.next().await else { return false };
+            self.add_answer(run, &link, answer);
+        }
+        let mut late = pin!(answers.take_until(tokio::time::sleep(LATE_ANSWER_WAIT)));
+        while let Some((answer, link)) = late.next().await {
+            self.add_answer(run, &link, answer);
+        }
+        true
+    }
+
+    fn add_answer(&self, run: &mut ClosingRun, link: &Link, answer: Result<Bytes, CallError>) {
+        let (id, node) = (run.transfer.request.id, link.index());
+        match answer {
+            Ok(bytes) if self.is_commitment(id, node, &bytes) => {
+                run.commitments.insert(node, bytes);
+            }
+            Ok(_) => tracing::warn!(request = %id, node, "dropped an invalid closing commitment"),
+            Err(_) if link.version() < CLOSING => {
+                run.refusals.causes.insert(node, Cause::PredatesUpgrade);
+            }
+            Err(CallError::Refused(_, cause))
+                if !matches!(cause, Cause::Unspecified | Cause::KeysUnknown) =>
+            {
+                run.refusals.causes.insert(node, cause);
+            }
+            Err(error) => {
+                tracing::info!(request = %id, node, %error, "no closing commitment from this node");
+            }
+        }
+    }
+
+    fn is_commitment(&self, id: RequestId, node: u16, bytes: &[u8]) -> bool {
+        let identity = self.cluster.node(node).map(|entry| entry.identity);
+        ClosingCommitment::verify(bytes)
+            .is_ok_and(|it| it.transfer == *id.as_bytes() && Some(it.signer) == identity)
+    }
+
+    /// Collects the evidence that a round was acknowledged but never signed, and returns whether
+    /// that succeeded.
+    async fn waive_open_round(&self, run: &mut ClosingRun, round: u8) -> bool {
+        match self.waivers_for(&run.subject(Some(round)), true).await {
+            WaiverOutcome::Waived(waivers) => {
+                let end = RoundEnd::Waived(waivers.into_iter().map(Vec::from).collect());
+                run.evidence.insert(round, end.encode().into());
+                return true;
+            }
+            WaiverOutcome::MayBeSigned { refusals } => run.refusals.causes.extend(refusals),
+            WaiverOutcome::Unknown => {}
+        }
+        false
+    }
+
+    /// Ends a try without a quorum. If nodes were upgraded too late for the transfer, or not at all,
+    /// the non-signing commitments of all members can still make it void.
+    async fn waive_whole_transfer(&self, run: &mut ClosingRun) -> ClosingOutcome {
+        let age_ms = clock::now_ms().saturating_sub(run.transfer.request.expires_ms);
+        if !run.refusals.any(|cause| cause == Cause::PredatesUpgrade) || age_ms >= WAIVABLE_MS {
+            let missing = (!run.has_all_answers()).then_some(UnknownReason::NodesUnavailable);
+            return ClosingOutcome::Open(run.refusals.obstacle(missing));
+        }
+        run.refusals.causes.retain(|_, cause| *cause != Cause::PredatesUpgrade);
+        if !run.transfer.has_signature() && !run.refusals.any(is_key_taken) {
+            match self.waivers_for(&run.subject(None), false).await {
+                WaiverOutcome::Waived(waivers) => return ClosingOutcome::Waived(waivers),
+                // A share for an observed round does not contradict `failed`.
+                WaiverOutcome::MayBeSigned { refusals }
+                    if run.transfer.possibly_signed().next().is_none() =>
+                {
+                    run.refusals.causes.extend(refusals);
+                }
+                WaiverOutcome::MayBeSigned { .. } | WaiverOutcome::Unknown => {}
+            }
+        }
+        ClosingOutcome::Open(run.refusals.obstacle(Some(UnknownReason::NodesOutdated)))
+    }
+}

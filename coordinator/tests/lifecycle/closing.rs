@@ -1,0 +1,223 @@
+//! Closing transfers with real nodes, while nodes are down and after restores of the coordinator.
+
+use std::time::Duration;
+
+use ed25519_dalek::Signer as _;
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset},
+    intent::{Intent, SignedIntent},
+    internal::transfers::{
+        Attempt, Claim, Marker, Observation, SignedObservation, SolanaOptions, TransferIntent,
+        round_id, solana_attempt, verify_closing,
+    },
+    statement::{Cancel, Common, SignedStatement, Statement},
+};
+use quorate_proto::{
+    channel::identity::Role,
+    internal::closings::{TransferClosing, closings_client::ClosingsClient},
+    v1::{
+        self, Failure, FailureCode, RequestState, quorate_client::QuorateClient,
+        transfers_client::TransfersClient,
+    },
+};
+use tonic::transport::Channel;
+
+use super::world::{self, PATIENCE, World, common, person_key};
+
+/// More than the policy's limit.
+const TOO_MUCH: u64 = 3_000_000_000;
+
+fn sign(intent: Intent) -> SignedIntent {
+    let key = person_key(&intent.initiator);
+    SignedIntent::sign(intent, &key).expect("signs")
+}
+
+fn query(transfer: &SignedIntent) -> v1::TransferQuery {
+    v1::TransferQuery { transfer_id: transfer.digest().to_vec().into(), ..Default::default() }
+}
+
+/// A cluster of three nodes, with the calls of its backend, relayer and observer.
+struct Payouts {
+    world: World,
+    key: v1::KeyInfo,
+}
+
+impl Payouts {
+    async fn new() -> Self {
+        let mut world = World::new(3).await;
+        let key = world.create_key("hot", "ed25519", &[]).await;
+        let [relayer, observer] = ["relayer", "observer"]
+            .map(|name| hex::encode(person_key(name).verifying_key().to_bytes()));
+        let tables = format!(
+            "[[relayer]]\nid = \"relayer\"\nkey = \"{relayer}\"\nwallets = [\"hot\"]\nobservers = 1\n\
+             [[observer]]\nid = \"observer\"\nkey = \"{observer}\""
+        );
+        world.install_policy(&key, &tables).await;
+        Self { world, key }
+    }
+
+    async fn channel(&self) -> Channel {
+        self.world.channel(Role::Client).await
+    }
+
+    /// Submits a transfer, and returns it with the state in the answer.
+    async fn send(&self, number: u8, lamports: u64) -> (SignedIntent, String) {
+        let payment = TransferIntent {
+            asset: Asset::Native,
+            amount: Amount::from_u64(lamports),
+            stated_amount: String::new(),
+            recipient: Address::from_bytes([9; 32]),
+            memo: String::new(),
+            fee_cap: None,
+            authorization: Vec::new(),
+        };
+        let signed =
+            sign(Intent { raw_tx: payment.encode(), ..world::transfer(&self.key, 1, number) });
+        let request = v1::SubmitRequest { signed_intent: signed.encode().into() };
+        let status = TransfersClient::new(self.channel().await).submit_transfer(request).await;
+        (signed, status.expect("accepted").into_inner().state)
+    }
+
+    /// Waits for a state, and returns the transfer's status and closing.
+    async fn until(
+        &self,
+        transfer: &SignedIntent,
+        state: &str,
+    ) -> (v1::TransferStatus, TransferClosing) {
+        let (channel, end) = (self.channel().await, tokio::time::Instant::now() + PATIENCE);
+        loop {
+            let status = TransfersClient::new(channel.clone()).get_transfer(query(transfer)).await;
+            let status = status.expect("answers").into_inner();
+            if status.state == state {
+                let closing = ClosingsClient::new(channel).get_closing(query(transfer)).await;
+                return (status, closing.expect("answers").into_inner());
+            }
+            assert!(tokio::time::Instant::now() < end, "not {state}: {status:?}");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+
+    /// Waits until a transfer has a state, and checks the proof under the nodes' identities.
+    async fn until_closed(&self, transfer: &SignedIntent, state: &str) {
+        let (_, closing) = self.until(transfer, state).await;
+        let nodes = self.world.roster().members().map(|it| *it.identity.as_bytes()).collect();
+        assert!(verify_closing(&transfer.digest(), &closing.commitments, &nodes, 2));
+    }
+
+    async fn request_state(&self, request: &SignedIntent) -> RequestState {
+        let query = v1::RequestQuery { request_id: request.digest().to_vec().into() };
+        let status = QuorateClient::new(self.channel().await).get_request(query).await;
+        status.expect("answers").into_inner().state()
+    }
+
+    async fn cancel(&self, transfer: &SignedIntent) -> Result<RequestState, FailureCode> {
+        let common = Common { credential: "key".into(), ..common("svc:payout") };
+        let statement = Statement::Cancel(Cancel { common, request: transfer.digest() });
+        let signed = SignedStatement::sign(&statement, &person_key("svc:payout")).expect("signs");
+        let request = v1::CancelRequest {
+            request_id: transfer.digest().to_vec().into(),
+            signed_statement: signed.encode().into(),
+        };
+        let status = QuorateClient::new(self.channel().await).cancel(request).await;
+        status.map(|it| it.into_inner().state()).map_err(|it| Failure::from(&it).code())
+    }
+
+    /// Has an attempt signed in the first round.
+    async fn sign(&self, transfer: &SignedIntent) {
+        self.until(transfer, "approved").await;
+        let payment = TransferIntent::decode(&transfer.intent().raw_tx).expect("decodes");
+        let options = SolanaOptions { blockhash: [1; 32], unit_limit: 60_000, unit_price: 1 };
+        let wallet = Address::from_bytes(self.key.public_key.as_ref().try_into().expect("a key"));
+        let transaction = solana_attempt(wallet, &Marker::of(transfer), &payment, None, options);
+        let conflict_key = round_id(&transfer.digest(), 0);
+        let claims = vec![Claim { conflict_key, transfer: transfer.clone(), ended: Vec::new() }];
+        let attempt = sign(Intent {
+            raw_tx: Attempt { transaction: transaction.expect("builds"), number: 0, claims }
+                .encode(),
+            initiator: "relayer".into(),
+            ..transfer.intent().clone()
+        });
+        let request = v1::SubmitRequest { signed_intent: attempt.encode().into() };
+        QuorateClient::new(self.channel().await).submit(request).await.expect("accepted");
+        let (_, closing) = self.until(transfer, "signed").await;
+        assert!(closing.conflict_key.starts_with("marker:"), "{closing:?}");
+    }
+
+    /// Confirms that the first round is unpaid.
+    async fn observe(&self, transfer: &SignedIntent) {
+        let (observer, transfer) = ("observer".into(), transfer.digest());
+        let conflict_key = round_id(&transfer, 0);
+        let observation = Observation { observer, transfer, round: 0, conflict_key, block: 7 };
+        let signature = person_key("observer").sign(&observation.signed_hash()).to_bytes();
+        let signed_observation = SignedObservation { observation, signature }.encode().into();
+        let mut client = TransfersClient::new(self.channel().await);
+        client
+            .submit_observation(v1::ObservationRequest { signed_observation })
+            .await
+            .expect("stored");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_coordinator_neither_revives_a_closed_transfer_nor_closes_a_paid_one() {
+    let mut payouts = Payouts::new().await;
+    let (paid, _) = payouts.send(1, 1_000).await;
+    let (void, _) = payouts.send(2, 1_000).await;
+    let (failed, _) = payouts.send(3, 1_000).await;
+    payouts.world.copy_store();
+
+    let (lost, _) = payouts.send(4, 1_000).await;
+    let (also_lost, _) = payouts.send(5, 1_000).await;
+    for transfer in [&paid, &failed, &lost, &also_lost] {
+        payouts.sign(transfer).await;
+    }
+    assert_eq!(payouts.cancel(&void).await, Ok(RequestState::Cancelled));
+    assert_eq!(payouts.cancel(&failed).await, Err(FailureCode::Conflict));
+    assert!(!payouts.until(&failed, "signed").await.0.may_attempt);
+    payouts.observe(&failed).await;
+    payouts.until_closed(&failed, "failed").await;
+
+    payouts.world.restore_coordinator().await;
+    payouts.world.until_connected(3).await;
+    payouts.until_closed(&void, "void").await;
+    payouts.until_closed(&failed, "failed").await;
+    assert_eq!(payouts.cancel(&paid).await, Err(FailureCode::Conflict));
+    assert_eq!(payouts.until(&paid, "unknown").await.1.unknown_reason, "may_be_signed");
+    assert_eq!(payouts.request_state(&paid).await, RequestState::Failed);
+
+    // The policy allows one repetition, and denies the other.
+    for (number, lamports, original) in [(4, 1_000, &lost), (5, TOO_MUCH, &also_lost)] {
+        let (repeated, state) = payouts.send(number, lamports).await;
+        assert_eq!(state, "unknown");
+        let (status, closing) = payouts.until(&repeated, "unknown").await;
+        assert_eq!(closing.unknown_reason, "key_taken");
+        assert_eq!(closing.key_holder, original.digest()[..]);
+        assert!(status.next_step.ends_with("do not refund it or send a new transfer."));
+        assert!(!status.next_step.contains("retry"));
+        assert_eq!(payouts.request_state(&repeated).await, RequestState::Failed);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_majority_announces_and_closes_transfers_and_one_node_does_not() {
+    let mut payouts = Payouts::new().await;
+    payouts.world.crash_node(3).await;
+    let (denied, state) = payouts.send(1, TOO_MUCH).await;
+    assert_eq!((&*state, payouts.request_state(&denied).await), ("void", RequestState::Denied));
+    payouts.until_closed(&denied, "void").await;
+    assert_eq!(payouts.send(2, 1_000).await.1, "approved");
+
+    payouts.world.crash_node(2).await;
+    let (unannounced, state) = payouts.send(3, 1_000).await;
+    assert_eq!(state, "waiting");
+    let (denied, _) = payouts.send(4, TOO_MUCH).await;
+    let (_, closing) = payouts.until(&denied, "unknown").await;
+    assert_eq!((&*closing.unknown_reason, closing.commitments.len()), ("nodes_unavailable", 0));
+    assert_eq!(payouts.request_state(&denied).await, RequestState::Failed);
+
+    payouts.world.start_node(2);
+    payouts.until(&unannounced, "approved").await;
+    payouts.until_closed(&denied, "void").await;
+    assert_eq!(payouts.request_state(&denied).await, RequestState::Denied);
+}
