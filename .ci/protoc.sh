@@ -11,6 +11,5 @@ trap 'rm -rf "$generated"' EXIT
 
 "$python" -m pip install --quiet --disable-pip-version-check "grpcio-tools==1.86.0"
 "$python" -m grpc_tools.protoc --proto_path=proto/proto --python_out="$generated" --grpc_python_out="$generated" \
-  quorate/v1/link.proto quorate/v1/api.proto quorate/v1/readings.proto quorate/v1/audit.proto quorate/v1/restrictions.proto \
-  quorate/v1/readiness.proto
+  proto/proto/quorate/v1/*.proto
 PYTHONPATH=$generated "$python" .ci/protoc_client.py

@@ -14,7 +14,7 @@ use quorate_core::{
     roster::Roster,
 };
 use quorate_proto::{
-    v1::{self, node_frame},
+    v1::node_frame,
     versions::{self, TooFarApart, Versions},
 };
 use tokio::sync::{Semaphore, mpsc};
@@ -218,9 +218,4 @@ impl Links {
         // Without a receiver the service is shutting down, and the link with it.
         let _closing = self.reports.send(report).await;
     }
-}
-
-/// Builds a frame for a node.
-fn frame(version: u32, call_id: u64, body: v1::coordinator_frame::Body) -> v1::CoordinatorFrame {
-    v1::CoordinatorFrame { version, call_id, body: Some(body) }
 }

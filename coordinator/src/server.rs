@@ -11,17 +11,19 @@ use quorate_proto::{
         config::{ConfigError, Files},
     },
     convert::reshare::roster_of,
-    internal::{bounded, receipts::receipts_server::ReceiptsServer},
+    internal::{
+        bounded, closings::closings_server::ClosingsServer, link::node_link_server::NodeLinkServer,
+        members::members_server::MembersServer, receipts::receipts_server::ReceiptsServer,
+    },
     limits,
     v1::{
         address_book_server::AddressBookServer, allowances_server::AllowancesServer,
-        audit_server::AuditServer, node_link_server::NodeLinkServer,
-        node_reader_server::NodeReaderServer, node_recovery_server::NodeRecoveryServer,
-        node_witness_server::NodeWitnessServer, operator_server::OperatorServer,
-        proposals_server::ProposalsServer, quorate_server::QuorateServer,
-        readiness_server::ReadinessServer, readings_server::ReadingsServer,
-        recovery_server::RecoveryServer, restrictions_server::RestrictionsServer,
-        transfers_server::TransfersServer,
+        audit_server::AuditServer, node_reader_server::NodeReaderServer,
+        node_recovery_server::NodeRecoveryServer, node_witness_server::NodeWitnessServer,
+        operator_server::OperatorServer, proposals_server::ProposalsServer,
+        quorate_server::QuorateServer, readiness_server::ReadinessServer,
+        readings_server::ReadingsServer, recovery_server::RecoveryServer,
+        restrictions_server::RestrictionsServer, transfers_server::TransfersServer,
     },
 };
 use tokio::{net::TcpListener, sync::oneshot};
@@ -154,6 +156,7 @@ async fn serve(
                 .max_decoding_message_size(crate::api::allowances::MAX_REPORT),
         )
         .add_service(ReadinessServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
+        .add_service(MembersServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
         .add_service(RecoveryServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
         .add_service(
             NodeRecoveryServer::new(engine.supervisor.recovery_streams())
@@ -192,6 +195,11 @@ async fn serve(
         .add_service(
             TransfersServer::new(api.clone())
                 .max_decoding_message_size(limits::REQUEST)
+                .max_encoding_message_size(limits::ANSWER),
+        )
+        .add_service(
+            ClosingsServer::new(api.clone())
+                .max_decoding_message_size(limits::SMALL)
                 .max_encoding_message_size(limits::ANSWER),
         )
         .add_service(

@@ -7,6 +7,8 @@ use std::fmt::Debug;
 use libfuzzer_sys::fuzz_target;
 use prost::Message;
 use quorate_proto::convert::{self, protocol};
+use quorate_proto::internal::link::{CoordinatorFrame, NodeFrame};
+use quorate_proto::internal::{closings::TransferClosing, key_holder};
 use quorate_proto::v1::{self, Failure, FailureCode};
 use quorate_proto::{limits, link};
 use tonic::Status;
@@ -29,6 +31,13 @@ fuzz_target!(|bytes: &[u8]| {
             fields(&call.request_id, call.threshold);
         }
     }
+    if let Some(frame) = decode::<NodeFrame>(bytes) {
+        let _ = frame.families();
+        assert!(frame.check().is_err() || frame.into_answer().is_some());
+    }
+    if let Some(frame) = decode::<CoordinatorFrame>(bytes) {
+        assert!(frame.check().is_err() || frame.into_call().is_some());
+    }
     if let Some(failure) = decode::<Failure>(bytes) {
         through_a_status(failure);
     }
@@ -36,6 +45,7 @@ fuzz_target!(|bytes: &[u8]| {
     let foreign = Status::with_details(tonic::Code::Unknown, "elsewhere", bytes.to_vec().into());
     let failure = Failure::from(&foreign);
     let _ = convert::may_retry(failure.code());
+    let _ = key_holder::get(&foreign);
 
     if let Some(receipt) = link::Receipt::decode(bytes) {
         assert_eq!(receipt.encode(), bytes);
@@ -67,6 +77,7 @@ fuzz_target!(|bytes: &[u8]| {
             );
         }
     }
+    decode::<TransferClosing>(bytes);
     decode::<v1::WalletList>(bytes);
 });
 

@@ -199,16 +199,14 @@ pub const fn may_retry(code: FailureCode) -> bool {
     }
 }
 
-/// The hint for an idempotency key that another request already uses.
+/// The hint for an idempotency key that another request already uses. Older builds match its text.
 pub const KEY_TAKEN_HINT: &str = "check that request: it may have been signed whatever its state, so a payment that is submitted again may be paid twice";
 
 /// Extracts the hexadecimal id of the request that holds an idempotency key from a coordinator's
-/// conflict message. [`Failure`] has no field for it, and every released coordinator uses the same
-/// wording.
+/// conflict message. Every coordinator uses the same wording.
 #[must_use]
 pub fn holder_of_key(message: &str) -> Option<&str> {
-    let (_, rest) = message.strip_prefix("idempotency key")?.split_once(" request ")?;
-    rest.get(..64)
+    crate::internal::compat::key_holder_text(message)
 }
 
 impl Failure {

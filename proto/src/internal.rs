@@ -3,6 +3,12 @@
 
 pub mod batch;
 pub mod bounded;
+pub mod cause;
+pub mod closings;
+pub mod compat;
+pub mod key_holder;
+pub mod link;
+pub mod members;
 pub mod receipts;
 pub mod summary_version;
 pub mod waivers;

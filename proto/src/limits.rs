@@ -112,11 +112,11 @@ pub enum FrameError {
     },
 }
 
-fn check(kind: &'static str, size: usize, limit: usize) -> Result<(), FrameError> {
+pub(crate) fn check(kind: &'static str, size: usize, limit: usize) -> Result<(), FrameError> {
     if size <= limit { Ok(()) } else { Err(FrameError::TooLarge { kind, size, limit }) }
 }
 
-fn count(kind: &'static str, count: usize, limit: usize) -> Result<(), FrameError> {
+pub(crate) fn count(kind: &'static str, count: usize, limit: usize) -> Result<(), FrameError> {
     if count <= limit { Ok(()) } else { Err(FrameError::TooMany { kind, count, limit }) }
 }
 
@@ -140,8 +140,12 @@ fn status(body: &v1::NodeStatus) -> Result<(), FrameError> {
 /// # Errors
 /// [`FrameError`].
 pub fn node_frame(frame: &v1::NodeFrame) -> Result<(), FrameError> {
+    node_body(frame.body.as_ref())
+}
+
+pub(crate) fn node_body(body: Option<&node_frame::Body>) -> Result<(), FrameError> {
     use node_frame::Body;
-    match frame.body.as_ref().ok_or(FrameError::NoBody)? {
+    match body.ok_or(FrameError::NoBody)? {
         Body::Hello(body) => check("hello", body.encoded_len(), SMALL),
         Body::HelloProof(body) => check("hello proof", body.encoded_len(), SMALL),
         Body::Tunnel(body) => tunnel(body),
@@ -176,8 +180,12 @@ pub fn node_frame(frame: &v1::NodeFrame) -> Result<(), FrameError> {
 /// # Errors
 /// [`FrameError`].
 pub fn coordinator_frame(frame: &v1::CoordinatorFrame) -> Result<(), FrameError> {
+    coordinator_body(frame.body.as_ref())
+}
+
+pub(crate) fn coordinator_body(body: Option<&coordinator_frame::Body>) -> Result<(), FrameError> {
     use coordinator_frame::Body;
-    match frame.body.as_ref().ok_or(FrameError::NoBody)? {
+    match body.ok_or(FrameError::NoBody)? {
         Body::Challenge(body) => check("challenge", body.encoded_len(), SMALL),
         Body::Tunnel(body) => tunnel(body),
         Body::Announce(body) => check("announce", body.encoded_len(), SIGN),

@@ -47,8 +47,11 @@ pub const SIGNING_BATCHES: u32 = 10;
 /// Adds the history reports with which nodes vouch for a restored or joining peer.
 pub const RECOVERY: u32 = 11;
 
+/// Adds closing commitments for transfers, typed causes of refusals, and policies with schema 3.
+pub const CLOSING: u32 = 12;
+
 /// The software name and version that services report, with the highest supported frame version.
-pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.11");
+pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.12");
 
 /// The feature that each version adds.
 const ADDED: &[(u32, &str)] = &[
@@ -69,6 +72,10 @@ const ADDED: &[(u32, &str)] = &[
     (TRANSFERS, "transfers, relayers and approving several requests with one passkey prompt"),
     (SIGNING_BATCHES, "signing in batches, which is faster under load"),
     (RECOVERY, "reporting its history to restored and joining nodes"),
+    (
+        CLOSING,
+        "closing commitments, which prove that a transfer is unpaid, and policies with schema 3",
+    ),
 ];
 
 /// Returns the features that are unavailable with a peer whose highest version is `version`.
@@ -86,7 +93,7 @@ pub struct Versions {
 
 impl Versions {
     /// The versions that this build supports.
-    pub const OURS: Self = Self { lowest: GREETING, highest: RECOVERY };
+    pub const OURS: Self = Self { lowest: GREETING, highest: CLOSING };
 
     /// Normalises a range that a peer announced. Zero means [`GREETING`], and `highest` is raised
     /// to at least `lowest`.
@@ -197,7 +204,7 @@ mod tests {
     #[test]
     fn no_feature_is_disabled_at_the_highest_version() {
         assert_eq!(off_at(Versions::OURS.highest()).count(), 0);
-        assert_eq!(off_at(GREETING).count(), 11);
+        assert_eq!(off_at(GREETING).count(), 12);
     }
 
     #[test]

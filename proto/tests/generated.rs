@@ -1,4 +1,4 @@
-//! Checks that `src/generated` matches the `.proto` files.
+//! Checks that the generated code matches the `.proto` files.
 //!
 //! The generated code is checked in, so that users of the crate need not compile a generator. After
 //! changing a `.proto` file, regenerate it before using the new items:
@@ -10,69 +10,131 @@
 use std::{env, error::Error, fs, path::Path};
 
 use prost::Message as _;
+use prost_types::FileDescriptorSet;
 
 /// Messages that were released with `Eq` and `Hash`, or are part of one. The generator omits both
 /// once a message has a repeated message field.
 const HASHED: [&str; 6] =
     ["Announce", "CoordinatorFrame", "FreezeState", "KeyRecord", "Records", "RoomQuery"];
 
-/// Generates the code in pure Rust, without `protoc`.
-fn generate(into: &Path) -> Result<(), Box<dyn Error>> {
-    let descriptors = protox::Compiler::new([here("proto")])?
-        .include_source_info(true)
-        .include_imports(true)
-        .open_files([
-            "quorate/v1/link.proto",
-            "quorate/v1/api.proto",
-            "quorate/v1/readings.proto",
-            "quorate/v1/audit.proto",
-            "quorate/v1/restrictions.proto",
-            "quorate/v1/readiness.proto",
-            "quorate/v1/proposals.proto",
-            "quorate/v1/addresses.proto",
-            "quorate/v1/transfers.proto",
-            "quorate/v1/allowances.proto",
-            "quorate/v1/recovery.proto",
-        ])?
-        .encode_file_descriptor_set();
-    fs::write(into.join("descriptor.bin"), &descriptors)?;
-    let mut builder = tonic_prost_build::configure();
+const FILES: [&str; 14] = [
+    "link.proto",
+    "api.proto",
+    "readings.proto",
+    "audit.proto",
+    "restrictions.proto",
+    "readiness.proto",
+    "proposals.proto",
+    "addresses.proto",
+    "transfers.proto",
+    "allowances.proto",
+    "recovery.proto",
+    "receipts.proto",
+    "closings.proto",
+    "members.proto",
+];
+
+/// The modules of `internal` that each have one whole file, which `v1` omits.
+const INTERNAL_FILES: [&str; 3] = ["receipts", "closings", "members"];
+
+/// The items of `link.proto` that both `v1` and `internal::link` have.
+const LINK_COPIES: [&str; 3] = ["NodeLink", "CoordinatorFrame", "NodeFrame"];
+
+/// The items of `link.proto` that only `internal::link` has.
+const LINK_ADDITIONS: [&str; 8] = [
+    "ChainFamilies",
+    "TransferCall",
+    "Close",
+    "RoundEvidence",
+    "Closing",
+    "WaiveRound",
+    "RefusalCause",
+    "CauseKind",
+];
+
+/// The lowest number of the frame fields that `v1` omits.
+const FIRST_ADDED_FIELD: i32 = 100;
+
+/// Generates the types and services for which `is_own(file stem, name)` holds, without `protoc`.
+/// Other types are taken from `v1`.
+fn generate(
+    mut builder: tonic_prost_build::Builder,
+    mut descriptors: FileDescriptorSet,
+    is_own: impl Fn(&str, &str) -> bool,
+) -> Result<String, Box<dyn Error>> {
+    for file in &mut descriptors.file {
+        let stem = file.name().trim_start_matches("quorate/v1/").replace(".proto", "");
+        file.service.retain(|service| is_own(&stem, service.name()));
+        let messages = file.message_type.iter().map(prost_types::DescriptorProto::name);
+        let enums = file.enum_type.iter().map(prost_types::EnumDescriptorProto::name);
+        for name in messages.chain(enums).filter(|name| !is_own(&stem, name)) {
+            builder =
+                builder.extern_path(format!(".quorate.v1.{name}"), format!("crate::v1::{name}"));
+        }
+    }
+    let folder = tempfile::tempdir()?;
+    builder.build_transport(true).bytes(".").out_dir(folder.path()).compile_fds(descriptors)?;
+    Ok(fs::read_to_string(folder.path().join("quorate.v1.rs"))?)
+}
+
+fn generate_v1(mut descriptors: FileDescriptorSet) -> Result<String, Box<dyn Error>> {
+    let messages = descriptors.file.iter_mut().flat_map(|file| &mut file.message_type);
+    for frame in messages.filter(|message| LINK_COPIES.contains(&message.name())) {
+        frame.field.retain(|field| field.number() < FIRST_ADDED_FIELD);
+    }
+    let mut builder = tonic_prost_build::configure().boxed("quorate.v1.Failure.sharing");
     for name in HASHED {
         builder = builder.type_attribute(format!(".quorate.v1.{name}"), "#[derive(Eq, Hash)]");
     }
-    builder
-        .build_transport(true)
-        .bytes(".")
-        .boxed("quorate.v1.Failure.sharing")
-        .out_dir(into)
-        .compile_fds(prost_types::FileDescriptorSet::decode(&descriptors[..])?)?;
-    Ok(())
+    generate(builder, descriptors, |file, name| {
+        !INTERNAL_FILES.contains(&file) && !LINK_ADDITIONS.contains(&name)
+    })
+}
+
+fn generate_link(descriptors: FileDescriptorSet) -> Result<String, Box<dyn Error>> {
+    let mut code = generate(tonic_prost_build::configure(), descriptors, |_, name| {
+        LINK_COPIES.contains(&name) || LINK_ADDITIONS.contains(&name)
+    })?;
+    // The frames share their `Body` with `v1`, and `extern_path` does not apply to a oneof.
+    for module in ["coordinator_frame", "node_frame"] {
+        let (before, rest) = code.split_once(&format!("pub mod {module} {{")).ok_or(module)?;
+        let (_, after) = rest.split_once("\n}\n").ok_or(module)?;
+        code = format!("{before}use crate::v1::{module};\n{after}");
+    }
+    Ok(code)
 }
 
 fn here(path: &str) -> std::path::PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
 }
 
+fn check_current(path: &str, fresh: impl AsRef<[u8]>) -> Result<(), Box<dyn Error>> {
+    if fs::read(here(path)).is_ok_and(|checked_in| checked_in == fresh.as_ref()) {
+        return Ok(());
+    }
+    assert!(
+        env::var_os("QUORATE_GENERATE").is_some(),
+        "{path} does not match the .proto files; regenerate it:\nQUORATE_GENERATE=1 cargo test -p quorate-proto --test generated"
+    );
+    Ok(fs::write(here(path), fresh)?)
+}
+
 #[test]
 fn generated_code_matches_the_proto_files() -> Result<(), Box<dyn Error>> {
-    let checked_in = here("src/generated");
-    if env::var_os("QUORATE_GENERATE").is_some() {
-        return generate(&checked_in);
+    let encoded = protox::Compiler::new([here("proto")])?
+        .include_source_info(true)
+        .include_imports(true)
+        .open_files(FILES.map(|file| format!("quorate/v1/{file}")))?
+        .encode_file_descriptor_set();
+    check_current("src/generated/descriptor.bin", &encoded)?;
+    let descriptors = FileDescriptorSet::decode(&encoded[..])?;
+    check_current("src/generated/quorate.v1.rs", generate_v1(descriptors.clone())?)?;
+    for module in INTERNAL_FILES {
+        let builder = tonic_prost_build::configure();
+        let code = generate(builder, descriptors.clone(), |file, _| file == module)?;
+        check_current(&format!("src/generated/{module}.rs"), code)?;
     }
-    let fresh = tempfile::tempdir()?;
-    generate(fresh.path())?;
-    let mut files = 0;
-    for file in fs::read_dir(fresh.path())? {
-        let name = file?.file_name();
-        assert!(
-            fs::read(fresh.path().join(&name))? == fs::read(checked_in.join(&name))?,
-            "{} does not match the .proto files; regenerate it:\nQUORATE_GENERATE=1 cargo test -p quorate-proto --test generated",
-            checked_in.join(&name).display()
-        );
-        files += 1;
-    }
-    assert_eq!(files, 2, "code and descriptors");
-    Ok(())
+    check_current("src/generated/link.rs", generate_link(descriptors)?)
 }
 
 /// `protoc` resolves a method's types among the service's method names first, unless they are fully
@@ -80,18 +142,7 @@ fn generated_code_matches_the_proto_files() -> Result<(), Box<dyn Error>> {
 #[test]
 fn no_type_is_shadowed_by_a_method_name() -> Result<(), Box<dyn Error>> {
     let mut calls = 0;
-    for file in [
-        "addresses.proto",
-        "api.proto",
-        "audit.proto",
-        "link.proto",
-        "proposals.proto",
-        "readiness.proto",
-        "readings.proto",
-        "restrictions.proto",
-        "transfers.proto",
-        "allowances.proto",
-    ] {
+    for file in FILES {
         let text = fs::read_to_string(here("proto/quorate/v1").join(file))?;
         let lines = || text.lines().filter_map(|line| line.trim().strip_prefix("rpc "));
         let names: Vec<&str> = lines().filter_map(|line| line.split('(').next()).collect();

@@ -77,6 +77,8 @@ use quorate_policy::cluster::ClusterFile;
 use quorate_policy::internal::SummaryVersion;
 use quorate_policy::records::{Origin, Role};
 use quorate_proto::evidence_files::EvidenceFiles;
+use quorate_proto::internal::link::{self as wire, transfer_call};
+use quorate_proto::internal::waivers::WaiverSubject;
 use quorate_proto::link::hello_digest;
 use quorate_proto::v1::{
     CoordinatorFrame, NodeFrame, NodeStatus, ReadingCall, RecoveryWait, SignedReading, Tunnel,
@@ -183,20 +185,29 @@ struct OpenCall {
 }
 
 impl OpenCall {
-    /// Also returns the frame's body, unless the frame is refused.
-    fn of(frame: CoordinatorFrame) -> (Self, Result<coordinator_frame::Body, Refusal>) {
-        let is_supported = Versions::OURS.include(frame.version);
+    /// Also returns the frame's content, unless the frame is refused.
+    fn of(frame: wire::CoordinatorFrame) -> (Self, Result<wire::Call, Refusal>) {
+        let (version, is_supported) = (frame.version, Versions::OURS.include(frame.version));
+        let summary = match frame.transfer_call.as_ref().and_then(|call| call.kind.as_ref()) {
+            Some(transfer_call::Kind::Close(call)) => {
+                CallSummary::of_transfer("close", &call.signed_transfer)
+            }
+            Some(transfer_call::Kind::WaiveRound(call)) => {
+                CallSummary::of_transfer("waive", &call.signed_transfer)
+            }
+            None => CallSummary::of(frame.body.as_ref()),
+        };
         let call = Self {
             call_id: frame.call_id,
-            version: if is_supported { frame.version } else { FRAME_VERSION },
+            version: if is_supported { version } else { FRAME_VERSION },
             begun: TimedCall::begin(frame.body.as_ref()),
-            summary: CallSummary::of(frame.body.as_ref()),
+            summary,
         };
-        let body = match frame.body {
-            _ if !is_supported => Err(Refusal::version(frame.version)),
-            body => body.ok_or_else(|| Refusal::malformed("a frame without a body")),
+        let content = match frame.into_call() {
+            _ if !is_supported => Err(Refusal::version(version)),
+            content => content.ok_or_else(|| Refusal::malformed("a frame without a body")),
         };
-        (call, body)
+        (call, content)
     }
 }
 
@@ -472,36 +483,72 @@ impl Engine {
 
     /// Like [`Self::call`], for a frame received over the given link.
     pub async fn call_over(&self, link: u32, frame: CoordinatorFrame) -> Option<NodeFrame> {
-        let (call, body) = OpenCall::of(frame);
-        let outcome = match body {
-            Ok(body) => self.dispatch(link, body).await,
+        self.handle(link, frame.into()).await.map(NodeFrame::from)
+    }
+
+    /// Like [`Self::call_over`], with the fields that the released frames lack.
+    pub(crate) async fn handle(
+        &self,
+        link: u32,
+        frame: wire::CoordinatorFrame,
+    ) -> Option<wire::NodeFrame> {
+        let (call, content) = OpenCall::of(frame);
+        let outcome = match content {
+            Ok(wire::Call::Body(body)) => {
+                self.dispatch(link, body).await.map(|body| body.map(wire::Answer::Body))
+            }
+            Ok(wire::Call::Transfer(call)) => {
+                Box::pin(self.dispatch_transfer(call)).await.map(Some)
+            }
             Err(refusal) => Err(refusal),
         };
         self.conclude(&call, outcome)
     }
 
     /// Handles signing calls as one batch. Returns the responses in the order of the calls.
-    pub(crate) async fn call_batch(&self, frames: Vec<CoordinatorFrame>) -> Vec<NodeFrame> {
-        let (calls, bodies): (Vec<_>, Vec<_>) = frames.into_iter().map(OpenCall::of).unzip();
-        let outcomes = self.0.signer.answer(bodies).await;
-        let calls = calls.iter().zip(outcomes);
-        calls.filter_map(|(call, outcome)| self.conclude(call, outcome.map(Some))).collect()
+    pub(crate) async fn call_batch(
+        &self,
+        frames: Vec<wire::CoordinatorFrame>,
+    ) -> Vec<wire::NodeFrame> {
+        let (calls, contents): (Vec<_>, Vec<_>) = frames.into_iter().map(OpenCall::of).unzip();
+        let bodies = contents.into_iter().map(|content| match content? {
+            wire::Call::Body(body) => Ok(body),
+            wire::Call::Transfer(_) => Err(Refusal::malformed("only signing calls form a batch")),
+        });
+        let outcomes = self.0.signer.answer(bodies.collect()).await;
+        let outcomes = outcomes.into_iter().map(|it| it.map(|body| Some(wire::Answer::Body(body))));
+        calls.iter().zip(outcomes).filter_map(|(call, it)| self.conclude(call, it)).collect()
     }
 
     /// Records the outcome of a call, and builds its response if one is expected.
     fn conclude(
         &self,
         call: &OpenCall,
-        outcome: Result<Option<node_frame::Body>, Refusal>,
-    ) -> Option<NodeFrame> {
+        outcome: Result<Option<wire::Answer>, Refusal>,
+    ) -> Option<wire::NodeFrame> {
         let OpenCall { call_id, version, .. } = *call;
         self.0.metrics.end_call(call.begun, outcome.as_ref().err());
-        let body = outcome.unwrap_or_else(|refusal| {
+        let answer = outcome.unwrap_or_else(|refusal| {
             tracing::info!(call_id, code = ?refusal.code(), reason = ?refusal.to_string(), "call refused");
             self.0.audit.note_refusal(&call.summary, &refusal);
-            Some(node_frame::Body::Failure(refusal.into()))
+            Some(refusal.into())
         });
-        body.filter(|_| call_id != 0).map(|body| NodeFrame { version, call_id, body: Some(body) })
+        answer.filter(|_| call_id != 0).map(|it| wire::NodeFrame::new(version, call_id, it))
+    }
+
+    async fn dispatch_transfer(&self, call: transfer_call::Kind) -> Result<wire::Answer, Refusal> {
+        let reservations = &self.0.reservations;
+        Ok(match call {
+            transfer_call::Kind::Close(call) => {
+                wire::Answer::Closing(reservations.close(&call).await?)
+            }
+            transfer_call::Kind::WaiveRound(call) => {
+                let subject = WaiverSubject::of_round(&call.signed_transfer, call.round)
+                    .map_err(Refusal::malformed)?;
+                let waiver = reservations.waive(&subject, call.sharing.as_ref()).await?;
+                wire::Answer::Body(node_frame::Body::Waiver(waiver))
+            }
+        })
     }
 
     async fn dispatch(
@@ -568,7 +615,12 @@ impl Engine {
                 self.0.evidence.receive(&call);
                 return Ok(None);
             }
-            Call::Waive(call) => Answer::Waiver(Box::pin(self.0.reservations.waive(&call)).await?),
+            Call::Waive(call) => {
+                let subject =
+                    WaiverSubject::decode(&call.signed_intent).map_err(Refusal::malformed)?;
+                let waiver = Box::pin(self.0.reservations.waive(&subject, call.sharing.as_ref()));
+                Answer::Waiver(waiver.await?)
+            }
             Call::GiveBack(call) => {
                 Answer::Kept(Box::pin(self.0.reservations.refund(&call)).await?)
             }

@@ -1,6 +1,8 @@
-//! Refusals of calls. Each has a code for the coordinator and a readable message, and never
-//! contains a secret.
+//! Refusals of calls. Each has a code and a cause for the coordinator and a readable message, and
+//! never contains a secret.
 
+pub(crate) use quorate_proto::internal::cause::Cause;
+use quorate_proto::internal::link::Answer;
 use quorate_proto::v1::{Failure, FailureCode, Sharing};
 use quorate_proto::versions::Versions;
 
@@ -10,16 +12,6 @@ use crate::store::StoreError;
 /// A refusal of one call.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Refusal(pub(crate) Box<Failure>, Cause);
-
-/// A cause of refusal that this node distinguishes and that has no failure code of its own. It is
-/// not sent to the coordinator.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cause {
-    Unspecified,
-    /// The request lacks approvals. Clocks may disagree about a delay, but a coordinator should
-    /// never ask without the approvals.
-    ApprovalsMissing,
-}
 
 impl Refusal {
     pub(crate) fn new(code: FailureCode, message: impl Into<String>, hint: &str) -> Self {
@@ -123,6 +115,12 @@ impl From<Failure> for Refusal {
 impl From<Refusal> for Failure {
     fn from(refusal: Refusal) -> Self {
         *refusal.0
+    }
+}
+
+impl From<Refusal> for Answer {
+    fn from(Refusal(failure, cause): Refusal) -> Self {
+        Self::Refusal(failure, cause)
     }
 }
 

@@ -19,11 +19,10 @@ use quorate_policy::internal::{OptionalFamilies, SummaryVersion};
 use quorate_proto::channel::config::{Files, read_leaf};
 use quorate_proto::channel::dial::{Target, connect};
 use quorate_proto::channel::identity::SpkiPin;
+use quorate_proto::internal::link::node_link_client::NodeLinkClient;
+use quorate_proto::internal::link::{Answer, NodeFrame};
 use quorate_proto::limits;
-use quorate_proto::v1::node_link_client::NodeLinkClient;
-use quorate_proto::v1::{
-    Challenge, Failure, Hello, HelloProof, NodeFrame, coordinator_frame, node_frame,
-};
+use quorate_proto::v1::{Challenge, Failure, Hello, HelloProof, coordinator_frame, node_frame};
 use quorate_proto::versions::{TooFarApart, Versions};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
@@ -264,7 +263,7 @@ impl CoordinatorLink {
             .max_encoding_message_size(limits::NODE_FRAME);
         let (outgoing, frames) = mpsc::channel(OUTGOING);
         let (mut incoming, version) = timeout(GREETING, async {
-            post(&outgoing, FRAME_VERSION, hello(engine)).await?;
+            outgoing.send(hello(engine)).await.map_err(|_| DisconnectReason::Closed)?;
             let mut incoming = client.link(ReceiverStream::new(frames)).await?.into_inner();
             let first = incoming.next().await.ok_or(DisconnectReason::Closed)??;
             let Some(coordinator_frame::Body::Challenge(challenge)) = first.body else {
@@ -301,7 +300,7 @@ impl CoordinatorLink {
                 frame = unasked.recv() => {
                     // Another connection took over.
                     let Some(frame) = frame else { return Ok(()) };
-                    outgoing.send(frame).await.map_err(|_| DisconnectReason::Closed)?;
+                    outgoing.send(frame.into()).await.map_err(|_| DisconnectReason::Closed)?;
                 }
                 _ = heartbeat.tick() => {
                     post(&outgoing, version, node_frame::Body::Status(engine.status())).await?;
@@ -381,18 +380,19 @@ async fn post(
     version: u32,
     body: node_frame::Body,
 ) -> Result<(), DisconnectReason> {
-    let frame = NodeFrame { version, call_id: 0, body: Some(body) };
+    let frame = NodeFrame::new(version, 0, Answer::Body(body));
     outgoing.send(frame).await.map_err(|_| DisconnectReason::Closed)
 }
 
-fn hello(engine: &Engine) -> node_frame::Body {
-    node_frame::Body::Hello(Hello {
+fn hello(engine: &Engine) -> NodeFrame {
+    let hello = Hello {
         cluster_id: engine.cluster().cluster_id.as_str().to_owned(),
         node_id: engine.node().as_bytes().to_vec().into(),
         index: engine.index().get().into(),
         boot_id: engine.boot().to_vec().into(),
-        software: OptionalFamilies::of_build().append_to(SOFTWARE),
+        software: SOFTWARE.to_owned(),
         lowest_version: Versions::OURS.lowest(),
         highest_version: Versions::OURS.highest(),
-    })
+    };
+    NodeFrame::hello(hello, &OptionalFamilies::of_build())
 }

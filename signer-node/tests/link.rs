@@ -14,12 +14,12 @@ use quorate_proto::channel::acceptor::{self, Options};
 use quorate_proto::channel::config::Files;
 use quorate_proto::channel::identity::{Peer, Role};
 use quorate_proto::channel::pki::{Authority, Validity, make_ca};
+use quorate_proto::internal::link::node_link_server::{NodeLink, NodeLinkServer};
+use quorate_proto::internal::link::{self as wire, CoordinatorFrame, NodeFrame, transfer_call};
 use quorate_proto::limits;
 use quorate_proto::link::hello_digest;
-use quorate_proto::v1::node_link_server::{NodeLink, NodeLinkServer};
 use quorate_proto::v1::{
-    self, CoordinatorFrame, FailureCode, NodeFrame, coordinator_frame::Body as Call,
-    node_frame::Body as Answer,
+    self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
 use signer_node::Config;
 use signer_node::config::Unlock;
@@ -196,10 +196,11 @@ impl Link {
     }
 
     async fn send(&self, call_id: u64, body: Call) {
-        self.send
-            .send(Ok(CoordinatorFrame { version: self.version, call_id, body: Some(body) }))
-            .await
-            .unwrap();
+        self.send_frame(CoordinatorFrame::new(self.version, call_id, wire::Call::Body(body))).await;
+    }
+
+    async fn send_frame(&self, frame: CoordinatorFrame) {
+        self.send.send(Ok(frame)).await.unwrap();
     }
 
     /// Performs the handshake without choosing a version, verifies the node's proof and returns its
@@ -285,7 +286,7 @@ async fn a_node_speaks_the_version_that_the_coordinator_chose_and_no_other() {
     for (chosen, spoken) in [(0, 1), (1, 1), (2, 2)] {
         let mut link = fixture.next().await;
         let hello = link.greet_in(&identity, chosen).await;
-        assert_eq!((hello.lowest_version, hello.highest_version), (1, 11));
+        assert_eq!((hello.lowest_version, hello.highest_version), (1, 12));
         link.send(5, Call::StatusQuery(v1::StatusQuery {})).await;
         let answer = link.answer().await;
         assert_eq!(answer.version, spoken);
@@ -301,7 +302,7 @@ async fn a_node_speaks_the_version_that_the_coordinator_chose_and_no_other() {
     let mut link = fixture.next().await;
     link.receive().await.unwrap();
     let nonce = vec![1; 32].into();
-    link.send(0, Call::Challenge(v1::Challenge { nonce, version: 12 })).await;
+    link.send(0, Call::Challenge(v1::Challenge { nonce, version: 13 })).await;
     assert!(link.receive().await.is_none());
     fixture.end().await;
 }
@@ -364,6 +365,31 @@ async fn a_batch_is_answered_when_it_is_complete_and_counts_as_one_call() {
 }
 
 #[tokio::test]
+async fn version_12_has_fields_for_batches_transfer_calls_and_causes() {
+    let mut fixture = start("").await;
+    let identity = fixture.identity;
+    let mut link = fixture.next().await;
+    link.greet_in(&identity, 12).await;
+    let sign = Call::Sign(v1::Sign { signed_intent: vec![7; 9].into(), ..v1::Sign::default() });
+    let first = CoordinatorFrame::new(12, 1, wire::Call::Body(sign.clone()));
+    link.send_frame(CoordinatorFrame { continues_batch: true, ..first }).await;
+    for call in [
+        transfer_call::Kind::Close(wire::Close::default()),
+        transfer_call::Kind::WaiveRound(wire::WaiveRound::default()),
+    ] {
+        link.send_frame(CoordinatorFrame::new(12, 2, wire::Call::Transfer(call))).await;
+        let answer = link.answer().await;
+        assert_eq!(answer.call_id, 2, "the batch is incomplete");
+        assert_eq!(answer.cause, Some(wire::RefusalCause::default()));
+        assert_eq!(failure(answer), FailureCode::Malformed);
+    }
+    // The highest bit of a call id no longer continues a batch.
+    link.send(u64::MAX, sign).await;
+    assert_eq!([link.answer().await.call_id, link.answer().await.call_id], [1, u64::MAX]);
+    fixture.end().await;
+}
+
+#[tokio::test]
 async fn a75_floods_and_nonsense_are_answered_and_the_link_stays() {
     let mut fixture = start("[limits]\nconcurrent_calls = 2\n").await;
     let identity = fixture.identity;
@@ -394,16 +420,10 @@ async fn a75_floods_and_nonsense_are_answered_and_the_link_stays() {
     )
     .await;
     assert_eq!(failure(link.answer().await), FailureCode::Malformed);
-    link.send.send(Ok(CoordinatorFrame { version: 1, call_id: 601, body: None })).await.unwrap();
+    link.send_frame(CoordinatorFrame { version: 1, call_id: 601, ..Default::default() }).await;
     assert_eq!(failure(link.answer().await), FailureCode::Malformed);
-    link.send
-        .send(Ok(CoordinatorFrame {
-            version: 10,
-            call_id: 602,
-            body: Some(Call::StatusQuery(v1::StatusQuery {})),
-        }))
-        .await
-        .unwrap();
+    let query = wire::Call::Body(Call::StatusQuery(v1::StatusQuery {}));
+    link.send_frame(CoordinatorFrame::new(10, 602, query)).await;
     assert_eq!(failure(link.answer().await), FailureCode::Version);
     for seq in 0..2_000 {
         let frame = v1::Tunnel {

@@ -3,15 +3,17 @@
 
 use prost::bytes::Bytes;
 use quorate_core::id::{NodeId, PartyIndex};
+use quorate_policy::internal::OptionalFamilies;
 use quorate_proto::{
     convert::array,
+    internal::link::{Call, CoordinatorFrame, NodeFrame},
     link::hello_digest,
-    v1::{Challenge, Failure, FailureCode, NodeFrame, coordinator_frame, node_frame},
+    v1::{Challenge, Failure, FailureCode, coordinator_frame, node_frame},
     versions::{GREETING, Versions},
 };
 use tonic::{Status, Streaming};
 
-use super::{Links, frame, link::Outgoing};
+use super::{Links, link::Outgoing};
 
 /// The result of a successful handshake.
 pub(super) struct Authenticated {
@@ -19,6 +21,7 @@ pub(super) struct Authenticated {
     pub(super) node: NodeId,
     pub(super) boot_id: [u8; 16],
     pub(super) software: String,
+    pub(super) families: OptionalFamilies,
     pub(super) versions: Versions,
     /// The highest version that both sides support.
     pub(super) version: u32,
@@ -31,7 +34,7 @@ fn refuse(code: FailureCode, message: &str, hint: &str) -> Status {
     Failure::new(code, message).hint(hint).into()
 }
 
-async fn next(stream: &mut Streaming<NodeFrame>) -> Result<node_frame::Body, Status> {
+async fn next(stream: &mut Streaming<NodeFrame>) -> Result<NodeFrame, Status> {
     let gone =
         || refuse(FailureCode::Unavailable, "the link closed during the handshake", "dial again");
     let frame = stream.message().await?.ok_or_else(gone)?;
@@ -42,14 +45,14 @@ async fn next(stream: &mut Streaming<NodeFrame>) -> Result<node_frame::Body, Sta
         );
         return Err(refuse(FailureCode::Version, &message, "send the handshake in version 1"));
     }
-    quorate_proto::limits::node_frame(&frame).map_err(|error| {
+    frame.check().map_err(|error| {
         refuse(
             FailureCode::Malformed,
             &error.to_string(),
             "correct the input; resending it unchanged will fail",
         )
     })?;
-    frame.body.ok_or_else(gone)
+    Ok(frame)
 }
 
 /// Negotiates the frame version. A node without a common version is recorded, for the cluster
@@ -77,7 +80,9 @@ pub(super) async fn authenticate(
 ) -> Result<Authenticated, Status> {
     let expected =
         |what| refuse(FailureCode::Malformed, what, "send a hello, then answer the challenge");
-    let node_frame::Body::Hello(hello) = next(stream).await? else {
+    let first = next(stream).await?;
+    let families = first.families();
+    let Some(node_frame::Body::Hello(hello)) = first.body else {
         return Err(expected("the first frame is not a hello"));
     };
     let stranger =
@@ -110,10 +115,10 @@ pub(super) async fn authenticate(
         nonce: Bytes::copy_from_slice(&nonce),
         version,
     });
-    out.send(Ok(frame(GREETING, 0, challenge)))
+    out.send(Ok(CoordinatorFrame::new(GREETING, 0, Call::Body(challenge))))
         .await
         .map_err(|_| expected("the link closed during the handshake"))?;
-    let node_frame::Body::HelloProof(proof) = next(stream).await? else {
+    let Some(node_frame::Body::HelloProof(proof)) = next(stream).await?.body else {
         return Err(expected("the second frame is not a proof"));
     };
     let signature = array("hello_proof.signature", &proof.signature)?;
@@ -125,5 +130,5 @@ pub(super) async fn authenticate(
     }
     let software =
         hello.software.chars().filter(char::is_ascii_graphic).take(SOFTWARE_BYTES).collect();
-    Ok(Authenticated { index, node, boot_id, software, versions, version })
+    Ok(Authenticated { index, node, boot_id, software, families, versions, version })
 }

@@ -11,11 +11,17 @@ use std::{
     time::{Duration, Instant},
 };
 
+use prost::bytes::Bytes;
 use quorate_core::id::NodeId;
+use quorate_policy::internal::OptionalFamilies;
 use quorate_proto::{
-    internal::batch::CONTINUES,
+    internal::{
+        cause::Cause,
+        link::{Answer, Call, Close, CoordinatorFrame, transfer_call},
+        waivers::WaiverSubject,
+    },
     v1::{self, coordinator_frame, node_frame},
-    versions::{SIGNING_BATCHES, Versions},
+    versions::{CLOSING, SIGNING_BATCHES, Versions},
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -23,7 +29,6 @@ use tonic::Status;
 
 use super::{
     batches::{BatchHold, Batches, MAX_UNANSWERED_CALLS},
-    frame,
     handshake::Authenticated,
 };
 use crate::clock;
@@ -39,7 +44,7 @@ pub(crate) enum CallError {
     Gone,
     /// The node refused the call.
     #[error("refused: {}", .0.message)]
-    Refused(v1::Failure),
+    Refused(Box<v1::Failure>, Cause),
     /// No answer in time.
     #[error("no answer in time")]
     TimedOut,
@@ -53,7 +58,7 @@ pub(crate) enum CallError {
     OtherVersion(u8),
 }
 
-pub(super) type Outgoing = mpsc::Sender<Result<v1::CoordinatorFrame, Status>>;
+pub(super) type Outgoing = mpsc::Sender<Result<CoordinatorFrame, Status>>;
 
 /// An authenticated link to a node.
 pub(crate) struct Link {
@@ -61,11 +66,12 @@ pub(crate) struct Link {
     node: NodeId,
     boot_id: [u8; 16],
     software: String,
+    families: OptionalFamilies,
     versions: Versions,
     version: u32,
     connection: SocketAddr,
     out: Outgoing,
-    calls: Mutex<BTreeMap<u64, oneshot::Sender<node_frame::Body>>>,
+    calls: Mutex<BTreeMap<u64, oneshot::Sender<Answer>>>,
     next_call: AtomicU64,
     batches: Batches,
     /// Held while a batch is queued, so that the calls of two never mix.
@@ -98,19 +104,26 @@ impl fmt::Debug for Link {
 pub(super) struct PendingCall<'l> {
     link: &'l Link,
     call_id: u64,
-    receiver: oneshot::Receiver<node_frame::Body>,
+    receiver: oneshot::Receiver<Answer>,
 }
 
 impl PendingCall<'_> {
     /// Waits for the answer until `deadline`. A later answer is dropped.
     pub(super) async fn answer(
-        mut self,
+        self,
         deadline: tokio::time::Instant,
     ) -> Result<node_frame::Body, CallError> {
+        match self.any_answer(deadline).await? {
+            Answer::Body(body) => Ok(body),
+            _ => Err(CallError::WrongKind),
+        }
+    }
+
+    async fn any_answer(mut self, deadline: tokio::time::Instant) -> Result<Answer, CallError> {
         tokio::select! {
             biased;
             answer = &mut self.receiver => match answer {
-                Ok(node_frame::Body::Failure(failure)) => Err(CallError::Refused(failure)),
+                Ok(Answer::Refusal(failure, cause)) => Err(CallError::Refused(failure, cause)),
                 Ok(answer) => Ok(answer),
                 Err(_) => Err(CallError::Gone),
             },
@@ -134,6 +147,7 @@ impl Link {
             node: authenticated.node,
             boot_id: authenticated.boot_id,
             software: authenticated.software,
+            families: authenticated.families,
             versions: authenticated.versions,
             version: authenticated.version,
             connection,
@@ -177,6 +191,11 @@ impl Link {
     /// The software name and version that the node reports.
     pub(crate) fn software(&self) -> &str {
         &self.software
+    }
+
+    /// The optional chain families of the node's build.
+    pub(crate) const fn families(&self) -> &OptionalFamilies {
+        &self.families
     }
 
     /// The frame versions that the node supports.
@@ -274,7 +293,7 @@ impl Link {
         &self.closed
     }
 
-    fn table(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, oneshot::Sender<node_frame::Body>>> {
+    fn table(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, oneshot::Sender<Answer>>> {
         self.calls.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -283,11 +302,11 @@ impl Link {
     /// # Errors
     /// [`CallError::Busy`] or [`CallError::Gone`].
     pub(crate) fn tell(&self, body: coordinator_frame::Body) -> Result<(), CallError> {
-        self.send(frame(self.version, 0, body))
+        self.send(CoordinatorFrame::new(self.version, 0, Call::Body(body)))
     }
 
     /// Queues a frame that is not part of a batch, without using the room reserved for batches.
-    fn send(&self, frame: v1::CoordinatorFrame) -> Result<(), CallError> {
+    fn send(&self, frame: CoordinatorFrame) -> Result<(), CallError> {
         let reserved = MAX_UNANSWERED_CALLS.saturating_sub(self.batches.unanswered_calls());
         if self.out.capacity() <= reserved && !self.is_closed() {
             return Err(CallError::Busy);
@@ -295,7 +314,7 @@ impl Link {
         self.enqueue(frame)
     }
 
-    fn enqueue(&self, frame: v1::CoordinatorFrame) -> Result<(), CallError> {
+    fn enqueue(&self, frame: CoordinatorFrame) -> Result<(), CallError> {
         if self.is_closed() {
             return Err(CallError::Gone);
         }
@@ -314,15 +333,61 @@ impl Link {
         body: coordinator_frame::Body,
         deadline: Duration,
     ) -> Result<node_frame::Body, CallError> {
-        let pending = self.expect_answer(0);
-        self.send(frame(self.version, pending.call_id, body))?;
-        let now = tokio::time::Instant::now();
-        pending.answer(now.checked_add(deadline).unwrap_or(now)).await
+        self.start(Call::Body(body))?.answer(from_now(deadline)).await
     }
 
-    /// Registers a new call, whose id has these `flags`.
-    fn expect_answer(&self, flags: u64) -> PendingCall<'_> {
-        let call_id = self.next_call.fetch_add(1, Ordering::Relaxed) | flags;
+    /// Asks for a non-signing commitment, which the caller must verify.
+    ///
+    /// # Errors
+    /// Those of [`Self::call`].
+    pub(crate) async fn waive(
+        &self,
+        subject: &WaiverSubject,
+        sharing: v1::Sharing,
+        deadline: Duration,
+    ) -> Result<Bytes, CallError> {
+        let pending = self.start(Call::waive(self.version, subject, sharing))?;
+        match pending.answer(from_now(deadline)).await? {
+            node_frame::Body::Waiver(answer) => Ok(answer.waiver),
+            _ => Err(CallError::WrongKind),
+        }
+    }
+
+    /// Asks for a closing commitment, which the caller must verify.
+    ///
+    /// # Errors
+    /// Those of [`Self::call`]. An older node is not asked, and counts as refusing with `VERSION`.
+    pub(crate) async fn close_transfer(
+        &self,
+        close: Close,
+        deadline: Duration,
+    ) -> Result<Bytes, CallError> {
+        if self.version < CLOSING {
+            let message = "the node's build cannot close transfers";
+            let failure = v1::Failure::new(v1::FailureCode::Version, message).hint("upgrade it");
+            return Err(CallError::Refused(Box::new(failure), Cause::Unspecified));
+        }
+        let pending = self.start(Call::Transfer(transfer_call::Kind::Close(close)))?;
+        match pending.any_answer(from_now(deadline)).await? {
+            Answer::Closing(closing) => Ok(closing.commitment),
+            _ => Err(CallError::WrongKind),
+        }
+    }
+
+    /// Sends a call that is not part of a batch.
+    fn start(&self, call: Call) -> Result<PendingCall<'_>, CallError> {
+        let frame = self.frame_for(call);
+        let pending = self.expect_answer(frame.call_id);
+        self.send(frame).map(|()| pending)
+    }
+
+    /// Builds a frame with a new call id.
+    fn frame_for(&self, call: Call) -> CoordinatorFrame {
+        CoordinatorFrame::new(self.version, self.next_call.fetch_add(1, Ordering::Relaxed), call)
+    }
+
+    /// Registers a call before it is sent.
+    fn expect_answer(&self, call_id: u64) -> PendingCall<'_> {
         let (sender, receiver) = oneshot::channel();
         self.table().insert(call_id, sender);
         self.in_flight.fetch_add(1, Ordering::Relaxed);
@@ -378,16 +443,22 @@ impl Link {
         let _alone = self.sending_batch.lock().unwrap_or_else(PoisonError::into_inner);
         let count = bodies.len();
         let send = |(number, body)| {
-            let call = self.expect_answer(if number < count { CONTINUES } else { 0 });
-            self.enqueue(frame(self.version, call.call_id, body)).map(|()| call)
+            let mut frame = self.frame_for(Call::Body(body));
+            if number < count {
+                frame.continue_batch();
+            }
+            let call = self.expect_answer(frame.call_id);
+            self.enqueue(frame).map(|()| call)
         };
         (1..).zip(bodies).map(send).collect::<Result<_, _>>().inspect_err(|_| self.close())
     }
 
-    /// Delivers an answer to its pending call. Returns false if there is none.
-    pub(super) fn answer(&self, call_id: u64, body: node_frame::Body) -> bool {
+    /// Delivers an answer to its pending call. A late one is dropped.
+    pub(super) fn answer(&self, call_id: u64, answer: Answer) {
         let waiting = self.table().remove(&call_id);
-        waiting.is_some_and(|sender| sender.send(body).is_ok())
+        if waiting.is_none_or(|sender| sender.send(answer).is_err()) {
+            tracing::debug!(node = self.index, call = call_id, "a late answer was dropped");
+        }
     }
 
     /// Stores a status that the node sent.
@@ -422,6 +493,11 @@ impl Link {
         self.note_status(status);
         Ok(())
     }
+}
+
+fn from_now(duration: Duration) -> tokio::time::Instant {
+    let now = tokio::time::Instant::now();
+    now.checked_add(duration).unwrap_or(now)
 }
 
 /// Sends heartbeats until the link ends. Disconnects a node that stops answering.

@@ -4,9 +4,8 @@ use std::{net::SocketAddr, sync::Arc};
 
 use quorate_proto::{
     channel::identity::{Peer, Role},
-    v1::{
-        CoordinatorFrame, Failure, FailureCode, NodeFrame, node_frame, node_link_server::NodeLink,
-    },
+    internal::link::{Answer, CoordinatorFrame, NodeFrame, node_link_server::NodeLink},
+    v1::{Failure, FailureCode, node_frame},
 };
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
@@ -135,12 +134,18 @@ async fn take(links: &Links, link: &Arc<Link>, frame: NodeFrame) -> Result<(), &
     if frame.version != link.version() {
         return Err("frame has the wrong version");
     }
-    if let Err(error) = quorate_proto::limits::node_frame(&frame) {
+    if let Err(error) = frame.check() {
         tracing::warn!(node = link.index(), %error, "bad frame");
         return Err("frame is too large or empty");
     }
-    let Some(body) = frame.body else {
-        return Err("frame has no body");
+    let call_id = frame.call_id;
+    let body = match frame.into_answer().ok_or("frame has no body")? {
+        Answer::Body(body) => body,
+        Answer::Refusal(failure, _) if call_id == 0 => node_frame::Body::Failure(*failure),
+        answer => {
+            link.answer(call_id, answer);
+            return Ok(());
+        }
     };
     match body {
         node_frame::Body::Tunnel(piece) => relay::forward(links, link, piece),
@@ -153,14 +158,8 @@ async fn take(links: &Links, link: &Arc<Link>, frame: NodeFrame) -> Result<(), &
                 let said = node_frame::Body::DkgProgress(progress.clone());
                 links.report(LinkEvent::Message(Arc::clone(link), Box::new(said))).await;
             }
-            if frame.call_id != 0 {
-                if !link.answer(frame.call_id, body) {
-                    tracing::debug!(
-                        node = link.index(),
-                        call = frame.call_id,
-                        "a late answer was dropped"
-                    );
-                }
+            if call_id != 0 {
+                link.answer(call_id, Answer::Body(body));
             } else if let node_frame::Body::Status(status) = body {
                 link.note_status(status);
             } else if !matches!(body, node_frame::Body::DkgProgress(_)) {

@@ -370,7 +370,7 @@ impl<'a> Run<'a> {
         let mut envelopes = Vec::with_capacity(set.len());
         // If a node has lost or already opened the entry, it must not be offered again.
         let untouched = answers.iter().all(
-            |(_, answer)| matches!(answer, Err(CallError::Refused(failure)) if !is_gone(failure)),
+            |(_, answer)| matches!(answer, Err(CallError::Refused(failure, _)) if !is_gone(failure)),
         );
         for (link, answer) in answers {
             match answer.and_then(|body| envelope_of(body, entry, kind)) {
@@ -412,7 +412,7 @@ impl<'a> Run<'a> {
     /// pair is excluded. Accusations against nodes outside the set are ignored.
     fn lost(&mut self, set: &SignerSet, link: &Link, error: &CallError) {
         tracing::info!(request = %self.job.id, task = self.number, node = link.index(), %error, "no signature share from this node");
-        if let CallError::Refused(failure) = error {
+        if let CallError::Refused(failure, _) = error {
             // A missing entry is not the node's fault.
             if is_gone(failure) {
                 return;

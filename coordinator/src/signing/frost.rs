@@ -439,10 +439,10 @@ impl<'a> Run<'a> {
         let Some(link) = self.links.get(&index).cloned() else {
             return Ok(());
         };
-        if matches!(error, CallError::Refused(failure) if failure.code() == FailureCode::Stale) {
+        if matches!(error, CallError::Refused(failure, _) if failure.code() == FailureCode::Stale) {
             self.signing.pools.clear(&self.job.key, &link);
         }
-        if matches!(error, CallError::Refused(failure) if failure.code() == FailureCode::NeedCertificate)
+        if matches!(error, CallError::Refused(failure, _) if failure.code() == FailureCode::NeedCertificate)
         {
             self.signing.record_missing_certificate(link.index(), &self.job.key);
         }

@@ -28,7 +28,7 @@ use crate::{
 const CLOCK_PAUSES_MS: [u64; 5] = [50, 100, 200, 400, 800];
 
 fn is_early(error: &CallError) -> bool {
-    matches!(error, CallError::Refused(failure) if failure.code() == FailureCode::NotYet)
+    matches!(error, CallError::Refused(failure, _) if failure.code() == FailureCode::NotYet)
 }
 
 /// The nodes that gave no reservation proof.
@@ -118,18 +118,18 @@ impl Signing {
         key: &Key,
         error: &CallError,
     ) {
-        if matches!(error, CallError::Refused(failure) if reserves_nothing(failure.code())) {
+        if matches!(error, CallError::Refused(failure, _) if reserves_nothing(failure.code())) {
             missing.refused.insert(node);
         }
         match error {
-            CallError::Refused(failure) if failure.code() == FailureCode::Limit => {
+            CallError::Refused(failure, _) if failure.code() == FailureCode::Limit => {
                 missing.full.insert(node);
                 return;
             }
-            CallError::Refused(failure) if failure.code() == FailureCode::NeedCertificate => {
+            CallError::Refused(failure, _) if failure.code() == FailureCode::NeedCertificate => {
                 self.record_missing_certificate(node, key);
             }
-            CallError::Refused(_) => {}
+            CallError::Refused(..) => {}
             CallError::Busy
             | CallError::Gone
             | CallError::TimedOut

@@ -29,11 +29,11 @@ impl Tally {
     /// Records that a node refused or could not be reached.
     pub(super) fn lost(&mut self, link: &Link, error: &CallError) {
         match error {
-            CallError::Refused(failure) => {
+            CallError::Refused(failure, _) => {
                 if reserves_nothing(failure.code()) {
                     self.found.refused.insert(link.index());
                 }
-                let mut failure = failure.clone();
+                let mut failure = Failure::clone(failure);
                 match failure.code() {
                     FailureCode::SecurityAbort => self.found.alarms.push(link.index()),
                     // After a reshare a node treats all quota as spent until it has caught up,

@@ -51,7 +51,8 @@ async fn a_link_uses_the_highest_common_version() {
         ((1, 8), 8, (1, 8)),
         ((1, 9), 9, (1, 9)),
         ((1, 10), 10, (1, 10)),
-        ((2, 12), 11, (2, 12)),
+        ((1, 11), 11, (1, 11)),
+        ((2, 13), 12, (2, 13)),
     ] {
         let hello = v1::Hello {
             lowest_version: said.0,
@@ -65,10 +66,10 @@ async fn a_link_uses_the_highest_common_version() {
         assert_eq!(asked.version, chosen, "after the handshake");
         let node = connected(&cluster, &running, true).await;
         assert_eq!((node.lowest_version, node.highest_version), shown);
-        assert_eq!(node.behind.is_empty(), chosen == 11, "{:?}", node.behind);
+        assert_eq!(node.behind.is_empty(), chosen == 12, "{:?}", node.behind);
         // A frame of another version than the agreed one ends the link.
         let frame = NodeFrame {
-            version: chosen % 11 + 1,
+            version: chosen % 12 + 1,
             call_id: 0,
             body: Some(Answer::Status(v1::NodeStatus::default())),
         };
@@ -88,28 +89,28 @@ async fn a62_builds_without_a_common_version_are_told_which_side_to_upgrade() {
         };
         greet_with(&cluster, &running, &cluster.identities[0], hello)
     };
-    let refused = handshake((12, 13)).await.expect_err("too new");
+    let refused = handshake((13, 14)).await.expect_err("too new");
     let failure = Failure::from(&refused);
     assert_eq!(failure.code(), FailureCode::Version);
     assert_eq!(
         failure.message,
-        "node 1 supports frame versions 12 to 13, this coordinator versions 1 to 11"
+        "node 1 supports frame versions 13 to 14, this coordinator versions 1 to 12"
     );
     assert_eq!(failure.hint, "upgrade the coordinator");
     let node = first_node(&cluster, &running).await;
     assert!(!node.connected);
-    assert_eq!((node.lowest_version, node.highest_version), (12, 13));
+    assert_eq!((node.lowest_version, node.highest_version), (13, 14));
     assert_eq!(
         node.behind,
         [
-            "it supports frame versions 12 to 13 and the coordinator versions 1 to 11",
+            "it supports frame versions 13 to 14 and the coordinator versions 1 to 12",
             "upgrade the coordinator"
         ]
     );
     // The node comes back with a build that has a version in common.
-    let _link = handshake((1, 11)).await.expect("greets");
+    let _link = handshake((1, 12)).await.expect("greets");
     let node = connected(&cluster, &running, true).await;
-    assert_eq!((node.highest_version, node.behind), (11, Vec::new()));
+    assert_eq!((node.highest_version, node.behind), (12, Vec::new()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

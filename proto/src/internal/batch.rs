@@ -5,9 +5,6 @@
 
 use crate::{limits, v1::coordinator_frame::Body};
 
-/// The bit of a call id that announces another call of the same batch.
-pub const CONTINUES: u64 = 1 << 63;
-
 /// Maximum number of calls in a batch.
 pub const MAX_CALLS: usize = 128;
 

@@ -1,4 +1,4 @@
-//! The gRPC service `Receipts`, generated from `receipts.proto` by `tests/generated_receipts.rs`.
+//! The gRPC service `Receipts`, generated from `receipts.proto` by `tests/generated.rs`.
 //! Only the CLI calls it, so its types stay out of the public `v1`.
 
 #![allow(
@@ -13,4 +13,4 @@
     reason = "generated code; the .proto file carries the documentation"
 )]
 
-include!("receipts/quorate.v1.rs");
+include!("../generated/receipts.rs");

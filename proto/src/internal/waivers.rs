@@ -1,11 +1,4 @@
 //! Non-signing commitments for transfers and their rounds.
-//!
-//! `Waive` cannot gain a field, so its `signed_intent` also names a round:
-//!
-//! ```text
-//! a request or a whole transfer   signed intent, whose first byte is never 0
-//! one round of a transfer         0 | u8 round | signed transfer
-//! ```
 
 use quorate_core::identity::IdentityPublic;
 use quorate_policy::intent::SignedIntent;
@@ -17,9 +10,6 @@ use crate::link::Waiver;
 /// those of all its transfers and retries.
 pub const MAX_ATTEMPT_EVIDENCE: usize = 4_096;
 
-/// The first byte of a subject that names a round.
-const ROUND: u8 = 0;
-
 /// The request, transfer or round that a non-signing commitment is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WaiverSubject {
@@ -30,23 +20,14 @@ pub struct WaiverSubject {
 }
 
 impl WaiverSubject {
-    /// Encodes it for `Waive.signed_intent`.
-    #[must_use]
-    pub fn encode(&self) -> Vec<u8> {
-        let prefix = self.round.into_iter().flat_map(|round| [ROUND, round]);
-        prefix.chain(self.signed.encode()).collect()
-    }
-
-    /// Decodes `Waive.signed_intent`.
+    /// Decodes the subject for one round of a signed transfer.
     ///
     /// # Errors
     /// [`PayloadError`].
-    pub fn decode(bytes: &[u8]) -> Result<Self, PayloadError> {
-        let [ROUND, round, transfer @ ..] = bytes else {
-            return Ok(Self { signed: SignedIntent::decode(bytes)?, round: None });
-        };
-        let subject = Self { signed: SignedIntent::decode(transfer)?, round: Some(*round) };
-        if !subject.is_transfer() || *round >= MAX_ROUNDS {
+    pub fn of_round(transfer: &[u8], round: u32) -> Result<Self, PayloadError> {
+        let round = u8::try_from(round).ok().filter(|round| *round < MAX_ROUNDS);
+        let subject = Self { signed: SignedIntent::decode(transfer)?, round };
+        if !subject.is_transfer() || round.is_none() {
             return Err(PayloadError::Invalid("no such round of a transfer"));
         }
         Ok(subject)

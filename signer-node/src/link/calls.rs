@@ -5,9 +5,9 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use prost::Message as _;
-use quorate_proto::internal::batch::{BatchSize, CONTINUES, is_signing_call, timeout_factor};
-use quorate_proto::limits;
-use quorate_proto::v1::{CoordinatorFrame, NodeFrame, coordinator_frame, node_frame};
+use quorate_proto::internal::batch::{BatchSize, is_signing_call, timeout_factor};
+use quorate_proto::internal::link::{CoordinatorFrame, NodeFrame};
+use quorate_proto::v1::coordinator_frame;
 use quorate_proto::versions::SIGNING_BATCHES;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -35,7 +35,7 @@ impl<'a> CallReceiver<'a> {
     }
 
     pub(super) async fn take(&mut self, frame: CoordinatorFrame) -> Result<(), DisconnectReason> {
-        let checked = match limits::coordinator_frame(&frame) {
+        let checked = match frame.check() {
             _ if frame.version != self.version => Err(Refusal::version(frame.version)),
             checked => checked.map_err(Refusal::malformed),
         };
@@ -49,12 +49,12 @@ impl<'a> CallReceiver<'a> {
         match &frame.body {
             Some(coordinator_frame::Body::Tunnel(_)) => {
                 // Handled inline to preserve the order; this never waits.
-                let _ = engine.call_over(number, frame).await;
+                let _ = engine.handle(number, frame).await;
                 Ok(())
             }
             Some(call) if self.version >= SIGNING_BATCHES && is_signing_call(call) => {
                 self.size.add(call);
-                let is_last = frame.call_id & CONTINUES == 0 || self.size.is_full();
+                let is_last = frame.ends_batch() || self.size.is_full();
                 self.batch.push(if is_last && self.batch.is_empty() {
                     frame
                 } else {
@@ -64,7 +64,7 @@ impl<'a> CallReceiver<'a> {
             }
             _ => {
                 let call_ids = vec![frame.call_id];
-                let call = async move { Vec::from_iter(engine.call_over(number, frame).await) };
+                let call = async move { Vec::from_iter(engine.handle(number, frame).await) };
                 self.start(call_ids, call).await
             }
         }
@@ -133,10 +133,6 @@ fn detached(frame: CoordinatorFrame) -> CoordinatorFrame {
 }
 
 fn refusals(version: u32, call_ids: &[u64], refusal: &Refusal) -> Vec<NodeFrame> {
-    let refuse = |call_id: &u64| NodeFrame {
-        version,
-        call_id: *call_id,
-        body: Some(node_frame::Body::Failure(refusal.clone().into())),
-    };
+    let refuse = |call_id: &u64| NodeFrame::new(version, *call_id, refusal.clone().into());
     call_ids.iter().map(refuse).collect()
 }

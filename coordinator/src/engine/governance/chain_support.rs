@@ -21,8 +21,7 @@ impl Governance {
     ) -> Result<(), Failure> {
         let in_use = in_force.map(OptionalFamilies::of_policy).unwrap_or_default();
         let links = self.links.all();
-        let reports =
-            links.iter().map(|link| (link.index(), OptionalFamilies::of_software(link.software())));
+        let reports = links.iter().map(|link| (link.index(), link.families().clone()));
         check_reports(needed, &in_use, &reports.collect(), required)
     }
 }
@@ -55,16 +54,16 @@ fn check_reports(
 mod tests {
     use super::*;
 
-    const DEFAULT: &str = "quorate/0.1.0+frames.6";
-    const ACME: &str = "quorate/0.1.0+frames.6.chain-acme";
-    const BOTH: &str = "quorate/0.1.0+frames.6.chain-acme.chain-acme2";
-    const OTHER: &str = "quorate/0.1.0+frames.6.chain-acme2";
+    const DEFAULT: &[&str] = &[];
+    const ACME: &[&str] = &["acme"];
+    const BOTH: &[&str] = &["acme", "acme2"];
+    const OTHER: &[&str] = &["acme2"];
 
     /// Checks a document that needs `acme`, where nodes 1 and 2 are required.
-    fn check(in_use: &str, connected: &[(u16, &str)]) -> Result<(), (FailureCode, String)> {
-        let parse = OptionalFamilies::of_software;
-        let reports = connected.iter().map(|(node, software)| (*node, parse(software))).collect();
-        check_reports(&parse(ACME), &parse(in_use), &reports, &[1, 2].into())
+    fn check(in_use: &[&str], connected: &[(u16, &[&str])]) -> Result<(), (FailureCode, String)> {
+        let set = |prefixes: &[&str]| prefixes.iter().copied().collect::<OptionalFamilies>();
+        let reports = connected.iter().map(|(node, built)| (*node, set(built))).collect();
+        check_reports(&set(ACME), &set(in_use), &reports, &[1, 2].into())
             .map_err(|failure| (failure.code(), failure.message))
     }
 

@@ -19,7 +19,7 @@ use quorate_policy::{
     },
     internal::{
         OptionalFamilies, StopError, address_book::RecordKind, check_tightening,
-        policy_needs_decoding, transfers::policy_needs_transfers,
+        policy_needs_closing, policy_needs_decoding, transfers::policy_needs_transfers,
     },
     keepers::Keepers,
     records::{self, Acceptance, Moment, Record, RecordError, RecordId},
@@ -558,6 +558,9 @@ impl Governance {
             let what = "a policy with [[relayer]], [[observer]] or `acknowledgements`";
             self.check_links(versions::TRANSFERS, what)?;
         }
+        if policy_needs_closing(after) && !before.is_some_and(policy_needs_closing) {
+            self.check_links(versions::CLOSING, "a policy with schema = 3")?;
+        }
         let all_nodes = || self.cluster.nodes.iter().map(|node| node.index).collect();
         let quota_holders = after.keepers().cloned().unwrap_or_else(all_nodes);
         self.check_chain_support(&OptionalFamilies::of_policy(after), before, &quota_holders)?;
@@ -654,7 +657,7 @@ impl Governance {
                     let message = "unexpected response type";
                     (None, Some(Failure::new(FailureCode::Malformed, message)))
                 }
-                Err(CallError::Refused(failure)) => (None, Some(failure)),
+                Err(CallError::Refused(failure, _)) => (None, Some(*failure)),
                 Err(error) => {
                     let failure = Failure::new(FailureCode::TimedOut, error.to_string());
                     (None, Some(failure))

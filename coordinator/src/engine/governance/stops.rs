@@ -70,7 +70,7 @@ async fn send_stop(link: &Link, record: &Record) -> v1::NodePolicy {
         Ok(_) => {
             (None, Some(Failure::new(FailureCode::Malformed, CallError::WrongKind.to_string())))
         }
-        Err(CallError::Refused(failure)) => (None, Some(failure)),
+        Err(CallError::Refused(failure, _)) => (None, Some(*failure)),
         Err(error) => (None, Some(Failure::new(FailureCode::TimedOut, error.to_string()))),
     };
     v1::NodePolicy { index: u32::from(link.index()), state, failure }

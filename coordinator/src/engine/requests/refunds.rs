@@ -11,6 +11,7 @@ use prost::bytes::Bytes;
 use quorate_policy::intent::SignedIntent;
 use quorate_proto::{
     convert::reshare::{sharing_of, sharing_to_wire},
+    internal::{cause::Cause, waivers::WaiverSubject},
     link::Waiver,
     v1::{self, FailureCode, coordinator_frame, node_frame},
 };
@@ -30,8 +31,8 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) enum WaiverOutcome {
     /// No member has signed the request, and none will.
     Waived(Vec<Bytes>),
-    /// These nodes may have released a signature share, with their refusals.
-    MayBeSigned { refusals: BTreeMap<u16, v1::Failure>, has_all_answers: bool },
+    /// These nodes may have released a signature share, with the causes that they gave.
+    MayBeSigned { refusals: BTreeMap<u16, Cause> },
     /// Not every member has answered.
     Unknown,
 }
@@ -45,7 +46,6 @@ impl Requests {
         // A node that did not answer a signing request may or may not have reserved quota.
         self.refresh_quota_usage(&self.limit_counters()).await;
         self.refund_outstanding().await;
-        self.confirm_outstanding_void().await;
     }
 
     /// Makes every refund that is possible now.
@@ -73,9 +73,9 @@ impl Requests {
         let Some(key) = self.key_lifecycle.keys().get(&signed.intent().key_id) else {
             return Ok(());
         };
-        match self.collect_waivers(id, &key, &signed_intent).await {
+        match self.collect_waivers(&key, &WaiverSubject { signed, round: None }).await {
             WaiverOutcome::Unknown => Ok(()),
-            WaiverOutcome::MayBeSigned { refusals, .. } => {
+            WaiverOutcome::MayBeSigned { refusals } => {
                 let node = refusals.keys().next();
                 tracing::warn!(request = %id, node, "a failed request may have been signed; its quota stays reserved");
                 self.store.keep(id, clock::now_ms()).await
@@ -94,9 +94,8 @@ impl Requests {
     /// disconnected.
     pub(super) async fn collect_waivers(
         &self,
-        id: RequestId,
         key: &Key,
-        signed_intent: &Bytes,
+        subject: &WaiverSubject,
     ) -> WaiverOutcome {
         let is_member = |link: &Link| key.package.index_of(&link.node()).is_some();
         let mut members = key.package.nodes().values();
@@ -104,27 +103,28 @@ impl Requests {
             return WaiverOutcome::Unknown;
         }
         let links = self.links.all();
-        let waive = v1::Waive {
-            signed_intent: signed_intent.clone(),
-            sharing: Some(sharing_to_wire(sharing_of(&key.package))),
-        };
-        let asked = links.iter().map(|link| {
-            let body = coordinator_frame::Body::Waive(waive.clone());
-            async move { (link, link.call(body, NODE_TIMEOUT).await) }
+        let id = RequestId::from_bytes(subject.id());
+        let asked = links.iter().map(|link| async move {
+            let sharing = sharing_to_wire(sharing_of(&key.package));
+            (link, link.waive(subject, sharing, NODE_TIMEOUT).await)
         });
+        // A node without the key objects to the end of a round only if it may have signed in it.
+        let objects = |link: &Link, cause| {
+            subject.round.is_none() || is_member(link) || cause == Cause::MayBeSigned
+        };
         let mut waivers = Vec::with_capacity(links.len());
         let (mut all, mut refusals) = (true, BTreeMap::new());
         for (link, answer) in join_all(asked).await {
             match answer {
-                Ok(node_frame::Body::Waiver(answer)) if self.is_waiver(id, key, link, &answer) => {
-                    waivers.push(answer.waiver);
-                }
+                Ok(waiver) if self.is_waiver(id, key, link, &waiver) => waivers.push(waiver),
                 Ok(_) => {
                     tracing::warn!(request = %id, node = link.index(), "dropped an invalid non-signing commitment");
                     all &= !is_member(link);
                 }
-                Err(CallError::Refused(failure)) if failure.code() == FailureCode::Conflict => {
-                    refusals.insert(link.index(), failure);
+                Err(CallError::Refused(failure, cause))
+                    if failure.code() == FailureCode::Conflict && objects(link, cause) =>
+                {
+                    refusals.insert(link.index(), cause);
                 }
                 Err(error) => {
                     tracing::info!(request = %id, node = link.index(), %error, "no non-signing commitment from this node");
@@ -133,15 +133,15 @@ impl Requests {
             }
         }
         if !refusals.is_empty() {
-            return WaiverOutcome::MayBeSigned { refusals, has_all_answers: all };
+            return WaiverOutcome::MayBeSigned { refusals };
         }
         if all { WaiverOutcome::Waived(waivers) } else { WaiverOutcome::Unknown }
     }
 
     /// Returns whether a commitment is signed by this node, for this request and the key's active
     /// sharing.
-    fn is_waiver(&self, id: RequestId, key: &Key, link: &Link, answer: &v1::Waiver) -> bool {
-        let Some(waiver) = Waiver::decode(&answer.waiver) else {
+    fn is_waiver(&self, id: RequestId, key: &Key, link: &Link, waiver: &[u8]) -> bool {
+        let Some(waiver) = Waiver::decode(waiver) else {
             return false;
         };
         let member = self.links.roster().get(&link.node());

@@ -1,8 +1,4 @@
 //! Optional chain families: those that a build has, and those that a document needs.
-//!
-//! A node reports its optional families as build metadata in the software name of its greeting, for
-//! example `quorate/0.1.0+frames.6.chain-acme`. The greeting is a released, exhaustive struct and
-//! cannot gain a field.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +6,6 @@ use super::types::{Address, Asset, Family, Kind};
 use super::{OPTIONAL_FAMILIES, families, implementation, token_address};
 use crate::document::restriction::{Measure, Restriction};
 use crate::document::{Destinations, Document, Rule};
-
-const MARKER: &str = "chain-";
 
 /// A set of optional families, by chain prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,13 +16,6 @@ impl OptionalFamilies {
     #[must_use]
     pub fn of_build() -> Self {
         Self::among(families().map(|family| family.info().family))
-    }
-
-    /// Returns the optional families that a software name reports.
-    #[must_use]
-    pub fn of_software(software: &str) -> Self {
-        let reported = software.split('.').filter_map(|part| part.strip_prefix(MARKER));
-        Self(reported.map(str::to_owned).collect())
     }
 
     /// Returns the optional families that a build needs in order to read a policy.
@@ -57,13 +44,12 @@ impl OptionalFamilies {
 
     fn among(families: impl Iterator<Item = Family>) -> Self {
         let prefixes = families.map(|family| implementation(family).info().prefix);
-        Self(prefixes.filter(|it| OPTIONAL_FAMILIES.contains(it)).map(str::to_owned).collect())
+        prefixes.filter(|it| OPTIONAL_FAMILIES.contains(it)).collect()
     }
 
-    /// Returns a software name that reports these families.
-    #[must_use]
-    pub fn append_to(&self, software: &str) -> String {
-        self.0.iter().fold(software.to_owned(), |name, prefix| format!("{name}.{MARKER}{prefix}"))
+    /// Returns the chain prefixes.
+    pub fn prefixes(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(String::as_str)
     }
 
     /// Returns the prefixes that `other` lacks.
@@ -75,6 +61,12 @@ impl OptionalFamilies {
     #[must_use]
     pub fn contains(&self, prefix: &str) -> bool {
         self.0.contains(prefix)
+    }
+}
+
+impl<'a> FromIterator<&'a str> for OptionalFamilies {
+    fn from_iter<I: IntoIterator<Item = &'a str>>(prefixes: I) -> Self {
+        Self(prefixes.into_iter().map(str::to_owned).collect())
     }
 }
 

@@ -330,12 +330,12 @@ impl KeyLifecycle {
             match link.call(body, START_TIMEOUT).await {
                 Ok(node_frame::Body::ReshareProgress(progress)) => return Ok(progress),
                 Ok(_) => return Err(gone(&CallError::WrongKind)),
-                Err(CallError::Refused(failure)) if !last => match failure.code() {
+                Err(CallError::Refused(failure, _)) if !last => match failure.code() {
                     FailureCode::NeedCertificate => self.repair_node(&link, key).await,
                     FailureCode::Unknown => start.chain = Some(self.history_of(key)),
-                    _ => return Err(named(number, failure)),
+                    _ => return Err(named(number, *failure)),
                 },
-                Err(CallError::Refused(failure)) => return Err(named(number, failure)),
+                Err(CallError::Refused(failure, _)) => return Err(named(number, *failure)),
                 Err(error) => return Err(gone(&error)),
             }
         }

@@ -327,7 +327,7 @@ impl KeyLifecycle {
                 Ok(_) => break,
                 Err(error) => {
                     tracing::warn!(node = link.index(), key = %key.row.name, %error, "failed to send a certificate; will retry");
-                    known = !matches!(&error, CallError::Refused(failure) if failure.code() == FailureCode::NeedCertificate);
+                    known = !matches!(&error, CallError::Refused(failure, _) if failure.code() == FailureCode::NeedCertificate);
                     break;
                 }
             }

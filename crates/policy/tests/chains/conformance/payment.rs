@@ -203,11 +203,11 @@ fn a_policy_that_names_an_absent_family_is_refused_with_its_feature() {
 
 #[test]
 fn documents_need_only_optional_families_and_the_build_reports_them() {
-    let reported = OptionalFamilies::of_build().append_to("quorate/0.1.0+frames.6");
+    let reported = OptionalFamilies::of_build();
     for sample in samples() {
         let prefix = implementation(sample.chain.family()).info().prefix;
         let is_optional = !["bitcoin", "ethereum", "solana"].contains(&prefix);
-        assert_eq!(OptionalFamilies::of_software(&reported).contains(prefix), is_optional);
+        assert_eq!(reported.contains(prefix), is_optional);
 
         let text = policy(sample, &sample.chain.to_string(), "allowlist", Amount::MAX);
         let needed = OptionalFamilies::of_policy(installed(text).document());

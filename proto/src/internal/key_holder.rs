@@ -1,0 +1,25 @@
+//! The gRPC metadata with which a refused submission names the request that has its idempotency
+//! key.
+
+use tonic::Status;
+use tonic::metadata::MetadataValue;
+
+use super::compat;
+use crate::v1::{Failure, FailureCode};
+
+const KEY: &str = "quorate-key-holder-bin";
+
+/// Names the holder in a refusal.
+pub fn set(status: &mut Status, holder: &[u8; 32]) {
+    status.metadata_mut().insert_bin(KEY, MetadataValue::from_bytes(holder));
+}
+
+/// Returns the holder that a conflict names, also if it comes from an older coordinator.
+#[must_use]
+pub fn get(status: &Status) -> Option<[u8; 32]> {
+    let failure = Some(Failure::from(status)).filter(|it| it.code() == FailureCode::Conflict)?;
+    match status.metadata().get_bin(KEY) {
+        Some(value) => value.to_bytes().ok()?.as_ref().try_into().ok(),
+        None => compat::key_holder_of(&failure),
+    }
+}
