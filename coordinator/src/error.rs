@@ -1,12 +1,15 @@
 //! The coordinator's startup and runtime errors, and the mapping of store errors to API failures.
 
+use std::borrow::Borrow;
+
 use quorate_proto::{
     clock::ClockFault,
-    convert::{self, KEY_TAKEN_HINT},
+    convert::KEY_TAKEN_HINT,
+    internal::key_holder,
     v1::{Failure, FailureCode},
 };
 
-use crate::store::StoreError;
+use crate::store::{RequestId, StoreError};
 
 /// An error that prevents a coordinator from starting, or stops it.
 #[derive(Debug, thiserror::Error)]
@@ -88,10 +91,44 @@ pub(crate) fn store_failure(error: &StoreError) -> Failure {
     }
 }
 
-/// Returns the id of the request that holds the idempotency key, if that is why a submission
-/// failed.
-pub(crate) fn holder_of_key(failure: &Failure) -> Option<[u8; 32]> {
-    hex::FromHex::from_hex(convert::holder_of_key(&failure.message)?).ok()
+/// The failure of a submission.
+#[derive(Debug)]
+pub(crate) struct SubmitError {
+    pub(crate) failure: Box<Failure>,
+    /// The other request that has the idempotency key, if that is the cause.
+    pub(crate) key_holder: Option<RequestId>,
+}
+
+impl From<Failure> for SubmitError {
+    fn from(failure: Failure) -> Self {
+        Self { failure: Box::new(failure), key_holder: None }
+    }
+}
+
+impl From<StoreError> for SubmitError {
+    fn from(error: StoreError) -> Self {
+        let key_holder = match error {
+            StoreError::Conflict { existing } | StoreError::Used { existing, .. } => Some(existing),
+            _ => None,
+        };
+        Self { failure: Box::new(from_store(error)), key_holder }
+    }
+}
+
+impl Borrow<Failure> for SubmitError {
+    fn borrow(&self) -> &Failure {
+        &self.failure
+    }
+}
+
+impl From<SubmitError> for tonic::Status {
+    fn from(error: SubmitError) -> Self {
+        let mut status = Self::from(*error.failure);
+        if let Some(holder) = error.key_holder {
+            key_holder::set(&mut status, holder.as_bytes());
+        }
+        status
+    }
 }
 
 /// Returns the single not-found failure, which does not reveal whether an id exists for someone
@@ -107,4 +144,35 @@ pub(crate) fn from_store(error: StoreError) -> Failure {
         tracing::error!(%error, "store operation failed");
     }
     store_failure(&error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::State;
+
+    /// Released clients find the holder only in these sentences, and would otherwise report a
+    /// repeated payment as a conflict.
+    #[test]
+    fn a_taken_key_names_its_holder_in_the_metadata_and_in_the_released_sentence() {
+        let (existing, id) = (RequestId::from_bytes([0xab; 32]), "ab".repeat(32));
+        for (error, sentence) in [
+            (
+                StoreError::Conflict { existing },
+                format!("idempotency key already names request {id}"),
+            ),
+            (
+                StoreError::Used { existing, state: State::Released },
+                format!(
+                    "idempotency key was used for request {id}, which has ended as released and was archived"
+                ),
+            ),
+        ] {
+            let status = tonic::Status::from(SubmitError::from(error));
+            assert_eq!(Failure::from(&status).message, sentence);
+            assert_eq!(quorate_proto::convert::holder_of_key(&sentence), Some(id.as_str()));
+            let holder = status.metadata().get_bin("quorate-key-holder-bin").unwrap();
+            assert_eq!(holder.to_bytes().unwrap().as_ref(), [0xab; 32]);
+        }
+    }
 }

@@ -18,7 +18,7 @@ use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use super::{Api, SignatureAccess};
 use crate::engine::Submitter;
-use crate::error::holder_of_key;
+use crate::error::SubmitError;
 use crate::store::{
     EventRow, RequestId,
     lists::{Page, Query},
@@ -75,18 +75,20 @@ impl Calls {
         }
     }
 
-    pub(crate) async fn submit(&self, intent: Bytes) -> Result<v1::RequestStatus, Failure> {
+    pub(crate) async fn submit(&self, intent: Bytes) -> Result<v1::RequestStatus, SubmitError> {
         let requests = Arc::clone(&self.api.engine.requests);
         let call = async move { requests.submit(intent).await };
-        match self.api.run_to_completion(call).await {
+        match self.api.run_recorded(call).await {
             Ok(status) => {
                 self.log_refused_attempt(&status);
-                self.present(status).await
+                Ok(self.present(status).await?)
             }
-            Err(failure) => match holder_of_key(&failure) {
-                Some(id) => self.answer(RequestId::from_bytes(id), Err(failure)).await,
-                None => Err(failure),
-            },
+            Err(SubmitError { failure, key_holder: Some(id) }) => {
+                let failure = self.api.engine.queries.warn_in_failure(id, *failure).await;
+                let key_holder = (failure.code() == FailureCode::Conflict).then_some(id);
+                Err(SubmitError { key_holder, ..failure.into() })
+            }
+            Err(error) => Err(error),
         }
     }
 

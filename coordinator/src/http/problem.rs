@@ -13,7 +13,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::hexadecimal::Hex;
-use crate::error::holder_of_key;
+use crate::{error::SubmitError, store::RequestId};
 
 pub(super) const MEDIA_TYPE: &str = "application/problem+json";
 
@@ -23,11 +23,17 @@ pub(crate) struct Problem {
     status: StatusCode,
     failure: Box<Failure>,
     field: Option<String>,
+    key_holder: Option<RequestId>,
 }
 
 impl Problem {
     pub(crate) fn new(status: StatusCode, code: FailureCode, detail: impl Into<String>) -> Self {
-        Self { status, failure: Box::new(Failure::new(code, detail)), field: None }
+        Self {
+            status,
+            failure: Box::new(Failure::new(code, detail)),
+            field: None,
+            key_holder: None,
+        }
     }
 
     /// Reports an invalid body member, parameter or header.
@@ -66,7 +72,19 @@ impl Problem {
 
 impl From<Failure> for Problem {
     fn from(failure: Failure) -> Self {
-        Self { status: meaning(failure.code()).0, failure: Box::new(failure), field: None }
+        Self {
+            status: meaning(failure.code()).0,
+            failure: Box::new(failure),
+            field: None,
+            key_holder: None,
+        }
+    }
+}
+
+impl From<SubmitError> for Problem {
+    fn from(SubmitError { failure, key_holder }: SubmitError) -> Self {
+        let field = key_holder.map(|_| "intent.idempotency_key".to_owned());
+        Self { field, key_holder, ..Self::from(*failure) }
     }
 }
 
@@ -144,7 +162,6 @@ impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let failure = &self.failure;
         let (code, (_, action)) = (word(failure.code()), meaning(failure.code()));
-        let holder = holder_of_key(failure);
         let document = Document {
             r#type: format!("urn:quorate:problem:{code}"),
             title: code.replace('_', " "),
@@ -153,8 +170,8 @@ impl IntoResponse for Problem {
             code,
             action,
             hint: (!failure.hint.is_empty()).then(|| shown(&failure.hint)),
-            field: holder.map(|_| "intent.idempotency_key").or(self.field.as_deref()).map(shown),
-            request: holder.map(|id| Hex::of(&id)),
+            field: self.field.as_deref().map(shown),
+            request: self.key_holder.map(|id| Hex::of(id.as_bytes())),
             reasons: failure.reasons.iter().map(|reason| shown(reason)).collect(),
             culprits: failure.culprits.clone(),
         };

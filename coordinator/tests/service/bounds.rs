@@ -92,6 +92,8 @@ async fn a96_the_same_key_with_another_body_is_refused_and_changes_nothing() {
         (refused.code(), Failure::from(&refused).code()),
         (Code::AlreadyExists, FailureCode::Conflict)
     );
+    let holder = refused.metadata().get_bin("quorate-key-holder-bin").expect("names the holder");
+    assert_eq!(holder.to_bytes().expect("decodes"), released.request_id);
     let mut same_transaction = first;
     same_transaction.idempotency_key = "another".into();
     let twin = client.submit(submission(same_transaction)).await.expect("answers").into_inner();

@@ -7,16 +7,56 @@ use quorate_policy::{
     intent::{Intent, SignedIntent},
     internal::transfers::PayloadKind,
 };
-use quorate_proto::convert::holder_of_key;
+use quorate_proto::{internal::key_holder, v1};
 
 use crate::{
     connect::Client,
     error::{Error, Fix},
     order::Prepared,
-    requests::deadline_after,
+    requests::{checked_status, deadline_after, with_retries},
     status::{RequestId, Status},
     verify::{Released, own_intent},
 };
+
+/// The refusal of a submission whose idempotency key belongs to another request.
+#[derive(Debug)]
+pub struct KeyConflict {
+    /// That request, according to the coordinator.
+    pub holder: RequestId,
+    error: Error,
+}
+
+impl From<KeyConflict> for Error {
+    fn from(conflict: KeyConflict) -> Self {
+        conflict.error
+    }
+}
+
+/// As [`Client::submit`], but separates a taken idempotency key from the other errors.
+///
+/// # Errors
+/// The other errors of [`Client::submit`].
+pub async fn submit(
+    client: &Client,
+    prepared: &Prepared,
+) -> Result<Result<Status, KeyConflict>, Error> {
+    with_retries(|| submit_once(client, prepared)).await
+}
+
+async fn submit_once(
+    client: &Client,
+    prepared: &Prepared,
+) -> Result<Result<Status, KeyConflict>, Error> {
+    let request = v1::SubmitRequest { signed_intent: prepared.as_bytes().to_vec().into() };
+    let mut holder = None;
+    let note_holder = |status: &tonic::Status| holder = key_holder::get(status);
+    let call =
+        client.call(|mut api| async move { api.submit(request).await.inspect_err(note_holder) });
+    match (call.await, holder.map(RequestId::from_bytes)) {
+        (Err(error), Some(holder)) => Ok(Err(KeyConflict { holder, error })),
+        (answer, _) => checked_status(prepared.id(), answer?).map(Ok),
+    }
+}
 
 impl Prepared {
     /// Returns whether both request the same transaction under the same idempotency key. Their
@@ -44,25 +84,29 @@ impl Client {
     /// [`Fix::Conflict`] if the key's request is for another transaction or was archived. That
     /// request may have been signed.
     pub async fn submit_or_find(&self, prepared: &Prepared) -> Result<Status, Error> {
-        let message = match self.submit(prepared).await {
-            Err(Error::Fix(Fix::Conflict { message })) => message,
-            end => return end,
+        Ok(self.try_submit_or_find(prepared).await??)
+    }
+
+    /// As [`Self::submit_or_find`], but separates a taken idempotency key from the other errors.
+    pub(crate) async fn try_submit_or_find(
+        &self,
+        prepared: &Prepared,
+    ) -> Result<Result<Status, KeyConflict>, Error> {
+        let conflict = match submit(self, prepared).await? {
+            Ok(status) => return Ok(Ok(status)),
+            Err(conflict) => conflict,
         };
-        let holder = holder_of_key(&message).and_then(|id| id.parse::<RequestId>().ok());
-        let conflict = Error::Fix(Fix::Conflict { message });
-        let Some(id) = holder else {
-            return Err(conflict);
-        };
+        let id = conflict.holder;
         let status = match self.status(id).await {
             Ok(status) => status,
             // Reporting an archived request as unknown would invite a second payment.
-            Err(Error::Fix(_)) => return Err(conflict),
+            Err(Error::Fix(_)) => return Ok(Err(conflict)),
             Err(other) => return Err(other),
         };
         if is_same_payment(own_intent(id, &status)?.intent(), &prepared.intent()?) {
-            Ok(status)
+            Ok(Ok(status))
         } else {
-            Err(conflict)
+            Ok(Err(conflict))
         }
     }
 
@@ -81,16 +125,29 @@ impl Client {
         prepared: &Prepared,
         patience: Duration,
     ) -> Result<Released, Error> {
+        Ok(self.try_replace(replaced, prepared, patience).await??)
+    }
+
+    /// As [`Self::replace`], but separates a taken idempotency key from the other errors.
+    pub(crate) async fn try_replace(
+        &self,
+        replaced: RequestId,
+        prepared: &Prepared,
+        patience: Duration,
+    ) -> Result<Result<Released, KeyConflict>, Error> {
         let deadline = deadline_after(patience)?;
         self.check_replacement(prepared, replaced).await?;
-        let id = self.submit_or_find(prepared).await?.id;
+        let id = match self.try_submit_or_find(prepared).await? {
+            Ok(status) => status.id,
+            Err(conflict) => return Ok(Err(conflict)),
+        };
         let ended = |status: &Status| status.state.has_ended();
         let mut status = self.until(id, deadline, patience, &mut |_| (), ended).await?;
         // The coordinator links versions only while the earlier one is live.
         if id != replaced {
             status.replaces.get_or_insert(replaced);
         }
-        self.accept(status).await
+        self.accept(status).await.map(Ok)
     }
 
     /// Checks that the chain can confirm at most one of `prepared` and request `id`: they use the

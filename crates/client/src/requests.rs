@@ -17,6 +17,7 @@ use crate::{
     input,
     list::Query,
     order::{Order, Prepared},
+    pay_once,
     status::{RequestId, State, Status},
     verify::{Released, check_signable, own_intent},
 };
@@ -74,13 +75,7 @@ impl Client {
     /// [`Fix::Conflict`] if a different request has this idempotency key, [`Error::Retry`] if there
     /// was no response.
     pub async fn submit(&self, prepared: &Prepared) -> Result<Status, Error> {
-        with_retries(|| self.submit_once(prepared)).await
-    }
-
-    async fn submit_once(&self, prepared: &Prepared) -> Result<Status, Error> {
-        let request = v1::SubmitRequest { signed_intent: prepared.as_bytes().to_vec().into() };
-        let answer = self.call(|mut api| async move { api.submit(request).await }).await?;
-        checked_status(prepared.id(), answer)
+        Ok(pay_once::submit(self, prepared).await??)
     }
 
     /// Evaluates a request as a dry run. Nothing is reserved.
@@ -307,7 +302,7 @@ pub(crate) fn initiator_common(cluster_id: &str, initiator: &str) -> Result<Comm
 }
 
 /// Decodes a status and checks that it has this request's id and intent.
-fn checked_status(id: RequestId, answer: v1::RequestStatus) -> Result<Status, Error> {
+pub(crate) fn checked_status(id: RequestId, answer: v1::RequestStatus) -> Result<Status, Error> {
     let status = Status::try_from(answer)?;
     own_intent(id, &status)?;
     Ok(status)

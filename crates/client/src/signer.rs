@@ -28,7 +28,6 @@ use quorate_policy::{
     digest::{Tag, hash},
     initiator::InitiatorKey,
 };
-use quorate_proto::convert::holder_of_key;
 
 use crate::{
     admin::Wallet,
@@ -36,6 +35,7 @@ use crate::{
     error::{Error, Fix},
     input,
     order::Order,
+    pay_once::KeyConflict,
     status::RequestId,
     verify::{Released, own_intent},
 };
@@ -152,15 +152,15 @@ impl Signer {
     async fn request(&self, raw_tx: &[u8], replaced: Option<RequestId>) -> Result<Released, Error> {
         // Normalise first, so that every input format gives the same idempotency key.
         let raw_tx = input::read(raw_tx, &self.wallet)?.raw_tx;
-        let outcome = self.send(&self.order(&raw_tx, &[&raw_tx]), replaced).await;
-        if let Err(Error::Fix(Fix::Conflict { message })) = &outcome
-            && self.is_key_of_other_account(message).await?
+        let outcome = self.send(&self.order(&raw_tx, &[&raw_tx]), replaced).await?;
+        if let Err(conflict) = &outcome
+            && self.is_of_other_account(conflict.holder).await?
         {
             let (chain, key) = (self.wallet.chain.as_bytes(), &self.wallet.public_key);
             let order = self.order(&raw_tx, &[&raw_tx, chain, key]);
-            return self.send(&order, replaced).await;
+            return Ok(self.send(&order, replaced).await??);
         }
-        outcome
+        Ok(outcome?)
     }
 
     /// An order whose idempotency key is derived from `identity`.
@@ -172,25 +172,29 @@ impl Signer {
         order
     }
 
-    async fn send(&self, order: &Order, replaced: Option<RequestId>) -> Result<Released, Error> {
+    async fn send(
+        &self,
+        order: &Order,
+        replaced: Option<RequestId>,
+    ) -> Result<Result<Released, KeyConflict>, Error> {
         let (client, patience) = (&self.client, self.patience);
         let prepared = client.prepare_with(order, &*self.key).await?;
         if let Some(replaced) = replaced {
-            return client.replace(replaced, &prepared, patience).await;
+            return client.try_replace(replaced, &prepared, patience).await;
         }
-        let id = client.submit_or_find(&prepared).await?.id;
-        client.wait(id, patience).await
+        match client.try_submit_or_find(&prepared).await? {
+            Ok(status) => client.wait(status.id, patience).await.map(Ok),
+            Err(conflict) => Ok(Err(conflict)),
+        }
     }
 
-    /// Returns whether a conflict is about an idempotency key held by another account's request. A
-    /// request that cannot be read, or whose wallet is gone, may be this account's own.
-    async fn is_key_of_other_account(&self, conflict: &str) -> Result<bool, Error> {
+    /// Returns whether a request is another account's. One that cannot be read, or whose wallet is
+    /// gone, may be this account's own.
+    async fn is_of_other_account(&self, id: RequestId) -> Result<bool, Error> {
         // On other chains the bytes name the payer, so equal bytes are one payment.
-        let is_ethereum = matches!(Chain::parse(&self.wallet.chain), Ok(Chain::Ethereum(_)));
-        let holder = holder_of_key(conflict).and_then(|id| id.parse::<RequestId>().ok());
-        let Some(id) = holder.filter(|_| is_ethereum) else {
+        if !matches!(Chain::parse(&self.wallet.chain), Ok(Chain::Ethereum(_))) {
             return Ok(false);
-        };
+        }
         let own = &self.wallet;
         match self.wallet_of(id).await {
             Ok(other) if other.public_key.is_empty() => Ok(false),
