@@ -1,7 +1,7 @@
 //! The in-memory registry of the cluster's keys.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, PoisonError, RwLock},
 };
 
@@ -102,6 +102,17 @@ impl Key {
     pub(crate) fn above(&self, place: (Epoch, Attempt)) -> Vec<&Certificate> {
         let chain = self.lineage.chain().iter();
         chain.filter(|certificate| certificate.sharing().place() > place).collect()
+    }
+
+    /// Returns the former members that took no part in the reshare that last removed them, and so
+    /// may not know of it.
+    pub(crate) fn removed_in_absence(&self) -> BTreeSet<NodeId> {
+        let mut absent = BTreeSet::new();
+        for request in self.lineage.chain().iter().map(Certificate::request) {
+            absent.extend(request.active().nodes().values().copied());
+            absent.retain(|node| !request.is_dealer(node) && !request.is_member(node));
+        }
+        absent
     }
 
     /// Returns the key's address on a chain; empty if the chain does not use the key's scheme.

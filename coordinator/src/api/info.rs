@@ -1,12 +1,15 @@
 //! Describes wallets, nodes and the cluster for callers.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use prost::bytes::Bytes;
-use quorate_core::id::PartyIndex;
-use quorate_policy::{address, transaction::WalletKeys as _};
+use quorate_core::id::{NodeId, PartyIndex};
+use quorate_policy::{address, internal::transfers::relayers, transaction::WalletKeys as _};
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
+    internal::members::{
+        FormerMember, FormerMembers, FormerMembersList, FormerMembersQuery, members_server::Members,
+    },
     v1::{self, readiness_server::Readiness, recovery_server::Recovery},
     versions::{SOFTWARE, Versions},
 };
@@ -37,7 +40,46 @@ impl Recovery for Api {
     }
 }
 
+#[tonic::async_trait]
+impl Members for Api {
+    async fn list_former_members(
+        &self,
+        request: Request<FormerMembersQuery>,
+    ) -> Result<Response<FormerMembersList>, Status> {
+        self.admit_caller(request.extensions())?;
+        let mut relayed = BTreeSet::new();
+        // Before the first policy, no wallet has a relayer.
+        if let Ok(policy) = self.engine.governance.policy() {
+            let document = policy.document();
+            let wallets = relayers(document).flat_map(|relayer| &relayer.wallets);
+            relayed.extend(wallets.filter_map(|id| Some(document.wallets().get(id)?.key_id)));
+        }
+        let keys = relayed.iter().filter_map(|id| self.former_members(id)).collect();
+        Ok(Response::new(FormerMembersList { keys }))
+    }
+}
+
 impl Api {
+    /// Returns the retired nodes that may still have a share of a live key, if there are any.
+    fn former_members(&self, key_id: &[u8; 32]) -> Option<FormerMembers> {
+        let key = self.engine.key_lifecycle.keys().get(key_id).filter(|key| !key.ended)?;
+        let links = &self.engine.links;
+        let if_retired = |node: NodeId| {
+            let index = links.roster().index(&node).map(PartyIndex::get);
+            index.is_none_or(|index| links.is_retired(index)).then(|| FormerMember {
+                node_id: Bytes::copy_from_slice(node.as_bytes()),
+                index: index.map(u32::from),
+            })
+        };
+        let mut nodes = Vec::from_iter(key.removed_in_absence().into_iter().filter_map(if_retired));
+        nodes.sort_by_key(|node| node.index);
+        (!nodes.is_empty()).then(|| FormerMembers {
+            key_id: Bytes::copy_from_slice(key_id),
+            key_name: key.row.name.clone(),
+            nodes,
+        })
+    }
+
     pub(super) fn cluster_info(&self) -> v1::ClusterInfo {
         v1::ClusterInfo {
             cluster_id: self.engine.cluster.cluster_id.to_string(),

@@ -1,5 +1,6 @@
 //! `quorate cluster`.
 
+mod former_members;
 pub(crate) mod nagios;
 mod readiness;
 mod upgrade;
@@ -31,6 +32,7 @@ async fn status(context: &Context) -> Result<Reply, Fail> {
     let client = context.connect("client").await?;
     let (info, readiness, waiting) = readiness::fetch(&client).await?;
     let waits = super::node::Waits::fetch(&client).await?;
+    let former = quorate_client::internal::former_members(&client).await?;
     let frozen = info.freeze.as_ref().is_some_and(|f| f.frozen);
     let policy = info.policy.clone().unwrap_or_default();
     let in_force = match (policy.version, policy.active) {
@@ -52,6 +54,7 @@ async fn status(context: &Context) -> Result<Reply, Fail> {
     human.extend(info.nodes.iter().map(|node| super::node::line(node) + &waits.lines(node)));
     human.push_str(&waiting.lines(MAX_IN_STATUS));
     human.push_str(&alarms(&info));
+    human.extend(former.iter().map(former_members::lines));
     let nodes: Vec<_> = info
         .nodes
         .iter()
@@ -77,6 +80,7 @@ async fn status(context: &Context) -> Result<Reply, Fail> {
         })).collect::<Vec<_>>(),
         "software": info.software, "clock_ms": info.clock_ms, "clock": super::node::clock::object(info.clock.as_ref()),
         "convicted": info.convicted,
+        "former_members": former.iter().map(former_members::object).collect::<Vec<_>>(),
         "stopped": info.stopped.iter().map(|s| json!({
             "signers": s.signers, "failures": s.failures, "last_ms": s.at_ms,
         })).collect::<Vec<_>>(),

@@ -1,5 +1,9 @@
-//! The coordinator's reports on whether a payment could be signed now, and what nodes wait for.
+//! The coordinator's reports on whether a payment could be signed now, what nodes wait for, and
+//! which retired nodes may still have shares.
 
+use quorate_proto::internal::members::{
+    FormerMembers, FormerMembersQuery, members_client::MembersClient,
+};
 use quorate_proto::v1::{self, readiness_client::ReadinessClient, recovery_client::RecoveryClient};
 use tonic::{Code, Response};
 
@@ -36,6 +40,19 @@ impl Client {
                     Ok(Response::new(Vec::new()))
                 }
                 answer => answer.map(|response| response.map(|it| it.waits)),
+            }
+        })
+        .await
+    }
+
+    pub(crate) async fn former_members(&self) -> Result<Vec<FormerMembers>, Error> {
+        let mut service = MembersClient::new(self.channel.clone());
+        self.with_timeout(async move {
+            match service.list_former_members(FormerMembersQuery {}).await {
+                Err(status) if status.code() == Code::Unimplemented => {
+                    Ok(Response::new(Vec::new()))
+                }
+                answer => answer.map(|response| response.map(|it| it.keys)),
             }
         })
         .await
