@@ -23,7 +23,7 @@ const COMPONENTS: &[(&str, &str)] = &[
     (
         "state::authorize",
         "identity active_share state::effects state::governance state::keyring state::limits \
-         state::requests",
+         state::requests state::retention",
     ),
     (
         "state",
@@ -78,7 +78,7 @@ const COMPONENTS: &[(&str, &str)] = &[
     ),
     ("backup", "state::governance state::keyring key_store audit metrics recovery startup"),
     ("retained", "state::keyring key_store audit startup backup"),
-    ("clock", "identity inbox audit shared startup backup"),
+    ("clock", "identity inbox audit shared host startup backup"),
     (
         "decoders",
         "state::governance state::keyring state::requests pools clone_detection ceremony_table \

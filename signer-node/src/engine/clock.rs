@@ -11,6 +11,7 @@ use crate::clock::{Clock, Reading, SettleFault, Settlement};
 use crate::config::Config;
 use crate::engine::audit::AuditLog;
 use crate::engine::backup::place;
+use crate::engine::host::answer::{RecordAnswer, RecordOutcome};
 use crate::engine::identity::NodeIdentity;
 use crate::engine::inbox::{list_files, read_file, write_answer};
 use crate::engine::shared::SharedState;
@@ -66,9 +67,11 @@ impl ClockSettlements {
     /// Applies the clock confirmations that this host's operator has submitted.
     pub(crate) async fn process_submissions(&self) {
         for path in list_files(&self.inbox, Settlement::ENDING) {
-            let line = match self.apply(&path).await {
-                Ok(()) => "taken: the clock of this host is right".to_owned(),
-                Err(refusal) => format!("refused: {refusal}"),
+            let RecordAnswer { line, .. } = match self.apply(&path).await {
+                Ok(()) => {
+                    RecordAnswer::new(RecordOutcome::Accepted, "the clock of this host is right")
+                }
+                Err(refusal) => RecordAnswer::new(RecordOutcome::Refused, refusal),
             };
             tracing::warn!(file = %path.display(), line, "processed the operator's clock confirmation");
             write_answer(&path, &[line]);

@@ -5,10 +5,10 @@ mod list;
 mod remove;
 
 use quorate_client::Client;
-use quorate_coordinator::internal::FieldError;
+use quorate_coordinator::internal::{FieldError, select_list};
 use quorate_policy::{
     document::{Document, PolicyHash},
-    internal::address_book::{AddressRecord, RecordKind},
+    internal::address_book::{AddressList, AddressRecord, RecordKind},
     statement::SignedStatement,
     time::format_utc,
 };
@@ -56,10 +56,16 @@ impl Session {
     }
 }
 
+fn list_named<'p>(policy: &'p Document, id: &str) -> Result<&'p AddressList, Fail> {
+    select_list(policy, id).map_err(|error| match policy.address_lists().is_empty() {
+        true => Fail::invalid(error.message).hint("`quorate wallet add` creates a list"),
+        false => invalid_field(error),
+    })
+}
+
 fn invalid_field(error: FieldError) -> Fail {
     let fail = Fail::invalid(error.message);
     match error.field {
-        "list" if fail.message.contains("[[") => fail.hint("`quorate wallet add` creates a list"),
         flag @ ("list" | "chain") => fail.hint(format_args!("select it with --{flag}")),
         _ => fail,
     }

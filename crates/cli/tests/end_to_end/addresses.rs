@@ -109,6 +109,8 @@ async fn recipients_are_imported_paid_listed_and_removed() {
     assert!(said.contains("line 6: address \"1,11E+31\""), "{said}");
     write(&world, "good.csv", &file);
     assert!(run(&world, "address import good.csv @alice", 3).1.contains("payees, slow"));
+    let (_, said) = run(&world, "address import good.csv --list [[payees @alice", 3);
+    assert!(said.contains("select it with --list"), "{said}");
     let opened = answer(&world, "address import good.csv --list payees @alice", 0);
     assert_eq!((&opened["new"], &opened["notes"][0]["line"]), (&json!(2), &json!(1)));
     assert!(!can_pay(&world, "early", [1; 32]).await);

@@ -5,6 +5,7 @@ use quorate_signer_node::{
     Config,
     clock::{Clock, Reading, Settlement},
     engine::clock::look,
+    internal::decode_answer,
 };
 use serde_json::json;
 
@@ -38,7 +39,7 @@ pub(super) async fn run(output: Output, args: &ClockArgs, spinner: Spinner) -> R
     terminal::confirm(args.yes, "settle")?;
     let settlement = Settlement { node, reading: read()? };
     let answer = deliver(spinner, &args.config, Settlement::ENDING, &settlement.encode()).await?;
-    let settled = !answer.starts_with("refused");
+    let settled = decode_answer(&answer).first().is_some_and(|it| !it.outcome.is_failure());
     let exit = if settled { Exit::Done } else { Exit::Denied };
     let json = json!({
         "index": config.index, "clock_ms": settlement.reading.wall_ms, "settled": settled, "answer": answer.trim_end(),

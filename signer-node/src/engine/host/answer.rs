@@ -1,5 +1,5 @@
 //! The node's answer to governance records that its operator submits: one outcome and one line of
-//! text for each record.
+//! text for each record. A clock confirmation is answered like one record, in plain text.
 //!
 //! The CLI and the node may be of different releases. A submission therefore asks for outcomes in a
 //! field that earlier nodes ignore, and a node answers in plain text unless it is asked.
@@ -65,7 +65,7 @@ pub struct RecordAnswer {
 }
 
 impl RecordAnswer {
-    pub(super) fn new(outcome: RecordOutcome, detail: impl core::fmt::Display) -> Self {
+    pub(crate) fn new(outcome: RecordOutcome, detail: impl core::fmt::Display) -> Self {
         Self { outcome, line: format!("{}: {detail}", outcome.label()) }
     }
 }

@@ -2,14 +2,14 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use quorate_coordinator::internal::{EntryFields, LineNote, read_entries, select_list};
+use quorate_coordinator::internal::{EntryFields, LineNote, read_entries};
 use quorate_policy::{
     internal::address_book::{Addition, AddressList, AddressRecord, Entry, Header},
     records::RecordId,
 };
 use serde_json::{Value, json};
 
-use super::{Session, invalid_field};
+use super::{Session, invalid_field, list_named};
 use crate::{
     args::address::{AddArgs, AdditionArgs, ImportArgs},
     bounded,
@@ -33,7 +33,7 @@ async fn open(context: &Context, args: &AdditionArgs) -> Result<Session, Fail> {
 }
 
 fn list_of<'s>(session: &'s Session, args: &AdditionArgs) -> Result<&'s AddressList, Fail> {
-    select_list(&session.policy, args.list.as_deref().unwrap_or_default()).map_err(invalid_field)
+    list_named(&session.policy, args.list.as_deref().unwrap_or_default())
 }
 
 pub(super) async fn one(context: &Context, args: &AddArgs) -> Result<Reply, Fail> {

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, path::Path};
 
-use quorate_coordinator::internal::{read_address, read_recipients, select_list};
+use quorate_coordinator::internal::{read_address, read_recipients};
 use quorate_policy::{
     chain::{Address, Chain},
     internal::address_book::{AddressList, AddressRecord, Header, Recipient, Removal},
@@ -11,7 +11,7 @@ use quorate_policy::{
 use quorate_proto::v1;
 use serde_json::json;
 
-use super::{Session, invalid_field, list, submit};
+use super::{Session, invalid_field, list, list_named, submit};
 use crate::{
     args::address::RemoveArgs,
     context::Context,
@@ -63,7 +63,7 @@ fn list_of<'s>(
     let lists: BTreeSet<&str> = entries.map(|it| it.list.as_str()).collect();
     let only = lists.first().copied().filter(|_| lists.len() == 1);
     let id = args.list.as_deref().or(only).unwrap_or_default();
-    select_list(&session.policy, id).map_err(invalid_field)
+    list_named(&session.policy, id)
 }
 
 /// Returns the recipients to remove for one address. Those that follow from the arguments are
