@@ -19,6 +19,7 @@ mod intent;
 mod observation;
 pub(crate) mod report;
 mod retry;
+mod round_key;
 mod rounds;
 mod terms;
 
@@ -33,6 +34,7 @@ pub use self::intent::TransferIntent;
 pub use self::observation::{Observation, SignedObservation};
 pub use self::report::{is_report_signed_by, report_hash};
 pub use self::retry::{MAX_EARLIER_HASHES, RetryIntent};
+pub use self::round_key::RoundKey;
 pub use self::rounds::{
     Binding, Obligations, WaivedRound, acknowledgement_quorum, bindings, observations_end_round,
 };
@@ -48,6 +50,9 @@ const PREFIX: &[u8] = b"\0quorate/";
 
 /// The longest encoding of a signed transfer or retry inside another payload, in bytes.
 const MAX_EMBEDDED: usize = 32 * 1024;
+
+/// The longest passkey authorization, in bytes.
+const MAX_AUTHORIZATION: usize = 8 * 1024;
 
 /// The contents of an intent that holds no raw transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -138,6 +143,24 @@ impl Payload {
 #[must_use]
 pub fn transaction_of(raw: &[u8]) -> &[u8] {
     Attempt::transaction_in(raw).unwrap_or(raw)
+}
+
+/// Replaces the passkey authorization of a transfer or a retry. Returns the new payload and the old
+/// authorization, or `None` for a payload that cannot have one.
+pub(crate) fn replace_authorization(raw: &[u8], new: Vec<u8>) -> Option<(Vec<u8>, Vec<u8>)> {
+    if let Ok(mut transfer) = TransferIntent::decode(raw) {
+        let old = core::mem::replace(&mut transfer.authorization, new);
+        return Some((transfer.encode(), old));
+    }
+    let mut retry = RetryIntent::decode(raw).ok().filter(|retry| retry.conflict_key.is_some())?;
+    let old = core::mem::replace(&mut retry.authorization, new);
+    Some((retry.encode(), old))
+}
+
+/// Returns whether a transfer or a retry has a passkey authorization, valid or not.
+pub(crate) fn has_authorization(raw: &[u8]) -> bool {
+    TransferIntent::decode(raw).is_ok_and(|it| !it.authorization.is_empty())
+        || RetryIntent::decode(raw).is_ok_and(|it| !it.authorization.is_empty())
 }
 
 /// Returns the id of one round of a transfer. Rounds count from 0.

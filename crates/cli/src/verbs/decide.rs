@@ -172,7 +172,9 @@ fn show(context: &Context, review: &Review, names: &Names, decision: Decision) {
     }
 }
 
-/// Shows the transfer's current state, and the transactions that the retry's initiator left out.
+const UNVERIFIED_RETRY: &str = "Warning: this retry is unverified, because it names no nonce or coin for the nodes to check; if the cluster is upgraded, reject it and have it requested with a current client";
+
+/// Shows the transfer's current state and transactions, and warns about an unverified retry.
 async fn show_retried_transfer(
     context: &Context,
     client: &Client,
@@ -183,10 +185,16 @@ async fn show_retried_transfer(
     context.output.must_see(&format!("The coordinator reports the transfer as {state}: {detail}"));
     let hashes = transfer.attempts.iter().map(|attempt| &attempt.transaction_hash);
     for hash in hashes.filter(|hash| !hash.is_empty() && !retry.earlier_hashes.contains(hash)) {
-        context.output.must_see(&format!(
-            "Warning: the retry does not list transaction {}, which is also signed; check it too",
-            printable(hash)
-        ));
+        let hash = printable(hash);
+        let line = if retry.conflict_key.is_some() {
+            format!("The coordinator lists signed transaction {hash}")
+        } else {
+            format!("Warning: the retry does not list signed transaction {hash}; check it too")
+        };
+        context.output.must_see(&line);
+    }
+    if retry.conflict_key.is_none() {
+        context.output.must_see(UNVERIFIED_RETRY);
     }
     Ok(())
 }

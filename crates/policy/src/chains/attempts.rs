@@ -3,8 +3,10 @@
 use super::family::WalletRef;
 use super::types::Chain;
 use crate::amount::Amount;
+use crate::chain::Address;
+use crate::intent::SignedIntent;
 use crate::transaction::{Remarks, Transaction};
-use crate::transfers::{Claim, TransferIntent, chain_conflict_keys};
+use crate::transfers::{Claim, RoundKey, TransferIntent, chain_conflict_keys};
 
 /// The chain-specific rules for transfers and their attempts.
 ///
@@ -42,6 +44,17 @@ pub trait TransferSupport {
         chain_conflict_keys(attempt.transaction).collect()
     }
 
+    /// Returns the conflict key that a retry shows for a transfer's unsigned transaction. A chain
+    /// whose transactions consume neither a nonce nor a coin must return one for any bytes.
+    fn round_key(
+        &self,
+        _transfer: &SignedIntent,
+        _sender: Address,
+        _raw: &[u8],
+    ) -> Option<RoundKey> {
+        None
+    }
+
     /// Checks an attempt whose decoded payments equal its transfers. One without transfers must be
     /// a transaction that costs the wallet only its fee.
     ///
@@ -61,6 +74,8 @@ pub struct AttemptView<'a> {
     pub(crate) claims: &'a [(&'a Claim, TransferIntent)],
     /// The time that has certainly been reached, in Unix milliseconds.
     pub(crate) reached_ms: u64,
+    /// Whether it is evaluated for a receipt, so that an older build may have signed it.
+    pub(crate) is_historical: bool,
 }
 
 /// Returns the message of the first requirement that is not met.

@@ -83,6 +83,9 @@ pub(super) fn retry_conditions(
         let message = "a retry must name the cluster, wallet, key and chain of its transfer";
         denials.push(Reason::new(Code::Undecodable, message));
     }
+    if !retry.authorization.is_empty() {
+        denials.extend(check_named(evaluation, request).err());
+    }
     let rule = relayer(evaluation, request).and_then(retry_rule);
     let mut matched = Matched::default();
     match &rule {
@@ -92,6 +95,22 @@ pub(super) fn retry_conditions(
     let other_initiator = Some(transfer.initiator.as_str());
     let candidate = Candidate { other_initiator, ..Candidate::new(signed, request) };
     evaluation.check_conditions(&candidate, &matched, GateOutcome::No, denials)
+}
+
+/// Checks that a rule for this payment names the person who requests its retry with a passkey. A
+/// passkey does not show what it signs, so it initiates only what governors have chosen for it.
+fn check_named<'a>(evaluation: &Evaluation<'a>, request: &Request<'a>) -> Result<(), Reason> {
+    let matched = evaluation.find_rules(request);
+    let mut allowing = matched.allow().iter().filter(|found| !found.transfers.is_empty());
+    if allowing.any(|found| found.rule.matches.initiators.is_some()) {
+        return Ok(());
+    }
+    let person = &request.initiator;
+    let message = format!(
+        "no rule for this payment names {person}, so a passkey of {person} cannot request its retry"
+    );
+    Err(Reason::new(Code::NoRule, message)
+        .remedy("use `quorate transfer retry`, or name the person in the rule's match.initiator"))
 }
 
 /// Returns a relayer's `retry_approvals` as a rule with the relayer's name.

@@ -1,45 +1,42 @@
-//! Transfers that a person initiates with a passkey.
+//! Transfers and retries that a person initiates with a passkey.
 //!
-//! The challenge is the tagged hash of the intent with an empty
-//! [`authorization`](TransferIntent::authorization). The assertion then fills that field, and the
-//! intent's own signature is all zero. An assertion has one encoding, so nobody else can derive a
-//! second transfer id from it.
+//! The challenge is the tagged hash of the intent with an empty authorization in its payload. The
+//! assertion then fills that field, and the intent's own signature is all zero. An assertion has
+//! one encoding, so nobody else can derive a second request id from it.
 
 use super::{Assertion, Passkey};
 use crate::digest::{self, Tag};
 use crate::document::{Document, Person};
 use crate::intent::{Intent, SignedIntent};
 use crate::statement::Assurance;
-use crate::transfers::TransferIntent;
+use crate::transfers::replace_authorization;
 
 const NO_SIGNATURE: [u8; 64] = [0; 64];
 
-/// Returns the challenge for a transfer whose authorization is still empty.
+/// Returns the challenge for a transfer or retry whose authorization is still empty.
 #[must_use]
 pub fn transfer_challenge(unauthorized: &Intent) -> [u8; 32] {
     digest::hash(Tag::TRANSFER_AUTHORIZATION, &[&unauthorized.encode()])
 }
 
-/// Adds an assertion over its [`transfer_challenge`] to a transfer, without verifying it. Returns
-/// `None` unless the intent is a valid transfer with an empty authorization.
+/// Adds an assertion over its [`transfer_challenge`] to an intent, without verifying it. Returns
+/// `None` unless the intent is a valid transfer or retry with an empty authorization.
 #[must_use]
 pub fn authorize(unauthorized: Intent, assertion: &Assertion) -> Option<SignedIntent> {
-    let transfer = TransferIntent::decode(&unauthorized.raw_tx).ok();
-    let transfer = transfer.filter(|transfer| transfer.authorization.is_empty())?;
-    let authorization = assertion.to_line().into_bytes();
-    let raw_tx = TransferIntent { authorization, ..transfer }.encode();
+    let replaced = replace_authorization(&unauthorized.raw_tx, assertion.to_line().into_bytes());
+    let (raw_tx, _) = replaced.filter(|(_, earlier)| earlier.is_empty())?;
     let mut bytes = Intent { raw_tx, ..unauthorized }.encode();
     bytes.extend(NO_SIGNATURE);
     SignedIntent::decode(&bytes).ok()
 }
 
-/// Returns whether an intent is a transfer that a passkey of its initiator has authorized.
+/// Returns whether a passkey of its initiator has authorized a transfer or retry.
 #[must_use]
 pub fn is_authorized(document: &Document, signed: &SignedIntent) -> bool {
     authorization(document, signed).is_some()
 }
 
-/// Verifies a transfer's authorization, and returns the passkey with its assertion. The passkey
+/// Verifies an intent's authorization, and returns the passkey with its assertion. The passkey
 /// must not be suspended, and the initiator must be in a group that accepts it.
 #[must_use]
 pub fn authorization(document: &Document, signed: &SignedIntent) -> Option<(Passkey, Assertion)> {
@@ -47,10 +44,9 @@ pub fn authorization(document: &Document, signed: &SignedIntent) -> Option<(Pass
         return None;
     }
     let intent = signed.intent();
-    let mut transfer = TransferIntent::decode(&intent.raw_tx).ok()?;
-    let line = String::from_utf8(core::mem::take(&mut transfer.authorization)).ok()?;
-    let assertion = Assertion::from_line(&line)?;
-    let challenge = transfer_challenge(&Intent { raw_tx: transfer.encode(), ..intent.clone() });
+    let (raw_tx, line) = replace_authorization(&intent.raw_tx, Vec::new())?;
+    let assertion = Assertion::from_line(str::from_utf8(&line).ok()?)?;
+    let challenge = transfer_challenge(&Intent { raw_tx, ..intent.clone() });
     let mut passkeys = document.passkeys(&intent.initiator).into_iter().map(|(_, key)| key);
     let passkey = passkeys.find(|passkey| passkey.verify(&challenge, &assertion).is_ok())?;
     let synced = passkey.is_synced() || assertion.is_backup_eligible();

@@ -1,7 +1,7 @@
 //! Decodes the three payloads into the form of any other request.
 
 use super::terms::{TransferError, check_transfer, fee_cap};
-use super::{Attempt, Payload, PayloadError, RetryIntent, TransferIntent};
+use super::{Attempt, Payload, PayloadError, RetryIntent, RoundKey, TransferIntent};
 use crate::amount::Amount;
 use crate::chain::{Asset, Chain};
 use crate::chains::context::SummaryVersion;
@@ -12,14 +12,17 @@ use crate::digest::{self, Tag};
 use crate::message;
 use crate::reading::Wording;
 use crate::reading::units::format_amount;
+use crate::time::format_utc;
 use crate::transaction::{Caveats, Remarks, Transaction, Transfer, decimal, decode_with_remarks};
 
 /// The start of the `txid` of a conflict key that exists only in ledgers. No real one has it.
 const SYNTHETIC: &str = "transfer:";
 
-/// The lines after a retry's hashes. Its initiator gets those from the coordinator, and nodes cannot
-/// check them.
-const RETRY_CHECKS: [&str; 3] = [
+const MAY_BE_PAID: &str = "the transfer MAY ALREADY BE PAID; approve only if no earlier transaction has paid it or still can";
+
+/// The lines after the hashes of an unverified retry. Its initiator gets those from the
+/// coordinator, and nodes cannot check them.
+const UNVERIFIED_CHECKS: [&str; 3] = [
     "the list of earlier transactions is UNVERIFIED and may omit the one that paid",
     "on the chain, check that the sender has not paid this amount to this recipient",
     "a signed transaction can still pay until it expires or its nonce or coin is used in a final block",
@@ -113,21 +116,60 @@ fn decode_transfer(
 fn decode_retry(wallet: &WalletRef<'_>, retry: &RetryIntent) -> Result<Decoded, DecodeError> {
     let original = retry.transfer.intent();
     let transfer = TransferIntent::decode(&original.raw_tx).map_err(malformed)?;
-    let mut decoded = decode_transfer(wallet, &transfer, "RETRY, MAY ALREADY BE PAID: ")?;
-    let mut lines = vec![
-        format!(
-            "retry after round {} of transfer {} by {}",
-            retry.round,
-            hex::encode(retry.transfer.digest()),
-            original.initiator
-        ),
-        "the transfer MAY ALREADY BE PAID; approve only if no earlier transaction has paid it or still can"
-            .to_owned(),
-    ];
-    lines.extend(retry.earlier_hashes.iter().map(|hash| format!("earlier transaction {hash}")));
-    lines.extend(RETRY_CHECKS.map(str::to_owned));
+    let warning = if retry.can_pay_twice() { "RETRY, MAY ALREADY BE PAID: " } else { "RETRY: " };
+    let mut decoded = decode_transfer(wallet, &transfer, warning)?;
+    let mut lines = vec![format!(
+        "retry after round {} of transfer {} by {}",
+        retry.round,
+        hex::encode(retry.transfer.digest()),
+        original.initiator
+    )];
+    if let Some(key) = &retry.conflict_key {
+        let fits = key.fits(wallet.chain, &retry.transfer, wallet.address()?);
+        let misfit = PayloadError::Invalid("the conflict key is not one of this transfer");
+        lines.extend(
+            key_checks(wallet.chain, key).filter(|_| fits).ok_or_else(|| malformed(misfit))?,
+        );
+    } else {
+        lines.push(MAY_BE_PAID.to_owned());
+        lines.extend(retry.earlier_hashes.iter().map(|hash| format!("earlier transaction {hash}")));
+        lines.extend(UNVERIFIED_CHECKS.map(str::to_owned));
+    }
     decoded.transaction.rendering.splice(..0, lines);
     Ok(decoded)
+}
+
+/// Returns the lines that name a round's conflict key and what approvers must check about it.
+fn key_checks(chain: Chain, key: &RoundKey) -> Option<Vec<String>> {
+    let (name, check) = match key {
+        RoundKey::Nonce { sender, nonce } => (
+            format!("nonce {nonce} of {sender}"),
+            "a transaction in a final block has used this nonce and did not make this payment",
+        ),
+        RoundKey::Coin { txid, vout } => (
+            format!("output {vout} of {}", hex::encode(txid)),
+            "a transaction in a final block has spent this output and did not make this payment",
+        ),
+        RoundKey::Transaction { id, .. } => {
+            let expiry = format_utc(key.expires_ms(chain)?);
+            (
+                format!("transaction {} (expires {expiry})", hex::encode(id)),
+                "it is in a final block and did not make this payment, or is in no block although a final one is later than its expiry",
+            )
+        }
+        RoundKey::Marker(address) => {
+            return Some(vec![
+                format!("all rounds use marker {address} and at most one can pay"),
+                "on the chain, check that the marker does not exist; if it does, no attempt can pay".to_owned(),
+            ]);
+        }
+    };
+    Some(vec![
+        MAY_BE_PAID.to_owned(),
+        format!("that round used {name}"),
+        format!("on the chain, check that {check}"),
+        "the nodes refuse the next round if that round used anything else".to_owned(),
+    ])
 }
 
 /// Decodes the transaction and puts a key for its set of rounds first among its conflict keys.

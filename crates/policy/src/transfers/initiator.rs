@@ -1,6 +1,6 @@
 //! Authenticates the initiator of any intent.
 
-use super::{Payload, PayloadKind, RoundEnd, TransferIntent};
+use super::{Payload, PayloadKind, RoundEnd, TransferIntent, has_authorization};
 use crate::chain::Asset;
 use crate::deposit::WalletSelector;
 use crate::document::Document;
@@ -43,8 +43,8 @@ pub(crate) fn check_initiator(document: &Document, signed: &SignedIntent) -> Res
         }
         let key = relayer_key(document, name);
         vec![key.ok_or_else(|| format!("the key of relayer {name} is suspended"))?]
-    } else if TransferIntent::decode(raw_tx).is_ok_and(|it| !it.authorization.is_empty()) {
-        let unauthorized = || format!("the transfer is not authorised by a passkey of {name}");
+    } else if has_authorization(raw_tx) {
+        let unauthorized = || format!("the request is not authorised by a passkey of {name}");
         return is_authorized(document, signed).then_some(()).ok_or_else(unauthorized);
     } else {
         document.initiator_keys(name)

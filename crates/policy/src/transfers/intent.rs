@@ -7,7 +7,7 @@
 //!
 //! Numbers are big-endian. Every field without a fixed size has a u32 length.
 
-use super::{PayloadError, PayloadKind};
+use super::{MAX_AUTHORIZATION, PayloadError, PayloadKind};
 use crate::amount::Amount;
 use crate::chain::{Address, Asset};
 use crate::codec::Writer;
@@ -16,8 +16,6 @@ use crate::codec::Writer;
 const MAX_TEXT: usize = 192;
 /// The longest memo, in bytes.
 const MAX_MEMO: usize = 80;
-/// The longest authorization, in bytes.
-const MAX_AUTHORIZATION: usize = 8 * 1024;
 
 /// A payment without a nonce, coins, fee or blockhash. The enclosing intent supplies the wallet,
 /// the expiry and the idempotency key, and its digest is the transfer id.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Attempt, Observation, RoundEnd, SignedObservation, round_id};
+use super::{Attempt, Observation, RetryIntent, RoundEnd, SignedObservation, round_id};
 use crate::chain::Chain;
 use crate::digest::{self, Tag};
 use crate::document::Document;
@@ -77,13 +77,23 @@ pub fn bindings(intent: &Intent) -> Vec<Binding> {
             all.insert(Binding { name, value, ..current });
         }
         for (round, end) in (0..=u8::MAX).zip(&claim.ended) {
-            if let RoundEnd::Observed(observations) = end {
-                let id = round_id(&claim.transfer.digest(), round);
-                all.extend(observations.iter().map(|it| of_round(id, it.observation.conflict_key)));
-            }
+            let id = round_id(&claim.transfer.digest(), round);
+            all.extend(keys_named_by(end).into_iter().map(|key| of_round(id, key)));
         }
     }
     all.into_iter().collect()
+}
+
+/// Returns the conflict keys that observers or approvers looked up before they ended a round.
+fn keys_named_by(end: &RoundEnd) -> Vec<[u8; 32]> {
+    match end {
+        RoundEnd::Observed(all) => all.iter().map(|it| it.observation.conflict_key).collect(),
+        RoundEnd::Retry(signed) => {
+            let retry = RetryIntent::decode(&signed.intent().raw_tx).ok();
+            retry.and_then(|retry| retry.conflict_digest()).into_iter().collect()
+        }
+        RoundEnd::Waived(_) => Vec::new(),
+    }
 }
 
 /// Returns the conflict key that observations name, if they end a round: all are about that round

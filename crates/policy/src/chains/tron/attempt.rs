@@ -4,9 +4,10 @@
 use sha2::{Digest as _, Sha256};
 
 use crate::amount::Amount;
-use crate::chain::{Asset, Chain};
+use crate::chain::{Address, Asset, Chain};
 use crate::chains::attempts::{AttemptView, TransferSupport, require};
-use crate::transfers::TransferIntent;
+use crate::intent::SignedIntent;
+use crate::transfers::{RoundKey, TransferIntent};
 
 pub(super) struct TronTransfers;
 
@@ -22,6 +23,10 @@ impl TransferSupport for TronTransfers {
 
     fn conflict_keys(&self, attempt: &AttemptView<'_>) -> Vec<[u8; 32]> {
         vec![Sha256::digest(attempt.raw).into()]
+    }
+
+    fn round_key(&self, _: &SignedIntent, _: Address, raw: &[u8]) -> Option<RoundKey> {
+        Some(RoundKey::Transaction { id: Sha256::digest(raw).into(), raw: raw.to_vec() })
     }
 
     fn check_attempt(&self, attempt: &AttemptView<'_>) -> Result<(), String> {

@@ -130,3 +130,11 @@ fn a_sweep_to_the_main_address_is_a_payment() {
     psbt.outputs[1] = output(stranger(1), 9_000);
     party.assert_denied(&attempt(&party, &psbt, &sweep), Code::Undecodable, "transfer's amount");
 }
+
+#[test]
+fn a_retry_shows_the_coin_of_its_batch() {
+    let party = party(ANYWHERE);
+    let (attempt, txid) =
+        (attempt(&party, &batch(), &both(&party)), batch().previous(0).compute_txid());
+    party.assert_retry_shows(&attempt, &format!("coin:{txid}:1"), &format!("output 1 of {txid}"));
+}

@@ -11,14 +11,17 @@ use super::ethereum::{nonce_key, party, text, tokens, usdc};
 use super::*;
 use crate::restrictions::{at, book, policy, suspension};
 
-fn next_round(party: &Party, transfer: &SignedIntent, ended: Vec<RoundEnd>) -> SignedIntent {
+pub(super) fn next_round(
+    party: &Party,
+    transfer: &SignedIntent,
+    ended: Vec<RoundEnd>,
+) -> SignedIntent {
     let claims = vec![Claim { ended, ..claim(transfer, nonce_key(9)) }];
     party.attempt(tokens(7, 9).encoded_for_signing(), 0, claims)
 }
 
 fn retry(party: &Party, transfer: &SignedIntent, round: u8, initiator: &str) -> SignedIntent {
-    let earlier_hashes = vec!["0xabc".to_owned()];
-    let retry = RetryIntent { transfer: transfer.clone(), round, earlier_hashes };
+    let retry = RetryIntent::unverified(transfer.clone(), round, vec!["0xabc".to_owned()]);
     submit(party.intent(retry.encode(), initiator, "retry"))
 }
 

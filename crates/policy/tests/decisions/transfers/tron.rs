@@ -34,6 +34,11 @@ fn the_transaction_id_is_the_conflict_key() {
     ] {
         party.assert_denied(&signed, Code::Undecodable, "invalid attempt");
     }
+    let (id, raw) = (hex::encode(bytes("trx", "id")), hex::encode(bytes("trx", "raw")));
+    let (key, words) = (format!("transaction:{id}:{raw}"), format!("transaction {id} (expires 20"));
+    party.assert_retry_shows(&attempt(&party, &trx, "trx", "trx"), &key, &words);
+    // Other bytes could show an earlier expiry.
+    party.assert_misfit(&trx, &format!("transaction:{id}:{}", hex::encode(bytes("memo", "raw"))));
     party.reserve(&attempt(&party, &trx, "trx", "trx"));
     party.assert_denied(&attempt(&party, &twin, "trx", "trx"), Code::Conflict, "another payment");
     // The same bytes may be submitted again, for example after a signing attempt has failed.
