@@ -11,7 +11,7 @@
 //! | `layout`, `pages`, `assets` | rendering; the templates are in `templates/` |
 //! | `text`, `display`, `changes` | translations, and localised values and policy changes |
 //! | `statements`, `approvals`, `rejection` | texts to sign and their signatures; batches; reasons |
-//! | `transfers`, `transfer_status` | starting a transfer; its state on the chain |
+//! | `transfers`, `retries`, `transfer_status` | starting a transfer; retrying it; its state on the chain |
 //! | `proposals`, `quorum`, `enrolment` | changes for which several approvers' signatures are collected |
 //! | `addresses` | additions to the address book, and removals from it |
 //! | `filter`, `search_text`, `export` | payment filters, search and exports |
@@ -39,6 +39,7 @@ mod pages;
 mod proposals;
 mod quorum;
 mod rejection;
+mod retries;
 mod search_text;
 mod sessions;
 mod sign_in;
@@ -87,6 +88,7 @@ pub(crate) fn pages(site: &Site) -> Pages {
         ("overview", page(pages::overview::show)),
         ("transfer", page(pages::new_transfer::show)),
         ("transfers/prepare", call(transfers::prepare)),
+        ("transfers/{id}/retry", call(retries::prepare)),
         ("transfers", call(transfers::submit_signed)),
         ("payments", page(pages::payments::show)),
         ("payments.csv", page(export::csv)),

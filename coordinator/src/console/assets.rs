@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
-const FILES: [(&str, &str, &str); 9] = [
+const FILES: [(&str, &str, &str); 10] = [
     ("addresses.js", SCRIPT, include_str!("assets/addresses.js")),
     ("console.css", "text/css; charset=utf-8", include_str!("assets/console.css")),
     ("console.js", SCRIPT, include_str!("assets/console.js")),
@@ -19,6 +19,7 @@ const FILES: [(&str, &str, &str); 9] = [
     ("live.js", SCRIPT, include_str!("assets/live.js")),
     ("page.js", SCRIPT, include_str!("assets/page.js")),
     ("passkey.js", SCRIPT, include_str!("assets/passkey.js")),
+    ("retry.js", SCRIPT, include_str!("assets/retry.js")),
     ("transfer.js", SCRIPT, include_str!("assets/transfer.js")),
 ];
 

@@ -6,14 +6,14 @@ use quorate_policy::{
     document::Document,
     internal::format_amount,
 };
-use quorate_proto::v1;
+use quorate_proto::{internal::closings::TransferClosing, v1};
 
 use super::{
     display::{self, Fact, Mark, Tone},
     text::Text,
     visit::Visit,
 };
-use crate::{clock, state::State, store::search::Payment};
+use crate::{state::State, store::search::Payment};
 
 /// The states through which a transfer passes on its way to being paid.
 const STEPS: [&str; 5] = ["approved", "signed", "sent", "included", "final"];
@@ -37,7 +37,7 @@ pub(super) fn mark(t: Text, request: State, transfer: Option<&v1::TransferStatus
     tone.says(t.name("transfer_state", state))
 }
 
-/// Returns whether no transaction has been signed for a transfer that is still open.
+/// Returns whether an open transfer has no signed transaction in its current round.
 pub(super) fn is_unsigned(transfer: &v1::TransferStatus) -> bool {
     matches!(transfer.state.as_str(), "waiting" | "approved")
 }
@@ -113,18 +113,26 @@ pub(super) struct Progress {
     pub(super) steps: Vec<Step>,
     pub(super) tone: Tone,
     pub(super) meaning: String,
+    /// The reason for which its outcome is unknown, and the English detail.
+    pub(super) reason: Option<Fact>,
+    /// The id of the other request that has its idempotency key.
+    pub(super) key_holder: Option<String>,
     /// The relayer's problem, and its English detail.
     pub(super) problem: Option<Fact>,
     pub(super) next_step: String,
     pub(super) facts: Vec<Fact>,
     /// The id of a retry that waits for approvals.
     pub(super) retry: Option<String>,
-    pub(super) may_retry: bool,
 }
 
 impl Progress {
     /// Returns `None` for a transfer that waits for approvals or was never signed.
-    pub(super) fn new(t: Text, document: &Document, transfer: &v1::TransferStatus) -> Option<Self> {
+    pub(super) fn new(
+        t: Text,
+        document: &Document,
+        transfer: &v1::TransferStatus,
+        closing: &TransferClosing,
+    ) -> Option<Self> {
         let reached = STEPS.iter().position(|step| *step == transfer.state);
         let (tone, state) = match transfer.state.as_str() {
             "waiting" | "void" => return None,
@@ -148,13 +156,14 @@ impl Progress {
             steps: STEPS.into_iter().enumerate().filter_map(step).collect(),
             tone,
             meaning: t.name("transfer_meaning", state).to_owned(),
+            reason: (!closing.unknown_reason.is_empty()).then(|| {
+                Fact::new(t.name("unknown_reason", &closing.unknown_reason), &transfer.detail)
+            }),
+            key_holder: (!closing.key_holder.is_empty()).then(|| hex::encode(&closing.key_holder)),
             problem: report.map(|it| Fact::new(t.name("problem", &it.problem), &it.detail)),
             next_step: transfer.next_step.clone(),
             facts: facts.into_iter().flatten().collect(),
             retry: (!transfer.retry_id.is_empty()).then(|| hex::encode(&transfer.retry_id)),
-            may_retry: transfer.state == "unknown"
-                && transfer.vouched_by == "relayer"
-                && clock::now_ms() < transfer.expires_ms,
         })
     }
 }

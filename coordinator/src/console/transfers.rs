@@ -7,8 +7,11 @@ use std::fmt::Display;
 
 use quorate_policy::{
     chain::Asset,
+    document::{Effect, Rule},
+    id::WalletId,
     intent::Intent,
     internal::{
+        deposit::wallet_id,
         format_amount,
         passkeys::{authorize, transfer_challenge},
         transfers::{self, PrepareError, TransferIntent},
@@ -52,11 +55,38 @@ pub(super) struct Signed {
 }
 
 impl Visit {
-    /// Returns whether some wallet has a relayer, and the session's passkey may initiate transfers.
+    /// Returns whether the session's passkey may initiate transfers from some wallet.
     pub(super) fn may_start_transfer(&self) -> bool {
+        let rules = self.initiator_rules();
+        self.document()
+            .wallets()
+            .keys()
+            .any(|wallet| self.is_relayed_under(&rules, wallet.as_str()))
+    }
+
+    /// Returns whether the session's passkey may initiate some transfer or retry from a wallet.
+    pub(super) fn may_initiate(&self, selector: &str) -> bool {
+        self.is_relayed_under(&self.initiator_rules(), wallet_id(selector))
+    }
+
+    /// Returns the allow rules that name the person; none unless a group accepts their passkey.
+    pub(super) fn initiator_rules(&self) -> Vec<&Rule> {
         let groups = self.document().voter(&self.me.person).map(|me| me.groups());
         let is_accepted = groups.into_iter().flatten().any(|group| self.passkey_counts_in(group));
-        is_accepted && transfers::relayers(self.document()).next().is_some()
+        let names_me = |rule: &Rule| {
+            rule.matches.initiators.iter().flatten().any(|id| id.as_str() == self.me.person)
+        };
+        let rules = self.document().rules().iter();
+        rules.filter(|rule| is_accepted && rule.effect == Effect::Allow && names_me(rule)).collect()
+    }
+
+    /// Returns whether one of the rules applies to a wallet, and the wallet has a relayer.
+    pub(super) fn is_relayed_under(&self, rules: &[&Rule], wallet: &str) -> bool {
+        let mut sets = rules.iter().map(|rule| rule.matches.wallets.as_ref());
+        wallet
+            .parse::<WalletId>()
+            .is_ok_and(|id| sets.any(|set| set.is_none_or(|set| set.contains(&id))))
+            && transfers::relayer_of(self.document(), wallet).is_some()
     }
 }
 
@@ -111,6 +141,7 @@ pub(super) async fn prepare(visit: Visit, draft: Draft) -> Outcome {
     })))
 }
 
+/// Submits a transfer or a retry.
 pub(super) async fn submit_signed(visit: Visit, given: Signed) -> Outcome {
     let (me, assertion) = (&visit.me, given.answer.assertion()?);
     let intent = Intent::decode(&given.intent.0);
@@ -121,9 +152,10 @@ pub(super) async fn submit_signed(visit: Visit, given: Signed) -> Outcome {
     me.passkey
         .verify(&transfer_challenge(&intent), &assertion)
         .map_err(|error| sign_in::not_verified(&error))?;
-    let signed = authorize(intent, &assertion)
-        .ok_or_else(|| Problem::malformed("intent", "the intent is not a valid transfer"))?;
-    let status = visit.calls.submit_transfer(signed.encode().into()).await?;
+    let signed = authorize(intent, &assertion).ok_or_else(|| {
+        Problem::malformed("intent", "the intent is not a valid transfer or retry")
+    })?;
+    let status = visit.calls.submit_transfer(signed.encode().into()).await?.status;
     let location = format!("/console/requests/{}", hex::encode(&status.transfer_id));
     Ok(json(&json!({"location": location})))
 }

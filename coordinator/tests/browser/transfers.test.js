@@ -1,6 +1,7 @@
 // Transfers against anvil: the form, batch approvals, chain status, retries, and a server that lies.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { concat, fields, hex, unhex } from "../../src/console/assets/encoding.js";
 import { Cluster, until } from "./cluster.js";
 import { Person, launch } from "./person.js";
 
@@ -176,29 +177,90 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
     await bob.inspect("rejected");
   });
 
-  await t.test("a reverted transfer needs checking, and its retry warns that it may be paid", async () => {
-    const [code, before] = [await rpc("eth_getCode", token, "latest"), await received()];
+  /** Sends a transfer that stays in no block, and opens its page. @param {string} amount @param {string} key */
+  async function sendUnmined(amount, key) {
     await rpc("evm_setIntervalMining", 0);
     await rpc("evm_setAutomine", false);
-    const id = await send("7 USDC", "reverted");
-    await bob.page.goto(`/console/requests/${id}`);
-    await reaches(bob, "Sent");
+    const id = await send(amount, key);
+    await alice.page.goto(`/console/requests/${id}`);
+    await reaches(alice, "Sent");
+    return id;
+  }
+
+  /** Mines the transfer on display so that it reverts. */
+  async function revert() {
+    const code = await rpc("eth_getCode", token, "latest");
     await rpc("anvil_setCode", token, REVERT);
     await rpc("anvil_mine", 8);
-    await reaches(bob, "Needs checking");
-    for (const text of ["Do not start a new one", `quorate transfer retry ${id}`]) await bob.sees(text);
-    await bob.inspect("transfer-unknown");
-    const hash = await bob.page.innerText("#transaction");
+    await reaches(alice, "Needs checking");
     await rpc("anvil_setCode", token, code);
     await rpc("evm_setAutomine", true);
+  }
+
+  await t.test("a passkey requests the retry of a reverted transfer, and its approver sees the nonce to look up", async () => {
+    const before = await received();
+    const id = await sendUnmined("7 USDC", "reverted");
+    await revert();
+    for (const text of ["Do not start a new one", "The relayer reports a problem", "Next step"]) await alice.sees(text);
+    const { from, nonce } = await rpc("eth_getTransactionByHash", await alice.page.innerText("#transaction"));
+    /** @param {Person} who */
+    const keyShownTo = async (who) => (await who.page.locator("#lookup code").allInnerTexts()).join().toLowerCase();
+    assert.equal(await keyShownTo(alice), `${from},${Number(nonce)}`);
+    await alice.inspect("transfer-unknown");
     await bob.page.goto("/");
     assert.match(await bob.page.innerText("#unresolved"), /7 USDC to exchange-eth/);
-    await cluster.run(`transfer retry ${id} ${backend}`);
+
+    const prepared = await alice.post(`transfers/${id}/retry`, { note: "" });
+    const [own, other] = ["reverted", "repeated"].map((key) => Buffer.from(key).toString("hex"));
+    const falseKey = { conflict_key: `${prepared.conflict_key}0` };
+    /** @param {object} lie */
+    async function requestWith(lie) {
+      await alice.page.route("**/retry", (route) => route.fulfill({ json: { ...prepared, ...lie } }), { times: 1 });
+      await alice.press("Request a retry");
+      await alice.press("Request with");
+    }
+    const prompts = alice.assertions;
+    for (const lie of [falseKey, { transfer: prepared.transfer.replace(own, other) }]) {
+      await requestWith(lie);
+      await alice.sees("something other than this page shows");
+    }
+    assert.equal(alice.assertions, prompts);
+
+    // Earlier clients list hashes instead.
+    cluster.write("retry.hex", hex(await concat("\0quorate/retry/v1\0", fields(unhex(prepared.transfer)), Uint8Array.of(0, 1), fields("0xabc"))));
+    const { request_id: unverified } = await cluster.run(`request submit --wallet eth-hot --tx retry.hex --idempotency-key unverified ${backend}`);
     await bob.open("Retry: 7 USDC");
-    for (const text of ["This payment may already be paid", hash]) await bob.sees(text);
+    for (const text of ["This retry is unverified", "earlier transaction 0xabc"]) await bob.sees(text);
+    await cluster.as("carol", `reject ${unverified} --yes`);
+    await bob.page.goto("/");
+
+    await alice.press("Request a retry");
+    await alice.page.getByLabel("Note for approvers").fill("The token works again 好");
+    await alice.inspect("retry-request");
+    await alice.press("Request with");
+    await alice.sees("You have requested a retry");
+    await alice.open("Review the retry");
+    assert.equal(await alice.page.locator("#approve").count(), 0);
+    await bob.open("Retry: 7 USDC");
+    for (const text of ["This payment may already be paid", "The token works again 好", `that round used nonce ${Number(nonce)} of`]) await bob.sees(text);
+    assert.equal(await keyShownTo(bob), `${from},${Number(nonce)}`);
     await bob.inspect("retry");
     await bob.press("Approve");
     await until(async () => (await received()) === before + 7n);
+  });
+
+  await t.test("a signed transfer that is told to stop is not shown as unpaid, and cannot be retried", async () => {
+    await sendUnmined("8 USDC", "stopped");
+    await alice.press("Stop this transfer");
+    await alice.sees("already signed can still pay");
+    await alice.inspect("transfer-stop");
+    await alice.press("Reject with");
+    await alice.page.locator("#reject").waitFor({ state: "detached" });
+    await reaches(alice, "Sent");
+    await revert();
+    await alice.sees("The transfer is stopped, but a signed transaction may have paid it");
+    assert.doesNotMatch(await alice.page.innerText("#request"), /Request a retry|transfer retry|Nonce|could not be signed/);
+    await alice.inspect("transfer-stopped");
   });
 
   await t.test("the overview marks balances as reported and charts the spending", async () => {

@@ -3,6 +3,7 @@ import * as addresses from "./addresses.js";
 import { follow, localizeTimes, pause, refresh } from "./live.js";
 import { Refusal, dialog, element, notify, post, say } from "./page.js";
 import { create, sign, signBatch, signIn } from "./passkey.js";
+import { requestRetry } from "./retry.js";
 import { reviewTransfer, sendTransfer, showUnits } from "./transfer.js";
 
 const YEAR_S = 365 * 24 * 3600;
@@ -52,6 +53,7 @@ const DEEDS = {
   },
   reviewTransfer,
   sendTransfer,
+  requestRetry,
   openDialog: (data) => dialog(data.dialog ?? "").showModal(),
   closeDialog: () => /** @type {HTMLDialogElement | null} */ (document.querySelector("dialog[open]"))?.close(),
   suspend: () => DEEDS.sign({ action: "suspend", subject: input("credential").value }),

@@ -172,18 +172,19 @@ impl Item {
         summary: &Summary,
         payment: Option<&Payment>,
     ) -> Self {
-        let (needs, is_retry) = (record.status.needs.as_ref(), retry_of(record).is_some());
+        let (needs, retry) = (record.status.needs.as_ref(), retry_of(record));
+        let can_pay_twice = matches!(&retry, Some((_, Payload::Retry(it))) if it.can_pay_twice());
         let note = payment.map_or("", |it| &it.note);
         let about = t.fill("inbox.from", &[&record.status.wallet, &record.initiator]);
         let state = match needs.map(|needs| needs.groups.as_slice()) {
-            _ if is_retry => Tone::Bad.says(t.say("retry.may_be_paid")),
+            _ if can_pay_twice => Tone::Bad.says(t.say("retry.may_be_paid")),
             Some([group]) => Tone::Wait.says(t.fill("inbox.approvals", &[&group.have, &group.min])),
             _ => display::state(t, record.state),
         };
         Self {
             id: record.id.to_string(),
             path: format!("/console/requests/{}", record.id),
-            title: if is_retry {
+            title: if retry.is_some() {
                 t.one("retry.title", summary.sentence(t))
             } else {
                 summary.sentence(t)

@@ -116,14 +116,13 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         ..v1::TransferQuery::default()
     };
     let existing = match calls.transfer(query).await {
-        Ok(transfer) => Some(hex::encode(transfer.transfer_id)),
+        Ok(transfer) => Some(hex::encode(transfer.status.transfer_id)),
         Err(failure) if failure.code() == FailureCode::Unknown => None,
         Err(failure) => return Err(failure.into()),
     };
     let mut sources = sources(t, visit.document(), &calls.balances("").await?.balances);
-    if !visit.may_start_transfer() {
-        sources.clear();
-    }
+    let rules = visit.initiator_rules();
+    sources.retain(|source| visit.is_relayed_under(&rules, source.wallet.id.as_str()));
     let recipients = recipients(&visit, &sources).await?;
     let page = Page { t, sources, recipients, reference, existing };
     visit.show("payments", t.say("transfer.title"), &page).await

@@ -69,6 +69,7 @@ fn state_choice(t: Text, state: State) -> Fact {
     match state {
         State::Announced => Fact::new(t.say("payments.open"), state),
         State::Released => Fact::new(t.say("payments.signed"), state),
+        State::Failed => Fact::new(t.say("payments.failed"), state),
         _ => Fact::new(display::state(t, state).text, state),
     }
 }

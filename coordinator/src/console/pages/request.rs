@@ -8,11 +8,14 @@ use quorate_policy::{
     chain::{Asset, Chain},
     document::{Document, Scope},
     evaluate::Code,
-    internal::{format_amount, transfers::Payload},
+    internal::{
+        format_amount,
+        transfers::{Payload, RoundKey},
+    },
     ledger::ScopeKey,
     meter::{Counted, Metered},
 };
-use quorate_proto::v1;
+use quorate_proto::{internal::closings::TransferClosing, v1};
 
 use super::{
     inbox::deadline_ms,
@@ -24,6 +27,7 @@ use crate::{
     console::{
         display::{self, Fact, Mark, Time, Tone},
         rejection::{self, MAX_REASON},
+        retries::{KeyLookup, RetryOffer, is_reported_unpaid},
         text::Text,
         transfer_status::{self, Progress, TransactionLink},
         visit::{Outcome, Visit},
@@ -42,6 +46,9 @@ struct Page<'a> {
     votes: Vec<Vote<'a>>,
     inherited_approvers: Option<String>,
     progress: Option<Progress>,
+    /// The conflict key of a transfer that is reported as unpaid.
+    lookup: Option<KeyLookup>,
+    retry_offer: Option<RetryOffer>,
     transaction: Option<TransactionLink>,
     /// The other signed transactions of a transfer, or those that a retry lists.
     other_transactions: Vec<TransactionLink>,
@@ -52,12 +59,17 @@ struct Page<'a> {
     times: Vec<(&'static str, Time)>,
     limits: Vec<Limit>,
     may_approve: bool,
-    may_reject: bool,
+    /// The label of the button that rejects, if there is one.
+    reject: Option<&'static str>,
     /// The most urgent other request that waits for this approver.
     next: Option<RequestId>,
 }
 
 impl Page<'_> {
+    const fn is_transfer(&self) -> bool {
+        matches!(self.review.payload, Some(Payload::Transfer(_)))
+    }
+
     /// Returns whether this is a transfer that the policy has allowed.
     fn is_allowed_transfer(&self) -> bool {
         self.progress.as_ref().is_some_and(|progress| !progress.steps.is_empty())
@@ -114,8 +126,9 @@ fn why(t: Text, record: &Record, is_raw: bool) -> Vec<Fact> {
         (!is(Code::ApprovalsMissing) && !outdated)
             .then(|| Fact::new(t.name("reason", &reason.code), detail))
     });
-    let failure =
-        status.failure.iter().map(|failure| Fact::new(t.say("request.failure"), &failure.message));
+    // The request of a transfer fails while the transfer may be paid.
+    let failure = status.failure.iter().filter(|_| is_raw);
+    let failure = failure.map(|failure| Fact::new(t.say("request.failure"), &failure.message));
     missing.chain(reasons).chain(failure).collect()
 }
 
@@ -249,6 +262,18 @@ fn transfers_of(payload: Option<&Payload>) -> Vec<String> {
     }
 }
 
+/// Returns the reason and the conflict key of a transfer whose outcome is unknown; else nothing.
+async fn closing_of(
+    visit: &Visit,
+    transfer: Option<&v1::TransferStatus>,
+) -> Result<TransferClosing, v1::Failure> {
+    let Some(transfer) = transfer.filter(|it| it.state == "unknown") else {
+        return Ok(TransferClosing::default());
+    };
+    let transfer_id = transfer.transfer_id.clone();
+    visit.calls.transfer_closing(v1::TransferQuery { transfer_id, ..Default::default() }).await
+}
+
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let (t, calls, document) = (visit.guest.t, &visit.calls, visit.document());
     let id = RequestId::from_bytes(visit.id()?);
@@ -277,6 +302,13 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let others = waiting.iter().filter(|other| other.id != id && visit.is_asked(&other.status));
     let next = others.min_by_key(|other| (deadline_ms(other), other.id)).map(|other| other.id);
     let version = payment.and_then(Payment::own_version);
+    let closing = closing_of(&visit, transfer).await?;
+    let key = RoundKey::parse(&closing.conflict_key).ok().filter(|_| is_reported_unpaid(&closing));
+    let reject = if waits || is_asked {
+        Some(t.say("request.reject"))
+    } else {
+        (is_open && transfer.is_some()).then(|| t.say("request.stop"))
+    };
     let page = Page {
         t,
         review: &review,
@@ -286,7 +318,9 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         inherited_approvers: version
             .filter(|it| it.approvals_from.is_some())
             .and_then(|it| versions::approvers(t, it)),
-        progress: transfer.and_then(|it| Progress::new(t, document, it)),
+        progress: transfer.and_then(|it| Progress::new(t, document, it, &closing)),
+        lookup: review.chain.zip(key).map(|(chain, key)| KeyLookup::new(t, chain, &key)),
+        retry_offer: transfer.and_then(|it| RetryOffer::new(&visit, it, &closing)),
         transaction: payment.and_then(|it| transfer_status::transaction(&visit, it, transfer)),
         other_transactions: other_transactions(&visit, &review, transfer),
         transfers: transfers_of(review.payload.as_ref()),
@@ -296,7 +330,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         times: if is_open && !waits { Vec::new() } else { times(t, &record) },
         limits: payment.map(|it| limits(t, document, it, &used)).unwrap_or_default(),
         may_approve: review.reading.allows_approval && is_asked,
-        may_reject: waits || is_asked,
+        reject,
         next: next.filter(|_| !is_asked),
     };
     visit.show("payments", &review.summary.sentence(t), &page).await

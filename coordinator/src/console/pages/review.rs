@@ -21,6 +21,8 @@ use crate::{
     console::{
         display::{self, Summary},
         internal,
+        retries::KeyLookup,
+        text::Text,
         visit::Visit,
     },
     http::Problem,
@@ -158,6 +160,17 @@ impl Review {
     /// Returns the first headline as its large and its small part.
     pub(super) fn headline(&self) -> Option<(&str, &str)> {
         self.reading.headline(&self.terms)
+    }
+
+    /// Returns the conflict key that a retry names.
+    pub(super) fn lookup(&self, t: Text) -> Option<KeyLookup> {
+        Some(KeyLookup::new(t, self.chain?, self.retry()?.conflict_key.as_ref()?))
+    }
+
+    /// Returns the warning for a retry that can pay twice.
+    pub(super) fn retry_warning(&self, t: Text) -> Option<&'static str> {
+        let retry = self.retry().filter(|retry| retry.can_pay_twice())?;
+        Some(t.say(if retry.conflict_key.is_some() { "retry.lead" } else { "retry.unverified" }))
     }
 
     pub(super) fn retry(&self) -> Option<&RetryIntent> {

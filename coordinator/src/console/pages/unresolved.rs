@@ -27,10 +27,10 @@ fn label<'l>(labels: &'l Labels<'_>, transfer: &v1::TransferStatus) -> Option<&'
 pub(super) async fn items(visit: &Visit) -> Result<Vec<Item>, v1::Failure> {
     let state = "unknown".to_owned();
     let query = v1::ListTransfersQuery { state, limit: TRANSFERS, ..Default::default() };
-    let transfers = visit.calls.list_transfers(query).await?.transfers;
+    let (transfers, _) = visit.calls.list_transfers(query).await?;
     let (t, now_ms) = (visit.guest.t, clock::now_ms());
     let labels = Labels::new(visit.document()).with_address_book(now_ms);
-    let listed = transfers.iter().filter(|transfer| {
+    let listed = transfers.iter().map(|shown| &shown.status).filter(|transfer| {
         transfer.retry_id.is_empty() && now_ms.saturating_sub(transfer.updated_ms) < LISTED_MS
     });
     let item = |transfer: &v1::TransferStatus| {
