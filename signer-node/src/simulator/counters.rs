@@ -99,6 +99,20 @@ counters! {
         waived_rounds,
         /// Transfers that every member has waived.
         void_transfers,
+        /// Transfers that closed without observations.
+        void_closings,
+        /// Transfers that closed with observations.
+        failed_closings,
+        /// Transfers that closed after a change of the quota holders.
+        closings_across_holders,
+        /// Transfers that closed after their expiry.
+        late_closings,
+        /// Closing commitments that a node refused because of an open round.
+        open_rounds,
+        failed_writes,
+        absences,
+        /// Reshares of which only the new members learn.
+        withheld_reshares,
         observations,
         retries,
         restarts,

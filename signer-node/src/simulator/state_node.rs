@@ -32,7 +32,7 @@ use crate::engine::state::requests::idempotency::sign_acknowledgement;
 use crate::engine::time::HostTime;
 use crate::failure::Refusal;
 use crate::seal::{Owner, Vault};
-use crate::store::Change;
+use crate::store::{Change, StoreError};
 
 /// Bounds on new work that no run reaches.
 pub(crate) const UNLIMITED: Capacity<'static> =
@@ -182,7 +182,10 @@ impl StateNode {
         now: Now,
     ) -> Result<(), Refusal> {
         if let Some((row, effects)) = self.state.begin_waiver(subject, sharing, now, &UNLIMITED)? {
-            self.commit(effects);
+            // The engine accepts an existing row too. That of an expired transfer's round stays in
+            // the store after it has left memory.
+            let written = self.store.lock().commit(effects.into_rows(), Some(self.clock.mark()));
+            assert!(matches!(written, Ok(()) | Err(StoreError::Conflict { .. })), "{written:?}");
             self.state.limits.record(&row);
         }
         Ok(())

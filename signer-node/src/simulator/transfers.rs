@@ -1,11 +1,15 @@
 //! A model of transfers: whatever a relayer and a coordinator claim or withhold, no transfer is paid
-//! twice unless approvers allowed a new round. See docs/internals/simulator.md.
+//! twice unless approvers allowed a new round, and nothing pays under the idempotency key of a
+//! closed transfer. See docs/internals/simulator.md.
 
 mod chain;
+mod closing;
 mod cluster;
+mod members;
 mod requests;
 pub(super) mod rule;
 mod scenarios;
+mod script;
 mod search;
 mod setting;
 mod world;
@@ -23,7 +27,7 @@ const HOUR_MS: u64 = 60 * MINUTE_MS;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
 /// Number of runs with no rule broken.
-const RUNS: u64 = 28;
+const RUNS: u64 = 27;
 
 #[test]
 fn no_transfer_is_paid_twice() {

@@ -55,8 +55,10 @@ pub(crate) fn key_page(node: &StateNode, query: KeyQuery, now: Now) -> Vec<u8> {
     let mut rows: Vec<_> = rows.map(|row| (row.key, row.body)).collect();
     rows.retain(|(key, _)| bucket(key) >= query.bucket);
     rows.sort_unstable();
-    let next = rows.get(PAGE_ROWS).map(|(key, _)| bucket(key));
-    rows.truncate(PAGE_ROWS);
+    // A page has whole buckets.
+    let last = rows.get(PAGE_ROWS - 1).map_or(u16::MAX, |(key, _)| bucket(key));
+    let rest = rows.split_off(rows.partition_point(|(key, _)| bucket(key) <= last));
+    let next = rest.first().map(|(key, _)| bucket(key));
     query.answer((rows, next), node.state.knows_all_keys(now))
 }
 

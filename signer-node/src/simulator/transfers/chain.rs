@@ -52,8 +52,10 @@ pub(super) struct ModelChain {
     spent: BTreeSet<u64>,
     /// The transfers of all signed transactions.
     signed: BTreeSet<[u8; 32]>,
-    /// The transfers that all members of the key have waived.
+    /// The transfers that are reported as never signed.
     void: BTreeSet<[u8; 32]>,
+    /// The idempotency keys of the closed transfers.
+    closed: BTreeSet<u8>,
 }
 
 impl ModelChain {
@@ -76,7 +78,20 @@ impl ModelChain {
         }
         let (transaction, signers) = (new.clone(), signers.to_vec());
         self.payable.push(SignedTransaction { transaction, signers, is_confirmed: false });
-        Ok(())
+        self.check_closed()
+    }
+
+    /// Notes that a transfer is closed. Fails if anything has paid or can pay under its idempotency
+    /// key.
+    pub(super) fn declare_closed(&mut self, key: u8) -> Result<(), String> {
+        self.closed.insert(key);
+        self.check_closed()
+    }
+
+    fn check_closed(&self) -> Result<(), String> {
+        let mut payments = self.payable.iter().flat_map(|it| &it.transaction.payments);
+        let closed = payments.find(|payment| self.closed.contains(&payment.key));
+        closed.map_or(Ok(()), |it| Err(format!("payout {} is closed and can be paid", it.key)))
     }
 
     /// Notes that a transfer is reported as void. Fails if it is signed.

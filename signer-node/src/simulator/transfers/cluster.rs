@@ -2,22 +2,24 @@
 //! is the real state, and its writes are durable at once. A hostile node agrees to everything.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
 use quorate_core::lineage::Lineage;
+use quorate_policy::internal::transfers::{ClosingCommitment, verify_closing};
 use quorate_policy::records::Origin;
 use quorate_proto::internal::waivers::WaiverSubject;
 use quorate_proto::link::Waiver;
 use tonic::codegen::Bytes;
 
-use super::requests::{Request, RequestBuilder};
+use super::requests::{Request, RequestBuilder, Transfer};
 use super::rule::Rule;
 use super::setting::Setting;
 use crate::clock::Now;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::state::authorize::{Authorization, Candidate, SigningEvidence};
+use crate::engine::state::effects::Effects;
 use crate::engine::state::governance::decision::Decision;
 use crate::engine::state::keyring::known_key::{PreparedSharing, place_of, sharing_of};
 use crate::engine::state::limits::ledger::check::LimitRole;
@@ -29,7 +31,7 @@ use crate::simulator::idempotency::calls::{key_page, receive_key_page};
 use crate::simulator::key_change::KeyChange;
 use crate::simulator::mutant::MutantGuard;
 use crate::simulator::row_store::Rows;
-use crate::simulator::state_node::{StateNode, correct_reading};
+use crate::simulator::state_node::{StateNode, UNLIMITED, correct_reading};
 use crate::simulator::treasury::{CLUSTER, GENESIS_MS, NOW, first_decision};
 
 /// The identities of a cluster, and its first policy.
@@ -60,7 +62,12 @@ pub(super) struct Cluster {
     pub(super) setting: Setting,
     pub(super) now_ms: u64,
     pub(super) nodes: Vec<StateNode>,
+    /// The sharing that the coordinator names in its calls.
     pub(super) sharing: Rc<DealtSharing>,
+    /// Every set of quota holders so far, oldest first.
+    pub(super) holder_sets: Vec<Vec<usize>>,
+    /// The nodes that are down, each with the number of decisions that it has.
+    down: BTreeMap<usize, usize>,
     /// The number of first-seen times that signers have verified.
     pub(super) verified_times: usize,
     /// The decisions on policies, which replication brings back after a loss.
@@ -78,6 +85,8 @@ impl Cluster {
             now_ms: GENESIS_MS,
             nodes: identities.iter().map(start).collect(),
             sharing: DealtSharing::of(0, setting.threshold, 0, &Vec::from_iter(0..setting.members)),
+            holder_sets: vec![(0..setting.holders).collect()],
+            down: BTreeMap::new(),
             verified_times: 0,
             decisions: vec![decision],
             serial: 0,
@@ -94,7 +103,7 @@ impl Cluster {
     }
 
     /// Activates the current sharing at a node.
-    pub(super) fn activate_sharing(&mut self, node: usize) {
+    fn activate_sharing(&mut self, node: usize) {
         let (public, share) = (self.sharing.public.clone(), self.sharing.share(node));
         let (real, now) = self.node(node);
         let keyring = &real.state.keyring;
@@ -118,18 +127,55 @@ impl Cluster {
         node < self.setting.hostile
     }
 
+    pub(super) fn holders(&self) -> Vec<usize> {
+        self.holder_sets.last().expect("a policy").clone()
+    }
+
+    fn running(&self) -> Vec<usize> {
+        (0..self.nodes.len()).filter(|node| !self.down.contains_key(node)).collect()
+    }
+
+    fn check_running(&self, node: usize) -> Result<(), Refusal> {
+        if self.down.contains_key(&node) {
+            return Err(Refusal::unavailable("the node is down", "start it"));
+        }
+        Ok(())
+    }
+
+    /// Stops a node. It answers no call and receives no policy.
+    pub(super) fn stop(&mut self, node: usize) {
+        self.down.entry(node).or_insert(self.decisions.len());
+    }
+
+    /// Starts the stopped nodes, and gives them the policies that they have missed.
+    pub(super) fn start_stopped(&mut self) {
+        for (node, known) in core::mem::take(&mut self.down) {
+            self.restart(node);
+            self.decisions[known..].iter().for_each(|it| self.nodes[node].apply_decision(it));
+        }
+        self.wait(0);
+        self.copy_idempotency_keys();
+    }
+
+    /// Starts the stopped nodes, and withholds the policies that they have missed.
+    pub(super) fn start_stopped_uninformed(&mut self) {
+        self.down.values_mut().for_each(|known| *known = self.decisions.len());
+        self.start_stopped();
+    }
+
     /// Returns a builder of the next request.
     pub(super) fn builder(&mut self, lifetime_ms: u64) -> RequestBuilder<'_> {
         self.serial += 1;
-        let policy = self.nodes[0].state.governance.book().newest().expect("a policy");
+        let policy =
+            self.nodes[self.running()[0]].state.governance.book().newest().expect("a policy");
         let (number, now_ms) = (self.serial, self.now_ms);
         RequestBuilder { public: &self.sharing.public, policy, number, now_ms, lifetime_ms }
     }
 
-    /// Advances the time. Then every node drops what has expired.
+    /// Advances the time. Then every running node drops what has expired.
     pub(super) fn wait(&mut self, ms: u64) {
         self.now_ms += ms;
-        for node in 0..self.nodes.len() {
+        for node in self.running() {
             let (real, now) = self.node(node);
             real.expire(now);
         }
@@ -147,14 +193,16 @@ impl Cluster {
         self.copy_idempotency_keys();
     }
 
-    /// Installs a policy that names these quota holders.
+    /// Installs a policy with the current setting and these quota holders.
     pub(super) fn set_holders(&mut self, holders: &[usize]) {
-        let newest = self.nodes[0].state.governance.book().newest().expect("a policy");
+        let running = self.running();
+        let newest = self.nodes[running[0]].state.governance.book().newest().expect("a policy");
         let previous = (newest.document().version(), *newest.hash());
         let policy = self.setting.policy(Some(previous), holders, self.now_ms);
-        let (first, now) = self.node(0);
+        let (first, now) = self.node(running[0]);
         let decision = first.install_policy(&policy, Origin::Coordinator, now).unwrap();
-        (1..self.nodes.len()).for_each(|node| self.node(node).0.apply_decision(&decision));
+        running[1..].iter().for_each(|node| self.node(*node).0.apply_decision(&decision));
+        self.holder_sets.push(holders.to_vec());
         self.decisions.push(Rc::new(decision));
         self.copy_idempotency_keys();
     }
@@ -162,14 +210,18 @@ impl Cluster {
     /// Runs the catch-up of every node that lacks earlier idempotency keys.
     fn copy_idempotency_keys(&mut self) {
         let _intact = MutantGuard::new(None::<Rule>);
-        for node in 0..self.nodes.len() {
+        let running = self.running();
+        for &node in &running {
             loop {
                 let (real, now) = self.node(node);
-                let Some((peer, query)) = real.state.plan_key_sync(now).and_then(|mut it| it.pop())
-                else {
+                let queries = real.state.plan_key_sync(now).unwrap_or_default().into_iter();
+                let number = |peer| real.local.roster.index(&peer).expect("a known node").get();
+                let next = queries
+                    .map(|(peer, query)| (number(peer), query))
+                    .rfind(|(peer, _)| running.contains(&(usize::from(*peer) - 1)));
+                let Some((peer, query)) = next else {
                     break;
                 };
-                let peer = real.local.roster.index(&peer).expect("a node of the cluster").get();
                 let (source, now) = self.node(usize::from(peer) - 1);
                 let page = key_page(source, query, now);
                 let (real, now) = self.node(node);
@@ -178,10 +230,12 @@ impl Cluster {
         }
     }
 
-    pub(super) fn reshare(&mut self, members: &[usize]) {
-        self.sharing =
-            DealtSharing::of(0, self.setting.threshold, self.sharing.epoch() + 1, members);
-        (0..self.nodes.len()).for_each(|node| self.activate_sharing(node));
+    /// Deals the next sharing, which only the `informed` nodes activate. Returns the previous one.
+    pub(super) fn reshare(&mut self, members: &[usize], informed: &[usize]) -> Rc<DealtSharing> {
+        let next = DealtSharing::of(0, self.setting.threshold, self.sharing.epoch() + 1, members);
+        let previous = core::mem::replace(&mut self.sharing, next);
+        informed.iter().for_each(|node| self.activate_sharing(*node));
+        previous
     }
 
     /// Has a dealer vote for the current sharing, without learning of its certificate.
@@ -202,6 +256,7 @@ impl Cluster {
 
     /// Announces a request to a node, and returns its acknowledgement.
     pub(super) fn announce(&mut self, node: usize, request: &Request) -> Result<Bytes, Refusal> {
+        self.check_running(node)?;
         if self.is_hostile(node) {
             let (intent, now_ms) = (request.signed.digest(), self.now_ms);
             let (first_seen_ms, witnessed_ms, expires_ms) = (now_ms, now_ms, u64::MAX);
@@ -245,6 +300,7 @@ impl Cluster {
 
     /// Asks one node for a signature share.
     pub(super) fn share(&mut self, node: usize, call: &SignCall<'_>) -> Result<(), Refusal> {
+        self.check_running(node)?;
         if self.is_hostile(node) {
             return Ok(());
         }
@@ -263,26 +319,73 @@ impl Cluster {
         call.signers.iter().try_for_each(|node| self.share(*node, call))
     }
 
-    /// Asks a node for a non-signing commitment.
+    /// Asks a node for a non-signing commitment, under the sharing that it takes to be active.
     pub(super) fn waive(
         &mut self,
         node: usize,
         subject: &WaiverSubject,
     ) -> Result<Vec<u8>, Refusal> {
-        let sharing = Rc::clone(&self.sharing);
+        self.check_running(node)?;
+        let mut public = self.sharing.public.clone();
         if !self.is_hostile(node) {
             let (real, now) = self.node(node);
-            real.waive(subject, &sharing_of(&sharing.public), now)?;
+            if let Some(key) = real.state.keyring.get(&subject.signed.intent().key_id) {
+                public.clone_from(key.lineage.active());
+            }
+            real.waive(subject, &sharing_of(&public), now)?;
         }
         let local = &self.nodes[node].local;
         let mut waiver = Waiver {
             intent: subject.id(),
             node_id: *local.node.as_bytes(),
             key_id: subject.signed.intent().key_id,
-            sharing: place_of(&sharing.public),
+            sharing: place_of(&public),
             signature: [0; 64],
         };
         waiver.signature = local.identity.sign(&waiver.digest(CLUSTER));
         Ok(waiver.encode())
+    }
+
+    /// Starts a closing at a node, and returns the rows that it has yet to write.
+    pub(super) fn begin_closing(
+        &mut self,
+        node: usize,
+        transfer: &Transfer,
+    ) -> Result<Effects, Refusal> {
+        self.check_running(node)?;
+        let ends = (0..).zip(transfer.ended.iter().cloned()).collect();
+        let (real, now) = self.node(node);
+        real.state.begin_closing(&transfer.signed, &ends, now, &UNLIMITED)
+    }
+
+    /// Asks a node for a closing commitment. That of a hostile node requires no quorum.
+    pub(super) fn close(&mut self, node: usize, transfer: &Transfer) -> Result<Vec<u8>, Refusal> {
+        self.check_running(node)?;
+        if self.is_hostile(node) {
+            let commitment = ClosingCommitment {
+                transfer: transfer.signed.digest(),
+                signer: self.identity_key(node),
+                is_observed: false,
+                quorums: Vec::new(),
+            };
+            return Ok(commitment.sign(|hash| self.nodes[node].local.identity.sign(hash)));
+        }
+        let effects = self.begin_closing(node, transfer)?;
+        let (real, now) = self.node(node);
+        real.commit(effects);
+        real.state.closing_commitment(&transfer.signed, now)
+    }
+
+    fn identity_key(&self, node: usize) -> [u8; 32] {
+        *self.nodes[node].local.identity.public().as_bytes()
+    }
+
+    /// Returns whether a client accepts the commitments, if it has pinned the current quota holders
+    /// or any earlier ones.
+    pub(super) fn is_closed(&self, transfer: &Transfer, commitments: &[Vec<u8>]) -> bool {
+        BTreeSet::from_iter(&self.holder_sets).into_iter().any(|holders| {
+            let pinned = holders.iter().map(|node| self.identity_key(*node)).collect();
+            verify_closing(&transfer.signed.digest(), commitments, &pinned, holders.len() / 2 + 1)
+        })
     }
 }

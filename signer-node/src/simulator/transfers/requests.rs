@@ -11,7 +11,7 @@ use quorate_policy::governance::Installed;
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::internal::summary::Summary;
 use quorate_policy::internal::transfers::{
-    Attempt, Claim, Observation, RetryIntent, RoundEnd, SignedObservation, TransferIntent,
+    Attempt, Claim, Observation, RetryIntent, RoundEnd, RoundKey, SignedObservation, TransferIntent,
 };
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_proto::convert::wallet_keys::PackageKeys;
@@ -25,6 +25,8 @@ pub(super) const CHAIN: Chain = Chain::Bitcoin(Network::Regtest);
 pub(super) const WALLET: &str = "hot";
 pub(super) const RELAYER: &str = "relayer-1";
 pub(super) const OBSERVER: &str = "observer-1";
+/// An initiator that no rule allows to pay.
+pub(super) const UNAUTHORISED: &str = "svc:reports";
 /// The amount of every payment, in satoshi.
 const AMOUNT: u64 = 100_000;
 
@@ -44,10 +46,23 @@ fn sign(initiator: &str, key: String, raw_tx: Vec<u8>, lifetime: (u64, u64)) -> 
     SignedIntent::sign(intent, &treasury::key(initiator)).unwrap()
 }
 
-fn conflict_key(coin: u64) -> [u8; 32] {
+/// Returns the id of the transaction that created a coin, in the byte order of explorers.
+fn txid(coin: u64) -> [u8; 32] {
     let mut txid = treasury::bitcoin_txid(coin);
     txid.reverse();
-    ConflictKey::Outpoint { chain: CHAIN, txid: hex::encode(txid), vout: 0 }.digest()
+    txid
+}
+
+fn conflict_key(coin: u64) -> [u8; 32] {
+    ConflictKey::Outpoint { chain: CHAIN, txid: hex::encode(txid(coin)), vout: 0 }.digest()
+}
+
+/// Returns whether approvers ended a round without a conflict key to look up.
+fn is_unverified_retry(end: &RoundEnd) -> bool {
+    let RoundEnd::Retry(retry) = end else {
+        return false;
+    };
+    RetryIntent::decode(&retry.intent().raw_tx).unwrap().conflict_key.is_none()
 }
 
 /// A transfer, with the relayer's evidence that its earlier rounds have ended.
@@ -61,6 +76,15 @@ pub(super) struct Transfer {
 
 impl Transfer {
     pub(super) fn new(key: u8, created_ms: u64) -> Self {
+        Self::initiated_by(INITIATOR, key, created_ms)
+    }
+
+    /// Returns a transfer that the policy denies.
+    pub(super) fn denied(key: u8, created_ms: u64) -> Self {
+        Self::initiated_by(UNAUTHORISED, key, created_ms)
+    }
+
+    fn initiated_by(initiator: &str, key: u8, created_ms: u64) -> Self {
         let payload = TransferIntent {
             asset: Asset::Native,
             amount: Amount::from_u64(AMOUNT),
@@ -71,15 +95,20 @@ impl Transfer {
             authorization: Vec::new(),
         };
         let lifetime = (created_ms, created_ms + DAY_MS);
-        let signed = sign(INITIATOR, format!("payout {key}"), payload.encode(), lifetime);
+        let signed = sign(initiator, format!("payout {key}"), payload.encode(), lifetime);
         Self { signed, key, ended: Vec::new() }
     }
 
-    /// Returns a retry that ends a round. Attempts that use it include its approval.
-    pub(super) fn retry(&self, round: u8) -> RoundEnd {
+    /// Returns a retry that ends a round and names its conflict key, or an unverified one. Attempts
+    /// that use it include its approval.
+    pub(super) fn retry(&self, round: u8, coin: Option<u64>) -> RoundEnd {
         let (transfer, intent) = (self.signed.clone(), self.signed.intent());
-        let payload = RetryIntent { transfer, round, earlier_hashes: Vec::new() };
-        let key = format!("retry {} {round}", hex::encode(self.signed.digest()));
+        let payload = match coin.map(txid) {
+            Some(txid) => RetryIntent::new(transfer, round, RoundKey::Coin { txid, vout: 0 }),
+            None => RetryIntent::unverified(transfer, round, Vec::new()),
+        };
+        let key =
+            format!("retry {} {round} {}", hex::encode(self.signed.digest()), coin.unwrap_or(0));
         RoundEnd::Retry(sign(
             INITIATOR,
             key,
@@ -90,6 +119,15 @@ impl Transfer {
 
     /// Returns the observer's statement that the transfer is unpaid and a coin is spent.
     pub(super) fn observation(&self, round: u8, coin: u64) -> RoundEnd {
+        self.observation_signed_by(OBSERVER, round, coin)
+    }
+
+    /// Returns such a statement in the observer's name, with the relayer's signature.
+    pub(super) fn forged_observation(&self, round: u8, coin: u64) -> RoundEnd {
+        self.observation_signed_by(RELAYER, round, coin)
+    }
+
+    fn observation_signed_by(&self, signer: &str, round: u8, coin: u64) -> RoundEnd {
         let observation = Observation {
             observer: OBSERVER.to_owned(),
             transfer: self.signed.digest(),
@@ -97,7 +135,7 @@ impl Transfer {
             conflict_key: conflict_key(coin),
             block: 1,
         };
-        let signature = treasury::key(OBSERVER).sign(&observation.signed_hash()).to_bytes();
+        let signature = treasury::key(signer).sign(&observation.signed_hash()).to_bytes();
         RoundEnd::Observed(vec![SignedObservation { observation, signature }])
     }
 }
@@ -135,7 +173,7 @@ impl RequestBuilder<'_> {
         let payment = |(transfer, _): &(&Transfer, u64)| Payment {
             key: transfer.key,
             transfer: Some(transfer.signed.digest()),
-            retried: transfer.ended.iter().map(|end| matches!(end, RoundEnd::Retry(_))).collect(),
+            retried: transfer.ended.iter().map(is_unverified_retry).collect(),
         };
         let claim = |(transfer, coin): &(&Transfer, u64)| Claim {
             transfer: transfer.signed.clone(),

@@ -17,7 +17,7 @@ pub(crate) enum Rule {
     EarlierHolders,
     /// A node acknowledges and signs nothing for a transfer that is older than its store.
     NothingAfterLoss,
-    /// A node acknowledges nothing for a transfer that is dated in the future.
+    /// A node acknowledges and closes nothing for a transfer that is dated in the future.
     NotForwardDated,
     /// A node signs nothing for a transfer that it has waived.
     VoidTransferUnsigned,
@@ -35,24 +35,64 @@ pub(crate) enum Rule {
     NoWaiverDuringReshare,
     /// A waiver counts only if the signer knows the sharing that it names.
     KnownSharingWaives,
+    /// Under a strict rule, and for closing, every node that is not retired must waive a round.
+    FormerMembersWaive,
+    /// A node acknowledges and signs nothing for a transfer that it has closed.
+    ClosedTransferUnsigned,
+    /// It remembers its closing commitment after a restart.
+    DurableClosing,
+    /// A node closes no transfer that is older than its store.
+    ClosingNeedsStore,
+    /// A node closes no transfer whose idempotency key belongs to another request.
+    ClosingChecksKey,
+    /// Closing binds the transfer's idempotency key.
+    ClosingBindsKey,
+    /// A node closes nothing until it has copied the earlier idempotency keys.
+    ClosingKnowsAllKeys,
+    /// A node closes a transfer only if every round that it has bound has ended.
+    BoundRoundsEnded,
+    /// Observations end a round only if they name the conflict key that the node has bound.
+    ObservedSameConflictKey,
+    /// A node verifies the observations before it closes.
+    ObservationsVerified,
+    /// An approved retry does not prove that a round is unpaid.
+    RetryIsNoProof,
+    /// A node keeps a transfer's bindings for as long as it can close the transfer.
+    BindingsOutliveExpiry,
+    /// Closing needs a quorum in every set of quota holders since the transfer was made.
+    ClosingEarlierHolders,
+    /// Closing needs the strict quorum if a strict rule may apply.
+    StrictClosing,
 }
 
 impl Rule {
     /// The rules whose absence random runs detect, each with the seed of such a run. Scenarios
     /// cover the others, which take too many particular steps.
-    pub(super) const DETECTED_BY: [(Self, u64); 13] = [
-        (Self::OneConflictKey, 0),
-        (Self::DurableBindings, 3),
-        (Self::BoundUntilExpiry, 7),
-        (Self::OneTransferPerKey, 0),
-        (Self::StrictQuorum, 23),
-        (Self::EarlierHolders, 663),
-        (Self::NothingAfterLoss, 8),
-        (Self::VoidTransferUnsigned, 12),
-        (Self::WaivedRoundUnsigned, 37),
-        (Self::NoWaiverAfterShare, 0),
-        (Self::AllMembersWaive, 3),
+    pub(super) const DETECTED_BY: [(Self, u64); 25] = [
+        (Self::OneConflictKey, 1),
+        (Self::DurableBindings, 5),
+        (Self::BoundUntilExpiry, 12),
+        (Self::OneTransferPerKey, 1),
+        (Self::StrictQuorum, 4),
+        (Self::NothingAfterLoss, 172),
+        (Self::VoidTransferUnsigned, 2),
+        (Self::WaivedRoundUnsigned, 94),
+        (Self::NoWaiverAfterShare, 1),
+        (Self::AllMembersWaive, 39),
         (Self::SameCommittee, 6),
-        (Self::NewMembersAbstain, 55),
+        (Self::NewMembersAbstain, 96),
+        (Self::FormerMembersWaive, 107),
+        (Self::ClosedTransferUnsigned, 4),
+        (Self::DurableClosing, 14),
+        (Self::ClosingNeedsStore, 1),
+        (Self::ClosingChecksKey, 1),
+        (Self::ClosingBindsKey, 4),
+        (Self::BoundRoundsEnded, 2),
+        (Self::ObservedSameConflictKey, 8),
+        (Self::ObservationsVerified, 18),
+        (Self::RetryIsNoProof, 2),
+        (Self::BindingsOutliveExpiry, 5),
+        (Self::ClosingEarlierHolders, 5),
+        (Self::StrictClosing, 22),
     ];
 }

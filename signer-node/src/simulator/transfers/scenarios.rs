@@ -1,9 +1,7 @@
 //! Sequences that random runs rarely or never reach.
 
-use std::rc::Rc;
-
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::transfers::RoundEnd;
+use quorate_proto::internal::cause::Cause;
 use quorate_proto::internal::waivers::WaiverSubject;
 use quorate_proto::v1::FailureCode;
 use tonic::codegen::Bytes;
@@ -11,12 +9,12 @@ use tonic::codegen::Bytes;
 use super::cluster::{Cluster, SignCall};
 use super::requests::{Request, Transfer};
 use super::rule::Rule;
+use super::script::assert_needed;
 use super::setting::Setting;
 use super::{DAY_MS, HOUR_MS, MINUTE_MS};
 use crate::engine::state::requests::sync::wire::{KeyPage, KeyQuery};
 use crate::engine::state::requests::sync::{decode_bindings, merge_keys};
 use crate::failure::Refusal;
-use crate::simulator::dealer::DealtSharing;
 use crate::simulator::idempotency::calls::key_page;
 use crate::simulator::mutant::MutantGuard;
 use crate::simulator::state_node::UNLIMITED;
@@ -44,8 +42,7 @@ fn sign(
 fn a_forward_dated_transfer_does_not_outlast_lost_stores() {
     let signed_with = |broken: Option<Rule>| {
         let _mutant = MutantGuard::new(broken);
-        let mut cluster =
-            Cluster::new(Setting { hostile: 1, is_strict: true, ..Setting::of(2, 3) });
+        let mut cluster = Cluster::new(Setting::strict(2, 3));
         let transfer = Transfer::new(1, NOW + HOUR_MS);
         let early = [1, 2].map(|node| {
             let request = attempt(&mut cluster, &transfer, node as u64);
@@ -74,10 +71,36 @@ fn a_share_prevents_waivers_for_as_long_as_they_can_be_given() {
     cluster.restart(0);
     let subject = |round| WaiverSubject { signed: transfer.signed.clone(), round };
     for (node, round) in [(0, None), (0, Some(0)), (1, None), (1, Some(0))] {
-        assert_eq!(cluster.waive(node, &subject(round)).unwrap_err().code(), FailureCode::Conflict);
+        assert_eq!(cluster.waive(node, &subject(round)).unwrap_err().cause(), Cause::MayBeSigned);
     }
     cluster.waive(0, &subject(Some(1))).unwrap();
     cluster.waive(2, &subject(None)).unwrap();
+    // Rounds can be waived for as long as idempotency keys are kept.
+    cluster.wait(300 * DAY_MS);
+    cluster.restart(0);
+    assert_eq!(cluster.waive(0, &subject(Some(0))).unwrap_err().cause(), Cause::MayBeSigned);
+    cluster.waive(2, &subject(Some(0))).unwrap();
+}
+
+#[test]
+fn new_quota_holders_give_a_round_no_second_conflict_key() {
+    assert_needed(Rule::EarlierHolders, Setting { holders: 3, ..Setting::of(2, 4) }, |run| {
+        run.pay(1, &[0, 1])?;
+        run.cluster.set_holders(&[1, 2, 3]);
+        run.pay(2, &[2, 3])
+    });
+}
+
+#[test]
+fn a_retry_ends_a_round_only_if_it_names_its_conflict_key() {
+    let mut cluster = Cluster::new(Setting::of(2, 3));
+    let mut transfer = Transfer::new(1, NOW);
+    sign(&mut cluster, (&transfer, 1), &[0, 1]).unwrap();
+    transfer.ended = vec![transfer.retry(0, Some(2))];
+    let refusal = sign(&mut cluster, (&transfer, 3), &[1, 2]).unwrap_err();
+    assert_eq!(refusal.code(), FailureCode::Conflict);
+    transfer.ended = vec![transfer.retry(0, Some(1))];
+    sign(&mut cluster, (&transfer, 3), &[1, 2]).unwrap();
 }
 
 #[test]
@@ -93,56 +116,12 @@ fn a_back_dated_transfer_needs_the_present_quota_holders_too() {
     cluster.sign(&SignCall { request, signers: &[1, 2], receipts: &[] }).unwrap();
 }
 
-/// The last two nodes join the key's committee and sign round 0. Nodes 0 and 1 have left it, but
-/// never get the certificate. They waive that round and sign the next one.
-#[test]
-fn a_withheld_reshare_does_not_end_a_signed_round() {
-    let strict = Setting { is_strict: true, members: 3, ..Setting::of(2, 5) };
-    // Node 2 is the honest dealer. In the second cluster it stays a member and knows the new sharing.
-    for (setting, dealer, first_member, rule) in [
-        (strict, 2, 3, Rule::NoWaiverDuringReshare),
-        (Setting { hostile: 1, ..strict }, 0, 2, Rule::KnownSharingWaives),
-    ] {
-        let is_paid_twice = |broken: Option<Rule>| {
-            let _mutant = MutantGuard::new(broken);
-            let mut cluster = Cluster::new(setting);
-            let members = Vec::from_iter(first_member..setting.nodes);
-            let (old, new) = (Rc::clone(&cluster.sharing), DealtSharing::of(0, 2, 1, &members));
-            cluster.sharing = Rc::clone(&new);
-            cluster.prepare_sharing(dealer);
-            members.iter().for_each(|node| cluster.activate_sharing(*node));
-            cluster.wait(11 * MINUTE_MS);
-            let mut transfer = Transfer::new(1, cluster.now_ms);
-            sign(&mut cluster, (&transfer, 1), &[setting.nodes - 2, setting.nodes - 1]).unwrap();
-
-            let subject = WaiverSubject { signed: transfer.signed.clone(), round: Some(0) };
-            let waivers = old.members.iter().filter_map(|node| {
-                cluster.sharing = Rc::clone(if members.contains(node) { &new } else { &old });
-                cluster.waive(*node, &subject).ok()
-            });
-            transfer.ended.push(RoundEnd::Waived(waivers.collect()));
-            cluster.sharing = old;
-            sign(&mut cluster, (&transfer, 2), &[0, 1]).is_ok()
-        };
-        assert!(!is_paid_twice(None), "{rule:?}");
-        assert!(is_paid_twice(Some(rule)), "{rule:?}");
-    }
-}
-
-#[test]
-fn a_pending_refresh_does_not_prevent_waivers() {
-    let mut cluster = Cluster::new(Setting::of(2, 3));
-    let active = core::mem::replace(&mut cluster.sharing, DealtSharing::of(0, 2, 1, &[0, 1, 2]));
-    cluster.prepare_sharing(0);
-    cluster.sharing = active;
-    cluster.waive(0, &WaiverSubject { signed: Transfer::new(1, NOW).signed, round: None }).unwrap();
-}
-
 /// A backend repeats its call after the coordinator has lost its store.
 #[test]
-fn a_repeated_transfer_is_told_that_the_first_may_be_signed_and_is_not_void() {
+fn a_repeated_transfer_is_told_which_request_has_its_key_and_is_not_void() {
     let mut cluster = Cluster::new(Setting::of(2, 3));
-    sign(&mut cluster, (&Transfer::new(1, NOW), 1), &[0, 1]).unwrap();
+    let first = Transfer::new(1, NOW);
+    sign(&mut cluster, (&first, 1), &[0, 1]).unwrap();
     let repeated = Transfer::new(1, NOW - 1);
     let request = attempt(&mut cluster, &repeated, 2);
     let subject = WaiverSubject { signed: repeated.signed, round: None };
@@ -150,7 +129,7 @@ fn a_repeated_transfer_is_told_that_the_first_may_be_signed_and_is_not_void() {
         [cluster.announce(0, &request).unwrap_err(), cluster.waive(0, &subject).unwrap_err()]
     {
         assert_eq!(refusal.code(), FailureCode::Conflict);
-        assert!(refusal.0.message.ends_with("may have left"), "{refusal:?}");
+        assert_eq!(refusal.cause(), Cause::KeyTaken { holder: Some(first.signed.digest()) });
     }
 }
 

@@ -3,7 +3,7 @@
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::SignedDocument;
 
-use super::requests::{CHAIN, OBSERVER, RELAYER, WALLET};
+use super::requests::{CHAIN, OBSERVER, RELAYER, UNAUTHORISED, WALLET};
 use crate::simulator::dealer::key_id;
 use crate::simulator::treasury::{self, INITIATOR};
 
@@ -13,10 +13,12 @@ pub(super) enum Disruption {
     None,
     /// Nodes lose their stores.
     LostStores,
-    /// The policy replaces one quota holder, and all nodes learn of it at once.
+    /// The policy replaces one quota holder, and all running nodes learn of it at once.
     NewHolders,
     /// The key moves to other members, and all nodes learn of it at once.
     Reshares,
+    /// The key moves to other members, and only they learn of it. The earlier sharing still signs.
+    WithheldReshares,
 }
 
 /// The cluster configuration of a run. Nodes are counted from 0.
@@ -31,34 +33,48 @@ pub(super) struct Setting {
     /// Number of nodes that collude with the coordinator, counted from the first node.
     pub(super) hostile: usize,
     pub(super) is_strict: bool,
+    /// The node that the policy retires.
+    pub(super) retired: Option<usize>,
+    pub(super) key_retention_days: u16,
     pub(super) disruption: Disruption,
 }
 
 /// In each of these, two quorums share an honest node.
-pub(super) const SETTINGS: [Setting; 7] = [
+pub(super) const SETTINGS: [Setting; 9] = [
     Setting::of(2, 3),
     Setting { disruption: Disruption::LostStores, ..Setting::of(2, 3) },
-    Setting {
-        hostile: 1,
-        is_strict: true,
-        disruption: Disruption::LostStores,
-        ..Setting::of(2, 3)
-    },
+    Setting { disruption: Disruption::LostStores, ..Setting::strict(2, 3) },
     Setting { hostile: 1, ..Setting::of(2, 4) },
-    Setting { hostile: 2, is_strict: true, ..Setting::of(3, 5) },
+    Setting::strict(3, 5),
     Setting { holders: 3, disruption: Disruption::NewHolders, ..Setting::of(2, 4) },
     Setting { members: 2, disruption: Disruption::Reshares, ..Setting::of(2, 4) },
+    Setting { holders: 4, disruption: Disruption::NewHolders, ..Setting::strict(2, 5) },
+    Setting { members: 2, disruption: Disruption::WithheldReshares, ..Setting::strict(2, 4) },
 ];
 
 impl Setting {
     /// Returns an undisturbed cluster in which every node is an honest member and quota holder.
     pub(super) const fn of(threshold: u16, nodes: usize) -> Self {
-        let (members, holders, disruption) = (nodes, nodes, Disruption::None);
-        Self { nodes, threshold, members, holders, hostile: 0, is_strict: false, disruption }
+        Self {
+            nodes,
+            threshold,
+            members: nodes,
+            holders: nodes,
+            hostile: 0,
+            is_strict: false,
+            retired: None,
+            key_retention_days: 365,
+            disruption: Disruption::None,
+        }
+    }
+
+    /// Like [`Self::of`], with a strict rule and as many hostile nodes as it tolerates.
+    pub(super) const fn strict(threshold: u16, nodes: usize) -> Self {
+        Self { hostile: threshold as usize - 1, is_strict: true, ..Self::of(threshold, nodes) }
     }
 
     /// Signs the policy version that follows `previous` and names these quota holders. It allows
-    /// every payment, and changes take effect without a delay.
+    /// every payment of one initiator, and changes take effect without a delay.
     pub(super) fn policy(
         self,
         previous: Option<(u64, PolicyHash)>,
@@ -66,9 +82,15 @@ impl Setting {
         now_ms: u64,
     ) -> SignedDocument {
         let public = |name| hex::encode(treasury::key(name).verifying_key().to_bytes());
+        let retire = |node: usize| format!("retired_nodes = [{}]\n", node + 1);
         let text = format!(
-            r#"{preamble}[ledger]
+            r#"{retired}{preamble}[ledger]
 nodes = {holders:?}
+names = "{retention}d"
+[[machine]]
+id = "{UNAUTHORISED}"
+groups = []
+key = "{unauthorised_key}"
 {wallet}[[relayer]]
 id = "{RELAYER}"
 key = "{relayer_key}"
@@ -84,6 +106,9 @@ effect = "allow"
 match = {{ wallet = "{WALLET}", to = "any", initiator = ["{INITIATOR}"] }}
 acknowledgements = "{acknowledgements}"
 "#,
+            retired = self.retired.map(retire).unwrap_or_default(),
+            retention = self.key_retention_days,
+            unauthorised_key = public(UNAUTHORISED),
             preamble = treasury::preamble(previous, "0s"),
             holders = Vec::from_iter(holders.iter().map(|node| node + 1)),
             wallet = treasury::wallet(WALLET, &key_id(0), &CHAIN.to_string(), 5_000),

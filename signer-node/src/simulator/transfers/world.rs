@@ -2,7 +2,11 @@
 //! changes conflict keys and presents false evidence, and a coordinator that forwards or withholds
 //! anything.
 
+mod closing;
+mod disruptions;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use quorate_policy::amount::Amount;
 use quorate_policy::internal::transfers::RoundEnd;
@@ -18,6 +22,7 @@ use super::setting::{Disruption, SETTINGS};
 use super::{HOUR_MS, MINUTE_MS};
 use crate::simulator::Report;
 use crate::simulator::counters::TransferCounters;
+use crate::simulator::dealer::DealtSharing;
 use crate::simulator::mutant::MutantGuard;
 use crate::simulator::seeded_rng::SeededRng;
 use crate::simulator::treasury::{NOW, meter};
@@ -36,6 +41,10 @@ struct OpenTransfer {
     transfer: Transfer,
     /// The coin that it last named as the conflict key.
     coin: u64,
+    /// The latest closing commitment of each node.
+    commitments: BTreeMap<usize, Vec<u8>>,
+    /// The quota holders at its creation.
+    first_holders: Vec<usize>,
 }
 
 /// A request that the coordinator holds, with the latest acknowledgement of each node.
@@ -50,7 +59,8 @@ pub(super) struct World {
     chain: ModelChain,
     transfers: Vec<OpenTransfer>,
     requests: Vec<OpenRequest>,
-    holders: Vec<usize>,
+    /// The previous sharing, if some of its members have not learned of the current one.
+    stale_sharing: Option<Rc<DealtSharing>>,
     /// The nodes that have lost reservations with a store.
     lost: BTreeSet<usize>,
     last_key: u8,
@@ -69,7 +79,7 @@ impl World {
             chain: ModelChain::default(),
             transfers: Vec::new(),
             requests: Vec::new(),
-            holders: (0..setting.holders).collect(),
+            stale_sharing: None,
             lost: BTreeSet::new(),
             last_key: 0,
             last_coin: 0,
@@ -100,7 +110,7 @@ impl World {
         self.cluster.now_ms += 1_000;
         let transfer = self.dice.place(self.transfers.len());
         let request = (!self.requests.is_empty()).then(|| self.dice.place(self.requests.len()));
-        match (self.dice.below(100), request) {
+        match (self.dice.below(112), request) {
             (0..12, _) => self.create(),
             (12..46, _) | (_, None) => return self.attempt(transfer),
             (46..60, Some(request)) => return self.sign(request),
@@ -112,19 +122,23 @@ impl World {
             (79..82, _) => return self.confirm().map(drop),
             (82..87, _) => self.wait(),
             (87..92, _) => self.restart(),
+            (92..102, _) => return self.close(transfer),
+            (102..104, _) => return self.absence(transfer),
             _ => return self.disrupt(),
         }
         Ok(())
     }
 
-    /// Confirms what is left, and checks that the cluster still signs a new transfer.
+    /// Confirms what is left, and checks that the cluster still signs and closes transfers.
     fn end(&mut self) -> Result<(), String> {
         while self.confirm()? {}
+        self.cluster.start_stopped();
         self.cluster.wait(15 * MINUTE_MS);
         let (transfer, coin) = (Transfer::new(u8::MAX, self.cluster.now_ms), self.new_coin());
         let request = self.cluster.builder(HOUR_MS).attempt(&[(&transfer, coin)], &[coin]);
+        let holders = self.cluster.holders();
         let announce = |node: &usize| self.cluster.announce(*node, &request).ok();
-        let receipts: Vec<Bytes> = self.holders.iter().filter_map(announce).collect();
+        let receipts: Vec<Bytes> = holders.iter().filter_map(announce).collect();
         let signers = self.signers();
         let signed = self.cluster.sign(&SignCall {
             request: &request,
@@ -132,6 +146,7 @@ impl World {
             receipts: &receipts,
         });
         assert!(signed.is_ok(), "a new transfer is refused: {signed:?}: {:#?}", self.trace);
+        self.assert_denied_transfer_closes();
         Ok(())
     }
 
@@ -143,7 +158,8 @@ impl World {
         let created_ms = self.cluster.now_ms.saturating_add_signed(minutes * 60_000);
         let (transfer, coin) = (Transfer::new(self.last_key, created_ms), self.new_coin());
         self.say(&format!("payout {} is dated {minutes} min ahead", transfer.key));
-        self.transfers.push(OpenTransfer { transfer, coin });
+        let (commitments, first_holders) = (BTreeMap::new(), self.cluster.holders());
+        self.transfers.push(OpenTransfer { transfer, coin, commitments, first_holders });
         if self.transfers.len() > KEPT_TRANSFERS {
             self.transfers.remove(0);
         }
@@ -205,11 +221,16 @@ impl World {
     }
 
     fn sign(&mut self, index: usize) -> Result<(), String> {
+        let current = Rc::clone(&self.cluster.sharing);
+        if let Some(stale) = self.stale_sharing.clone().filter(|_| self.dice.chance(500)) {
+            self.cluster.sharing = stale;
+        }
         let signers = self.signers();
         let OpenRequest { request, receipts } = &self.requests[index];
         let (by, receipts): (Vec<usize>, Vec<Bytes>) = receipts.clone().into_iter().unzip();
         let outcome =
             self.cluster.sign(&SignCall { request, signers: &signers, receipts: &receipts });
+        self.cluster.sharing = current;
         let transaction = request.transaction.clone();
         let rounds: Vec<_> =
             transaction.payments.iter().map(|it| (it.key, it.retried.len())).collect();
@@ -241,17 +262,19 @@ impl World {
         open.coin = coin;
     }
 
-    /// Asks the members for waivers, leaving one out at times. Also returns whether all gave one.
+    /// Asks every node to waive a round, or the members to waive a transfer, leaving one out at
+    /// times. Also returns whether all did.
     fn collect_waivers(&mut self, index: usize, round: Option<u8>) -> (Vec<Vec<u8>>, bool) {
         let Transfer { signed, key, .. } = self.transfers[index].transfer.clone();
-        let (subject, members) =
-            (WaiverSubject { signed, round }, self.cluster.sharing.members.clone());
-        let count = members.len() - usize::from(self.dice.chance(200));
-        let asked = self.dice.some(&members, count).into_iter();
+        let subject = WaiverSubject { signed, round };
+        let nodes =
+            if round.is_some() { self.everybody() } else { self.cluster.sharing.members.clone() };
+        let count = nodes.len() - usize::from(self.dice.chance(200));
+        let asked = self.dice.some(&nodes, count).into_iter();
         let given = asked.filter_map(|node| Some((node, self.cluster.waive(node, &subject).ok()?)));
         let (by, waivers): (Vec<usize>, Vec<Vec<u8>>) = given.unzip();
         self.say(&format!("{by:?} waive payout {key}, round {round:?}"));
-        (waivers, by.len() == members.len())
+        (waivers, by.len() == nodes.len())
     }
 
     fn waive_round(&mut self, index: usize) {
@@ -264,34 +287,43 @@ impl World {
     }
 
     fn waive_transfer(&mut self, index: usize) -> Result<(), String> {
-        if !self.collect_waivers(index, None).1 {
+        // These waivers say nothing about the members of another sharing.
+        if !self.collect_waivers(index, None).1 || self.stale_sharing.is_some() {
             return Ok(());
         }
         self.counters.void_transfers += 1;
         self.chain.declare_void(self.transfers[index].transfer.signed.digest())
     }
 
-    /// Spends the conflict key, or an unrelated coin, and shows it to the honest observer.
-    fn observe(&mut self, index: usize) {
+    /// Spends the conflict key, or an unrelated coin. Returns the coin unless the transfer is paid.
+    fn spend_unpaid(&mut self, index: usize) -> Option<u64> {
         let coin = if self.dice.chance(600) { self.transfers[index].coin } else { self.new_coin() };
-        let round = self.round_to_end(index);
         self.chain.spend(coin);
-        let transfer = &self.transfers[index].transfer;
-        if !self.chain.is_paid(&transfer.signed.digest()) {
-            let (key, end) = (transfer.key, transfer.observation(round, coin));
-            self.end_round(index, round, end);
-            self.counters.observations += 1;
-            self.say(&format!("payout {key}, round {round} is observed to have lost coin {coin}"));
-        }
+        (!self.chain.is_paid(&self.transfers[index].transfer.signed.digest())).then_some(coin)
     }
 
-    fn retry(&mut self, index: usize) {
+    /// Shows the honest observer a spent coin.
+    fn observe(&mut self, index: usize) {
+        let Some(coin) = self.spend_unpaid(index) else {
+            return;
+        };
         let round = self.round_to_end(index);
         let transfer = &self.transfers[index].transfer;
-        let (key, end) = (transfer.key, transfer.retry(round));
+        let (key, end) = (transfer.key, transfer.observation(round, coin));
+        self.end_round(index, round, end);
+        self.counters.observations += 1;
+        self.say(&format!("payout {key}, round {round} is observed to have lost coin {coin}"));
+    }
+
+    /// Has a retry approved: one that names a spent coin, or else an unverified one.
+    fn retry(&mut self, index: usize) {
+        let coin = if self.dice.chance(600) { self.spend_unpaid(index) } else { None };
+        let round = self.round_to_end(index);
+        let transfer = &self.transfers[index].transfer;
+        let (key, end) = (transfer.key, transfer.retry(round, coin));
         self.end_round(index, round, end);
         self.counters.retries += 1;
-        self.say(&format!("approvers end payout {key}, round {round}"));
+        self.say(&format!("approvers end payout {key}, round {round}, with coin {coin:?}"));
     }
 
     /// Confirms a transaction, if there is one, and checks that its signers have reserved it.
@@ -320,61 +352,5 @@ impl World {
     fn wait(&mut self) {
         let minutes = *self.dice.pick(&[4, 4, 4, 16, 16, 15 * 60]);
         self.cluster.wait(minutes * MINUTE_MS);
-    }
-
-    fn restart(&mut self) {
-        let node = self.dice.place(self.cluster.setting.nodes);
-        self.cluster.restart(node);
-        self.counters.restarts += 1;
-        self.say(&format!("{node} restarts"));
-    }
-
-    fn disrupt(&mut self) -> Result<(), String> {
-        let (setting, everybody) = (self.cluster.setting, self.everybody());
-        match setting.disruption {
-            Disruption::None => self.restart(),
-            Disruption::LostStores => {
-                let node = *self.dice.pick(&everybody[setting.hostile..]);
-                self.cluster.lose_store(node);
-                self.lost.insert(node);
-                self.counters.lost_stores += 1;
-                self.say(&format!("{node} has lost its store"));
-            }
-            Disruption::NewHolders => {
-                let others: Vec<usize> =
-                    everybody.into_iter().filter(|node| !self.holders.contains(node)).collect();
-                let replaced = self.dice.place(self.holders.len());
-                self.holders[replaced] = *self.dice.pick(&others);
-                self.holders.sort_unstable();
-                self.cluster.set_holders(&self.holders);
-                self.counters.holder_changes += 1;
-                self.say(&format!("the quota holders are now {:?}", self.holders));
-            }
-            Disruption::Reshares => return self.reshare(),
-        }
-        Ok(())
-    }
-
-    /// Moves the key, mostly to members that know nothing of the earlier ones' shares and waivers,
-    /// and asks for both around the change.
-    fn reshare(&mut self) -> Result<(), String> {
-        let newest = self.transfers.len() - 1;
-        self.attempt(newest)?;
-        if self.dice.chance(500) {
-            self.waive_transfer(newest)?;
-        }
-        let mut candidates = self.everybody();
-        if self.dice.chance(750) {
-            candidates.retain(|node| !self.cluster.sharing.members.contains(node));
-        }
-        let members = self.dice.some(&candidates, self.cluster.setting.members);
-        self.cluster.reshare(&members);
-        self.counters.reshares += 1;
-        self.say(&format!("the members are now {members:?}"));
-        self.sign(self.requests.len() - 1)?;
-        self.waive_transfer(newest)?;
-        self.cluster.wait(11 * MINUTE_MS);
-        self.create();
-        Ok(())
     }
 }

@@ -1,0 +1,122 @@
+//! Scripted runs for one payout, which the model chain checks as it does the random ones.
+
+use quorate_policy::internal::transfers::RoundEnd;
+use quorate_proto::internal::waivers::WaiverSubject;
+use tonic::codegen::Bytes;
+
+use super::chain::ModelChain;
+use super::cluster::{Cluster, SignCall};
+use super::requests::{Request, Transfer};
+use super::rule::Rule;
+use super::setting::Setting;
+use super::{HOUR_MS, MINUTE_MS};
+use crate::failure::Refusal;
+use crate::simulator::mutant::MutantGuard;
+use crate::simulator::treasury::NOW;
+
+/// A scripted run. Its steps fail only if they violate an invariant, not if a node refuses.
+pub(super) struct ScriptedRun {
+    pub(super) cluster: Cluster,
+    pub(super) chain: ModelChain,
+    /// The transfer that the steps are about.
+    pub(super) transfer: Transfer,
+    pub(super) refusals: Vec<Refusal>,
+    /// All closing commitments so far, for any transfer.
+    commitments: Vec<Vec<u8>>,
+}
+
+impl ScriptedRun {
+    pub(super) fn new(setting: Setting) -> Self {
+        Self {
+            cluster: Cluster::new(setting),
+            chain: ModelChain::default(),
+            transfer: Transfer::new(1, NOW),
+            refusals: Vec::new(),
+            commitments: Vec::new(),
+        }
+    }
+
+    /// Continues with a new transfer under the same idempotency key, which is made late enough to
+    /// be unaffected by earlier changes. Returns the previous one.
+    pub(super) fn renew_transfer(&mut self) -> Transfer {
+        self.cluster.wait(11 * MINUTE_MS);
+        core::mem::replace(&mut self.transfer, Transfer::new(1, self.cluster.now_ms))
+    }
+
+    /// Makes a call to each node, and returns the answers of those that agree.
+    fn ask<T>(
+        &mut self,
+        nodes: &[usize],
+        call: impl Fn(&mut Cluster, usize) -> Result<T, Refusal>,
+    ) -> Vec<T> {
+        let answers = nodes.iter().map(|node| call(&mut self.cluster, *node));
+        answers.filter_map(|it| it.map_err(|refusal| self.refusals.push(refusal)).ok()).collect()
+    }
+
+    /// Announces an attempt that spends a coin, and returns it with its acknowledgements.
+    pub(super) fn announce(&mut self, coin: u64, nodes: &[usize]) -> (Request, Vec<Bytes>) {
+        let request = self.cluster.builder(HOUR_MS).attempt(&[(&self.transfer, coin)], &[coin]);
+        let receipts = self.ask(nodes, |cluster, node| cluster.announce(node, &request));
+        (request, receipts)
+    }
+
+    /// Asks the first nodes to sign an attempt, and those beyond the threshold to acknowledge it.
+    pub(super) fn pay(&mut self, coin: u64, nodes: &[usize]) -> Result<(), String> {
+        let (signers, others) = nodes.split_at(self.cluster.setting.threshold.into());
+        let (request, receipts) = &self.announce(coin, others);
+        if let Err(refusal) = self.cluster.sign(&SignCall { request, signers, receipts }) {
+            self.refusals.push(refusal);
+            return Ok(());
+        }
+        self.chain.submit(&request.transaction, signers)
+    }
+
+    /// Ends the current round with the waivers that these nodes give.
+    pub(super) fn waive_round(&mut self, nodes: &[usize]) {
+        let round = Some(self.transfer.ended.len() as u8);
+        let subject = WaiverSubject { signed: self.transfer.signed.clone(), round };
+        let waivers = self.ask(nodes, |cluster, node| cluster.waive(node, &subject));
+        self.transfer.ended.push(RoundEnd::Waived(waivers));
+    }
+
+    /// Spends a coin elsewhere, and ends the current round with the observation of that.
+    pub(super) fn observe(&mut self, coin: u64) {
+        self.chain.spend(coin);
+        let end = self.transfer.observation(self.transfer.ended.len() as u8, coin);
+        self.transfer.ended.push(end);
+    }
+
+    /// Asks nodes for closing commitments, and shows a client all that there are.
+    pub(super) fn close(&mut self, nodes: &[usize]) -> Result<(), String> {
+        let transfer = self.transfer.clone();
+        let commitments = self.ask(nodes, |cluster, node| cluster.close(node, &transfer));
+        self.commitments.extend(commitments);
+        if self.is_closed() { self.chain.declare_closed(transfer.key) } else { Ok(()) }
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.cluster.is_closed(&self.transfer, &self.commitments)
+    }
+}
+
+/// Asserts that a script violates an invariant if a rule is broken, and none otherwise.
+#[track_caller]
+pub(super) fn assert_needed(
+    rule: Rule,
+    setting: Setting,
+    script: impl Fn(&mut ScriptedRun) -> Result<(), String>,
+) {
+    assert_eq!(script(&mut ScriptedRun::new(setting)), Ok(()), "with {rule:?} intact");
+    let _mutant = MutantGuard::new(Some(rule));
+    assert_violates(setting, script);
+}
+
+/// Asserts that a script violates an invariant. With no rule broken, it shows a documented limit.
+#[track_caller]
+pub(super) fn assert_violates(
+    setting: Setting,
+    script: impl Fn(&mut ScriptedRun) -> Result<(), String>,
+) {
+    let mut run = ScriptedRun::new(setting);
+    assert!(script(&mut run).is_err(), "no invariant is violated: {:#?}", run.refusals);
+}
