@@ -36,7 +36,11 @@ impl ExplicitOperation {
                 Destinations::Any => false,
                 to @ Destinations::Addresses(_) if !to.is_list() => true,
                 // Payees choose their own entries, so the list of a rule for payments does not count.
-                _ => rule.matches.kinds.as_ref().is_some_and(|all| !all.contains(&Kind::Transfer)),
+                _ => rule
+                    .matches
+                    .kinds
+                    .as_ref()
+                    .is_some_and(|all| !all.iter().copied().any(is_payment)),
             },
         }
     }

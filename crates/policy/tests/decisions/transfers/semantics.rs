@@ -141,6 +141,7 @@ fn a_stake_merge_needs_a_rule_that_lists_its_destination() {
     for (matches, is_allowed) in [
         ("kind = 'own_account'", false),
         ("to = 'allowlist'", false),
+        ("kind = ['spl_transfer', 'own_account'], to = 'allowlist'", false),
         (&to(41), false),
         (&to(1), true),
         ("kind = 'own_account', to = 'allowlist'", true),
