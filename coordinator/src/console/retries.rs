@@ -158,8 +158,8 @@ mod tests {
         for (kind, shown, rest) in [
             ("nonce", format!("{address}:7"), ""),
             ("coin", format!("{id}:1"), ""),
-            ("marker", address.clone(), ""),
-            ("transaction", id.clone(), ":00"),
+            ("marker", address, ""),
+            ("transaction", id, ":00"),
         ] {
             let key = RoundKey::parse(&format!("{kind}:{shown}{rest}")).unwrap();
             let parts = KeyLookup::new(Text::english(), Chain::SolanaMainnet, &key).parts;
