@@ -220,11 +220,12 @@ impl Calls {
         } else {
             self.api.engine.requests.round_key(&transfer).await?
         };
+        let commitments = Box::pin(self.api.engine.requests.closing_commitments(&transfer)).await;
         Ok(TransferClosing {
             unknown_reason: transfer.unknown_reason().map_or("", UnknownReason::as_str).to_owned(),
             conflict_key: conflict_key.map(|key| key.to_string()).unwrap_or_default(),
             transfer_id: transfer.request.status.request_id,
-            commitments: transfer.closing.detail.commitments,
+            commitments,
             key_holder: transfer.closing.detail.key_holder,
             waivers: transfer.closing.waivers,
         })

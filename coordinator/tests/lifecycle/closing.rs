@@ -195,6 +195,7 @@ async fn a_restored_coordinator_neither_revives_a_closed_transfer_nor_closes_a_p
         assert_eq!(closing.key_holder, original.digest()[..]);
         assert!(status.next_step.ends_with("do not refund it or send a new transfer."));
         assert!(!status.next_step.contains("retry"));
+        assert!(status.reasons.iter().all(|reason| reason.code != "transfer_closed"));
         assert_eq!(payouts.request_state(&repeated).await, RequestState::Failed);
     }
 }
@@ -220,4 +221,10 @@ async fn a_majority_announces_and_closes_transfers_and_one_node_does_not() {
     payouts.until(&unannounced, "approved").await;
     payouts.until_closed(&denied, "void").await;
     assert_eq!(payouts.request_state(&denied).await, RequestState::Denied);
+
+    // Clients with this cluster file need more commitments than the store has.
+    payouts.world.set_threshold(3).await;
+    payouts.world.start_node(3);
+    payouts.world.until_connected(3).await;
+    assert_eq!(payouts.until(&denied, "void").await.1.commitments.len(), 3);
 }

@@ -229,6 +229,14 @@ impl World {
         self.start_coordinator().await;
     }
 
+    /// Restarts the coordinator with a cluster file that has another threshold.
+    pub(crate) async fn set_threshold(&mut self, threshold: u16) {
+        self.crash_coordinator().await;
+        self.file.threshold = threshold;
+        write(&self.path("cluster.toml"), &self.file.render());
+        self.start_coordinator().await;
+    }
+
     pub(crate) fn start_node(&mut self, index: u16) {
         let config = self.path(&format!("node-{index}.toml"));
         let config = quorate_signer_node::Config::load(&config).expect("valid");

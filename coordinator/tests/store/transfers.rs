@@ -338,6 +338,18 @@ pub(super) async fn a_transfer_fails_only_when_it_can_no_longer_be_paid(backend:
     assert_eq!(stores.state(&transfer).await.0, TransferState::Approved);
     assert_eq!(codes(&stores.submit(&outdated, approve(5)).await), ["wrong_round"]);
     assert_eq!(stores.step(&transfer, Event::Cancel).await, Ok(State::Announced));
+
+    // A new policy replaces both observers before the nodes have closed it.
+    let (observer, id) = ("three".into(), transfer.digest());
+    let observation =
+        Observation { observer, transfer: id, round: 0, conflict_key: [1; 32], block: 8 };
+    let renewed = SignedObservation { observation, signature: [0; 64] };
+    let is_valid = |it: &SignedObservation| it.observation.observer == "three";
+    let stored = stores.transfers.observe(renewed.clone(), is_valid, |all| !all.is_empty(), NOW);
+    assert_eq!(stored.await, Ok(true));
+    let record = stores.transfers.transfer(id_of(&transfer)).await.expect("read");
+    let ends = Vec::from_iter(record.round_ends().map(|end| RoundEnd::decode(end)));
+    assert_eq!(ends, [Ok(RoundEnd::Observed(vec![renewed]))]);
     stores.close(&transfer).await;
     assert_eq!(stores.state(&transfer).await, (TransferState::Failed, State::Failed));
     assert_eq!(stores.payment_events(&transfer).await, ["signed", "unknown", "failed"]);

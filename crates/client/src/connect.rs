@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_policy::{cluster::ClusterFile, governance::Installed, internal::SummaryVersion};
+use quorate_policy::{cluster::ClusterFile, internal::SummaryVersion};
 use quorate_proto::{
     channel::{
         config::Files,
@@ -108,8 +108,6 @@ pub struct Client {
     pub(crate) child_ranges:
         Arc<Mutex<BTreeMap<String, quorate_policy::internal::deposit::ChildRange>>>,
     pub(crate) node_pins: Option<NodePins>,
-    /// The latest policy whose signatures this client has verified back to the cluster file.
-    pub(crate) verified_policy: Arc<tokio::sync::Mutex<Option<Installed>>>,
     /// The saved cluster state; set only in an offline client.
     saved: Option<Arc<ClusterState>>,
 }
@@ -146,7 +144,6 @@ impl Client {
             wallets: Arc::default(),
             child_ranges: Arc::default(),
             node_pins: options.node_pins.clone(),
-            verified_policy: Arc::default(),
             saved: None,
         })
     }

@@ -96,7 +96,12 @@ fn track(candidates: &mut BTreeMap<Digest, Vec<Candidate>>, update: &TransferUpd
     }
     let ends = update.ended.iter().map(Some).chain([None]);
     let rounds = (0..=u8::MAX).zip(ends);
-    let rounds = rounds.filter(|(_, end)| matches!(end, None | Some(RoundEnd::Retry(_))));
+    let rounds = rounds.filter(|(_, end)| match end {
+        None | Some(RoundEnd::Retry(_)) => true,
+        // The policy's observers may have changed since, which keeps the transfer from closing.
+        Some(RoundEnd::Observed(_)) => update.state == "unknown",
+        Some(RoundEnd::Waived(_)) => false,
+    });
     let candidate = |(round, end): (u8, Option<&RoundEnd>)| {
         let job = job_of(update, round)?;
         let newest_ms = job.attempts.last().map_or(0, |attempt| attempt.created_ms);

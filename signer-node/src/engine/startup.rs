@@ -115,7 +115,7 @@ pub(crate) fn load(config: &Config, time: &TimeSource) -> Result<Loaded, OpenErr
     let (mut state, mut first_rows) =
         load_state(&local, &contents, keyring, disk, mark.witnessed_ms)?;
     first_rows.extend(resume_catch_up(&mut state, &local.cluster, &contents, mark.wall_ms)?);
-    first_rows.extend(resume_history(&mut state.requests, &contents, mark.wall_ms)?);
+    first_rows.extend(resume_history(&mut state.requests, &contents)?);
     write_first(&store, first_rows, mark)?;
     let (pair_table, failure_file) = restore_pairs(&local, &contents, &vault, &config.store)?;
     let recorder = open_recorder(config, &local, time)?;
@@ -219,11 +219,7 @@ fn resume_catch_up(
 
 /// Sets the time from which the store has the history of transfers. Returns the rows that start the
 /// history, at the first start of a store with this build.
-fn resume_history(
-    requests: &mut Requests,
-    contents: &Contents,
-    now_ms: u64,
-) -> Result<Vec<Change>, StoreError> {
+fn resume_history(requests: &mut Requests, contents: &Contents) -> Result<Vec<Change>, StoreError> {
     for row in contents.rows(Table::Sharings) {
         let record = SharingRecord::decode(&row.body).map_err(damaged_row(Table::Sharings, row))?;
         if let SharingRecord::Upgraded { at_ms } = record {
@@ -231,7 +227,8 @@ fn resume_history(
             return Ok(Vec::new());
         }
     }
-    let at_ms = if contents.mark.is_some() { now_ms } else { 0 };
+    // The earlier build's last write, because the clock of this start may be wrong.
+    let at_ms = contents.mark.map_or(0, |mark| mark.wall_ms);
     requests.set_upgrade_time(at_ms);
     let mut rows = requests.first_history_rows(at_ms);
     rows.push(append_sharing_record(&SharingRecord::Upgraded { at_ms }));

@@ -400,3 +400,45 @@ async fn an_upgrade_keeps_the_bindings_of_open_transfers_and_allows_no_later_sol
     cluster.close(0, &untouched, None).await.unwrap();
     cluster.announce(0, &cluster.attempt(&cluster.transfer(8), &ended, 9)).await.unwrap();
 }
+
+#[tokio::test]
+async fn a_former_quota_holder_completes_the_quorum_of_its_set() {
+    let mut cluster = Cluster::new().await;
+    cluster.generate("hot", "ed25519").await;
+    let holders = |nodes: &str| format!("[ledger]\nnodes = {nodes}\n{WALLET_RULES}");
+    let one = cluster.document(&[&holders("[1, 2]")]);
+    cluster.install(&one, &["erin", "frank"]).await;
+    cluster.advance(HOUR);
+    let transfer = cluster.transfer(1);
+    assert_eq!(cluster.close(2, &transfer, None).await, Err(Cause::KeysUnknown));
+    let two = cluster.document_version(2, Some(&one), &[&holders("[2, 3]")]);
+    cluster.install(&two, &["erin", "frank", "grace"]).await;
+    cluster.advance(HOUR);
+
+    let mut earlier_set = Vec::new();
+    for node in [0, 1] {
+        earlier_set.push(cluster.close(node, &transfer, None).await.unwrap());
+    }
+    assert!(!cluster.is_closed(&transfer, &earlier_set));
+    assert_eq!(cluster.close(0, &cluster.transfer(2), None).await, Err(Cause::KeysUnknown));
+}
+
+#[tokio::test]
+async fn transfers_are_announced_beyond_the_limit_for_waiting_requests() {
+    let mut cluster = with_rule("").await;
+    cluster.stop(0).await;
+    let mut config = cluster.config(0);
+    config.limits.live_intents = 1;
+    let reading = cluster.clocks[0].reading();
+    let open = || signer_node::Engine::open(&config, std::sync::Arc::new(move || Ok(reading))).ok();
+    let engine = patiently(open).await.unwrap();
+    for (signed, is_admitted) in
+        [(cluster.transfer(1), true), (cluster.transfer(2), true), (cluster.pay(SOL, 3), false)]
+    {
+        let call = v1::Announce { signed_intent: signed.encode().into(), ..Default::default() };
+        let answer =
+            signer_node::internal::call(&engine, link::Call::Body(Call::Announce(call))).await;
+        assert_eq!(matches!(answer, Some(link::Answer::Body(_))), is_admitted, "{answer:?}");
+    }
+    engine.close().await;
+}

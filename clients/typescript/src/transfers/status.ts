@@ -59,6 +59,7 @@ export function unverified(status: TransferStatus): TransferStatus {
     state: "unknown",
     vouched_by: "coordinator",
     unknown_reason: "closing_unverified",
+    reasons: status.reasons.map(({ remedy: _remedy, ...reason }) => reason),
     detail: "The coordinator reports that it has ended, but the pinned nodes' commitments do not prove that.",
     next_step:
       "Do not refund it or send it under a new idempotency key. Check that the node pins are current and that the " +

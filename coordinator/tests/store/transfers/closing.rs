@@ -82,6 +82,9 @@ pub(crate) async fn a_denial_is_published_only_with_the_commitments(backend: &dy
     stores.refuse(&repeated, KeyTaken, NOW).await;
     stores.close(&repeated).await;
     assert_eq!(stores.state(&repeated).await, (Unknown, State::Failed));
+    let forgotten = stores.transfer("c").await;
+    stores.step(&forgotten, Event::Expire).await.expect("stored");
+    stores.refuse(&forgotten, HistoryLost, NOW).await;
     assert_eq!(stores.due(2 * late).await, 0);
 }
 

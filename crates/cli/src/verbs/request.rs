@@ -236,12 +236,19 @@ async fn wait(
         return blockhash::wait(context, client, id, seconds, late).await;
     }
     let progress = context.output.spinner("waiting");
-    let on_status = |status: &Status| progress.message(&progress_line(status));
-    let end = client
-        .wait_with(id, Duration::from_secs(seconds), on_status)
-        .await
-        .map_err(|error| failed(id, error))?;
+    let mut is_transfer = false;
+    let on_status = |status: &Status| {
+        is_transfer |= transfer_of(status).is_some();
+        progress.message(&progress_line(status));
+    };
+    let end = client.wait_with(id, Duration::from_secs(seconds), on_status).await;
     drop(progress);
+    // The first call failed, and the end of a transfer's request proves nothing.
+    if is_transfer {
+        let status = client.status(id).await.map_err(|error| unproven(error.into()))?;
+        return current(client, status).await;
+    }
+    let end = end.map_err(|error| failed(id, error))?;
     Ok(released(&end))
 }
 

@@ -310,7 +310,7 @@ fn unverified_closings(backend: &Backend) {
     assert_eq!(resent["idempotency_key"], "inv-7#2");
 }
 
-/// A denial closes with one node down, also if the cluster file lists nodes without quota.
+/// A denial closes with one node down.
 fn closings(backend: &mut Backend) {
     backend.chain.cluster.crash_node(3).expect("it runs");
     let denied = backend.run(&send("8_USDC", 251), 4);
@@ -318,19 +318,14 @@ fn closings(backend: &mut Backend) {
     let status = |cluster: &str, exit| {
         backend.run(&format!("transfer status {} {cluster}", text(&denied["transfer_id"])), exit)
     };
-    let grow = |file: &mut ClusterFile| {
+    // Fewer nodes than the threshold could have forged the quorums in their commitments.
+    let higher_threshold = backend.edited_cluster(|file| {
         file.nodes.extend([4, 5].map(absent_node));
         file.threshold = 3;
-    };
-    assert_eq!(status(backend.edited_cluster(grow), 4)["state"], "void");
-    // Two of five suffice only under a policy that the file's own governors have signed.
-    let other_governors = backend.edited_cluster(|file| {
-        grow(file);
-        file.genesis.governors[0].key = file.genesis.governors[1].key.clone();
-        file.genesis.governors.truncate(1);
-        file.genesis.min = 1;
     });
-    assert_eq!(status(other_governors, 5)["state"], "unknown");
+    let unproven = status(higher_threshold, 5);
+    assert_eq!(unproven["state"], "unknown");
+    assert_ne!(unproven["reasons"][0]["remedy"], denied["reasons"][0]["remedy"]);
 }
 
 /// A refusal has no commitments, so it must not have the exit code of a denied transfer.

@@ -98,7 +98,6 @@ impl Client {
             wallets: Arc::default(),
             child_ranges: Arc::default(),
             node_pins: None,
-            verified_policy: Arc::default(),
             saved: Some(Arc::new(state)),
         }
     }

@@ -1,6 +1,5 @@
 //! With node pins, only verified closing commitments make a transfer void or failed.
 
-use quorate_policy::intent::SignedIntent;
 use quorate_proto::{internal::closings::TransferClosing, v1};
 
 use super::{TransferState, TransferStatus, follow::by_id};
@@ -36,13 +35,8 @@ impl Client {
                 status.unknown_reason = reason.filter(|reason| !reason.is_empty());
             }
             (TransferState::Void | TransferState::Failed, Some(pins)) => {
-                let signed =
-                    SignedIntent::decode(&status.signed_intent).map_err(Error::wrong_answer)?;
-                let verified = match with_retries(|| self.closing(id)).await {
-                    Ok(closing) => pins.verify(self, &signed, &closing).await,
-                    Err(error) => Err(error),
-                };
-                match verified {
+                let closing = with_retries(|| self.closing(id)).await;
+                match closing.map(|it| pins.verify(self.cluster(), id.as_bytes(), &it)) {
                     Ok(true) => status.is_closing_verified = true,
                     Err(temporary @ Error::Retry(_)) => return Err(temporary),
                     Ok(false) | Err(_) => return Ok(unverified(status)),
@@ -70,7 +64,10 @@ impl Client {
 }
 
 /// Also replaces the coordinator's sentences, which advise a new payment.
-fn unverified(status: TransferStatus) -> TransferStatus {
+fn unverified(mut status: TransferStatus) -> TransferStatus {
+    for reason in &mut status.reasons {
+        reason.remedy.clear();
+    }
     TransferStatus {
         state: TransferState::Unknown,
         vouched_by: "coordinator".to_owned(),

@@ -5,15 +5,11 @@ use std::collections::BTreeSet;
 use ed25519_dalek::{Signature, VerifyingKey};
 use quorate_policy::{
     cluster::{ClusterFile, MAX_NODES},
-    governance::{Installed, SignedDocument, install},
-    intent::SignedIntent,
-    internal::transfers::{may_be_strict, verify_closing},
-    statement::SignedStatement,
+    internal::transfers::verify_closing,
 };
 use quorate_proto::{internal::closings::TransferClosing, link::Waiver};
-use tokio::sync::MutexGuard;
 
-use crate::{connect::Client, error::Error, order::malformed, requests::with_retries};
+use crate::{error::Error, order::malformed};
 
 /// Pinned node identities, for [`Options::node_pins`](crate::Options::node_pins).
 ///
@@ -33,9 +29,7 @@ impl NodePins {
     /// Pins the nodes of the client's cluster file, which may include retired nodes and nodes
     /// without quota.
     ///
-    /// A closing needs the cluster's threshold of them. Unless a strict rule may apply, a majority
-    /// of the quota holders suffices too, if the policy's signatures lead back to the file's first
-    /// governors.
+    /// A closing needs the cluster's threshold of them.
     #[must_use]
     pub const fn cluster_file() -> Self {
         Self { identities: None, needed: 1 }
@@ -72,36 +66,19 @@ impl NodePins {
     }
 
     /// Returns whether the nodes' statements prove that nothing pays under a transfer's key.
-    pub(super) async fn verify(
+    pub(super) fn verify(
         &self,
-        client: &Client,
-        transfer: &SignedIntent,
+        cluster: &ClusterFile,
+        id: &[u8; 32],
         closing: &TransferClosing,
-    ) -> Result<bool, Error> {
-        let (id, cluster) = (transfer.digest(), client.cluster());
-        if self.is_waived(cluster, &id, closing) {
-            return Ok(true);
-        }
-        let closes = |nodes: &BTreeSet<[u8; 32]>, needed: usize| {
-            verify_closing(&id, &closing.commitments, nodes, needed.max(self.needed))
-        };
-        if let Some(identities) = &self.identities {
-            return Ok(closes(identities, self.needed));
-        }
-        let (nodes, threshold) = (identities(cluster, None), usize::from(cluster.threshold));
+    ) -> bool {
         // A threshold of nodes includes an honest one, which names the true quorums.
-        if closes(&nodes, threshold) {
-            return Ok(true);
-        }
-        // No policy has fewer quota holders than the threshold.
-        if !closes(&nodes, majority(threshold)) {
-            return Ok(false);
-        }
-        let policy = client.fetch_verified_policy().await?;
-        Ok(policy.as_ref().map(Installed::document).is_some_and(|policy| {
-            let holders = identities(cluster, policy.keepers());
-            !may_be_strict(policy, transfer) && closes(&holders, majority(holders.len()))
-        }))
+        let (nodes, needed) = match &self.identities {
+            Some(pinned) => (pinned.clone(), self.needed),
+            None => (identities(cluster), self.needed.max(cluster.threshold.into())),
+        };
+        verify_closing(id, &closing.commitments, &nodes, needed)
+            || self.is_waived(cluster, id, closing)
     }
 
     /// Returns whether every known node has given a non-signing commitment, as older nodes do. Such
@@ -115,41 +92,15 @@ impl NodePins {
                 key.verify_strict(&digest, &Signature::from_bytes(&waiver.signature)).is_ok()
             })
         };
-        let mut nodes = identities(cluster, None);
+        let mut nodes = identities(cluster);
         nodes.extend(self.identities.iter().flatten());
         nodes.len() >= self.needed
             && nodes.iter().all(|node| VerifyingKey::from_bytes(node).is_ok_and(has_waived))
     }
 }
 
-impl Client {
-    /// Returns the active policy, after verifying each version against the one before it. A
-    /// coordinator could otherwise name the nodes that it controls as the quota holders.
-    async fn fetch_verified_policy(&self) -> Result<MutexGuard<'_, Option<Installed>>, Error> {
-        let active = with_retries(|| self.policy(0)).await?.version;
-        let mut latest = self.verified_policy.lock().await;
-        let verified = latest.as_ref().map_or(0, |policy| policy.document().version());
-        for version in verified.saturating_add(1)..=active {
-            let info = with_retries(|| self.policy(version)).await?;
-            let signatures = info.signatures.iter().map(|bytes| SignedStatement::decode(bytes));
-            let signatures: Vec<_> =
-                signatures.collect::<Result<_, _>>().map_err(Error::wrong_answer)?;
-            // The signatures have expired since, but were all valid when the last one was made.
-            let times = signatures.iter().map(|signed| signed.statement().common().issued_ms);
-            let signed_ms = times.max().unwrap_or_default();
-            let signed = SignedDocument { document: info.document.to_vec(), signatures };
-            let next = install(latest.as_ref(), self.cluster(), &signed, signed_ms);
-            *latest = Some(next.map_err(Error::wrong_answer)?);
-        }
-        Ok(latest)
-    }
-}
-
-/// Returns the identity keys of the nodes with these indices, or of all nodes.
-fn identities(cluster: &ClusterFile, indices: Option<&BTreeSet<u16>>) -> BTreeSet<[u8; 32]> {
-    let nodes = cluster.nodes.iter();
-    let named = nodes.filter(|node| indices.is_none_or(|indices| indices.contains(&node.index)));
-    named.map(|node| node.identity).collect()
+fn identities(cluster: &ClusterFile) -> BTreeSet<[u8; 32]> {
+    cluster.nodes.iter().map(|node| node.identity).collect()
 }
 
 const fn majority(count: usize) -> usize {

@@ -265,13 +265,13 @@ async fn closings_match_the_vectors() {
         if let Some(needed) = case["needed"].as_u64() {
             pins = pins.with_needed(needed.try_into().unwrap()).unwrap();
         }
-        let closed = pins.verify(&client, &signed, &closing_of(case)).await.unwrap();
+        let closed = pins.verify(client.cluster(), &signed.digest(), &closing_of(case));
         assert_eq!(closed, case["closed"], "{}", case["name"]);
     }
 }
 
 #[tokio::test]
-async fn without_a_policy_a_cluster_file_needs_its_threshold_of_nodes() {
+async fn a_cluster_file_needs_its_threshold_of_nodes() {
     let (signed, file) = closing_vectors();
     let two = closing_of(&file["cases"][0]);
     for (nodes, threshold, needed, is_closed) in [
@@ -283,8 +283,9 @@ async fn without_a_policy_a_cluster_file_needs_its_threshold_of_nodes() {
         (5, 4, 1, false),
     ] {
         let pins = NodePins::cluster_file().with_needed(needed).unwrap();
-        let verdict = pins.verify(&offline_client(nodes, threshold), &signed, &two).await;
-        assert_eq!(verdict == Ok(true), is_closed, "{threshold} of {nodes}");
+        let verdict =
+            pins.verify(offline_client(nodes, threshold).cluster(), &signed.digest(), &two);
+        assert_eq!(verdict, is_closed, "{threshold} of {nodes}");
     }
 }
 

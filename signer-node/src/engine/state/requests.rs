@@ -30,6 +30,10 @@ use crate::clock::Now;
 use crate::engine::identity::NodeIdentity;
 use crate::failure::Refusal;
 
+/// The multiple of `limits.live_intents` up to which transfers are admitted. That limit suits
+/// requests that wait, but every transfer is announced, and stays live until it expires.
+const TRANSFER_CAPACITY_FACTOR: u64 = 100;
+
 /// The live requests, and the idempotency keys of all remembered ones.
 pub(crate) struct Requests {
     local: Arc<NodeIdentity>,
@@ -138,7 +142,8 @@ impl Requests {
         let active = governance.active(&now)?;
         wallet_of(active.document(), intent)?;
         self.intents.expire(now.certain_ms);
-        if PayloadKind::of(&intent.raw_tx) == Some(PayloadKind::Transfer) {
+        let is_transfer = PayloadKind::of(&intent.raw_tx) == Some(PayloadKind::Transfer);
+        if is_transfer {
             self.check_not_stopped(limits, signed)?;
         }
         let attempt = self.check_attempt(limits, now, signed)?;
@@ -147,7 +152,9 @@ impl Requests {
             return Ok((seen, self.bind_attempt(limits, attempt, false).into()));
         }
         let name = self.key_for_new_request(limits, now, signed)?;
-        if u64::try_from(self.intents.len()).unwrap_or(u64::MAX) >= capacity.live_intents {
+        let factor = if is_transfer { TRANSFER_CAPACITY_FACTOR } else { 1 };
+        let live = u64::try_from(self.intents.len()).unwrap_or(u64::MAX);
+        if live >= capacity.live_intents.saturating_mul(factor) {
             return Err(Refusal::unavailable(
                 "too many live intents",
                 "wait until some expire, or raise limits.live_intents",

@@ -59,6 +59,7 @@ def unverified(status: TransferStatus) -> TransferStatus:
         "state": "unknown",
         "vouched_by": "coordinator",
         "unknown_reason": "closing_unverified",
+        "reasons": [reason.model_copy(update={"remedy": None}) for reason in status.reasons],
         "detail": "The coordinator reports that it has ended, but the pinned nodes' commitments do not prove that.",
         "next_step": (
             "Do not refund it or send it under a new idempotency key. Check that the node pins are current and that "

@@ -123,6 +123,24 @@ impl Requests {
         Ok(status.borrow().clone())
     }
 
+    /// Returns a transfer's closing commitments. A client that knows only the cluster file needs a
+    /// threshold of them, so the nodes are asked again if fewer have closed it.
+    pub(crate) async fn closing_commitments(&self, transfer: &TransferRecord) -> Vec<Bytes> {
+        let stored = &transfer.closing.detail.commitments;
+        if !stored.is_empty() && stored.len() < self.cluster.threshold.into() {
+            let _slot = self.node_calls.all.acquire().await;
+            let mut run = ClosingRun {
+                identities: self.cluster.nodes.iter().map(|node| node.identity).collect(),
+                needed: self.cluster.threshold.into(),
+                ..self.begin_closing(transfer.clone())
+            };
+            if self.reach_quorum(&mut run).await {
+                return run.commitments.into_values().collect();
+            }
+        }
+        stored.clone()
+    }
+
     /// Closes transfers as they become due. Never returns.
     pub(in crate::engine::requests) async fn close_transfers(self: Arc<Self>) {
         let started_ms = clock::now_ms();
@@ -204,20 +222,27 @@ impl Requests {
 
     async fn run_closing(&self, mut run: ClosingRun) -> ClosingOutcome {
         let _slot = self.node_calls.all.acquire().await;
+        if self.reach_quorum(&mut run).await {
+            run.into_closed()
+        } else {
+            self.waive_whole_transfer(&mut run).await
+        }
+    }
+
+    /// Collects commitments, and the evidence that nodes lack. Returns whether the quorum committed.
+    async fn reach_quorum(&self, run: &mut ClosingRun) -> bool {
         let mut asked_rounds = BTreeSet::new();
-        loop {
-            if self.collect_commitments(&mut run).await {
-                return run.into_closed();
-            }
+        while !self.collect_commitments(run).await {
             let mut has_new_evidence = false;
             for round in run.open_rounds() {
                 has_new_evidence |=
-                    asked_rounds.insert(round) && self.waive_open_round(&mut run, round).await;
+                    asked_rounds.insert(round) && self.waive_open_round(run, round).await;
             }
             if !has_new_evidence {
-                return self.waive_whole_transfer(&mut run).await;
+                return false;
             }
         }
+        true
     }
 
     /// Asks every node to close the transfer, and returns whether the quorum did.

@@ -138,8 +138,9 @@ fn postpone(
     let is_unverifiable = is_from_earlier_release && reason == UnknownReason::HistoryLost;
     let closing = &mut transfer.closing;
     // Nodes eventually forget the other request, and would then close a transfer whose key has paid.
+    // A lost history does not return.
     closing.detail.is_abandoned =
-        is_conclusive && (reason == UnknownReason::KeyTaken || is_unverifiable);
+        is_conclusive && matches!(reason, UnknownReason::KeyTaken | UnknownReason::HistoryLost);
 
     let pause_ms = FIRST_PAUSE_MS.saturating_mul(BACK_OFF.saturating_pow(closing.tries));
     let due_ms = now_ms.saturating_add(pause_ms.min(MAX_PAUSE_MS));

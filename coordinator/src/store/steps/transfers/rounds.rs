@@ -75,7 +75,12 @@ fn end_unpaid(
     (round, evidence): (u8, &RoundEnd),
     now_ms: u64,
 ) -> Result<(), StoreError> {
-    transfer.update_round(round, |round| round.is_unpaid = true);
+    transfer.update_round(round, |round| {
+        round.is_unpaid = true;
+        if !round.end.is_empty() && round.retry.is_empty() {
+            round.end = evidence.encode().into();
+        }
+    });
     // With this evidence, the closing of a stopped transfer is scheduled anew.
     transfer.closing.due_ms = None;
     transfer.progress.chain_state.take_if(|report| report.round == u32::from(round));
@@ -105,11 +110,14 @@ pub(in crate::store) fn observe(
     let Some(round) = round.filter(|round| round.conflict_key == new.conflict_key[..]) else {
         return Ok(false);
     };
-    if round.is_unpaid || transfer.state.is_terminal() {
-        return Ok(round.is_unpaid);
-    }
     let stored = round.observations.iter().filter_map(|it| SignedObservation::decode(it).ok());
     let mut all: Vec<SignedObservation> = stored.filter(is_valid).collect();
+    // Nodes close a transfer only on observations that their current policy accepts.
+    let needs_renewal =
+        transfer.needs_closing() && !round.observations.is_empty() && !is_enough(&all);
+    if (round.is_unpaid && !needs_renewal) || transfer.state.is_terminal() {
+        return Ok(round.is_unpaid);
+    }
     let is_new = all.iter().all(|known| known.observation.observer != new.observer);
     if is_new {
         all.push(signed.clone());

@@ -132,7 +132,8 @@ pub(in crate::store) fn stop_refused(
     if !transfer.accepts_attempts() {
         return Ok(());
     }
-    transfer.request.status.reasons = reason(TRANSFER_CLOSED, "the nodes accept no more attempts");
+    transfer.request.status.reasons =
+        reason("transfer_stopped", "the nodes accept no more attempts");
     stop(db, &mut transfer, Event::Fail, now_ms)?;
     requests::save(db, &mut transfer.request, now_ms)?;
     save(db, &mut transfer, None, now_ms)

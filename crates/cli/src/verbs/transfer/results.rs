@@ -24,6 +24,10 @@ const HEADING: &str = "\u{feff}line,reference,wallet,recipient,amount,memo,note,
 /// The detail of a row without a status. An interrupted run may have sent it.
 const UNCONFIRMED: &str = "Not confirmed. Run the same command again; do not pay it another way.";
 
+/// A closing covers one idempotency key. A restored coordinator may have lost the row's next one.
+const MAY_BE_RESENT: &str =
+    "If this row was ever resent, that transfer may be paid; pay it only with --resend-unpaid.";
+
 /// A row of a payout file with its transfer.
 #[derive(Clone, Debug)]
 pub(super) struct PayoutRow {
@@ -157,10 +161,11 @@ pub(super) fn reply(totals: &Totals, rows: &[PayoutRow], target: TargetState) ->
         .exit(exit.unwrap_or(Exit::Done))
 }
 
-/// Describes a row's state, with the next step if it is unknown.
+/// Describes a row's state, with the next step if it is unknown or closed.
 fn detail(status: &TransferStatus) -> String {
     match status.state {
         TransferState::Unknown => format!("{} {}", status.detail, status.next_step),
+        TransferState::Void | TransferState::Failed => format!("{} {MAY_BE_RESENT}", status.detail),
         _ => status.detail.clone(),
     }
 }

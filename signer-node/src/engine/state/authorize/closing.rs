@@ -83,12 +83,23 @@ impl State {
         let knows_all_keys = self.knows_all_keys(now);
         #[cfg(test)]
         let knows_all_keys = knows_all_keys || broken(TransferRule::ClosingKnowsAllKeys);
-        if knows_all_keys {
+        if knows_all_keys || self.is_former_holder(transfer, now) {
             return Ok(());
         }
         let message = "this node is not a quota holder, or has not copied all idempotency keys";
         let hint = "ask other nodes, or ask again when this one has caught up";
         Err(Refusal::new(FailureCode::NotYet, message, hint).with_cause(Cause::KeysUnknown))
+    }
+
+    /// Returns whether this node has ceased to be a quota holder since a transfer was made. Its
+    /// commitment then covers only its rounds; the present holders' quorum covers the key.
+    fn is_former_holder(&self, transfer: &SignedIntent, now: Now) -> bool {
+        let held_since = |since_ms| {
+            let sets = self.limits.holder_sets(since_ms, now.witnessed_ms);
+            sets.iter().any(|holders| holders.contains(&self.local.index.get()))
+        };
+        held_since(now.witnessed(earliest_use_ms(transfer.intent())))
+            && !held_since(now.witnessed_ms)
     }
 
     /// Authenticates a transfer, so that the coordinator alone cannot use up idempotency keys. Its
