@@ -32,7 +32,7 @@ use quorate_policy::{
 use crate::{
     admin::Wallet,
     connect::Client,
-    error::{Error, Fix},
+    error::Error,
     input,
     order::Order,
     pay_once::KeyConflict,
@@ -60,7 +60,7 @@ impl Signer {
     /// requesting machine or person.
     ///
     /// # Errors
-    /// [`Fix::Unknown`] when there is no such wallet.
+    /// [`crate::Fix::Unknown`] when there is no such wallet.
     pub async fn new(
         client: Client,
         wallet: &str,
@@ -132,8 +132,8 @@ impl Signer {
     /// can come that late.
     ///
     /// # Errors
-    /// [`Error::Ask`] if approvals or a delay are outstanding at the timeout, [`Fix::Denied`] if
-    /// the policy denies it. [`Fix::Conflict`] when the earlier request cannot be read, as after it
+    /// [`Error::Ask`] if approvals or a delay are outstanding at the timeout, [`crate::Fix::Denied`] if
+    /// the policy denies it. [`crate::Fix::Conflict`] when the earlier request cannot be read, as after it
     /// was archived: it may have been paid.
     pub async fn sign(&self, raw_tx: Vec<u8>) -> Result<Released, Error> {
         self.request(&raw_tx, None).await
@@ -218,6 +218,6 @@ impl fmt::Debug for Signer {
 
 /// The error for a blind-signing attempt.
 #[cfg(any(feature = "alloy", feature = "solana"))]
-const fn blind(what: &'static str) -> Fix {
-    Fix::Blind { what }
+const fn blind(what: &'static str) -> crate::Fix {
+    crate::Fix::Blind { what }
 }
