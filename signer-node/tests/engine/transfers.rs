@@ -432,9 +432,12 @@ async fn transfers_are_announced_beyond_the_limit_for_waiting_requests() {
     let reading = cluster.clocks[0].reading();
     let open = || signer_node::Engine::open(&config, std::sync::Arc::new(move || Ok(reading))).ok();
     let engine = patiently(open).await.unwrap();
-    for (signed, is_admitted) in
-        [(cluster.transfer(1), true), (cluster.transfer(2), true), (cluster.pay(SOL, 3), false)]
-    {
+    for (signed, is_admitted) in [
+        (cluster.transfer(1), true),
+        (cluster.transfer(2), true),
+        (cluster.attempt(&cluster.transfer(2), &[], 4), true),
+        (cluster.pay(SOL, 3), false),
+    ] {
         let call = v1::Announce { signed_intent: signed.encode().into(), ..Default::default() };
         let answer =
             signer_node::internal::call(&engine, link::Call::Body(Call::Announce(call))).await;

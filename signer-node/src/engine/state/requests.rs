@@ -30,8 +30,8 @@ use crate::clock::Now;
 use crate::engine::identity::NodeIdentity;
 use crate::failure::Refusal;
 
-/// The multiple of `limits.live_intents` up to which transfers are admitted. That limit suits
-/// requests that wait, but every transfer is announced, and stays live until it expires.
+/// The multiple of `limits.live_intents` up to which transfers, attempts and retries are admitted.
+/// That limit suits requests that wait, but every transfer is announced and stays until it expires.
 const TRANSFER_CAPACITY_FACTOR: u64 = 100;
 
 /// The live requests, and the idempotency keys of all remembered ones.
@@ -142,8 +142,8 @@ impl Requests {
         let active = governance.active(&now)?;
         wallet_of(active.document(), intent)?;
         self.intents.expire(now.certain_ms);
-        let is_transfer = PayloadKind::of(&intent.raw_tx) == Some(PayloadKind::Transfer);
-        if is_transfer {
+        let payload = PayloadKind::of(&intent.raw_tx);
+        if payload == Some(PayloadKind::Transfer) {
             self.check_not_stopped(limits, signed)?;
         }
         let attempt = self.check_attempt(limits, now, signed)?;
@@ -152,7 +152,7 @@ impl Requests {
             return Ok((seen, self.bind_attempt(limits, attempt, false).into()));
         }
         let name = self.key_for_new_request(limits, now, signed)?;
-        let factor = if is_transfer { TRANSFER_CAPACITY_FACTOR } else { 1 };
+        let factor = if payload.is_some() { TRANSFER_CAPACITY_FACTOR } else { 1 };
         let live = u64::try_from(self.intents.len()).unwrap_or(u64::MAX);
         if live >= capacity.live_intents.saturating_mul(factor) {
             return Err(Refusal::unavailable(
