@@ -31,18 +31,20 @@ impl Drop for Endpoint {
 }
 
 impl Endpoint {
-    fn command(backend: &Backend, wait: u64) -> Command {
+    fn command(backend: &Backend, listen: &str, wait: u64) -> Command {
         let upstream = backend.chain.anvil.url();
         let line = format!(
-            "rpc serve --wallet eth-hot --upstream {upstream} --token-file token --listen 127.0.0.1:0 --wait {wait}"
+            "rpc serve --wallet eth-hot --upstream {upstream} --token-file token --listen {listen} --wait {wait}"
         );
         backend.command(&line)
     }
 
     async fn start(backend: &Backend, wait: u64) -> Self {
         let from = backend.chain.client.wallet("eth-hot").await.expect("a wallet").address;
-        let process =
-            Self::command(backend, wait).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
+        let process = Self::command(backend, "127.0.0.1:0", wait)
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .spawn();
         let mut endpoint = Self { process: process.expect("it starts"), url: String::new(), from };
         let mut log = BufReader::new(endpoint.process.stderr.as_mut().expect("a pipe")).lines();
         let address = log.find_map(|line| {
@@ -150,7 +152,9 @@ async fn the_rpc_endpoint_pays_each_call_once_without_nonce_gaps() {
             break pending["request_id"].clone();
         }
     };
-    let second = Endpoint::command(&backend, 2).output().expect("it starts");
+    // A second process gets the same port, so that it cannot keep running.
+    let address = rpc.url.split('/').nth(2).expect("an address");
+    let second = Endpoint::command(&backend, address, 2).output().expect("it starts");
     let refusal = String::from_utf8([second.stdout, second.stderr].concat()).expect("text");
     assert!(refusal.contains("in use by another process"), "{refusal}");
     assert_eq!(balance(&backend, 2).await, 7);

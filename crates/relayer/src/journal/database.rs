@@ -29,8 +29,9 @@ impl Database {
     pub(crate) fn open(path: &Path, owner: &str, schema: &str) -> Result<Self, JournalError> {
         // Signed transactions are private until they are broadcast.
         let created = std::fs::File::options().write(true).create_new(true).mode(0o600).open(path);
-        match created {
-            Ok(_) => sync_folder_of(path).map_err(storage)?,
+        // It is closed at once, because closing it later would release the locks of SQLite.
+        match created.map(drop) {
+            Ok(()) => sync_folder_of(path).map_err(storage)?,
             Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {}
             Err(error) => return Err(storage(format_args!("{}: {error}", path.display()))),
         }

@@ -56,7 +56,7 @@ impl CallJournal {
             match create_dir(dir).and_then(|()| Database::open(&path, &owner, SCHEMA)) {
                 Ok(database) => return Ok(Self { database, path }),
                 Err(JournalError::Storage(cause)) if path.symlink_metadata().is_err() => {
-                    causes.push(cause)
+                    causes.push(cause);
                 }
                 // A new journal elsewhere would lack this one's calls.
                 Err(error) => return Err(describe(&path, error)),
