@@ -39,6 +39,7 @@ pub(crate) struct Cluster {
 #[derive(Debug)]
 pub(crate) struct Refusal {
     pub(crate) kind: RefusalKind,
+    pub(crate) is_freeze: bool,
     pub(crate) message: String,
 }
 
@@ -64,7 +65,9 @@ impl From<&Error> for Refusal {
             Error::Fix(Fix::Denied { .. }) => RefusalKind::Denied,
             _ => RefusalKind::Failed,
         };
-        Self { kind, message: printable(&error.to_string()) }
+        let is_freeze = matches!(error, Error::Fix(Fix::Denied { reasons })
+            if reasons.iter().any(|reason| reason.code == Code::Frozen.as_str()));
+        Self { kind, is_freeze, message: printable(&error.to_string()) }
     }
 }
 

@@ -1,7 +1,7 @@
 //! The relayer on anvil: bad endpoints, bad tokens, missing funds, nonce gaps and a second instance.
 
 #[path = "relayer/proxy.rs"]
-mod proxy;
+pub(crate) mod proxy;
 #[path = "relayer/watcher.rs"]
 mod watcher;
 

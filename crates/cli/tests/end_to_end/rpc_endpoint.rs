@@ -11,6 +11,7 @@ use quorate_service::outbound::{Caller, Target};
 use serde_json::{Value, json};
 
 use crate::{
+    relayer::proxy::{Fault, Proxy},
     transfer_commands::{Backend, text},
     world::WAIT_TIMEOUT,
 };
@@ -22,6 +23,7 @@ struct Endpoint {
     process: Child,
     url: String,
     from: String,
+    upstream: Proxy,
 }
 
 impl Drop for Endpoint {
@@ -31,8 +33,7 @@ impl Drop for Endpoint {
 }
 
 impl Endpoint {
-    fn command(backend: &Backend, listen: &str, wait: u64) -> Command {
-        let upstream = backend.chain.anvil.url();
+    fn command(backend: &Backend, upstream: &str, listen: &str, wait: u64) -> Command {
         let line = format!(
             "rpc serve --wallet eth-hot --upstream {upstream} --token-file token --listen {listen} --wait {wait}"
         );
@@ -41,11 +42,13 @@ impl Endpoint {
 
     async fn start(backend: &Backend, wait: u64) -> Self {
         let from = backend.chain.client.wallet("eth-hot").await.expect("a wallet").address;
-        let process = Self::command(backend, "127.0.0.1:0", wait)
+        let upstream = Proxy::start(backend.chain.anvil.url()).await;
+        let process = Self::command(backend, &upstream.url, "127.0.0.1:0", wait)
             .stdout(Stdio::null())
             .stderr(Stdio::piped())
             .spawn();
-        let mut endpoint = Self { process: process.expect("it starts"), url: String::new(), from };
+        let mut endpoint =
+            Self { process: process.expect("it starts"), url: String::new(), from, upstream };
         let mut log = BufReader::new(endpoint.process.stderr.as_mut().expect("a pipe")).lines();
         let address = log.find_map(|line| {
             Some(line.ok()?.strip_prefix("listening on ")?.split_once("TOKEN")?.0.to_owned())
@@ -130,6 +133,17 @@ async fn the_rpc_endpoint_pays_each_call_once_without_nonce_gaps() {
     backend.chain.anvil.set_mining(true).await.expect("anvil");
     assert_ne!(rpc.result(&rpc.payment(4, 3, None)).await, first);
 
+    // A denied call is reported once if a pruned node cannot show what has used its nonce.
+    let denied = rpc.payment(250, 2, None);
+    assert_eq!(rpc.call(&denied).await["error"]["code"], 4001);
+    let other = call("eth_signTransaction", &rpc.payment(5, 1, Some(7))["params"]);
+    rpc.result(&call("eth_sendRawTransaction", &json!([rpc.result(&other).await]))).await;
+    rpc.upstream.set(Fault::Pruned);
+    for code in [-32003, 4001] {
+        assert_eq!(rpc.call(&denied).await["error"]["code"], code);
+    }
+    rpc.upstream.set(Fault::None);
+
     let stranger = ChainCluster::customer(9);
     for (body, code) in [
         (rpc.payment(1, 1, Some(0)), -32003),
@@ -154,7 +168,8 @@ async fn the_rpc_endpoint_pays_each_call_once_without_nonce_gaps() {
     };
     // A second process gets the same port, so that it cannot keep running.
     let address = rpc.url.split('/').nth(2).expect("an address");
-    let second = Endpoint::command(&backend, address, 2).output().expect("it starts");
+    let second =
+        Endpoint::command(&backend, &rpc.upstream.url, address, 2).output().expect("it starts");
     let refusal = String::from_utf8([second.stdout, second.stderr].concat()).expect("text");
     assert!(refusal.contains("in use by another process"), "{refusal}");
     assert_eq!(balance(&backend, 2).await, 7);

@@ -91,6 +91,7 @@ impl Account {
     ) -> Result<(B256, CallHandle), CallError> {
         let handle = self.calls.join((call.effect.digest(), call.nonce), signer.lifetime)?;
         let _exclusive = handle.exclusive().await;
+        handle.check_nonce(call.nonce)?;
         if let Some(hash) = handle.hash() {
             return Ok((hash, handle));
         }
@@ -294,6 +295,14 @@ async fn resume(
                 handle.store(None).await?;
                 let message = format!(
                     "an equal call had nonce {nonce}, which transaction {hash} has used for something else; wait until that transaction is final before you send this payment again"
+                );
+                return Err(CallError::new(TRANSACTION_REJECTED, message));
+            }
+            // A pruned node never answers, and the call may only have been denied.
+            Err(RpcError::Rejected { .. }) if earlier.signed.is_none() => {
+                handle.store(None).await?;
+                let message = format!(
+                    "an equal call was submitted with nonce {nonce}, which another sender has used since; check that the transaction with that nonce is not this payment before you repeat the call"
                 );
                 return Err(CallError::new(TRANSACTION_REJECTED, message));
             }

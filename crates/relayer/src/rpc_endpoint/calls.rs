@@ -189,6 +189,20 @@ impl CallHandle {
         self.with_record(|record| record.submission.clone())
     }
 
+    /// Refuses a caller whose nonce is below the call's. It may be replacing an earlier, equal
+    /// payment, and must not take this call's answer.
+    pub(super) fn check_nonce(&self, given: Option<u64>) -> Result<(), CallError> {
+        match self.submission().zip(given) {
+            Some((Submission { nonce, .. }, given)) if given < nonce => {
+                let message = format!(
+                    "an equal call with nonce {nonce} has no answer yet; repeat that call first"
+                );
+                Err(CallError::new(RESOURCE_UNAVAILABLE, message))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Takes over the submission of an abandoned, unsent call with the same effect and a nonce up to
     /// `nonce`. Joining could not do that, because equal calls with rising nonces arrive in any order.
     pub(super) fn take_over(&self, nonce: u64) -> Option<Submission> {

@@ -46,6 +46,8 @@ pub(super) struct OpenTransfer {
     /// Whether the coordinator says that the transfer has ended.
     is_closed: bool,
     is_stopped: bool,
+    /// Whether the policy has denied the account's latest cancellation since it was stopped.
+    is_cancellation_denied: bool,
     /// The state that the coordinator shows.
     pub(super) state: String,
     ended: Vec<RoundEnd>,
@@ -134,6 +136,7 @@ impl OpenTransfer {
             is_allowed: false,
             is_closed: false,
             is_stopped: false,
+            is_cancellation_denied: false,
             state: String::new(),
             ended: Vec::new(),
             retried: Vec::new(),
@@ -387,6 +390,17 @@ impl AccountState {
     pub(super) fn is_unwanted(&self, attempt: &AttemptRecord) -> bool {
         let is_stopped = |id| self.transfers.get(id).is_some_and(|it| it.is_stopped);
         !attempt.claims.is_empty() && attempt.claims.iter().all(|(id, _)| is_stopped(id))
+    }
+
+    pub(super) fn set_cancellation_denied(&mut self, is_denied: bool) {
+        for transfer in self.transfers.values_mut() {
+            transfer.is_cancellation_denied = is_denied && transfer.is_stopped;
+        }
+    }
+
+    pub(super) fn is_cancellation_denied(&self, attempt: &AttemptRecord) -> bool {
+        let mut transfers = attempt.claims.iter().filter_map(|(id, _)| self.transfers.get(id));
+        transfers.any(|transfer| transfer.is_cancellation_denied)
     }
 
     /// Returns the claims of a draft, if each of its jobs accepts it.

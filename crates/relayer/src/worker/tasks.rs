@@ -142,8 +142,9 @@ impl Worker {
 
     fn broadcast(&mut self, attempt: &AttemptRecord) {
         // Without a cancellation, only the attempt itself frees its nonce or coin.
+        let can_cancel = self.may_cancel() && !self.state.is_cancellation_denied(attempt);
         if self.state.is_unwanted(attempt)
-            && (self.open.factory.has_expiring_attempts || self.may_cancel())
+            && (self.open.factory.has_expiring_attempts || can_cancel)
         {
             return;
         }
@@ -210,9 +211,13 @@ impl Worker {
     fn on_signed(&mut self, id: Digest, bytes: Vec<u8>) {
         let Some(state) = self.signed_state(bytes) else {
             let message = "the signed transaction has no hash".to_owned();
-            return self.on_refusal(id, &Refusal { kind: RefusalKind::Failed, message });
+            return self
+                .on_refusal(id, &Refusal { kind: RefusalKind::Failed, is_freeze: false, message });
         };
         self.throttle.on_signed();
+        if self.state.cancellations.contains(&id) {
+            self.state.set_cancellation_denied(false);
+        }
         self.state.set_state(id, state);
         self.state.change_rounds(id, |round| (round.refusals, round.resume_ms) = (0, 0));
         for attempt in self.state.records(&[id]) {
@@ -225,13 +230,17 @@ impl Worker {
         }
     }
 
-    fn on_refusal(&mut self, id: Digest, Refusal { kind, message }: &Refusal) {
+    fn on_refusal(&mut self, id: Digest, Refusal { kind, is_freeze, message }: &Refusal) {
         let (account, request) = (&self.name, hex::encode(id));
         tracing::warn!(account, request, reason = message, "attempt refused");
         self.relayer.cluster.metrics.count(Event::Refused);
         let is_conflict = *kind == RefusalKind::Conflict;
         self.state.set_state(id, AttemptState::Refused { is_conflict });
         self.state.change_rounds(id, |round| round.on_refusal(*kind, now_ms()));
+        // During a freeze no transfer waits for the nonce, and a stopped one must not be sent.
+        if *kind == RefusalKind::Denied && !is_freeze && self.state.cancellations.contains(&id) {
+            self.state.set_cancellation_denied(true);
+        }
         if *kind == RefusalKind::Denied && !self.state.cancellations.contains(&id) {
             self.throttle.on_denied(now_ms());
         }

@@ -223,3 +223,13 @@ fn a_payment_by_an_earlier_round_ends_a_round_before_its_first_attempt() {
     assert_eq!(state.transfers[&transfer().digest()].outcome(), Some(&paid));
     assert!(state.jobs(NOW_MS).is_empty());
 }
+
+#[test]
+fn a_denied_cancellation_counts_only_for_transfers_that_are_already_stopped() {
+    let mut state = with_attempt(signed());
+    for expected in [false, true] {
+        state.set_cancellation_denied(true);
+        state.update(&TransferUpdate { is_stopped: true, ..update("unknown", Vec::new()) });
+        assert_eq!(state.is_cancellation_denied(&state.jobs(NOW_MS)[0].attempts[0]), expected);
+    }
+}

@@ -16,7 +16,7 @@ use tokio::{
 pub(super) const API_KEY: &str = "k3y0f7he0perat0r5ecret";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fault {
+pub(crate) enum Fault {
     None,
     Down,
     Slow,
@@ -28,15 +28,17 @@ pub(super) enum Fault {
     Lying,
     HidingLogs,
     RefusingLogs,
+    /// It has no nonces of numbered blocks.
+    Pruned,
 }
 
-pub(super) struct Proxy {
-    pub(super) url: String,
+pub(crate) struct Proxy {
+    pub(crate) url: String,
     fault: Arc<Mutex<Fault>>,
 }
 
 impl Proxy {
-    pub(super) async fn start(upstream: &str) -> Self {
+    pub(crate) async fn start(upstream: &str) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url = format!("http://{}/v2/{API_KEY}", listener.local_addr().expect("an address"));
         let target = Target::new(upstream, None).expect("a URL");
@@ -51,7 +53,7 @@ impl Proxy {
         Self { url, fault }
     }
 
-    pub(super) fn set(&self, fault: Fault) {
+    pub(crate) fn set(&self, fault: Fault) {
         *self.fault.lock().expect("the lock") = fault;
     }
 }
@@ -84,6 +86,12 @@ async fn respond(upstream: &Caller, fault: Fault, body: Vec<u8>) -> Option<Value
         Fault::Slow => tokio::time::sleep(Duration::from_secs(30)).await,
         Fault::RefusingLogs if request["method"] == "eth_getLogs" => {
             return Some(json!({"error": {"code": -32005, "message": "more than 10000 results"}}));
+        }
+        Fault::Pruned
+            if request["method"] == "eth_getTransactionCount"
+                && request["params"][1].as_str()?.starts_with("0x") =>
+        {
+            return Some(json!({"error": {"code": -32000, "message": "missing trie node"}}));
         }
         Fault::RateLimited => {
             let message = format!("the key {API_KEY} is over its limit");
