@@ -8,7 +8,7 @@ use quorate_fuzz::wallet::{Keys, PATH};
 use quorate_policy::chain::Chain;
 use quorate_policy::internal::families;
 use quorate_policy::internal::transfers::{
-    Marker, Payload, RoundEnd, SignedObservation, transaction_of,
+    ClosingCommitment, Marker, Payload, RoundEnd, SignedObservation, transaction_of,
 };
 use quorate_policy::transaction::{RootKey, Scheme, WalletKeys, decode};
 
@@ -32,6 +32,9 @@ fuzz_target!(|raw: &[u8]| {
     }
     if let Ok(observation) = SignedObservation::decode(raw) {
         assert_eq!(observation.encode(), raw);
+    }
+    if let Ok(commitment) = ClosingCommitment::verify(raw) {
+        assert_eq!(commitment.sign(|_| *raw.last_chunk().expect("it has a signature")), raw);
     }
     if let Some(marker) = Marker::from_seed(raw) {
         assert_eq!(marker.seed().as_bytes(), raw);
