@@ -39,7 +39,8 @@ pub(crate) struct Cluster {
 #[derive(Debug)]
 pub(crate) struct Refusal {
     pub(crate) kind: RefusalKind,
-    pub(crate) is_freeze: bool,
+    /// Whether only limits deny it.
+    pub(crate) is_limit: bool,
     pub(crate) message: String,
 }
 
@@ -65,9 +66,9 @@ impl From<&Error> for Refusal {
             Error::Fix(Fix::Denied { .. }) => RefusalKind::Denied,
             _ => RefusalKind::Failed,
         };
-        let is_freeze = matches!(error, Error::Fix(Fix::Denied { reasons })
-            if reasons.iter().any(|reason| reason.code == Code::Frozen.as_str()));
-        Self { kind, is_freeze, message: printable(&error.to_string()) }
+        let is_limit = matches!(error, Error::Fix(Fix::Denied { reasons })
+            if !reasons.is_empty() && reasons.iter().all(|reason| reason.code == Code::Limit.as_str()));
+        Self { kind, is_limit, message: printable(&error.to_string()) }
     }
 }
 

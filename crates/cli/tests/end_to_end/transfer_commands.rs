@@ -214,7 +214,8 @@ async fn payout_files(backend: &Backend) {
     assert_eq!(import(&redirected, "--batch dec --allow-repeats --dry-run", 0)["sent_earlier"], 1);
 
     let denied = format!("to,amount,reference\n{unlisted},7,inv-7");
-    import(&denied, "--yes", 9);
+    let void = import(&denied, "--yes", 9);
+    assert!(text(&void["rows"][0]["transfer"]["next_step"]).contains("only with --resend-unpaid"));
     let corrected = denied.replace(&unlisted, &b);
     import(&corrected, "--yes", 8);
     for flags in ["--yes --resend-unpaid", "--yes --resend-unpaid", ""] {

@@ -91,7 +91,10 @@ impl Account {
     ) -> Result<(B256, CallHandle), CallError> {
         let handle = self.calls.join((call.effect.digest(), call.nonce), signer.lifetime)?;
         let _exclusive = handle.exclusive().await;
-        handle.check_nonce(call.nonce)?;
+        if handle.has_other_nonce(call.nonce) {
+            let next = self.turn(upstream, None).await?.1;
+            handle.check_nonce(call.nonce, next)?;
+        }
         if let Some(hash) = handle.hash() {
             return Ok((hash, handle));
         }

@@ -189,11 +189,18 @@ impl CallHandle {
         self.with_record(|record| record.submission.clone())
     }
 
-    /// Refuses a caller whose nonce is below the call's. It may be replacing an earlier, equal
-    /// payment, and must not take this call's answer.
-    pub(super) fn check_nonce(&self, given: Option<u64>) -> Result<(), CallError> {
+    /// Returns whether a caller has named another nonce than the call's first caller.
+    pub(super) fn has_other_nonce(&self, given: Option<u64>) -> bool {
+        given.is_some() && self.with_record(|record| record.key.1 != given)
+    }
+
+    /// Refuses a caller that names a used nonce other than the call's. It may be replacing another,
+    /// equal payment, and must not take this call's answer.
+    pub(super) fn check_nonce(&self, given: Option<u64>, next: u64) -> Result<(), CallError> {
         match self.submission().zip(given) {
-            Some((Submission { nonce, .. }, given)) if given < nonce => {
+            Some((Submission { nonce, .. }, given))
+                if given != nonce && given < next.max(nonce) =>
+            {
                 let message = format!(
                     "an equal call with nonce {nonce} has no answer yet; repeat that call first"
                 );

@@ -46,7 +46,7 @@ pub(super) struct OpenTransfer {
     /// Whether the coordinator says that the transfer has ended.
     is_closed: bool,
     is_stopped: bool,
-    /// Whether the policy has denied the account's latest cancellation since it was stopped.
+    /// Whether a limit has denied the account's latest cancellation since it was stopped.
     is_cancellation_denied: bool,
     /// The state that the coordinator shows.
     pub(super) state: String,

@@ -212,7 +212,7 @@ impl Worker {
         let Some(state) = self.signed_state(bytes) else {
             let message = "the signed transaction has no hash".to_owned();
             return self
-                .on_refusal(id, &Refusal { kind: RefusalKind::Failed, is_freeze: false, message });
+                .on_refusal(id, &Refusal { kind: RefusalKind::Failed, is_limit: false, message });
         };
         self.throttle.on_signed();
         if self.state.cancellations.contains(&id) {
@@ -230,15 +230,15 @@ impl Worker {
         }
     }
 
-    fn on_refusal(&mut self, id: Digest, Refusal { kind, is_freeze, message }: &Refusal) {
+    fn on_refusal(&mut self, id: Digest, Refusal { kind, is_limit, message }: &Refusal) {
         let (account, request) = (&self.name, hex::encode(id));
         tracing::warn!(account, request, reason = message, "attempt refused");
         self.relayer.cluster.metrics.count(Event::Refused);
         let is_conflict = *kind == RefusalKind::Conflict;
         self.state.set_state(id, AttemptState::Refused { is_conflict });
         self.state.change_rounds(id, |round| round.on_refusal(*kind, now_ms()));
-        // During a freeze no transfer waits for the nonce, and a stopped one must not be sent.
-        if *kind == RefusalKind::Denied && !is_freeze && self.state.cancellations.contains(&id) {
+        // A freeze or a deny rule halts the wallet, so a stopped transfer must not be sent then.
+        if *is_limit && self.state.cancellations.contains(&id) {
             self.state.set_cancellation_denied(true);
         }
         if *kind == RefusalKind::Denied && !self.state.cancellations.contains(&id) {

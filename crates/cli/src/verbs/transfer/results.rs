@@ -51,10 +51,14 @@ impl PayoutRow {
 
     fn object(&self) -> Value {
         let Payout { line, transfer, payment, .. } = &self.payout;
+        let mut status = self.status.clone();
+        if let Some(closed) = status.as_mut().filter(|it| it.is_closing_verified) {
+            MAY_BE_RESENT.clone_into(&mut closed.next_step);
+        }
         json!({
             "line": line, "reference": transfer.idempotency_key, "wallet": transfer.wallet,
             "recipient": payment.recipient, "asset": payment.asset, "amount": payment.amount, "memo": payment.memo,
-            "note": transfer.note, "transfer": self.status.as_ref().map(report::object),
+            "note": transfer.note, "transfer": status.as_ref().map(report::object),
         })
     }
 }

@@ -84,14 +84,17 @@ fn an_existing_journal_is_never_passed_over() {
 }
 
 #[tokio::test]
-async fn a_fee_bump_does_not_take_the_answer_of_a_later_equal_call() {
+async fn a_fee_bump_does_not_take_the_answer_of_another_equal_call() {
     let dir = tempfile::tempdir().unwrap();
     let calls = open(&[dir.path()]).unwrap();
     let lost = join(&calls, None);
     lost.store(Some(submission(1))).await.unwrap();
     lost.accept(HASH, 1, true);
     drop(lost);
-    let is_joined = |nonce| join(&calls, nonce).check_nonce(nonce).is_ok();
-    assert_eq!([Some(0), Some(1), Some(2), None].map(is_joined), [false, true, true, true]);
+    let is_joined = |nonce| join(&calls, nonce).check_nonce(nonce, 3).is_ok();
+    assert_eq!(
+        [Some(0), Some(1), Some(2), Some(3), None].map(is_joined),
+        [false, true, false, true, true]
+    );
     assert_eq!(join(&calls, None).hash(), Some(HASH));
 }
