@@ -265,13 +265,19 @@ async fn retry(backend: &Backend) {
 
 async fn cancel_signed(backend: &Backend) {
     backend.chain.anvil.set_mining(false).await.expect("anvil");
-    let sent = backend.run(&format!("{} --until sent", send("6_USDC", 7)), 0);
+    let sent = backend.run(&format!("{} --until sent", send("4_USDC", 7)), 0);
     let id = text(&sent["transfer_id"]);
     assert_eq!(backend.run(&format!("transfer cancel {id}"), 5)["closing_verified"], false);
     backend.chain.anvil.set_mining(true).await.expect("anvil");
     let id = id.parse().expect("an id");
-    backend.chain.wait_for(id, TransferState::Final).await.expect("it is still paid");
-    assert_eq!(backend.tokens(7).await, 6_000_000);
+    // The payment and the relayer's cancellation of its nonce compete for the next block.
+    let end = backend.chain.client.wait_for_transfer(id, crate::world::WAIT_TIMEOUT).await;
+    let paid = match end.expect("a status").state {
+        TransferState::Final => 4_000_000,
+        TransferState::Unknown | TransferState::Failed => 0,
+        other => panic!("still {other}"),
+    };
+    assert_eq!(backend.tokens(7).await, paid);
 }
 
 /// Returns a node that is not in the running cluster.
