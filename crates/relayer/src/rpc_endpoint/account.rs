@@ -19,7 +19,7 @@ use tokio::{
 use super::{
     calls::{CallHandle, Calls, REPEAT},
     journal::Submission,
-    protocol::{CallError, RESOURCE_UNAVAILABLE, TRANSACTION_REJECTED},
+    protocol::{CallError, REJECTED, RESOURCE_UNAVAILABLE, TRANSACTION_REJECTED},
     signing::{DERIVED_KEYS, Signer, call_digest, lock},
     transaction::{SignedTransaction, TransactionCall},
     upstream::Upstream,
@@ -89,12 +89,15 @@ impl Account {
         signer: &Signer,
         call: &TransactionCall,
     ) -> Result<(B256, CallHandle), CallError> {
-        let handle = self.calls.join((call.effect.digest(), call.nonce), signer.lifetime)?;
+        let key = (call.effect.digest(), call.nonce);
+        // Before joining, because a lost call with a waiting caller is hidden from its repetition.
+        let next = if self.calls.needs_next_nonce(key) {
+            self.turn(upstream, None).await?.1
+        } else {
+            *self.next_nonce.borrow()
+        };
+        let handle = self.calls.join(key, next, signer.lifetime)?;
         let _exclusive = handle.exclusive().await;
-        if handle.has_other_nonce(call.nonce) {
-            let next = self.turn(upstream, None).await?.1;
-            handle.check_nonce(call.nonce, next)?;
-        }
         if let Some(hash) = handle.hash() {
             return Ok((hash, handle));
         }
@@ -188,12 +191,12 @@ impl Account {
             let created = Instant::now();
             *lock(&self.reservation) = Some(Reservation { nonce, effect, request, created });
         };
-        let new = Submission { nonce, digest, signed: None, successor: None };
+        let new = Submission { nonce, digest, signed: None, successor: None, is_refused: false };
         let earlier = handle.submission();
         // A failed replacement is not kept: the next equal payment would take the transaction that
         // it was to replace for its own. Its caller has chosen the nonce, so a repetition is safe.
         let is_replacement = nonce < next && earlier.is_none();
-        let mut submission = Submission { digest, ..earlier.unwrap_or(new) };
+        let mut submission = Submission { digest, is_refused: false, ..earlier.unwrap_or(new) };
         if !is_replacement {
             handle.store(Some(submission.clone())).await?;
         }
@@ -202,6 +205,11 @@ impl Account {
             let outcome = signer.sign(&self.wallet, digest, &raw, &rejected, reserve).await;
             if signer.open_request(&digest).is_none() {
                 lock(&self.reservation).take_if(|it| it.nonce == nonce);
+                if !is_replacement && outcome.as_ref().is_err_and(|error| error.code == REJECTED) {
+                    handle
+                        .store(Some(Submission { is_refused: true, ..submission.clone() }))
+                        .await?;
+                }
             }
             let released = outcome?;
             let id = released.status().id;
@@ -301,8 +309,8 @@ async fn resume(
                 );
                 return Err(CallError::new(TRANSACTION_REJECTED, message));
             }
-            // A pruned node never answers, and the call may only have been denied.
-            Err(RpcError::Rejected { .. }) if earlier.signed.is_none() => {
+            // A pruned node never answers, and a refused call must not block its payment for ever.
+            Err(RpcError::Rejected { .. }) if earlier.is_refused && earlier.signed.is_none() => {
                 handle.store(None).await?;
                 let message = format!(
                     "an equal call was submitted with nonce {nonce}, which another sender has used since; check that the transaction with that nonce is not this payment before you repeat the call"

@@ -76,6 +76,25 @@ impl CallRecord {
     fn is_unsent(&self) -> bool {
         self.hash.is_none() && self.submission.as_ref().is_none_or(|it| it.signed.is_none())
     }
+
+    /// Returns whether a call with this effect may have been sent, and all its callers have left.
+    fn is_lost(&self, effect: B256) -> bool {
+        self.key.0 == effect && self.is_abandoned() && !self.is_unsent()
+    }
+
+    /// Refuses a caller that names a used nonce other than this call's. It may be replacing another,
+    /// equal payment, and must not take this call's answer.
+    fn check_nonce(&self, given: Option<u64>, next: u64) -> Result<(), CallError> {
+        match self.submission.as_ref().map(|it| it.nonce).zip(given) {
+            Some((nonce, given)) if given != nonce && given < next.max(nonce) => {
+                let message = format!(
+                    "an equal call with nonce {nonce} has no answer yet; repeat that call first"
+                );
+                Err(CallError::new(RESOURCE_UNAVAILABLE, message))
+            }
+            _ => Ok(()),
+        }
+    }
 }
 
 impl CallTable {
@@ -120,21 +139,29 @@ impl Calls {
         &self.path
     }
 
+    /// Returns whether [`Self::join`] may compare a call's nonce with the account's next one.
+    pub(super) fn needs_next_nonce(&self, key: CallKey) -> bool {
+        key.1.is_some() && lock(&self.table).records.values().any(|it| it.is_lost(key.0))
+    }
+
     /// Joins an equal call whose answer nobody has received, or starts a new one. `lifetime` is that
     /// of requests.
     pub(super) fn join(
         self: &Arc<Self>,
         key: CallKey,
+        next_nonce: u64,
         lifetime: Duration,
     ) -> Result<CallHandle, CallError> {
         let mut table = lock(&self.table);
         table.prune(lifetime);
         let open = || table.records.iter().filter(|(_, it)| it.responses == 0);
         // A tool that chooses nonces itself repeats a lost call with the next one.
-        let lost =
-            || open().find(|(_, it)| it.key.0 == key.0 && it.is_abandoned() && !it.is_unsent());
-        let equal = open().find(|(_, it)| it.key == key).or_else(lost).map(|(id, _)| *id);
-        let id = equal.or_else(|| table.add(key));
+        let lost = || open().find(|(_, it)| it.is_lost(key.0));
+        let equal = open().find(|(_, it)| it.key == key).or_else(lost);
+        if let Some((_, lost)) = equal.filter(|(_, it)| it.key != key) {
+            lost.check_nonce(key.1, next_nonce)?;
+        }
+        let id = equal.map(|(id, _)| *id).or_else(|| table.add(key));
         let (id, record) = id.and_then(|id| table.records.get_key_value(&id)).ok_or_else(|| {
             let message =
                 format!("{MAX_CALLS} transactions are in progress; repeat the same call later");
@@ -187,27 +214,6 @@ impl CallHandle {
 
     pub(super) fn submission(&self) -> Option<Submission> {
         self.with_record(|record| record.submission.clone())
-    }
-
-    /// Returns whether a caller has named another nonce than the call's first caller.
-    pub(super) fn has_other_nonce(&self, given: Option<u64>) -> bool {
-        given.is_some() && self.with_record(|record| record.key.1 != given)
-    }
-
-    /// Refuses a caller that names a used nonce other than the call's. It may be replacing another,
-    /// equal payment, and must not take this call's answer.
-    pub(super) fn check_nonce(&self, given: Option<u64>, next: u64) -> Result<(), CallError> {
-        match self.submission().zip(given) {
-            Some((Submission { nonce, .. }, given))
-                if given != nonce && given < next.max(nonce) =>
-            {
-                let message = format!(
-                    "an equal call with nonce {nonce} has no answer yet; repeat that call first"
-                );
-                Err(CallError::new(RESOURCE_UNAVAILABLE, message))
-            }
-            _ => Ok(()),
-        }
     }
 
     /// Takes over the submission of an abandoned, unsent call with the same effect and a nonce up to

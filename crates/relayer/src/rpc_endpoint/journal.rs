@@ -16,7 +16,7 @@ use crate::journal::{Database, JournalError, storage};
 const SCHEMA: &str = "
     CREATE TABLE calls (
         id INTEGER PRIMARY KEY, effect BLOB NOT NULL, given_nonce BLOB, nonce BLOB NOT NULL,
-        digest BLOB NOT NULL, signed_tx BLOB, successor BLOB
+        digest BLOB NOT NULL, signed_tx BLOB, successor BLOB, is_refused INTEGER NOT NULL
     ) STRICT;";
 
 /// The digest of a call's effect, and its nonce if the caller gave one.
@@ -31,6 +31,8 @@ pub(super) struct Submission {
     pub(super) signed: Option<SignedTransaction>,
     /// The hash of the latest transaction that another call has sent with this nonce.
     pub(super) successor: Option<B256>,
+    /// Whether the coordinator reports that its latest request ended without a signature.
+    pub(super) is_refused: bool,
 }
 
 /// The contents of a row.
@@ -87,7 +89,7 @@ impl CallJournal {
             for (id, call) in changes {
                 tx.prepare_cached("DELETE FROM calls WHERE id = ?1")?.execute([id])?;
                 let Some(((effect, given_nonce), submission)) = call else { continue };
-                let insert = "INSERT INTO calls VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)";
+                let insert = "INSERT INTO calls VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)";
                 tx.prepare_cached(insert)?.execute(params![
                     id,
                     effect.0,
@@ -96,6 +98,7 @@ impl CallJournal {
                     submission.digest,
                     submission.signed.as_ref().map(|it| it.bytes.to_vec()),
                     submission.successor.map(|hash| hash.0),
+                    submission.is_refused,
                 ])?;
             }
             Ok(())
@@ -123,6 +126,7 @@ fn read(row: &Row<'_>) -> Result<(i64, StoredCall), JournalError> {
         digest: row.get("digest")?,
         signed: row.get::<_, Option<_>>("signed_tx")?.map(decode).transpose()?,
         successor: row.get::<_, Option<_>>("successor")?.map(B256::new),
+        is_refused: row.get("is_refused")?,
     };
     Ok((row.get("id")?, ((B256::new(row.get("effect")?), given_nonce), submission)))
 }

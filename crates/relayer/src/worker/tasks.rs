@@ -238,8 +238,8 @@ impl Worker {
         self.state.set_state(id, AttemptState::Refused { is_conflict });
         self.state.change_rounds(id, |round| round.on_refusal(*kind, now_ms()));
         // A freeze or a deny rule halts the wallet, so a stopped transfer must not be sent then.
-        if *is_limit && self.state.cancellations.contains(&id) {
-            self.state.set_cancellation_denied(true);
+        if *kind == RefusalKind::Denied && self.state.cancellations.contains(&id) {
+            self.state.set_cancellation_denied(*is_limit);
         }
         if *kind == RefusalKind::Denied && !self.state.cancellations.contains(&id) {
             self.throttle.on_denied(now_ms());

@@ -60,6 +60,11 @@ impl Planner {
         for nonce in nonces {
             self.cancel_nonce(step, nonce).await?;
         }
+        // The attempt of a stopped transfer is not sent again, so a refused cancellation leaves a gap.
+        let uncancelled = step.slots.iter().find(|(_, slot)| {
+            slot.is_stopped() && !slot.is_cancelled() && slot.cancellations().next().is_some()
+        });
+        let first_gap = first_gap.into_iter().chain(uncancelled.map(|(nonce, _)| *nonce)).min();
         // A nonce beyond the window comes from an earlier or hostile instance.
         let gap = first_gap.unwrap_or(window_end);
         for (nonce, slot) in step.slots.range(gap..) {

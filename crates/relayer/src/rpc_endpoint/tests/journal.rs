@@ -19,11 +19,11 @@ fn open(dirs: &[&Path]) -> Result<Arc<Calls>, String> {
 }
 
 fn join(calls: &Arc<Calls>, nonce: Option<u64>) -> CallHandle {
-    calls.join((B256::repeat_byte(1), nonce), Duration::ZERO).unwrap()
+    calls.join((B256::repeat_byte(1), nonce), 0, Duration::ZERO).unwrap()
 }
 
 const fn submission(nonce: u64) -> Submission {
-    Submission { nonce, digest: [2; 32], signed: None, successor: None }
+    Submission { nonce, digest: [2; 32], signed: None, successor: None, is_refused: false }
 }
 
 #[tokio::test]
@@ -62,7 +62,7 @@ fn a_full_journal_drops_its_oldest_abandoned_unsent_call() {
     let rows = (0..).take(MAX_CALLS).map(|id| (id, Some((key(id), submission(0)))));
     journal.write(&Vec::from_iter(rows)).unwrap();
     let calls = Calls::load(journal).unwrap();
-    let stored = |id| calls.join(key(id), Duration::ZERO).unwrap();
+    let stored = |id| calls.join(key(id), 0, Duration::ZERO).unwrap();
     let _running = stored(0);
     drop(join(&calls, None));
     assert_eq!([0, 1, 2].map(|id| stored(id).submission().is_some()), [true, false, true]);
@@ -91,7 +91,7 @@ async fn a_fee_bump_does_not_take_the_answer_of_another_equal_call() {
     lost.store(Some(submission(1))).await.unwrap();
     lost.accept(HASH, 1, true);
     drop(lost);
-    let is_joined = |nonce| join(&calls, nonce).check_nonce(nonce, 3).is_ok();
+    let is_joined = |nonce| calls.join((B256::repeat_byte(1), nonce), 3, Duration::ZERO).is_ok();
     assert_eq!(
         [Some(0), Some(1), Some(2), Some(3), None].map(is_joined),
         [false, true, false, true, true]
