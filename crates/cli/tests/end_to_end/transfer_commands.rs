@@ -272,11 +272,9 @@ async fn cancel_signed(backend: &Backend) {
     let id = id.parse().expect("an id");
     // The payment and the relayer's cancellation of its nonce compete for the next block.
     let end = backend.chain.client.wait_for_transfer(id, crate::world::WAIT_TIMEOUT).await;
-    let paid = match end.expect("a status").state {
-        TransferState::Final => 4_000_000,
-        TransferState::Unknown | TransferState::Failed => 0,
-        other => panic!("still {other}"),
-    };
+    let state = end.expect("a status").state;
+    assert!(["final", "unknown", "failed"].contains(&state.as_str()), "still {state}");
+    let paid = if state == TransferState::Final { 4_000_000 } else { 0 };
     assert_eq!(backend.tokens(7).await, paid);
 }
 
@@ -292,17 +290,21 @@ fn unverified_closings(backend: &Backend) {
         file.nodes = vec![file.nodes[0], absent_node(2), absent_node(3)];
     });
     let run = |line: &str, exit| backend.run(&format!("{line} {other}"), exit);
+    // The profile does not apply to another cluster file.
+    let signed = |line: &str, exit| {
+        run(&format!("{line} --initiator backend --initiator-key client/initiator.key"), exit)
+    };
     let import = |row: String, exit| {
         backend.write("pay.csv", &format!("to,amount,reference\n{row}"));
         let line = "transfer import pay.csv --wallet eth-hot --yes --resend-unpaid";
-        run(line, exit)["rows"][0]["transfer"].take()
+        signed(line, exit)["rows"][0]["transfer"].take()
     };
-    let denied = run(&format!("{} --idempotency-key inv-9", send("9_USDC", 251)), 5);
+    let denied = signed(&format!("{} --idempotency-key inv-9", send("9_USDC", 251)), 5);
     let id = text(&denied["transfer_id"]);
     for status in [
         &denied,
         &run(&format!("transfer status {id}"), 5),
-        &run("transfer status --idempotency-key inv-9", 5),
+        &run("transfer status --initiator backend --idempotency-key inv-9", 5),
         &run("transfer list --state void", 0)["transfers"][0],
         &run(&format!("request status {id} --wait 60"), 5)["transfer"],
         &import(format!("{},9 USDC,inv-9", ChainCluster::customer(251)), 5),
@@ -311,8 +313,8 @@ fn unverified_closings(backend: &Backend) {
         assert_eq!(found, [id, "unknown", "closing_unverified"]);
         assert!(text(&status["next_step"]).starts_with("Do not refund"), "{status}");
     }
-    let waiting = run(&format!("{} --wait 0", send("21,000_USDC", 1)), 5);
-    run(&format!("transfer cancel {}", text(&waiting["transfer_id"])), 5);
+    let waiting = signed(&format!("{} --wait 0", send("21,000_USDC", 1)), 5);
+    signed(&format!("transfer cancel {}", text(&waiting["transfer_id"])), 5);
     let resent = import(format!("{},7 USDC,inv-7", ChainCluster::customer(4)), 0);
     assert_eq!(resent["idempotency_key"], "inv-7#2");
 }
