@@ -10,8 +10,6 @@ use quorate_core::keys::KeyShare;
 use rand_core::CryptoRng;
 
 use crate::failure::Refusal;
-#[cfg(test)]
-use crate::simulator::mutant::{LimitRule, broken};
 
 /// Maximum time between issuing a commitment and using its nonces, in milliseconds. Other nodes'
 /// reservations for a signature count from about the time of issue, so an old commitment must not
@@ -131,10 +129,6 @@ impl ActiveShare {
     /// Locks the batches and drops the expired ones.
     fn live(&self, boot_ms: u64) -> MutexGuard<'_, VecDeque<Batch>> {
         let mut batches = self.batches.lock().unwrap_or_else(PoisonError::into_inner);
-        #[cfg(test)]
-        if broken(LimitRule::FreshNonces) {
-            return batches;
-        }
         batches.retain(|batch| boot_ms.saturating_sub(batch.began_ms) < MAX_AGE_MS);
         batches
     }

@@ -7,8 +7,6 @@ use quorate_core::id::NodeId;
 use crate::clock::{Clock, ClockFault, Now, Reading, Witnesses};
 use crate::engine::identity::NodeIdentity;
 use crate::failure::Refusal;
-#[cfg(test)]
-use crate::simulator::mutant::{GovernanceRule, broken};
 
 /// The source of time: the system clocks, or a test.
 pub type TimeSource = Arc<dyn Fn() -> Result<Reading, ClockFault> + Send + Sync>;
@@ -39,18 +37,7 @@ impl HostTime {
     /// Has `clock` validate a reading, given the wall time that enough other nodes support.
     pub(crate) fn validate(&self, clock: &mut Clock, reading: Reading) -> Result<Now, ClockFault> {
         let others_ms = self.witnesses().time(self.local.cluster.threshold, reading.boot_ms);
-        let now = clock.now_among(reading, others_ms)?;
-        #[cfg(test)]
-        let now = if broken(GovernanceRule::WitnessedWaits) {
-            Now::new(now.wall_ms, now.wall_ms)
-        } else {
-            now
-        };
-        #[cfg(test)]
-        if broken(GovernanceRule::TimeConfirmed) {
-            let _ = clock.settle(reading, reading);
-        }
-        Ok(now)
+        clock.now_among(reading, others_ms)
     }
 
     /// Records a time that another node signed or sent in a peer session.

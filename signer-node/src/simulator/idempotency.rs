@@ -29,7 +29,7 @@ fn no_idempotency_key_is_signed_twice() {
     });
 }
 
-#[test]
+#[expect(dead_code, reason = "a test of the woven copy")]
 fn every_broken_idempotency_rule_is_found() {
     for (rule, seed) in Rule::DETECTED_BY {
         crate::simulator::assert_detected_by(&format!("{rule:?}"), seed, |seed| {

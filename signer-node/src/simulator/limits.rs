@@ -59,7 +59,7 @@ fn no_coordinator_gets_more_than_the_limit_signed() {
     total.assert_all_occurred();
 }
 
-#[test]
+#[expect(dead_code, reason = "a test of the woven copy")]
 fn every_broken_rule_of_limits_is_found() {
     for rule in Rule::ALL {
         // The test above runs these seeds in every setting with no rule broken.

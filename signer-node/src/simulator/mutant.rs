@@ -1,24 +1,21 @@
-//! The switch that breaks one rule deliberately, to test that the invariants detect it.
+//! Selects the rule that a run breaks deliberately, to test that the invariants detect it.
 //!
-//! The node's code asks [`broken`] at the place of each rule, always under `#[cfg(test)]`:
+//! The node's source has no switches. `.ci/node_mutants.toml` lists the change that breaks each
+//! rule, and `.ci/node_mutants.py` weaves all of them into a copy of the source, where they follow
+//! this selection. Functions marked as "a test of the woven copy" get `#[test]` there.
 //!
-//! ```text
-//! #[cfg(test)]
-//! if broken(IdempotencyRule::CopiedFirst) {
-//!     return true;
-//! }
-//! ```
-//!
-//! The switch is thread-local, so it affects only the run that has set it.
+//! The selection is thread-local, so it affects only the run that has set it.
 
 use std::cell::Cell;
 
-pub(crate) use super::bug::Bug;
+use super::bug::Bug;
 pub(crate) use super::idempotency::rule::Rule as IdempotencyRule;
-pub(crate) use super::limits::rule::Rule as LimitRule;
-pub(crate) use super::records::rule::Rule as GovernanceRule;
-pub(crate) use super::transfers::rule::Rule as TransferRule;
-pub(crate) use super::treasury::permissive_policy;
+use super::limits::rule::Rule as LimitRule;
+use super::records::rule::Rule as GovernanceRule;
+use super::transfers::rule::Rule as TransferRule;
+
+/// Whether this is the woven copy. Elsewhere, selecting a rule does not change the node's code.
+pub(crate) const IS_WOVEN: bool = false;
 
 /// A broken rule of one of the models.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -242,6 +242,7 @@ pub(crate) fn meter() -> Meter {
 
 /// Returns a policy that allows every payment with a key. It is leaked, so that a mutant can put it
 /// in the place of the policy in force.
+#[expect(dead_code, reason = "only the woven copy calls it")]
 pub(crate) fn permissive_policy(public: &PublicKeyPackage) -> &'static Installed {
     let signed = sign_policy(document(&public.key_id(), public.purpose(), LAX), 1, GENESIS_MS);
     Box::leak(Box::new(install(None, &cluster_file(2), &signed, GENESIS_MS).unwrap()))

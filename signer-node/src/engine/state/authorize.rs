@@ -39,8 +39,6 @@ use super::requests::intents::SeenIntent;
 use crate::clock::Now;
 use crate::engine::active_share::ActiveShare;
 use crate::failure::Refusal;
-#[cfg(test)]
-use crate::simulator::mutant::{Bug, LimitRule, broken, permissive_policy};
 use crate::store::Change;
 
 /// Maximum number of statements or acknowledgements in one call, unless it is about an attempt.
@@ -153,10 +151,6 @@ impl State {
         let attempt = self.requests.check_attempt(&self.limits, now, signed)?;
         let threshold = public.params().threshold();
         let highest = threshold.max(self.local.cluster.threshold);
-        #[cfg(test)]
-        let highest = if broken(LimitRule::HigherThreshold) { threshold } else { highest };
-        #[cfg(test)]
-        let highest = if broken(LimitRule::OnePartEach) { 1 } else { highest };
         let limit_check = LimitCheck {
             ledger: self.limits.ledger(),
             keepers: self.limits.quota_holders(),
@@ -250,17 +244,11 @@ impl State {
     ) -> (Box<Approved>, Effects) {
         let approved = authorization.approved;
         let digest = *approved.digest();
-        let at_ms = authorization.now.witnessed_ms;
-        #[cfg(test)]
-        let at_ms = match self.limits.ledger().booked_at(&digest) {
-            Some(first_ms) if broken(LimitRule::ReservationRenewed) => first_ms,
-            _ => at_ms,
-        };
         let entry = Reservation {
             intent: digest,
             number: self.limits.ledger().next_number(&digest),
             package: None,
-            at_ms,
+            at_ms: authorization.now.witnessed_ms,
             expires_ms: approved.intent().expires_ms,
             raw: *approved.raw_digest(),
             conflicts: approved.conflicts().iter().map(ConflictKey::digest).collect(),
@@ -297,21 +285,12 @@ impl State {
             return Err(Refusal::denied("the request was withdrawn"));
         }
         let lost_ms = self.limits.ledger().lost_ms();
-        #[cfg(test)]
-        let lost_ms = if broken(LimitRule::ForgottenCommitments) || broken(Bug::TrustsBackups) {
-            0
-        } else {
-            lost_ms
-        };
         if lost_ms > 0 && signed.intent().created_ms <= now.on_wall(lost_ms) {
             let message = "the request predates this node's restore from a backup, and may have been withdrawn here";
             let hint = "other nodes may sign it, or may have signed it already";
             return Err(Refusal::new(FailureCode::Denied, message, hint));
         }
         let active = self.governance.active(&now)?;
-        #[cfg(test)]
-        let active =
-            if broken(Bug::SignsWithoutVerdict) { permissive_policy(public) } else { active };
         let keys = PackageKeys(public).remembering(&self.decoded);
         match evaluate_with(active, &keys, signed, approvals, facts, embedded) {
             Verdict::Approved(approved) => Ok(approved),
@@ -367,10 +346,6 @@ impl State {
         // This is also the earliest expiry of an attempt's transfers.
         if approved.expires_ms() <= now.wall_ms {
             return Err(Refusal::denied("the intent expired meanwhile"));
-        }
-        #[cfg(test)]
-        if broken(Bug::SignsWithoutVerdict) {
-            return Ok(());
         }
         if self.governance.active(&now)?.hash() != approved.policy() {
             return Err(Refusal::stale("another policy came into force meanwhile"));

@@ -29,8 +29,6 @@ use self::restore::RestoreAttestation;
 use crate::engine::active_share::ActiveShare;
 use crate::engine::identity::NodeIdentity;
 use crate::failure::Refusal;
-#[cfg(test)]
-use crate::simulator::mutant::{Bug, LimitRule, broken};
 
 /// The keys that this node knows, and its active shares.
 pub(crate) struct Keyring {
@@ -154,10 +152,6 @@ impl Keyring {
         (at, at_ms): (SharingPosition, u64),
         share: Option<KeyShare>,
     ) {
-        #[cfg(test)]
-        if broken(Bug::KeepsOldShare) && self.shares.contains_key(key) {
-            return;
-        }
         match share {
             Some(share) => self.shares.insert(*key, Arc::new(ActiveShare::new(share))),
             None => self.shares.remove(key),
@@ -188,10 +182,7 @@ impl Keyring {
         let refuse = |code, message: &str, hint: &str| {
             Err(Refusal::new(code, message, hint).with_sharing(sharing_of(public)))
         };
-        let unconfirmed = held.unconfirmed;
-        #[cfg(test)]
-        let unconfirmed = unconfirmed && !broken(Bug::TrustsBackups);
-        if unconfirmed {
+        if held.unconfirmed {
             return refuse(
                 FailureCode::CatchingUp,
                 "the share was restored from a backup and no peer has confirmed it",
@@ -261,10 +252,7 @@ impl Keyring {
     /// does not identify the members, so a node without a share requires all other nodes: the
     /// presenter of the record could have named the wrong ones.
     pub(crate) fn members_of(&self, public: &PublicKeyPackage) -> BTreeSet<[u8; 32]> {
-        let is_known = self.contains_key(public.key_id().as_bytes());
-        #[cfg(test)]
-        let is_known = is_known || broken(LimitRule::NonMemberNeedsAll);
-        if is_known {
+        if self.contains_key(public.key_id().as_bytes()) {
             public.nodes().values().map(|node| *node.as_bytes()).collect()
         } else {
             let others = self.local.roster.nodes();

@@ -1,4 +1,4 @@
-//! The limit rules that nodes follow. Each can be broken deliberately in the node's own code.
+//! The limit rules that nodes follow. Each can be broken deliberately.
 
 use super::world::Move;
 use super::world::attack::Attack;

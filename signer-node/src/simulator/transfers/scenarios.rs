@@ -16,7 +16,7 @@ use crate::engine::state::requests::sync::wire::{KeyPage, KeyQuery};
 use crate::engine::state::requests::sync::{decode_bindings, merge_keys};
 use crate::failure::Refusal;
 use crate::simulator::idempotency::calls::key_page;
-use crate::simulator::mutant::MutantGuard;
+use crate::simulator::mutant::{IS_WOVEN, MutantGuard};
 use crate::simulator::state_node::UNLIMITED;
 use crate::simulator::treasury::{self, INITIATOR, NOW};
 
@@ -57,7 +57,9 @@ fn a_forward_dated_transfer_does_not_outlast_lost_stores() {
         })
     };
     assert_eq!(signed_with(None), [false, false]);
-    assert_eq!(signed_with(Some(Rule::NotForwardDated)), [true, true]);
+    if IS_WOVEN {
+        assert_eq!(signed_with(Some(Rule::NotForwardDated)), [true, true]);
+    }
 }
 
 #[test]

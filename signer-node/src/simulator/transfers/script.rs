@@ -11,7 +11,7 @@ use super::rule::Rule;
 use super::setting::Setting;
 use super::{HOUR_MS, MINUTE_MS};
 use crate::failure::Refusal;
-use crate::simulator::mutant::MutantGuard;
+use crate::simulator::mutant::{IS_WOVEN, MutantGuard};
 use crate::simulator::treasury::NOW;
 
 /// A scripted run. Its steps fail only if they violate an invariant, not if a node refuses.
@@ -99,7 +99,8 @@ impl ScriptedRun {
     }
 }
 
-/// Asserts that a script violates an invariant if a rule is broken, and none otherwise.
+/// Asserts that a script violates no invariant and, in the woven copy, that it violates one if the
+/// rule is broken.
 #[track_caller]
 pub(super) fn assert_needed(
     rule: Rule,
@@ -107,8 +108,10 @@ pub(super) fn assert_needed(
     script: impl Fn(&mut ScriptedRun) -> Result<(), String>,
 ) {
     assert_eq!(script(&mut ScriptedRun::new(setting)), Ok(()), "with {rule:?} intact");
-    let _mutant = MutantGuard::new(Some(rule));
-    assert_violates(setting, script);
+    if IS_WOVEN {
+        let _mutant = MutantGuard::new(Some(rule));
+        assert_violates(setting, script);
+    }
 }
 
 /// Asserts that a script violates an invariant. With no rule broken, it shows a documented limit.

@@ -227,7 +227,7 @@ fn two_conflict_keys_are_signed_exactly_if_two_quorums_need_no_honest_node_in_co
     }
 }
 
-#[test]
+#[expect(dead_code, reason = "a test of the woven copy")]
 fn the_search_finds_two_conflict_keys_if_a_rule_is_broken() {
     for (rule, setting, hostile) in [
         (Mutant::from(Rule::OneConflictKey), Setting::of(2, 3), 0),

@@ -23,8 +23,6 @@ use crate::engine::state::effects::{Capacity, Effects};
 use crate::engine::state::requests::history::ClosedTransfer;
 use crate::engine::state::retention::kept_keys_ms;
 use crate::failure::Refusal;
-#[cfg(test)]
-use crate::simulator::mutant::{TransferRule, broken};
 
 impl State {
     /// Refuses a transfer from now on, if `ends` shows that every round which this node has bound
@@ -76,14 +74,8 @@ impl State {
     /// know of one.
     fn check_closing_key(&self, transfer: &SignedIntent, now: Now) -> Result<(), Refusal> {
         self.governance.active(&now)?;
-        let unused = self.requests.unused_key(&self.limits, transfer);
-        #[cfg(test)]
-        let unused = if broken(TransferRule::ClosingChecksKey) { Ok([0; 32]) } else { unused };
-        unused?;
-        let knows_all_keys = self.knows_all_keys(now);
-        #[cfg(test)]
-        let knows_all_keys = knows_all_keys || broken(TransferRule::ClosingKnowsAllKeys);
-        if knows_all_keys || self.is_former_holder(transfer, now) {
+        self.requests.unused_key(&self.limits, transfer)?;
+        if self.knows_all_keys(now) || self.is_former_holder(transfer, now) {
             return Ok(());
         }
         let message = "this node is not a quota holder, or has not copied all idempotency keys";
@@ -126,17 +118,12 @@ impl State {
     /// refuse the transfer after losing its store.
     pub(super) fn check_history(&self, transfer: &SignedIntent, now: Now) -> Result<(), Refusal> {
         let intent = transfer.intent();
-        let is_ahead = intent.created_ms > now.wall_ms.saturating_add(MAX_SKEW_MS);
-        #[cfg(test)]
-        let is_ahead = is_ahead && !broken(TransferRule::NotForwardDated);
-        if is_ahead {
+        if intent.created_ms > now.wall_ms.saturating_add(MAX_SKEW_MS) {
             let message = "the transfer's creation time is ahead of this node's clock";
             let hint = "check the clocks of the initiator and of this node; then ask again";
             return Err(Refusal::new(FailureCode::NotYet, message, hint));
         }
         let predates_store = intent.created_ms <= self.limits.unknown_until_ms(now);
-        #[cfg(test)]
-        let predates_store = predates_store && !broken(TransferRule::ClosingNeedsStore);
         let age_ms = now.wall_ms.saturating_sub(earliest_use_ms(intent));
         let (message, cause) = if predates_store {
             ("the transfer predates this node's store", Cause::HistoryLost)
@@ -163,10 +150,6 @@ impl State {
         now: Now,
     ) -> Result<ClosedTransfer, Refusal> {
         let mut closed = ClosedTransfer { is_observed: false };
-        #[cfg(test)]
-        if broken(TransferRule::BoundRoundsEnded) {
-            return Ok(closed);
-        }
         for round in 0..MAX_ROUNDS {
             let Some(conflict_key) = self.requests.conflict_key(transfer, round)? else {
                 continue;
@@ -192,17 +175,9 @@ impl State {
         now: Now,
     ) -> bool {
         match end {
-            #[cfg(test)]
-            RoundEnd::Observed(all) if broken(TransferRule::ObservationsVerified) => {
-                all.iter().all(|it| it.observation.conflict_key == conflict_key)
-            }
             // A restored coordinator can have observers confirm a conflict key that no node signed.
             RoundEnd::Observed(all) => self.governance.active(&now).is_ok_and(|policy| {
                 let observed = observations_end_round(policy.document(), transfer, round, all);
-                #[cfg(test)]
-                if broken(TransferRule::ObservedSameConflictKey) {
-                    return observed.is_some();
-                }
                 observed == Some(conflict_key)
             }),
             RoundEnd::Waived(waivers) => {
@@ -214,8 +189,6 @@ impl State {
                 };
                 self.check_waived_round(now, &waived, true).is_ok()
             }
-            #[cfg(test)]
-            RoundEnd::Retry(_) if broken(TransferRule::RetryIsNoProof) => true,
             // Its approvers accepted that the round may have paid.
             RoundEnd::Retry(_) => false,
         }
@@ -229,12 +202,7 @@ impl State {
     ) -> Result<Vec<HolderQuorum>, Refusal> {
         let (intent, cluster) = (transfer.intent(), &self.local.cluster);
         let is_strict = self.closing_terms(transfer).is_strict;
-        #[cfg(test)]
-        let is_strict = is_strict && !broken(TransferRule::StrictClosing);
         let since_ms = now.witnessed(earliest_use_ms(intent));
-        #[cfg(test)]
-        let since_ms =
-            if broken(TransferRule::ClosingEarlierHolders) { now.witnessed_ms } else { since_ms };
         let key = self.keyring.get(&intent.key_id);
         let threshold = key.map_or(0, |key| key.lineage.active().params().threshold());
         let threshold = threshold.max(cluster.threshold);

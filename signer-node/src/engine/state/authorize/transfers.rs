@@ -20,8 +20,6 @@ use crate::engine::state::keyring::known_key::KnownKey;
 use crate::engine::state::requests::attempts::claims_of;
 use crate::engine::state::requests::idempotency::Quorum;
 use crate::failure::Refusal;
-#[cfg(test)]
-use crate::simulator::mutant::{TransferRule, broken};
 
 /// The time before its creation at which a transfer may have been signed, by this node's clock: it
 /// may be dated ahead of the signer's clock, and that clock may be ahead of this one.
@@ -80,10 +78,6 @@ impl State {
             let transfer = claim.transfer.intent();
             self.check_member_since(transfer)?;
             self.check_not_leaving(transfer)?;
-            #[cfg(test)]
-            if broken(TransferRule::EarlierHolders) {
-                continue;
-            }
             quorum.since_ms = quorum.since_ms.min(now.witnessed(earliest_use_ms(transfer)));
         }
         for round in &obligations.waived {
@@ -95,10 +89,6 @@ impl State {
     /// Refuses a transfer from before this node joined the key's committee: the members of that
     /// time may all have waived it.
     fn check_member_since(&self, transfer: &Intent) -> Result<(), Refusal> {
-        #[cfg(test)]
-        if broken(TransferRule::NewMembersAbstain) {
-            return Ok(());
-        }
         let key = self.key_of(transfer)?;
         let since_ms =
             key.unbroken_since_ms(|sharing| sharing.index_of(&self.local.node).is_some());

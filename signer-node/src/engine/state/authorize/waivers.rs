@@ -26,8 +26,6 @@ use crate::engine::state::limits::ledger::ENTRY_RETENTION_MS;
 use crate::engine::state::limits::ledger::row::LedgerRow;
 use crate::engine::state::requests::Requests;
 use crate::failure::Refusal;
-#[cfg(test)]
-use crate::simulator::mutant::{LimitRule, TransferRule, broken};
 
 impl State {
     /// Stops signing a request, a transfer or a round, unless this node may have signed it. Returns
@@ -92,8 +90,6 @@ impl State {
             || now.forgotten.may_have(intent.created_ms, intent.expires_ms);
         let may_be_signed = self.requests.may_be_signed(&self.limits, &id)
             || is_round && self.requests.has_signed_round(&id)?;
-        #[cfg(test)]
-        let may_be_signed = may_be_signed && !broken(LimitRule::NoRefundAfterSigning);
         let cause = match (may_be_signed, is_forgotten) {
             (true, _) => Cause::MayBeSigned,
             (false, true) if is_round => return self.check_history(&subject.signed, now),
@@ -125,15 +121,11 @@ impl State {
         let (key, retired) = (self.keyring.get(&transfer.key_id), self.retired_nodes(now));
         let mut missing =
             key.map(|key| members_since(key, transfer)).transpose()?.unwrap_or_default();
-        #[cfg(test)]
-        let needs_all_nodes = needs_all_nodes && !broken(TransferRule::FormerMembersWaive);
         if needs_all_nodes || key.is_none() {
             missing.extend(local.roster.nodes().filter(|node| !retired.contains(node)));
         }
         // A later sharing may have members that this node does not know.
         let active = key.map_or((u32::MAX, u32::MAX), |key| place_of(key.lineage.active()));
-        #[cfg(test)]
-        let active = if broken(TransferRule::KnownSharingWaives) { (u32::MAX, 0) } else { active };
         let is_known =
             |bytes: &&Vec<u8>| Waiver::decode(bytes).is_some_and(|it| it.sharing <= active);
         let cluster = local.cluster.cluster_id.as_str();
@@ -145,10 +137,6 @@ impl State {
             if let Some(signer) = signer.filter(|node| !retired.contains(node)) {
                 missing.remove(&signer);
             }
-        }
-        #[cfg(test)]
-        if broken(TransferRule::AllMembersWaive) && missing.len() < local.cluster.threshold.into() {
-            return Ok(());
         }
         if missing.is_empty() {
             return Ok(());
@@ -176,8 +164,6 @@ fn members_of(sharing: &PublicKeyPackage) -> BTreeSet<NodeId> {
 fn members_since(key: &KnownKey, transfer: &Intent) -> Result<BTreeSet<NodeId>, Refusal> {
     let members = members_of(key.lineage.active());
     let since_ms = key.unbroken_since_ms(|sharing| members_of(sharing) == members);
-    #[cfg(test)]
-    let since_ms = since_ms.filter(|_| !broken(TransferRule::SameCommittee));
     if since_ms.is_some_and(|since_ms| earliest_use_ms(transfer) <= since_ms) {
         return Err(Refusal::new(
             FailureCode::Conflict,
@@ -192,10 +178,6 @@ fn members_since(key: &KnownKey, transfer: &Intent) -> Result<BTreeSet<NodeId>, 
 /// withhold its certificate while they sign. Every reshare has an honest dealer, which either
 /// refuses here or knows the new sharing.
 fn check_no_pending_reshare(key: &KnownKey) -> Result<(), Refusal> {
-    #[cfg(test)]
-    if broken(TransferRule::NoWaiverDuringReshare) {
-        return Ok(());
-    }
     let members = members_of(key.lineage.active());
     let mut pending = key.prepared.values().map(|prepared| prepared.package.as_ref());
     if pending.all(|sharing| sharing.is_some_and(|sharing| members_of(sharing) == members)) {

@@ -16,8 +16,6 @@ use super::decision::Decision;
 use super::replication::{MAX_RECORDS, Unaccepted};
 use crate::clock::Now;
 use crate::engine::identity::NodeIdentity;
-#[cfg(test)]
-use crate::simulator::mutant::{GovernanceRule, broken};
 
 /// Bytes of a response reserved for other nodes' attestations.
 const ATTESTATION_BYTES: usize = 256 << 10;
@@ -58,11 +56,6 @@ impl RecordOffer {
         let Self { book, now, others } = self;
         let own = &self.attest(local, book.attestation(now));
         let mut owed = book.history_answer(local.index.get(), have, now);
-        #[cfg(test)]
-        if broken(GovernanceRule::AllReplicated) {
-            owed.freezes.clear();
-            owed.records.retain(|id| matches!(book.accepted(id), Some((Record::Policy(_), _))));
-        }
         let (mut left, for_records) = (room, room.saturating_sub(ATTESTATION_BYTES));
         let mut said: Vec<Bytes> = Vec::new();
         for one in core::iter::once(own).chain(others.iter().map(Arc::as_ref)) {
@@ -158,8 +151,6 @@ pub(crate) fn evaluate_batch(
     role: Role,
     now: Moment,
 ) -> (Decision, (Unaccepted, Vec<Disagreement>)) {
-    #[cfg(test)]
-    let (shown, attestations) = &GovernanceRule::distort_batch(book, shown, attestations, now);
     let attestations = attestations.iter().map(Arc::as_ref);
     let result = book.replicate(shown.iter().cloned(), attestations, role, now);
     let (book, accepted) = (result.book, result.accepted);

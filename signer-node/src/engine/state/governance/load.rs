@@ -10,8 +10,6 @@ use super::freezes::decode_action_row;
 use super::policies::decode_policy_row;
 use crate::codec::Malformed;
 use crate::engine::state::effects::damaged_row;
-#[cfg(test)]
-use crate::simulator::mutant::{GovernanceRule, broken};
 use crate::store::{Contents, StoreError, Table};
 
 /// The stored governance records, applied as they were decided.
@@ -40,10 +38,6 @@ pub(crate) fn load_book(
             return Err(damaged(Malformed("order")));
         }
         records.extend(orders.into_iter().map(|order| (order, at, decision.clone())));
-    }
-    #[cfg(test)]
-    if broken(GovernanceRule::SurvivesRestart) {
-        records.retain(|(record, ..)| matches!(record, decided::Record::Policy(_)));
     }
     records.extend(retirements.into_iter().map(|(order, at)| (order, at, None)));
     let book = Book::restore(cluster.clone(), records);

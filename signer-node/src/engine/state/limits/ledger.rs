@@ -22,8 +22,6 @@ use quorate_policy::part::Part;
 use self::archive::Archive;
 use self::row::{LedgerRow, Reservation, Vouched};
 use crate::engine::state::effects::Lookup;
-#[cfg(test)]
-use crate::simulator::mutant::{Bug, LimitRule, broken};
 use crate::store::{Change, StoreError, Table};
 
 /// Longer than any policy window (366 days), in milliseconds. Older reservations do not count.
@@ -179,10 +177,6 @@ impl Ledger {
             self.held.insert(*name, held);
         }
         self.by_expiry.insert((entry.expires_ms, entry.intent));
-        #[cfg(test)]
-        if broken(Bug::ForgetsDebits) && entry.package.is_some() {
-            return;
-        }
         self.bookings.book(entry.intent, entry.version, entry.booking());
     }
 
@@ -231,13 +225,6 @@ impl Ledger {
 
     /// Returns the time before which all spending is unknown.
     pub(crate) fn unknown_before_ms(&self) -> u64 {
-        #[cfg(test)]
-        if broken(LimitRule::NoQuotaAfterRestore)
-            || broken(Bug::ForgetsWindows)
-            || broken(Bug::TrustsBackups)
-        {
-            return 0;
-        }
         self.lost_ms.max(self.late_ms)
     }
 
@@ -302,14 +289,6 @@ impl Ledger {
         };
         match own.vouched.as_slice() {
             [vouched] if own.packages.is_empty() => RefundStatus::Vouched(vouched.clone()),
-            #[cfg(test)]
-            [vouched] if broken(LimitRule::NoRefundAfterSigning) => {
-                RefundStatus::Vouched(vouched.clone())
-            }
-            #[cfg(test)]
-            [first, _, ..] if own.packages.is_empty() && broken(LimitRule::TwoSharingsStay) => {
-                RefundStatus::Vouched(first.clone())
-            }
             _ => RefundStatus::Stays,
         }
     }

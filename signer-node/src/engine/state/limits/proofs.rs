@@ -19,8 +19,6 @@ use crate::engine::state::effects::{Effects, PeerTimes};
 use crate::engine::state::keyring::known_key::place_of;
 use crate::engine::state::keyring::record::SharingPosition;
 use crate::failure::Refusal;
-#[cfg(test)]
-use crate::simulator::mutant::{LimitRule, broken};
 
 /// Validity of a reservation proof in milliseconds, by the verifier's clock.
 const VOUCHER_MS: u64 = 300_000;
@@ -79,12 +77,9 @@ impl LimitState {
             let voucher = Voucher::decode(bytes)
                 .ok_or_else(|| Refusal::malformed("malformed reservation proof"))?;
             let number = self.check_voucher(now, &voucher, peer_times)?;
-            let place = place_of(public);
-            #[cfg(test)]
-            let place = if broken(LimitRule::OneSharing) { voucher.sharing } else { place };
             let about = voucher.intent == digest
                 && voucher.key_id == *public.key_id().as_bytes()
-                && voucher.sharing == place;
+                && voucher.sharing == place_of(public);
             if about {
                 Ok(voucher)
             } else {
@@ -126,8 +121,6 @@ impl LimitState {
         }
         peer_times.push((node, voucher.given_ms));
         let age_ms = now.wall_ms.saturating_sub(voucher.given_ms);
-        #[cfg(test)]
-        let age_ms = if broken(LimitRule::FreshProofs) { 0 } else { age_ms };
         let ahead_ms = voucher.given_ms.saturating_sub(now.wall_ms);
         if age_ms > VOUCHER_MS || ahead_ms > MAX_SKEW_MS {
             return Err(Refusal::new(
@@ -204,10 +197,6 @@ impl LimitState {
                 ));
             }
             missing.remove(&waiver.node_id);
-        }
-        #[cfg(test)]
-        if broken(LimitRule::AllMembersCommit) && missing.len() < local.cluster.threshold.into() {
-            return Ok(());
         }
         if missing.is_empty() {
             return Ok(());

@@ -25,8 +25,6 @@ use crate::clock::Now;
 use crate::engine::state::limits::LimitState;
 use crate::engine::state::limits::ledger::ENTRY_RETENTION_MS;
 use crate::failure::Refusal;
-#[cfg(test)]
-use crate::simulator::mutant::{TransferRule, broken};
 use crate::store::Change;
 
 /// The facts that a node records about an attempt. Empty for other requests.
@@ -74,18 +72,12 @@ fn check_transfer_is_current(
         return Err(Refusal::denied("a transfer of the attempt has expired"));
     }
     // After losing its store, this node would take a forward-dated transfer for a new one.
-    let is_ahead = intent.created_ms > now.wall_ms.saturating_add(MAX_SKEW_MS);
-    #[cfg(test)]
-    let is_ahead = is_ahead && !broken(TransferRule::NotForwardDated);
-    if is_ahead {
+    if intent.created_ms > now.wall_ms.saturating_add(MAX_SKEW_MS) {
         let message = "a transfer's creation time is ahead of this node's clock";
         let hint = "check the clocks of the initiator and of this node";
         return Err(Refusal::new(FailureCode::NotYet, message, hint));
     }
     let unknown_until_ms = limits.unknown_until_ms(now);
-    #[cfg(test)]
-    let unknown_until_ms =
-        if broken(TransferRule::NothingAfterLoss) { 0 } else { unknown_until_ms };
     if unknown_until_ms > 0 && intent.created_ms <= unknown_until_ms {
         let message = "a transfer predates this node's store, so its conflict key is unknown here";
         return Err(Refusal::new(FailureCode::Denied, message, "ask other nodes")
@@ -136,10 +128,6 @@ impl Requests {
             facts.share_marks.extend([transfer.digest(), claim.round_id()].map(mark));
             let rounds = (0..=claim.round()).map(|round| round_id(&transfer.digest(), round));
             facts.lasting.extend(rounds.chain([share_mark(&claim.round_id())]));
-            #[cfg(test)]
-            if broken(TransferRule::OneTransferPerKey) {
-                continue;
-            }
             let new = self.unannounced(limits, now, transfer, now.wall_ms)?;
             facts.transfers.push((transfer.digest(), new));
         }
@@ -155,10 +143,6 @@ impl Requests {
     ) -> Result<(), Refusal> {
         let id = transfer.digest();
         let (is_void, is_closed) = (self.is_void(limits, &id), self.closed(transfer)?.is_some());
-        #[cfg(test)]
-        let is_void = is_void && !broken(TransferRule::VoidTransferUnsigned);
-        #[cfg(test)]
-        let is_closed = is_closed && !broken(TransferRule::ClosedTransferUnsigned);
         if !is_void && !is_closed {
             return Ok(());
         }
@@ -182,12 +166,9 @@ impl Requests {
 
     fn check_claim_not_void(&self, limits: &LimitState, claim: &Claim) -> Result<(), Refusal> {
         let is_void = |id: [u8; 32]| self.is_void(limits, &id);
-        let is_waived = is_void(claim.round_id());
-        #[cfg(test)]
-        let is_waived = is_waived && !broken(TransferRule::WaivedRoundUnsigned);
         let is_void_retry =
             |end: &RoundEnd| matches!(end, RoundEnd::Retry(retry) if is_void(retry.digest()));
-        let reason = if is_waived {
+        let reason = if is_void(claim.round_id()) {
             "has a non-signing commitment for this round"
         } else if claim.ended.iter().any(is_void_retry) {
             "relies on a retry that was withdrawn"
@@ -204,15 +185,7 @@ impl Requests {
             let (name, value) = (binding.name, binding.value);
             // A closing at the expiry must see a binding whose row is still being written.
             let until_ms = binding.expires_ms.saturating_add(ENTRY_RETENTION_MS);
-            #[cfg(test)]
-            let until_ms = if broken(TransferRule::BoundUntilExpiry) {
-                signed.intent().expires_ms
-            } else {
-                until_ms
-            };
             let earlier = own.insert(name, value).or_else(|| self.intents.bound(&name).copied());
-            #[cfg(test)]
-            let earlier = earlier.filter(|_| !broken(TransferRule::OneConflictKey));
             if earlier.is_none_or(|earlier| earlier == value) {
                 return Ok(Binding { name, value, until_ms });
             }
@@ -235,25 +208,15 @@ impl Requests {
         is_share: bool,
     ) -> Vec<Change> {
         let AttemptFacts { transfers, mut bindings, share_marks, lasting } = facts;
-        #[cfg(test)]
-        let is_share = is_share && !broken(TransferRule::NoWaiverAfterShare);
         if is_share {
             bindings.extend(share_marks);
         }
         let kept = bindings.iter().filter(|binding| lasting.contains(&binding.name));
         let mut rows: Vec<Change> = kept.map(history_row).collect();
-        #[cfg(test)]
-        if broken(TransferRule::BindingsOutliveExpiry) {
-            rows.clear();
-        }
         if !bindings.is_empty() {
             let record = IntentRecord::Bound(bindings);
             rows.push(intent_row(&record));
             self.intents.record(record);
-        }
-        #[cfg(test)]
-        if broken(TransferRule::DurableBindings) {
-            rows.clear();
         }
         for (transfer, new) in transfers {
             rows.extend(self.bind(limits, transfer, new).into_rows());
@@ -263,10 +226,6 @@ impl Requests {
 
     /// Returns whether the idempotency key of each transfer in a request is durably bound to it.
     pub(crate) fn are_transfer_keys_bound(&self, signed: &SignedIntent) -> bool {
-        #[cfg(test)]
-        if broken(TransferRule::OneTransferPerKey) {
-            return true;
-        }
         let is_bound = |claim: &Claim| {
             let seen = self.intents.get(&claim.transfer.digest());
             seen.is_some_and(|seen| self.is_key_bound_to(seen))

@@ -18,8 +18,6 @@ use super::bindings::Binding;
 use super::intents::IntentRecord;
 use crate::clock::Now;
 use crate::failure::Refusal;
-#[cfg(test)]
-use crate::simulator::mutant::{TransferRule, broken};
 use crate::store::{Change, Table};
 
 /// The time for which a closing is also kept in memory, to cover the write of its row.
@@ -92,16 +90,7 @@ impl Requests {
             until_ms: now.wall_ms.saturating_add(CLOSING_WRITE_MS),
         };
         self.intents.record(IntentRecord::Bound(vec![mark]));
-        let (mark, key) = (history_row(&mark), Self::key_row(transfer, closed.is_observed));
-        #[cfg(test)]
-        if broken(TransferRule::DurableClosing) {
-            return vec![key];
-        }
-        #[cfg(test)]
-        if broken(TransferRule::ClosingBindsKey) {
-            return vec![mark];
-        }
-        vec![mark, key]
+        vec![history_row(&mark), Self::key_row(transfer, closed.is_observed)]
     }
 
     /// Returns the rows that start the history with the bindings of unexpired transfers, which an

@@ -34,8 +34,6 @@ use crate::engine::identity::NodeIdentity;
 use crate::engine::state::governance::Governance;
 use crate::engine::state::limits::LimitState;
 use crate::failure::Refusal;
-#[cfg(test)]
-use crate::simulator::mutant::{IdempotencyRule, TransferRule, broken};
 use crate::store::{Change, Table};
 
 /// The key of the row that marks all earlier idempotency keys as copied.
@@ -150,8 +148,6 @@ impl Requests {
         let live = self.intents.conflict(&name, &digest);
         let kept = match live {
             Some(other) => Some((other, self.may_be_signed(limits, &other))),
-            #[cfg(test)]
-            None if broken(IdempotencyRule::OutlivesRequest) => None,
             None => match self.disk.lookup(Table::Names, &name)? {
                 Some(body) => Some(decode_binding(&body).map_err(Refusal::internal)?),
                 None => None,
@@ -225,8 +221,6 @@ impl Requests {
         let Some(since_ms) = self.informed_since(limits, now) else {
             return false;
         };
-        #[cfg(test)]
-        let since_ms = if broken(IdempotencyRule::CopiedFirst) { 0 } else { since_ms };
         let told_ms = now.witnessed_ms.saturating_sub(since_ms);
         let has_copied = || {
             let copied = self.disk.lookup(Table::Names, COPIED).ok().flatten();
@@ -283,15 +277,9 @@ impl Quorum {
         now: Now,
         nodes: &BTreeSet<u16>,
     ) -> Result<(), Refusal> {
-        let is_strict = self.is_strict;
-        #[cfg(test)]
-        let is_strict = is_strict && !broken(TransferRule::StrictQuorum);
         for holders in limits.holder_sets(self.since_ms, now.witnessed_ms) {
             let (count, all) = (nodes.intersection(holders).count(), holders.len());
-            let needed = acknowledgement_quorum(all, self.threshold, is_strict);
-            #[cfg(test)]
-            let needed =
-                if broken(IdempotencyRule::MoreThanHalf) { all.div_ceil(2) } else { needed };
+            let needed = acknowledgement_quorum(all, self.threshold, self.is_strict);
             if count < needed {
                 let message = format!(
                     "{count} of {all} quota holders are known to have recorded the request's idempotency key; {needed} must"

@@ -14,8 +14,6 @@ use crate::engine::state::effects::{Effects, Lookup};
 use crate::engine::state::governance::Governance;
 use crate::engine::state::limits::LimitState;
 use crate::failure::Refusal;
-#[cfg(test)]
-use crate::simulator::mutant::{IdempotencyRule, broken};
 use crate::store::{Change, Table};
 
 /// The progress of copying one peer's idempotency keys.
@@ -53,10 +51,6 @@ pub(crate) struct KeySyncProgress {
 /// and the rest are merely late.
 fn is_sync_complete(sources: &BTreeMap<u16, KeySource>, keepers: Option<&BTreeSet<u16>>) -> bool {
     let sure = sources.values().filter(|source| source.is_complete && source.knows).count();
-    #[cfg(test)]
-    if broken(IdempotencyRule::FromMoreThanHalf) && sure > 0 {
-        return true;
-    }
     if sure.saturating_mul(2) > sources.len() || sources.values().all(|source| source.is_complete) {
         return true;
     }
@@ -94,8 +88,6 @@ pub(crate) fn merge_keys(bindings: &KeyBindings, disk: &dyn Lookup) -> Result<Ef
         let request = match known.map_err(Refusal::internal)? {
             None => request,
             Some((known, _)) if known == request || known == NO_REQUEST => continue,
-            #[cfg(test)]
-            Some(_) if broken(IdempotencyRule::ConflictsBlockKey) => continue,
             Some(_) => NO_REQUEST,
         };
         new.push(Change::Put {

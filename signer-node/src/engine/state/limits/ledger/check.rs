@@ -18,8 +18,6 @@ use quorate_proto::link::Voucher;
 
 use super::Ledger;
 use crate::clock::Now;
-#[cfg(test)]
-use crate::simulator::mutant::{Bug, LimitRule, broken};
 
 /// This node's role in a request.
 #[derive(Clone, Debug)]
@@ -85,10 +83,6 @@ impl LimitCheck<'_> {
         match self.role {
             LimitRole::Signer(vouchers) => {
                 let others = self.reserved_by_others(asked, vouchers);
-                #[cfg(test)]
-                if broken(LimitRule::RemainderProved) {
-                    return Part::of(asked.asked, self.threshold).saturating_sub(others);
-                }
                 own_part(asked.asked, self.threshold, others)
             }
             LimitRole::Voucher(parts) => {
@@ -103,16 +97,6 @@ impl LimitCheck<'_> {
     pub(crate) fn part(&self, asked: &Metered) -> Part {
         let before = self.ledger.bookings.booking(&self.intent);
         let before = before.map_or(Part::ZERO, |booking| booking.part(&asked.meter));
-        #[cfg(test)]
-        if broken(Bug::SignsUnreserved) {
-            let start = window_start(self.now.witnessed_ms, asked.meter.window());
-            let needed = self.needed(asked);
-            return self
-                .fits(asked, needed, &self.intent, start)
-                .err()
-                .unwrap_or(needed)
-                .max(before);
-        }
         self.needed(asked).max(before)
     }
 
@@ -152,19 +136,13 @@ impl LimitCheck<'_> {
     ) -> Result<(), Part> {
         let now_ms = self.now.witnessed_ms;
         let kept_ms = self.keepers.since(self.me, now_ms).unwrap_or(u64::MAX);
-        #[cfg(test)]
-        let kept_ms = if broken(LimitRule::Newcomers) { 0 } else { kept_ms };
         if since_ms < kept_ms.max(self.ledger.unknown_before_ms()) {
             return Err(Part::ZERO);
         }
         let bookings = &self.ledger.bookings;
         let (used, versions) = bookings.used_beside(&asked.meter, &self.intent, version, since_ms);
         let used = used.saturating_add(self.ledger.archive.used(&asked.meter, since_ms));
-        #[cfg(test)]
-        let since_ms = if broken(LimitRule::LargestHolderCount) { now_ms } else { since_ms };
         let holders = self.keepers.most(since_ms, now_ms);
-        #[cfg(test)]
-        let holders = if broken(LimitRule::DividedByHolders) { self.threshold } else { holders };
         let limit = Part::of(asked.limit, holders);
         if part.max(versions).fits(used, limit) { Ok(()) } else { Err(limit.saturating_sub(used)) }
     }
