@@ -96,7 +96,7 @@ impl IdempotencySync {
         if !is_expected() {
             return Ok(());
         }
-        let bindings = decode_bindings(&page.names)?;
+        let bindings = decode_bindings(&page.entries)?;
         self.state.lock().requests.set_incoming(bindings.clone());
         let stored = self.store_bindings(&bindings).await;
         self.state.lock().requests.set_incoming(KeyBindings::new());

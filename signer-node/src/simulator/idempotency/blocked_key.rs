@@ -12,7 +12,7 @@ use crate::engine::state::requests::sync::{KeyBindings, decode_bindings, merge_k
 use crate::simulator::row_store::Rows;
 use crate::simulator::state_node::{StateNode, UNLIMITED, correct_reading};
 
-const FROM_START: KeyQuery = KeyQuery { bucket: 0, before_ms: None };
+const FROM_START: KeyQuery = KeyQuery { bucket: 0, cutoff_ms: None };
 
 #[test]
 fn a_conflicting_copy_blocks_a_request_that_was_announced_earlier() {
@@ -25,7 +25,7 @@ fn a_conflicting_copy_blocks_a_request_that_was_announced_earlier() {
     peer.announce(&first, now).unwrap();
     node.announce(&second, now).unwrap();
     let page = calls::key_page(&peer, FROM_START, now);
-    let names = KeyPage::decode(&page).unwrap().names;
+    let names = KeyPage::decode(&page).unwrap().entries;
     node.commit(merge_keys(&decode_bindings(&names).unwrap(), &*node.store).unwrap());
     for attempt in [1, 2] {
         let signed =
@@ -46,7 +46,7 @@ fn a_key_that_is_being_copied_is_refused_to_other_requests() {
     peer.announce(&first, now).unwrap();
     early.announce(&second, now).unwrap();
     let page = calls::key_page(&peer, FROM_START, now);
-    let bindings = decode_bindings(&KeyPage::decode(&page).unwrap().names).unwrap();
+    let bindings = decode_bindings(&KeyPage::decode(&page).unwrap().entries).unwrap();
     for node in [&mut early, &mut late] {
         node.state.requests.set_incoming(bindings.clone());
         assert_eq!(node.announce(&second, now).unwrap_err().code(), FailureCode::Conflict);
@@ -68,7 +68,7 @@ fn a_copy_also_blocks_a_request_whose_own_row_was_never_written() {
     let (seen, _unwritten) = node.state.admit(&second, now, &UNLIMITED).unwrap();
     assert!(!node.state.is_key_unique(&second, &seen, now));
     let page = calls::key_page(&peer, FROM_START, now);
-    let bindings = decode_bindings(&KeyPage::decode(&page).unwrap().names).unwrap();
+    let bindings = decode_bindings(&KeyPage::decode(&page).unwrap().entries).unwrap();
     node.commit(merge_keys(&bindings, &*node.store).unwrap());
     assert_eq!(node.announce(&second, now).unwrap_err().code(), FailureCode::Conflict);
 }
@@ -139,7 +139,7 @@ fn a_delayed_page_of_another_query_is_ignored() {
     let (mut node, _, now) = syncing(Fixture::of(1));
     answer_open_query(&mut node, 2, None, true, now);
     let open = node.state.requests.next_query(3).unwrap();
-    let earlier_sync = KeyQuery { before_ms: open.before_ms.map(|ms| ms - 1), ..open };
+    let earlier_sync = KeyQuery { cutoff_ms: open.cutoff_ms.map(|ms| ms - 1), ..open };
     for delayed in [KeyQuery { bucket: 9, ..open }, earlier_sync] {
         calls::receive_key_page(&mut node, 3, &delayed.answer((Vec::new(), None), true), now);
         assert_eq!(node.state.requests.next_query(3), Some(open));

@@ -66,7 +66,7 @@ pub(crate) fn key_page(node: &StateNode, query: KeyQuery, now: Now) -> Vec<u8> {
 pub(crate) fn receive_key_page(node: &mut StateNode, from: u16, message: &[u8], now: Now) {
     let page = KeyPage::decode(message).unwrap();
     if node.state.expects_key_page(from, &page, now) {
-        node.commit(merge_keys(&decode_bindings(&page.names).unwrap(), &*node.store).unwrap());
+        node.commit(merge_keys(&decode_bindings(&page.entries).unwrap(), &*node.store).unwrap());
         node.state.requests.note_page(from, &page);
     }
     let state = &node.state;

@@ -1,4 +1,19 @@
-//! Copying the idempotency keys of earlier requests from other nodes.
+//! Copies earlier idempotency keys to a node that is a new quota holder or has lost its store.
+//!
+//! Such a node has seen every request since some witnessed time, the *cutoff*. It copies the keys
+//! from before the cutoff, page by page, from its *sources*: the other quota holders of that time.
+//! Its acknowledgements do not count until the sync is complete.
+//!
+//! # Invariants
+//!
+//! 1. **No page is skipped.** A page counts only if it answers the open query to its source, for
+//!    the current cutoff, and only once it is durable ([`Requests::expects_page`]).
+//! 2. **Copying never frees a key or gives it to another request.** A key on which two nodes
+//!    disagree is blocked for all requests ([`merge_keys`], [`Requests::set_incoming`]).
+//! 3. **A source's copy is *full* only if the source knew all keys when it sent each page.** A
+//!    source may itself have lost its store ([`KeySource::advance`]).
+//! 4. **The sync completes only if it has the key of every signed request, or if every source that
+//!    is not permanently lost has finished** ([`KeySyncProgress::is_complete`]).
 
 pub(crate) mod wire;
 
@@ -16,135 +31,174 @@ use crate::engine::state::limits::LimitState;
 use crate::failure::Refusal;
 use crate::store::{Change, Table};
 
-/// The progress of copying one peer's idempotency keys.
+/// The progress of copying one source's idempotency keys.
 #[derive(Clone, Copy, Debug, Default)]
 struct KeySource {
-    /// The next bucket to request.
-    next: u16,
-    is_complete: bool,
-    /// Set if the peer knows all keys itself.
-    knows: bool,
-    /// Set once the peer has been asked again from the start.
+    /// The bucket at which the next page starts.
+    next_bucket: u16,
+    /// Set once the last page is durable.
+    is_finished: bool,
+    /// Set if the source knew all keys when it sent each page so far.
+    knew_all_keys: bool,
+    /// Set once the source has been asked again from the first page.
     is_restarted: bool,
 }
 
 impl KeySource {
-    fn next_query(&self, before_ms: u64) -> Option<KeyQuery> {
-        (!self.is_complete).then_some(KeyQuery { bucket: self.next, before_ms: Some(before_ms) })
+    const fn has_sent_full_copy(&self) -> bool {
+        self.is_finished && self.knew_all_keys
+    }
+
+    fn next_query(&self, cutoff_ms: u64) -> Option<KeyQuery> {
+        let query = KeyQuery { bucket: self.next_bucket, cutoff_ms: Some(cutoff_ms) };
+        (!self.is_finished).then_some(query)
+    }
+
+    /// Moves past a durable page (invariant 3).
+    ///
+    /// If the source completed its own sync between two pages, the earlier pages lack the keys that
+    /// it copied. It can now send a full copy, so it is asked again from the first page, once.
+    fn advance(&mut self, page: &KeyPage<'_>) {
+        let earlier_pages_lack_keys = self.next_bucket > 0 && !self.knew_all_keys;
+        // Pages of an older release do not name their query. After a restart, a duplicate of the
+        // last page would be taken for the whole copy.
+        let can_restart = page.query.is_some() && !self.is_restarted;
+        if page.knows_all_keys && earlier_pages_lack_keys && can_restart {
+            *self = Self { is_restarted: true, ..Self::default() };
+        } else {
+            self.next_bucket = page.next_bucket;
+            self.is_finished = page.is_last();
+            self.knew_all_keys = page.knows_all_keys && !earlier_pages_lack_keys;
+        }
     }
 }
 
-/// The progress of copying earlier idempotency keys.
+/// The progress of copying earlier idempotency keys from all sources.
 #[derive(Debug, Default)]
 pub(crate) struct KeySyncProgress {
     /// The keys to copy are those from before this witnessed time, in milliseconds.
-    before_ms: u64,
-    /// The quota holders at that time.
+    cutoff_ms: u64,
+    /// The sources, by node index.
     sources: BTreeMap<u16, KeySource>,
 }
 
-/// Returns whether enough nodes have sent all their keys.
-///
-/// More than half suffice if they know all keys. If too few do, because their stores were lost as
-/// well, all nodes together know whatever is left. Permanently lost nodes cannot answer: once the
-/// policy no longer lists them as `keepers`, the others suffice, unless one of them knows all keys
-/// and the rest are merely late.
-fn is_sync_complete(sources: &BTreeMap<u16, KeySource>, keepers: Option<&BTreeSet<u16>>) -> bool {
-    let sure = sources.values().filter(|source| source.is_complete && source.knows).count();
-    if sure.saturating_mul(2) > sources.len() || sources.values().all(|source| source.is_complete) {
-        return true;
+impl KeySyncProgress {
+    /// Returns whether enough sources have finished (invariant 4).
+    ///
+    /// Silence does not show that a source is lost: the coordinator can delay its pages. Governors
+    /// declare a loss by removing the node from the current quota `holders`, and this node's
+    /// operator by naming it in `declared_lost`.
+    fn is_complete(&self, holders: Option<&BTreeSet<u16>>, declared_lost: &BTreeSet<u16>) -> bool {
+        let is_majority = |count: usize| count.saturating_mul(2) > self.sources.len();
+        let is_removed = |index: &u16| holders.is_some_and(|holders| !holders.contains(index));
+
+        // A majority of the quota holders recorded the key of every signed request, so one of a
+        // majority of full copies has it.
+        let full_copies = self.sources.values().filter(|it| it.has_sent_full_copy()).count();
+        if is_majority(full_copies) {
+            return true;
+        }
+
+        // Otherwise any source may be the only one that still has a key, so all must finish except
+        // those that are lost. Removal alone proves no loss, because governors also replace healthy
+        // nodes. The operator must confirm it, unless the cluster as a whole has lost its stores:
+        // most sources are still quota holders, and yet none has sent a full copy.
+        let remaining = self.sources.keys().filter(|index| !is_removed(index)).count();
+        let is_total_loss = full_copies == 0 && is_majority(remaining);
+        let is_lost =
+            |index: &u16| is_removed(index) && (declared_lost.contains(index) || is_total_loss);
+        self.sources.iter().all(|(index, source)| source.is_finished || is_lost(index))
     }
-    let is_left = |index: &u16| keepers.is_some_and(|keepers| keepers.contains(index));
-    let left = sources.iter().filter(|(index, _)| is_left(index));
-    // Require more than half of all sources; otherwise quota holders that are merely late could be
-    // skipped.
-    let are_most = left.clone().count().saturating_mul(2) > sources.len();
-    let mut left = left.map(|(_, source)| source);
-    sure == 0 && are_most && left.all(|source| source.is_complete)
 }
 
 /// Idempotency key digests, each with the digest of its request.
 pub(crate) type KeyBindings = BTreeMap<[u8; 32], [u8; 32]>;
 
 /// Decodes the entries of a [`KeyPage`].
-pub(crate) fn decode_bindings(names: &[&[u8]]) -> Result<KeyBindings, Refusal> {
-    let bindings = names.iter().map(|pair| {
-        pair.split_first_chunk::<32>()
-            .and_then(|(name, request)| Some((*name, <[u8; 32]>::try_from(request).ok()?)))
+pub(crate) fn decode_bindings(entries: &[&[u8]]) -> Result<KeyBindings, Refusal> {
+    let bindings = entries.iter().map(|entry| {
+        entry
+            .split_first_chunk::<32>()
+            .and_then(|(key, request)| Some((*key, <[u8; 32]>::try_from(request).ok()?)))
             .ok_or_else(|| Refusal::malformed("an idempotency key digest is not 32 bytes"))
     });
     bindings.collect()
 }
 
-/// Returns the rows that add a peer's idempotency keys to this node's. A key that the two bind to
-/// different requests is bound to none.
+/// Returns the rows that add a source's idempotency keys to this node's (invariant 2). A key that
+/// the two bind to different requests is bound to [`NO_REQUEST`], which blocks it.
 ///
 /// Call [`Requests::set_incoming`] first, and wait until all rows queued before it are durable.
 pub(crate) fn merge_keys(bindings: &KeyBindings, disk: &dyn Lookup) -> Result<Effects, Refusal> {
-    let mut new = Vec::new();
-    for (name, &request) in bindings {
-        let known = disk.lookup(Table::Names, name)?;
-        let known = known.map(|body| decode_binding(&body)).transpose();
-        let request = match known.map_err(Refusal::internal)? {
-            None => request,
-            Some((known, _)) if known == request || known == NO_REQUEST => continue,
+    let mut rows = Vec::new();
+    for (key, &copied) in bindings {
+        let stored = disk.lookup(Table::Names, key)?;
+        let stored = stored.map(|body| decode_binding(&body)).transpose();
+        let request = match stored.map_err(Refusal::internal)? {
+            None => copied,
+            Some((own, _)) if own == copied || own == NO_REQUEST => continue,
             Some(_) => NO_REQUEST,
         };
-        new.push(Change::Put {
-            table: Table::Names,
-            key: name.to_vec(),
-            body: encode_binding(&request, true),
-        });
+        // This node may have released a share for the request before it lost its store.
+        let may_be_signed = true;
+        let body = encode_binding(&request, may_be_signed);
+        rows.push(Change::Put { table: Table::Names, key: key.to_vec(), body });
     }
-    Ok(new.into())
+    Ok(rows.into())
 }
 
 impl Requests {
-    /// Returns the peers to ask for keys, each with its next query; `None` if no sync is due.
+    /// Starts or continues the sync. Returns the unfinished sources, each with its next query;
+    /// `None` if no sync is due.
     pub(crate) fn plan_sync(
         &mut self,
         governance: &Governance,
         limits: &LimitState,
         now: Now,
     ) -> Option<Vec<(NodeId, KeyQuery)>> {
-        // A restored node does not know the cutoff time until it is confirmed; keys copied earlier
-        // would count as complete forever.
-        let missing = self.informed_since(limits, now).filter(|since_ms| *since_ms < u64::MAX);
-        let before_ms = missing.filter(|_| !self.knows_all_keys(governance, limits, now))?;
-        if self.sync.before_ms != before_ms {
-            self.sync = KeySyncProgress { before_ms, sources: BTreeMap::new() };
+        let cutoff_ms = self.informed_since(limits, now)?;
+        // A restored node has no cutoff until peers confirm the restore. A sync that completed for
+        // this placeholder would cover every later cutoff too.
+        let is_unconfirmed = cutoff_ms == u64::MAX;
+        if is_unconfirmed || self.knows_all_keys(governance, limits, now) {
+            return None;
         }
-        let keepers = limits.quota_holders().at(before_ms.saturating_sub(1)).cloned();
-        let keepers = keepers.unwrap_or_default();
-        let local = &self.local;
-        let others = local.roster.by_index();
-        let others: BTreeMap<u16, NodeId> = others
-            .filter(|(index, node)| keepers.contains(&index.get()) && *node != local.node)
-            .map(|(index, node)| (index.get(), node))
-            .collect();
+        if self.sync.cutoff_ms != cutoff_ms {
+            self.sync = KeySyncProgress { cutoff_ms, sources: BTreeMap::new() };
+        }
+        let nodes = self.source_nodes(limits, cutoff_ms);
         let sources = &mut self.sync.sources;
         // A node that has left the cluster will not answer.
-        sources.retain(|index, _| others.contains_key(index));
-        let asked = others.into_iter().filter_map(|(index, node)| {
+        sources.retain(|index, _| nodes.contains_key(index));
+        let queries = nodes.into_iter().filter_map(|(index, node)| {
             let source = sources.entry(index).or_default();
-            Some((node, source.next_query(before_ms)?))
+            Some((node, source.next_query(cutoff_ms)?))
         });
-        Some(asked.collect())
+        Some(queries.collect())
     }
 
-    /// Returns the nodes that have not sent all their keys.
+    /// Returns the other nodes of the cluster that were quota holders just before the cutoff.
+    fn source_nodes(&self, limits: &LimitState, cutoff_ms: u64) -> BTreeMap<u16, NodeId> {
+        let Some(holders) = limits.quota_holders().at(cutoff_ms.saturating_sub(1)) else {
+            return BTreeMap::new();
+        };
+        let nodes = self.local.roster.by_index().map(|(index, node)| (index.get(), node));
+        nodes.filter(|(index, node)| holders.contains(index) && *node != self.local.node).collect()
+    }
+
+    /// Returns the sources that have not finished.
     pub(crate) fn awaited_sources(&self) -> BTreeSet<u16> {
-        let awaited = self.sync.sources.iter().filter(|(_, source)| !source.is_complete);
-        awaited.map(|(node, _)| *node).collect()
+        let awaited = self.sync.sources.iter().filter(|(_, source)| !source.is_finished);
+        awaited.map(|(index, _)| *index).collect()
     }
 
-    /// Returns the next query for a node, unless it is no source or has sent all its keys.
+    /// Returns the open query to a node; `None` if it is not a source or has finished.
     pub(crate) fn next_query(&self, node: u16) -> Option<KeyQuery> {
-        self.sync.sources.get(&node)?.next_query(self.sync.before_ms)
+        self.sync.sources.get(&node)?.next_query(self.sync.cutoff_ms)
     }
 
-    /// Returns whether a page answers the open query to a node and makes progress. A delayed page of
-    /// another query would skip buckets, or lack the keys bound since an earlier cutoff.
+    /// Returns whether a node's page is the next one (invariant 1). A delayed page of another query
+    /// would skip buckets, or lack the keys bound since an earlier cutoff.
     pub(crate) fn expects_page(
         &self,
         limits: &LimitState,
@@ -152,55 +206,44 @@ impl Requests {
         page: &KeyPage<'_>,
         now: Now,
     ) -> bool {
-        self.informed_since(limits, now) == Some(self.sync.before_ms)
-            && self.next_query(node).is_some_and(|asked| {
-                page.query.is_none_or(|answered| answered == asked)
-                    && (page.next == 0 || page.next > asked.bucket)
-            })
+        let Some(open_query) = self.next_query(node) else {
+            return false;
+        };
+        let is_cutoff_current = self.informed_since(limits, now) == Some(self.sync.cutoff_ms);
+        // Pages of an older release do not name their query, so this cannot be checked for them.
+        let answers_query = page.query.is_none_or(|query| query == open_query);
+        let makes_progress = page.is_last() || page.next_bucket > open_query.bucket;
+        is_cutoff_current && answers_query && makes_progress
     }
 
-    /// Sets the bindings that are being copied. Until they are replaced, no request may contradict
-    /// them, because its row and the copied one would overwrite each other.
+    /// Sets the bindings that are being copied (invariant 2). Until they are replaced, no request
+    /// may contradict them, because its row and the copied one would overwrite each other.
     pub(crate) fn set_incoming(&mut self, bindings: KeyBindings) {
         self.incoming = bindings;
     }
 
-    /// Notes that a node's page is durable.
+    /// Records that an expected page of a node is durable.
     pub(crate) fn note_page(&mut self, node: u16, page: &KeyPage<'_>) {
         if let Some(source) = self.sync.sources.get_mut(&node) {
-            // A peer that completes its own sync between two pages sent the earlier ones without
-            // the keys that it copied, so it is asked once more from the start. Not so an older
-            // peer: a duplicate of its last page would pass for the whole answer.
-            let knows = page.knows && (source.next == 0 || source.knows);
-            *source = if page.knows && !knows && page.query.is_some() && !source.is_restarted {
-                KeySource { is_restarted: true, ..KeySource::default() }
-            } else {
-                KeySource { next: page.next, is_complete: page.next == 0, knows, ..*source }
-            };
+            source.advance(page);
         }
     }
 
-    /// Returns the row that completes the sync; no effects until enough nodes have sent all their
-    /// keys.
+    /// Returns the row that marks the sync as complete, or no effects if it is not complete yet.
+    /// `declared_lost` has the nodes that this node's operator has declared permanently lost.
     pub(crate) fn finish_sync(
         &self,
         limits: &LimitState,
-        lost: &BTreeSet<NodeId>,
+        declared_lost: &BTreeSet<NodeId>,
         now: Now,
     ) -> Effects {
-        let keepers = limits.quota_holders().at(now.witnessed_ms);
-        // A quota holder counts as lost only if both this node's operator and the policy say so.
-        // All others must then answer.
-        let lost = lost.iter().filter_map(|node| self.local.roster.index(node));
-        let mut gone: BTreeSet<u16> = lost.map(|index| index.get()).collect();
-        gone.retain(|index| keepers.is_some_and(|keepers| !keepers.contains(index)));
-        let mut sources = self.sync.sources.iter();
-        let rest_is_complete =
-            sources.all(|(index, source)| source.is_complete || gone.contains(index));
-        if !rest_is_complete && !is_sync_complete(&self.sync.sources, keepers) {
+        let holders = limits.quota_holders().at(now.witnessed_ms);
+        let indices = declared_lost.iter().filter_map(|node| self.local.roster.index(node));
+        let declared_lost = indices.map(|index| index.get()).collect();
+        if !self.sync.is_complete(holders, &declared_lost) {
             return Effects::default();
         }
-        let body = self.sync.before_ms.to_be_bytes().to_vec();
+        let body = self.sync.cutoff_ms.to_be_bytes().to_vec();
         vec![Change::Put { table: Table::Names, key: COPIED.to_vec(), body }].into()
     }
 }
@@ -209,22 +252,34 @@ impl Requests {
 mod tests {
     use super::*;
 
+    const SILENT: KeySource =
+        KeySource { next_bucket: 0, is_finished: false, knew_all_keys: false, is_restarted: false };
+    const PARTIAL: KeySource = KeySource { is_finished: true, ..SILENT };
+    const FULL: KeySource = KeySource { knew_all_keys: true, ..PARTIAL };
+
+    fn is_complete(sources: [KeySource; 3], holders: &[u16], declared_lost: &[u16]) -> bool {
+        let set = |indices: &[u16]| indices.iter().copied().collect::<BTreeSet<u16>>();
+        let progress = KeySyncProgress { cutoff_ms: 1, sources: (1..).zip(sources).collect() };
+        progress.is_complete(Some(&set(holders)), &set(declared_lost))
+    }
+
     #[test]
     fn key_sync_needs_a_majority_or_all_remaining_nodes() {
-        let source = |is_complete, knows| KeySource { is_complete, knows, ..KeySource::default() };
-        let (knows, lost, silent) = (source(true, true), source(true, false), source(false, false));
-        let told = |sources: [KeySource; 3], keepers: &[u16]| {
-            let keepers = keepers.iter().copied().collect();
-            is_sync_complete(&(1..).zip(sources).collect(), Some(&keepers))
-        };
-        assert!(told([knows, knows, silent], &[1, 2, 3]));
-        assert!(!told([knows, silent, silent], &[1, 2, 3]));
-        assert!(told([lost, lost, lost], &[1, 2, 3]));
-        assert!(!told([lost, lost, silent], &[1, 2, 3]));
-        assert!(told([lost, lost, silent], &[1, 2]), "the third is lost for good");
-        assert!(!told([lost, silent, silent], &[1, 2]));
-        assert!(!told([lost, silent, silent], &[1]), "the others may be late");
-        assert!(!told([knows, silent, silent], &[1, 4]), "the others are only late");
-        assert!(!told([silent, silent, silent], &[4]));
+        assert!(is_complete([FULL, FULL, SILENT], &[1, 2, 3], &[]));
+        assert!(!is_complete([FULL, SILENT, SILENT], &[1, 2, 3], &[]));
+        assert!(is_complete([PARTIAL, PARTIAL, PARTIAL], &[1, 2, 3], &[]));
+        assert!(!is_complete([PARTIAL, PARTIAL, SILENT], &[1, 2, 3], &[]));
+        assert!(is_complete([PARTIAL, PARTIAL, SILENT], &[1, 2], &[]), "the third is lost");
+        assert!(!is_complete([PARTIAL, SILENT, SILENT], &[1, 2], &[]));
+        assert!(!is_complete([PARTIAL, SILENT, SILENT], &[1], &[]), "the others may be late");
+        assert!(!is_complete([FULL, SILENT, SILENT], &[1, 4], &[]), "the others are only late");
+        assert!(!is_complete([SILENT, SILENT, SILENT], &[4], &[]));
+    }
+
+    #[test]
+    fn key_sync_skips_a_source_that_governors_and_the_operator_declared_lost() {
+        assert!(is_complete([FULL, PARTIAL, SILENT], &[1, 2], &[3]));
+        assert!(!is_complete([FULL, PARTIAL, SILENT], &[1, 2], &[]));
+        assert!(!is_complete([FULL, PARTIAL, SILENT], &[1, 2, 3], &[3]));
     }
 }

@@ -3,7 +3,7 @@
 //! | second byte | contents |
 //! |---|---|
 //! | 4 | a query without its cutoff: `u16be` bucket |
-//! | 5 | its page: `u8` knows, `u16be` next bucket, list of keys with their requests |
+//! | 5 | its page: `u8` knows all keys, `u16be` next bucket, list of keys with their requests |
 //! | 16 | a query: `u16be` bucket, `u64be` cutoff |
 //! | 17 | its page: the query, then as in 5 |
 //!
@@ -40,15 +40,15 @@ pub(crate) struct KeyQuery {
     /// The first bucket of the page.
     pub(crate) bucket: u16,
     /// The cutoff time of the sync, which identifies it. Absent for an older peer.
-    pub(crate) before_ms: Option<u64>,
+    pub(crate) cutoff_ms: Option<u64>,
 }
 
 impl KeyQuery {
     /// Encodes the query for a peer of this frame version.
     pub(crate) fn encode(self, version: Option<u32>) -> Vec<u8> {
         let writer = Writer::new().u8(RECORDS);
-        match self.before_ms.filter(|_| repeats_query(version)) {
-            Some(before_ms) => writer.u8(QUERY).u16(self.bucket).u64(before_ms).finish(),
+        match self.cutoff_ms.filter(|_| repeats_query(version)) {
+            Some(cutoff_ms) => writer.u8(QUERY).u16(self.bucket).u64(cutoff_ms).finish(),
             None => writer.u8(BARE_QUERY).u16(self.bucket).finish(),
         }
     }
@@ -57,24 +57,28 @@ impl KeyQuery {
         let mut reader = Reader::new("idempotency key query", message);
         let [_, kind] = reader.array()?;
         let bucket = reader.u16()?;
-        let before_ms = if kind == QUERY { Some(reader.u64()?) } else { None };
+        let cutoff_ms = if kind == QUERY { Some(reader.u64()?) } else { None };
         reader.finish()?;
-        Ok(Self { bucket, before_ms })
+        Ok(Self { bucket, cutoff_ms })
     }
 
-    /// Encodes the answer from stored rows. `knows` is set if this node knows all keys.
-    pub(crate) fn answer(self, (rows, next): Page, knows: bool) -> Vec<u8> {
-        let names = rows.iter().filter_map(|(name, body)| {
+    /// Encodes the answer from stored rows.
+    pub(crate) fn answer(self, (rows, next_bucket): Page, knows_all_keys: bool) -> Vec<u8> {
+        let entries = rows.iter().filter_map(|(key, body)| {
             let (request, _) = decode_binding(body).ok()?;
-            (name.len() == request.len()).then(|| [name.as_slice(), &request].concat())
+            (key.len() == request.len()).then(|| [key.as_slice(), &request].concat())
         });
-        let names: Vec<Vec<u8>> = names.collect();
+        let entries: Vec<Vec<u8>> = entries.collect();
         let writer = Writer::new().u8(RECORDS);
-        let writer = match self.before_ms {
-            Some(before_ms) => writer.u8(PAGE).u16(self.bucket).u64(before_ms),
+        let writer = match self.cutoff_ms {
+            Some(cutoff_ms) => writer.u8(PAGE).u16(self.bucket).u64(cutoff_ms),
             None => writer.u8(BARE_PAGE),
         };
-        writer.u8(knows.into()).u16(next.unwrap_or_default()).list(&names).finish()
+        writer
+            .u8(knows_all_keys.into())
+            .u16(next_bucket.unwrap_or_default())
+            .list(&entries)
+            .finish()
     }
 }
 
@@ -83,23 +87,28 @@ pub(crate) struct KeyPage<'a> {
     /// The query that it answers; an older peer does not say.
     pub(crate) query: Option<KeyQuery>,
     /// Set if the peer knows all keys itself.
-    pub(crate) knows: bool,
+    pub(crate) knows_all_keys: bool,
     /// The bucket at which the next page starts; zero on the last page.
-    pub(crate) next: u16,
+    pub(crate) next_bucket: u16,
     /// Each key, followed by its request.
-    pub(crate) names: Vec<&'a [u8]>,
+    pub(crate) entries: Vec<&'a [u8]>,
 }
 
 impl<'a> KeyPage<'a> {
+    pub(crate) const fn is_last(&self) -> bool {
+        self.next_bucket == 0
+    }
+
     pub(crate) fn decode(message: &'a [u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new("idempotency key page", message);
         let query = match reader.array()? {
-            [_, PAGE] => Some(KeyQuery { bucket: reader.u16()?, before_ms: Some(reader.u64()?) }),
+            [_, PAGE] => Some(KeyQuery { bucket: reader.u16()?, cutoff_ms: Some(reader.u64()?) }),
             _ => None,
         };
-        let (knows, next, names) = (reader.u8()? == 1, reader.u16()?, reader.list()?);
+        let (knows_all_keys, next_bucket, entries) =
+            (reader.u8()? == 1, reader.u16()?, reader.list()?);
         reader.finish()?;
-        Ok(Self { query, knows, next, names })
+        Ok(Self { query, knows_all_keys, next_bucket, entries })
     }
 }
 
@@ -109,7 +118,7 @@ mod tests {
 
     #[test]
     fn older_peers_get_the_released_messages() {
-        let query = KeyQuery { bucket: 0x0102, before_ms: Some(9) };
+        let query = KeyQuery { bucket: 0x0102, cutoff_ms: Some(9) };
         assert_eq!(query.encode(Some(ADMINISTRATION - 1)), [4, 4, 1, 2]);
         assert_eq!(KeyQuery::decode(&query.encode(Some(ADMINISTRATION))), Ok(query));
         let page = KeyQuery::decode(&[4, 4, 1, 2]).unwrap().answer((Vec::new(), Some(7)), true);
