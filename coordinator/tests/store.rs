@@ -14,18 +14,12 @@ mod bookings;
 mod files;
 #[path = "store/lists.rs"]
 mod lists;
-#[path = "store/lock.rs"]
-mod lock;
 #[path = "store/proposals.rs"]
 mod proposals;
 #[path = "store/search.rs"]
 mod search;
-#[path = "store/server.rs"]
-mod server;
 #[path = "store/sign_counts.rs"]
 mod sign_counts;
-#[path = "../../.ci/skip.rs"]
-mod skip;
 #[path = "store/transfers.rs"]
 mod transfers;
 #[path = "store/votes.rs"]
@@ -101,7 +95,7 @@ impl SqliteBackend {
 
 impl Backend for SqliteBackend {
     fn open_with_transfers(&self) -> (Arc<dyn Store>, TransferStore) {
-        lock::until_released(&self.path());
+        until_released(&self.path());
         TransferStore::with_store(Sqlite::open(&self.path()).expect("opens"))
     }
 }
@@ -112,7 +106,7 @@ struct PostgresBackend(Option<Database>);
 impl PostgresBackend {
     fn new() -> Self {
         let address = |url: String| Postgres::address(&url, None).expect("an address");
-        Self(server::database().map(address))
+        Self(database().map(address))
     }
 }
 
@@ -143,6 +137,8 @@ macro_rules! suite {
     };
 }
 
+use quorate_testkit::files::until_released;
+use quorate_testkit::postgres::database;
 use sign_counts::a_sign_counter_only_rises;
 use transfers::{
     a_raw_request_is_found_by_its_hash, a_relayer_causes_a_bounded_number_of_events,
@@ -669,7 +665,7 @@ async fn a_second_process_is_kept_out() {
     let refused = Sqlite::open(&backend.path()).expect_err("locked");
     assert!(refused.to_string().contains("in use by another process"), "{refused}");
     drop(first);
-    lock::until_released(&backend.path());
+    until_released(&backend.path());
     assert!(Sqlite::open(&backend.path()).is_ok());
 }
 

@@ -1,15 +1,16 @@
-//! Tests process hardening. It has its own test binary because the measures affect the whole
-//! process.
+//! Tests process hardening. The measures affect the whole process.
 #![cfg(test)]
 
-#[path = "../../.ci/skip.rs"]
-mod skip;
-
+use quorate_testkit::process::passed_in_child;
+use quorate_testkit::skip;
 use rustix::process::{DumpableBehavior, Resource, dumpable_behavior, getrlimit};
 use signer_node::harden::{Missing, harden};
 
 #[test]
 fn a80_no_core_file_and_no_debugger() {
+    if passed_in_child() {
+        return;
+    }
     let missing = harden();
     assert_eq!(dumpable_behavior().unwrap(), DumpableBehavior::NotDumpable);
     assert_eq!(getrlimit(Resource::Core).current, Some(0));

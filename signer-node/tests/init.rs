@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use quorate_core::identity::IdentityPublic;
 use quorate_policy::id::ClusterId;
+use quorate_testkit::files::until_released;
 use signer_node::config::Unlock;
 use signer_node::init::{InitError, create_store};
 use signer_node::seal::{Owner, SealError, Secret};
@@ -25,6 +26,7 @@ fn a_passphrase_opens_its_store_and_nothing_is_overwritten() {
     assert!(!path.exists());
     std::fs::set_permissions(&pass, std::fs::Permissions::from_mode(0o600)).unwrap();
     let made = create_store(&path, &unlock, &cluster).unwrap();
+    until_released(&path);
     let before = std::fs::read(&path).unwrap();
     assert_eq!(
         create_store(&path, &unlock, &cluster),
@@ -34,8 +36,10 @@ fn a_passphrase_opens_its_store_and_nothing_is_overwritten() {
     let node = IdentityPublic::from_bytes(&made.identity).unwrap().node_id();
     let owner = Owner::new("c-01", *node.as_bytes());
     let wrong = Secret::Passphrase(b"correct horse batterz".to_vec().into());
+    until_released(&path);
     let error = Store::open(&path, &wrong, owner.clone()).unwrap_err();
     assert_eq!(error, StoreError::Seal(SealError::WrongSecret("passphrase")));
+    until_released(&path);
     Store::open(&path, &Secret::read(&unlock).unwrap(), owner).unwrap();
     let key = dir.path().join("store.key");
     std::fs::write(&key, "07".repeat(32)).unwrap();

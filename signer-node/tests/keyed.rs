@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use quorate_testkit::files::until_released;
 use rusqlite::Connection;
 use signer_node::clock::{Clock, Mark, Reading};
 use signer_node::config::ClockLimits;
@@ -30,6 +31,7 @@ fn new_store(path: &Path) -> Store {
 }
 
 fn open(path: &Path) -> Result<(Store, Contents), StoreError> {
+    until_released(path);
     Store::open(path, &secret(), owner()).map(|(store, contents, _)| (store, contents))
 }
 

@@ -21,6 +21,7 @@ use quorate_proto::link::hello_digest;
 use quorate_proto::v1::{
     self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
+use quorate_testkit::files::until_released;
 use signer_node::Config;
 use signer_node::config::Unlock;
 use signer_node::init::create_store;
@@ -144,6 +145,7 @@ async fn start_with(limits: &str, count: usize, told: usize) -> Fixture {
     for index in 1..=2 {
         let name = root.join(format!("node-{index}.db"));
         let made = create_store(&name, &unlock, &cluster).unwrap();
+        until_released(&name);
         nodes.push(NodeEntry { index, identity: made.identity, exchange: made.exchange });
     }
     let identity = IdentityPublic::from_bytes(&nodes[0].identity).unwrap();

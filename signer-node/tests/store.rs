@@ -1,16 +1,14 @@
 //! Tests of the store: group commit, every kind of damage, two processes and a full disk.
 #![cfg(test)]
 
-#[path = "store/lock.rs"]
-mod lock;
-#[path = "../../.ci/skip.rs"]
-mod skip;
-
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
+use quorate_testkit::files::until_released;
+use quorate_testkit::process::current_test;
+use quorate_testkit::skip;
 use rusqlite::Connection;
 use signer_node::clock::{Clock, Mark, Reading};
 use signer_node::config::ClockLimits;
@@ -38,7 +36,7 @@ fn new_store(path: &Path) {
     let record = vault.seal(&label(), &[7; 32]).unwrap();
     let first = Change::Seal { label: label(), record };
     Store::create(path, &vault, &wrapped, &[first]).unwrap();
-    lock::until_released(path);
+    until_released(path);
 }
 
 fn open(path: &Path) -> Result<(Store, Contents, Arc<Vault>), StoreError> {
@@ -70,12 +68,12 @@ fn filled(path: &Path) {
     }
     drop(store);
     drop(open(path).unwrap());
-    wait_released(path);
+    until_released(path);
 }
 
-fn wait_released(path: &Path) {
+fn until_released(path: &Path) {
     drop(open(path).unwrap());
-    lock::until_released(path);
+    until_released(path);
 }
 
 fn edit(path: &Path, sql: &str) {
@@ -139,7 +137,7 @@ fn the_wrong_secret_and_the_wrong_node_are_named() {
     new_store(&path);
     let wrong = Store::open(&path, &Secret::KeyFile([2; 32].into()), owner()).unwrap_err();
     assert_eq!(wrong, StoreError::Seal(SealError::WrongSecret("key file")));
-    lock::until_released(&path);
+    until_released(&path);
     let other = Store::open(&path, &secret(), Owner::new("c-01", [2; 32])).unwrap_err();
     assert!(matches!(other, StoreError::Seal(SealError::Swapped { .. })), "{other}");
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
@@ -324,7 +322,7 @@ fn pruning_keeps_the_chain_and_the_clock_never_goes_back() {
     );
     assert_eq!(contents.mark, Some(mark(2)));
     drop(store);
-    wait_released(&path);
+    until_released(&path);
     edit(&path, "DELETE FROM pairs WHERE number = 3");
     assert_eq!(damage_at(open(&path).unwrap_err()), ("pairs", 3));
 }
@@ -349,8 +347,7 @@ fn a_killed_process_loses_no_acknowledged_commit() {
     new_store(&path);
     for round in 0..4_u64 {
         use std::io::{BufRead as _, BufReader};
-        let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "a_killed_process_loses_no_acknowledged_commit", "--nocapture"])
+        let mut child = current_test()
             .env(ROLE, &path)
             .stdout(std::process::Stdio::piped())
             .stderr(std::process::Stdio::null())
@@ -392,7 +389,7 @@ fn a_killed_process_loses_no_acknowledged_commit() {
             .durable_blocking()
             .unwrap();
         drop(store);
-        wait_released(&path);
+        until_released(&path);
         let fresh = dir.path().join(format!("{round}.db"));
         new_store(&fresh);
         std::fs::rename(&fresh, &path).unwrap();

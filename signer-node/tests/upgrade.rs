@@ -1,14 +1,12 @@
 //! Tests of stores and locks of other builds, and of the files left by a clean stop.
 #![cfg(test)]
 
-#[path = "store/lock.rs"]
-mod lock;
-
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
 use quorate_core::identity::IdentityPublic;
+use quorate_testkit::files::until_released;
 use rusqlite::Connection;
 use signer_node::clock::Reading;
 use signer_node::seal::{Effort, Kind, Label, Owner, Secret, Vault};
@@ -96,7 +94,7 @@ fn new_store(path: &Path) -> (Secret, Owner) {
     let (secret, owner) = (Secret::KeyFile([1; 32].into()), Owner::new("c-01", [1; 32]));
     let (vault, wrapped) = Vault::create(&secret, owner.clone(), Effort::default()).unwrap();
     Store::create(path, &vault, &wrapped, &[]).unwrap();
-    lock::until_released(path);
+    until_released(path);
     (secret, owner)
 }
 
@@ -126,7 +124,7 @@ async fn builds_with_either_lock_keep_each_other_out() {
     let refused = Store::open(&path, &secret, owner.clone()).unwrap_err();
     assert_eq!(refused, busy);
     drop(earlier);
-    lock::until_released(&path);
+    until_released(&path);
     let (store, ..) = Store::open(&path, &secret, owner.clone()).unwrap();
     assert!(std::fs::File::open(&path).unwrap().try_lock().is_err());
     // Replacing the file with a copy does not release the lock.

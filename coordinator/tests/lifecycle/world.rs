@@ -39,6 +39,7 @@ use quorate_signer_node::{
     seal::{Owner, Secret},
     store::{Change, Store, Table},
 };
+use quorate_testkit::files::until_released;
 use tokio::{net::TcpSocket, runtime::Runtime, sync::oneshot};
 use tonic::{Status, transport::Channel};
 
@@ -195,6 +196,7 @@ impl World {
 
     pub(crate) async fn start_coordinator(&mut self) {
         let config = coordinator::Config::load(&self.path("coordinator.toml")).expect("valid");
+        until_released(&self.path("coordinator.db"));
         let (ready, address) = oneshot::channel();
         self.coordinator = Some(Service::start(async move {
             let ended = coordinator::run_with_ready(config, ready, std::future::pending()).await;
@@ -240,6 +242,7 @@ impl World {
     pub(crate) fn start_node(&mut self, index: u16) {
         let config = self.path(&format!("node-{index}.toml"));
         let config = quorate_signer_node::Config::load(&config).expect("valid");
+        until_released(&config.store);
         let service = Service::start(async move {
             let ended = quorate_signer_node::run(config, std::future::pending()).await;
             panic!("node {index} ended: {ended:?}");
@@ -247,19 +250,10 @@ impl World {
         self.nodes.insert(index, service);
     }
 
-    /// Also waits until the store is unlocked, because a node does not start on a locked store.
+    /// Kills a node and waits until its store is closed.
     pub(crate) async fn crash_node(&mut self, index: u16) {
         self.nodes.remove(&index).expect("runs").crash().await;
-        self.until_released(index).await;
-    }
-
-    /// Waits until a store's writer, which ends asynchronously, has released it.
-    async fn until_released(&self, node: u16) {
-        let path = self.path(&format!("node-{node}.db"));
-        let store = std::fs::File::open(path).expect("a store");
-        while store.try_lock().is_err() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        until_released(&self.path(&format!("node-{index}.db")));
     }
 
     fn files(&self, role: Role) -> Files {
@@ -343,7 +337,6 @@ impl World {
         let written = store.commit(vec![row], contents.mark.expect("it has run"));
         written.durable().await.expect("is written");
         drop(store);
-        self.until_released(node).await;
     }
 
     pub(crate) async fn create_key(&self, name: &str, scheme: &str, nodes: &[u32]) -> v1::KeyInfo {

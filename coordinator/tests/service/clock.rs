@@ -1,11 +1,10 @@
 //! A coordinator that does not trust its host's clock.
 
-use std::process::Command;
-
 use quorate_proto::{
     clock::{Clock, ClockLimits, Reading},
     v1::{ClusterQuery, FailureCode, RequestState},
 };
+use quorate_testkit::process::passed_in_child;
 
 use super::{
     cluster::{now_ms, start, start_again, submission},
@@ -15,28 +14,11 @@ use super::{
 const HOUR: u64 = 3_600_000;
 
 /// The clock state is global to a process, so this test runs itself again as a child process.
-#[test]
-fn a_clock_that_went_back_stops_the_coordinator_until_it_is_corrected() {
-    const ROLE: &str = "QUORATE_TEST_CLOCK_CHILD";
-    const NAME: &str = "clock::a_clock_that_went_back_stops_the_coordinator_until_it_is_corrected";
-    if std::env::var(ROLE).is_ok() {
-        let runtime = tokio::runtime::Runtime::new().expect("runtime");
-        runtime.block_on(stopped_and_going_on());
+#[tokio::test(flavor = "multi_thread")]
+async fn a_clock_that_went_back_stops_the_coordinator_until_it_is_corrected() {
+    if passed_in_child() {
         return;
     }
-    let this = std::env::current_exe().expect("this test program");
-    let output = Command::new(this)
-        .args(["--exact", NAME, "--nocapture"])
-        .env(ROLE, "1")
-        .output()
-        .expect("runs");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}");
-    let said = String::from_utf8_lossy(&output.stdout);
-    assert!(said.contains("1 passed"), "{said}");
-}
-
-async fn stopped_and_going_on() {
     let (cluster, running) = start("");
     cluster.install_policy(&running).await;
     let nodes = connect_all(&cluster, &running, [Script::Honest; 3]).await;

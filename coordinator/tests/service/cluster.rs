@@ -40,10 +40,9 @@ use quorate_proto::{
     },
     v1::{self, operator_client::OperatorClient, quorate_client::QuorateClient},
 };
+use quorate_testkit::files::until_released;
 use tokio::{runtime::Runtime, sync::oneshot};
 use tonic::transport::Channel;
-
-use super::lock::until_released;
 
 pub(crate) const FEE: u64 = 5_000;
 

@@ -20,17 +20,11 @@ mod health;
 mod http;
 mod keys;
 mod limits;
-#[path = "../store/lock.rs"]
-mod lock;
 mod node;
 mod passkeys;
 mod peers;
 mod proposals;
 mod retention;
-#[path = "../store/server.rs"]
-mod server;
-#[path = "../../../.ci/skip.rs"]
-mod skip;
 mod stops;
 mod strangers;
 mod transfers;

@@ -6,18 +6,18 @@ use std::time::Duration;
 
 use quorate_policy::approval::Decision;
 use quorate_proto::v1::{self, RequestQuery, RequestState};
+use quorate_testkit::postgres::database;
 
 use self::pooler::Pooler;
 use super::{
     cluster::{Cluster, LOOKS, Running, freeze, submission, vote},
     node::{Node, Script, connect_all},
-    server,
 };
 
 /// Starts two coordinators and three nodes linked to both. Returns `None` without a database
 /// server.
 async fn pair(options: &'static str) -> Option<(Cluster, [Running; 2], [Vec<Node>; 2])> {
-    Some(pair_on(server::database()?, options).await)
+    Some(pair_on(database()?, options).await)
 }
 
 async fn pair_on(
@@ -77,14 +77,14 @@ async fn until(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn changes_at_one_coordinator_reach_the_other() {
-    if let Some(database) = server::database() {
+    if let Some(database) = database() {
         exchange_changes(database).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn coordinators_share_a_transaction_pool_and_leave_no_session_state() {
-    let Some(pooler) = server::database().and_then(|database| Pooler::start(&database)) else {
+    let Some(pooler) = database().and_then(|database| Pooler::start(&database)) else {
         return;
     };
     let state = "SELECT pg_backend_pid(), nullif(current_setting('quorate.number', true), ''), \

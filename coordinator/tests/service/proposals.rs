@@ -17,6 +17,7 @@ use quorate_proto::{
     v1::{self, Failure, FailureCode, proposals_client::ProposalsClient},
     versions::{ADMINISTRATION, CLOSING, DECODING},
 };
+use quorate_testkit::postgres::database;
 use tonic::transport::Channel;
 
 use super::{
@@ -25,7 +26,6 @@ use super::{
         start_again, submission, vote,
     },
     node::{Script, connect_all, greet_with, hello},
-    server,
     versions::connected,
 };
 
@@ -343,7 +343,7 @@ async fn an_unfreeze_is_collected_like_a_proposal() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn simultaneous_signatures_at_two_coordinators_complete_the_quorum() {
-    let Some(database) = server::database() else { return };
+    let Some(database) = database() else { return };
     let (cluster, running) = tokio::task::spawn_blocking(move || {
         let cluster = Cluster::new("");
         cluster.share_keys(&database);

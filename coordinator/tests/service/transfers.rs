@@ -24,6 +24,7 @@ use quorate_proto::{
         quorate_client::QuorateClient, transfers_client::TransfersClient,
     },
 };
+use quorate_testkit::postgres::database;
 use tonic::transport::Channel;
 
 use super::{
@@ -32,7 +33,6 @@ use super::{
         start, start_again, submission, vote,
     },
     node::{Script, connect_all, until, wait_connected},
-    server,
 };
 
 mod closing;
@@ -523,7 +523,7 @@ async fn a_relayer_is_refused_while_a_node_has_an_older_build() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn coordinators_on_one_database_share_transfers_and_the_lease() {
-    let Some(database) = server::database() else { return };
+    let Some(database) = database() else { return };
     let started = tokio::task::spawn_blocking(move || {
         let cluster = Cluster::new("");
         cluster.share_keys(&database);

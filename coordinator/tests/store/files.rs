@@ -6,8 +6,9 @@ use coordinator::{
     state::State,
     store::{KeyStage, NewRequest, Reach, RequestId, Sqlite, Store, StoreError, lists::Query},
 };
+use quorate_testkit::files::until_released;
 
-use super::{Backend as _, SqliteBackend, approve, id, lock::until_released, new, release, within};
+use super::{Backend as _, SqliteBackend, approve, id, new, release, within};
 
 /// Pages of the database, the free ones included.
 fn pages(path: &Path) -> u32 {

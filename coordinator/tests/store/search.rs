@@ -19,6 +19,7 @@ use quorate_policy::{
     },
     transaction::{RootKey, Scheme},
 };
+use quorate_testkit::skip;
 
 use super::{Backend, SqliteBackend, approve, id, judgement, new, reason, release, wait};
 
@@ -256,7 +257,7 @@ pub(super) async fn spam_tokens_hide_no_payment(backend: &impl Backend) {
 #[tokio::test]
 async fn tron_payments_are_found_with_their_transaction_id() {
     let Ok(chain) = Chain::parse("tron:nile") else {
-        return super::skip::report("tron", "run the tests with --workspace");
+        return skip::report("tron", "run the tests with --workspace");
     };
     let vectors = include_str!("../../../vectors/tron/transactions.json");
     let vectors: serde_json::Value = serde_json::from_str(vectors).expect("JSON");

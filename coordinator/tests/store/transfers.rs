@@ -28,8 +28,9 @@ use quorate_policy::{
     transaction_hash::transaction_hash,
 };
 use quorate_proto::v1;
+use quorate_testkit::postgres::database;
 
-use super::{Backend, SqliteBackend, approve, judgement, reason, server, wait};
+use super::{Backend, SqliteBackend, approve, judgement, reason, wait};
 
 #[path = "transfers/closing.rs"]
 pub(super) mod closing;
@@ -590,7 +591,7 @@ async fn a_store_without_the_tables_of_transfers_is_migrated() {
         database.execute_batch(&format!("{TABLES} PRAGMA user_version = 11;")).expect("writes");
     })
     .await;
-    let Some(url) = server::database() else { return };
+    let Some(url) = database() else { return };
     let address = coordinator::store::Postgres::address(&url, None).expect("an address");
     let run = |sql: &str| psql(&url, sql);
     is_migrated(&super::PostgresBackend(Some(address)), || {

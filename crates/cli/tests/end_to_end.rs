@@ -126,8 +126,6 @@ mod runbooks;
 mod seals;
 #[path = "end_to_end/sinks.rs"]
 mod sinks;
-#[path = "../../../.ci/skip.rs"]
-mod skip;
 #[path = "end_to_end/stops.rs"]
 mod stops;
 #[path = "end_to_end/substituted_keys.rs"]

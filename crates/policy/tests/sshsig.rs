@@ -5,8 +5,6 @@
 
 #[path = "decisions/security_key.rs"]
 mod security_key;
-#[path = "../../../.ci/skip.rs"]
-mod skip;
 
 use std::fs;
 use std::path::Path;
@@ -20,6 +18,7 @@ use quorate_policy::sshsig::{MAX_PEM, NAMESPACE, SshSigError, verify};
 use quorate_policy::statement::{
     Common, Freeze, Signature, SignatureError, SignedStatement, Statement, StatementError,
 };
+use quorate_testkit::skip;
 use ssh_key::public::{Ed25519PublicKey, KeyData};
 use ssh_key::{Algorithm, HashAlg, LineEnding, PublicKey, SshSig};
 

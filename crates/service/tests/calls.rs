@@ -9,5 +9,3 @@ mod payment_sinks;
 mod server;
 #[path = "calls/sinks.rs"]
 mod sinks;
-#[path = "../../../.ci/skip.rs"]
-mod skip;

@@ -12,7 +12,11 @@
     reason = "test code: a panic fails the test"
 )]
 
+#[cfg(unix)]
+pub mod files;
 pub mod imports;
+pub mod postgres;
+pub mod process;
 pub mod size;
 pub mod skip;
 pub mod sources;

@@ -12,6 +12,7 @@ use proto::{
     },
     v1,
 };
+use quorate_testkit::skip;
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use tokio::{net::TcpListener, time::timeout};
 use tokio_stream::StreamExt as _;
@@ -263,7 +264,7 @@ async fn a72_tls_12_is_refused_and_another_implementation_of_tls_13_is_not() {
     let (files, _) = pki.member("node", Role::Node(1));
     let mut events = server.monitor.events();
     let Some((admitted, said)) = openssl(&files, &server, &["-tls1_2"]).await else {
-        crate::skip::report("openssl", "install the package");
+        skip::report("openssl", "install the package");
         return;
     };
     assert!(!admitted, "{said}");

@@ -8,6 +8,3 @@ mod failover;
 mod fixture;
 mod raw_client;
 mod reload;
-
-#[path = "../../../.ci/skip.rs"]
-mod skip;

@@ -13,6 +13,7 @@ use quorate_policy::document::PolicyHash;
 use quorate_proto::v1::{
     self, FailureCode, WitnessAnswer, WitnessCall, WitnessRefusal, coordinator_frame::Body as Call,
 };
+use quorate_testkit::skip;
 use serde_json::json;
 
 use crate::cluster::*;
@@ -174,7 +175,7 @@ async fn a_full_disk_under_the_log_stops_shares_and_no_freeze() {
     let mount = ["-t", "tmpfs", "-o", "size=2m", "tmpfs"];
     let mounted = Command::new("mount").args(mount).arg(place.path()).output();
     if !mounted.is_ok_and(|output| output.status.success()) {
-        crate::skip::report("root", "run the tests with the right to mount a tmpfs");
+        skip::report("root", "run the tests with the right to mount a tmpfs");
         return;
     }
     let place = Mounted(place);

@@ -4,6 +4,7 @@ use std::process::Command;
 
 use quorate_policy::intent::SignedIntent;
 use quorate_proto::v1::{FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer};
+use quorate_testkit::skip;
 
 use crate::cluster::*;
 
@@ -15,7 +16,7 @@ async fn a_full_disk_refuses_forgets_nothing_and_still_stops() {
         .arg(place.path())
         .output();
     if !mounted.is_ok_and(|output| output.status.success()) {
-        crate::skip::report("root", "run the tests with the right to mount a tmpfs");
+        skip::report("root", "run the tests with the right to mount a tmpfs");
         return;
     }
     let mut cluster = Cluster::ready_in(tempfile::tempdir_in(place.path()).unwrap()).await;

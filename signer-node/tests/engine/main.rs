@@ -24,8 +24,6 @@ mod reshare;
 mod restore;
 mod retired_nodes;
 mod secrets;
-#[path = "../../../.ci/skip.rs"]
-mod skip;
 mod snapshots;
 mod stops;
 mod transfers;

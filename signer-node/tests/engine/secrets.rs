@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use base64::Engine as _;
 use quorate_core::keys::KeyShare;
+use quorate_testkit::process::passed_in_child;
 use signer_node::seal::{Kind, Label, Owner, Secret};
 use signer_node::store::{Store, StoreError};
 use tracing_subscriber::fmt::MakeWriter;
@@ -56,6 +57,10 @@ fn spellings(secret: &[u8]) -> Vec<String> {
 
 #[tokio::test]
 async fn a80_the_most_verbose_log_contains_no_secret() {
+    // The subscriber is global to the process.
+    if passed_in_child() {
+        return;
+    }
     let log = Captured::default();
     let subscriber = tracing_subscriber::fmt()
         .with_writer(log.clone())

@@ -9,6 +9,7 @@ use std::{
 };
 
 use quorate_proto::channel::config::provider;
+use quorate_testkit::skip;
 use rustls::{
     ClientConfig, RootCertStore,
     pki_types::{CertificateDer, pem::PemObject as _},
@@ -104,7 +105,7 @@ impl Drop for Nginx {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_api_and_the_console_work_through_the_shipped_configuration() {
     if !Path::new(PROGRAM).exists() {
-        crate::skip::report("nginx", "install the package");
+        skip::report("nginx", "install the package");
         return;
     }
     let served = serve("tls = 'proxy'\nproxies = ['127.0.0.1']\norigin = 'https://localhost'");

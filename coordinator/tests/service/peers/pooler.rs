@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use quorate_testkit::skip;
 use tokio::net::TcpSocket;
 
 const PROGRAM: &str = "/usr/sbin/pgbouncer";
@@ -24,7 +25,7 @@ impl Pooler {
     /// Starts a pooler in front of a database, or reports a skip.
     pub(super) fn start(database: &str) -> Option<Self> {
         if !Path::new(PROGRAM).exists() {
-            crate::skip::report("pgbouncer", "install the package");
+            skip::report("pgbouncer", "install the package");
             return None;
         }
         Some(Self::spawn(database))

@@ -10,9 +10,10 @@ use coordinator::{
     store::{Postgres, Reach},
 };
 use quorate_policy::intent::SignedIntent;
+use quorate_testkit::postgres::database;
 
 use super::{NOW, Stores, deny, id_of, psql, ready};
-use crate::{Backend, PostgresBackend, SqliteBackend, server};
+use crate::{Backend, PostgresBackend, SqliteBackend};
 
 const HOUR: u64 = 3_600_000;
 
@@ -126,7 +127,7 @@ async fn the_states_of_an_earlier_release_stay_unless_the_nodes_contradict_them(
         database.execute_batch(&format!("{SQLITE_DOWNGRADE} {END_ALL}")).expect("writes");
     })
     .await;
-    let Some(url) = server::database() else { return };
+    let Some(url) = database() else { return };
     let backend = PostgresBackend(Some(Postgres::address(&url, None).expect("an address")));
     let as_earlier_build = |sql: &str| psql(&url, &format!("SET quorate.transfers TO 'on'; {sql}"));
     earlier_rows_are_checked(&backend, || {

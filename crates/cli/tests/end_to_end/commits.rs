@@ -14,6 +14,7 @@ use cli::{
     fail::Exit,
     local::{LocalCluster, free_addresses, postgres::Server},
 };
+use quorate_testkit::skip;
 
 use crate::crashes::{SeenNonces, record};
 use crate::world::{QUORATE, TestCluster, WAIT_TIMEOUT};
@@ -163,7 +164,7 @@ async fn either_coordinator_killed_at_any_commit_loses_nothing_and_pays_nothing_
     let server = match Server::start() {
         Ok(server) => server,
         Err(fail) if fail.exit == Exit::Unavailable => {
-            crate::skip::report("postgres", &fail.message);
+            skip::report("postgres", &fail.message);
             return;
         }
         Err(fail) => panic!("{}", fail.message),

@@ -10,6 +10,7 @@ use std::{
 
 use cli::local::LocalCluster;
 use quorate_client::Client;
+use quorate_testkit::skip;
 
 use crate::crashes::{ALL_SERVICES, SeenNonces, Victim, active_on, record};
 use crate::world::{TestCluster, WAIT_TIMEOUT, start_cluster_with};
@@ -31,7 +32,7 @@ pub(crate) fn can_trace() -> bool {
         .status()
         .is_ok_and(|status| status.success());
     if !works {
-        crate::skip::report("strace", "install it and allow ptrace");
+        skip::report("strace", "install it and allow ptrace");
     }
     works
 }

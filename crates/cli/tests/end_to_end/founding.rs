@@ -17,6 +17,7 @@ use std::{
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use cli::local::free_address;
+use quorate_testkit::skip;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
@@ -86,7 +87,7 @@ impl Founders {
     fn new() -> Self {
         let is_root = rustix::process::geteuid().is_root();
         if !is_root {
-            crate::skip::report("root", "run the tests as root, to give each host its own user");
+            skip::report("root", "run the tests as root, to give each host its own user");
         }
         let base = tempfile::tempdir().expect("a temporary directory");
         let create = |dir: &Path, mode| {

@@ -18,6 +18,7 @@ use cli::{
     args::{ClusterInitArgs, CoordinatorsArgs},
     local::{LocalCluster, free_address, scrape},
 };
+use quorate_testkit::skip;
 use serde_json::Value;
 
 use self::postgres::Instance;
@@ -125,7 +126,7 @@ impl SmallDisk {
         mount.args(["-t", "tmpfs", "-o", "size=16m,mode=700", "tmpfs"]);
         let mounted = mount.arg(folder.path()).output();
         if !mounted.is_ok_and(|output| output.status.success()) {
-            crate::skip::report("root", "run the tests with the right to mount a tmpfs");
+            skip::report("root", "run the tests with the right to mount a tmpfs");
             return None;
         }
         Some(Self(folder))

@@ -8,6 +8,7 @@ use std::{
 
 use cli::local::LocalCluster;
 use quorate_signer_node::host::{self, Submission};
+use quorate_testkit::skip;
 
 use crate::{verbs::quorate, world::QUORATE};
 
@@ -65,7 +66,7 @@ fn an_answer_is_not_read_through_a_link() {
 #[test]
 fn root_does_not_trust_or_take_over_the_files_of_a_service() {
     if !rustix::process::geteuid().is_root() {
-        crate::skip::report("root", "run the tests as root");
+        skip::report("root", "run the tests as root");
         return;
     }
     let (cluster, _dir) = stopped_cluster();
@@ -96,7 +97,7 @@ fn root_does_not_trust_or_take_over_the_files_of_a_service() {
 #[test]
 fn root_checks_the_whole_path_of_a_configuration_or_device_file() {
     if !rustix::process::geteuid().is_root() {
-        crate::skip::report("root", "run the tests as root");
+        skip::report("root", "run the tests as root");
         return;
     }
     let (cluster, _dir) = stopped_cluster();

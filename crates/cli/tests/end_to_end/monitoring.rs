@@ -18,6 +18,7 @@ use cli::{
 };
 use quorate_core::identity::ExchangeKey;
 use quorate_policy::statement::{Freeze, Statement};
+use quorate_testkit::skip;
 
 use self::replay::{COSIGNING, MetricsSnapshot, SINK, assert_alerts, assert_all_alerts, promtool};
 use crate::{
@@ -152,7 +153,7 @@ fn is_settled(now: &MetricsSnapshot) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn each_failure_fires_exactly_its_alerts() {
     if Command::new("promtool").arg("--version").output().is_err() {
-        crate::skip::report("promtool", "install the package prometheus");
+        skip::report("promtool", "install the package prometheus");
         return;
     }
     let mut watched = MonitoredCluster::start().await;

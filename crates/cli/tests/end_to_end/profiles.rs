@@ -9,6 +9,7 @@ use std::{
 };
 
 use quorate_policy::{chain::Address, credential::CredentialKey, statement::SignedStatement};
+use quorate_testkit::skip;
 use serde_json::Value;
 
 use crate::world::{self, PAYEE, TestCluster};
@@ -190,7 +191,7 @@ fn an_ssh_key_signs_in_one_step() {
     let mut keygen = Command::new("ssh-keygen");
     keygen.args(["-q", "-t", "ed25519", "-N", "", "-f"]).arg(user.path("id"));
     if !keygen.status().is_ok_and(|status| status.success()) {
-        return crate::skip::report("ssh-keygen", "install OpenSSH's client");
+        return skip::report("ssh-keygen", "install OpenSSH's client");
     }
     let _port = user.init_offline("a");
     let public = fs::read_to_string(user.path("id.pub")).expect("a key");

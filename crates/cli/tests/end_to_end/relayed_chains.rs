@@ -30,12 +30,10 @@ use cli::{
 use ed25519_dalek::SigningKey;
 use quorate_client::{Client, Transfer, TransferState, TransferStatus};
 use quorate_policy::chain::Chain;
+use quorate_testkit::skip;
 
 use self::server::Server;
-use crate::{
-    skip,
-    world::{QUORATE, WAIT_TIMEOUT, start_cluster},
-};
+use crate::world::{QUORATE, WAIT_TIMEOUT, start_cluster};
 
 /// Debian's wrapper in `/usr/bin` writes to the home directory.
 const LITECOIND: &str = "/usr/lib/litecoin/litecoind";

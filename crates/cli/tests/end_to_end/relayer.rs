@@ -20,11 +20,11 @@ use cli::{
 };
 use quorate_client::{Order, RequestId, Transfer, TransferState, TransferStatus};
 use quorate_policy::document::PolicyHash;
+use quorate_testkit::skip;
 use serde_json::{Value, json};
 
 use self::proxy::{API_KEY, Fault, Proxy};
 use crate::{
-    skip,
     verbs::{ok, quorate},
     world::{QUORATE, WAIT_TIMEOUT},
 };

@@ -20,6 +20,7 @@ use std::{
 };
 
 use cli::local::free_addresses;
+use quorate_testkit::skip;
 use serde_json::Value;
 
 use self::rig::{Rig, Server, has, runs, until};
@@ -265,7 +266,7 @@ fn a_transit_engine_protects_a_seal_and_a_key() {
     let Some(program) =
         program.or_else(|| ["bao", "vault"].into_iter().find(|name| runs(name)).map(str::to_owned))
     else {
-        crate::skip::report("vault", "put bao or vault on the PATH, or set QUORATE_VAULT");
+        skip::report("vault", "put bao or vault on the PATH, or set QUORATE_VAULT");
         return;
     };
     let (rig, _cluster, _dir) = Rig::new();

@@ -13,10 +13,11 @@ use cli::{
 use ed25519_dalek::SigningKey;
 use quorate_client::TransferState;
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
+use quorate_testkit::skip;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{skip, world::QUORATE};
+use crate::world::QUORATE;
 
 /// A cluster on a chain, and a profile of its backend.
 pub(crate) struct Backend {

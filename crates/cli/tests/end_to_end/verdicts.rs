@@ -12,6 +12,7 @@ use std::{
 
 use bitcoin::{Psbt, Transaction, TxOut, consensus};
 use bitcoinconsensus::{Utxo, VERIFY_ALL_PRE_TAPROOT, VERIFY_TAPROOT, verify_with_flags};
+use quorate_testkit::skip;
 use serde_json::{Value, json};
 
 /// Verifies every input of the signed transaction with Bitcoin's consensus code, against the
@@ -66,7 +67,7 @@ impl Anvil {
     /// Starts a node, or reports a skip.
     pub(crate) fn start() -> Option<Self> {
         let Some(program) = program() else {
-            crate::skip::report(
+            skip::report(
                 "anvil",
                 "run `npm install @foundry-rs/anvil@1.7.1` and set QUORATE_ANVIL to its binary",
             );

@@ -4,6 +4,7 @@ use std::{path::Path, process::Command};
 
 use quorate_audit::{Entry, Kind};
 use quorate_proto::settings::Reader;
+use quorate_testkit::skip;
 use serde_json::{Value, json};
 use service::sinks::{Settings, webhook::Key};
 
@@ -91,7 +92,7 @@ async fn payment_events_have_the_reference_and_verify_with_the_reference_library
 
     let Some(python) = std::env::var_os("QUORATE_PYTHON") else {
         let remedy = "set QUORATE_PYTHON to a Python that has standardwebhooks[asymmetric]";
-        crate::skip::report("standardwebhooks", remedy);
+        skip::report("standardwebhooks", remedy);
         return;
     };
     let seen = &server.seen()[5];

@@ -8,6 +8,7 @@ use std::{
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use quorate_audit::{Entry, Kind, Log, LogKey, Options};
 use quorate_proto::settings::Reader;
+use quorate_testkit::skip;
 use rustls::SignatureScheme;
 use serde_json::Value;
 use service::sinks::{Health, Settings, Sinks, position::Files, webhook::Key};
@@ -163,7 +164,7 @@ async fn the_reference_library_verifies_a_webhook_with_an_endpoint_id() {
 
     let Some(python) = std::env::var_os("QUORATE_PYTHON") else {
         let remedy = "set QUORATE_PYTHON to a Python that has standardwebhooks[asymmetric]";
-        crate::skip::report("standardwebhooks", remedy);
+        skip::report("standardwebhooks", remedy);
         return;
     };
     let mut receiver = Command::new(python);
@@ -331,7 +332,7 @@ async fn rsyslog_reads_every_field_and_refuses_an_unknown_client() {
     const PROGRAM: &str = "/usr/sbin/rsyslogd";
     let mut libraries = std::fs::read_dir("/usr/lib").unwrap().flatten();
     if !libraries.any(|folder| folder.path().join("rsyslog/lmnsd_gtls.so").exists()) {
-        crate::skip::report("rsyslog", "install the packages rsyslog and rsyslog-gnutls");
+        skip::report("rsyslog", "install the packages rsyslog and rsyslog-gnutls");
         return;
     }
     let host = Host::new();

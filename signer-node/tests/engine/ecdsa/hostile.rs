@@ -10,6 +10,7 @@ use quorate_core::identity::IdentityKey;
 use quorate_core::pair::PairRecord;
 use quorate_core::session::{Ready, Recipient};
 use quorate_proto::v1::FailureCode;
+use quorate_testkit::skip;
 use signer_node::config::Unlock;
 use signer_node::seal::{Kind, Label, Owner, Secret, Vault};
 use signer_node::store::{Change, Contents, Store};
@@ -159,7 +160,7 @@ async fn a_full_disk_stops_the_pair() -> bool {
         .arg(place.path())
         .output();
     if !mounted.is_ok_and(|output| output.status.success()) {
-        crate::skip::report("root", "run the tests with the right to mount a tmpfs");
+        skip::report("root", "run the tests with the right to mount a tmpfs");
         return true;
     }
     let unmount = || {

@@ -1,6 +1,8 @@
 //! Crashes at every durable step of a reshare, at every node, just before the write and just after
 //! it; full disks.
 
+use quorate_testkit::skip;
+
 use super::*;
 
 /// The durable steps of a reshare.
@@ -187,7 +189,7 @@ async fn a68_a_full_disk_stops_a_reshare_and_leaves_the_old_shares() {
         .arg(place.path())
         .output();
     if !mounted.is_ok_and(|output| output.status.success()) {
-        crate::skip::report("root", "run the tests with the right to mount a tmpfs");
+        skip::report("root", "run the tests with the right to mount a tmpfs");
         return;
     }
     let dir = tempfile::tempdir_in(place.path()).unwrap();

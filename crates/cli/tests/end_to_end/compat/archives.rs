@@ -14,10 +14,10 @@ use cli::{
     transactions::{TRANSFER_GAS, ethereum},
 };
 use quorate_policy::cluster::ClusterFile;
+use quorate_testkit::skip;
 use serde_json::{Value, json};
 
 use crate::{
-    skip,
     verbs::ok,
     world::{DEBUG_QUORATE, QUORATE, WAIT_TIMEOUT},
 };

@@ -6,6 +6,7 @@ use std::{
 };
 
 use cli::local::free_address;
+use quorate_testkit::skip;
 
 /// Debian's folder of PostgreSQL versions.
 const VERSIONS: &str = "/usr/lib/postgresql";
@@ -42,7 +43,7 @@ impl Instance {
         let versions = std::fs::read_dir(VERSIONS).into_iter().flatten().flatten();
         let folders = versions.map(|version| version.path().join("bin"));
         let Some(programs) = folders.filter(|it| it.join("initdb").is_file()).max() else {
-            crate::skip::report("postgres", "install the package postgresql");
+            skip::report("postgres", "install the package postgresql");
             return None;
         };
         let primary = Self::empty(programs);

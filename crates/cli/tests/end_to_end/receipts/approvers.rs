@@ -16,6 +16,7 @@ use quorate_policy::{
     passkey::{Assertion, Passkey, SoftwareAuthenticator},
     statement::{Signature, SignedStatement, signed_hash},
 };
+use quorate_testkit::skip;
 use serde_json::json;
 use sha2::{Digest as _, Sha256, Sha512};
 
@@ -56,7 +57,7 @@ pub(crate) fn ssh(name: &str, kind: &str, key: &Path) -> Option<Approver> {
     let mut command = Command::new("ssh-keygen");
     command.args(["-q", "-t", kind, "-N", "", "-C", name, "-f"]).arg(key);
     let Ok(made) = command.stdin(Stdio::null()).status() else {
-        crate::skip::report("ssh-keygen", "install the package openssh-client");
+        skip::report("ssh-keygen", "install the package openssh-client");
         return None;
     };
     assert!(made.success());

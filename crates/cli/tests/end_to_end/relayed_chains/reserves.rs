@@ -17,6 +17,7 @@ use cli::{
     people, sample,
 };
 use quorate_client::TransferState;
+use quorate_testkit::skip;
 use serde_json::{Value, json};
 
 use super::{
@@ -25,7 +26,6 @@ use super::{
     transfer,
 };
 use crate::{
-    skip,
     verbs::{ok, quorate},
     world::{QUORATE, start_cluster},
 };

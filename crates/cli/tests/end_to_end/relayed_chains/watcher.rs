@@ -20,6 +20,7 @@ use cli::{
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_client::{Ask, Error, Order, TransferState};
 use quorate_policy::{chain::Address, solana};
+use quorate_testkit::skip;
 use serde_json::{Value, json};
 
 use super::{
@@ -30,7 +31,6 @@ use super::{
     transfer,
 };
 use crate::{
-    skip,
     watched::{LEAKED, Watched, import_leaked_key},
     world::{QUORATE, WAIT_TIMEOUT, start_cluster},
 };

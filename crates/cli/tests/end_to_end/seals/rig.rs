@@ -9,6 +9,7 @@ use std::{
 };
 
 use cli::local::LocalCluster;
+use quorate_testkit::skip;
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 
@@ -21,7 +22,7 @@ pub(super) const PIN: &str = "271828";
 /// Returns `found`, and reports a skip if it is false.
 pub(super) fn has(found: bool, prerequisite: &str, remedy: &str) -> bool {
     if !found {
-        crate::skip::report(prerequisite, remedy);
+        skip::report(prerequisite, remedy);
     }
     found
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 const SERVER: &str = "QUORATE_POSTGRES";
 
 /// Returns the URL of a new, empty database; `None` if no server is configured.
-pub(crate) fn database() -> Option<String> {
+pub fn database() -> Option<String> {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let Ok(server) = std::env::var(SERVER) else {
         crate::skip::report("postgres", "set QUORATE_POSTGRES to the URL of a server");
