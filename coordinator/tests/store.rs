@@ -6,23 +6,14 @@
     reason = "tests"
 )]
 
-#[path = "store/archive.rs"]
 mod archive;
-#[path = "store/bookings.rs"]
 mod bookings;
-#[path = "store/files.rs"]
 mod files;
-#[path = "store/lists.rs"]
 mod lists;
-#[path = "store/proposals.rs"]
 mod proposals;
-#[path = "store/search.rs"]
 mod search;
-#[path = "store/sign_counts.rs"]
 mod sign_counts;
-#[path = "store/transfers.rs"]
 mod transfers;
-#[path = "store/votes.rs"]
 mod votes;
 
 use std::{

@@ -2,7 +2,7 @@
 
 use quorate_proto::v1::RequestState;
 
-use crate::world::World;
+use crate::lifecycle::world::World;
 
 /// The daily limit of the tests' policy, in lamports, fees included.
 const LIMIT: u64 = 2_000_000_000;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_policy::governance::Matter;
 use quorate_proto::v1::{self, FailureCode};
 
-use crate::world::World;
+use crate::lifecycle::world::World;
 
 fn failure(status: &tonic::Status) -> v1::Failure {
     v1::Failure::from(status)

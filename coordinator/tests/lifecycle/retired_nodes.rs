@@ -6,7 +6,7 @@ use quorate_proto::internal::members::{
 };
 use quorate_proto::v1::{CreateKeyRequest, RequestState};
 
-use crate::world::{World, person_key};
+use crate::lifecycle::world::{World, person_key};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_retired_node_is_disconnected_and_left_out_of_new_keys() {

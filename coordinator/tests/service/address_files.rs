@@ -13,7 +13,7 @@ const SOLANA: &str = "11111111111111111111111111111111";
 const MINT: &str = "EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v";
 
 fn policy() -> Document {
-    let key = hex::encode(crate::cluster::person_key("erin").verifying_key().to_bytes());
+    let key = hex::encode(crate::service::cluster::person_key("erin").verifying_key().to_bytes());
     let text = format!(
         r#"schema = 1
 policy_id = "main"

@@ -32,7 +32,6 @@ use quorate_testkit::postgres::database;
 
 use super::{Backend, SqliteBackend, approve, judgement, reason, wait};
 
-#[path = "transfers/closing.rs"]
 pub(super) mod closing;
 
 const ALL: PageBounds = PageBounds { after: None, limit: 100, bytes: usize::MAX };

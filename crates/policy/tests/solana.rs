@@ -6,9 +6,7 @@
     reason = "a test whose fixture is broken should stop there"
 )]
 
-#[path = "solana/kit.rs"]
 mod kit;
-#[path = "solana/programs.rs"]
 mod programs;
 
 use std::collections::BTreeSet;

@@ -3,9 +3,6 @@
 #![expect(clippy::unwrap_used, reason = "a test whose fixture is broken should stop there")]
 #![expect(clippy::string_slice, reason = "the armour is ASCII")]
 
-#[path = "decisions/security_key.rs"]
-mod security_key;
-
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -22,7 +19,7 @@ use quorate_testkit::skip;
 use ssh_key::public::{Ed25519PublicKey, KeyData};
 use ssh_key::{Algorithm, HashAlg, LineEnding, PublicKey, SshSig};
 
-use self::security_key::security_key_signature;
+use crate::decisions::security_key::security_key_signature;
 
 /// Returns whether `ssh-keygen` is installed, and reports the test as skipped if not.
 fn has_ssh_keygen() -> bool {

@@ -10,8 +10,8 @@ use quorate_policy::records::RecordId;
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_proto::v1::{self, FailureCode, coordinator_frame::Body as Call};
 
-use crate::cluster::*;
-use crate::replication::until;
+use crate::engine::cluster::*;
+use crate::engine::replication::until;
 
 const LIST: &str = r#"[[address_list]]
 id = "vendors"

@@ -4,7 +4,7 @@ use quorate_proto::v1::{
     self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
 
-use crate::cluster::*;
+use crate::engine::cluster::*;
 
 const DAY: u64 = 24 * HOUR;
 

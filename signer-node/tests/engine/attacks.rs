@@ -10,7 +10,7 @@ use quorate_proto::v1::{
 use signer_node::engine::OpenError;
 use signer_node::store::StoreError;
 
-use crate::cluster::*;
+use crate::engine::cluster::*;
 
 /// Returns a ready cluster, its policy, a small payment and its approval.
 async fn setting() -> (Cluster, String, SignedIntent, SignedStatement) {

@@ -16,7 +16,7 @@ use quorate_proto::v1::{
 use quorate_testkit::skip;
 use serde_json::json;
 
-use crate::cluster::*;
+use crate::engine::cluster::*;
 
 impl Cluster {
     fn log_folder(&self, node: usize) -> PathBuf {
@@ -138,7 +138,7 @@ async fn no_share_leaves_without_its_entry() {
     let mut cluster = Cluster::new().await;
     cluster.generate("hot", "ed25519").await;
     cluster.generate("eth", "ecdsa").await;
-    let rules = crate::ecdsa::RULES.replace("\"pay\"", "\"withdraw\"");
+    let rules = crate::engine::ecdsa::RULES.replace("\"pay\"", "\"withdraw\"");
     let policy = cluster.document(&[WALLET_RULES, &rules]);
     cluster.install(&policy, &["erin", "frank"]).await;
     cluster.engine(0).recorder().close().await;

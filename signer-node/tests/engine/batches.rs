@@ -15,7 +15,7 @@ use quorate_proto::v1::{
 };
 use signer_node::engine::FRAME_VERSION;
 
-use crate::cluster::*;
+use crate::engine::cluster::*;
 
 impl Cluster {
     /// Sends calls to a node as one batch.

@@ -4,8 +4,8 @@ use quorate_policy::intent::SignedIntent;
 use quorate_policy::statement::{LateBlockhash, SignedStatement, Statement};
 use quorate_proto::v1::FailureCode;
 
-use crate::cluster::*;
-use crate::reshare::{Wish, ready};
+use crate::engine::cluster::*;
+use crate::engine::reshare::{Wish, ready};
 
 fn blockhash(cluster: &Cluster, signed: &SignedIntent, fill: u8) -> SignedStatement {
     let statement = Statement::LateBlockhash(LateBlockhash {

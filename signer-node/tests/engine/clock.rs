@@ -10,7 +10,7 @@ use quorate_proto::v1::{FailureCode, Withdraw, coordinator_frame::Body as Call};
 use signer_node::clock::Settlement;
 use signer_node::host;
 
-use crate::cluster::*;
+use crate::engine::cluster::*;
 
 #[tokio::test]
 async fn a90_a_node_whose_clock_was_set_signs_nothing() {

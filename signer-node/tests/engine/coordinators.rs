@@ -12,7 +12,7 @@ use quorate_proto::v1::{
 use quorate_proto::versions::RECORDS;
 use signer_node::engine::{Engine, FRAME_VERSION};
 
-use crate::cluster::*;
+use crate::engine::cluster::*;
 
 /// The number of the link to the second coordinator; the first one is the cluster's own.
 const SECOND: u32 = 1;

@@ -6,7 +6,7 @@ use quorate_policy::intent::SignedIntent;
 use quorate_proto::v1::{FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer};
 use quorate_testkit::skip;
 
-use crate::cluster::*;
+use crate::engine::cluster::*;
 
 #[tokio::test]
 async fn a_full_disk_refuses_forgets_nothing_and_still_stops() {

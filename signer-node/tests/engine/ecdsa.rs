@@ -27,7 +27,7 @@ mod decoy;
 mod hostile;
 mod renew;
 
-use crate::cluster::*;
+use crate::engine::cluster::*;
 
 /// Up to 20 finney with one approval.
 pub(crate) const RULES: &str = r#"[[address]]
@@ -207,7 +207,7 @@ impl Cluster {
         size: usize,
     ) {
         static NONCE: std::sync::atomic::AtomicU8 = std::sync::atomic::AtomicU8::new(100);
-        for quorum in crate::reshare::quorums(nodes, size) {
+        for quorum in crate::engine::reshare::quorums(nodes, size) {
             let entry = self.filled(&quorum, 1).await.remove(0);
             let nonce = NONCE.fetch_add(1, std::sync::atomic::Ordering::SeqCst);
             let signed = self.withdrawal(nonce, FINNEY);

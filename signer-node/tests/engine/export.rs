@@ -11,7 +11,7 @@ use rand_core::UnwrapErr;
 use signer_node::export::consent_file;
 use zeroize::Zeroizing;
 
-use crate::cluster::*;
+use crate::engine::cluster::*;
 
 const EXPORTS: &str = "[governance]\nexport = { quorum = [{ group = \"security\", min = 2 }] }\n";
 
@@ -192,7 +192,7 @@ async fn exported_shares_reconstruct_the_key_and_the_nodes_stop_signing() {
         let again = [again.sealed.to_vec(), gifts[1 - node].clone()];
         assert!(open(&again, &key, &reason, package).is_ok());
     }
-    let wish = crate::reshare::Wish::refresh(&[0, 1, 2]);
+    let wish = crate::engine::reshare::Wish::refresh(&[0, 1, 2]);
     let (call, _) = cluster.draft("hot", &wish);
     assert_eq!(code(cluster.begin(0, &call).await), FailureCode::Denied);
 }

@@ -2,7 +2,7 @@
 
 use quorate_proto::v1::{coordinator_frame::Body as Call, node_frame::Body as Answer};
 
-use crate::cluster::*;
+use crate::engine::cluster::*;
 
 const RULE: &str = r#"[[rule]]
 id = "pay"

@@ -5,7 +5,7 @@ use quorate_proto::v1::{
     self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
 
-use crate::cluster::*;
+use crate::engine::cluster::*;
 
 #[tokio::test]
 async fn a_payment_is_signed_by_any_two_nodes() {

@@ -12,8 +12,8 @@ use quorate_proto::v1::{
 
 use signer_node::init::create_late_store;
 
-use crate::cluster::*;
-use crate::reshare::Wish;
+use crate::engine::cluster::*;
+use crate::engine::reshare::Wish;
 
 /// The maximum fee of a transfer.
 const FEE: u64 = 5_000;

@@ -4,7 +4,7 @@ use quorate_policy::credential::CredentialKey;
 use quorate_policy::passkey::{Assertion, SoftwareAuthenticator};
 use quorate_policy::statement::{SignedStatement, signed_hash};
 
-use crate::cluster::*;
+use crate::engine::cluster::*;
 
 #[tokio::test]
 async fn a95_nodes_count_a_passkeys_approval_and_no_other_answer_of_it() {

@@ -15,8 +15,8 @@ use signer_node::internal::{
     recovery_waits, restore_with_records,
 };
 
-use crate::cluster::*;
-use crate::reshare::{Wish, ready};
+use crate::engine::cluster::*;
+use crate::engine::reshare::{Wish, ready};
 
 const DAY: u64 = 24 * HOUR;
 

@@ -10,7 +10,7 @@ use quorate_proto::v1::{
 };
 use signer_node::host;
 
-use crate::cluster::*;
+use crate::engine::cluster::*;
 
 const DAY: u64 = 24 * HOUR;
 

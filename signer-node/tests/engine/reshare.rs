@@ -19,7 +19,7 @@ use quorate_proto::v1::{
 };
 use quorate_proto::versions::POSSESSION_PROOFS;
 
-use crate::cluster::*;
+use crate::engine::cluster::*;
 
 /// The parameters of a test reshare; nodes are numbered from 0.
 #[derive(Clone)]
@@ -360,7 +360,7 @@ async fn a_lost_share_is_reported_and_replaced_by_the_others() {
 async fn ecdsa_keys_get_new_setups_and_sign_with_them() {
     let mut cluster = Cluster::of(tempfile::tempdir().unwrap(), 4, 3).await;
     cluster.generate("eth", "ecdsa").await;
-    let policy = cluster.document(&[crate::ecdsa::RULES]);
+    let policy = cluster.document(&[crate::engine::ecdsa::RULES]);
     cluster.install(&policy, &["erin", "frank"]).await;
     let names = |cluster: &Cluster| {
         let pairs = cluster.engine(0).status().pairs;

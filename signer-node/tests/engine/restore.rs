@@ -6,8 +6,8 @@ use quorate_proto::v1::{
 };
 use signer_node::engine::backup::{RestoreError, Secrets, export, restore_at, restore_without};
 
-use crate::cluster::*;
-use crate::reshare::{Wish, ready};
+use crate::engine::cluster::*;
+use crate::engine::reshare::{Wish, ready};
 
 impl Cluster {
     pub(crate) fn secrets(&self, node: usize) -> Secrets {
@@ -225,7 +225,7 @@ async fn after_a_total_loss_as_many_backups_as_must_sign_are_enough() {
 async fn a18_a_backup_is_no_way_around_a_failed_pair() {
     let mut cluster = Cluster::of(tempfile::tempdir().unwrap(), 3, 3).await;
     cluster.generate("eth", "ecdsa").await;
-    let policy = cluster.document(&[crate::ecdsa::RULES]);
+    let policy = cluster.document(&[crate::engine::ecdsa::RULES]);
     cluster.install(&policy, &["erin", "frank"]).await;
     cluster.fail_check(&policy, 0).await;
     let secrets = cluster.secrets(0);

@@ -3,8 +3,8 @@
 use quorate_proto::v1::FailureCode;
 use quorate_proto::v1::coordinator_frame::Body as Call;
 
-use crate::cluster::{Cluster, MINUTE, SOL, WALLET_RULES, code, patiently};
-use crate::reshare::Wish;
+use crate::engine::cluster::{Cluster, MINUTE, SOL, WALLET_RULES, code, patiently};
+use crate::engine::reshare::Wish;
 
 /// Returns a cluster with a key on three nodes, and its policy, which retires node 1.
 async fn with_retired_node() -> (Cluster, String) {

@@ -10,7 +10,7 @@ use signer_node::seal::{Kind, Label, Owner, Secret};
 use signer_node::store::{Store, StoreError};
 use tracing_subscriber::fmt::MakeWriter;
 
-use crate::cluster::*;
+use crate::engine::cluster::*;
 
 #[derive(Clone, Default)]
 struct Captured(Arc<Mutex<Vec<u8>>>);

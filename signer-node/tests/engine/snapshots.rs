@@ -17,7 +17,7 @@ use signer_node::clock::ClockFault;
 use signer_node::engine::{Engine, FRAME_VERSION, OpenError};
 use tokio::sync::mpsc;
 
-use crate::cluster::*;
+use crate::engine::cluster::*;
 
 /// A timeout that no answer exceeds, however busy the machine is.
 const PATIENT: &str = "patience = \"120s\"";
@@ -48,7 +48,7 @@ impl Hosted {
         let mut rules = WALLET_RULES.to_owned();
         if ecdsa {
             cluster.generate("eth", "ecdsa").await;
-            rules += &crate::ecdsa::RULES.replace("\"pay\"", "\"withdraw\"");
+            rules += &crate::engine::ecdsa::RULES.replace("\"pay\"", "\"withdraw\"");
         }
         *policy = cluster.document(&[&rules]);
         cluster.install(policy, &["erin", "frank"]).await;

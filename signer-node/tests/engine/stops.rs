@@ -6,8 +6,8 @@ use quorate_proto::v1::{self, FailureCode, coordinator_frame::Body as Call};
 use signer_node::host::{DESPITE_SUSPENSION, JUDGED, VOUCHED};
 use signer_node::internal::{RecordOutcome, decode_answer, encode_submission};
 
-use crate::cluster::*;
-use crate::replication::{hand_in, records};
+use crate::engine::cluster::*;
+use crate::engine::replication::{hand_in, records};
 
 fn alone(order: &v1::Order) -> v1::Records {
     let record = v1::Record { statements: order.statements.clone(), ..v1::Record::default() };

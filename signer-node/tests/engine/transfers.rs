@@ -20,8 +20,8 @@ use signer_node::config::Unlock;
 use signer_node::seal::{Owner, Secret};
 use signer_node::store::{Change, Store, Table};
 
-use crate::cluster::*;
-use crate::reshare::Wish;
+use crate::engine::cluster::*;
+use crate::engine::reshare::Wish;
 
 const RELAYER: &str = "relayer-1";
 

@@ -12,7 +12,7 @@ use quorate_proto::v1::{self, coordinator_frame::Body as Call};
 use signer_node::seal::{Kind, Label};
 use zeroize::Zeroizing;
 
-use crate::cluster::*;
+use crate::engine::cluster::*;
 
 /// A simulated node of a later build: the accepting end of a peer session.
 struct Later {

@@ -4,7 +4,7 @@ use quorate_policy::{internal::address_book::AddressRecord, statement::Statement
 use serde_json::{Value, json};
 
 use super::{MACHINE, Served, serve};
-use crate::cluster::{common, sign};
+use crate::service::cluster::{common, sign};
 
 const BOOK: &str = "/v1/address-book";
 /// Two examples of EIP-55.

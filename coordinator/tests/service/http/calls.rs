@@ -16,7 +16,7 @@ use quorate_proto::{
 use serde_json::{Value, json};
 
 use super::{MACHINE, Served, anonymous, call, serve, submission};
-use crate::{
+use crate::service::{
     cluster::{LOOKS, cancellation, common, freeze, sign, vote},
     node::{Script, connect_all},
 };

@@ -9,7 +9,7 @@ use coordinator::{
 use quorate_proto::channel::{config::now, identity::Role, web::check_certificate};
 use rustls::pki_types::UnixTime;
 
-use crate::cluster::Cluster;
+use crate::service::cluster::Cluster;
 
 fn read(table: &str) -> Result<Http, String> {
     let (config, problems) = Config::parse(

@@ -18,7 +18,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::{sync::mpsc, time::timeout};
 
 use super::{Connection, JSON, MACHINE, Served, anonymous, call, serve};
-use crate::cluster::{LOOKS, now_ms, person_key};
+use crate::service::cluster::{LOOKS, now_ms, person_key};
 
 const ORIGIN: &str = "https://localhost";
 

@@ -19,7 +19,7 @@ use tokio::{
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use super::{Connection, JSON, MACHINE, Served, anonymous, call, serve};
-use crate::cluster::{LOOKS, cluster_id, issue, now_ms};
+use crate::service::cluster::{LOOKS, cluster_id, issue, now_ms};
 
 /// Timeout for an expected event, generous enough for a busy machine.
 const AT_LAST: Duration = Duration::from_secs(120);

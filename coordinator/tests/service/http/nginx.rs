@@ -23,7 +23,7 @@ use tokio::{
 use tokio_rustls::TlsConnector;
 
 use super::{Answer, Connection, JSON, MACHINE, anonymous, call, serve, submission};
-use crate::cluster::{LOOKS, cancellation};
+use crate::service::cluster::{LOOKS, cancellation};
 
 const PROGRAM: &str = "/usr/sbin/nginx";
 const SHIPPED: &str = include_str!("../../../../deploy/nginx/quorate.conf");

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{JSON, MACHINE, Served, anonymous, call, serve, submission, token};
-use crate::cluster::now_ms;
+use crate::service::cluster::now_ms;
 
 const SUBMIT: &str = "/v1/requests";
 

@@ -3,7 +3,7 @@
 use quorate_proto::v1::{self, audit_client::AuditClient, quorate_client::QuorateClient};
 
 use super::{MACHINE, serve, submission};
-use crate::{
+use crate::service::{
     cluster::{self, person_key},
     node::{Script, connect_all},
 };

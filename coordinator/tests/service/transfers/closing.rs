@@ -26,7 +26,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{Client, code, event_names, policy};
-use crate::{
+use crate::service::{
     books::Books,
     cluster::{Cluster, Running, now_ms, start},
     node::{hello, receipt, wait_connected},

@@ -13,7 +13,7 @@ use quorate_policy::intent::SignedIntent;
 use quorate_testkit::postgres::database;
 
 use super::{NOW, Stores, deny, id_of, psql, ready};
-use crate::{Backend, PostgresBackend, SqliteBackend};
+use crate::store::{Backend, PostgresBackend, SqliteBackend};
 
 const HOUR: u64 = 3_600_000;
 
@@ -66,7 +66,7 @@ pub(crate) async fn a_denial_is_published_only_with_the_commitments(backend: &dy
     let shown = async || {
         let stored = stores.transfers.transfer(id_of(&transfer)).await.expect("read");
         let events = stores.requests.events(0, 1_000).await.expect("read");
-        let has_remedy = stored.request.status.reasons == [crate::reason("rejected")];
+        let has_remedy = stored.request.status.reasons == [crate::store::reason("rejected")];
         (stored.unknown_reason(), events.iter().any(|it| it.kind == "deny"), has_remedy)
     };
     assert_eq!(stores.state(&transfer).await, (Unknown, State::Failed));

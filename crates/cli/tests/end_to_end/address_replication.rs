@@ -15,7 +15,7 @@ use quorate_policy::{
 };
 use quorate_proto::{limits::record_pages, v1};
 
-use crate::world::{WAIT_TIMEOUT, start_cluster};
+use crate::end_to_end::world::{WAIT_TIMEOUT, start_cluster};
 
 /// The number of additions. Each has one entry and is so large that an import takes two messages.
 const ENTRIES: u8 = 2;
@@ -129,7 +129,7 @@ async fn an_address_book_is_restored_from_nodes_and_from_an_export() {
     // The export has reached the nodes through the coordinator, and their operators vouch for it.
     for node in cluster.indexes() {
         let recover = format!("node recover --policy {policy} --config node-{node}/node.toml");
-        crate::offline::run(cluster.layout().root(), &recover, 0);
+        crate::end_to_end::offline::run(cluster.layout().root(), &recover, 0);
     }
     wait_for_book(&cluster, &digest).await;
 }

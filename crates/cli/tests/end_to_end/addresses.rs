@@ -5,7 +5,7 @@ use quorate_client::{Error, Fix, Order};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use crate::world::{PAYEE, QUORATE, TestCluster, WAIT_TIMEOUT, WALLET, start_cluster};
+use crate::end_to_end::world::{PAYEE, QUORATE, TestCluster, WAIT_TIMEOUT, WALLET, start_cluster};
 
 const LISTS: &str = r#"
 [[address_list]]

@@ -24,7 +24,7 @@ use rustls::{
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tonic::Code;
 
-use crate::world::{TestCluster, start_cluster};
+use crate::end_to_end::world::{TestCluster, start_cluster};
 
 fn validity() -> Validity {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a clock").as_secs();
@@ -263,6 +263,10 @@ async fn a71_node_3_cannot_impersonate_node_1() {
     assert!(info.nodes.iter().filter(|n| n.connected).count() >= 2, "{info:?}");
     let prepared = world.order("after", 1000).await;
     world.client.submit(&prepared).await.expect("accepted");
-    let end = world.client.wait(prepared.id(), crate::world::WAIT_TIMEOUT).await.expect("signed");
+    let end = world
+        .client
+        .wait(prepared.id(), crate::end_to_end::world::WAIT_TIMEOUT)
+        .await
+        .expect("signed");
     world.assert_signed(&end);
 }

@@ -6,7 +6,7 @@ use cli::{internal::install_policy, people};
 use quorate_client::{Client, Error, Fix, Options, ceremony};
 use quorate_policy::{document::PolicyHash, governance::Matter, statement::SignedStatement};
 
-use crate::{
+use crate::end_to_end::{
     verbs::{ok, quorate},
     world::{TestCluster, start_cluster},
 };

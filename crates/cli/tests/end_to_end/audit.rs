@@ -12,7 +12,7 @@ use quorate_policy::cluster::ClusterFile;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::verbs::quorate;
+use crate::end_to_end::verbs::quorate;
 
 /// 2026-12-01T00:00:00Z.
 const FIRST_DAY: u64 = 1_796_083_200_000;
@@ -121,7 +121,7 @@ async fn entries_can_be_searched_followed_and_printed() {
     place.fails(3, "tail --log nowhere", "no log in nowhere");
     place.fails(2, "tail --log log --follow", "never ends");
 
-    let mut tail = crate::world::command()
+    let mut tail = crate::end_to_end::world::command()
         .args(["audit", "tail", "--log", "log", "-f", "-n", "1"])
         .current_dir(&place.dir)
         .stdout(Stdio::piped())

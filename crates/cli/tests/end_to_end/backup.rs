@@ -10,7 +10,7 @@ use serde_json::Value;
 use cli::sample;
 use quorate_client::{Order, ceremony::Change};
 
-use crate::{
+use crate::end_to_end::{
     verbs::{ok, quorate},
     world::{TestCluster, WAIT_TIMEOUT, WALLET, start_cluster},
 };
@@ -366,7 +366,7 @@ async fn swapped_mismatched_and_outdated_backups_restore_no_usable_share() {
 async fn a_restore_loads_the_newest_records_file_of_all_its_folders() {
     let mut world = TestCluster::new(1_000_000_000, 1_000_000).await;
     let root = world.cluster.layout().root().to_owned();
-    let run = |line: &str| crate::offline::run(&root, line, 0);
+    let run = |line: &str| crate::end_to_end::offline::run(&root, line, 0);
     world.cluster.create_key("cold").await.expect("a key");
     let keygen = run("backup keygen --out recovery.key");
     let recipient = keygen["recovery_key"].as_str().expect("a key");

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::verbs::{ok, quorate};
+use crate::end_to_end::verbs::{ok, quorate};
 
 /// Examples of EIP-55 and BIP 173, and the first block's address.
 const ETH: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";

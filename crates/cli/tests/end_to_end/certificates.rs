@@ -13,7 +13,7 @@ use cli::{people, sample, verbs::request::transfer};
 use quorate_client::{Client, Error, Options, Order};
 use serde_json::Value;
 
-use crate::{
+use crate::end_to_end::{
     verbs::{ok, quorate},
     world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET},
 };
@@ -118,8 +118,12 @@ async fn certificates_rotate_while_the_cluster_signs() {
         ("coordinator", &["reloaded", "trust-reloaded", "closed"][..]),
         ("node-2", &["loaded", "reloaded"]),
     ] {
-        crate::record::until_recorded(&dir.join(who), quorate_audit::Kind::CERTIFICATE, events)
-            .await;
+        crate::end_to_end::record::until_recorded(
+            &dir.join(who),
+            quorate_audit::Kind::CERTIFICATE,
+            events,
+        )
+        .await;
     }
 
     stop.store(true, Ordering::Relaxed);

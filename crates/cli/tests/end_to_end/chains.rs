@@ -18,7 +18,7 @@ use quorate_client::{Client, Error, Fix, Order, Released, keys};
 use quorate_policy::chain::{Address, BitcoinAddress, BitcoinScript, Network};
 use serde_json::json;
 
-use crate::{
+use crate::end_to_end::{
     verdicts::{Anvil, bitcoin_accepts},
     world::{WAIT_TIMEOUT, start_cluster},
 };

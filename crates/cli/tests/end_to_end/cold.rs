@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::end_to_end::{
     transfer_commands::{Backend, text},
     verbs::{ok, quorate},
     world::{TestCluster, WAIT_TIMEOUT},

@@ -16,8 +16,8 @@ use cli::{
 };
 use quorate_testkit::skip;
 
-use crate::crashes::{SeenNonces, record};
-use crate::world::{QUORATE, TestCluster, WAIT_TIMEOUT};
+use crate::end_to_end::crashes::{SeenNonces, record};
+use crate::end_to_end::world::{QUORATE, TestCluster, WAIT_TIMEOUT};
 
 /// More commits than a coordinator makes for one payment.
 const MAX_STEPS: usize = 40;

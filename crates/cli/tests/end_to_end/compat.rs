@@ -1,7 +1,6 @@
 //! Backward compatibility: this build opens a cluster written by the released build, keeps its
 //! guarantees and continues to sign.
 
-#[path = "compat/archives.rs"]
 mod archives;
 
 use std::{
@@ -30,7 +29,7 @@ use quorate_proto::v1::ClusterInfo;
 use rand_core::UnwrapErr;
 use serde_json::Value;
 
-use crate::{
+use crate::end_to_end::{
     verbs::{ok, quorate},
     world::{QUORATE, WAIT_TIMEOUT},
 };

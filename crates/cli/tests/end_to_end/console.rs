@@ -20,7 +20,7 @@ use quorate_policy::{
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use crate::{
+use crate::end_to_end::{
     readings::faulty,
     world::{PAYEE, TestCluster, WALLET, start_cluster_with},
 };
@@ -176,8 +176,14 @@ async fn the_console_offers_approval_only_when_it_would_be_valid() {
     assert_eq!(alice.press("reject", &id)["message"], "You have rejected it.");
     faulty.shutdown().await;
     let home = world.cluster.layout().coordinator();
-    crate::record::until_recorded(&home, quorate_audit::Kind::SIGN_IN, &["signed-in"]).await;
-    crate::record::until_recorded(&home, quorate_audit::Kind::EVIDENCE, &["reading-differs"]).await;
+    crate::end_to_end::record::until_recorded(&home, quorate_audit::Kind::SIGN_IN, &["signed-in"])
+        .await;
+    crate::end_to_end::record::until_recorded(
+        &home,
+        quorate_audit::Kind::EVIDENCE,
+        &["reading-differs"],
+    )
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,7 +6,7 @@ use quorate_policy::cluster::ClusterFile;
 use quorate_proto::channel::identity::Leaf;
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 
-use crate::verbs::{ok, quorate};
+use crate::end_to_end::verbs::{ok, quorate};
 
 const URL: &str = "postgres://quorate:pass%20word@db.example/quorate";
 

@@ -13,7 +13,7 @@ use quorate_client::{Client, Released, State};
 use quorate_proto::v1::FailureCode;
 use tokio::{sync::mpsc, task::JoinSet};
 
-use crate::world::{TestCluster, WAIT_TIMEOUT, start_cluster_with};
+use crate::end_to_end::world::{TestCluster, WAIT_TIMEOUT, start_cluster_with};
 
 /// The process to kill.
 #[derive(Clone, Copy, Debug)]

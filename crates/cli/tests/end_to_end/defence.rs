@@ -22,7 +22,7 @@ use quorate_policy::{
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use crate::{
+use crate::end_to_end::{
     hostile::take_over,
     world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET, start_cluster_with},
 };
@@ -43,7 +43,7 @@ fn run(world: &TestCluster, line: &str) -> Output {
 /// Like [`run`], with further arguments that may contain spaces.
 fn run_with(world: &TestCluster, line: &str, more: &[&str]) -> Output {
     let layout = world.cluster.layout();
-    crate::world::command()
+    crate::end_to_end::world::command()
         .current_dir(layout.root())
         .arg("--cluster")
         .arg(layout.cluster())

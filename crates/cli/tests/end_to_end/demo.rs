@@ -10,7 +10,7 @@ use std::{
 use ed25519_dalek::{Signature, VerifyingKey};
 use serde_json::Value;
 
-use crate::{
+use crate::end_to_end::{
     verdicts::{Anvil, bitcoin_accepts},
     world::DEBUG_QUORATE,
 };
@@ -79,7 +79,7 @@ fn processes_of(dir: &Path) -> Vec<String> {
 #[test]
 fn the_demo_passes_its_checks_and_its_signatures_verify() {
     let home = tempfile::tempdir().expect("a temporary directory");
-    let run = crate::world::command()
+    let run = crate::end_to_end::world::command()
         .args(["demo", "--json"])
         .env("TMPDIR", home.path())
         .stdin(Stdio::null())
@@ -229,7 +229,7 @@ fn assert_left_nothing(home: &Path) {
 fn an_interrupted_or_killed_demo_leaves_no_process_behind() {
     for signal in ["INT", "TERM", "KILL"] {
         let home = tempfile::tempdir().expect("a temporary directory");
-        let mut demo = crate::world::command()
+        let mut demo = crate::end_to_end::world::command()
             .arg("demo")
             .env("TMPDIR", home.path())
             .stdin(Stdio::null())

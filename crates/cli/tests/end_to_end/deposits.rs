@@ -32,7 +32,7 @@ use quorate_policy::{
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use crate::{
+use crate::end_to_end::{
     verbs::{ok, quorate},
     world::{PAYEE, WAIT_TIMEOUT, start_cluster},
 };

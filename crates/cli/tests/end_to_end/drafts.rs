@@ -1,6 +1,5 @@
 //! `approver`, `wallet`, `asset` and `limit` with `--draft`, which needs no cluster.
 
-#[path = "drafts/spellings.rs"]
 mod spellings;
 
 use std::fs;
@@ -15,7 +14,7 @@ use quorate_policy::{
 use serde_json::Value;
 
 use self::spellings::{HEAD, INLINE, KEY_ID, SCATTERED, SECTIONS, policy, public_key};
-use crate::verbs::{ok, quorate};
+use crate::end_to_end::verbs::{ok, quorate};
 
 const USDC: &str = "EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v";
 

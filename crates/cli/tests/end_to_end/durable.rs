@@ -12,8 +12,8 @@ use cli::local::LocalCluster;
 use quorate_client::Client;
 use quorate_testkit::skip;
 
-use crate::crashes::{ALL_SERVICES, SeenNonces, Victim, active_on, record};
-use crate::world::{TestCluster, WAIT_TIMEOUT, start_cluster_with};
+use crate::end_to_end::crashes::{ALL_SERVICES, SeenNonces, Victim, active_on, record};
+use crate::end_to_end::world::{TestCluster, WAIT_TIMEOUT, start_cluster_with};
 
 /// More steps than any process has in one run.
 const MAX_STEPS: usize = 80;

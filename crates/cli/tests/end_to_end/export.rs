@@ -9,8 +9,8 @@ use bitcoin::secp256k1::{PublicKey, Secp256k1, SecretKey};
 use cli::{local::LocalCluster, people, sample};
 use serde_json::Value;
 
-use crate::verbs::{ok, quorate};
-use crate::world::{QUORATE, WAIT_TIMEOUT};
+use crate::end_to_end::verbs::{ok, quorate};
+use crate::end_to_end::world::{QUORATE, WAIT_TIMEOUT};
 
 /// Standard output and error of a command that failed.
 fn said(output: &Output) -> String {

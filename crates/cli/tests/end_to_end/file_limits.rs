@@ -8,7 +8,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use crate::{
+use crate::end_to_end::{
     verbs::{ok, quorate},
     world::{self, TestCluster},
 };

@@ -1,6 +1,5 @@
 //! Follows docs/guides/founding.md on three hosts, each a separate user with its own directories.
 
-#[path = "founding/checks.rs"]
 mod checks;
 
 use std::{
@@ -22,7 +21,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
 
-use crate::world::{QUORATE, WAIT_TIMEOUT};
+use crate::end_to_end::world::{QUORATE, WAIT_TIMEOUT};
 
 /// The hosts and their user ids. `quorate install` needs users that exist, and Linux distributions
 /// have these three.

@@ -1,8 +1,6 @@
 //! Health checks, `cluster status` and the metrics are green only while a payment could be signed.
 
-#[path = "health/postgres.rs"]
 mod postgres;
-#[path = "health/postgres_tls.rs"]
 mod postgres_tls;
 
 use std::{
@@ -22,7 +20,7 @@ use quorate_testkit::skip;
 use serde_json::Value;
 
 use self::postgres::Instance;
-use crate::{
+use crate::end_to_end::{
     verbs::{ok, quorate},
     world::{QUORATE, TestCluster, WAIT_TIMEOUT},
 };

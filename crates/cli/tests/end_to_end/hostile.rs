@@ -19,7 +19,7 @@ use quorate_proto::v1::{
     FailureCode, InstallPolicy, Order, coordinator_frame::Body as Ask, node_frame::Body as Answer,
 };
 
-use crate::world::{TestCluster, WAIT_TIMEOUT};
+use crate::end_to_end::world::{TestCluster, WAIT_TIMEOUT};
 
 const NODES: [u32; 3] = [1, 2, 3];
 

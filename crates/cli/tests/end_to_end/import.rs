@@ -8,8 +8,8 @@ use bitcoin::{Address, KnownHrp};
 use cli::local::LocalCluster;
 use quorate_client::keys::path;
 
-use crate::verbs::{ok, quorate};
-use crate::world::QUORATE;
+use crate::end_to_end::verbs::{ok, quorate};
+use crate::end_to_end::world::QUORATE;
 
 /// The first test vector of BIP 39.
 const WORDS: &str =

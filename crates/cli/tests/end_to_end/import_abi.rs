@@ -14,7 +14,7 @@ use quorate_policy::{
 };
 use serde_json::{Value, json};
 
-use crate::verbs::{ok, quorate};
+use crate::end_to_end::verbs::{ok, quorate};
 
 const TOKEN: &str = "0x1111111111111111111111111111111111111111";
 const PAYEE: &str = "0x2222222222222222222222222222222222222222";

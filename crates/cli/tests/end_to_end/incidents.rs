@@ -4,7 +4,7 @@ use std::{fs, path::Path, process::Command};
 
 use serde_json::Value;
 
-use crate::{
+use crate::end_to_end::{
     receipts::{approvers, expect_exit},
     verbs::{ok, quorate},
     world::{TestCluster, WAIT_TIMEOUT},

@@ -15,7 +15,7 @@ use cli::local::free_address;
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::{
+use crate::end_to_end::{
     verbs::{ok, quorate},
     world::{WAIT_TIMEOUT, start_cluster},
 };
@@ -62,7 +62,7 @@ impl Supervised {
         let path = dir.path().join("notify");
         let socket = UnixDatagram::bind(&path).expect("a socket");
         socket.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a timeout");
-        let child = crate::world::command()
+        let child = crate::end_to_end::world::command()
             .args([role, "run", "--stop-on-eof", "--config"])
             .arg(config)
             .env("NOTIFY_SOCKET", path)

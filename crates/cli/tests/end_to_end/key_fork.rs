@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::{orders::run, world::start_cluster};
+use crate::end_to_end::{orders::run, world::start_cluster};
 
 fn run_line(dir: &Path, line: &str) -> (i32, Value) {
     let (code, reply, _) = run(dir, &line.split(' ').collect::<Vec<_>>());

@@ -7,7 +7,7 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_client::initiator::{InitiatorKey, KeyError, Signing};
 use quorate_client::{Error, Fix, Signer};
 
-use crate::world::{TestCluster, WALLET};
+use crate::end_to_end::world::{TestCluster, WALLET};
 
 /// Answers from another task, with a signature or with the configured error.
 struct MockKeyService {

@@ -6,7 +6,7 @@ use cli::{people, sample, verbs::request::transfer};
 use quorate_client::{Error, Fix, Order, Prepared, State, late::Completion};
 use quorate_policy::{approval::Decision, solana};
 
-use crate::world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET};
+use crate::end_to_end::world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET};
 
 /// An amount that needs two approvals and a one-second time lock.
 const LARGE: u64 = 5_000;
@@ -65,7 +65,7 @@ async fn a_backend_supplies_the_blockhash_after_approval() {
 
 fn quorate(world: &TestCluster, args: &[&str]) -> Output {
     let layout = world.cluster.layout();
-    crate::world::command()
+    crate::end_to_end::world::command()
         .args(["--cluster"])
         .arg(layout.cluster())
         .args(args)

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_client::{State, Status};
 use quorate_policy::internal::WrittenAmount;
 
-use crate::world::{TestCluster, WAIT_TIMEOUT};
+use crate::end_to_end::world::{TestCluster, WAIT_TIMEOUT};
 
 /// The 24-hour limit, fees included.
 const DAILY: u64 = 3_000_000_000;

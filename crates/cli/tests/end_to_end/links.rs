@@ -10,7 +10,7 @@ use cli::local::LocalCluster;
 use quorate_signer_node::host::{self, Submission};
 use quorate_testkit::skip;
 
-use crate::{verbs::quorate, world::QUORATE};
+use crate::end_to_end::{verbs::quorate, world::QUORATE};
 
 const SERVICE_USER: u32 = 54321;
 

@@ -13,7 +13,7 @@ use quorate_policy::{
 };
 use quorate_proto::v1;
 
-use crate::{
+use crate::end_to_end::{
     verbs::{ok, quorate},
     world::{WAIT_TIMEOUT, start_cluster},
 };

@@ -11,7 +11,7 @@ use cli::sample::{SampleAsset, SampleWallet};
 use ed25519_dalek::{Signature, VerifyingKey};
 use serde_json::Value;
 
-use crate::{
+use crate::end_to_end::{
     verbs::{ok, quorate},
     world::start_cluster,
 };

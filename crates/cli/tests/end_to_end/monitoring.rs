@@ -1,8 +1,6 @@
 //! Causes failures in a real cluster and evaluates the shipped alert rules against its metrics.
 
-#[path = "monitoring/names.rs"]
 mod names;
-#[path = "monitoring/replay.rs"]
 mod replay;
 
 use std::{
@@ -21,7 +19,7 @@ use quorate_policy::statement::{Freeze, Statement};
 use quorate_testkit::skip;
 
 use self::replay::{COSIGNING, MetricsSnapshot, SINK, assert_alerts, assert_all_alerts, promtool};
-use crate::{
+use crate::end_to_end::{
     hostile::take_over,
     world::{QUORATE, TestCluster, WAIT_TIMEOUT},
 };
@@ -84,7 +82,7 @@ impl MonitoredCluster {
 
     /// The exit code and the output of `cluster status`.
     fn status(&self, flags: &[&str]) -> (Option<i32>, String) {
-        let output = crate::world::command()
+        let output = crate::end_to_end::world::command()
             .args(["cluster", "status", "--cluster"])
             .arg(self.world.cluster.layout().cluster())
             .args(flags)
@@ -98,7 +96,7 @@ impl MonitoredCluster {
         let recovery = ExchangeKey::generate(&mut rand_core::UnwrapErr(getrandom::SysRng));
         let layout = self.world.cluster.layout();
         for node in 1..=3 {
-            let output = crate::world::command()
+            let output = crate::end_to_end::world::command()
                 .args(["backup", "create", "--recipient", &hex::encode(recovery.public())])
                 .arg("--config")
                 .arg(layout.node_config(node))
@@ -158,7 +156,7 @@ async fn each_failure_fires_exactly_its_alerts() {
     }
     let mut watched = MonitoredCluster::start().await;
     let config = watched.world.cluster.layout().node_config(1);
-    let checked = crate::world::command().arg("check-config").arg(config).output();
+    let checked = crate::end_to_end::world::command().arg("check-config").arg(config).output();
     let said = checked.expect("it runs").stdout;
     assert!(String::from_utf8_lossy(&said).contains("a valid node configuration"));
     let fresh = watched.when(is_settled).await;

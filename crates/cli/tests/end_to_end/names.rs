@@ -5,7 +5,7 @@ use std::{fs, path::Path};
 use prost::Message as _;
 use quorate_client::connect::ClusterState;
 
-use crate::{
+use crate::end_to_end::{
     receipts::expect_exit,
     transfer_commands::{Backend, text},
     verbs::quorate,

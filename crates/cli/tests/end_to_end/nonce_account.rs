@@ -9,7 +9,7 @@ use quorate_policy::{
 };
 use serde_json::{Value, json};
 
-use crate::{
+use crate::end_to_end::{
     verbs::{ok, quorate},
     world::{PAYEE, WALLET, start_cluster},
 };

@@ -14,7 +14,7 @@ use rustix::{
 };
 use serde_json::{Value, json};
 
-use crate::{
+use crate::end_to_end::{
     console::Browser,
     verbs::quorate,
     world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET, start_cluster_with},
@@ -253,7 +253,7 @@ fn a_signal_ends_a_subcommand_that_does_not_await() {
             "policy sign policy.toml --previous pipe {} --out signed --yes --json",
             by("alice")
         );
-        let mut command = crate::world::command();
+        let mut command = crate::end_to_end::world::command();
         command.args(line.split(' ')).current_dir(&root);
         let mut child =
             command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it starts");

@@ -9,7 +9,7 @@ use std::{
 
 use serde_json::Value;
 
-use crate::{verbs::quorate, world::start_cluster};
+use crate::end_to_end::{verbs::quorate, world::start_cluster};
 
 /// More keys than the summary of a key operation lists by name.
 const KEYS: usize = 10;

@@ -9,12 +9,12 @@ use quorate_policy::chain::Address;
 use serde_json::Value;
 use tokio::task::JoinSet;
 
-use crate::world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET};
+use crate::end_to_end::world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET};
 
 /// Runs the CLI in the cluster's directory. Returns the exit code, and standard output followed by
 /// standard error.
 pub(crate) fn quorate(cluster: &LocalCluster, line: &str) -> (Option<i32>, String) {
-    let output = crate::world::command()
+    let output = crate::end_to_end::world::command()
         .args(line.split_whitespace())
         .current_dir(cluster.layout().coordinator().join(".."))
         .output()

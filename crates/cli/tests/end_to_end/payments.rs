@@ -22,7 +22,7 @@ use quorate_policy::{
 };
 use serde_json::{Value, json};
 
-use crate::{
+use crate::end_to_end::{
     console::Browser,
     world::{WAIT_TIMEOUT, start_cluster_with},
 };

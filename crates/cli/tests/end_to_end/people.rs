@@ -10,7 +10,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-use crate::{
+use crate::end_to_end::{
     verbs::{ok, quorate},
     world::{QUORATE, TestCluster, WAIT_TIMEOUT},
 };
@@ -36,7 +36,7 @@ fn assert_output(output: &Output, code: i32, words: &str) {
 }
 
 fn edit(dir: &Path, editor: &str, file: &str) -> Output {
-    let mut command = crate::world::command();
+    let mut command = crate::end_to_end::world::command();
     command.args(["policy", "edit", "--json", file]).current_dir(dir);
     command.env("VISUAL", editor).output().expect("it runs")
 }

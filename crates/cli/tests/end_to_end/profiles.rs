@@ -12,7 +12,7 @@ use quorate_policy::{chain::Address, credential::CredentialKey, statement::Signe
 use quorate_testkit::skip;
 use serde_json::Value;
 
-use crate::world::{self, PAYEE, TestCluster};
+use crate::end_to_end::world::{self, PAYEE, TestCluster};
 
 /// A user with a home directory, which is also the working directory.
 struct User(tempfile::TempDir);

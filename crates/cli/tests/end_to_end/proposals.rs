@@ -12,7 +12,7 @@ use cli::sample::SampleWallet;
 use quorate_policy::time::format_utc;
 use serde_json::{Value, json};
 
-use crate::{
+use crate::end_to_end::{
     verbs::{ok, quorate},
     world::{PAYEE, QUORATE, TestCluster, WALLET, start_cluster},
 };

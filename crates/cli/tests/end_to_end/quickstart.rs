@@ -12,7 +12,7 @@ use std::{
 use cli::local::free_address;
 use serde_json::Value;
 
-use crate::{
+use crate::end_to_end::{
     console::Browser,
     verbs::{ok, quorate},
     world::QUORATE,

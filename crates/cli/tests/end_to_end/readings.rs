@@ -1,7 +1,6 @@
 //! Signed transaction summaries: when all nodes agree, when one is offline or faulty, and when the
 //! coordinator lies.
 
-#[path = "readings/faulty.rs"]
 pub(crate) mod faulty;
 
 use std::{fs, time::Duration};
@@ -23,7 +22,7 @@ use quorate_proto::v1::{
 };
 use serde_json::{Value, json};
 
-use crate::{
+use crate::end_to_end::{
     hostile::take_over,
     world::{PAYEE, TestCluster, WAIT_TIMEOUT},
 };
@@ -333,7 +332,7 @@ fn decide(
 
 /// Runs the CLI. Returns its exit code, JSON and standard error.
 fn run(world: &TestCluster, args: &[&str]) -> (i32, Value, String) {
-    let mut command = crate::world::command();
+    let mut command = crate::end_to_end::world::command();
     command.env("QUORATE_CLUSTER", world.cluster.layout().cluster());
     let end = command.args(args).arg("--json").output().expect("it runs");
     let shown = String::from_utf8_lossy(&end.stderr).into_owned();

@@ -1,11 +1,8 @@
 //! Signing receipts from a real cluster. `QUORATE_KEEP_RECEIPTS=DIR` saves them to `DIR`, which is
 //! how those in `vectors/receipts` are generated.
 
-#[path = "receipts/address_book.rs"]
 mod address_book;
-#[path = "receipts/approvers.rs"]
 pub(crate) mod approvers;
-#[path = "receipts/tron.rs"]
 mod tron;
 
 use std::{fs, path::Path, process::Output};
@@ -31,7 +28,7 @@ use quorate_policy::{
 use serde_json::{Value, json};
 
 use self::approvers::Approver;
-use crate::{
+use crate::end_to_end::{
     verbs::{ok, quorate},
     world::{PAYEE, TestCluster, WAIT_TIMEOUT, start_cluster},
 };
@@ -53,7 +50,7 @@ pub(crate) fn expect_exit(output: &Output, code: i32) -> String {
 
 /// Runs the CLI as on a machine without any cluster files.
 fn elsewhere(dir: &Path, args: &[&str]) -> Output {
-    let mut command = crate::world::command();
+    let mut command = crate::end_to_end::world::command();
     command.args(args).current_dir(dir).env_remove("QUORATE_CLUSTER");
     command.output().expect("it runs")
 }

@@ -27,7 +27,7 @@ use quorate_proto::{
 use serde_json::json;
 use tonic::{Code, transport::Channel};
 
-use crate::world::{TestCluster, WAIT_TIMEOUT};
+use crate::end_to_end::world::{TestCluster, WAIT_TIMEOUT};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_party_records_a_payment_and_the_others_cosign_it() {

@@ -1,16 +1,10 @@
 //! Transfers on Bitcoin, Solana and Tron, through one cluster, relayer and observer.
 
-#[path = "relayed_chains/bitcoin.rs"]
 mod bitcoin;
-#[path = "relayed_chains/reserves.rs"]
 mod reserves;
-#[path = "relayed_chains/server.rs"]
 mod server;
-#[path = "relayed_chains/solana.rs"]
 mod solana;
-#[path = "relayed_chains/tron.rs"]
 mod tron;
-#[path = "relayed_chains/watcher.rs"]
 mod watcher;
 
 use std::{
@@ -33,7 +27,7 @@ use quorate_policy::chain::Chain;
 use quorate_testkit::skip;
 
 use self::server::Server;
-use crate::world::{QUORATE, WAIT_TIMEOUT, start_cluster};
+use crate::end_to_end::world::{QUORATE, WAIT_TIMEOUT, start_cluster};
 
 /// Debian's wrapper in `/usr/bin` writes to the home directory.
 const LITECOIND: &str = "/usr/lib/litecoin/litecoind";

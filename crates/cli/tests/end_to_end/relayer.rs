@@ -1,8 +1,6 @@
 //! The relayer on anvil: bad endpoints, bad tokens, missing funds, nonce gaps and a second instance.
 
-#[path = "relayer/proxy.rs"]
 pub(crate) mod proxy;
-#[path = "relayer/watcher.rs"]
 mod watcher;
 
 use std::{
@@ -24,7 +22,7 @@ use quorate_testkit::skip;
 use serde_json::{Value, json};
 
 use self::proxy::{API_KEY, Fault, Proxy};
-use crate::{
+use crate::end_to_end::{
     verbs::{ok, quorate},
     world::{QUORATE, WAIT_TIMEOUT},
 };

@@ -14,7 +14,7 @@ use quorate_policy::{
     chain::{Address, BitcoinAddress, BitcoinScript, Network},
 };
 
-use crate::{
+use crate::end_to_end::{
     paid_once::quorate,
     world::{WAIT_TIMEOUT, start_cluster},
 };

@@ -3,7 +3,7 @@
 use cli::sample;
 use quorate_client::{Error, Fix, Order, Prepared, State};
 
-use crate::world::{TestCluster, WAIT_TIMEOUT, WALLET};
+use crate::end_to_end::world::{TestCluster, WAIT_TIMEOUT, WALLET};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a86_end_to_end_fifty_concurrent_requests_never_exceed_the_limit() {

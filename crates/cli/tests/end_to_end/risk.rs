@@ -13,7 +13,7 @@ use quorate_client::{Prepared, State, Status};
 use quorate_policy::document::draft;
 use serde_json::{Value, json};
 
-use crate::world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET, start_cluster_with};
+use crate::end_to_end::world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET, start_cluster_with};
 
 /// A running `quorate risk serve`.
 struct GateProcess(Child);
@@ -39,7 +39,7 @@ impl Drop for GateProcess {
 }
 
 fn command(world: &TestCluster, line: &str) -> Command {
-    let (layout, mut command) = (world.cluster.layout(), crate::world::command());
+    let (layout, mut command) = (world.cluster.layout(), crate::end_to_end::world::command());
     command.current_dir(layout.root()).arg("--cluster").arg(layout.cluster());
     command.args(line.split_whitespace());
     command

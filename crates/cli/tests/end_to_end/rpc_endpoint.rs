@@ -10,7 +10,7 @@ use cli::internal::ChainCluster;
 use quorate_service::outbound::{Caller, Target};
 use serde_json::{Value, json};
 
-use crate::{
+use crate::end_to_end::{
     relayer::proxy::{Fault, Proxy},
     transfer_commands::{Backend, text},
     world::WAIT_TIMEOUT,

@@ -11,7 +11,7 @@ use std::{
 use cli::{internal::find_anvil, local::free_address};
 use quorate_testkit::skip;
 
-use crate::world::{DEBUG_QUORATE, QUORATE};
+use crate::end_to_end::world::{DEBUG_QUORATE, QUORATE};
 
 /// Timeout for one page in seconds, so that an endless loop fails the test.
 const PAGE_TIMEOUT_SECONDS: &str = "600";

@@ -1,15 +1,10 @@
 //! Seals in files, in printed parts, under systemd and in a transit engine. The submodules cover
 //! PKCS #11 tokens.
 
-#[path = "seals/guards.rs"]
 mod guards;
-#[path = "seals/hosting.rs"]
 mod hosting;
-#[path = "seals/keys.rs"]
 mod keys;
-#[path = "seals/rig.rs"]
 mod rig;
-#[path = "seals/tokens.rs"]
 mod tokens;
 
 use std::{
@@ -24,7 +19,7 @@ use quorate_testkit::skip;
 use serde_json::Value;
 
 use self::rig::{Rig, Server, has, runs, until};
-use crate::durable::can_trace;
+use crate::end_to_end::durable::can_trace;
 
 const NODE: &str = "--config node-1/node.toml";
 const SPARE: &str = "[seal.spare]\nkind = \"key-file\"\npath = \"spare.key\"\n";

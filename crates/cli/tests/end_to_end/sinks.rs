@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tokio::net::TcpListener;
 
-use crate::{
+use crate::end_to_end::{
     verbs::quorate,
     world::{TestCluster, WAIT_TIMEOUT, start_cluster_with},
 };

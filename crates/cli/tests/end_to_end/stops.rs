@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::{
+use crate::end_to_end::{
     offline::{by, run},
     world::{TestCluster, WAIT_TIMEOUT},
 };

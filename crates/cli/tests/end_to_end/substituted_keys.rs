@@ -11,7 +11,7 @@ use quorate_client::keys::confirmed_by;
 use quorate_policy::{credential::CredentialKey, passkey::SoftwareAuthenticator};
 use serde_json::Value;
 
-use crate::{
+use crate::end_to_end::{
     verbs::quorate,
     world::{PAYEE, WAIT_TIMEOUT, WALLET, start_cluster},
 };

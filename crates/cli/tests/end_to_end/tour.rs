@@ -11,7 +11,7 @@ use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use rand_core::UnwrapErr;
 use serde_json::Value;
 
-use crate::verbs::{ok, quorate};
+use crate::end_to_end::verbs::{ok, quorate};
 
 #[test]
 fn bench_measures_a_cluster_of_its_own() {

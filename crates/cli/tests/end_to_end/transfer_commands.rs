@@ -17,7 +17,7 @@ use quorate_testkit::skip;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::world::QUORATE;
+use crate::end_to_end::world::QUORATE;
 
 /// A cluster on a chain, and a profile of its backend.
 pub(crate) struct Backend {
@@ -272,7 +272,8 @@ async fn cancel_signed(backend: &Backend) {
     backend.chain.anvil.set_mining(true).await.expect("anvil");
     let id = id.parse().expect("an id");
     // The payment and the relayer's cancellation of its nonce compete for the next block.
-    let end = backend.chain.client.wait_for_transfer(id, crate::world::WAIT_TIMEOUT).await;
+    let end =
+        backend.chain.client.wait_for_transfer(id, crate::end_to_end::world::WAIT_TIMEOUT).await;
     let state = end.expect("a status").state;
     assert!(["final", "unknown", "failed"].contains(&state.as_str()), "still {state}");
     let paid = if state == TransferState::Final { 4_000_000 } else { 0 };

@@ -9,10 +9,10 @@ use serde_json::Value;
 
 use cli::local::Process;
 
-use crate::world::{QUORATE, TestCluster, start_cluster};
+use crate::end_to_end::world::{QUORATE, TestCluster, start_cluster};
 
 pub(crate) fn quorate(dir: &Path, args: &[&str]) -> Output {
-    crate::world::command()
+    crate::end_to_end::world::command()
         .args(args)
         .current_dir(dir)
         .env("QUORATE_CLUSTER", dir.join("cluster.toml"))
@@ -44,7 +44,7 @@ async fn a_payment_from_the_command_line() {
     // The threshold for approvals includes the fee of 5,000.
     let world = TestCluster::new(1_000_000_000, 6_000).await;
     let dir = world.cluster.layout().root().to_owned();
-    let to = bs58::encode(crate::world::PAYEE).into_string();
+    let to = bs58::encode(crate::end_to_end::world::PAYEE).into_string();
     let blockhash = bs58::encode([5; 32]).into_string();
     let submit = |lamports: &str, name: &str| {
         let save = format!("{name}.intent");

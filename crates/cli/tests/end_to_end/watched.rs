@@ -16,7 +16,7 @@ use quorate_client::Client;
 use quorate_policy::statement::{Statement, Unfreeze};
 use serde_json::Value;
 
-use crate::{
+use crate::end_to_end::{
     verbs::{ok, quorate},
     world::QUORATE,
 };

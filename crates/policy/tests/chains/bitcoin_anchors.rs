@@ -5,10 +5,10 @@ use bitcoin::{OutPoint, ScriptBuf, Transaction, TxOut};
 use quorate_policy::bitcoin::{Refusal, slim};
 use quorate_policy::transaction::{self, Scheme, assemble, decode};
 
-use crate::bitcoin_rules::{ask, rule};
-use crate::bitcoin_signed::accepts;
-use crate::bitcoin_unsupported::refusal_text;
-use crate::psbt::{CHAIN, Case, Input, Maps, Output, stranger};
+use crate::chains::bitcoin_rules::{ask, rule};
+use crate::chains::bitcoin_signed::accepts;
+use crate::chains::bitcoin_unsupported::refusal_text;
+use crate::chains::psbt::{CHAIN, Case, Input, Maps, Output, stranger};
 
 const SCHEMES: [Scheme; 2] = [Scheme::Bip340, Scheme::Ecdsa];
 

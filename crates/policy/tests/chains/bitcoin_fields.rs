@@ -4,8 +4,8 @@ use bitcoin::{ScriptBuf, Sequence};
 use quorate_policy::bitcoin::Refusal;
 use quorate_policy::transaction::{self, Scheme, decode};
 
-use crate::keys::Local;
-use crate::psbt::{CHAIN, Case, Maps, Output, script, stranger};
+use crate::chains::keys::Local;
+use crate::chains::psbt::{CHAIN, Case, Maps, Output, script, stranger};
 
 const SCHEMES: [Scheme; 2] = [Scheme::Bip340, Scheme::Ecdsa];
 

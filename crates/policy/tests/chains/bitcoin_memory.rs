@@ -10,8 +10,8 @@ use quorate_policy::transaction::{
     Memory, Refusal, Remembering, Scheme, Transaction, WalletKeys, decode,
 };
 
-use crate::keys::Local;
-use crate::psbt::{CHAIN, Case, Input};
+use crate::chains::keys::Local;
+use crate::chains::psbt::{CHAIN, Case, Input};
 
 /// Keys that count their derivations, which every decoding needs.
 #[derive(Clone, Copy, Debug)]

@@ -5,8 +5,8 @@ use bitcoin::consensus::serialize;
 use quorate_policy::bitcoin::{MAX_ENDS, MAX_RATE, MAX_WEIGHT, Refusal};
 use quorate_policy::transaction::{self, Scheme, decode};
 
-use crate::keys::Local;
-use crate::psbt::{CHAIN, Case, Maps, Output, compact, script, stranger};
+use crate::chains::keys::Local;
+use crate::chains::psbt::{CHAIN, Case, Maps, Output, compact, script, stranger};
 
 const SCHEMES: [Scheme; 2] = [Scheme::Bip340, Scheme::Ecdsa];
 

@@ -9,8 +9,8 @@ use quorate_policy::internal::policy_needs_decoding;
 use quorate_policy::ledger::Ledger;
 use quorate_policy::transaction::{Scheme, WalletKeys, decode};
 
-use crate::bitcoin_wallets::case;
-use crate::psbt::{CHAIN, Case, Input, Output, stranger};
+use crate::chains::bitcoin_wallets::case;
+use crate::chains::psbt::{CHAIN, Case, Input, Output, stranger};
 
 /// 2026-12-01T00:00:00Z.
 const NOW: u64 = 1_796_083_200_000;

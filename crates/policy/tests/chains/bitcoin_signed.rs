@@ -8,7 +8,7 @@ use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, BitcoinAddress, BitcoinScript, Network};
 use quorate_policy::transaction::{AssembleError, Scheme, assemble, decode};
 
-use crate::psbt::{CHAIN, Case, Input, Output, script, stranger};
+use crate::chains::psbt::{CHAIN, Case, Input, Output, script, stranger};
 
 const SCHEMES: [Scheme; 2] = [Scheme::Bip340, Scheme::Ecdsa];
 

@@ -8,8 +8,8 @@ use quorate_policy::internal::implementation;
 use quorate_policy::statement::MAX_BODY;
 use quorate_policy::transaction::{Scheme, Transaction, decode};
 
-use crate::bitcoin_unsupported::refusal_text;
-use crate::psbt::{CHAIN, Case, Input, Output, script, stranger};
+use crate::chains::bitcoin_unsupported::refusal_text;
+use crate::chains::psbt::{CHAIN, Case, Input, Output, script, stranger};
 
 /// A wallet's transaction with so many inputs and payments, each payment larger than the one
 /// before, and change.

@@ -8,8 +8,8 @@ use quorate_policy::bitcoin::slim;
 use quorate_policy::internal::{DecodeContext, SummaryVersion, WalletRef, decode_payload};
 use quorate_policy::transaction::{Scheme, WalletKeys as _};
 
-use crate::keys::Local;
-use crate::psbt::{CHAIN, Case, Maps, script, stranger};
+use crate::chains::keys::Local;
+use crate::chains::psbt::{CHAIN, Case, Maps, script, stranger};
 
 /// Returns the refusal of a PSBT as a client submits it.
 pub(crate) fn refusal_text(case: &Case, raw: &[u8]) -> String {

@@ -17,9 +17,9 @@ use quorate_policy::descriptor;
 use quorate_policy::transaction::{Scheme, Transaction, WalletKeys, assemble, decode};
 use serde::Deserialize;
 
-use crate::bitcoin_signed::accepts;
-use crate::keys::Local;
-use crate::psbt::{CHAIN, Case as Made, stranger};
+use crate::chains::bitcoin_signed::accepts;
+use crate::chains::keys::Local;
+use crate::chains::psbt::{CHAIN, Case as Made, stranger};
 
 #[derive(Debug, Deserialize)]
 struct Case {

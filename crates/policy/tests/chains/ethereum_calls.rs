@@ -10,7 +10,7 @@ use quorate_policy::internal::{
 };
 use quorate_policy::transaction::{self, Transaction};
 
-use crate::ethereum_payloads::*;
+use crate::chains::ethereum_payloads::*;
 
 const TO: [u8; 20] = [0x35; 20];
 

@@ -15,9 +15,9 @@ use quorate_policy::{address, message};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-use crate::bitcoin_wallets::Account;
-use crate::keys::Local;
-use crate::psbt::Case;
+use crate::chains::bitcoin_wallets::Account;
+use crate::chains::keys::Local;
+use crate::chains::psbt::Case;
 
 /// Every fixture is decoded on all of these, so that refusals of the wrong chain are pinned too.
 const CHAINS: [&str; 6] = [

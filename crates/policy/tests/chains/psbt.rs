@@ -9,7 +9,7 @@ use quorate_policy::address;
 use quorate_policy::chain::{Address, Chain, Network};
 use quorate_policy::transaction::{Scheme, WalletKeys};
 
-use crate::keys::Local;
+use crate::chains::keys::Local;
 
 pub(crate) const CHAIN: Chain = Chain::Bitcoin(Network::Regtest);
 

@@ -11,7 +11,7 @@ use quorate_policy::transaction_hash::transaction_hash;
 use quorate_policy::{address, message};
 use serde_json::Value;
 
-use crate::keys::Local;
+use crate::chains::keys::Local;
 
 const CHAIN: &str = "tron:nile";
 

@@ -21,10 +21,10 @@ use quorate_policy::message::typed::find;
 use quorate_policy::transaction::Transaction;
 use serde_json::{Value, json};
 
-use crate::block_lists::list;
-use crate::messages::{KINDS, ask, keys, text_with};
-use crate::restrictions::{SIEM, book, guardian, policy, restrict};
-use crate::support::*;
+use crate::decisions::block_lists::list;
+use crate::decisions::messages::{KINDS, ask, keys, text_with};
+use crate::decisions::restrictions::{SIEM, book, guardian, policy, restrict};
+use crate::decisions::support::*;
 
 pub(crate) const DESK: &str = "0xdededededededededededededededededededede";
 pub(crate) const TOKEN: &str = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48";

@@ -17,8 +17,8 @@ use quorate_policy::internal::address_book::{
 use quorate_policy::records::{Acceptance, Book, Moment, Origin, Record, RecordId};
 use quorate_policy::statement::Statement;
 
-use crate::restrictions::{at, book, policy, suspension};
-use crate::support::*;
+use crate::decisions::restrictions::{at, book, policy, suspension};
+use crate::decisions::support::*;
 
 const MINT: Asset = Asset::SplMint([9; 32]);
 const ADDERS: &[&str] = &["alice", "bob"];

@@ -13,9 +13,9 @@ use quorate_policy::internal::{
 };
 use quorate_policy::reading::Lines;
 
-use crate::readings::decoded;
-use crate::restrictions::restriction;
-use crate::support::*;
+use crate::decisions::readings::decoded;
+use crate::decisions::restrictions::restriction;
+use crate::decisions::support::*;
 
 const USDC: &str = "erc20:0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48";
 const MAX: &str = "115792089237316195423570985008687907853269984665640564039457584007913129639935";

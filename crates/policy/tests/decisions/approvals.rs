@@ -7,7 +7,7 @@ use quorate_policy::governance::{Installed, install};
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::statement::{SignedStatement, Statement};
 
-use crate::support::*;
+use crate::decisions::support::*;
 
 const TWO: &str = "[[rule]]\nid = \"two\"\neffect = \"allow\"\nmatch = { wallet = \"hot-sol\" }\nrequire = [{ group = \"treasury\", min = 2 }]\n";
 

@@ -12,9 +12,10 @@ use quorate_policy::solana::{TokenProgram, associated_token_account};
 use quorate_policy::transaction::Scheme;
 use serde_json::json;
 
-use crate::restrictions::{SIEM, at, book, guardian, policy, restrict, restriction};
-use crate::support::*;
-use crate::{messages, psbt, solana};
+use crate::chains::psbt;
+use crate::decisions::restrictions::{SIEM, at, book, guardian, policy, restrict, restriction};
+use crate::decisions::support::*;
+use crate::decisions::{messages, solana};
 
 const ALL: &str = "[[rule]]\nid = \"all\"\neffect = \"allow\"\nmatch = {}\n";
 

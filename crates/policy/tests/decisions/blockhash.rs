@@ -7,7 +7,7 @@ use quorate_policy::intent::SignedIntent;
 use quorate_policy::solana;
 use quorate_policy::statement::{LateBlockhash, SignedStatement, Statement};
 
-use crate::support::*;
+use crate::decisions::support::*;
 
 const RULE: &str = "[[rule]]\nid = \"pay\"\neffect = \"allow\"\nmatch = { wallet = \"hot-sol\" }\nrequire = [{ group = \"treasury\", min = 1 }]\n";
 

@@ -10,8 +10,8 @@ use quorate_policy::governance::{Change, Installed, classify};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::transaction::{RootKey, Scheme};
 
-use crate::psbt::{self, CHAIN, stranger};
-use crate::support::*;
+use crate::chains::psbt::{self, CHAIN, stranger};
+use crate::decisions::support::*;
 
 pub(crate) const TOKEN: [u8; 20] = [0x70; 20];
 pub(crate) const DESK: [u8; 20] = [0xde; 20];

@@ -10,7 +10,7 @@ use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::governance::Change;
 use quorate_policy::passkey::SoftwareAuthenticator;
 
-use crate::support::{address, document, parse, place, public, wallet};
+use crate::decisions::support::{address, document, parse, place, public, wallet};
 
 const FULL: &str = include_str!("../data/full.toml");
 const LISTED: &str = "2026-11-20T00:00:00Z";

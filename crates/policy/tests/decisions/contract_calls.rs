@@ -13,10 +13,10 @@ use quorate_policy::chain::{Address, Asset};
 use quorate_policy::evaluate::{Outline, Verdict};
 use quorate_policy::intent::SignedIntent;
 
-use crate::block_lists::list;
-use crate::messages::{KINDS, ask, keys, text_with};
-use crate::restrictions::{SIEM, book, guardian, policy, restrict};
-use crate::support::*;
+use crate::decisions::block_lists::list;
+use crate::decisions::messages::{KINDS, ask, keys, text_with};
+use crate::decisions::restrictions::{SIEM, book, guardian, policy, restrict};
+use crate::decisions::support::*;
 
 /// The address of the secret key 1.
 const WALLET: Address = Address::Ethereum(hex!("7E5F4552091A69125d5DfCb7b8C2659029395Bdf"));

@@ -15,11 +15,11 @@ use quorate_policy::message::from_text;
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_policy::transaction::{Scheme, WalletKeys as _};
 
-use crate::block_lists::list;
-use crate::chains::{OTHER, TOKEN, at, number, word};
-use crate::keys::Local;
-use crate::restrictions::{SIEM, book, guardian, policy, restrict};
-use crate::support::*;
+use crate::chains::keys::Local;
+use crate::decisions::block_lists::list;
+use crate::decisions::chains::{OTHER, TOKEN, at, number, word};
+use crate::decisions::restrictions::{SIEM, book, guardian, policy, restrict};
+use crate::decisions::support::*;
 
 const USDC: u64 = 1_000_000;
 

@@ -9,12 +9,12 @@ use quorate_policy::internal::SummaryVersion;
 use quorate_policy::message::from_text;
 use serde_json::{Value, json};
 
-use crate::accounts::{
+use crate::decisions::accounts::{
     DESK, STRANGER, TOKEN, assert_hashed_like_alloy, decide, decide_with_stranger_blocked, decode,
     decoded, limited, refusal, request, typed_data,
 };
-use crate::messages::{KINDS, ask, text_with, typed};
-use crate::support::*;
+use crate::decisions::messages::{KINDS, ask, text_with, typed};
+use crate::decisions::support::*;
 
 const VOTE_RULE: &str = "domain = 'snapshot', type = 'Vote'";
 
@@ -197,7 +197,7 @@ fn a_safe_pays_in_the_coin_of_its_chain() {
     let wallet = document.wallets().values().next().unwrap();
     let intent = typed("safe", |data| data["domain"]["chainId"] = json!(56));
     for (version, coin) in [(SummaryVersion::V1, "(1 ETH)"), (SummaryVersion::V2, "(1 BNB)")] {
-        let keys = crate::messages::keys();
+        let keys = crate::decisions::messages::keys();
         let decoded = quorate_policy::internal::decode_request(
             &document,
             wallet,

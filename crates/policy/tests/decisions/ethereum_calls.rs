@@ -10,11 +10,11 @@ use quorate_policy::internal::{SummaryVersion, decode_request};
 use quorate_policy::records::Book;
 use quorate_policy::transaction::{Scheme, WalletKeys};
 
-use crate::block_lists::list;
-use crate::ethereum_payloads::*;
-use crate::keys::Local;
-use crate::restrictions::{SIEM, book, guardian, policy, restrict};
-use crate::support::*;
+use crate::chains::ethereum_payloads::*;
+use crate::chains::keys::Local;
+use crate::decisions::block_lists::list;
+use crate::decisions::restrictions::{SIEM, book, guardian, policy, restrict};
+use crate::decisions::support::*;
 
 const DESK: [u8; 20] = [0xde; 20];
 const OTHER: [u8; 20] = [0x07; 20];
@@ -231,7 +231,13 @@ fn approvals_carry_over_to_fee_bumps_of_delegations_and_creations() {
         let first = request(policy(&book), first);
         let next = request(policy(&book), next).intent().clone();
         let next = submit(Intent { idempotency_key: "bump".to_owned(), ..next });
-        is_approved(&crate::replacements::decide_after(policy(&book), &keys(), &first, &next, NOW))
+        is_approved(&crate::decisions::replacements::decide_after(
+            policy(&book),
+            &keys(),
+            &first,
+            &next,
+            NOW,
+        ))
     };
     let delegation = |code, max_fee_per_gas| {
         TxEip7702 { max_fee_per_gas, ..delegating(1, code, &signer(9)) }.encoded_for_signing()

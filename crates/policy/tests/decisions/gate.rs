@@ -11,8 +11,8 @@ use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_policy::transaction::decode;
 use serde_json::{Value, json};
 
-use crate::restrictions::{at, book, policy, suspension};
-use crate::support::*;
+use crate::decisions::restrictions::{at, book, policy, suspension};
+use crate::decisions::support::*;
 
 const PAY: &str = "[[rule]]\nid = \"pay\"\neffect = \"allow\"\nmatch = {}\n";
 

@@ -11,10 +11,10 @@ use quorate_policy::solana::build::{self, Account, Instruction, TokenTransfer};
 use quorate_policy::transaction::{Scheme, decode};
 use serde_json::{Value, json};
 
-use crate::chains::{DESK, OTHER, TOKEN, at, call, coins, ethereum, keys, number, word};
-use crate::psbt::{self, Output, stranger};
-use crate::readings::{asset, decoded, fitting, on_solana, token};
-use crate::support::*;
+use crate::chains::psbt::{self, Output, stranger};
+use crate::decisions::chains::{DESK, OTHER, TOKEN, at, call, coins, ethereum, keys, number, word};
+use crate::decisions::readings::{asset, decoded, fitting, on_solana, token};
+use crate::decisions::support::*;
 
 const UNLISTED: &str = "not on the allow-list for this asset";
 const DATA: &str = "with data that a recipient may act on";

@@ -9,7 +9,7 @@ use quorate_policy::solana::Version;
 use quorate_policy::solana::build::{self, Instruction, TokenTransfer};
 use quorate_policy::time::Period;
 
-use crate::support::*;
+use crate::decisions::support::*;
 
 fn rule(limits: &str) -> String {
     format!(

@@ -2,7 +2,7 @@
 
 use quorate_policy::lint::{Level, Lint, Nodes, lint, waits_on_solana};
 
-use crate::support::*;
+use crate::decisions::support::*;
 
 const GOOD: &str = "[[rule]]\nid = \"pay\"\neffect = \"allow\"\nmatch = { wallet = \"hot-sol\", initiator = \"svc:payout\" }\nlimits = [{ scope = \"wallet\", window = \"24h\", asset = \"native\", max = \"1000\" }]\nrequire = [{ group = \"treasury\", min = 2 }, { group = \"risk\", min = 1 }, { group = \"aml\", min = 1 }]\n";
 

@@ -7,8 +7,8 @@ use quorate_policy::document::PolicyHash;
 use quorate_policy::internal::address_book::AttestationSet;
 use quorate_policy::records::{Book, MAX_ENTRIES, Record, RecordId, Role, Testimony};
 
-use crate::restrictions::at;
-use crate::support::*;
+use crate::decisions::restrictions::at;
+use crate::decisions::support::*;
 
 /// The number of policy versions: one more than a page lists, and two further ones.
 const VERSIONS: u64 = 1_027;

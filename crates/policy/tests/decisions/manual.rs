@@ -16,8 +16,8 @@ use quorate_policy::solana::{TokenProgram, Version, associated_token_account};
 use quorate_policy::transaction::{RootKey, Scheme, WalletKeys};
 use serde_json::Value;
 
-use crate::psbt::{self, Case as Psbt};
-use crate::support::*;
+use crate::chains::psbt::{self, Case as Psbt};
+use crate::decisions::support::*;
 
 const USDC: &str = "EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v";
 

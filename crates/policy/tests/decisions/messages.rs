@@ -15,7 +15,7 @@ use quorate_policy::message::from_text;
 use quorate_policy::transaction::{RootKey, Scheme};
 use serde_json::{Value, json};
 
-use crate::support::*;
+use crate::decisions::support::*;
 
 const DESK: [u8; 20] = [0xde; 20];
 const TOKEN: &str = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48";

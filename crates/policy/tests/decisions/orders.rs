@@ -10,7 +10,7 @@ use quorate_policy::statement::{
     Exportation, KeyRef, Plan, Retirement, SignedStatement, Statement, StatementError,
 };
 
-use crate::support::*;
+use crate::decisions::support::*;
 
 const RULE: &str = "[[rule]]\nid = \"pay\"\neffect = \"allow\"\nmatch = { wallet = \"hot-sol\" }\nlimits = [{ scope = \"tx\", asset = \"native\", max = \"1000\" }]\nrequire = [{ group = \"treasury\", min = 1 }]\n";
 

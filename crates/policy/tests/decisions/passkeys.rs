@@ -21,9 +21,9 @@ use quorate_policy::statement::{
     Freeze, PolicyConsent, Signature, SignedStatement, Statement, Suspend, Unfreeze, signed_hash,
 };
 
-use crate::security_key::security_key_signature;
-use crate::support::*;
-use crate::webauthn::{
+use crate::decisions::security_key::security_key_signature;
+use crate::decisions::support::*;
+use crate::decisions::webauthn::{
     BOUND, ORIGIN, RP_ID, SYNCED, answer, authenticator_data, client_data, passkey,
 };
 
@@ -234,7 +234,7 @@ fn a95_a_group_may_ask_security_keys_to_verify_their_user() {
 fn governance_quorums_apply_group_options_and_records_verify_a_month_later() {
     let text = text(&group("security", NO_SYNCED));
     let objection = "erin (group security does not accept synced passkeys";
-    let retire: Matter = crate::orders::retire();
+    let retire: Matter = crate::decisions::orders::retire();
     let order = |flags| {
         GOVERNORS.map(|name| touch(&retire.clone().statement(common(name, "passkey", NOW)), flags))
     };

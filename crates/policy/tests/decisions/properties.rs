@@ -16,7 +16,7 @@ use quorate_policy::intent::SignedIntent;
 use quorate_policy::ledger::{Debit, Entry, Ledger};
 use quorate_policy::statement::{SignedStatement, Statement};
 
-use crate::support::*;
+use crate::decisions::support::*;
 
 const VOTERS: [&str; 7] = ["alice", "bob", "carol", "dave", "zoe", "aml-1", "svc:payout"];
 

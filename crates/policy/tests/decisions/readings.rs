@@ -18,9 +18,11 @@ use quorate_policy::statement::{Common, MAX_BODY, Statement};
 use quorate_policy::transaction::{Scheme, Transaction, Transfer, WalletKeys, decode};
 use sha2::{Digest as _, Sha256};
 
-use crate::chains::{DESK, OTHER, TOKEN, at, call, coins, ethereum, keys, transfer, word};
-use crate::psbt::{self, Output, stranger};
-use crate::support::*;
+use crate::chains::psbt::{self, Output, stranger};
+use crate::decisions::chains::{
+    DESK, OTHER, TOKEN, at, call, coins, ethereum, keys, transfer, word,
+};
+use crate::decisions::support::*;
 
 const PAST: &str = "2026-11-02T00:00:00Z";
 

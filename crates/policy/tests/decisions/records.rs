@@ -12,7 +12,7 @@ use quorate_policy::governance::{FreezeError, GovernanceError, Phase};
 use quorate_policy::records::{Book, Moment, Record, RecordError, RecordId, Testimony, moment_of};
 use quorate_policy::statement::{Lift, SignedStatement, Statement, Suspend};
 
-use crate::support::*;
+use crate::decisions::support::*;
 
 const DAY: u64 = 24 * HOUR;
 const RULE: &str = "[[rule]]\nid = \"pay\"\neffect = \"allow\"\nmatch = { wallet = \"hot-sol\" }\nlimits = [{ scope = \"tx\", asset = \"native\", max = \"2000000000\" }]\nrequire = [{ group = \"treasury\", min = 1 }]\n";

@@ -15,8 +15,8 @@ use quorate_policy::ledger::{Earlier, LedgerView, ScopeKey};
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_policy::transaction::{self, RootKey, Scheme, WalletKeys};
 
-use crate::psbt;
-use crate::support::*;
+use crate::chains::psbt;
+use crate::decisions::support::*;
 
 const GAS: u64 = 21_000;
 const PRICE: u64 = 50;

@@ -8,8 +8,8 @@ use quorate_policy::governance::Phase;
 use quorate_policy::records::{Book, Origin, Record, RecordId, Role, Testimony};
 use quorate_policy::statement::{Statement, Suspend};
 
-use crate::restrictions::at;
-use crate::support::*;
+use crate::decisions::restrictions::at;
+use crate::decisions::support::*;
 
 const MONTH: u64 = NOW + 30 * 24 * HOUR;
 /// The quorum for a loosening.

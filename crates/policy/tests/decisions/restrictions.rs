@@ -18,7 +18,7 @@ use quorate_policy::statement::{
     Common, PolicyConsent, SignedStatement, Statement, Suspend, Unfreeze,
 };
 
-use crate::support::*;
+use crate::decisions::support::*;
 
 pub(crate) const SIEM: &str = "svc:siem";
 const LOOSEN: [&str; 3] = ["erin", "frank", "grace"];
@@ -392,7 +392,7 @@ fn measure() -> impl Strategy<Value = String> {
         limit().prop_map(|limit| format!("limit = {limit}")),
         (1_u8..4).prop_map(|delay| format!("delay = \"{delay}m\"")),
         (1_u8..6).prop_map(|to| format!("deny = {{ to = \"{}\" }}", place(to))),
-        (1_u8..6).prop_map(|to| crate::block_lists::list(&[place(to)])),
+        (1_u8..6).prop_map(|to| crate::decisions::block_lists::list(&[place(to)])),
     ]
 }
 

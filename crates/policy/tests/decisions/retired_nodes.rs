@@ -7,8 +7,8 @@ use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::governance::{Change, check_keepers, classify};
 use quorate_policy::records::{Book, Origin, Record, Role, Testimony};
 
-use crate::restrictions::{at, book};
-use crate::support::*;
+use crate::decisions::restrictions::{at, book};
+use crate::decisions::support::*;
 
 /// The quorum for a loosening.
 const ALL: &[&str] = &["erin", "frank", "grace"];

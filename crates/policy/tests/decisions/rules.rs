@@ -6,7 +6,7 @@ use quorate_policy::intent::SignedIntent;
 use quorate_policy::solana::build::Instruction;
 use quorate_policy::transaction::{RootKey, Scheme};
 
-use crate::support::*;
+use crate::decisions::support::*;
 
 const OPEN: &str =
     "[[rule]]\nid = \"open\"\neffect = \"allow\"\nmatch = { wallet = \"hot-sol\" }\n";

@@ -5,8 +5,8 @@ use quorate_policy::document::draft::successor;
 use quorate_policy::governance::Policies;
 use quorate_policy::records::{Book, Origin, Record, Role, Testimony};
 
-use crate::restrictions::at;
-use crate::support::*;
+use crate::decisions::restrictions::at;
+use crate::decisions::support::*;
 
 /// A first version with schema 2, and a successor that differs only in its schema.
 fn lowered() -> [String; 2] {

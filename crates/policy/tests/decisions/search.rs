@@ -11,7 +11,7 @@ use self::catalogue::{Item, MACHINE, Terms, moment};
 use self::explore::{Scenario, Search};
 use self::invariants::Violation;
 use self::replica::Mutation;
-use crate::support::{MINUTE, NOW};
+use crate::decisions::support::{MINUTE, NOW};
 
 const BOTH: &[&str] = &["erin", "frank"];
 

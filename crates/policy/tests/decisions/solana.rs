@@ -10,7 +10,7 @@ use quorate_policy::intent::SignedIntent;
 use quorate_policy::solana::build::{self, Instruction, NONCE_ACCOUNT_LAMPORTS, TokenTransfer};
 use quorate_policy::solana::{TokenProgram, Version, associated_token_account};
 
-use crate::support::*;
+use crate::decisions::support::*;
 
 const MINT: u8 = 60;
 /// The rent-exempt balance of a token account, in lamports.

@@ -17,10 +17,10 @@ use quorate_policy::reading::{Lines, Reading};
 use quorate_policy::statement::{SignedStatement, Statement};
 use serde_json::json;
 
-use crate::accounts::typed_data;
-use crate::chains::{DESK, OTHER, TOKEN, at, call, coins, ethereum, keys, number, word};
-use crate::readings::{asset, decoded, token};
-use crate::support::*;
+use crate::decisions::accounts::typed_data;
+use crate::decisions::chains::{DESK, OTHER, TOKEN, at, call, coins, ethereum, keys, number, word};
+use crate::decisions::readings::{asset, decoded, token};
+use crate::decisions::support::*;
 
 const SAFE: [u8; 20] = [0x5a; 20];
 const VAULT: [u8; 20] = [0x7a; 20];

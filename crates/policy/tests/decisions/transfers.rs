@@ -26,7 +26,7 @@ use quorate_policy::ledger::{Entry, Ledger};
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_policy::transaction::WalletKeys;
 
-use crate::support::*;
+use crate::decisions::support::*;
 
 const RELAYER: &str = "svc:relayer";
 const ANYWHERE: &str = "[[rule]]\nid = 'pay'\neffect = 'allow'\nmatch = {}\n";

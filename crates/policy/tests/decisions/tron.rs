@@ -6,10 +6,10 @@ use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::transaction::Scheme;
 use serde_json::Value;
 
-use crate::block_lists::list;
-use crate::keys::Local;
-use crate::restrictions::{SIEM, book, guardian, policy, restrict};
-use crate::support::*;
+use crate::chains::keys::Local;
+use crate::decisions::block_lists::list;
+use crate::decisions::restrictions::{SIEM, book, guardian, policy, restrict};
+use crate::decisions::support::*;
 
 const CHAIN: &str = "tron:nile";
 

@@ -8,8 +8,8 @@ use quorate_policy::ledger::{LedgerView, ScopeKey};
 use quorate_policy::meter::{Metered, Weighed};
 use quorate_policy::transaction::Scheme;
 
-use crate::psbt;
-use crate::support::*;
+use crate::chains::psbt;
+use crate::decisions::support::*;
 
 const LIMIT: &str =
     r#"limits = [{ scope = "wallet", asset = "native", window = "24h", max = "9000" }]"#;

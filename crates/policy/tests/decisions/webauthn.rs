@@ -10,7 +10,7 @@ use quorate_policy::passkey::{
 use quorate_policy::statement::{Signature, SignedStatement, signed_hash};
 use sha2::{Digest as _, Sha256};
 
-use crate::support::{NOW, freeze, key, public};
+use crate::decisions::support::{NOW, freeze, key, public};
 
 pub(crate) const RP_ID: &str = "example.org";
 pub(crate) const ORIGIN: &str = "https://example.org";

@@ -4,7 +4,7 @@ use quorate_proto::v1::FailureCode;
 
 use super::hostile::spoil;
 use super::*;
-use crate::batches::codes;
+use crate::engine::batches::codes;
 
 const QUORUM: [usize; 2] = [0, 1];
 

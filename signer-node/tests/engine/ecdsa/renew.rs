@@ -5,7 +5,7 @@ use quorate_proto::v1::FailureCode;
 
 use super::hostile::spoil;
 use super::*;
-use crate::reshare::Wish;
+use crate::engine::reshare::Wish;
 
 impl Cluster {
     /// The second node corrupts an opening, and the first one detects it.

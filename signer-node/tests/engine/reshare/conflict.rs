@@ -4,7 +4,7 @@
 use quorate_proto::v1::FailureCode;
 
 use super::{Wish, ready};
-use crate::cluster::*;
+use crate::engine::cluster::*;
 
 fn copy(from: &std::path::Path, to: &std::path::Path) {
     std::fs::create_dir_all(to).unwrap();

@@ -15,7 +15,7 @@ use signer_node::store::StoreError;
 use signer_node::{OpenError, backup};
 
 use super::{Wish, ready};
-use crate::cluster::*;
+use crate::engine::cluster::*;
 
 /// Nodes that hold the key's first sharing and are then removed.
 const FORMER: [usize; 2] = [0, 1];

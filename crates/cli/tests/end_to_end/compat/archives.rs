@@ -17,7 +17,7 @@ use quorate_policy::cluster::ClusterFile;
 use quorate_testkit::skip;
 use serde_json::{Value, json};
 
-use crate::{
+use crate::end_to_end::{
     verbs::ok,
     world::{DEBUG_QUORATE, QUORATE, WAIT_TIMEOUT},
 };

@@ -1,6 +1,5 @@
 //! Input validation of `quorate setup`, signing requests and host names. No service runs here.
 
-#[path = "checks/recovery.rs"]
 mod recovery;
 
 use std::{fs, path::PathBuf};
@@ -17,7 +16,7 @@ use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
 
 use super::contains;
-use crate::verbs::{ok, quorate};
+use crate::end_to_end::verbs::{ok, quorate};
 
 const FOUNDERS: &str = "n1.request n2.request n3.request main.request alice.request bob.request";
 const QUORUMS: &str = "--threshold 2 --genesis-min 2";

@@ -25,7 +25,7 @@ use quorate_policy::{
 use serde_json::{Value, json};
 
 use super::{approvers::Approver, expect_exit};
-use crate::{
+use crate::end_to_end::{
     transfer_commands::{Backend, text},
     verbs::{ok, quorate},
     world::{WAIT_TIMEOUT, start_cluster},

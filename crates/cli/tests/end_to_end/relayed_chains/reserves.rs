@@ -25,7 +25,7 @@ use super::{
     server::{CREDENTIALS, Server},
     transfer,
 };
-use crate::{
+use crate::end_to_end::{
     verbs::{ok, quorate},
     world::{QUORATE, start_cluster},
 };

@@ -14,7 +14,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use serde_json::{Value, json};
 
 use super::LITECOIND;
-use crate::world::WAIT_TIMEOUT;
+use crate::end_to_end::world::WAIT_TIMEOUT;
 
 pub(super) const CREDENTIALS: &str = "tester:regtest-password";
 

@@ -30,7 +30,7 @@ use super::{
     server::{self, Server},
     transfer,
 };
-use crate::{
+use crate::end_to_end::{
     watched::{LEAKED, Watched, import_leaked_key},
     world::{QUORATE, WAIT_TIMEOUT, start_cluster},
 };

@@ -22,7 +22,7 @@ use super::{
     ETHER, USDC,
     proxy::{Fault, Proxy},
 };
-use crate::{
+use crate::end_to_end::{
     verbs::{ok, quorate},
     watched::{LEAKED, Watched, import_leaked_key},
     world::{QUORATE, WAIT_TIMEOUT},

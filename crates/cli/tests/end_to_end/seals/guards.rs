@@ -13,7 +13,7 @@ use super::{
     NODE, SPARE, decrypted, has_credentials,
     rig::{PIN, Rig, SOFTHSM, TOKEN, has, has_softhsm},
 };
-use crate::durable::can_trace;
+use crate::end_to_end::durable::can_trace;
 
 const OTHER_USER: u32 = 54321;
 

@@ -183,7 +183,7 @@ fn a_node_without_root_uses_secrets_as_kubernetes_and_vault_agent_provide_them()
 
     // The build folder may be closed to other users.
     let program = rig.path("program");
-    let copied = Command::new("cp").arg(crate::world::QUORATE).arg(&program).status();
+    let copied = Command::new("cp").arg(crate::end_to_end::world::QUORATE).arg(&program).status();
     assert!(copied.expect("cp").success());
     let run = |line: &str| {
         let mut command = Command::new(&program);

@@ -6,7 +6,7 @@ use super::{
     rig::{PIN, Rig, SOFTHSM, TOKEN, has_package, has_softhsm, runs, until},
     tokens::{remote_module, serve},
 };
-use crate::world::PAYEE;
+use crate::end_to_end::world::PAYEE;
 
 /// Writes `NAME.toml` for the token's key of that name.
 fn device(rig: &Rig, module: &str, name: &str) {

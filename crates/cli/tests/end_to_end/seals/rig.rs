@@ -13,7 +13,7 @@ use quorate_testkit::skip;
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 
-use crate::world::{QUORATE, TestCluster, WAIT_TIMEOUT};
+use crate::end_to_end::world::{QUORATE, TestCluster, WAIT_TIMEOUT};
 
 pub(super) const SOFTHSM: &str = "/usr/lib/softhsm/libsofthsm2.so";
 pub(super) const TOKEN: &str = "strongroom";

@@ -13,7 +13,7 @@ use super::{
     NODE,
     rig::{PIN, Rig, SOFTHSM, Server, TOKEN, has_package, has_softhsm, module, until},
 };
-use crate::world::{TestCluster, WAIT_TIMEOUT};
+use crate::end_to_end::world::{TestCluster, WAIT_TIMEOUT};
 
 const P11_KIT: &str = "/usr/libexec/p11-kit/p11-kit-server";
 

@@ -9,7 +9,7 @@ use quorate_policy::chain::{Address, Chain};
 use quorate_policy::internal::families;
 use quorate_policy::transaction::{Scheme, Task, Transaction, WalletKeys, decode};
 
-use crate::keys::Local;
+use crate::chains::keys::Local;
 
 /// An unsigned transaction that pays `amount` of the native coin to `to`.
 pub(super) struct Sample {

@@ -9,7 +9,7 @@ use quorate_policy::internal::OptionalFamilies;
 use quorate_policy::transaction::{Scheme, WalletKeys as _};
 
 use super::{CHAIN, chain, keys, raw, text};
-use crate::conformance::payment::{HOUR, NOW, decide, denial, header, installed};
+use crate::chains::conformance::payment::{HOUR, NOW, decide, denial, header, installed};
 
 /// The expiration of the vectors.
 const EXPIRATION: u64 = NOW + 2 * HOUR;

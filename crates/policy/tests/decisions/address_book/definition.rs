@@ -8,7 +8,7 @@ use quorate_policy::governance::classify;
 use quorate_policy::lint::{Lint, lint};
 
 use super::*;
-use crate::restrictions::restriction;
+use crate::decisions::restrictions::restriction;
 
 const TO_LIST: &str = "{ list = \"vendors\" }";
 

@@ -11,8 +11,8 @@ use quorate_policy::solana::{TokenProgram, associated_token_account};
 use quorate_policy::statement::SignedStatement;
 
 use super::*;
-use crate::readings::decoded;
-use crate::restrictions::{SIEM, guardian, restriction};
+use crate::decisions::readings::decoded;
+use crate::decisions::restrictions::{SIEM, guardian, restriction};
 
 const APPROVAL: &str = "require = [{ group = \"treasury\", min = 1 }]\n";
 const ANYWHERE: &str = "[[rule]]\nid = \"any\"\neffect = \"allow\"\nmatch = {}\n";

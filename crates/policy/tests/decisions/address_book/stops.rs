@@ -4,7 +4,7 @@ use quorate_policy::internal::StopError;
 use quorate_policy::statement::Lift;
 
 use super::*;
-use crate::restrictions::restriction;
+use crate::decisions::restrictions::restriction;
 
 fn check(book: &Book, record: &Record, now_ms: u64) -> Result<(), StopError> {
     restarted(book).check_stop(record, &at(now_ms))

@@ -5,7 +5,7 @@ use quorate_policy::message::from_text;
 use serde_json::json;
 
 use super::*;
-use crate::messages::typed;
+use crate::decisions::messages::typed;
 
 /// Returns the spellings of an address in a text.
 fn spellings(address: Address) -> [String; 4] {

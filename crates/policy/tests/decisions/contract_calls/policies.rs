@@ -146,7 +146,7 @@ fn a_new_tightening_cannot_lift_a_limit_from_wrapped_sol() {
         (tokens(", to = 'allowlist'"), false),
         (tokens("") + &sol.replace("'sol'", "'renamed'"), false),
     ] {
-        let text = crate::solana::with_tokens;
+        let text = crate::decisions::solana::with_tokens;
         assert_tightening(&text(&format!("{sol}{kept}")), &text(&kept), is_unsafe);
     }
 }

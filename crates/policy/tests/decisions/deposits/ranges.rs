@@ -8,7 +8,7 @@ use quorate_policy::internal::deposit::{ChildRange, WalletSelector};
 use quorate_policy::internal::policy_needs_decoding;
 use serde_json::Value;
 
-use crate::support::*;
+use crate::decisions::support::*;
 
 /// A wallet's chain, path and range; an empty range is left out.
 type WalletKeyPaths<'a> = (&'a str, &'a str, &'a str);

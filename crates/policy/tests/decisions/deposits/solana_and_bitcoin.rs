@@ -10,8 +10,8 @@ use quorate_policy::statement::{LateBlockhash, Statement};
 use quorate_policy::transaction::{Scheme, WalletKeys};
 
 use super::{approved, counts_only_the_fee};
-use crate::psbt;
-use crate::support::*;
+use crate::chains::psbt;
+use crate::decisions::support::*;
 
 const LISTED: &str =
     "[[rule]]\nid = \"listed\"\neffect = \"allow\"\nmatch = { to = \"allowlist\" }\n";
@@ -34,7 +34,8 @@ fn solana_address(path: &[u32]) -> Address {
 }
 
 fn solana_policy() -> String {
-    crate::solana::with_tokens(LISTED).replace("max_fee = ", "children = \"m/1/*\"\nmax_fee = ")
+    crate::decisions::solana::with_tokens(LISTED)
+        .replace("max_fee = ", "children = \"m/1/*\"\nmax_fee = ")
 }
 
 fn from_child_7(payer: Address, instruction: Instruction, blockhash: [u8; 32]) -> Intent {

@@ -8,9 +8,9 @@ use quorate_policy::internal::address_book::{
 use quorate_policy::records::{Moment, Record, RecordId};
 use quorate_policy::statement::{Lift, SignedStatement, Statement, Suspend};
 
-use crate::address_book;
-use crate::restrictions::restriction;
-use crate::support::{self, HOUR, MINUTE, NOW, common, consent, document_of, sign};
+use crate::decisions::address_book;
+use crate::decisions::restrictions::restriction;
+use crate::decisions::support::{self, HOUR, MINUTE, NOW, common, consent, document_of, sign};
 
 /// One step of time. Every wait lasts one tick, and a statement signed at tick 0 expires before
 /// tick 2.

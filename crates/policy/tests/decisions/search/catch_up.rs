@@ -15,7 +15,7 @@ use quorate_policy::records::{Book, Moment, Origin, Record, RecordId, Role, Test
 
 use super::BOTH;
 use super::catalogue::{FOUNDED_MS, Item, moment};
-use crate::support::{self, NOW};
+use crate::decisions::support::{self, NOW};
 
 /// The time of the restore. All waits of the true history have ended.
 const RESTORED: Moment = moment(3);

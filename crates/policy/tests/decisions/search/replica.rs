@@ -11,7 +11,7 @@ use quorate_policy::records::{
 };
 
 use super::catalogue::{Action, FOUNDED_MS, Item, credential};
-use crate::support::cluster;
+use crate::decisions::support::cluster;
 
 /// A deliberately broken rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,9 +9,9 @@ use quorate_policy::solana::build::{Account, Instruction, TokenTransfer};
 use quorate_policy::solana::{TokenProgram, associated_token_account};
 
 use super::{ask, me, with_tokens};
-use crate::block_lists::list;
-use crate::restrictions::{SIEM, book, guardian, policy, restrict};
-use crate::support::*;
+use crate::decisions::block_lists::list;
+use crate::decisions::restrictions::{SIEM, book, guardian, policy, restrict};
+use crate::decisions::support::*;
 
 const WRAPPED: &str = "So11111111111111111111111111111111111111112";
 const TOKEN: &str = "TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA";

@@ -6,8 +6,8 @@ use quorate_policy::conflict::ConflictKey;
 use quorate_policy::transaction::Scheme;
 
 use super::*;
-use crate::keys::Local;
-use crate::psbt::{CHAIN, Case as Psbt, Output, script, stranger};
+use crate::chains::keys::Local;
+use crate::chains::psbt::{CHAIN, Case as Psbt, Output, script, stranger};
 
 fn keys() -> Local {
     Local::new(Scheme::Ecdsa, 7)

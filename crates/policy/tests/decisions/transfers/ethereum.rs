@@ -12,10 +12,10 @@ use quorate_policy::message::from_text;
 use quorate_policy::transaction::{self, Scheme};
 
 use super::*;
-use crate::block_lists::list;
-use crate::chains::{DESK, OTHER, TOKEN, at, number, word};
-use crate::keys::Local;
-use crate::restrictions::{SIEM, book, guardian, policy, restrict};
+use crate::chains::keys::Local;
+use crate::decisions::block_lists::list;
+use crate::decisions::chains::{DESK, OTHER, TOKEN, at, number, word};
+use crate::decisions::restrictions::{SIEM, book, guardian, policy, restrict};
 
 const CHAIN: Chain = Chain::Ethereum(1);
 const USDC: Asset = Asset::Erc20(TOKEN);

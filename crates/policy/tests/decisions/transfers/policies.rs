@@ -8,7 +8,7 @@ use quorate_policy::lint::Nodes;
 
 use super::ethereum::{text, usdc};
 use super::*;
-use crate::chains::{DESK, TOKEN, at};
+use crate::decisions::chains::{DESK, TOKEN, at};
 
 const PAYOUT: &str = "id = \"svc:payout\"\n";
 

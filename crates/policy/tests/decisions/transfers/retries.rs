@@ -9,7 +9,7 @@ use quorate_policy::internal::transfers::{
 use super::ethereum::{nonce_key, party, text, usdc};
 use super::rounds::next_round;
 use super::*;
-use crate::webauthn::{BOUND, RP_ID, answer, authenticator_data, client_data, passkey};
+use crate::decisions::webauthn::{BOUND, RP_ID, answer, authenticator_data, client_data, passkey};
 
 impl Party {
     fn retry(&self, transfer: &SignedIntent, key: &str) -> SignedIntent {

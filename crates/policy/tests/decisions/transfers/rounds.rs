@@ -9,7 +9,7 @@ use quorate_policy::internal::transfers::{
 
 use super::ethereum::{nonce_key, party, text, tokens, usdc};
 use super::*;
-use crate::restrictions::{at, book, policy, suspension};
+use crate::decisions::restrictions::{at, book, policy, suspension};
 
 pub(super) fn next_round(
     party: &Party,

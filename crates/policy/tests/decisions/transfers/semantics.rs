@@ -12,9 +12,9 @@ use quorate_policy::solana::TokenProgram;
 use quorate_policy::solana::build::{Account, Instruction};
 
 use super::*;
-use crate::passkeys::{bobs_assertion, with_passkeys};
-use crate::restrictions::{SIEM, book, guardian, policy, restrict};
-use crate::webauthn::BOUND;
+use crate::decisions::passkeys::{bobs_assertion, with_passkeys};
+use crate::decisions::restrictions::{SIEM, book, guardian, policy, restrict};
+use crate::decisions::webauthn::BOUND;
 
 pub(super) const WRAPPED: &str = "spl:So11111111111111111111111111111111111111112";
 const WRAPPED_2022: &str = "spl:9pan9bMn5HatX4EJdBwg9VgCa7Uz5HL8N1m5D3NdXejP";

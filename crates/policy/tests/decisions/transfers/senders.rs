@@ -8,7 +8,7 @@ use quorate_policy::transaction::Scheme;
 
 use super::semantics::{WALLET, attempt, party};
 use super::*;
-use crate::restrictions::at;
+use crate::decisions::restrictions::at;
 
 /// The delay of a loosening.
 const DELAY: u64 = 48 * HOUR;

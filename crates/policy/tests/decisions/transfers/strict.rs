@@ -8,7 +8,7 @@ use quorate_policy::records::Record;
 
 use super::semantics::{WRAPPED, allow, attempt, party, text, transfer};
 use super::*;
-use crate::restrictions::{at, book, suspension};
+use crate::decisions::restrictions::{at, book, suspension};
 
 const STRICT: &str = "acknowledgements = 'strict'";
 

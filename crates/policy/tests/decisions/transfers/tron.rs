@@ -4,7 +4,7 @@ use quorate_policy::transaction::Scheme;
 use serde_json::Value;
 
 use super::*;
-use crate::keys::Local;
+use crate::chains::keys::Local;
 
 #[test]
 fn the_transaction_id_is_the_conflict_key() {

@@ -3,7 +3,7 @@
 use quorate_policy::internal::catch_up::{CaughtUp, Obstacle};
 
 use super::*;
-use crate::orders::{retire, signed};
+use crate::decisions::orders::{retire, signed};
 
 const FOUNDED: Moment = Moment::of_wall(FOUNDED_MS);
 

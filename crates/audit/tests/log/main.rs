@@ -2,13 +2,9 @@
 #![cfg(test)]
 #![expect(clippy::arithmetic_side_effects, reason = "an overflow fails the test")]
 
-#[path = "log/cosigning.rs"]
 mod cosigning;
-#[path = "log/crashes.rs"]
 mod crashes;
-#[path = "log/interop.rs"]
 mod interop;
-#[path = "log/reading.rs"]
 mod reading;
 
 use std::fs;

@@ -25,10 +25,10 @@ mod boundary;
 mod conformance;
 mod ethereum;
 mod ethereum_calls;
-mod ethereum_payloads;
-mod keys;
+pub(crate) mod ethereum_payloads;
+pub(crate) mod keys;
 mod messages;
 mod pinned;
-mod psbt;
+pub(crate) mod psbt;
 #[cfg(feature = "tron")]
 mod tron;

@@ -22,13 +22,9 @@ mod contract_calls;
 mod deposits;
 mod domains;
 mod ethereum_calls;
-#[path = "../chains/ethereum_payloads.rs"]
-mod ethereum_payloads;
 mod gate;
 mod governance;
 mod headlines;
-#[path = "../chains/keys.rs"]
-mod keys;
 mod limits;
 mod lint;
 mod long_history;
@@ -37,8 +33,6 @@ mod messages;
 mod orders;
 mod passkeys;
 mod properties;
-#[path = "../chains/psbt.rs"]
-mod psbt;
 mod readings;
 mod records;
 mod replacements;
@@ -48,7 +42,7 @@ mod retired_nodes;
 mod rules;
 mod schema;
 mod search;
-mod security_key;
+pub(crate) mod security_key;
 mod solana;
 mod summary_versions;
 mod support;

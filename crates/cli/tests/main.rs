@@ -1,0 +1,8 @@
+//! The integration tests. They form one binary, because each further one costs a link.
+
+mod arrows;
+mod attack_list;
+mod end_to_end;
+mod help;
+mod pages;
+mod weight;
