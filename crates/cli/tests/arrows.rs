@@ -43,6 +43,7 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
         ),
         ("quorate", all.iter().copied().chain(["quorate-node-cli", "quorate-relayer"]).collect()),
         ("all-chains", BTreeSet::from(["quorate-policy"])),
+        ("quorate-testkit", BTreeSet::from(["quorate-policy", "quorate-proto"])),
         ("benches", all),
     ])
 }

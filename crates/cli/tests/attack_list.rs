@@ -5,30 +5,10 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-const CRATES: [&str; 7] = [
-    "mpc-core",
-    "crates/policy",
-    "proto",
-    "signer-node",
-    "coordinator",
-    "crates/client",
-    "crates/cli",
-];
+use quorate_testkit::sources::rust_files;
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
-}
-
-fn sources(folder: &Path, found: &mut Vec<PathBuf>) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let path = entry?.path();
-        if path.is_dir() {
-            sources(&path, found)?;
-        } else if path.extension().is_some_and(|ending| ending == "rs") {
-            found.push(path);
-        }
-    }
-    Ok(())
 }
 
 /// Returns the name of the function declared on this line if it is an attack test (`aNN_...`).
@@ -43,15 +23,13 @@ fn attack_test(line: &str) -> Option<&str> {
 
 fn tests_in_the_tree() -> io::Result<BTreeSet<(String, String)>> {
     let root = root();
-    let mut files = Vec::new();
-    for name in CRATES {
-        for folder in ["src", "tests"] {
-            let folder = root.join(name).join(folder);
-            if folder.is_dir() {
-                sources(&folder, &mut files)?;
-            }
-        }
+    let mut crates =
+        ["mpc-core", "proto", "signer-node", "coordinator"].map(|name| root.join(name)).to_vec();
+    for entry in fs::read_dir(root.join("crates"))? {
+        crates.push(entry?.path());
     }
+    let folders = crates.iter().flat_map(|path| [path.join("src"), path.join("tests")]);
+    let files = folders.filter(|folder| folder.is_dir()).flat_map(|folder| rust_files(&folder));
     let mut tests = BTreeSet::new();
     for file in files {
         let text = fs::read_to_string(&file)?;
@@ -86,8 +64,8 @@ fn the_list_of_attacks_names_every_test_and_no_other() -> io::Result<()> {
 
 #[test]
 fn the_audit_guide_names_functions_and_tests_that_exist() -> io::Result<()> {
-    let (core, mut files) = (root().join("mpc-core"), Vec::new());
-    sources(&core, &mut files)?;
+    let core = root().join("mpc-core");
+    let files = rust_files(&core);
     let all: String = files.iter().map(fs::read_to_string).collect::<io::Result<_>>()?;
     let has =
         |code: &str, name| ['(', '<'].iter().any(|next| code.contains(&format!("fn {name}{next}")));

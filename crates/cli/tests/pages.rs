@@ -100,12 +100,12 @@ fn pieces(page: &str) -> (Vec<String>, Vec<String>) {
 /// Returns the number of commands on a page and an error for each invalid one.
 fn problems(page: &str) -> (usize, Vec<String>) {
     let (blocks, quoted) = pieces(page);
-    let mut count = 0;
+    let (mut count, mut parser) = (0, command());
     let mut problems = Vec::new();
     let mut look = |text: &str, whole: bool| {
         for words in commands(text) {
             count += 1;
-            let Err(error) = command().try_get_matches_from(&words) else {
+            let Err(error) = parser.try_get_matches_from_mut(&words) else {
                 continue;
             };
             let kind = error.kind();

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::end_to_end::{
     verdicts::{Anvil, bitcoin_accepts},
-    world::DEBUG_QUORATE,
+    world::QUORATE,
 };
 
 /// The checks that the demo must report, in order.
@@ -201,7 +201,7 @@ fn the_demo_passes_its_checks_and_its_signatures_verify() {
 #[test]
 fn the_lifecycle_demo_passes_after_a_month() {
     let home = tempfile::tempdir().expect("a temporary directory");
-    let run = Command::new(DEBUG_QUORATE)
+    let run = Command::new(QUORATE)
         .args(["demo", "--lifecycle", "--json"])
         .env("TMPDIR", home.path())
         .env("QUORATE_CLOCK_AHEAD", "30d")

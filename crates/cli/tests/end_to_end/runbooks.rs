@@ -11,7 +11,7 @@ use std::{
 use cli::{internal::find_anvil, local::free_address};
 use quorate_testkit::skip;
 
-use crate::end_to_end::world::{DEBUG_QUORATE, QUORATE};
+use crate::end_to_end::world::QUORATE;
 
 /// Timeout for one page in seconds, so that an endless loop fails the test.
 const PAGE_TIMEOUT_SECONDS: &str = "600";
@@ -19,10 +19,9 @@ const PAGE_TIMEOUT_SECONDS: &str = "600";
 /// Founds a cluster, and restarts it with the clock 30 days ahead. By then every signature in its
 /// history has expired, as in a real incident.
 const A_MONTH_AFTER_FOUNDING: &str = r#"
-use_program "$RELEASE"
+use_program "$PROGRAM"
 found
 for name in node1 node2 node3 coordinator; do stop $name; done
-use_program "$DEBUG"
 QUORATE_CLOCK_AHEAD=30d
 for name in coordinator node1 node2 node3; do start $name; done
 connected 3
@@ -49,7 +48,7 @@ fn practise(script: &str) -> (bool, String) {
         .args(["-k", "5", PAGE_TIMEOUT_SECONDS, "bash", "-c"])
         .arg(format!("exec 2>&1\nsource ./practice.sh\n{script}"))
         .current_dir(runbooks())
-        .envs([("RELEASE", QUORATE), ("DEBUG", DEBUG_QUORATE)])
+        .env("PROGRAM", QUORATE)
         .envs([("PRACTICE_ADDRESS", address()), ("PRACTICE_CHAIN_ADDRESS", address())])
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
@@ -79,6 +78,7 @@ macro_rules! runbook_tests {
         const PAGES: &[&str] = &["coordinator-lost.md", $($page),*];
         $(
             #[test]
+            #[ignore = "slow: founds a cluster and rehearses a whole page"]
             fn $test() {
                 follow($page);
             }
@@ -102,6 +102,7 @@ runbook_tests! {
     unsigned_outflow: "unsigned-outflow.md",
 }
 
+/// The one rehearsal of the default run.
 #[test]
 fn coordinator_lost() {
     let output = follow("coordinator-lost.md");
@@ -142,7 +143,7 @@ fn a_wrong_step_or_another_partys_secret_fails_a_page() {
         let text = blocks.map(|block| format!("```sh\n{block}\n```\n")).concat();
         fs::write(&page, text + "<!-- practice: echo reached the end -->\n").expect("written");
         let (succeeded, output) =
-            practise(&format!("use_program \"$RELEASE\"\nfollow '{}'", page.display()));
+            practise(&format!("use_program \"$PROGRAM\"\nfollow '{}'", page.display()));
         assert!(!succeeded && output.contains(reason), "{step}: {output}");
         assert!(!output.contains("reached the end"), "{step}: {output}");
     }

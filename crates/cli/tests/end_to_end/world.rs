@@ -11,13 +11,8 @@ use cli::{
 use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
 use quorate_client::{Client, Order, Prepared, Released};
 
-/// The binary of this build. Only a debug build lets tests set its clock ahead.
-pub(crate) const DEBUG_QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
-/// The binary under test. CI names the release build, which takes far less processor time.
-pub(crate) const QUORATE: &str = match option_env!("QUORATE_TEST_BINARY") {
-    Some(path) => path,
-    None => DEBUG_QUORATE,
-};
+/// The binary under test. Only a debug build lets tests set its clock ahead.
+pub(crate) const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
 pub(crate) const WALLET: &str = "hot";
 pub(crate) const PAYEE: [u8; 32] = [0xee; 32];
 pub(crate) const WAIT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);

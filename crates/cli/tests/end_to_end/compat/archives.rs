@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 use crate::end_to_end::{
     verbs::ok,
-    world::{DEBUG_QUORATE, QUORATE, WAIT_TIMEOUT},
+    world::{QUORATE, WAIT_TIMEOUT},
 };
 
 const ARCHIVES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/compat");
@@ -74,7 +74,7 @@ impl ArchivedCluster {
     }
 
     fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(if self.is_ahead { DEBUG_QUORATE } else { QUORATE });
+        let mut command = Command::new(QUORATE);
         command.args(line.split_whitespace()).current_dir(&self.root).stdin(Stdio::null());
         command.env("QUORATE_PROFILE", "none").env("QUORATE_CLUSTER", "cluster.toml");
         if self.is_ahead {
