@@ -42,5 +42,5 @@ pub fn was_authentic(book: &Book, transfer: &SignedIntent, since_ms: u64) -> boo
     let first = book.chain.id_at(since_ms);
     let ids = book.chain.ids().skip_while(|id| Some(*id) != first).take(MAX_PARSED);
     let mut versions = ids.filter_map(|id| book.chain.installed(&id).ok());
-    versions.any(|it| authenticate(book.with_suspensions(&it, None).document(), transfer))
+    versions.any(|it| authenticate(book.without_suspensions(&it).document(), transfer))
 }

@@ -90,7 +90,7 @@ impl Book {
         let document = policy.map(|it| it.document()).ok_or(RecordError::NoPolicy);
         if let Some(signed) = record.restriction() {
             let under = |policy: &Arc<Installed>| {
-                signer(self.with_suspensions(policy, None).document(), id, signed, when)
+                signer(self.without_suspensions(policy).document(), id, signed, when)
             };
             let (policy, newest) = policy.zip(self.chain.newest()).ok_or(RecordError::NoPolicy)?;
             let guardian = under(policy).or_else(|error| under(newest).or(Err(error)))?;
