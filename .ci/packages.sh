@@ -24,8 +24,15 @@ program() {
   cp Cargo.lock "$1/"
 }
 
-cargo package --quiet --workspace --exclude all-chains --exclude benches --no-verify --exclude-lockfile --allow-dirty --target-dir "$work"
+# Every member is packaged except the unpublished ones. Cargo drops the dev-dependencies on the testkit, because they name no version.
+cargo package --quiet --workspace --exclude all-chains --exclude benches --exclude quorate-testkit \
+  --no-verify --exclude-lockfile --allow-dirty --target-dir "$work"
 for package in "$work"/package/*.crate; do tar -xzf "$package" -C "$work"; done
+for file in "$work"/quorate-*/Cargo.toml; do
+  for required in "${file%/*}"/{README.md,LICENSE-MIT,LICENSE-APACHE}; do
+    if [ ! -s "$required" ]; then echo "${required#"$work"/} is missing from the package; add it to the crate" >&2 && exit 1; fi
+  done
+done
 # The aliases wrap the packages here, so that the workspace is compiled once for both checks.
 cp -r crates/aliases "$work/"
 sed -i -E '/^renamed = /s/path = "[^"]*"/version = "0.1"/' "$work"/aliases/*/Cargo.toml
@@ -34,7 +41,6 @@ sed -i -E '/^renamed = /s/path = "[^"]*"/version = "0.1"/' "$work"/aliases/*/Car
   for alias in "${aliases[@]}"; do printf '%s = { path = "%s" }\n' "$alias" "$work/aliases/$alias"; done
   printf '[patch.crates-io]\n'
   for folder in "$work"/quorate-*; do
-    test -s "$folder/README.md" -a -s "$folder/LICENSE-MIT" -a -s "$folder/LICENSE-APACHE"
     printf '%s = { path = "%s" }\n' "$(basename "${folder%-*}")" "$folder"
   done
 } | program "$work/from-packages"
