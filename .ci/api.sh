@@ -2,13 +2,13 @@
 # Holds the public API against its snapshots and against the releases; docs/internals/ci.md says what to do when it fails.
 #
 #   .ci/api.sh                   both checks
-#   .ci/api.sh write             checks against the releases, and rewrites the snapshots
+#   .ci/api.sh write             rewrites the snapshots, unless a frozen API has grown
 #   .ci/api.sh release COMMIT    records the API of a release; it is checked in, because a clone may have no history
 #
 # Honours CARGO_HOME and CARGO_TARGET_DIR.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-export LC_ALL=C CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
+export LC_ALL=C PYTHONDONTWRITEBYTECODE=1 CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
 api=$PWD/.ci/api tools=$CARGO_TARGET_DIR/tools semver_version=0.51.0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -76,43 +76,25 @@ against_releases() {
   done
 }
 
-# Hashes everything that the comparison with the releases depends on.
-fingerprint() {
-  {
-    for crate in "$work"/now/*; do python3 "$api/snapshot.py" --complete <"$crate"; done
-    cat .ci/api.sh "$api"/releases/*/*
-  } | sha256sum | cut -d' ' -f1
-}
-
-# Building and running cargo-semver-checks takes many minutes, so it runs only for an API that has not passed it yet.
-against_releases_if_changed() {
-  if [ "$(fingerprint)" = "$(cat "$api/passed.sha256")" ]; then
-    echo "the API is unchanged since it passed cargo-semver-checks"
-  else
-    install_semver_checks
-    describe_private
-    against_releases
-  fi
-}
-
-# Prints the API lines that the crates with a frozen API have gained since the release in the folder $1.
+# Prints the API lines that the crates with a frozen API have gained since the release in the folder $1. Hidden methods and
+# fields serve other crates of the workspace and are not API; the snapshots still list them.
 additions() {
-  local crate name
+  local crate name api_lines=(python3 "$api/snapshot.py" --without-hidden-members)
   for crate in "$work"/now/*; do
     name=$(basename "$crate" .json)
     case $name in mpc-core | client | proto) continue ;; esac
     : >"$work/released"
-    if [ -e "$1/$name.json.gz" ]; then gzip -dc "$1/$name.json.gz" | python3 "$api/snapshot.py" >"$work/released"; fi
-    python3 "$api/snapshot.py" <"$crate" | sort | comm -13 <(sort "$work/released") - | sed -n "s/./$name &/p"
+    if [ -e "$1/$name.json.gz" ]; then gzip -dc "$1/$name.json.gz" | "${api_lines[@]}" >"$work/released"; fi
+    "${api_lines[@]}" <"$crate" | sort | comm -13 <(sort "$work/released") - | sed -n "s/./$name &/p"
   done
 }
 
 # Only the core, the client and the wire types may grow.
 refuse_growth() {
-  local release=$api/releases/a45eb382
-  additions "$release" >"$work/added"
-  if ! diff -N -U0 "$release/added.txt" "$work/added"; then
-    echo "the public API of this crate is frozen: make the + items private, or export them from its hidden module \`internal\`" >&2
+  additions "$api/releases/a45eb382" >"$work/added"
+  if [ -s "$work/added" ]; then
+    cat "$work/added"
+    echo "the public API of this crate is frozen: make these items private, or export them from its hidden module \`internal\`" >&2
     exit 1
   fi
 }
@@ -126,14 +108,14 @@ case ${1:-check} in
       echo "the public API has changed; if that is meant, run: .ci/api.sh write" >&2
       exit 1
     fi
-    against_releases_if_changed
+    install_semver_checks
+    describe_private
+    against_releases
     ;;
   write)
     describe_public
     refuse_growth
     snapshots "$api/snapshots"
-    against_releases_if_changed
-    fingerprint >"$api/passed.sha256"
     ;;
   release)
     if git diff --quiet "${2:?name a commit}" -- '*.rs' '*.toml' Cargo.lock; then

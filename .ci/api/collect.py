@@ -7,6 +7,17 @@ import json
 import sys
 from pathlib import Path
 
+from merge import Json, merge
+
+# The facade of each implementation crate, by folder. Such a crate has no API of its own: what its facade re-exports is the facade's API.
+FACADES = {
+    "node-state": "signer-node",
+    "coordinator-store": "coordinator",
+    "coordinator-engine": "coordinator",
+}
+# Packages whose libraries no external program uses.
+WITHOUT_API = {"all-chains", "benches", "quorate-node-cli", "quorate-testkit"}
+
 
 def ids_in(value):
     if isinstance(value, dict):
@@ -49,15 +60,23 @@ def rename(doc, names):
         path[0] = names.get(path[0], path[0])
 
 
+def read(library: str) -> Json:
+    return dict(json.loads(Path(workspace["target_directory"], "doc", f"{library}.json").read_bytes()))
+
+
 workspace = json.load(sys.stdin)
 folders = {
     target["name"]: Path(package["manifest_path"]).parent.name
     for package in workspace["packages"]
     for target in package["targets"]
-    if target["kind"] == ["lib"] and package["name"] not in ("all-chains", "benches", "quorate-node-cli")
+    if target["kind"] == ["lib"] and package["name"] not in WITHOUT_API
 }
 for library, folder in folders.items():
-    doc = json.loads(Path(workspace["target_directory"], "doc", f"{library}.json").read_bytes())
+    if folder in FACADES:
+        continue
+    doc = read(library)
+    if parts := [read(name) for name in folders if FACADES.get(folders[name]) == folder]:
+        merge(doc, parts)
     shrink(doc)
-    rename(doc, {name: folder.replace("-", "_") for name, folder in folders.items()})
+    rename(doc, {name: FACADES.get(folder, folder).replace("-", "_") for name, folder in folders.items()})
     Path(sys.argv[1], f"{folder}.json").write_text(json.dumps(doc, sort_keys=True, separators=(",", ":")))

@@ -1,16 +1,18 @@
 """Prints the public API in a file of rustdoc's JSON: every item under its public path, with its types.
 
 Types are named without their modules, and arguments not at all, so that moving or renaming what no program can name changes nothing.
-With --complete it adds the details that matter to cargo-semver-checks but would clutter a snapshot.
+Nothing depends on the module that defines an item. --without-hidden-members treats `#[doc(hidden)]` methods and fields as private.
 """
 
 import json
 import sys
 from typing import Any
 
+from merge import impl_types
+
 # What the compiler implements and no program on a stable compiler can ask for, or what cargo-semver-checks is enough for.
 UNSHOWN = {"Freeze", "RefUnwindSafe", "StructuralPartialEq", "TrivialClone", "Unpin", "UnsafeUnpin", "UnwindSafe"}
-COMPLETE = "--complete" in sys.argv
+WITHOUT_HIDDEN_MEMBERS = "--without-hidden-members" in sys.argv
 # Modules of this name hold what the workspace's crates need from each other. They are not public API.
 INTERNAL = "internal"
 
@@ -96,36 +98,24 @@ def generics(it):
     return listed(own + [show(one) for one in it["generics"]["where_predicates"]], "<", ">")
 
 
-def details(item: dict[str, Any]) -> str:
-    """Returns an item's attributes, deprecation, discriminant, calling convention and the like."""
-    kind, it = variant(item["inner"])
-    keys = ("discriminant", "header", "is_dyn_compatible", "is_mutable", "is_unsafe")
-    flags = {key: it[key] for key in keys if key in it} if isinstance(it, dict) else {}
-    if kind == "assoc_const":
-        flags["has_default"] = it["value"] is not None
-    # Unparsed attributes may contain source positions.
-    attributes = [one for one in item["attrs"] if variant(one)[0] != "other"]
-    return json.dumps([kind, flags, attributes, item["deprecation"]], sort_keys=True)
-
-
-def hidden_items(doc: dict[str, Any]) -> list[str]:
-    """Names every `#[doc(hidden)]` item, including modules, re-exports, fields and impl blocks."""
-    items = doc["index"].values()
-    # Derives hide their own items, also those of private types.
-    derived = {one for item in items if "automatically_derived" in item["attrs"] for one in (item["id"], *item["inner"]["impl"]["items"])}
-    hidden = (item for item in items if "doc(hidden)" in json.dumps(item["attrs"]) and item["id"] not in derived and item["name"] != "_")
-    return sorted(f"hidden {variant(item['inner'])[0]} {item['name']}" for item in hidden)
+def is_omitted(member: dict[str, Any]) -> bool:
+    return WITHOUT_HIDDEN_MEMBERS and "doc(hidden)" in json.dumps(member["attrs"])
 
 
 class Crate:
     def __init__(self, doc):
         self.index = {item["id"]: item for item in doc["index"].values()}
+        self.definitions = doc["paths"]
         self.paths = {}
         self.foreign = {}
         self.walk(self.index[doc["root"]], ())
 
     def items(self, ids):
         return [self.index[one] for one in ids if one in self.index]
+
+    def is_private(self, one: int) -> bool:
+        item = self.index.get(one)
+        return item is not None and item["crate_id"] == 0 and one not in self.paths and "type_alias" not in item["inner"]
 
     def walk(self, module, path):
         for item in self.items(module["inner"]["module"]["items"]):
@@ -135,9 +125,8 @@ class Crate:
             if use := item["inner"].get("use"):
                 name, item = use["name"], self.index.get(use["id"])
                 if item is None or item["crate_id"] != 0:
-                    # Releases import the workspace's crates under shorter names.
-                    source = use["source"].replace("quorate_core::", "mpc_core::").removeprefix("quorate_")
-                    self.foreign[(*path, name)] = [f"use {name} = {source}"]
+                    crate, *within = self.definitions[str(use["id"])]["path"]
+                    self.foreign[(*path, name)] = [f"use {name} = {'::'.join([crate, *within[-1:]])}"]
                     continue
                 if use["is_glob"]:
                     self.walk(item, path)
@@ -146,15 +135,15 @@ class Crate:
                 if name != INTERNAL:
                     self.walk(item, (*path, name))
             else:
-                self.paths.setdefault(item["id"], []).append((*path, name))
+                self.paths.setdefault(item["id"], set()).add((*path, name))
 
     def fields(self, shape):
         kind, it = variant(shape)
         if it is None:
             return ""
         ids = it if kind == "tuple" else it["fields"]
-        public = [field for field in self.items(ids) if field["visibility"] in ("public", "default")]
-        parts = [f"{field['name']}: " * (kind != "tuple" or COMPLETE) + show(field["inner"]["struct_field"]) for field in public]
+        public = [field for field in self.items(ids) if field["visibility"] in ("public", "default") and not is_omitted(field)]
+        parts = [f"{field['name']}: " * (kind != "tuple") + show(field["inner"]["struct_field"]) for field in public]
         parts += [".."] * (len(public) < len(ids) or (kind != "tuple" and it["has_stripped_fields"]))
         return f"({listed(parts)})" if kind == "tuple" else f" {{ {listed(parts)} }}"
 
@@ -163,18 +152,17 @@ class Crate:
 
     def implemented(self, ids):
         traits, members = set(), []
-        for it in (item["inner"]["impl"] for item in self.items(ids)):
+        for block in self.items(ids):
+            it = block["inner"]["impl"]
             if it["trait"] is None:
-                members += self.members(item["id"] for item in self.items(it["items"]) if item["visibility"] == "public")
+                public = (item for item in self.items(it["items"]) if item["visibility"] == "public")
+                members += self.members(item["id"] for item in public if not is_omitted(block) and not is_omitted(item))
                 continue
-            own = self.index.get(it["trait"]["id"])
-            is_private = own and own["crate_id"] == 0 and own["id"] not in self.paths
+            # No program can use an impl whose trait or types it cannot name.
+            is_private = any(map(self.is_private, (it["trait"]["id"], *impl_types(it))))
             # Nearly everything is Send and Sync, so only the exceptions are written.
             is_usual = it["is_synthetic"] and not it["is_negative"]
-            # rustdoc also lists what private types implement with this one as an argument.
-            subject = self.index.get(it["for"].get("resolved_path", {}).get("id"))
-            is_private = is_private or (subject and subject["id"] not in self.paths)
-            if not (is_private or is_usual or it["blanket_impl"] or (named(it["trait"]) in UNSHOWN and not COMPLETE)):
+            if not (is_private or is_usual or it["blanket_impl"] or named(it["trait"]) in UNSHOWN):
                 types = self.members(item["id"] for item in self.items(it["items"]) if "assoc_type" in item["inner"])
                 traits.add("!" * it["is_negative"] + named(it["trait"]) + listed(types, " { ", " }"))
         return [listed(sorted(traits), "impl ")] * bool(traits) + sorted(members)
@@ -200,8 +188,6 @@ class Crate:
                 head, below = f"trait {name}{generics(it)}{bounds(it['bounds'], ': ')}", sorted(self.members(it["items"]))
             case _:
                 head = f"{kind} {name}"
-        if COMPLETE:
-            head += " " + details(item)
         return [head + " #[non_exhaustive]" * ("non_exhaustive" in item["attrs"]), *("  " + line for line in below)]
 
     def text(self):
@@ -220,5 +206,4 @@ class Crate:
 
 
 if __name__ == "__main__":
-    document = json.load(sys.stdin)
-    print("\n".join([*Crate(document).text(), *(hidden_items(document) if COMPLETE else [])]).lstrip())
+    print("\n".join(Crate(json.load(sys.stdin)).text()).lstrip())
