@@ -43,6 +43,7 @@ mod signing;
 mod skip;
 pub mod state;
 pub mod store;
+mod transfer_machine;
 
 pub use config::{Config, ConfigError};
 pub use error::RunError;

@@ -18,22 +18,12 @@ use super::{
     },
 };
 
-mod closing;
-mod record;
-mod state;
-mod text;
-
-pub(crate) use self::closing::{CLOSING_GRACE_MS, Closing, ClosingDetail};
-pub(crate) use self::record::{
-    Link, Progress, TRANSFER_CLOSED, is_being_closed, is_ready, is_transaction_hash, kind_of,
-    payload_of,
+pub(crate) use crate::transfer_machine::{
+    CLOSING_GRACE_MS, Closing, ClosingDetail, Link, Outcome, Progress, Source, TRANSFER_CLOSED,
+    describe_needs, is_being_closed, is_ready, is_transaction_hash, kind_of, payload_of,
 };
-pub(crate) use self::state::{Outcome, Source};
-pub(super) use self::text::describe_needs;
-pub use self::{
-    closing::{ClosingObstacle, ClosingOutcome, UnknownReason},
-    record::TransferRecord,
-    state::TransferState,
+pub use crate::transfer_machine::{
+    ClosingObstacle, ClosingOutcome, TransferRecord, TransferState, UnknownReason,
 };
 
 /// The filter of a list of transfers.

@@ -35,7 +35,6 @@ use crate::{
 pub(super) mod announce;
 mod closing;
 mod feed;
-mod refusals;
 mod reports;
 mod retries;
 mod rounds;

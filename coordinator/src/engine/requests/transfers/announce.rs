@@ -8,7 +8,6 @@ use std::{collections::BTreeSet, sync::Arc};
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use quorate_proto::internal::cause::Cause;
 
-use super::refusals::{Refusals, is_key_taken, majority_of};
 use crate::{
     clock,
     engine::{
@@ -17,6 +16,7 @@ use crate::{
     },
     links::Link,
     store::{Record, RequestId, StoreError, transfers::ClosingOutcome},
+    transfer_machine::node_refusals::{Refusals, is_key_taken, majority_of},
 };
 
 /// Time after which a new transfer is announced again, or by another coordinator, in milliseconds.

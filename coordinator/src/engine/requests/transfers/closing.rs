@@ -25,10 +25,7 @@ use quorate_proto::{
     versions::CLOSING,
 };
 
-use super::{
-    BACKGROUND_CALLS,
-    refusals::{Refusals, is_key_taken, majority_of},
-};
+use super::BACKGROUND_CALLS;
 use crate::{
     clock,
     engine::requests::{Requests, refunds::WaiverOutcome},
@@ -39,6 +36,7 @@ use crate::{
             CLOSING_GRACE_MS, ClosingOutcome, TransferRecord, UnknownReason, is_being_closed,
         },
     },
+    transfer_machine::node_refusals::{Refusals, is_key_taken, majority_of},
 };
 
 /// Timeout for a node to store its commitment.

@@ -76,7 +76,7 @@ const fn describe_unknown(reason: UnknownReason) -> (&'static str, &'static str)
 }
 
 /// Describes the approvals that a request lacks.
-pub(in crate::store) fn describe_needs(needs: &v1::Needs) -> Vec<String> {
+pub(crate) fn describe_needs(needs: &v1::Needs) -> Vec<String> {
     let describe =
         |need: &v1::GroupNeed| format!("{} of {}", need.min.saturating_sub(need.have), need.group);
     needs.groups.iter().map(describe).collect()

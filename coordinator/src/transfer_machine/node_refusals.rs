@@ -6,34 +6,34 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_policy::internal::transfers::acknowledgement_quorum;
 use quorate_proto::internal::cause::Cause;
 
-use crate::store::transfers::{ClosingObstacle, UnknownReason};
+use super::{ClosingObstacle, UnknownReason};
 
 /// Returns the size of a majority of these quota holders.
-pub(super) fn majority_of(holders: &BTreeSet<u16>) -> usize {
+pub(crate) fn majority_of(holders: &BTreeSet<u16>) -> usize {
     acknowledgement_quorum(holders.len(), 1, false)
 }
 
-pub(super) const fn is_key_taken(cause: Cause) -> bool {
+pub(crate) const fn is_key_taken(cause: Cause) -> bool {
     matches!(cause, Cause::KeyTaken { .. })
 }
 
 /// The causes for which nodes refused a transfer.
-pub(super) struct Refusals {
-    pub(super) holders: BTreeSet<u16>,
-    pub(super) causes: BTreeMap<u16, Cause>,
+pub(crate) struct Refusals {
+    pub(crate) holders: BTreeSet<u16>,
+    pub(crate) causes: BTreeMap<u16, Cause>,
 }
 
 impl Refusals {
-    pub(super) const fn new(holders: BTreeSet<u16>) -> Self {
+    pub(crate) const fn new(holders: BTreeSet<u16>) -> Self {
         Self { holders, causes: BTreeMap::new() }
     }
 
-    pub(super) fn any(&self, is_cause: fn(Cause) -> bool) -> bool {
+    pub(crate) fn any(&self, is_cause: fn(Cause) -> bool) -> bool {
         self.causes.values().copied().any(is_cause)
     }
 
     /// Returns whether several nodes gave such a cause, and the other quota holders are no majority.
-    pub(super) fn rule_out_majority(&self, is_cause: fn(Cause) -> bool) -> bool {
+    pub(crate) fn rule_out_majority(&self, is_cause: fn(Cause) -> bool) -> bool {
         let nodes = self.causes.iter().filter(|(_, cause)| is_cause(**cause));
         let nodes: BTreeSet<u16> = nodes.map(|(node, _)| *node).collect();
         nodes.len() > 1 && self.holders.difference(&nodes).count() < majority_of(&self.holders)
@@ -50,7 +50,7 @@ impl Refusals {
 
     /// Returns the most serious obstacle. `missing` explains why some quota holders neither
     /// committed nor refused for good.
-    pub(super) fn obstacle(&self, missing: Option<UnknownReason>) -> ClosingObstacle {
+    pub(crate) fn obstacle(&self, missing: Option<UnknownReason>) -> ClosingObstacle {
         let is_round_open: fn(Cause) -> bool = |cause| {
             matches!(cause, Cause::RoundOpen { .. } | Cause::MayBeSigned | Cause::MembersChanged)
         };
