@@ -91,11 +91,11 @@ impl Requests {
             statement: bytes,
         };
         self.governance.record_sign_counts(core::slice::from_ref(&statement)).await?;
-        let (intake, judge) = self.evaluator_for_waiting(&record)?;
+        let (intake, evaluator) = self.evaluator_for_waiting(&record)?;
         let reach = self.reach(&intake.key);
         let decided = self
             .store
-            .decide(id, Some(approval), judge, reach, clock::now_ms())
+            .decide(id, Some(approval), evaluator, reach, clock::now_ms())
             .await
             .map_err(from_store)?;
         tracing::info!(request = %id, person = statement.person(), decision, "statement accepted");

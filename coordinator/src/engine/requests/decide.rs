@@ -81,13 +81,13 @@ impl Requests {
     /// Evaluates an announced request again under the current conditions.
     pub(super) async fn reevaluate(self: &Arc<Self>, id: RequestId) {
         let Some(record) = self.peek(id) else { return };
-        let (judge, reach) = match self.evaluator_for_waiting(&record) {
-            Ok((intake, judge)) => (judge, self.reach(&intake.key)),
+        let (evaluator, reach) = match self.evaluator_for_waiting(&record) {
+            Ok((intake, evaluator)) => (evaluator, self.reach(&intake.key)),
             Err(failure) if kind_of(&record).is_some() => (hold_back(failure), Reach::Reserve),
             // Its initiator or wallet is no longer in the policy, so it can only expire.
             Err(_) => return self.schedule(&record),
         };
-        match self.store.decide(id, None, judge, reach, clock::now_ms()).await {
+        match self.store.decide(id, None, evaluator, reach, clock::now_ms()).await {
             Ok(decided) => {
                 if !decided.changed {
                     // Another coordinator may have stored this decision, which has no event.
@@ -109,8 +109,8 @@ impl Requests {
     /// Returns the state of the nodes, as input for evaluating a request.
     pub(in crate::engine) fn nodes(&self, intake: &Intake) -> Nodes {
         let wallet = wallet_id(&intake.signed.intent().wallet);
-        let keepers = self.governance.quota_holders();
-        self.signing.nodes(&intake.key, wallet, keepers, self.cluster.threshold)
+        let holders = self.governance.quota_holders();
+        self.signing.nodes(&intake.key, wallet, holders, self.cluster.threshold)
     }
 
     pub(super) fn evaluator(
@@ -146,7 +146,7 @@ impl Requests {
         record: &Record,
     ) -> Result<(Intake, Judge), Failure> {
         let (intake, policy) = self.parse_stored(record)?;
-        let judge = self.evaluator(&policy, &intake, Stage::Waiting, self.nodes(&intake));
-        Ok((intake, judge))
+        let evaluator = self.evaluator(&policy, &intake, Stage::Waiting, self.nodes(&intake));
+        Ok((intake, evaluator))
     }
 }

@@ -27,19 +27,19 @@ const MAX_SUMS: usize = 64;
 const LATEST_MS: u64 = u64::MAX >> 1;
 
 /// Parses a node's report. Returns `None` unless it matches the queried counters one to one.
-fn read(meters: &[Meter], booked: &v1::Booked) -> Option<Vec<Told>> {
-    if booked.meters.len() != meters.len() {
+fn read(counters: &[Meter], booked: &v1::Booked) -> Option<Vec<Told>> {
+    if booked.meters.len() != counters.len() {
         return None;
     }
-    let one = |(meter, said): (&Meter, &v1::MeterBooked)| -> Option<Told> {
-        let sums = said.sums.iter().map(|sum| {
-            let part = <[u8; 32]>::try_from(sum.part.as_ref()).ok()?;
-            Some((sum.at_ms, Part::from_be_bytes(part)))
+    let one = |(counter, reported): (&Meter, &v1::MeterBooked)| -> Option<Told> {
+        let sums = reported.sums.iter().map(|sum| {
+            let share = <[u8; 32]>::try_from(sum.part.as_ref()).ok()?;
+            Some((sum.at_ms, Part::from_be_bytes(share)))
         });
         let sums: Vec<_> = sums.collect::<Option<_>>()?;
-        (sums.len() <= MAX_SUMS).then(|| (meter.clone(), sums))
+        (sums.len() <= MAX_SUMS).then(|| (counter.clone(), sums))
     };
-    meters.iter().zip(&booked.meters).map(one).collect()
+    counters.iter().zip(&booked.meters).map(one).collect()
 }
 
 impl Requests {
@@ -52,13 +52,13 @@ impl Requests {
     }
 
     /// Queries every connected node. Returns those that gave no report.
-    pub(super) async fn refresh_quota_usage(&self, meters: &[Meter]) -> BTreeSet<u16> {
+    pub(super) async fn refresh_quota_usage(&self, counters: &[Meter]) -> BTreeSet<u16> {
         let links = self.links.all();
         let asked = links.iter().map(|link| async {
-            (link.index(), self.refresh_node_quota_usage(link, meters).await)
+            (link.index(), self.refresh_node_quota_usage(link, counters).await)
         });
         let answers: BTreeMap<u16, bool> = join_all(asked).await.into_iter().collect();
-        let silent = answers.into_iter().filter(|(_, said)| !said);
+        let silent = answers.into_iter().filter(|(_, has_reported)| !has_reported);
         silent.map(|(node, _)| node).collect()
     }
 
@@ -66,14 +66,14 @@ impl Requests {
     pub(super) async fn refresh_node_quota_usage(
         &self,
         link: &Arc<Link>,
-        meters: &[Meter],
+        counters: &[Meter],
     ) -> bool {
-        for meters in meters.chunks(MAX_COUNTERS) {
-            let query = v1::RoomQuery { meters: meters.iter().map(meter_to_wire).collect() };
+        for counters in counters.chunks(MAX_COUNTERS) {
+            let query = v1::RoomQuery { meters: counters.iter().map(meter_to_wire).collect() };
             let body = coordinator_frame::Body::RoomQuery(query);
-            let told = match link.call(body, self.config.signing.answer_timeout).await {
+            let usage = match link.call(body, self.config.signing.answer_timeout).await {
                 Ok(node_frame::Body::Booked(booked)) => {
-                    read(meters, &booked).map(|told| (told, booked.since_ms))
+                    read(counters, &booked).map(|usage| (usage, booked.since_ms))
                 }
                 Ok(_) => None,
                 Err(error) => {
@@ -86,7 +86,7 @@ impl Requests {
                     return false;
                 }
             };
-            let Some((told, since_ms)) = told else {
+            let Some((usage, since_ms)) = usage else {
                 tracing::warn!(
                     node = link.index(),
                     "dropped a quota report that does not match the query"
@@ -97,7 +97,7 @@ impl Requests {
                 // The node has no policy yet, and therefore no limits.
                 return false;
             }
-            if let Err(error) = self.store.learn(link.index(), told, since_ms).await {
+            if let Err(error) = self.store.learn(link.index(), usage, since_ms).await {
                 tracing::warn!(node = link.index(), %error, "failed to store the node's quota reservations");
                 return false;
             }

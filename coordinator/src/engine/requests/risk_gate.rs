@@ -197,9 +197,9 @@ impl Requests {
         answer: &NewApproval,
         until_ms: u64,
     ) {
-        while let Ok((intake, judge)) = self.evaluator_for_waiting(record) {
+        while let Ok((intake, evaluator)) = self.evaluator_for_waiting(record) {
             let (reach, now_ms) = (self.reach(&intake.key), clock::now_ms());
-            let kept = self.store.decide(record.id, Some(answer.clone()), judge, reach, now_ms);
+            let kept = self.store.decide(record.id, Some(answer.clone()), evaluator, reach, now_ms);
             match kept.await {
                 Ok(decided) => {
                     tracing::info!(request = %record.id, answer = answer.info.decision, "the risk gate has answered");

@@ -269,10 +269,10 @@ impl Requests {
     ) -> Result<Signed, SignError> {
         let begun = Instant::now();
         job.vouchers = match self.signing.collect_reservation_proofs(job).await {
-            Ok(vouchers) => vouchers,
+            Ok(proofs) => proofs,
             Err(missing) => return Err(self.on_missing_proofs(job, avoid, missing).await),
         };
-        let vouched_us = job.plan.vouched.then(|| clock::micros_since(begun));
+        let proofs_us = job.plan.vouched.then(|| clock::micros_since(begun));
         let outcome = self.signing.sign(job).await;
         self.metrics.run(job.key.package.purpose(), begun, &outcome);
         let found = outcome.found;
@@ -286,8 +286,8 @@ impl Requests {
                 if !found.full.is_empty() {
                     self.tasks.spawn(self.refresh_after_refusal(job, found.full));
                 }
-                let vouched = vouched_us.map(|us| ("vouchers".to_owned(), us));
-                signed.timings_us.extend(vouched);
+                let proofs_timing = proofs_us.map(|us| ("vouchers".to_owned(), us));
+                signed.timings_us.extend(proofs_timing);
                 Ok(signed)
             }
             Err(reason) if found.full.is_empty() || alarmed => Err(SignError::Other(reason)),
@@ -321,15 +321,15 @@ impl Requests {
             return;
         }
         self.remove_reservations(job.id, &found.refused).await;
-        let keepers = self.governance.quota_holders();
-        let keepers = keepers.at(clock::now_ms());
+        let holders = self.governance.quota_holders();
+        let holders = holders.at(clock::now_ms());
         let planned = job.plan.divisions.iter();
         let planned: BTreeSet<u16> =
             planned.flat_map(|division| division.parts.keys().copied()).collect();
         let others = found.asked.difference(&found.refused).copied();
         let others: Vec<u16> = others
             .filter(|node| !planned.contains(node))
-            .filter(|node| keepers.is_some_and(|keepers| keepers.contains(node)))
+            .filter(|node| holders.is_some_and(|holders| holders.contains(node)))
             .collect();
         if others.is_empty() {
             return;
@@ -361,12 +361,12 @@ impl Requests {
         let requests = Arc::clone(self);
         let wallet = wallet_id(&job.approved.intent().wallet).to_owned();
         let metered = job.approved.metered().iter();
-        let meters: Vec<Meter> = metered.map(|asked| asked.meter.clone()).collect();
+        let counters: Vec<Meter> = metered.map(|asked| asked.meter.clone()).collect();
         async move {
             if full.is_empty() {
                 return;
             }
-            let silent = requests.refresh_quota_usage(&meters).await;
+            let silent = requests.refresh_quota_usage(&counters).await;
             let silent = full.intersection(&silent).copied().collect();
             requests.signing.mark_out_of_quota(&wallet, &silent);
         }
@@ -389,8 +389,8 @@ impl Requests {
             let mut nodes = self.nodes(intake);
             nodes.mute.extend(avoid);
             let everybody = nodes.all_up(clock::now_ms());
-            let judge = self.evaluator(&policy, intake, Stage::Waiting, nodes);
-            let divided = match self.store.divide(record.id, judge, clock::now_ms()).await {
+            let evaluator = self.evaluator(&policy, intake, Stage::Waiting, nodes);
+            let divided = match self.store.divide(record.id, evaluator, clock::now_ms()).await {
                 Ok(divided) => divided,
                 Err(error) => return Err(self.on_transition_error(record.id, error).await),
             };
@@ -414,9 +414,9 @@ impl Requests {
                 asked = true;
                 continue;
             }
-            let judge = self.evaluator(&policy, intake, Stage::Waiting, everybody);
-            let judged = self.store.weigh(record.id, judge, clock::now_ms()).await;
-            return Err(match judged.map(|judgement| judgement.decision) {
+            let evaluator = self.evaluator(&policy, intake, Stage::Waiting, everybody);
+            let evaluated = self.store.weigh(record.id, evaluator, clock::now_ms()).await;
+            return Err(match evaluated.map(|evaluation| evaluation.decision) {
                 // The disconnected nodes have the remaining quota.
                 Ok(Decision::Approve(..)) => self.retry_or_expire(record, failure).await,
                 Ok(Decision::Wait(..) | Decision::Deny(_)) => self.fail(record, failure).await,

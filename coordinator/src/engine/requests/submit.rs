@@ -60,12 +60,12 @@ impl Requests {
             }
         };
         self.load_embedded(&mut intake).await?;
-        let judge = self.evaluator(&policy, &intake, Stage::New, self.nodes(&intake));
+        let evaluator = self.evaluator(&policy, &intake, Stage::New, self.nodes(&intake));
         let decided = if intake.kind.is_some() {
-            self.submit_payload(&policy, &intake, judge, now_ms).await?
+            self.submit_payload(&policy, &intake, evaluator, now_ms).await?
         } else {
             let row = intake.row(&policy, self.live_bound(None));
-            let decided = self.store.submit(row, judge, self.reach(&intake.key), now_ms);
+            let decided = self.store.submit(row, evaluator, self.reach(&intake.key), now_ms);
             decided.await?
         };
         let (fresh, key) = (decided.changed, Arc::clone(&intake.key));
@@ -153,9 +153,10 @@ impl Requests {
         )?;
         let mut intake = intake.in_version(&policy, self.summary_version(&policy));
         self.load_embedded(&mut intake).await?;
-        let judge = self.evaluator(&policy, &intake, Stage::New, self.nodes(&intake));
-        let judgement = self.store.weigh(intake.id, judge, now_ms).await.map_err(from_store)?;
-        let mut status = release::dry_run_status(&intake, &policy, judgement.decision, now_ms);
+        let evaluator = self.evaluator(&policy, &intake, Stage::New, self.nodes(&intake));
+        let evaluation =
+            self.store.weigh(intake.id, evaluator, now_ms).await.map_err(from_store)?;
+        let mut status = release::dry_run_status(&intake, &policy, evaluation.decision, now_ms);
         if status.state() == v1::RequestState::Approved && !self.signing.has_quorum(&intake.key) {
             status.failure = Some(release::too_few_nodes());
         }

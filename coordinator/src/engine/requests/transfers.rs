@@ -75,7 +75,7 @@ fn amount_text(policy: &Installed, intake: &Intake) -> String {
     }
 }
 
-/// Returns a judge that keeps a transfer or retry waiting, because the policy in force does not
+/// Returns an evaluator that keeps a transfer or retry waiting, because the policy in force does not
 /// accept its initiator or wallet.
 pub(super) fn hold_back(failure: Failure) -> Judge {
     let code =
@@ -121,7 +121,7 @@ impl Requests {
         self: &Arc<Self>,
         policy: &Installed,
         intake: &Intake,
-        judge: Judge,
+        evaluator: Judge,
         now_ms: u64,
     ) -> Result<Decided, SubmitError> {
         let is_attempt = intake.kind == Some(PayloadKind::Attempt);
@@ -141,7 +141,7 @@ impl Requests {
             self.governance.record_initiator_sign_count(&intake.signed).await?;
         }
         let row = intake.row(policy, self.live_bound(intake.kind));
-        let decided = self.transfers.submit(row, amount_text(policy, intake), judge, now_ms);
+        let decided = self.transfers.submit(row, amount_text(policy, intake), evaluator, now_ms);
         let decided = decided.await?;
         if !is_attempt || decided.record.state != State::Denied {
             return Ok(decided);

@@ -117,7 +117,7 @@ fn page(
 ) -> Result<TransferPage, StoreError> {
     let mut page = TransferPage { as_of: change_counter(db)?, ..TransferPage::default() };
     let intents = if polled.is_some() { Intents::Include } else { Intents::Omit };
-    let (mut room, mut last) = (bounds.bytes, None);
+    let (mut remaining_bytes, mut last) = (bounds.bytes, None);
     for (count, mut row) in (0..).zip(rows) {
         let wallet: String = row.take(2)?;
         if count >= bounds.limit {
@@ -126,11 +126,11 @@ fn page(
         }
         if polled.is_none_or(|wallets| wallets.contains(&wallet)) {
             let transfer = read(db, row.take(0)?, intents)?.ok_or(UNREADABLE)?;
-            if transfer.size() > room && !page.transfers.is_empty() {
+            if transfer.size() > remaining_bytes && !page.transfers.is_empty() {
                 page.next = last;
                 break;
             }
-            room = room.saturating_sub(transfer.size());
+            remaining_bytes = remaining_bytes.saturating_sub(transfer.size());
             page.transfers.push(transfer);
         }
         last = Some(row.count(1)?);
