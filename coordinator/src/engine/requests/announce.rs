@@ -1,8 +1,22 @@
-//! Announces requests to the nodes, collects their first-seen acknowledgements (`Receipt` on the
-//! wire), and withdraws requests.
+//! Announces requests to the nodes, collects their acknowledgements, and withdraws requests.
+//!
+//! A node that gets an announcement binds the request's idempotency key and, for an attempt, its
+//! conflict keys. It answers with a signed first-seen acknowledgement (`Receipt` on the wire).
+//!
+//! # Invariants
+//!
+//! 1. **A request is signed only if a quorum of quota holders has bound its keys**, by signing or
+//!    by acknowledging it. Any two quorums intersect, so no key serves two conflicting requests. The
+//!    nodes enforce this; the coordinator only collects the acknowledgements that they will demand.
+//! 2. **An acknowledgement is stored only if the node that sent it signed it for this request.**
+//! 3. **A node's first stored acknowledgement stays**, and is in the store before it is in memory.
+//!    Announcing twice is therefore harmless.
+//!
+//! A transfer needs its majority before any attempt is made; see [`super::transfers::announce`].
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use futures_util::future::join_all;
 use prost::bytes::Bytes;
 use quorate_policy::{
     evaluate::Approved,
@@ -20,11 +34,17 @@ use crate::{
     engine::deadlines::Wake,
     keys::Key,
     links::{CallError, Link},
-    store::{Record, RequestId, transfers::kind_of},
+    store::{Record, RequestId},
+    transfer_machine::kind_of,
 };
 
 /// Timeout for a node to store an announcement.
 pub(super) const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Returns whether a node's acknowledgement of a request is stored.
+pub(super) fn has_acknowledged(link: &Link, record: &Record) -> bool {
+    record.receipts.contains_key(&link.index())
+}
 
 impl Requests {
     /// Announces a request to every connected node. The others are told when they connect.
@@ -37,17 +57,74 @@ impl Requests {
     /// Announces a request to one node, unless that node has already acknowledged it.
     pub(super) fn announce_to(self: &Arc<Self>, link: &Arc<Link>, record: &Arc<Record>) {
         if kind_of(record) == Some(PayloadKind::Transfer) {
-            // The answers of all nodes are counted together.
+            // A transfer is announced to all nodes at once, because their answers form one tally.
             self.deadlines.add(0, Wake::Announcement(record.id));
-        } else if !record.receipts.contains_key(&link.index()) {
+        } else if !has_acknowledged(link, record) {
             let (requests, link, record) = (Arc::clone(self), Arc::clone(link), Arc::clone(record));
             self.tasks.spawn(async move { requests.collect_acknowledgement(&link, &record).await });
         }
     }
 
+    /// Collects the acknowledgements that a request still needs to be signed (invariant 1), and
+    /// returns the request with them.
+    pub(super) async fn collect_acknowledgements(
+        &self,
+        record: &Arc<Record>,
+        key: &Key,
+        approved: &Approved,
+    ) -> Arc<Record> {
+        let Some(links) = self.nodes_to_ask(record, key, approved) else {
+            return Arc::clone(record);
+        };
+        join_all(links.iter().map(|link| self.collect_acknowledgement(link, record))).await;
+        self.peek(record.id).unwrap_or_else(|| Arc::clone(record))
+    }
+
+    /// Returns the connected nodes whose acknowledgement may be needed and is not stored. Returns
+    /// `None` if the quorum is already certain, or if no quota holders are known.
+    fn nodes_to_ask(
+        &self,
+        record: &Record,
+        key: &Key,
+        approved: &Approved,
+    ) -> Option<Vec<Arc<Link>>> {
+        let history = self.governance.quota_holders();
+        let holders = history.at(clock::now_ms())?;
+        // Only an attempt has obligations.
+        let obligations = obligations(approved);
+        let mut links = self.links.all();
+        links.retain(|link| !has_acknowledged(link, record));
+
+        // An attempt also needs a quorum of each earlier set of quota holders since its transfers
+        // were created. That may be why signing has failed before, so every node is then asked.
+        if obligations.is_some() && self.live().get(&record.id).is_some_and(|live| live.tries > 0) {
+            return Some(links);
+        }
+
+        let threshold = key.package.params().threshold().max(self.cluster.threshold);
+        let is_strict = obligations.is_some_and(|it| it.is_strict);
+        let quorum = acknowledgement_quorum(holders.len(), threshold, is_strict);
+        let acknowledged = record.receipts.keys().filter(|node| holders.contains(node)).count();
+        // The two counts cannot be added, because the signers may be the nodes that acknowledged.
+        if acknowledged >= quorum || self.fewest_holders_among_signers(key, holders) >= quorum {
+            return None;
+        }
+        links.retain(|link| holders.contains(&link.index()));
+        Some(links)
+    }
+
+    /// Returns the number of quota holders that every set of signers of this key includes.
+    fn fewest_holders_among_signers(&self, key: &Key, holders: &BTreeSet<u16>) -> usize {
+        let members = key.package.nodes().values();
+        let members = members.filter_map(|node| self.links.roster().index(node));
+        let non_holders = members.filter(|index| !holders.contains(&index.get())).count();
+        usize::from(key.package.params().threshold()).saturating_sub(non_holders)
+    }
+
+    /// Announces a request to a node, and stores its acknowledgement if it gives one.
     async fn collect_acknowledgement(&self, link: &Link, record: &Record) {
-        if let Ok(receipt) = self.request_acknowledgement(link, record).await {
-            self.store_acknowledgement(link, record.id, receipt).await;
+        if let Ok(acknowledgement) = self.request_acknowledgement(link, record).await {
+            self.store_acknowledgement(link, record.id, acknowledgement).await;
         }
     }
 
@@ -63,85 +140,65 @@ impl Requests {
         let (id, signed_intent) = (record.id, record.status.signed_intent.clone());
         let announce = v1::Announce { signed_intent, ..v1::Announce::default() };
         match link.call(coordinator_frame::Body::Announce(announce), ANNOUNCE_TIMEOUT).await {
-            Ok(node_frame::Body::Receipt(receipt)) => {
-                return self.verify_acknowledgement(link, id, receipt).ok_or(Cause::Unspecified);
+            Ok(node_frame::Body::Receipt(answer)) => {
+                self.verify_acknowledgement(link, id, answer).ok_or(Cause::Unspecified)
             }
             Ok(_) => {
                 tracing::warn!(node = link.index(), "unexpected response type to an announcement");
+                Err(Cause::Unspecified)
             }
-            Err(CallError::Gone) => {}
+            Err(CallError::Gone) => Err(Cause::Unspecified),
             Err(error) => {
                 tracing::warn!(request = %id, node = link.index(), %error, "failed to announce the request");
-                if let CallError::Refused(_, cause) = error {
-                    return Err(cause);
+                match error {
+                    CallError::Refused(_, cause) => Err(cause),
+                    _ => Err(Cause::Unspecified),
                 }
             }
         }
-        Err(Cause::Unspecified)
     }
 
-    /// Announces a request to more quota holders if its signers and acknowledgements so far are
-    /// too few. A majority must record its idempotency key, and a strict rule can demand more for
-    /// an attempt's conflict keys.
-    pub(super) async fn collect_acknowledgements(
-        &self,
-        record: &Arc<Record>,
-        key: &Key,
-        approved: &Approved,
-    ) -> Arc<Record> {
-        let keepers = self.governance.quota_holders();
-        let Some(keepers) = keepers.at(clock::now_ms()) else {
-            return Arc::clone(record);
+    /// Handles an unsolicited first-seen acknowledgement.
+    pub(in crate::engine) fn on_acknowledgement(
+        self: &Arc<Self>,
+        link: &Arc<Link>,
+        acknowledgement: v1::Receipt,
+    ) {
+        let Some((_, intent)) = Receipt::about(&acknowledgement.signed_receipt) else {
+            return;
         };
-        let members = key.package.nodes().values();
-        let members = members.filter_map(|node| self.links.roster().index(node));
-        let others = members.filter(|index| !keepers.contains(&index.get()));
-        let threshold = usize::from(key.package.params().threshold());
-        let signers = threshold.saturating_sub(others.count());
-        let receipts = record.receipts.keys().filter(|node| keepers.contains(node));
-        let noted = signers.max(receipts.count());
-        let obligations = obligations(approved);
-        let highest = key.package.params().threshold().max(self.cluster.threshold);
-        let is_strict = obligations.is_some_and(|it| it.is_strict);
-        // Nodes also count the quota holders of when a transfer was made, so a retry asks all.
-        let asks_all =
-            obligations.is_some() && self.live().get(&record.id).is_some_and(|live| live.tries > 0);
-        if !asks_all && noted >= acknowledgement_quorum(keepers.len(), highest, is_strict) {
-            return Arc::clone(record);
+        let (requests, link) = (Arc::clone(self), Arc::clone(link));
+        let id = RequestId::from_bytes(intent);
+        if self.peek(id).is_some() {
+            self.tasks.spawn(async move {
+                if let Some(bytes) = requests.verify_acknowledgement(&link, id, acknowledgement) {
+                    requests.store_acknowledgement(&link, id, bytes).await;
+                }
+            });
         }
-        let links = self.links.all().into_iter();
-        let silent = links.filter(|link| {
-            (asks_all || keepers.contains(&link.index()))
-                && !record.receipts.contains_key(&link.index())
-        });
-        let asked =
-            silent.map(|link| async move { self.collect_acknowledgement(&link, record).await });
-        futures_util::future::join_all(asked).await;
-        self.peek(record.id).unwrap_or_else(|| Arc::clone(record))
     }
 
-    /// Returns an acknowledgement if it is for this request and validly signed by this node.
+    /// Returns an acknowledgement if this node signed it for this request (invariant 2).
     fn verify_acknowledgement(
         &self,
         link: &Link,
         id: RequestId,
-        receipt: v1::Receipt,
+        acknowledgement: v1::Receipt,
     ) -> Option<Bytes> {
-        let bytes = receipt.signed_receipt;
+        let bytes = acknowledgement.signed_receipt;
         let cluster = self.cluster.cluster_id.as_str();
         let member = self.links.roster().get(&link.node());
-        let receipt =
+        let verified =
             member.and_then(|member| Receipt::decode_time(&bytes, cluster, &member.identity));
-        let valid = receipt.is_some_and(|receipt| {
-            receipt.intent == *id.as_bytes() && receipt.node_id == *link.node().as_bytes()
-        });
-        if !valid {
+        let is_valid = verified
+            .is_some_and(|it| it.intent == *id.as_bytes() && it.node_id == *link.node().as_bytes());
+        if !is_valid {
             tracing::warn!(request = %id, node = link.index(), "dropped an invalid first-seen acknowledgement");
         }
-        valid.then_some(bytes)
+        is_valid.then_some(bytes)
     }
 
-    /// Stores a verified acknowledgement.
+    /// Stores a verified acknowledgement, then adds it to the live request (invariant 3).
     pub(super) async fn store_acknowledgement(&self, link: &Link, id: RequestId, bytes: Bytes) {
         if let Err(error) =
             self.store.add_receipt(id, link.index(), bytes.clone(), clock::now_ms()).await
@@ -164,27 +221,7 @@ impl Requests {
                 reason: reason.to_owned(),
             };
             // A node that misses this drops the request when it expires.
-            let _unheard = link.tell(coordinator_frame::Body::Withdraw(withdraw));
-        }
-    }
-
-    /// Handles an unsolicited first-seen acknowledgement.
-    pub(in crate::engine) fn on_acknowledgement(
-        self: &Arc<Self>,
-        link: &Arc<Link>,
-        receipt: v1::Receipt,
-    ) {
-        let Some((_, intent)) = Receipt::about(&receipt.signed_receipt) else {
-            return;
-        };
-        let (requests, link) = (Arc::clone(self), Arc::clone(link));
-        let id = RequestId::from_bytes(intent);
-        if self.peek(id).is_some() {
-            self.tasks.spawn(async move {
-                if let Some(receipt) = requests.verify_acknowledgement(&link, id, receipt) {
-                    requests.store_acknowledgement(&link, id, receipt).await;
-                }
-            });
+            let _undelivered = link.tell(coordinator_frame::Body::Withdraw(withdraw));
         }
     }
 }
