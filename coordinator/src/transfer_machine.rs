@@ -1,22 +1,102 @@
-//! The data of a transfer, and the rules that derive its state.
+//! The rules of transfers, as a pure state machine.
+//!
+//! [`apply`] takes a [`TransferRecord`], a [`TransferEvent`] and the time. It returns the changed
+//! transfer with the [`Write`]s that store it, or a [`Refusal`], after which nothing is written.
+//! The store loads, applies and writes in one transaction. The engine verifies signatures and
+//! talks to the nodes. This module uses no database, clock or runtime.
+//!
+//! A transfer is paid by *attempts*. All attempts of one *round* have the same conflict key (a
+//! nonce, coin or marker), so the chain confirms at most one. A *stopped* transfer accepts no more
+//! attempts. A *closed* one is stopped, and the nodes have committed never to sign it.
+//!
+//! # Invariants
+//!
+//! 1. **Only a closed transfer becomes `void` or `failed`**, the states in which a caller may refund
+//!    it or pay again. No timeout, report or refusal closes a transfer.
+//! 2. **No transfer is closed while the store knows that it can be paid**: while it accepts
+//!    attempts, is reported in a block, or has an attempt that is signed or being signed in a round
+//!    that is not proven unpaid. Observations and non-signing commitments are proof; a retry is not.
+//! 3. **Only the request of a `void` transfer becomes denied, cancelled or expired**, because callers
+//!    refund such requests too.
+//! 4. **Stopping is permanent, and so are `final`, `void` and `failed`.** The one exception is a
+//!    `void` or `failed` that an earlier release set without closing, if the nodes contradict it.
+//! 5. **A round has one conflict key, and the relayer alone cannot begin another round.** That takes
+//!    proof that the round is unpaid, or an approved retry.
+//! 6. **A report counts only if it is the latest issued and a stored attempt supports it**, so a
+//!    late or repeated one changes nothing. `blocked` needs no attempt, and changes no state.
+//! 7. **A transfer is `approved` only after a majority of quota holders has bound its idempotency
+//!    key**, so a repetition that the nodes will refuse takes no nonce.
+//!
+//! # Transitions
+//!
+//! An event records a fact:
+//!
+//! | Event | Condition | Fact |
+//! |---|---|---|
+//! | `Announced` | | the idempotency key is bound |
+//! | `RequestChanged` | | none; its request, an attempt or a retry has changed |
+//! | `AttemptAdmitted` | [`admission::check`] passed | the round's conflict key |
+//! | `AttemptSigned` | | none; logs the transaction hash |
+//! | `Reported` | invariant 6; not terminal | the outcome on the chain |
+//! | `Observed` | the round's conflict key; not terminal | with enough observers, the round is unpaid |
+//! | `RoundUnsigned` | the current round; not terminal | the round is unpaid |
+//! | `Stopped`, `RefusedByNodes` | not stopped | stopped |
+//! | `ClosingAnswered` | invariant 2; not closed or abandoned | closed, or the obstacle and the next try |
+//! | `ClosingSkipped` | | none; corrects the schedule |
+//!
+//! The next round begins when the current one is unpaid, or is reported unpaid and has an approved
+//! retry. A transfer whose last round is unpaid stops. Unless the state is terminal, the first
+//! matching row then gives the new one:
+//!
+//! | Facts | State |
+//! |---|---|
+//! | any round is reported in a final block | `final` |
+//! | any round is reported in a block | `included` |
+//! | closed, and an attempt was signed or a round was observed | `failed` |
+//! | closed | `void` |
+//! | the current round is reported unpaid | `unknown` |
+//! | the current round is reported sent | `sent` |
+//! | the current round has a signed attempt that can pay | `signed` |
+//! | stopped, and already `unknown`, or payable, or the nodes did not close it | `unknown` |
+//! | the policy allows it, and its idempotency key is bound | `approved` |
+//! | otherwise | `waiting` |
+//!
+//! Before an event reaches the store, [`announcement`] and [`closing_run`] decide what the nodes'
+//! answers amount to.
 
+pub(crate) mod admission;
+pub(crate) mod announcement;
 mod closing;
+mod closing_answers;
+pub(crate) mod closing_run;
 pub(crate) mod node_refusals;
+mod payment_events;
 mod record;
+mod reports;
+mod rounds;
 mod state;
+mod stopping;
+#[cfg(test)]
+mod tests;
 mod text;
+mod transition;
 
 pub(crate) use self::{
     closing::{CLOSING_GRACE_MS, Closing, ClosingDetail},
+    closing_answers::non_signing_detail,
     record::{
         Link, Progress, TRANSFER_CLOSED, is_being_closed, is_ready, is_transaction_hash, kind_of,
         payload_of,
     },
+    rounds::{ObserverRules, RoundSigning},
     state::{Outcome, Source},
+    stopping::{RetryStop, stop_retry},
     text::describe_needs,
+    transition::{LogEntry, Refusal, TransferEvent, Transition, Write, apply},
 };
 pub use self::{
     closing::{ClosingObstacle, ClosingOutcome, UnknownReason},
     record::TransferRecord,
+    reports::NewReport,
     state::TransferState,
 };

@@ -14,17 +14,18 @@ use super::{
     runner::Runs,
     steps::{
         requests,
-        transfers::{self as steps, balances, lists, reports, rounds, stopping},
+        transfers::{self as steps, balances, lists, reports},
     },
 };
 
-pub(crate) use crate::transfer_machine::{
-    CLOSING_GRACE_MS, Closing, ClosingDetail, Link, Outcome, Progress, Source, TRANSFER_CLOSED,
-    describe_needs, is_being_closed, is_ready, is_transaction_hash, kind_of, payload_of,
-};
 pub use crate::transfer_machine::{
-    ClosingObstacle, ClosingOutcome, TransferRecord, TransferState, UnknownReason,
+    ClosingObstacle, ClosingOutcome, NewReport, TransferRecord, TransferState, UnknownReason,
 };
+pub(crate) use crate::transfer_machine::{
+    Link, TRANSFER_CLOSED, describe_needs, is_being_closed, is_ready, is_transaction_hash, kind_of,
+    payload_of,
+};
+use crate::transfer_machine::{ObserverRules, TransferEvent};
 
 /// The filter of a list of transfers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -59,21 +60,6 @@ pub struct TransferPage {
     pub next: Option<u64>,
     /// The change counter at the time of reading; above zero.
     pub as_of: u64,
-}
-
-/// A verified report of a relayer, with valid fields.
-#[derive(Clone, Debug, Default)]
-pub struct NewReport {
-    /// The relayer's id.
-    pub relayer: String,
-    /// The wallets that it may report on.
-    pub wallets: BTreeSet<String>,
-    /// The time of the report by the relayer's clock, Unix milliseconds.
-    pub issued_ms: u64,
-    /// The state of transfers on their chain.
-    pub transfers: Vec<v1::ChainReport>,
-    /// Balances.
-    pub balances: Vec<v1::Balance>,
 }
 
 /// A transfer or retry that has changed.
@@ -214,7 +200,7 @@ impl TransferStore {
         }
     }
 
-    /// Stores a report. Returns the ids of the transfers whose part of it was ignored.
+    /// Stores a report. Returns the ids of the transfers whose entry was ignored.
     pub async fn report(&self, report: NewReport, now_ms: u64) -> Result<Vec<Bytes>, StoreError> {
         self.runner().write(move |db| reports::store(db, &report, now_ms)).await
     }
@@ -237,7 +223,11 @@ impl TransferStore {
     ) -> Result<bool, StoreError> {
         let runner = self.runner();
         runner
-            .write(move |db| rounds::observe(db, &observation, &is_valid, &is_enough, now_ms))
+            .write(move |db| {
+                let id = RequestId::from_bytes(observation.observation.transfer);
+                let rules = ObserverRules { is_valid: &is_valid, is_enough: &is_enough };
+                steps::on_event(db, id, TransferEvent::Observed(&observation, rules), now_ms)
+            })
             .await
     }
 
@@ -247,20 +237,31 @@ impl TransferStore {
         &self,
         id: RequestId,
         round: u8,
-        waivers: Vec<Bytes>,
+        commitments: Vec<Bytes>,
         now_ms: u64,
     ) -> Result<(), StoreError> {
-        self.runner().write(move |db| rounds::waive(db, id, round, &waivers, now_ms)).await
+        self.runner()
+            .write(move |db| {
+                let event = TransferEvent::RoundUnsigned { round, commitments: &commitments };
+                steps::on_event(db, id, event, now_ms).map(drop)
+            })
+            .await
     }
 
     /// Records that a majority of quota holders has bound a transfer's idempotency key.
     pub async fn confirm_announcement(&self, id: RequestId, now_ms: u64) -> Result<(), StoreError> {
-        self.runner().write(move |db| steps::confirm_announcement(db, id, now_ms)).await
+        self.runner()
+            .write(move |db| steps::on_event(db, id, TransferEvent::Announced, now_ms).map(drop))
+            .await
     }
 
     /// Stops a transfer that the nodes refuse for good.
     pub(crate) async fn stop_refused(&self, id: RequestId, now_ms: u64) -> Result<(), StoreError> {
-        self.runner().write(move |db| stopping::stop_refused(db, id, now_ms)).await
+        self.runner()
+            .write(move |db| {
+                steps::on_event(db, id, TransferEvent::RefusedByNodes, now_ms).map(drop)
+            })
+            .await
     }
 
     /// Returns at most `limit` transfers whose closing is due by `until_ms`.
@@ -283,7 +284,11 @@ impl TransferStore {
         id: RequestId,
         now_ms: u64,
     ) -> Result<(), StoreError> {
-        self.runner().write(move |db| steps::closing::unschedule(db, id, now_ms)).await
+        self.runner()
+            .write(move |db| {
+                steps::on_event(db, id, TransferEvent::ClosingSkipped, now_ms).map(drop)
+            })
+            .await
     }
 
     /// Stores the result of a try to close a transfer. Does nothing unless it has stopped and no
@@ -295,6 +300,10 @@ impl TransferStore {
         now_ms: u64,
     ) -> Result<(), StoreError> {
         let runner = self.runner();
-        runner.write(move |db| steps::closing::record(db, id, outcome, now_ms)).await
+        runner
+            .write(move |db| {
+                steps::on_event(db, id, TransferEvent::ClosingAnswered(outcome), now_ms).map(drop)
+            })
+            .await
     }
 }

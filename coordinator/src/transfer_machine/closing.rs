@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use prost::bytes::Bytes;
-use quorate_policy::internal::transfers::{RoundEnd, SignedObservation};
+use quorate_policy::internal::transfers::RoundEnd;
 use quorate_proto::v1;
 
 use super::{TransferRecord, TransferState, record::Round};
@@ -150,16 +150,15 @@ impl Round {
         if !self.end.is_empty() && self.retry.is_empty() {
             return Some(self.end.clone());
         }
-        let all = self.observations.iter().filter_map(|it| SignedObservation::decode(it).ok());
         (self.is_unpaid && !self.observations.is_empty())
-            .then(|| RoundEnd::Observed(all.collect()).encode().into())
+            .then(|| RoundEnd::Observed(self.decoded_observations().collect()).encode().into())
     }
 }
 
 impl TransferRecord {
     /// Returns whether the nodes have committed never to sign it.
     pub(crate) const fn is_closed(&self) -> bool {
-        !self.closing.detail.commitments.is_empty() || self.progress.is_waived
+        !self.closing.detail.commitments.is_empty() || self.progress.has_non_signing_commitments
     }
 
     /// Returns whether the nodes are to be asked to close it.

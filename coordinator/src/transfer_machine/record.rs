@@ -3,7 +3,7 @@
 use prost::{Message as _, bytes::Bytes};
 use quorate_policy::{
     intent::SignedIntent,
-    internal::transfers::{Payload, PayloadKind, TransferIntent},
+    internal::transfers::{Payload, PayloadKind, SignedObservation, TransferIntent},
 };
 use quorate_proto::v1::{self, RequestState};
 
@@ -54,9 +54,15 @@ pub(crate) struct Round {
     /// Encoded observations, one for each observer.
     #[prost(bytes = "bytes", repeated, tag = "4")]
     pub(crate) observations: Vec<Bytes>,
-    /// Whether observers or waivers show that it can never pay.
+    /// Whether observations or non-signing commitments show that it can never pay.
     #[prost(bool, tag = "5")]
     pub(crate) is_unpaid: bool,
+}
+
+impl Round {
+    pub(super) fn decoded_observations(&self) -> impl Iterator<Item = SignedObservation> {
+        self.observations.iter().filter_map(|it| SignedObservation::decode(it).ok())
+    }
 }
 
 /// The column `progress`: the facts about a transfer that no query filters on.
@@ -84,7 +90,7 @@ pub(crate) struct Progress {
     pub(crate) awaiting_approval: Bytes,
     /// Whether all members of the key have committed never to sign the transfer.
     #[prost(bool, tag = "9")]
-    pub(crate) is_waived: bool,
+    pub(crate) has_non_signing_commitments: bool,
     // Earlier releases use tag 10.
     /// The number of its `transfer-report` events.
     #[prost(uint32, tag = "11")]
@@ -111,6 +117,8 @@ pub(crate) struct Link {
     pub(crate) intent_bytes: usize,
     /// Its status, without approvals. Only a poll reads the signed intent.
     pub(crate) status: v1::RequestStatus,
+    /// The signed intent of a retry that has not ended; otherwise empty.
+    pub(crate) signed_retry: Bytes,
 }
 
 /// A stored transfer.
@@ -150,7 +158,7 @@ impl TransferRecord {
     }
 
     /// Changes a round, which is created if it is new.
-    pub(crate) fn update_round(&mut self, round: u8, update: impl FnOnce(&mut Round)) {
+    pub(super) fn update_round(&mut self, round: u8, update: impl FnOnce(&mut Round)) {
         let rounds = &mut self.progress.rounds;
         rounds.resize(rounds.len().max(usize::from(round).saturating_add(1)), Round::default());
         if let Some(round) = rounds.get_mut(usize::from(round)) {
@@ -166,6 +174,11 @@ impl TransferRecord {
     /// Returns the attempts for which a node may have released a share.
     pub(crate) fn possibly_signed(&self) -> impl Iterator<Item = &Link> {
         self.attempts.iter().filter(|attempt| attempt.may_be_signed)
+    }
+
+    /// Returns whether an attempt of the current round counts against the limits.
+    pub(crate) fn is_reserved(&self) -> bool {
+        self.possibly_signed().any(|attempt| attempt.round == self.round())
     }
 
     /// Returns whether an attempt was signed.

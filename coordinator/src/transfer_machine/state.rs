@@ -123,7 +123,7 @@ impl Outcome {
 
 impl TransferRecord {
     /// Computes the state. Time is no input, so no timeout leads to `failed` or `void`.
-    pub(crate) fn derive_state(&self) -> TransferState {
+    pub(super) fn derive_state(&self) -> TransferState {
         let is_observed = self.closing.detail.is_observed || self.has_signature();
         // Clients stop waiting at `unknown`, so it is not shown before the nodes have been asked.
         let is_unknown = self.state == TransferState::Unknown

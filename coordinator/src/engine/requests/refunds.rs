@@ -22,20 +22,11 @@ use crate::{
     keys::Key,
     links::{CallError, Link},
     store::{RequestId, StoreError},
+    transfer_machine::closing_run::NonSigningOutcome,
 };
 
 /// Timeout for a node to store its commitment or a refund.
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The result of asking the nodes for non-signing commitments.
-pub(super) enum WaiverOutcome {
-    /// No member has signed the request, and none will.
-    Waived(Vec<Bytes>),
-    /// These nodes may have released a signature share, with the causes that they gave.
-    MayBeSigned { refusals: BTreeMap<u16, Cause> },
-    /// Not every member has answered.
-    Unknown,
-}
 
 impl Requests {
     /// Removes expired reservations, queries those of the nodes, and retries outstanding refunds.
@@ -73,15 +64,16 @@ impl Requests {
         let Some(key) = self.key_lifecycle.keys().get(&signed.intent().key_id) else {
             return Ok(());
         };
-        match self.collect_waivers(&key, &WaiverSubject { signed, round: None }).await {
-            WaiverOutcome::Unknown => Ok(()),
-            WaiverOutcome::MayBeSigned { refusals } => {
+        let subject = WaiverSubject { signed, round: None };
+        match self.collect_non_signing_commitments(&key, &subject).await {
+            NonSigningOutcome::Unknown => Ok(()),
+            NonSigningOutcome::MayBeSigned { refusals } => {
                 let node = refusals.keys().next();
                 tracing::warn!(request = %id, node, "a failed request may have been signed; its quota stays reserved");
                 self.store.keep(id, clock::now_ms()).await
             }
-            WaiverOutcome::Waived(waivers) => {
-                let kept = self.broadcast_refund(id, waivers).await;
+            NonSigningOutcome::Committed(commitments) => {
+                let kept = self.broadcast_refund(id, commitments).await;
                 let complete = self.store.give_back(id, kept, clock::now_ms()).await?;
                 self.feed.notify();
                 tracing::info!(request = %id, complete, "refunded the quota of a failed request");
@@ -92,15 +84,15 @@ impl Requests {
 
     /// Asks every node for a non-signing commitment. Asks none while a member of the key is
     /// disconnected.
-    pub(super) async fn collect_waivers(
+    pub(super) async fn collect_non_signing_commitments(
         &self,
         key: &Key,
         subject: &WaiverSubject,
-    ) -> WaiverOutcome {
+    ) -> NonSigningOutcome {
         let is_member = |link: &Link| key.package.index_of(&link.node()).is_some();
         let mut members = key.package.nodes().values();
         if !members.all(|node| self.links.by_node(node).is_some()) {
-            return WaiverOutcome::Unknown;
+            return NonSigningOutcome::Unknown;
         }
         let links = self.links.all();
         let id = RequestId::from_bytes(subject.id());
@@ -112,11 +104,13 @@ impl Requests {
         let objects = |link: &Link, cause| {
             subject.round.is_none() || is_member(link) || cause == Cause::MayBeSigned
         };
-        let mut waivers = Vec::with_capacity(links.len());
+        let mut commitments = Vec::with_capacity(links.len());
         let (mut all, mut refusals) = (true, BTreeMap::new());
         for (link, answer) in join_all(asked).await {
             match answer {
-                Ok(waiver) if self.is_waiver(id, key, link, &waiver) => waivers.push(waiver),
+                Ok(commitment) if self.is_non_signing_commitment(id, key, link, &commitment) => {
+                    commitments.push(commitment);
+                }
                 Ok(_) => {
                     tracing::warn!(request = %id, node = link.index(), "dropped an invalid non-signing commitment");
                     all &= !is_member(link);
@@ -133,34 +127,42 @@ impl Requests {
             }
         }
         if !refusals.is_empty() {
-            return WaiverOutcome::MayBeSigned { refusals };
+            return NonSigningOutcome::MayBeSigned { refusals };
         }
-        if all { WaiverOutcome::Waived(waivers) } else { WaiverOutcome::Unknown }
+        if all { NonSigningOutcome::Committed(commitments) } else { NonSigningOutcome::Unknown }
     }
 
     /// Returns whether a commitment is signed by this node, for this request and the key's active
     /// sharing.
-    fn is_waiver(&self, id: RequestId, key: &Key, link: &Link, waiver: &[u8]) -> bool {
-        let Some(waiver) = Waiver::decode(waiver) else {
+    fn is_non_signing_commitment(
+        &self,
+        id: RequestId,
+        key: &Key,
+        link: &Link,
+        commitment: &[u8],
+    ) -> bool {
+        let Some(commitment) = Waiver::decode(commitment) else {
             return false;
         };
         let member = self.links.roster().get(&link.node());
         let is_signed = member.is_some_and(|member| {
-            let digest = waiver.digest(self.links.cluster_id());
-            member.identity.verify(&digest, &waiver.signature)
+            let digest = commitment.digest(self.links.cluster_id());
+            member.identity.verify(&digest, &commitment.signature)
         });
-        waiver.intent == *id.as_bytes()
-            && waiver.node_id == *link.node().as_bytes()
-            && waiver.key_id == key.id()
-            && waiver.sharing == key.place()
+        commitment.intent == *id.as_bytes()
+            && commitment.node_id == *link.node().as_bytes()
+            && commitment.key_id == key.id()
+            && commitment.sharing == key.place()
             && is_signed
     }
 
     /// Sends all commitments to every connected node. Returns until when each still holds a
     /// reservation; zero for none.
-    async fn broadcast_refund(&self, id: RequestId, waivers: Vec<Bytes>) -> BTreeMap<u16, u64> {
-        let give_back =
-            v1::GiveBack { intent_digest: Bytes::copy_from_slice(id.as_bytes()), waivers };
+    async fn broadcast_refund(&self, id: RequestId, commitments: Vec<Bytes>) -> BTreeMap<u16, u64> {
+        let give_back = v1::GiveBack {
+            intent_digest: Bytes::copy_from_slice(id.as_bytes()),
+            waivers: commitments,
+        };
         let links = self.links.all();
         let asked = links.iter().map(|link| {
             let body = coordinator_frame::Body::GiveBack(give_back.clone());

@@ -1,9 +1,9 @@
-//! Reads a transfer, and stores it after any change to it, its attempts or its retries.
+//! Loads a transfer, applies an event with [`transfer_machine`], and stores the result.
 
 use prost::{Message as _, bytes::Bytes};
 use quorate_policy::{
     intent::SignedIntent,
-    internal::transfers::{Attempt, MAX_ROUNDS, Payload, TransferIntent},
+    internal::transfers::{Attempt, Payload, TransferIntent},
 };
 use quorate_proto::v1;
 
@@ -12,29 +12,25 @@ use super::{
 };
 use crate::{
     state::State,
-    store::{
-        transfers::{Link, Progress, TransferRecord, TransferState},
-        versions::SignatureStatus,
+    store::versions::SignatureStatus,
+    transfer_machine::{
+        self, Link, Progress, Refusal, TransferEvent, TransferRecord, TransferState,
     },
 };
 
 pub(super) mod admission;
 pub(in crate::store) mod balances;
 pub(in crate::store) mod closing;
-mod events;
 pub(in crate::store) mod lists;
 pub(in crate::store) mod reports;
-pub(in crate::store) mod rounds;
-pub(in crate::store) mod stopping;
-
-/// Time for which relayers still get an `unknown` transfer that accepts no more attempts, in
-/// milliseconds: one week.
-const UNKNOWN_MS: u64 = 7 * 86_400_000;
+pub(super) mod stopping;
+mod writes;
 
 const UNREADABLE: StoreError = StoreError::Damaged("a stored transfer cannot be decoded");
 
 const LINKS: &str = "SELECT linked, is_retry, round, transaction_hash, state, initiator, detail, length(signed_intent), \
-     (SELECT count(*) FROM spent WHERE spent.request = linked), CASE WHEN is_retry < ?2 THEN signed_intent END \
+     (SELECT count(*) FROM spent WHERE spent.request = linked), CASE WHEN is_retry < ?2 THEN signed_intent END, \
+     CASE WHEN is_retry = 1 AND state = 'announced' THEN signed_intent END \
      FROM transfer_link JOIN request ON request.id = linked WHERE transfer = ?1 ORDER BY request.rowid";
 
 /// Whether to read the signed intents of a transfer's attempts.
@@ -101,6 +97,7 @@ fn read_link(mut row: Row) -> Result<Link, StoreError> {
         transaction_hash: row.take(3)?,
         intent_bytes: usize::try_from(row.count(7)?).map_err(|_| UNREADABLE)?,
         status,
+        signed_retry: row.take::<Option<Bytes>>(10)?.unwrap_or_default(),
     })
 }
 
@@ -114,23 +111,31 @@ pub(in crate::store) fn change_counter(db: &dyn Database) -> Result<u64, StoreEr
 pub(super) fn is_reserved(db: &dyn Database, id: RequestId) -> Result<bool, StoreError> {
     let has_links =
         exists(db, "SELECT 1 FROM transfer_link WHERE transfer = ?", params![id.as_bytes()])?;
-    if !has_links {
-        return Ok(false);
-    }
-    let transfer = load(db, id)?;
-    Ok(transfer.possibly_signed().any(|attempt| attempt.round == transfer.round()))
+    Ok(has_links && load(db, id)?.is_reserved())
 }
 
-pub(in crate::store) fn confirm_announcement(
+/// Applies an event and stores the result. Returns the transfer, or `None` if it refuses the event.
+fn apply(
+    db: &dyn Database,
+    transfer: TransferRecord,
+    event: TransferEvent<'_>,
+    now_ms: u64,
+) -> Result<Option<TransferRecord>, StoreError> {
+    match transfer_machine::apply(transfer, event, now_ms) {
+        Ok(transition) => writes::store(db, transition).map(Some),
+        Err(Refusal::UnreadableRetry) => Err(UNREADABLE),
+        Err(_) => Ok(None),
+    }
+}
+
+/// Applies an event to a stored transfer. Returns false if the transfer refuses it.
+pub(in crate::store) fn on_event(
     db: &dyn Database,
     id: RequestId,
+    event: TransferEvent<'_>,
     now_ms: u64,
-) -> Result<(), StoreError> {
-    let mut transfer = load(db, id)?;
-    if !core::mem::take(&mut transfer.progress.is_unannounced) {
-        return Ok(());
-    }
-    save(db, &mut transfer, None, now_ms)
+) -> Result<bool, StoreError> {
+    Ok(apply(db, load(db, id)?, event, now_ms)?.is_some())
 }
 
 /// Returns the transfers that a request is, pays or retries.
@@ -153,8 +158,8 @@ pub(super) fn on_request_changed(
     now_ms: u64,
 ) -> Result<(), StoreError> {
     for id in payload.map(|payload| related(record.id, payload)).unwrap_or_default() {
-        if let Some(mut transfer) = find(db, id)? {
-            save(db, &mut transfer, None, now_ms)?;
+        if let Some(transfer) = find(db, id)? {
+            apply(db, transfer, TransferEvent::RequestChanged, now_ms)?;
         }
     }
     Ok(())
@@ -174,65 +179,9 @@ pub(super) fn on_attempt_signed(
     for claim in &attempt.claims {
         let transfer = RequestId::from_bytes(claim.transfer.digest());
         hashes::record(db, transfer, hash)?;
-        if let Some(mut transfer) = find(db, transfer)? {
-            save(db, &mut transfer, Some(id), now_ms)?;
+        if let Some(transfer) = find(db, transfer)? {
+            apply(db, transfer, TransferEvent::AttemptSigned(id), now_ms)?;
         }
     }
-    Ok(())
-}
-
-/// Derives the state of a transfer, applies its consequences, logs its payment events and stores
-/// it. `signed` is an attempt that has just been released.
-fn save(
-    db: &dyn Database,
-    transfer: &mut TransferRecord,
-    signed: Option<RequestId>,
-    now_ms: u64,
-) -> Result<(), StoreError> {
-    let before = transfer.state;
-    if let Some(needs) = transfer.request.status.needs.as_ref().filter(|it| it.expires_ms > 0) {
-        transfer.progress.expires_ms = needs.expires_ms;
-    }
-    // The nodes can contradict a `void` or `failed` of an earlier release.
-    if !before.is_terminal() || transfer.closing_obstacle().is_some() {
-        rounds::apply_retries(db, transfer, now_ms)?;
-        let last_round = transfer.round_at(MAX_ROUNDS.saturating_sub(1));
-        if last_round.is_some_and(|round| round.is_unpaid) && transfer.accepts_attempts() {
-            stopping::stop_after_last_round(db, transfer, now_ms)?;
-        }
-        transfer.state = transfer.derive_state();
-        stopping::follow_state(db, transfer, now_ms)?;
-    }
-    if !transfer.accepts_attempts() && transfer.state != TransferState::Final {
-        closing::write(db, transfer, now_ms)?;
-    }
-    events::log_changes(db, transfer, before, signed, now_ms)?;
-
-    // All writers hold one lock, so the counter follows the order of commits whatever their clocks.
-    let changed = now_ms.max(change_counter(db)?.saturating_add(1));
-    transfer.updated_ms = transfer.updated_ms.max(now_ms);
-    transfer.closes_ms = match transfer.state {
-        state if state.is_terminal() && state != before => Some(changed),
-        state if state.is_terminal() => transfer.closes_ms,
-        TransferState::Unknown if !transfer.accepts_attempts() => {
-            let known = transfer.closes_ms.filter(|_| before == TransferState::Unknown);
-            known.or_else(|| Some(now_ms.saturating_add(UNKNOWN_MS)))
-        }
-        _ => None,
-    };
-    db.change(
-        "UPDATE transfer SET state = ?, updated_ms = ?, changed = ?, closes_ms = ?, transaction_hash = ?, \
-         progress = ?, state_since_ms = coalesce(?, state_since_ms) WHERE id = ?",
-        params![
-            transfer.state.as_str(),
-            to_sql(transfer.updated_ms)?,
-            to_sql(changed)?,
-            transfer.closes_ms.map(to_sql).transpose()?,
-            transfer.transaction_hash(),
-            transfer.progress.encode_to_vec(),
-            (transfer.state != before).then(|| to_sql(now_ms)).transpose()?,
-            transfer.request.id.as_bytes()
-        ],
-    )?;
     Ok(())
 }

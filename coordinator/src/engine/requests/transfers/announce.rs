@@ -1,22 +1,34 @@
 //! Announces a transfer until a majority of quota holders has bound its idempotency key.
 //!
-//! Only then is it `approved`, so a repetition that the nodes will refuse takes no nonce. Their
-//! answers also tell a restored store that a transfer has stopped.
+//! # Invariants
+//!
+//! 1. **An open transfer is announced until the answers decide**: either its key is bound, so that
+//!    it can become `approved`, or the nodes refuse it for good, and it stops. Missing answers and
+//!    store errors only schedule another try. [`AnnouncementTally`] counts the answers.
+//! 2. **The outcome is stored before the announcement counts as done.**
+//! 3. **The nodes' records override the store**, which may have been restored from an older copy.
+//!    A transfer is therefore announced again at startup and whenever signing an attempt fails.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use quorate_proto::internal::cause::Cause;
 
 use crate::{
     clock,
     engine::{
         deadlines::Wake,
-        requests::{Requests, announce::ANNOUNCE_TIMEOUT, expiry::next_recheck},
+        requests::{
+            Requests,
+            announce::{ANNOUNCE_TIMEOUT, has_acknowledged},
+            expiry::next_recheck,
+        },
     },
     links::Link,
-    store::{Record, RequestId, StoreError, transfers::ClosingOutcome},
-    transfer_machine::node_refusals::{Refusals, is_key_taken, majority_of},
+    store::{Record, RequestId, StoreError},
+    transfer_machine::{
+        ClosingOutcome,
+        announcement::{AnnouncementOutcome, AnnouncementTally},
+    },
 };
 
 /// Time after which a new transfer is announced again, or by another coordinator, in milliseconds.
@@ -29,7 +41,7 @@ pub(in crate::engine::requests) enum AnnouncementState {
     Due,
     /// Another coordinator accepted it, and the store shows whether that one has announced it.
     Delegated,
-    /// A majority has acknowledged it.
+    /// The outcome is stored.
     Done,
 }
 
@@ -38,10 +50,6 @@ pub(in crate::engine::requests) enum AnnouncementState {
 pub(in crate::engine::requests) fn needs_first_seen_times(record: &Record) -> bool {
     let needs = record.status.needs.as_ref();
     needs.is_some_and(|it| !it.groups.is_empty() || it.not_before_ms > record.status.created_ms)
-}
-
-const fn ends_transfer(cause: Cause) -> bool {
-    matches!(cause, Cause::KeyTaken { .. } | Cause::TransferStopped)
 }
 
 impl Requests {
@@ -89,12 +97,10 @@ impl Requests {
         })
     }
 
+    /// Asks the nodes if that is needed, and stores the outcome. Returns false if their answers
+    /// decide nothing.
     async fn announce_transfer(self: &Arc<Self>, id: RequestId) -> Result<bool, StoreError> {
-        let live = self.live().get(&id).and_then(|live| {
-            let is_open = live.is_transfer && live.record.status.needs.is_some();
-            is_open.then(|| (Arc::clone(&live.record), live.announcement))
-        });
-        let Some((record, state)) = live else { return Ok(true) };
+        let Some((record, state)) = self.open_transfer(id) else { return Ok(true) };
         let is_due = match state {
             AnnouncementState::Due => true,
             AnnouncementState::Delegated => {
@@ -102,16 +108,14 @@ impl Requests {
             }
             AnnouncementState::Done => false,
         };
-        let mut links = self.links.all().into_iter();
-        let lacks_times = needs_first_seen_times(&record)
-            && links.any(|link| !record.receipts.contains_key(&link.index()));
-        if is_due || lacks_times {
-            match self.ask_for_majority(&record).await {
-                Ok(()) => self.transfers.confirm_announcement(id, clock::now_ms()).await?,
-                Err(refusals) if refusals.rule_out_majority(ends_transfer) => {
-                    self.stop_refused(id, &refusals).await?;
+        if is_due || self.lacks_first_seen_times(&record) {
+            let tally = self.ask_for_majority(&record).await;
+            match tally.outcome() {
+                Some(AnnouncementOutcome::Bound) => {
+                    self.transfers.confirm_announcement(id, clock::now_ms()).await?;
                 }
-                Err(_) => return Ok(false),
+                Some(AnnouncementOutcome::Refused) => self.stop_refused(id, &tally).await?,
+                None => return Ok(false),
             }
             self.feed.notify();
         }
@@ -119,45 +123,60 @@ impl Requests {
         Ok(true)
     }
 
-    /// Announces a transfer to every node, and returns as soon as the result is certain.
-    async fn ask_for_majority(self: &Arc<Self>, record: &Arc<Record>) -> Result<(), Refusals> {
+    /// Returns a live transfer unless it has stopped, which removes the `needs` from its status.
+    fn open_transfer(&self, id: RequestId) -> Option<(Arc<Record>, AnnouncementState)> {
+        self.live().get(&id).and_then(|live| {
+            let is_open = live.is_transfer && live.record.status.needs.is_some();
+            is_open.then(|| (Arc::clone(&live.record), live.announcement))
+        })
+    }
+
+    /// Returns whether a connected node's first-seen time is needed and not stored.
+    fn lacks_first_seen_times(&self, record: &Record) -> bool {
+        needs_first_seen_times(record)
+            && self.links.all().iter().any(|link| !has_acknowledged(link, record))
+    }
+
+    /// Announces a transfer to every connected node. Returns as soon as the outcome is certain, or
+    /// else when all calls have ended.
+    async fn ask_for_majority(self: &Arc<Self>, record: &Arc<Record>) -> AnnouncementTally {
         let _slot = self.node_calls.all.acquire().await;
         let stores_times = needs_first_seen_times(record);
         let ask = |link: Arc<Link>| {
             let (requests, record) = (Arc::clone(self), Arc::clone(record));
             async move {
                 let answer = requests.request_acknowledgement(&link, &record).await;
-                let is_wanted = stores_times && !record.receipts.contains_key(&link.index());
-                if is_wanted && let Ok(receipt) = &answer {
-                    requests.store_acknowledgement(&link, record.id, receipt.clone()).await;
+                let is_wanted = stores_times && !has_acknowledged(&link, &record);
+                if is_wanted && let Ok(acknowledgement) = &answer {
+                    requests.store_acknowledgement(&link, record.id, acknowledgement.clone()).await;
                 }
-                (link.index(), answer)
+                (link.index(), answer.map(drop))
             }
         };
         let mut answers: FuturesUnordered<_> = self.links.all().into_iter().map(ask).collect();
-        let mut refusals = Refusals::new(self.current_holders());
-        let mut missing = majority_of(&refusals.holders);
-        while missing > 0 && !refusals.rule_out_majority(ends_transfer) {
-            match answers.next().await {
-                Some((node, Ok(_))) => {
-                    missing = missing.saturating_sub(refusals.holders.contains(&node).into());
-                }
-                Some((node, Err(cause))) => refusals.causes.extend([(node, cause)]),
-                None => break,
-            }
+        let mut tally = AnnouncementTally::new(self.current_holders());
+        while tally.outcome().is_none()
+            && let Some((node, answer)) = answers.next().await
+        {
+            tally.add(node, answer);
         }
         if stores_times {
+            // The remaining calls continue, to store the first-seen times of the slower nodes.
             self.tasks.spawn(answers.count());
         }
-        if missing == 0 { Ok(()) } else { Err(refusals) }
+        tally
     }
 
     /// Stops a transfer that can never get the acknowledgements for another attempt.
-    async fn stop_refused(&self, id: RequestId, refusals: &Refusals) -> Result<(), StoreError> {
-        tracing::warn!(request = %id, causes = ?refusals.causes, "the nodes refuse a transfer; stopping it");
+    async fn stop_refused(
+        &self,
+        id: RequestId,
+        tally: &AnnouncementTally,
+    ) -> Result<(), StoreError> {
+        tracing::warn!(request = %id, causes = ?tally.refusals.causes, "the nodes refuse a transfer; stopping it");
         self.transfers.stop_refused(id, clock::now_ms()).await?;
-        if refusals.rule_out_majority(is_key_taken) {
-            let outcome = ClosingOutcome::Open(refusals.obstacle(None));
+        if let Some(obstacle) = tally.closing_obstacle() {
+            let outcome = ClosingOutcome::Open(obstacle);
             self.transfers.record_closing(id, outcome, clock::now_ms()).await?;
         }
         self.refresh(id).await;

@@ -4,7 +4,7 @@
 //! so two tries at once do no harm.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     pin::pin,
     sync::{Arc, atomic::Ordering},
     time::Duration,
@@ -12,14 +12,11 @@ use std::{
 
 use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use prost::bytes::Bytes;
-use quorate_policy::internal::transfers::{
-    ClosingCommitment, MAX_ROUNDS, RoundEnd, verify_closing,
-};
+use quorate_policy::internal::transfers::ClosingCommitment;
 use quorate_proto::{
     internal::{
         cause::Cause,
         link::{Close, RoundEvidence},
-        waivers::WaiverSubject,
     },
     v1::{self, Failure, RequestState},
     versions::CLOSING,
@@ -28,15 +25,13 @@ use quorate_proto::{
 use super::BACKGROUND_CALLS;
 use crate::{
     clock,
-    engine::requests::{Requests, refunds::WaiverOutcome},
+    engine::requests::Requests,
     links::{CallError, Link},
-    store::{
-        Record, RequestId, StoreError,
-        transfers::{
-            CLOSING_GRACE_MS, ClosingOutcome, TransferRecord, UnknownReason, is_being_closed,
-        },
+    store::{Record, RequestId, StoreError},
+    transfer_machine::{
+        CLOSING_GRACE_MS, ClosingOutcome, TransferRecord, closing_run::ClosingRun, is_being_closed,
+        node_refusals::majority_of,
     },
-    transfer_machine::node_refusals::{Refusals, is_key_taken, majority_of},
 };
 
 /// Timeout for a node to store its commitment.
@@ -49,55 +44,6 @@ const CALLER_WAIT: Duration = Duration::from_secs(8);
 const INTERVAL: Duration = Duration::from_millis(250);
 /// Time for which other coordinators leave a due transfer to the leader, in milliseconds.
 const LEADER_HEAD_START_MS: u64 = 1_000;
-/// Time after its expiry in which nodes are asked to waive a whole transfer, in milliseconds. After
-/// a day, older builds answer that they may have signed it.
-const WAIVABLE_MS: u64 = 23 * 3_600_000;
-
-/// One try to close a transfer.
-struct ClosingRun {
-    transfer: TransferRecord,
-    /// The identity keys of the quota holders, and the number of them that must commit.
-    identities: BTreeSet<[u8; 32]>,
-    needed: usize,
-    evidence: BTreeMap<u8, Bytes>,
-    /// The answers to the latest call only. A node that committed earlier may have lost its store
-    /// since, and let another request take the idempotency key.
-    commitments: BTreeMap<u16, Bytes>,
-    refusals: Refusals,
-}
-
-impl ClosingRun {
-    fn is_closed(&self) -> bool {
-        let (id, all) = (self.transfer.request.id, Vec::from_iter(self.commitments.values()));
-        verify_closing(id.as_bytes(), &all, &self.identities, self.needed)
-    }
-
-    fn into_closed(self) -> ClosingOutcome {
-        let decoded = self.commitments.values().map(|it| ClosingCommitment::verify(it));
-        let is_observed = decoded.flatten().any(|it| it.is_observed);
-        ClosingOutcome::Closed { commitments: self.commitments, is_observed }
-    }
-
-    /// Returns the rounds for which a node lacks evidence. The store may not know them.
-    fn open_rounds(&self) -> BTreeSet<u8> {
-        let rounds = self.refusals.causes.values().filter_map(|cause| match cause {
-            Cause::RoundOpen { round } if *round < MAX_ROUNDS => Some(*round),
-            _ => None,
-        });
-        rounds.collect()
-    }
-
-    /// Returns whether every quota holder has committed or refused for good.
-    fn has_all_answers(&self) -> bool {
-        self.refusals.holders.iter().all(|node| {
-            self.commitments.contains_key(node) || self.refusals.causes.contains_key(node)
-        })
-    }
-
-    fn subject(&self, round: Option<u8>) -> WaiverSubject {
-        WaiverSubject { signed: self.transfer.signed.clone(), round }
-    }
-}
 
 impl Requests {
     /// Returns a request's status. If it is a transfer that has just stopped, first waits briefly
@@ -201,30 +147,24 @@ impl Requests {
         let holders = self.current_holders();
         let active = holders.iter().filter(|node| !self.links.is_retired(**node));
         let identities = active.filter_map(|node| Some(self.cluster.node(*node)?.identity));
-        let mut needed = majority_of(&holders);
-        // Commitments state their own quorums, so at least one must come from an honest node.
-        if self.may_be_strict(&transfer.signed) {
+        let identities = identities.collect();
+        let strict_threshold = self.may_be_strict(&transfer.signed).then(|| {
             let key = self.key_lifecycle.keys().get(&transfer.signed.intent().key_id);
-            let threshold = key.map_or(0, |key| key.package.params().threshold());
-            needed = needed.max(threshold.max(self.cluster.threshold).into());
-        }
-        ClosingRun {
-            identities: identities.collect(),
-            needed,
-            evidence: transfer.round_evidence(),
-            commitments: BTreeMap::new(),
-            refusals: Refusals::new(holders),
-            transfer,
-        }
+            key.map_or(0, |key| key.package.params().threshold()).max(self.cluster.threshold)
+        });
+        ClosingRun::new(transfer, holders, identities, strict_threshold)
     }
 
     async fn run_closing(&self, mut run: ClosingRun) -> ClosingOutcome {
         let _slot = self.node_calls.all.acquire().await;
         if self.reach_quorum(&mut run).await {
-            run.into_closed()
-        } else {
-            self.waive_whole_transfer(&mut run).await
+            return run.into_closed();
         }
+        if let Err(obstacle) = run.begin_fallback(clock::now_ms()) {
+            return ClosingOutcome::Open(obstacle);
+        }
+        let answer = self.prove_unsigned(&run.subject(None), false).await;
+        run.finish_fallback(answer)
     }
 
     /// Collects commitments, and the evidence that nodes lack. Returns whether the quorum committed.
@@ -233,8 +173,10 @@ impl Requests {
         while !self.collect_commitments(run).await {
             let mut has_new_evidence = false;
             for round in run.open_rounds() {
-                has_new_evidence |=
-                    asked_rounds.insert(round) && self.waive_open_round(run, round).await;
+                if asked_rounds.insert(round) {
+                    let answer = self.prove_unsigned(&run.subject(Some(round)), true).await;
+                    has_new_evidence |= run.add_round_answer(round, answer);
+                }
             }
             if !has_new_evidence {
                 return false;
@@ -292,44 +234,5 @@ impl Requests {
         let identity = self.cluster.node(node).map(|entry| entry.identity);
         ClosingCommitment::verify(bytes)
             .is_ok_and(|it| it.transfer == *id.as_bytes() && Some(it.signer) == identity)
-    }
-
-    /// Collects the evidence that a round was acknowledged but never signed, and returns whether
-    /// that succeeded.
-    async fn waive_open_round(&self, run: &mut ClosingRun, round: u8) -> bool {
-        match self.waivers_for(&run.subject(Some(round)), true).await {
-            WaiverOutcome::Waived(waivers) => {
-                let end = RoundEnd::Waived(waivers.into_iter().map(Vec::from).collect());
-                run.evidence.insert(round, end.encode().into());
-                return true;
-            }
-            WaiverOutcome::MayBeSigned { refusals } => run.refusals.causes.extend(refusals),
-            WaiverOutcome::Unknown => {}
-        }
-        false
-    }
-
-    /// Ends a try without a quorum. If nodes were upgraded too late for the transfer, or not at all,
-    /// the non-signing commitments of all members can still make it void.
-    async fn waive_whole_transfer(&self, run: &mut ClosingRun) -> ClosingOutcome {
-        let age_ms = clock::now_ms().saturating_sub(run.transfer.request.expires_ms);
-        if !run.refusals.any(|cause| cause == Cause::PredatesUpgrade) || age_ms >= WAIVABLE_MS {
-            let missing = (!run.has_all_answers()).then_some(UnknownReason::NodesUnavailable);
-            return ClosingOutcome::Open(run.refusals.obstacle(missing));
-        }
-        run.refusals.causes.retain(|_, cause| *cause != Cause::PredatesUpgrade);
-        if !run.transfer.has_signature() && !run.refusals.any(is_key_taken) {
-            match self.waivers_for(&run.subject(None), false).await {
-                WaiverOutcome::Waived(waivers) => return ClosingOutcome::Waived(waivers),
-                // A share for an observed round does not contradict `failed`.
-                WaiverOutcome::MayBeSigned { refusals }
-                    if run.transfer.possibly_signed().next().is_none() =>
-                {
-                    run.refusals.causes.extend(refusals);
-                }
-                WaiverOutcome::MayBeSigned { .. } | WaiverOutcome::Unknown => {}
-            }
-        }
-        ClosingOutcome::Open(run.refusals.obstacle(Some(UnknownReason::NodesOutdated)))
     }
 }

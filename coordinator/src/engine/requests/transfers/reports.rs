@@ -22,7 +22,7 @@ use crate::{
     engine::requests::Requests,
     error::from_store,
     intake,
-    store::transfers::{NewReport, Outcome, is_transaction_hash},
+    transfer_machine::{NewReport, Outcome, is_transaction_hash},
 };
 
 /// The most transfers, and the most balances, in one report.

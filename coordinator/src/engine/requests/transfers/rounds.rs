@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use quorate_policy::{
-    evaluate::MAX_SKEW_MS,
     governance::Installed,
     intent::SignedIntent,
     internal::transfers::{
@@ -20,14 +19,11 @@ use quorate_proto::{
 
 use crate::{
     clock,
-    engine::requests::{Requests, refunds::WaiverOutcome},
+    engine::requests::Requests,
     error::from_store,
     links::Link,
-    state::State,
-    store::{
-        RequestId,
-        transfers::{Outcome, TransferRecord},
-    },
+    store::RequestId,
+    transfer_machine::{RoundSigning, closing_run::NonSigningOutcome},
 };
 
 fn is_by_observer(policy: &Installed, signed: &SignedObservation) -> bool {
@@ -102,12 +98,7 @@ impl Requests {
         let now_ms = clock::now_ms();
         let report = self.verify_report(&request.authorization.unwrap_or_default(), now_ms)?;
         let mut transfer = self.transfers.transfer(id).await.map_err(from_store)?;
-        let is_blocked = report.transfers.iter().any(|part| {
-            (&part.transfer_id, part.round) == (&transfer.request.status.request_id, request.round)
-                && Outcome::parse(&part.outcome) == Some(Outcome::Blocked)
-        });
-        let is_recent = now_ms <= report.issued_ms.saturating_add(MAX_SKEW_MS);
-        if !(is_blocked && is_recent && report.wallets.contains(&transfer.request.status.wallet)) {
+        if !report.permits_ending_round(&transfer, request.round, now_ms) {
             let message = "the wallet's relayer has not recently reported this round as blocked";
             let hint = "sign a new report with outcome `blocked` for this transfer and round";
             return Err(Failure::new(FailureCode::NotAuthorised, message).hint(hint));
@@ -122,30 +113,26 @@ impl Requests {
         }
         // A member that commits refuses the round for good. So none is asked until every failed
         // attempt is known to be unsigned.
-        let signed_as = |transfer: &TransferRecord| {
-            let attempts = transfer.possibly_signed().filter(|attempt| attempt.round == round);
-            attempts.map(|attempt| (attempt.state, attempt.id)).collect::<Vec<_>>()
-        };
-        let signed = signed_as(&transfer);
-        if !signed.is_empty() && signed.iter().all(|(state, _)| *state == State::Failed) {
+        if let RoundSigning::AwaitingRefunds(attempts) = transfer.round_signing(round) {
             self.refund_outstanding().await;
             let owed = self.store.owed(clock::now_ms()).await.map_err(from_store)?;
-            if signed.iter().any(|(_, attempt)| owed.contains(attempt)) {
+            if attempts.iter().any(|attempt| owed.contains(attempt)) {
                 return Err(member_unavailable());
             }
             transfer = self.transfers.transfer(id).await.map_err(from_store)?;
         }
-        if !signed_as(&transfer).is_empty() {
+        if transfer.round_signing(round) != RoundSigning::Unsigned {
             return Err(may_be_signed());
         }
         let subject = WaiverSubject { signed: transfer.signed, round: Some(round) };
-        let waivers = match self.waivers_for(&subject, self.may_be_strict(&subject.signed)).await {
-            WaiverOutcome::Waived(waivers) => waivers,
-            WaiverOutcome::MayBeSigned { .. } => return Err(may_be_signed()),
-            WaiverOutcome::Unknown => return Err(member_unavailable()),
-        };
+        let commitments =
+            match self.prove_unsigned(&subject, self.may_be_strict(&subject.signed)).await {
+                NonSigningOutcome::Committed(commitments) => commitments,
+                NonSigningOutcome::MayBeSigned { .. } => return Err(may_be_signed()),
+                NonSigningOutcome::Unknown => return Err(member_unavailable()),
+            };
         let stored =
-            self.transfers.waive_round(transfer.request.id, round, waivers, clock::now_ms());
+            self.transfers.waive_round(transfer.request.id, round, commitments, clock::now_ms());
         stored.await.map_err(from_store)?;
         self.feed.notify();
         Ok(())
@@ -159,30 +146,30 @@ impl Requests {
     /// `needs_all_nodes`, every node that is not retired must, since a former member may still hold
     /// a share. A node that commits refuses the subject for good, so none is asked while a needed
     /// one is disconnected.
-    pub(super) async fn waivers_for(
+    pub(super) async fn prove_unsigned(
         &self,
         subject: &WaiverSubject,
         needs_all_nodes: bool,
-    ) -> WaiverOutcome {
+    ) -> NonSigningOutcome {
         let key = self.key_lifecycle.keys().get(&subject.signed.intent().key_id);
         let needed = self.links.members().filter(|_| needs_all_nodes);
         let needed: Option<Vec<_>> = needed.map(|index| self.links.get(index.get())).collect();
         let (Some(key), Some(needed)) = (key, needed) else {
-            return WaiverOutcome::Unknown;
+            return NonSigningOutcome::Unknown;
         };
         // An older build gives no commitment for a key that it does not know.
         let is_able = |link: &Arc<Link>| {
             link.version() >= CLOSING || key.package.index_of(&link.node()).is_some()
         };
         if !needed.iter().all(is_able) {
-            return WaiverOutcome::Unknown;
+            return NonSigningOutcome::Unknown;
         }
-        let outcome = self.collect_waivers(&key, subject).await;
-        if let WaiverOutcome::Waived(waivers) = &outcome {
-            let waivers = waivers.iter().filter_map(|bytes| Waiver::decode(bytes));
-            let signers: Vec<[u8; 32]> = waivers.map(|waiver| waiver.node_id).collect();
+        let outcome = self.collect_non_signing_commitments(&key, subject).await;
+        if let NonSigningOutcome::Committed(commitments) = &outcome {
+            let commitments = commitments.iter().filter_map(|bytes| Waiver::decode(bytes));
+            let signers: Vec<[u8; 32]> = commitments.map(|commitment| commitment.node_id).collect();
             if !needed.iter().all(|link| signers.contains(link.node().as_bytes())) {
-                return WaiverOutcome::Unknown;
+                return NonSigningOutcome::Unknown;
             }
         }
         outcome

@@ -1,0 +1,76 @@
+//! Makes the writes that the state machine returns.
+
+use prost::Message as _;
+
+use super::{Database, StoreError, change_counter, closing, params, requests, to_sql};
+use crate::{
+    store::steps::trail,
+    transfer_machine::{Link, LogEntry, TransferRecord, Transition, Write},
+};
+
+/// Stores a transition, and returns its transfer.
+pub(super) fn store(
+    db: &dyn Database,
+    transition: Transition,
+) -> Result<TransferRecord, StoreError> {
+    let Transition { mut transfer, writes, now_ms } = transition;
+    for write in writes {
+        match write {
+            Write::Log(entry) => log(db, &entry, now_ms)?,
+            Write::Request(mut request) => requests::save(db, &mut request, now_ms)?,
+            Write::Retry(retry) => save_retry(db, *retry, now_ms)?,
+            Write::Closing => closing::write(db, &transfer)?,
+            Write::Progress => save_progress(db, &transfer)?,
+            Write::Transfer { is_new_state } => save(db, &mut transfer, is_new_state, now_ms)?,
+        }
+    }
+    Ok(transfer)
+}
+
+pub(super) fn log(db: &dyn Database, entry: &LogEntry, now_ms: u64) -> Result<(), StoreError> {
+    trail::append(db, &entry.kind, Some(entry.request), &entry.detail, now_ms)
+}
+
+fn save_retry(db: &dyn Database, retry: Link, now_ms: u64) -> Result<(), StoreError> {
+    let mut request = requests::load(db, retry.id)?;
+    request.state = retry.state;
+    request.status.reasons = retry.status.reasons;
+    request.status.needs = retry.status.needs;
+    request.status.failure = retry.status.failure;
+    requests::save(db, &mut request, now_ms)
+}
+
+fn save_progress(db: &dyn Database, transfer: &TransferRecord) -> Result<(), StoreError> {
+    let sql = "UPDATE transfer SET progress = ? WHERE id = ?";
+    db.change(sql, params![transfer.progress.encode_to_vec(), transfer.request.id.as_bytes()])?;
+    Ok(())
+}
+
+fn save(
+    db: &dyn Database,
+    transfer: &mut TransferRecord,
+    is_new_state: bool,
+    now_ms: u64,
+) -> Result<(), StoreError> {
+    // All writers hold one lock, so the counter follows the order of commits whatever their clocks.
+    let changed = now_ms.max(change_counter(db)?.saturating_add(1));
+    if is_new_state && transfer.state.is_terminal() {
+        // The list of changes compares this with a counter, to report each end once.
+        transfer.closes_ms = Some(changed);
+    }
+    db.change(
+        "UPDATE transfer SET state = ?, updated_ms = ?, changed = ?, closes_ms = ?, transaction_hash = ?, \
+         progress = ?, state_since_ms = coalesce(?, state_since_ms) WHERE id = ?",
+        params![
+            transfer.state.as_str(),
+            to_sql(transfer.updated_ms)?,
+            to_sql(changed)?,
+            transfer.closes_ms.map(to_sql).transpose()?,
+            transfer.transaction_hash(),
+            transfer.progress.encode_to_vec(),
+            is_new_state.then(|| to_sql(now_ms)).transpose()?,
+            transfer.request.id.as_bytes()
+        ],
+    )?;
+    Ok(())
+}

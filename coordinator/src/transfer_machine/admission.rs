@@ -1,0 +1,225 @@
+//! Decides whether a new transfer, attempt or retry is stored.
+//!
+//! An attempt or retry is admitted only for the current round of a transfer that has not stopped,
+//! and only with the conflict key of that round's first attempt.
+
+use quorate_policy::{
+    evaluate::Code,
+    internal::transfers::{Claim, Payload, RetryIntent, RoundEnd},
+};
+use quorate_proto::v1;
+
+use super::{Outcome, Progress, TRANSFER_CLOSED, TransferRecord, TransferState};
+use crate::{
+    state::State,
+    store::{Decision, Record, RequestId},
+};
+
+/// The most attempts in one round, and the most retries of one transfer.
+const MAX_LINKS: usize = 64;
+/// The most bytes of all attempts of one transfer. Its status must fit one response.
+const MAX_ATTEMPT_BYTES: usize = 1_536 << 10;
+
+/// Reason code for a transfer that has reached a bound on its attempts, retries or rounds.
+pub(super) const EXHAUSTED: &str = "attempts_exhausted";
+const WRONG_ROUND: &str = "wrong_round";
+const CONFLICT_KEY_FIXED: &str = "conflict_key_fixed";
+
+const READ_AGAIN: &str = "read the transfer's status again";
+
+/// A new request that refers to a transfer.
+#[derive(Clone, Copy)]
+pub(crate) enum NewLink<'a> {
+    /// One claim of an attempt whose signed intent has this size.
+    Attempt {
+        claim: &'a Claim,
+        bytes: usize,
+    },
+    Retry(&'a RetryIntent),
+}
+
+/// The reason why a transfer does not accept an attempt or retry. `round` is its current round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AdmissionRefusal {
+    NotFound,
+    Stopped(TransferState),
+    OtherEvidence { round: u8 },
+    PaidEarlier,
+    RetryEnded,
+    OtherConflictKey { round: u8 },
+    TooManyAttempts,
+    RetryOfOtherRound { round: u8, named: u8 },
+    RetryOfOtherConflictKey { round: u8 },
+    NotReportedUnpaid(TransferState),
+    RetryWaiting(RequestId),
+    TooManyRetries,
+}
+
+impl AdmissionRefusal {
+    /// Returns the reason that the submitter gets about transfer `id`.
+    pub(crate) fn reason(self, id: RequestId) -> v1::Reason {
+        let (code, message, remedy) = match self {
+            Self::NotFound => (
+                TRANSFER_CLOSED,
+                format!("transfer {id} was not submitted, or is archived"),
+                READ_AGAIN,
+            ),
+            Self::Stopped(state) => (
+                TRANSFER_CLOSED,
+                format!("transfer {id} is {} and accepts no more attempts", state.as_str()),
+                READ_AGAIN,
+            ),
+            Self::OtherEvidence { round } => (
+                WRONG_ROUND,
+                format!("transfer {id} is in round {round}, with other evidence than claimed"),
+                READ_AGAIN,
+            ),
+            Self::PaidEarlier => (
+                TRANSFER_CLOSED,
+                format!("transfer {id} is reported as paid in an earlier round"),
+                READ_AGAIN,
+            ),
+            Self::RetryEnded => (
+                TRANSFER_CLOSED,
+                format!("the retry that opened a round of transfer {id} has ended"),
+                READ_AGAIN,
+            ),
+            Self::OtherConflictKey { round } => (
+                CONFLICT_KEY_FIXED,
+                format!("round {round} of transfer {id} already has another conflict key"),
+                "use the key of the round's first attempt",
+            ),
+            Self::TooManyAttempts => (
+                EXHAUSTED,
+                format!(
+                    "transfer {id} has reached {MAX_LINKS} attempts in this round or {MAX_ATTEMPT_BYTES} bytes of attempts"
+                ),
+                "wait for the attempts that are signed",
+            ),
+            Self::RetryOfOtherRound { round, named } => {
+                (WRONG_ROUND, format!("transfer {id} is in round {round}, not {named}"), READ_AGAIN)
+            }
+            Self::RetryOfOtherConflictKey { round } => (
+                CONFLICT_KEY_FIXED,
+                format!(
+                    "round {round} of transfer {id} has another conflict key than the retry names"
+                ),
+                READ_AGAIN,
+            ),
+            Self::NotReportedUnpaid(state) => (
+                WRONG_ROUND,
+                format!(
+                    "transfer {id} is {}; only one reported as unpaid can be retried",
+                    state.as_str()
+                ),
+                "wait for this transfer; it can still be paid",
+            ),
+            Self::RetryWaiting(other) => (
+                WRONG_ROUND,
+                format!("retry {other} of transfer {id} is already waiting"),
+                "have that retry approved",
+            ),
+            Self::TooManyRetries => (
+                EXHAUSTED,
+                format!("transfer {id} has reached its bound of {MAX_LINKS} retries"),
+                "check its transactions on the chain",
+            ),
+        };
+        v1::Reason { code: code.to_owned(), rule: String::new(), message, remedy: remedy.into() }
+    }
+}
+
+/// Returns the state and progress of a new transfer.
+pub(crate) fn initial(request: &Record, amount_text: &str) -> (TransferState, Progress) {
+    let progress = Progress {
+        amount_text: amount_text.to_owned(),
+        expires_ms: request.expires_ms,
+        is_unannounced: true,
+        ..Progress::default()
+    };
+    (TransferState::Waiting, progress)
+}
+
+/// Checks that a transfer is stored and accepts an attempt or retry.
+///
+/// # Errors
+/// The first reason why it does not.
+pub(crate) fn check(
+    transfer: Option<&TransferRecord>,
+    link: NewLink<'_>,
+) -> Result<(), AdmissionRefusal> {
+    let transfer = transfer.ok_or(AdmissionRefusal::NotFound)?;
+    if !transfer.accepts_attempts() {
+        return Err(AdmissionRefusal::Stopped(transfer.state));
+    }
+    match link {
+        NewLink::Attempt { claim, bytes } => check_claim(transfer, claim, bytes),
+        NewLink::Retry(retry) => check_retry(transfer, retry),
+    }
+}
+
+fn check_claim(
+    transfer: &TransferRecord,
+    claim: &Claim,
+    bytes: usize,
+) -> Result<(), AdmissionRefusal> {
+    let round = transfer.round();
+    let ends = transfer.round_ends().map(|end| end.to_vec());
+    if !ends.eq(claim.ended.iter().map(RoundEnd::encode)) {
+        return Err(AdmissionRefusal::OtherEvidence { round });
+    }
+    if transfer.inclusion().is_some_and(|report| report.round != u32::from(round)) {
+        return Err(AdmissionRefusal::PaidEarlier);
+    }
+    if transfer.used_retries().any(|retry| retry.state.is_final()) {
+        return Err(AdmissionRefusal::RetryEnded);
+    }
+    let fixed = transfer.round_at(round).map(|it| &it.conflict_key).filter(|key| !key.is_empty());
+    if fixed.is_some_and(|key| *key != claim.conflict_key[..]) {
+        return Err(AdmissionRefusal::OtherConflictKey { round });
+    }
+    let in_round = transfer.attempts.iter().filter(|attempt| attempt.round == round).count();
+    let sizes = transfer.attempts.iter().map(|attempt| attempt.intent_bytes);
+    if in_round >= MAX_LINKS || sizes.fold(bytes, usize::saturating_add) > MAX_ATTEMPT_BYTES {
+        return Err(AdmissionRefusal::TooManyAttempts);
+    }
+    Ok(())
+}
+
+fn check_retry(transfer: &TransferRecord, retry: &RetryIntent) -> Result<(), AdmissionRefusal> {
+    let round = transfer.round();
+    if retry.round != round {
+        return Err(AdmissionRefusal::RetryOfOtherRound { round, named: retry.round });
+    }
+    let fixed = transfer.round_at(round).map(|it| &it.conflict_key).filter(|key| !key.is_empty());
+    if fixed.zip(retry.conflict_digest()).is_some_and(|(fixed, named)| *fixed != named[..]) {
+        return Err(AdmissionRefusal::RetryOfOtherConflictKey { round });
+    }
+    if transfer.chain_outcome() != Some(Outcome::Unpaid) {
+        return Err(AdmissionRefusal::NotReportedUnpaid(transfer.state));
+    }
+    let mut retries = transfer.retries.iter();
+    if let Some(other) = retries.find(|it| it.round == round && it.state == State::Announced) {
+        return Err(AdmissionRefusal::RetryWaiting(other.id));
+    }
+    if transfer.retries.len() >= MAX_LINKS {
+        return Err(AdmissionRefusal::TooManyRetries);
+    }
+    Ok(())
+}
+
+/// Returns the reasons of a first decision after which nothing is stored.
+///
+/// A stored attempt fixes the conflict key of its round, so it must not wait. A void transfer is
+/// void for good, so a freeze must not end one.
+pub(crate) fn refusal<'a>(payload: &Payload, decision: &'a Decision) -> Option<&'a [v1::Reason]> {
+    let is_freeze = |reason: &v1::Reason| reason.code == Code::Frozen.as_str();
+    match (payload, decision) {
+        (Payload::Attempt(_), Decision::Wait(reasons, _))
+        | (Payload::Attempt(_) | Payload::Retry(_), Decision::Deny(reasons)) => Some(reasons),
+        (Payload::Transfer(_), Decision::Deny(reasons)) if reasons.iter().all(is_freeze) => {
+            Some(reasons)
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,96 @@
+//! Records the nodes' answers about a stopped transfer, and schedules the next try to close it.
+//!
+//! An answer counts only if the transfer needs closing when it is stored, since a report may have
+//! arrived while the nodes were being asked.
+
+use prost::bytes::Bytes;
+use serde_json::{Value, json};
+
+use super::{
+    CLOSING_GRACE_MS, ClosingObstacle, ClosingOutcome, Refusal, Transition, UnknownReason, Write,
+};
+
+/// The first and the longest pause between tries, in milliseconds.
+const FIRST_PAUSE_MS: u64 = 250;
+const MAX_PAUSE_MS: u64 = 3_600_000;
+/// The factor by which the pause grows.
+const BACK_OFF: u64 = 4;
+
+/// Returns the details of the event `transfer-waived`, which the store also keeps with the transfer.
+pub(crate) fn non_signing_detail(commitments: &[Bytes]) -> Value {
+    json!({ "waivers": commitments.iter().map(hex::encode).collect::<Vec<_>>() })
+}
+
+impl Transition {
+    /// Updates the schedule of a stopped transfer. It is due at once if its closing has just become
+    /// possible.
+    pub(super) fn schedule_closing(&mut self) {
+        let (transfer, now_ms) = (&mut self.transfer, self.now_ms);
+        let is_needed = transfer.needs_closing();
+        let closing = &mut transfer.closing;
+        if !is_needed {
+            closing.due_ms = None;
+        } else if closing.due_ms.is_none() {
+            (closing.due_ms, closing.tries, closing.detail.since_ms) = (Some(now_ms), 0, now_ms);
+        }
+        self.writes.push(Write::Closing);
+    }
+
+    pub(super) fn on_closing_answer(&mut self, outcome: ClosingOutcome) -> Result<(), Refusal> {
+        if !self.transfer.needs_closing() {
+            return Err(Refusal::NotClosable);
+        }
+        match outcome {
+            ClosingOutcome::Open(obstacle) => return self.postpone_closing(obstacle),
+            ClosingOutcome::Closed { commitments, is_observed } => {
+                let nodes: Vec<u16> = commitments.keys().copied().collect();
+                self.log("transfer-committed", json!({ "nodes": nodes }));
+                self.transfer.closing.detail.commitments = commitments.into_values().collect();
+                self.transfer.closing.detail.is_observed = is_observed;
+            }
+            ClosingOutcome::Waived(commitments) => {
+                self.log("transfer-waived", non_signing_detail(&commitments));
+                self.transfer.progress.has_non_signing_commitments = true;
+                self.transfer.closing.waivers = commitments;
+            }
+        }
+        let detail = &mut self.transfer.closing.detail;
+        (detail.obstacle, detail.key_holder) = Default::default();
+        self.update_state(None)
+    }
+
+    /// Schedules the next try, and publishes the obstacle unless missing nodes may still answer in
+    /// time.
+    fn postpone_closing(&mut self, obstacle: ClosingObstacle) -> Result<(), Refusal> {
+        let ClosingObstacle { reason, is_conclusive, key_holder } = obstacle;
+        let (transfer, now_ms) = (&mut self.transfer, self.now_ms);
+        // Only an earlier release made a transfer `void` or `failed` without closing it. That state
+        // stays unless the nodes contradict it.
+        let is_from_earlier_release = transfer.state.is_terminal();
+        let is_unverifiable = is_from_earlier_release && reason == UnknownReason::HistoryLost;
+        let closing = &mut transfer.closing;
+        // Nodes eventually forget the other request, and would then close a transfer whose key has
+        // paid. A lost history does not return.
+        closing.detail.is_abandoned =
+            is_conclusive && matches!(reason, UnknownReason::KeyTaken | UnknownReason::HistoryLost);
+
+        let pause_ms = FIRST_PAUSE_MS.saturating_mul(BACK_OFF.saturating_pow(closing.tries));
+        let due_ms = now_ms.saturating_add(pause_ms.min(MAX_PAUSE_MS));
+        let grace_end_ms = closing.detail.since_ms.saturating_add(CLOSING_GRACE_MS);
+        let is_in_grace = now_ms < grace_end_ms;
+        closing.due_ms = Some(if is_in_grace { due_ms.min(grace_end_ms) } else { due_ms });
+        closing.tries = closing.tries.saturating_add(1);
+
+        let is_published =
+            if is_conclusive { !is_unverifiable } else { !is_from_earlier_release && !is_in_grace };
+        let key_holder = key_holder.map(|id| Bytes::copy_from_slice(&id)).unwrap_or_default();
+        let detail = &mut closing.detail;
+        if !is_published || (detail.obstacle == reason.as_str() && detail.key_holder == key_holder)
+        {
+            self.schedule_closing();
+            return Ok(());
+        }
+        (detail.obstacle, detail.key_holder) = (reason.as_str().to_owned(), key_holder);
+        self.update_state(None)
+    }
+}

@@ -1,0 +1,115 @@
+//! Logs payment events. Each is complete in itself, so that a webhook shows the transfer as it was
+//! at the time.
+
+use prost::bytes::Bytes;
+use serde_json::{Value, json};
+
+use super::{Source, TransferRecord, TransferState, Transition, UnknownReason};
+use crate::store::RequestId;
+
+/// The most events of one kind that a relayer's reports cause for one transfer. Each goes to the
+/// audit log and to webhooks, and a relayer can change its report without end.
+pub(super) const MAX_REPORTED: u32 = 64;
+
+impl Transition {
+    /// Logs the payment events between the state `before` and the current one. `signed` is an
+    /// attempt that has just been released.
+    pub(super) fn log_payment_events(&mut self, before: TransferState, signed: Option<RequestId>) {
+        self.log_missing_approvals(before);
+        if let Some(attempt) = signed.filter(|_| !before.is_terminal()) {
+            self.log_signature(before, attempt);
+        }
+        if self.transfer.state != before {
+            self.log_new_state(before);
+        }
+    }
+
+    /// Logs that the transfer or a retry has begun to wait for approvals.
+    fn log_missing_approvals(&mut self, before: TransferState) {
+        let transfer = &mut self.transfer;
+        let (state, groups) = (transfer.state, transfer.missing_approvals());
+        let awaited = if groups.is_empty() || state == TransferState::Included {
+            Bytes::new()
+        } else {
+            transfer.obstacle().request_id.clone()
+        };
+        let logged = core::mem::replace(&mut transfer.progress.awaiting_approval, awaited.clone());
+        if !awaited.is_empty() && awaited != logged {
+            let retry =
+                (awaited != transfer.request.status.request_id).then(|| hex::encode(&awaited));
+            let extra = json!({ "groups": groups, "retry": retry });
+            self.log_payment("payment-needs-approval", before, extra);
+        }
+    }
+
+    fn log_signature(&mut self, before: TransferState, signed: RequestId) {
+        let hash = |is_new: bool| {
+            let mut attempts =
+                self.transfer.attempts.iter().rev().filter(|it| (it.id == signed) == is_new);
+            attempts.find_map(|attempt| attempt.transaction_hash.as_deref())
+        };
+        let (hash, replaced) = (hash(true), hash(false));
+        let event = if replaced.is_some() { "payment-replaced" } else { "payment-signed" };
+        if hash != replaced {
+            let extra = json!({ "transaction_hash": hash, "replaced_hash": replaced });
+            self.log_payment(event, before, extra);
+        }
+    }
+
+    fn log_new_state(&mut self, before: TransferState) {
+        let (state, transfer) = (self.transfer.state, &mut self.transfer);
+        // The first report may already be `included` or `final`.
+        let is_sent =
+            state == TransferState::Sent || (state.is_broadcast() && !before.is_broadcast());
+        let mut is_logged = is_sent || state == TransferState::Unknown;
+        if is_logged && !state.is_terminal() && transfer.vouched_by() == Source::Relayer {
+            let count = &mut transfer.progress.reported_payment_events;
+            is_logged = *count < MAX_REPORTED;
+            *count = count.saturating_add(1);
+        }
+        if is_logged {
+            let event = if is_sent { "payment-sent" } else { "payment-unknown" };
+            self.log_payment(event, before, json!({}));
+        }
+        if state.is_terminal() {
+            self.log_payment(&format!("payment-{}", state.as_str()), before, json!({}));
+        }
+    }
+
+    fn log_payment(&mut self, event: &str, before: TransferState, extra: Value) {
+        self.log(event, detail(&self.transfer, before, extra));
+    }
+}
+
+/// Returns the details of an event, without empty ones. Those in `extra` take precedence.
+fn detail(transfer: &TransferRecord, before: TransferState, extra: Value) -> Value {
+    let (intent, inclusion) = (transfer.signed.intent(), transfer.inclusion());
+    let mut detail = json!({
+        "transfer": transfer.request.id.to_string(),
+        "key": intent.idempotency_key,
+        "initiator": intent.initiator,
+        "wallet": intent.wallet,
+        "chain": intent.chain,
+        "note": intent.note,
+        "asset": transfer.payment.asset.to_string(),
+        "amount": transfer.payment.amount.to_string(),
+        "amount_text": transfer.progress.amount_text,
+        "recipient": transfer.payment.recipient.to_string(),
+        "state": transfer.state.as_str(),
+        "previous_state": before.as_str(),
+        "vouched_by": transfer.vouched_by().as_str(),
+        "unknown_reason": transfer.unknown_reason().map(UnknownReason::as_str),
+        "round": transfer.round(),
+        "why": transfer.detail(),
+        "next_step": transfer.next_step(),
+        "transaction_hash": transfer.transaction_hash(),
+        "block": inclusion.map(|report| report.block),
+        "fee": inclusion.map(|report| &report.fee),
+        "problem": transfer.progress.report.as_ref().map(|report| &report.problem),
+    });
+    if let (Some(detail), Value::Object(extra)) = (detail.as_object_mut(), extra) {
+        detail.extend(extra);
+        detail.retain(|_, value| !value.is_null() && value.as_str() != Some(""));
+    }
+    detail
+}

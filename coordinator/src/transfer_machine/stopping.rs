@@ -1,0 +1,194 @@
+//! Stops a transfer, and ends its request and those of its retries.
+//!
+//! Callers refund a request that is denied, cancelled or expired, so only a void transfer's request
+//! reaches those states. It stays announced until the nodes have answered. If the transfer is not
+//! void then, it ends as released or failed, outside the state machine of requests.
+
+use quorate_policy::internal::transfers::MAX_ROUNDS;
+use quorate_proto::v1::{self, Failure, FailureCode};
+use serde_json::json;
+
+use super::{
+    LogEntry, Refusal, TRANSFER_CLOSED, TransferRecord, TransferState, Transition, Write,
+    admission::EXHAUSTED,
+};
+use crate::{
+    state::{Event, State},
+    store::{Record, RequestId},
+};
+
+const CHECK_TRANSFER: &str = "read the transfer's status before you refund it or pay again";
+
+/// The effect of denying, cancelling or expiring a retry.
+#[derive(Debug)]
+pub(crate) enum RetryStop {
+    /// No attempt relies on the retry, so it ends like any other request.
+    Unused,
+    /// An attempt that may be signed relies on it, so it cannot be cancelled.
+    NotCancellable,
+    /// An attempt that may be signed relies on it, so it ends as this released request instead.
+    Released(Box<Record>, LogEntry),
+}
+
+/// Decides how a retry of this transfer ends when it is denied, cancelled or expired.
+pub(crate) fn stop_retry(transfer: &TransferRecord, retry: &Record, event: Event) -> RetryStop {
+    if !is_used(transfer, retry.id) {
+        return RetryStop::Unused;
+    }
+    if event == Event::Cancel {
+        return RetryStop::NotCancellable;
+    }
+    let mut retry = Record { state: State::Released, ..retry.clone() };
+    let entry = end_status(retry.id, &mut retry.status, retry.state, event.as_str());
+    RetryStop::Released(Box::new(retry), entry)
+}
+
+impl Transition {
+    /// Stops the transfer, unless it has already stopped. The caller stores its request.
+    pub(super) fn stop(&mut self, event: Event) {
+        if !self.transfer.accepts_attempts() {
+            return;
+        }
+        let (status, stored) =
+            (&mut self.transfer.request.status, &mut self.transfer.closing.detail);
+        (stored.event, stored.reasons) = (event.as_str().to_owned(), status.reasons.clone());
+        withhold_remedies(status);
+        let detail = json!({ "cause": event.as_str(), "reasons": codes(&stored.reasons) });
+        self.log("transfer-stopped", detail);
+        if self.transfer.has_payable_signature() {
+            self.end_request(State::Released, event.as_str());
+        }
+    }
+
+    /// Stops the transfer if its last round can never pay.
+    pub(super) fn stop_after_last_round(&mut self) {
+        let last_round = self.transfer.round_at(MAX_ROUNDS.saturating_sub(1));
+        if last_round.is_some_and(|round| round.is_unpaid) && self.transfer.accepts_attempts() {
+            self.transfer.request.status.reasons =
+                reason(EXHAUSTED, "the transfer has used all its rounds");
+            self.stop(Event::Deny);
+            self.write_request();
+        }
+    }
+
+    pub(super) fn on_refused_by_nodes(&mut self) -> Result<(), Refusal> {
+        if !self.transfer.accepts_attempts() {
+            return Ok(());
+        }
+        self.transfer.request.status.reasons =
+            reason("transfer_stopped", "the nodes accept no more attempts");
+        self.stop(Event::Fail);
+        self.write_request();
+        self.update_state(None)
+    }
+
+    /// Ends the transfer's request, or corrects its end, once the transfer's state determines it.
+    pub(super) fn settle_request(&mut self) {
+        let (state, transfer) = (self.transfer.state, &mut self.transfer);
+        // An attempt that was being signed when the transfer stopped may have been released since.
+        let is_signed = state == TransferState::Final
+            || (!transfer.accepts_attempts() && transfer.has_payable_signature());
+        let is_answered = transfer.is_closed() || transfer.closing_obstacle().is_some();
+        let (request, stored) = (&mut transfer.request, &transfer.closing.detail);
+        let event = stored.stop_event();
+        let cause = event.map_or_else(|| state.as_str(), Event::as_str);
+        match event.and_then(|event| State::Announced.after(event)) {
+            _ if request.state == State::Released => return,
+            _ if is_signed => {
+                request.status.reasons.clear();
+                self.end_request(State::Released, state.as_str());
+            }
+            Some(end) if state == TransferState::Void => {
+                let detail = if end == State::Denied {
+                    json!({ "reasons": codes(&stored.reasons) })
+                } else {
+                    json!({ "from": request.state.as_str() })
+                };
+                (request.state, request.status.failure) = (end, None);
+                request.status.reasons.clone_from(&stored.reasons);
+                self.log(cause, detail);
+            }
+            _ if is_answered && request.state != State::Failed => {
+                self.end_request(State::Failed, cause);
+            }
+            _ => return,
+        }
+        self.write_request();
+    }
+
+    /// Ends the open retries of a transfer that accepts no more attempts.
+    pub(super) fn settle_retries(&mut self) {
+        if self.transfer.accepts_attempts() {
+            return;
+        }
+        let open = self.transfer.retries.iter().filter(|retry| retry.state == State::Announced);
+        for id in open.map(|retry| retry.id).collect::<Vec<_>>() {
+            self.end_retry(id);
+        }
+    }
+
+    /// Ends a retry that is no longer needed.
+    pub(super) fn end_retry(&mut self, id: RequestId) {
+        let (end, reasons) = if is_used(&self.transfer, id) {
+            (State::Released, Vec::new())
+        } else {
+            (State::Denied, reason(TRANSFER_CLOSED, "the transfer no longer needs this retry"))
+        };
+        if let Some(retry) = self.transfer.retries.iter_mut().find(|retry| retry.id == id) {
+            (retry.state, retry.status.reasons) = (end, reasons);
+            self.writes.push(Write::Log(end_status(id, &mut retry.status, end, "transfer")));
+            self.writes.push(Write::Retry(Box::new(retry.clone())));
+        }
+    }
+
+    fn end_request(&mut self, end: State, cause: &str) {
+        let request = &mut self.transfer.request;
+        request.state = end;
+        self.writes.push(Write::Log(end_status(request.id, &mut request.status, end, cause)));
+    }
+
+    fn write_request(&mut self) {
+        let request = &mut self.transfer.request;
+        request.status.state = request.state.wire().into();
+        self.writes.push(Write::Request(Box::new(request.clone())));
+    }
+}
+
+/// Returns whether an attempt that relies on a retry may have been signed.
+fn is_used(transfer: &TransferRecord, retry: RequestId) -> bool {
+    let retry = transfer.used_retries().find(|it| it.id == retry);
+    retry.is_some_and(|retry| transfer.possibly_signed().any(|it| it.round > retry.round))
+}
+
+/// Removes everything from a status that asks for an approval or suggests a new payment.
+fn withhold_remedies(status: &mut v1::RequestStatus) {
+    status.needs = None;
+    for reason in &mut status.reasons {
+        CHECK_TRANSFER.clone_into(&mut reason.remedy);
+    }
+}
+
+/// Gives a request's status its final state, and returns the entry that logs this.
+fn end_status(
+    request: RequestId,
+    status: &mut v1::RequestStatus,
+    end: State,
+    cause: &str,
+) -> LogEntry {
+    status.state = end.wire().into();
+    withhold_remedies(status);
+    status.failure = (end == State::Failed).then(|| {
+        let message = "the transfer accepts no more attempts, and one may have been signed";
+        Failure::new(FailureCode::Conflict, message).hint(CHECK_TRANSFER)
+    });
+    let detail = json!({ "request_state": end.as_str(), "cause": cause });
+    LogEntry { kind: "transfer-closed".to_owned(), request, detail }
+}
+
+fn reason(code: &str, message: &str) -> Vec<v1::Reason> {
+    vec![v1::Reason { code: code.to_owned(), message: message.to_owned(), ..Default::default() }]
+}
+
+fn codes(reasons: &[v1::Reason]) -> Vec<&str> {
+    reasons.iter().map(|reason| reason.code.as_str()).collect()
+}

@@ -1,0 +1,196 @@
+//! Tests the invariants over sequences of events that come late, twice and out of order.
+
+use std::collections::BTreeSet;
+
+use quorate_policy::internal::transfers::MAX_ROUNDS;
+use quorate_proto::internal::cause::Cause;
+
+use self::driver::{
+    Driver,
+    Step::{self, *},
+};
+use super::{
+    Refusal, TransferRecord,
+    TransferState::{self, Approved, Failed, Final, Included, Sent, Unknown, Void, Waiting},
+    UnknownReason,
+    announcement::{AnnouncementOutcome, AnnouncementTally},
+};
+use crate::state::{Event, State};
+
+mod driver;
+
+const CANCEL: Step = Stop(Event::Cancel);
+const SIGNED: &[Step] = &[Announce, Attempt(1), Release];
+const RETRIED: &[Step] = &[Announce, Attempt(1), Release, Report("unpaid", 1), ApproveRetry];
+
+/// The steps that are messages, which can be delivered twice.
+const MESSAGES: &[Step] = &[
+    Announce,
+    Report("sent", 2),
+    Report("included", 3),
+    Report("unpaid", 4),
+    Report("final", 5),
+    Observe("a"),
+    Observe("b"),
+    Unsigned(0),
+    CANCEL,
+    NodesRefuse,
+    Close,
+    KeyTaken,
+];
+const OTHER_STEPS: &[Step] =
+    &[Attempt(1), Attempt(2), Release, FailSigning, ApproveRetry, CancelRetry, Timeout];
+
+fn states(driver: &Driver) -> (TransferState, State) {
+    (driver.transfer.state, driver.transfer.request.state)
+}
+
+/// Checks the numbered invariants of the module's documentation across the last step of `path`.
+fn check_invariants(before: &TransferRecord, after: &TransferRecord, path: &[Step]) {
+    let check = |number: u8, holds: bool| assert!(holds, "invariant {number} after {path:?}");
+    let is_unpaid = |round| after.round_at(round).is_some_and(|it| it.is_unpaid);
+
+    check(1, matches!(after.state, Void | Failed) == after.is_closed());
+    if after.is_closed() && !before.is_closed() {
+        check(1, path.last() == Some(&Close));
+        check(2, !before.accepts_attempts() && !matches!(before.state, Included | Final));
+        check(2, after.attempts.iter().all(|it| it.state == State::Failed || is_unpaid(it.round)));
+    }
+    if matches!(after.request.state, State::Denied | State::Cancelled | State::Expired) {
+        check(3, after.state == Void);
+    }
+    check(4, !before.state.is_terminal() || after.state == before.state);
+    if !before.accepts_attempts() {
+        check(4, !after.accepts_attempts() && after.attempts.len() == before.attempts.len());
+    }
+    for (old, new) in before.progress.rounds.iter().zip(&after.progress.rounds) {
+        check(5, old.conflict_key.is_empty() || old.conflict_key == new.conflict_key);
+    }
+    for round in 0..after.round() {
+        check(5, is_unpaid(round) || after.retries.iter().any(|retry| retry.round == round));
+    }
+    check(6, after.progress.reported_ms >= before.progress.reported_ms);
+    check(6, !after.state.is_broadcast() || after.has_signature());
+    check(7, after.state != Approved || path.contains(&Announce));
+}
+
+/// Tries every sequence of up to `depth` steps, and collects the states that they reach.
+fn explore(before: &Driver, path: &[Step], depth: u8, reached: &mut BTreeSet<TransferState>) {
+    let Some(depth) = depth.checked_sub(1) else { return };
+    for &step in MESSAGES.iter().chain(OTHER_STEPS) {
+        let (after, path) = (before.then(&[step]), [path, &[step]].concat());
+        check_invariants(&before.transfer, &after.transfer, &path);
+        reached.insert(after.transfer.state);
+        if after.writes == before.writes {
+            assert_eq!(states(&after), states(before), "not stored: {path:?}");
+            assert_eq!(after.transfer.progress, before.transfer.progress, "not stored: {path:?}");
+            continue;
+        }
+        if MESSAGES.contains(&step) {
+            let twice = after.then(&[step]);
+            assert_eq!((states(&twice), &twice.log), (states(&after), &after.log), "{path:?}");
+        }
+        explore(&after, &path, depth, reached);
+    }
+}
+
+#[test]
+fn every_short_sequence_keeps_the_invariants() {
+    let mut reached = BTreeSet::new();
+    for start in [&[], SIGNED, RETRIED] {
+        explore(&Driver::after(start), start, 4, &mut reached);
+    }
+    assert_eq!(reached, BTreeSet::from(TransferState::ALL));
+}
+
+#[test]
+fn a_stopped_request_gets_its_first_cause_only_once_the_nodes_have_closed_it() {
+    for cause in [Event::Deny, Event::Cancel, Event::Expire] {
+        let stopped = Driver::after(&[Announce, Stop(cause), Stop(Event::Expire)]);
+        assert_eq!(states(&stopped), (Waiting, State::Announced));
+        assert_eq!(states(&stopped.then(&[Timeout])), (Unknown, State::Failed));
+        let end = State::Announced.after(cause).unwrap();
+        assert_eq!(states(&stopped.then(&[Close])), (Void, end));
+        assert_eq!(states(&stopped.then(&[Timeout, Close])), (Void, end));
+    }
+}
+
+#[test]
+fn an_attempt_that_is_released_after_a_cancellation_prevents_closing() {
+    let signing = Driver::after(&[Announce, Attempt(1), CANCEL, Close]);
+    assert_eq!(signing.refusal, Some(Refusal::NotClosable));
+    let unpaid = signing.then(&[Release, Report("unpaid", 1), Observe("a"), Observe("a"), Close]);
+    assert_eq!(unpaid.transfer.unknown_reason(), Some(UnknownReason::AttemptPayable));
+    assert_eq!(states(&unpaid.then(&[Observe("b"), Close])), (Failed, State::Released));
+}
+
+#[test]
+fn an_inclusion_that_is_reported_while_the_nodes_are_asked_prevents_closing() {
+    let observed = Driver::after(SIGNED).then(&[CANCEL, Observe("a"), Observe("b")]);
+    assert!(observed.transfer.needs_closing());
+    let paid = observed.then(&[Report("included", 1), Close]);
+    assert_eq!((paid.transfer.state, paid.refusal), (Included, Some(Refusal::NotClosable)));
+}
+
+#[test]
+fn a_transfer_whose_key_is_taken_never_becomes_void() {
+    let taken = Driver::after(&[NodesRefuse, KeyTaken, Timeout, Close]);
+    assert_eq!(taken.transfer.unknown_reason(), Some(UnknownReason::KeyTaken));
+    assert_eq!(taken.transfer.closing.due_ms, None);
+}
+
+#[test]
+fn the_latest_issued_report_decides_in_every_order_of_arrival() {
+    let signed = Driver::after(SIGNED);
+    // A reorg takes the inclusion back.
+    let [a, b, c] = [Report("sent", 1), Report("included", 2), Report("sent", 3)];
+    for order in [[a, b, c], [a, c, b], [b, a, c], [b, c, a], [c, a, b], [c, b, a]] {
+        assert_eq!(signed.then(&order).transfer.state, Sent, "{order:?}");
+    }
+    assert_eq!(signed.then(&[c, b]).refusal, Some(Refusal::StaleReport));
+    assert_eq!(signed.then(&[b, Report("blocked", 3)]).transfer.state, Included);
+    assert_eq!(Driver::after(&[Announce, a]).refusal, Some(Refusal::UnsupportedReport));
+}
+
+#[test]
+fn a_retry_begins_a_round_but_does_not_prove_the_earlier_one_unpaid() {
+    let retried = Driver::after(RETRIED);
+    assert_eq!((retried.transfer.state, retried.transfer.round()), (Approved, 1));
+    assert_eq!(retried.then(&[CANCEL, Close]).refusal, Some(Refusal::NotClosable));
+    let paid = retried.then(&[Report("included", 2), Attempt(2)]).transfer;
+    assert_eq!((paid.state, paid.attempts.len()), (Included, 1));
+}
+
+#[test]
+fn a_cancelled_retry_reopens_its_round_unless_it_was_used_or_the_round_was_observed() {
+    let retried = Driver::after(RETRIED);
+    assert_eq!(retried.then(&[CancelRetry]).transfer.round(), 0);
+    assert_eq!(retried.then(&[Attempt(2), CancelRetry]).transfer.round(), 1);
+    assert_eq!(retried.then(&[Observe("a"), Observe("b"), CancelRetry]).transfer.round(), 1);
+}
+
+#[test]
+fn a_transfer_stops_after_its_last_round() {
+    let rounds: Vec<Step> = (0..MAX_ROUNDS).map(Unsigned).collect();
+    let exhausted = Driver::after(&[Announce]).then(&rounds);
+    assert!(!exhausted.transfer.accepts_attempts());
+    assert_eq!(states(&exhausted.then(&[Close])), (Void, State::Denied));
+}
+
+#[test]
+fn an_announcement_is_decided_only_by_a_majority_of_quota_holders() {
+    let outcome = |nodes: [u16; 2], answer| {
+        let mut tally = AnnouncementTally::new([1, 2, 3].into());
+        nodes.into_iter().for_each(|node| tally.add(node, answer));
+        tally.outcome()
+    };
+    for (answer, expected) in [
+        (Ok(()), Some(AnnouncementOutcome::Bound)),
+        (Err(Cause::TransferStopped), Some(AnnouncementOutcome::Refused)),
+        (Err(Cause::Unspecified), None),
+    ] {
+        assert_eq!(outcome([1, 2], answer), expected);
+        assert_eq!(outcome([1, 1], answer), None);
+        assert_eq!(outcome([1, 4], answer), None);
+    }
+}

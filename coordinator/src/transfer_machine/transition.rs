@@ -1,0 +1,178 @@
+//! The inputs and outputs of the state machine, and the update that follows every new fact.
+
+use prost::bytes::Bytes;
+use quorate_policy::internal::transfers::{Claim, SignedObservation};
+use quorate_proto::v1;
+use serde_json::Value;
+
+use super::{ClosingOutcome, Link, NewReport, ObserverRules, TransferRecord, TransferState};
+use crate::{
+    state::Event,
+    store::{Record, RequestId},
+};
+
+/// Time for which relayers still get an `unknown` transfer that accepts no more attempts, in
+/// milliseconds: one week.
+const UNKNOWN_MS: u64 = 7 * 86_400_000;
+
+/// An input of the state machine. The caller has verified its signatures.
+pub(crate) enum TransferEvent<'a> {
+    /// A majority of quota holders has bound the idempotency key.
+    Announced,
+    /// The request of the transfer, of an attempt or of a retry has changed. The record shows it.
+    RequestChanged,
+    /// An attempt with this claim is being stored. [`Self::RequestChanged`] must follow.
+    AttemptAdmitted(&'a Claim),
+    /// Like [`Self::RequestChanged`], for an attempt that has just been released.
+    AttemptSigned(RequestId),
+    /// A relayer's report has this entry about the transfer.
+    Reported(&'a NewReport, &'a v1::ChainReport),
+    /// An observer states that a round can never pay.
+    Observed(&'a SignedObservation, ObserverRules<'a>),
+    /// All members of the key have given non-signing commitments for a round.
+    RoundUnsigned { round: u8, commitments: &'a [Bytes] },
+    /// The transfer's request is being denied, cancelled or expired. The caller stores that request,
+    /// and [`Self::RequestChanged`] must follow.
+    Stopped(Event),
+    /// The nodes will never acknowledge another attempt.
+    RefusedByNodes,
+    /// The nodes were asked to close the transfer.
+    ClosingAnswered(ClosingOutcome),
+    /// The transfer was due for closing, but did not need it.
+    ClosingSkipped,
+}
+
+/// The reason why an event does not apply to a transfer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    /// The transfer is in a terminal state.
+    Ended,
+    /// The relayer does not serve the transfer's wallet.
+    OtherWallet,
+    /// No stored attempt supports the report.
+    UnsupportedReport,
+    /// A later report is stored.
+    StaleReport,
+    /// The event is not about the current round.
+    OtherRound,
+    /// The round does not have the observed conflict key.
+    OtherConflictKey,
+    /// The transfer can still be paid, or its closing has finished.
+    NotClosable,
+    /// The stored intent of an approved retry cannot be decoded.
+    UnreadableRetry,
+}
+
+/// An entry for the event table.
+#[derive(Debug)]
+pub(crate) struct LogEntry {
+    pub(crate) kind: String,
+    pub(crate) request: RequestId,
+    pub(crate) detail: Value,
+}
+
+/// A change to the store. Values that it does not carry are those of [`Transition::transfer`].
+#[derive(Debug)]
+pub(crate) enum Write {
+    /// Appends to the event table.
+    Log(LogEntry),
+    /// Stores the transfer's request.
+    Request(Box<Record>),
+    /// Stores the state, reasons, needs and failure of a retry that has ended.
+    Retry(Box<Link>),
+    /// Stores the progress of closing.
+    Closing,
+    /// Stores the transfer's progress without waking its watchers.
+    Progress,
+    /// Stores the transfer as changed, for its watchers and relayers.
+    Transfer { is_new_state: bool },
+}
+
+/// The result of an event.
+#[derive(Debug)]
+#[must_use]
+pub(crate) struct Transition {
+    pub(crate) transfer: TransferRecord,
+    /// To be made in this order, in the transaction that loaded the transfer.
+    pub(crate) writes: Vec<Write>,
+    /// The time of the event, Unix milliseconds.
+    pub(crate) now_ms: u64,
+}
+
+/// Applies an event to a transfer.
+///
+/// # Errors
+/// The reason why the event does not apply.
+pub(crate) fn apply(
+    transfer: TransferRecord,
+    event: TransferEvent<'_>,
+    now_ms: u64,
+) -> Result<Transition, Refusal> {
+    let mut transition = Transition { transfer, writes: Vec::new(), now_ms };
+    match event {
+        TransferEvent::Announced => transition.on_announced()?,
+        TransferEvent::RequestChanged => transition.update_state(None)?,
+        TransferEvent::AttemptAdmitted(claim) => transition.fix_conflict_key(claim),
+        TransferEvent::AttemptSigned(attempt) => transition.update_state(Some(attempt))?,
+        TransferEvent::Reported(report, entry) => transition.on_report(report, entry)?,
+        TransferEvent::Observed(signed, rules) => transition.on_observation(signed, rules)?,
+        TransferEvent::RoundUnsigned { round, commitments } => {
+            transition.on_round_unsigned(round, commitments)?;
+        }
+        TransferEvent::Stopped(cause) => {
+            transition.stop(cause);
+            transition.schedule_closing();
+        }
+        TransferEvent::RefusedByNodes => transition.on_refused_by_nodes()?,
+        TransferEvent::ClosingAnswered(outcome) => transition.on_closing_answer(outcome)?,
+        TransferEvent::ClosingSkipped => transition.schedule_closing(),
+    }
+    Ok(transition)
+}
+
+impl Transition {
+    /// Logs an event of the transfer's own request.
+    pub(super) fn log(&mut self, kind: &str, detail: Value) {
+        let request = self.transfer.request.id;
+        self.writes.push(Write::Log(LogEntry { kind: kind.to_owned(), request, detail }));
+    }
+
+    /// Derives the state from the facts, and applies its consequences. Nothing else sets the state.
+    /// `signed` is an attempt that has just been released.
+    pub(super) fn update_state(&mut self, signed: Option<RequestId>) -> Result<(), Refusal> {
+        let before = self.transfer.state;
+        let needs = self.transfer.request.status.needs.as_ref();
+        if let Some(needs) = needs.filter(|it| it.expires_ms > 0) {
+            self.transfer.progress.expires_ms = needs.expires_ms;
+        }
+        // The nodes can contradict a `void` or `failed` of an earlier release.
+        if !before.is_terminal() || self.transfer.closing_obstacle().is_some() {
+            self.apply_retries()?;
+            self.stop_after_last_round();
+            self.transfer.state = self.transfer.derive_state();
+            self.settle_request();
+            self.settle_retries();
+        }
+        if !self.transfer.accepts_attempts() && self.transfer.state != TransferState::Final {
+            self.schedule_closing();
+        }
+        self.log_payment_events(before, signed);
+        self.update_times(before);
+        self.writes.push(Write::Transfer { is_new_state: self.transfer.state != before });
+        Ok(())
+    }
+
+    fn update_times(&mut self, before: TransferState) {
+        let (transfer, now_ms) = (&mut self.transfer, self.now_ms);
+        transfer.updated_ms = transfer.updated_ms.max(now_ms);
+        transfer.closes_ms = match transfer.state {
+            // The store sets it to its change counter when the transfer ends.
+            state if state.is_terminal() => transfer.closes_ms,
+            TransferState::Unknown if !transfer.accepts_attempts() => {
+                let known = transfer.closes_ms.filter(|_| before == TransferState::Unknown);
+                known.or_else(|| Some(now_ms.saturating_add(UNKNOWN_MS)))
+            }
+            _ => None,
+        };
+    }
+}
