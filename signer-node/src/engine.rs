@@ -5,9 +5,9 @@
 //! call takes a short step under one lock, then durably writes anything that must survive a crash,
 //! and only then answers.
 //!
-//! [`Engine`] only wires the components, dispatches calls and peer messages to them, and ticks.
-//! Each component holds the components below it that it uses, and none knows the engine.
-//! `tests/structure.rs` lists the allowed imports.
+//! [`Engine`] is the public face of the components: `wiring` builds them, and `dispatch` routes
+//! calls and peer messages to them. Each holds the components below it that it uses, and none knows
+//! the engine. `tests/structure.rs` lists the allowed imports.
 //!
 //! # Lock order
 //!
@@ -45,6 +45,7 @@ mod clone_detection;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod decoders;
 mod dialer;
+mod dispatch;
 mod evidence;
 pub mod export;
 mod governance;
@@ -66,69 +67,26 @@ pub(crate) mod startup;
 pub(crate) mod state;
 mod status;
 pub(crate) mod time;
+mod wiring;
 
 use core::fmt;
 use std::convert::Infallible;
-use std::sync::{Arc, RwLock};
-use std::time::Instant;
+use std::sync::Arc;
 
 use quorate_core::id::{NodeId, PartyIndex};
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::internal::SummaryVersion;
-use quorate_policy::records::{Origin, Role};
-use quorate_proto::evidence_files::EvidenceFiles;
-use quorate_proto::internal::link::{self as wire, transfer_call};
-use quorate_proto::internal::waivers::WaiverSubject;
+use quorate_proto::internal::link::{self as wire};
 use quorate_proto::link::hello_digest;
 use quorate_proto::v1::{
-    CoordinatorFrame, NodeFrame, NodeStatus, ReadingCall, RecoveryWait, SignedReading, Tunnel,
-    coordinator_frame, node_frame,
+    CoordinatorFrame, NodeFrame, NodeStatus, ReadingCall, RecoveryWait, SignedReading,
 };
-use quorate_proto::versions::{GREETING, Versions};
+use quorate_proto::versions::GREETING;
 use quorate_service::metrics::{Exporter, Scrape};
 use quorate_service::record::Recorder;
 use tokio::sync::mpsc;
 
-use self::announcements::Announcements;
-use self::audit::imported::left_entries_folder;
-use self::audit::{AuditLog, CallSummary};
-use self::ceremonies::dkg::KeyGenerator;
-use self::ceremonies::reshare::Resharer;
-use self::ceremonies::restore::RestoreConfirmation;
-use self::ceremonies::session::SessionRunner;
-use self::ceremony_table::wire::CEREMONY;
-use self::clock::ClockSettlements;
-use self::clone_detection::CloneDetector;
-use self::clone_detection::wire::{MARKERS, MarkerMessage};
-use self::dialer::Dialer;
-use self::evidence::EvidenceLog;
-use self::export::{ExportConsents, ShareExporter};
-use self::governance::GovernanceService;
-use self::governance::replication::Replication;
-use self::host::HostSubmissions;
-use self::idempotency::IdempotencySync;
-use self::identity::NodeIdentity;
-use self::inbox::folder;
-use self::metrics::MetricsReporter;
-use self::metrics::calls::{CallMetrics, TimedCall};
-use self::pairs::Pairs;
-use self::peers::versions::VERSIONS;
-use self::peers::{Peers, Received};
-use self::pools::Pools;
-use self::pools::wire::{BOOT, BULK_RUN, Greeting, RUN};
-use self::recovery::Recovery;
-use self::recovery::wire::HISTORY;
-use self::reservations::Reservations;
-use self::shared::{LockedState, SharedState};
-use self::signing::batch::BatchSigner;
-use self::signing::ecdsa::EcdsaSigner;
-use self::signing::frost::FrostSigner;
-use self::signing::preprocessing::Preprocessor;
-use self::startup::{Loaded, load};
-use self::state::governance::replication::RECORDS;
-use self::state::requests::sync::wire::{is_key_page, is_key_query};
-use self::status::StatusReporter;
-use self::time::HostTime;
+use self::wiring::Components;
 use crate::config::Config;
 use crate::failure::Refusal;
 use crate::seal::Watch;
@@ -139,77 +97,6 @@ pub use status::SOFTWARE;
 
 /// The frame version that every build supports.
 pub const FRAME_VERSION: u32 = GREETING;
-
-/// The components that calls, peer messages and ticks are dispatched to.
-struct Components {
-    local: Arc<NodeIdentity>,
-    seals: Watch,
-    metrics: Arc<CallMetrics>,
-    audit: Arc<AuditLog>,
-    peers: Arc<Peers>,
-    pools: Arc<Pools>,
-    evidence: Arc<EvidenceLog>,
-    pairs: Arc<Pairs>,
-    status: Arc<StatusReporter>,
-    reporter: Arc<MetricsReporter>,
-    dialer: Arc<Dialer>,
-    announcements: Arc<Announcements>,
-    reservations: Arc<Reservations>,
-    idempotency: Arc<IdempotencySync>,
-    governance: Arc<GovernanceService>,
-    replication: Arc<Replication>,
-    recovery: Arc<Recovery>,
-    submissions: Arc<HostSubmissions>,
-    settlements: Arc<ClockSettlements>,
-    frost: Arc<FrostSigner>,
-    ecdsa: Arc<EcdsaSigner>,
-    signer: Arc<BatchSigner>,
-    preprocessor: Arc<Preprocessor>,
-    sessions: Arc<SessionRunner>,
-    key_generator: Arc<KeyGenerator>,
-    resharer: Arc<Resharer>,
-    exporter: Arc<ShareExporter>,
-    restorer: Arc<RestoreConfirmation>,
-    /// Declared last, here and in every component, so that the audit log is released before the
-    /// store.
-    state: Arc<SharedState>,
-}
-
-/// The data of a call that is needed once it has been handled.
-struct OpenCall {
-    call_id: u64,
-    /// The version of the response.
-    version: u32,
-    begun: Option<(TimedCall, Instant)>,
-    summary: CallSummary,
-}
-
-impl OpenCall {
-    /// Also returns the frame's content, unless the frame is refused.
-    fn of(frame: wire::CoordinatorFrame) -> (Self, Result<wire::Call, Refusal>) {
-        let (version, is_supported) = (frame.version, Versions::OURS.include(frame.version));
-        let summary = match frame.transfer_call.as_ref().and_then(|call| call.kind.as_ref()) {
-            Some(transfer_call::Kind::Close(call)) => {
-                CallSummary::of_transfer("close", &call.signed_transfer)
-            }
-            Some(transfer_call::Kind::WaiveRound(call)) => {
-                CallSummary::of_transfer("waive", &call.signed_transfer)
-            }
-            None => CallSummary::of(frame.body.as_ref()),
-        };
-        let call = Self {
-            call_id: frame.call_id,
-            version: if is_supported { version } else { FRAME_VERSION },
-            begun: TimedCall::begin(frame.body.as_ref()),
-            summary,
-        };
-        let content = match frame.into_call() {
-            _ if !is_supported => Err(Refusal::version(version)),
-            content => content.ok_or_else(|| Refusal::malformed("a frame without a body")),
-        };
-        (call, content)
-    }
-}
 
 /// A signer node without its connection; cheap to clone.
 #[derive(Clone)]
@@ -227,129 +114,7 @@ impl Engine {
     /// # Errors
     /// [`OpenError`].
     pub fn open(config: &Config, time: TimeSource) -> Result<Self, OpenError> {
-        let source = time;
-        let Loaded {
-            local,
-            tunnel,
-            recorder,
-            store,
-            vault,
-            seals,
-            clock,
-            detector,
-            state,
-            ceremonies,
-            pair_table,
-            failure_file,
-        } = load(config, &source)?;
-        let limits = Arc::new(config.limits.clone());
-        let consents = ExportConsents {
-            operators: config.export_operators.clone(),
-            folder: config.export_consents.clone(),
-        };
-        let metrics = Arc::new(CallMetrics::default());
-        let time = HostTime::new(source, &local);
-        let audit = AuditLog::new(recorder, left_entries_folder(&config.store), &local);
-        let peers = Arc::new(Peers::new(&local, tunnel));
-        let pools = Pools::new(&local, &limits, &peers);
-        let clones = CloneDetector::new(detector, &local, &time, &audit, &peers, &pools);
-        let locked = LockedState::new(state, clock, clones, ceremonies, &time, &audit);
-        let state = Arc::new(SharedState::new(locked, store, limits.free_bytes));
-        let evidence =
-            EvidenceLog::new(EvidenceFiles::beside(&config.store), &local, &audit, &peers);
-        let pairs = Pairs::new(
-            RwLock::new(pair_table),
-            failure_file,
-            &local,
-            &vault,
-            &audit,
-            &peers,
-            &pools,
-            &evidence,
-            &state,
-        );
-        let status = StatusReporter::new(
-            config.tls.cert.clone(),
-            &local,
-            &limits,
-            &time,
-            &audit,
-            &peers,
-            &pools,
-            &pairs,
-            &state,
-        );
-        let reporter = MetricsReporter::new(
-            &local, &limits, &metrics, &audit, &peers, &pools, &evidence, &pairs, &state,
-        );
-        let dialer = Dialer::new(&local, &peers, &pools, &pairs, &state);
-        let announcements = Announcements::new(&local, &limits, &audit, &state);
-        let reservations = Reservations::new(&local, &limits, &audit, &announcements, &state);
-        let idempotency = IdempotencySync::new(&local, &peers, &dialer, &state);
-        let governance = GovernanceService::new(&local, &audit, &status, &idempotency, &state);
-        let replication = Replication::new(&local, &time, &peers, &dialer, &governance, &state);
-        let recovery =
-            Recovery::new(folder(&config.store), &local, &peers, &dialer, &governance, &state);
-        let submissions =
-            HostSubmissions::new(folder(&config.store), &local, &governance, &replication, &state);
-        let settlements = ClockSettlements::new(folder(&config.store), &local, &audit, &state);
-        let frost = FrostSigner::new(&local, &limits, &time, &audit, &peers, &state);
-        let ecdsa = EcdsaSigner::new(&local, &time, &audit, &pools, &pairs, &state);
-        let signer = BatchSigner::new(&audit, &pools, &frost, &ecdsa, &state);
-        let preprocessor = Preprocessor::new(
-            &local, &limits, &vault, &time, &peers, &pools, &pairs, &dialer, &state,
-        );
-        let sessions =
-            SessionRunner::new(&local, &limits, &time, &peers, &evidence, &pairs, &dialer, &state);
-        let key_generator = KeyGenerator::new(
-            config.import.to_ascii_lowercase(),
-            &local,
-            &limits,
-            &vault,
-            &time,
-            &audit,
-            &peers,
-            &pairs,
-            &sessions,
-            &state,
-        );
-        let resharer = Resharer::new(
-            &local, &limits, &vault, &time, &metrics, &audit, &peers, &pools, &pairs, &status,
-            &sessions, &state,
-        );
-        let exporter = ShareExporter::new(consents, &local, &audit, &state);
-        let restorer = RestoreConfirmation::new(&local, &audit, &status, &state);
-        Ok(Self(Arc::new(Components {
-            local,
-            seals,
-            metrics,
-            audit,
-            peers,
-            pools,
-            evidence,
-            pairs,
-            status,
-            reporter,
-            dialer,
-            announcements,
-            reservations,
-            idempotency,
-            governance,
-            replication,
-            recovery,
-            submissions,
-            settlements,
-            frost,
-            ecdsa,
-            signer,
-            preprocessor,
-            sessions,
-            key_generator,
-            resharer,
-            exporter,
-            restorer,
-            state,
-        })))
+        Ok(Self(Arc::new(Components::open(config, time)?)))
     }
 
     /// This node's id.
@@ -492,17 +257,7 @@ impl Engine {
         link: u32,
         frame: wire::CoordinatorFrame,
     ) -> Option<wire::NodeFrame> {
-        let (call, content) = OpenCall::of(frame);
-        let outcome = match content {
-            Ok(wire::Call::Body(body)) => {
-                self.dispatch(link, body).await.map(|body| body.map(wire::Answer::Body))
-            }
-            Ok(wire::Call::Transfer(call)) => {
-                Box::pin(self.dispatch_transfer(call)).await.map(Some)
-            }
-            Err(refusal) => Err(refusal),
-        };
-        self.conclude(&call, outcome)
+        self.0.handle(link, frame).await
     }
 
     /// Handles signing calls as one batch. Returns the responses in the order of the calls.
@@ -510,182 +265,7 @@ impl Engine {
         &self,
         frames: Vec<wire::CoordinatorFrame>,
     ) -> Vec<wire::NodeFrame> {
-        let (calls, contents): (Vec<_>, Vec<_>) = frames.into_iter().map(OpenCall::of).unzip();
-        let bodies = contents.into_iter().map(|content| match content? {
-            wire::Call::Body(body) => Ok(body),
-            wire::Call::Transfer(_) => Err(Refusal::malformed("only signing calls form a batch")),
-        });
-        let outcomes = self.0.signer.answer(bodies.collect()).await;
-        let outcomes = outcomes.into_iter().map(|it| it.map(|body| Some(wire::Answer::Body(body))));
-        calls.iter().zip(outcomes).filter_map(|(call, it)| self.conclude(call, it)).collect()
-    }
-
-    /// Records the outcome of a call, and builds its response if one is expected.
-    fn conclude(
-        &self,
-        call: &OpenCall,
-        outcome: Result<Option<wire::Answer>, Refusal>,
-    ) -> Option<wire::NodeFrame> {
-        let OpenCall { call_id, version, .. } = *call;
-        self.0.metrics.end_call(call.begun, outcome.as_ref().err());
-        let answer = outcome.unwrap_or_else(|refusal| {
-            tracing::info!(call_id, code = ?refusal.code(), reason = ?refusal.to_string(), "call refused");
-            self.0.audit.note_refusal(&call.summary, &refusal);
-            Some(refusal.into())
-        });
-        answer.filter(|_| call_id != 0).map(|it| wire::NodeFrame::new(version, call_id, it))
-    }
-
-    async fn dispatch_transfer(&self, call: transfer_call::Kind) -> Result<wire::Answer, Refusal> {
-        let reservations = &self.0.reservations;
-        Ok(match call {
-            transfer_call::Kind::Close(call) => {
-                wire::Answer::Closing(reservations.close(&call).await?)
-            }
-            transfer_call::Kind::WaiveRound(call) => {
-                let subject = WaiverSubject::of_round(&call.signed_transfer, call.round)
-                    .map_err(Refusal::malformed)?;
-                let waiver = reservations.waive(&subject, call.sharing.as_ref()).await?;
-                wire::Answer::Body(node_frame::Body::Waiver(waiver))
-            }
-        })
-    }
-
-    async fn dispatch(
-        &self,
-        link: u32,
-        body: coordinator_frame::Body,
-    ) -> Result<Option<node_frame::Body>, Refusal> {
-        use coordinator_frame::Body as Call;
-        use node_frame::Body as Answer;
-        // Boxed, or every call's future would be as large as the largest one.
-        Ok(Some(match body {
-            Call::Announce(call) if !call.parts.is_empty() => {
-                Answer::Receipt(Box::pin(self.0.reservations.reserve_for_signers(&call)).await?)
-            }
-            Call::Announce(call) => {
-                Answer::Receipt(Box::pin(self.0.announcements.announce(&call)).await?)
-            }
-            Call::Prepare(call) => Answer::Commitments(self.0.frost.prepare(&call)?),
-            call @ (Call::Sign(_) | Call::EcdsaOpen(_) | Call::EcdsaFinish(_)) => {
-                return Box::pin(self.0.signer.answer(vec![Ok(call)])).await.pop().transpose();
-            }
-            Call::StartDkg(call) => {
-                Answer::DkgProgress(Box::pin(self.0.key_generator.start_dkg(call)).await?)
-            }
-            Call::DkgCertificate(call) => {
-                Answer::DkgProgress(Box::pin(self.0.key_generator.certify(call)).await?)
-            }
-            Call::StartReshare(call) => {
-                Answer::ReshareProgress(Box::pin(self.0.resharer.start_reshare(call)).await?)
-            }
-            Call::ImportMessage(call) => {
-                self.0.key_generator.on_import(&call)?;
-                return Ok(None);
-            }
-            Call::StopReshare(call) => {
-                Answer::ReshareProgress(self.0.resharer.stop_reshare(&call)?)
-            }
-            Call::Activate(call) => {
-                Answer::ReshareProgress(Box::pin(self.0.resharer.activate_sharing(call)).await?)
-            }
-            Call::ChainQuery(call) => Answer::Chain(self.0.resharer.chain_of(&call)?),
-            Call::Retire(call) => Answer::KeyState(Box::pin(self.0.governance.retire(call)).await?),
-            Call::AttestQuery(call) => Answer::Attestation(self.0.restorer.attest(&call)?),
-            Call::CatchUp(call) => Answer::Status(Box::pin(self.0.restorer.catch_up(call)).await?),
-            Call::InstallPolicy(call) => Answer::PolicyState(
-                Box::pin(self.0.governance.install_policy(call, Origin::Coordinator)).await?,
-            ),
-            Call::Order(call) => Answer::FreezeState(
-                Box::pin(self.0.governance.submit_action(call, Origin::Coordinator)).await?,
-            ),
-            Call::StatusQuery(_) => Answer::Status(self.0.status.status()),
-            Call::Withdraw(call) => {
-                Box::pin(self.0.announcements.withdraw(&call)).await?;
-                Answer::Status(self.0.status.status())
-            }
-            Call::Tunnel(frame) => {
-                self.on_tunnel(link, &frame);
-                return Ok(None);
-            }
-            Call::EcdsaExplain(call) => {
-                Answer::EcdsaExplanation(self.0.ecdsa.ecdsa_explain(&call)?)
-            }
-            Call::Evidence(call) => {
-                self.0.evidence.receive(&call);
-                return Ok(None);
-            }
-            Call::Waive(call) => {
-                let subject =
-                    WaiverSubject::decode(&call.signed_intent).map_err(Refusal::malformed)?;
-                let waiver = Box::pin(self.0.reservations.waive(&subject, call.sharing.as_ref()));
-                Answer::Waiver(waiver.await?)
-            }
-            Call::GiveBack(call) => {
-                Answer::Kept(Box::pin(self.0.reservations.refund(&call)).await?)
-            }
-            Call::RoomQuery(call) => Answer::Booked(self.0.reservations.usage(&call)?),
-            Call::RecordsQuery(call) => Answer::Records(self.0.replication.records_for(&call)?),
-            Call::Records(call) => {
-                Box::pin(self.0.replication.accept_records(&call, Role::Node)).await?;
-                Answer::Status(self.0.status.status())
-            }
-            Call::FillPool(call) => Answer::PoolEntries(self.0.preprocessor.fill_pool(&call)?),
-            Call::Export(call) => Answer::Exported(Box::pin(self.0.exporter.export(call)).await?),
-            Call::Challenge(_) => {
-                return Err(Refusal::malformed("unexpected challenge after the handshake"));
-            }
-        }))
-    }
-
-    /// Feeds a frame of another node to its session, and dispatches the messages that it completes.
-    fn on_tunnel(&self, link: u32, frame: &Tunnel) {
-        let Some(Received { from, is_new_session, messages }) = self.0.peers.receive(link, frame)
-        else {
-            return;
-        };
-        if is_new_session {
-            self.0.dialer.resend_to(from);
-        }
-        for message in messages {
-            self.dispatch_peer_message(from, &message);
-            quorate_proto::channel::nested::discard(message);
-        }
-    }
-
-    fn dispatch_peer_message(&self, from: NodeId, message: &[u8]) {
-        let node = &self.0;
-        match message.first() {
-            Some(&CEREMONY) => node.sessions.on_message(from, message),
-            Some(&(RUN | BULK_RUN)) => node.preprocessor.on_run_message(from, message),
-            Some(&RECORDS) => {
-                node.state.lock().governance.note_replicating_peer(from);
-                match message {
-                    [_, kind, ..] if is_key_query(*kind) => {
-                        node.idempotency.on_query(from, message);
-                    }
-                    [_, kind, ..] if is_key_page(*kind) => node.idempotency.on_page(from, message),
-                    _ => {
-                        node.recovery.on_records(from, message);
-                        node.replication.on_records(from, message);
-                    }
-                }
-            }
-            Some(&HISTORY) => node.recovery.on_message(from, message),
-            Some(&BOOT) => {
-                if let Ok(greeting) = Greeting::decode(message) {
-                    node.pairs.on_greeting(from, greeting);
-                }
-            }
-            Some(&MARKERS) => match MarkerMessage::decode(message) {
-                Ok(marker) => node.state.lock().on_marker(from, marker),
-                Err(error) => tracing::debug!(peer = %from, %error, "a peer's message was dropped"),
-            },
-            Some(&VERSIONS) => node.dialer.on_versions(from, message),
-            kind => {
-                tracing::debug!(peer = %from, ?kind, "dropped a peer message of an unknown kind");
-            }
-        }
+        self.0.call_batch(frames).await
     }
 
     /// Persists the clock so that a restart cannot roll it back, and runs periodic maintenance.

@@ -84,6 +84,17 @@ const COMPONENTS: &[(&str, &str)] = &[
         "state::governance state::keyring state::requests pools clone_detection ceremony_table \
          pairs recovery",
     ),
+    (
+        "wiring",
+        "identity inbox time peers audit evidence pools clone_detection shared pairs status metrics \
+         dialer announcements reservations idempotency governance signing ceremonies export host \
+         recovery startup clock",
+    ),
+    (
+        "dispatch",
+        "state::governance state::requests peers audit pools clone_detection ceremony_table metrics \
+         recovery wiring",
+    ),
 ];
 
 /// Names that would give `state/` a runtime, the store, a clock, randomness or a secret's seal.

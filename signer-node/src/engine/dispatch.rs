@@ -1,0 +1,261 @@
+//! Routes coordinator calls and peer messages to the components that handle them.
+
+use std::time::Instant;
+
+use quorate_core::id::NodeId;
+use quorate_policy::records::{Origin, Role};
+use quorate_proto::internal::link::{self as wire, transfer_call};
+use quorate_proto::internal::waivers::WaiverSubject;
+use quorate_proto::v1::{Tunnel, coordinator_frame, node_frame};
+use quorate_proto::versions::{GREETING, Versions};
+
+use crate::engine::audit::CallSummary;
+use crate::engine::ceremony_table::wire::CEREMONY;
+use crate::engine::clone_detection::wire::{MARKERS, MarkerMessage};
+use crate::engine::metrics::calls::TimedCall;
+use crate::engine::peers::Received;
+use crate::engine::peers::versions::VERSIONS;
+use crate::engine::pools::wire::{BOOT, BULK_RUN, Greeting, RUN};
+use crate::engine::recovery::wire::HISTORY;
+use crate::engine::state::governance::replication::RECORDS;
+use crate::engine::state::requests::sync::wire::{is_key_page, is_key_query};
+use crate::engine::wiring::Components;
+use crate::failure::Refusal;
+
+/// The target by which released log filters select these events.
+const LOG_TARGET: &str = "signer_node::engine";
+
+/// The data of a call that is needed once it has been handled.
+struct OpenCall {
+    call_id: u64,
+    /// The version of the response.
+    version: u32,
+    begun: Option<(TimedCall, Instant)>,
+    summary: CallSummary,
+}
+
+impl OpenCall {
+    /// Also returns the frame's content, unless the frame is refused.
+    fn of(frame: wire::CoordinatorFrame) -> (Self, Result<wire::Call, Refusal>) {
+        let (version, is_supported) = (frame.version, Versions::OURS.include(frame.version));
+        let summary = match frame.transfer_call.as_ref().and_then(|call| call.kind.as_ref()) {
+            Some(transfer_call::Kind::Close(call)) => {
+                CallSummary::of_transfer("close", &call.signed_transfer)
+            }
+            Some(transfer_call::Kind::WaiveRound(call)) => {
+                CallSummary::of_transfer("waive", &call.signed_transfer)
+            }
+            None => CallSummary::of(frame.body.as_ref()),
+        };
+        let call = Self {
+            call_id: frame.call_id,
+            version: if is_supported { version } else { GREETING },
+            begun: TimedCall::begin(frame.body.as_ref()),
+            summary,
+        };
+        let content = match frame.into_call() {
+            _ if !is_supported => Err(Refusal::version(version)),
+            content => content.ok_or_else(|| Refusal::malformed("a frame without a body")),
+        };
+        (call, content)
+    }
+}
+
+impl Components {
+    /// Handles one frame, and returns its response if one is expected.
+    pub(super) async fn handle(
+        &self,
+        link: u32,
+        frame: wire::CoordinatorFrame,
+    ) -> Option<wire::NodeFrame> {
+        let (call, content) = OpenCall::of(frame);
+        let outcome = match content {
+            Ok(wire::Call::Body(body)) => {
+                self.dispatch(link, body).await.map(|body| body.map(wire::Answer::Body))
+            }
+            Ok(wire::Call::Transfer(call)) => {
+                Box::pin(self.dispatch_transfer(call)).await.map(Some)
+            }
+            Err(refusal) => Err(refusal),
+        };
+        self.conclude(&call, outcome)
+    }
+
+    /// Handles signing calls as one batch. Returns the responses in the order of the calls.
+    pub(super) async fn call_batch(
+        &self,
+        frames: Vec<wire::CoordinatorFrame>,
+    ) -> Vec<wire::NodeFrame> {
+        let (calls, contents): (Vec<_>, Vec<_>) = frames.into_iter().map(OpenCall::of).unzip();
+        let bodies = contents.into_iter().map(|content| match content? {
+            wire::Call::Body(body) => Ok(body),
+            wire::Call::Transfer(_) => Err(Refusal::malformed("only signing calls form a batch")),
+        });
+        let outcomes = self.signer.answer(bodies.collect()).await;
+        let outcomes = outcomes.into_iter().map(|it| it.map(|body| Some(wire::Answer::Body(body))));
+        calls.iter().zip(outcomes).filter_map(|(call, it)| self.conclude(call, it)).collect()
+    }
+
+    /// Records the outcome of a call, and builds its response if one is expected.
+    fn conclude(
+        &self,
+        call: &OpenCall,
+        outcome: Result<Option<wire::Answer>, Refusal>,
+    ) -> Option<wire::NodeFrame> {
+        let OpenCall { call_id, version, .. } = *call;
+        self.metrics.end_call(call.begun, outcome.as_ref().err());
+        let answer = outcome.unwrap_or_else(|refusal| {
+            tracing::info!(target: LOG_TARGET, call_id, code = ?refusal.code(), reason = ?refusal.to_string(), "call refused");
+            self.audit.note_refusal(&call.summary, &refusal);
+            Some(refusal.into())
+        });
+        answer.filter(|_| call_id != 0).map(|it| wire::NodeFrame::new(version, call_id, it))
+    }
+
+    async fn dispatch_transfer(&self, call: transfer_call::Kind) -> Result<wire::Answer, Refusal> {
+        let reservations = &self.reservations;
+        Ok(match call {
+            transfer_call::Kind::Close(call) => {
+                wire::Answer::Closing(reservations.close(&call).await?)
+            }
+            transfer_call::Kind::WaiveRound(call) => {
+                let subject = WaiverSubject::of_round(&call.signed_transfer, call.round)
+                    .map_err(Refusal::malformed)?;
+                let waiver = reservations.waive(&subject, call.sharing.as_ref()).await?;
+                wire::Answer::Body(node_frame::Body::Waiver(waiver))
+            }
+        })
+    }
+
+    async fn dispatch(
+        &self,
+        link: u32,
+        body: coordinator_frame::Body,
+    ) -> Result<Option<node_frame::Body>, Refusal> {
+        use coordinator_frame::Body as Call;
+        use node_frame::Body as Answer;
+        // Boxed, or every call's future would be as large as the largest one.
+        Ok(Some(match body {
+            Call::Announce(call) if !call.parts.is_empty() => {
+                Answer::Receipt(Box::pin(self.reservations.reserve_for_signers(&call)).await?)
+            }
+            Call::Announce(call) => {
+                Answer::Receipt(Box::pin(self.announcements.announce(&call)).await?)
+            }
+            Call::Prepare(call) => Answer::Commitments(self.frost.prepare(&call)?),
+            call @ (Call::Sign(_) | Call::EcdsaOpen(_) | Call::EcdsaFinish(_)) => {
+                return Box::pin(self.signer.answer(vec![Ok(call)])).await.pop().transpose();
+            }
+            Call::StartDkg(call) => {
+                Answer::DkgProgress(Box::pin(self.key_generator.start_dkg(call)).await?)
+            }
+            Call::DkgCertificate(call) => {
+                Answer::DkgProgress(Box::pin(self.key_generator.certify(call)).await?)
+            }
+            Call::StartReshare(call) => {
+                Answer::ReshareProgress(Box::pin(self.resharer.start_reshare(call)).await?)
+            }
+            Call::ImportMessage(call) => {
+                self.key_generator.on_import(&call)?;
+                return Ok(None);
+            }
+            Call::StopReshare(call) => Answer::ReshareProgress(self.resharer.stop_reshare(&call)?),
+            Call::Activate(call) => {
+                Answer::ReshareProgress(Box::pin(self.resharer.activate_sharing(call)).await?)
+            }
+            Call::ChainQuery(call) => Answer::Chain(self.resharer.chain_of(&call)?),
+            Call::Retire(call) => Answer::KeyState(Box::pin(self.governance.retire(call)).await?),
+            Call::AttestQuery(call) => Answer::Attestation(self.restorer.attest(&call)?),
+            Call::CatchUp(call) => Answer::Status(Box::pin(self.restorer.catch_up(call)).await?),
+            Call::InstallPolicy(call) => Answer::PolicyState(
+                Box::pin(self.governance.install_policy(call, Origin::Coordinator)).await?,
+            ),
+            Call::Order(call) => Answer::FreezeState(
+                Box::pin(self.governance.submit_action(call, Origin::Coordinator)).await?,
+            ),
+            Call::StatusQuery(_) => Answer::Status(self.status.status()),
+            Call::Withdraw(call) => {
+                Box::pin(self.announcements.withdraw(&call)).await?;
+                Answer::Status(self.status.status())
+            }
+            Call::Tunnel(frame) => {
+                self.on_tunnel(link, &frame);
+                return Ok(None);
+            }
+            Call::EcdsaExplain(call) => Answer::EcdsaExplanation(self.ecdsa.ecdsa_explain(&call)?),
+            Call::Evidence(call) => {
+                self.evidence.receive(&call);
+                return Ok(None);
+            }
+            Call::Waive(call) => {
+                let subject =
+                    WaiverSubject::decode(&call.signed_intent).map_err(Refusal::malformed)?;
+                let waiver = Box::pin(self.reservations.waive(&subject, call.sharing.as_ref()));
+                Answer::Waiver(waiver.await?)
+            }
+            Call::GiveBack(call) => Answer::Kept(Box::pin(self.reservations.refund(&call)).await?),
+            Call::RoomQuery(call) => Answer::Booked(self.reservations.usage(&call)?),
+            Call::RecordsQuery(call) => Answer::Records(self.replication.records_for(&call)?),
+            Call::Records(call) => {
+                Box::pin(self.replication.accept_records(&call, Role::Node)).await?;
+                Answer::Status(self.status.status())
+            }
+            Call::FillPool(call) => Answer::PoolEntries(self.preprocessor.fill_pool(&call)?),
+            Call::Export(call) => Answer::Exported(Box::pin(self.exporter.export(call)).await?),
+            Call::Challenge(_) => {
+                return Err(Refusal::malformed("unexpected challenge after the handshake"));
+            }
+        }))
+    }
+
+    /// Feeds a frame of another node to its session, and dispatches the messages that it completes.
+    fn on_tunnel(&self, link: u32, frame: &Tunnel) {
+        let Some(Received { from, is_new_session, messages }) = self.peers.receive(link, frame)
+        else {
+            return;
+        };
+        if is_new_session {
+            self.dialer.resend_to(from);
+        }
+        for message in messages {
+            self.dispatch_peer_message(from, &message);
+            quorate_proto::channel::nested::discard(message);
+        }
+    }
+
+    fn dispatch_peer_message(&self, from: NodeId, message: &[u8]) {
+        match message.first() {
+            Some(&CEREMONY) => self.sessions.on_message(from, message),
+            Some(&(RUN | BULK_RUN)) => self.preprocessor.on_run_message(from, message),
+            Some(&RECORDS) => {
+                self.state.lock().governance.note_replicating_peer(from);
+                match message {
+                    [_, kind, ..] if is_key_query(*kind) => {
+                        self.idempotency.on_query(from, message);
+                    }
+                    [_, kind, ..] if is_key_page(*kind) => self.idempotency.on_page(from, message),
+                    _ => {
+                        self.recovery.on_records(from, message);
+                        self.replication.on_records(from, message);
+                    }
+                }
+            }
+            Some(&HISTORY) => self.recovery.on_message(from, message),
+            Some(&BOOT) => {
+                if let Ok(greeting) = Greeting::decode(message) {
+                    self.pairs.on_greeting(from, greeting);
+                }
+            }
+            Some(&MARKERS) => match MarkerMessage::decode(message) {
+                Ok(marker) => self.state.lock().on_marker(from, marker),
+                Err(error) => {
+                    tracing::debug!(target: LOG_TARGET, peer = %from, %error, "a peer's message was dropped")
+                }
+            },
+            Some(&VERSIONS) => self.dialer.on_versions(from, message),
+            kind => {
+                tracing::debug!(target: LOG_TARGET, peer = %from, ?kind, "dropped a peer message of an unknown kind");
+            }
+        }
+    }
+}
