@@ -7,11 +7,11 @@ use quorate_proto::v1::{Failure, FailureCode, Sharing};
 use quorate_proto::versions::Versions;
 
 use crate::clock::ClockFault;
-use crate::store::StoreError;
+use crate::engine::state::rows::RowError;
 
 /// A refusal of one call.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Refusal(pub(crate) Box<Failure>, Cause);
+pub struct Refusal(Box<Failure>, Cause);
 
 impl Refusal {
     pub(crate) fn new(code: FailureCode, message: impl Into<String>, hint: &str) -> Self {
@@ -87,6 +87,10 @@ impl Refusal {
         self
     }
 
+    pub(crate) fn failure(&self) -> &Failure {
+        &self.0
+    }
+
     pub(crate) const fn cause(&self) -> Cause {
         self.1
     }
@@ -133,24 +137,12 @@ impl From<ClockFault> for Refusal {
     }
 }
 
-impl From<StoreError> for Refusal {
-    fn from(error: StoreError) -> Self {
+#[doc(hidden)]
+impl From<RowError> for Refusal {
+    fn from(error: RowError) -> Self {
         match error {
-            StoreError::Conflict { table } => Self::new(
-                FailureCode::Replayed,
-                format!("already recorded in {table}"),
-                "ask for the node's status",
-            ),
-            StoreError::Unavailable { .. } => {
-                Self::unavailable(error.to_string(), "try again later")
-            }
-            StoreError::Seal(_) => Self::internal("a secret could not be sealed"),
-            StoreError::Busy(_)
-            | StoreError::Damaged { .. }
-            | StoreError::Exists(_)
-            | StoreError::Missing { .. }
-            | StoreError::Newer { .. }
-            | StoreError::NotKeyed { .. } => Self::internal(error),
+            RowError::Damaged { .. } => Self::internal(error),
+            RowError::Unavailable { .. } => Self::unavailable(error.to_string(), "try again later"),
         }
     }
 }

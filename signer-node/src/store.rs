@@ -35,6 +35,7 @@ mod log;
 mod migrate;
 mod open;
 mod reader;
+mod state_access;
 mod wal;
 mod wraps;
 mod writer;

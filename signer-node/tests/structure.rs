@@ -10,39 +10,47 @@ use std::path::{Path, PathBuf};
 /// Every component with the components that it may import. A component may name only rows above
 /// its own, so there is no cycle.
 const COMPONENTS: &[(&str, &str)] = &[
-    ("identity", ""),
-    ("active_share", ""),
-    ("inbox", ""),
-    ("time", "identity"),
+    ("state::identity", ""),
+    ("state::rows", ""),
     ("state::effects", ""),
-    ("state::governance", "identity state::effects"),
-    ("state::keyring", "identity active_share state::effects state::governance"),
-    ("state::limits", "identity state::effects state::governance state::keyring"),
-    ("state::requests", "identity state::effects state::governance state::limits"),
+    ("state::governance", "state::identity state::rows state::effects"),
+    ("state::keyring", "state::identity state::rows state::effects state::governance"),
+    (
+        "state::limits",
+        "state::identity state::rows state::effects state::governance state::keyring",
+    ),
+    (
+        "state::requests",
+        "state::identity state::rows state::effects state::governance state::limits",
+    ),
     ("state::retention", "state::limits"),
     (
         "state::authorize",
-        "identity active_share state::effects state::governance state::keyring state::limits \
+        "state::identity state::effects state::governance state::keyring state::limits \
          state::requests state::retention",
     ),
     (
         "state",
-        "identity state::effects state::governance state::keyring state::limits state::requests \
-         state::retention",
+        "state::identity state::effects state::governance state::keyring state::limits \
+         state::requests state::retention",
     ),
+    ("identity", "state::identity state::keyring"),
+    ("active_share", ""),
+    ("inbox", ""),
+    ("time", "identity"),
     ("key_store", "active_share state::keyring"),
     ("peers", "identity"),
     ("audit", "identity inbox time state::governance state::authorize"),
     ("evidence", "identity peers audit"),
     ("pools", "identity active_share state::keyring peers"),
-    ("clone_detection", "identity time state::keyring peers audit pools"),
-    ("ceremony_table", "state::effects state::keyring key_store"),
+    ("clone_detection", "identity active_share time state::keyring peers audit pools"),
+    ("ceremony_table", "state::rows state::keyring key_store"),
     (
         "shared",
         "active_share time state::effects state::limits state::authorize state audit \
          clone_detection ceremony_table",
     ),
-    ("pairs", "identity state::effects key_store peers audit evidence pools shared"),
+    ("pairs", "identity state::rows key_store peers audit evidence pools shared"),
     ("status", "identity time state::keyring peers audit pools shared pairs"),
     ("metrics", "identity state::keyring peers audit evidence pools shared pairs"),
     ("dialer", "identity state::requests peers pools shared pairs"),
@@ -65,16 +73,16 @@ const COMPONENTS: &[(&str, &str)] = &[
     ),
     (
         "ceremonies",
-        "identity time state::keyring key_store peers audit evidence pools ceremony_table \
-         shared pairs status metrics dialer",
+        "identity active_share time state::keyring key_store peers audit evidence pools \
+         ceremony_table shared pairs status metrics dialer",
     ),
     ("export", "identity state::keyring audit shared"),
     ("host", "identity inbox audit shared governance"),
     ("recovery", "identity inbox state::governance peers shared dialer governance"),
     (
         "startup",
-        "identity time state::effects state::governance state::keyring state::limits \
-         state::requests state key_store audit clone_detection ceremony_table pairs",
+        "identity active_share time state::identity state::rows state::governance state::keyring \
+         state::limits state::requests state key_store audit clone_detection ceremony_table pairs",
     ),
     ("backup", "state::governance state::keyring key_store audit metrics recovery startup"),
     ("retained", "state::keyring key_store audit startup backup"),

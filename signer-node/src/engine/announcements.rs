@@ -98,7 +98,7 @@ impl Announcements {
             let now = state.now();
             now.is_ok_and(|now| state.is_key_unique(signed, seen, now))
         };
-        sign_acknowledgement(&self.local, seen, is_key_unique)
+        sign_acknowledgement(&*self.local, seen, is_key_unique)
     }
 
     /// Decodes a request under this node's own policy, and signs the transaction summary. This

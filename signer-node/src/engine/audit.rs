@@ -101,7 +101,7 @@ impl AuditLog {
     }
 
     pub(crate) fn note_refusal(&self, called: &CallSummary, refusal: &Refusal) {
-        let mut entry = self.recorder().refusal(&refusal.0);
+        let mut entry = self.recorder().refusal(refusal.failure());
         let signed = called.signed_intent.as_deref();
         let signed = signed.and_then(|bytes| WaiverSubject::decode(bytes).ok());
         entry.request = signed.map(|subject| subject.signed.digest());
@@ -188,7 +188,7 @@ impl AuditLog {
 }
 
 fn failed(entry: Entry, why: &Refusal) -> Entry {
-    let culprits = &why.0.culprits;
+    let culprits = &why.failure().culprits;
     entry
         .with("outcome", "failed")
         .with("reason", why.to_string())

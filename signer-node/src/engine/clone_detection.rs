@@ -23,6 +23,7 @@ use self::vm_generation::VmGeneration;
 use crate::clock::{ClockFault, Reading};
 use crate::codec::Writer;
 use crate::config::Snapshots;
+use crate::engine::active_share::ActiveShare;
 use crate::engine::audit::AuditLog;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::peers::Peers;
@@ -152,7 +153,10 @@ impl CloneDetector {
 
     /// Reads the clocks and drops the nonces that a clone may have used. Call it before creating or
     /// using a nonce.
-    pub(crate) fn read_clocks(&mut self, keyring: &Keyring) -> Result<Reading, ClockFault> {
+    pub(crate) fn read_clocks(
+        &mut self,
+        keyring: &Keyring<ActiveShare>,
+    ) -> Result<Reading, ClockFault> {
         let reading = self.time.read()?;
         if let Some(sign) = self.detector.detect_resume(reading)? {
             // The TLS records of peer sessions have nonces too.
@@ -162,7 +166,7 @@ impl CloneDetector {
         Ok(reading)
     }
 
-    fn drop_nonces(&mut self, keyring: &Keyring, sign: &str) {
+    fn drop_nonces(&mut self, keyring: &Keyring<ActiveShare>, sign: &str) {
         tracing::warn!(
             "{sign}: all nonces and pool entries are dropped, in case this memory is a copy"
         );

@@ -173,7 +173,7 @@ impl HostSubmissions {
                 (RecordOutcome::InForce, "an earlier suspension of this key is in force".to_owned())
             }
             Err(refusal) if self.has_ended(stop) => {
-                (RecordOutcome::Ended, format!("{refusal}; {}", refusal.0.hint))
+                (RecordOutcome::Ended, format!("{refusal}; {}", refusal.failure().hint))
             }
             Err(refusal) => (RecordOutcome::Refused, refusal.to_string()),
         };

@@ -1,26 +1,51 @@
 //! This node's place in the cluster, and its identity key.
 
+use core::ops::Deref;
 use std::sync::Arc;
 
-use quorate_core::id::{NodeId, PartyIndex};
-use quorate_core::identity::IdentityKey;
-use quorate_core::roster::Roster;
-use quorate_policy::cluster::ClusterFile;
+use quorate_core::envelope::sign_drafts;
+use quorate_core::identity::{IdentityKey, IdentityPublic};
 
-/// The node's identity, fixed while it runs.
+use crate::engine::state::identity::{IdentitySigner, LocalNode};
+use crate::engine::state::keyring::known_key::PreparedSharing;
+
+/// The node's identity, fixed while it runs. It dereferences to its public half.
 pub(crate) struct NodeIdentity {
-    pub(crate) cluster: ClusterFile,
-    pub(crate) roster: Roster,
-    pub(crate) node: NodeId,
-    pub(crate) index: PartyIndex,
+    /// The only field that the decision state receives.
+    pub(crate) public: Arc<LocalNode>,
     pub(crate) identity: Arc<IdentityKey>,
     /// Random at every start. Nonce commitments from another start are invalid.
     pub(crate) boot: [u8; 16],
 }
 
 impl NodeIdentity {
-    pub(crate) fn indices(&self, nodes: &[NodeId]) -> Vec<u32> {
-        let roster = &self.roster;
-        nodes.iter().filter_map(|node| roster.index(node)).map(|index| index.get().into()).collect()
+    /// Returns this node's vote for a sharing in a form that other nodes can verify. A draft is
+    /// signed individually, because the batch in which it was sent is not kept.
+    pub(crate) fn signed_vote(&self, prepared: &PreparedSharing) -> Vec<u8> {
+        let mut vote = prepared.part.clone();
+        sign_drafts(&self.identity, [&mut vote]);
+        vote
+    }
+}
+
+impl Deref for NodeIdentity {
+    type Target = LocalNode;
+
+    fn deref(&self) -> &LocalNode {
+        &self.public
+    }
+}
+
+impl IdentitySigner for NodeIdentity {
+    fn local(&self) -> &LocalNode {
+        &self.public
+    }
+
+    fn public_key(&self) -> IdentityPublic {
+        self.identity.public()
+    }
+
+    fn sign(&self, digest: &[u8; 32]) -> [u8; 64] {
+        self.identity.sign(digest)
     }
 }

@@ -99,14 +99,14 @@ impl Reservations {
                 members: state.keyring.members_of(&public),
             };
             let (place, now) = (vouched.place, state.now()?);
-            let audit_context = authorization.audit_context;
+            let audit_context = authorization.audit_context();
             let (approved, effects) = state.reserve(authorization, &[], Some(vouched), Vec::new());
             let pending = self.state.commit(&state, effects);
             let seen = state.requests.intents().get(approved.digest()).cloned();
             let seen = seen.ok_or_else(|| Refusal::internal("an intent was not recorded"))?;
             // Build the proof now: later reservations for the request may not be durable when this
             // one is.
-            let voucher = state.limits.voucher(now, &approved, place);
+            let voucher = state.limits.voucher(&*self.local, now, &approved, place);
             (seen, voucher, pending, approved, audit_context)
         };
         pending.durable().await?;
@@ -168,7 +168,7 @@ impl Reservations {
         pending.durable().await?;
         let mut state = self.state.lock();
         let now = state.now()?;
-        Ok(Closing { commitment: state.closing_commitment(&transfer, now)?.into() })
+        Ok(Closing { commitment: state.closing_commitment(&*self.local, &transfer, now)?.into() })
     }
 
     /// Refunds the reservation of a request that no possible signer has signed or will sign.

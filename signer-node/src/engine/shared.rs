@@ -8,15 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::clock::Clock;
+use crate::engine::active_share::ActiveShare;
 use crate::engine::audit::AuditLog;
 use crate::engine::ceremony_table::CeremonyTable;
 use crate::engine::clone_detection::CloneDetector;
 use crate::engine::clone_detection::confirmations::PendingConfirmation;
 use crate::engine::state::State;
-use crate::engine::state::effects::{Effects, Lookup};
+use crate::engine::state::effects::Effects;
 use crate::engine::time::HostTime;
 use crate::failure::Refusal;
-use crate::store::{Pending, Store, StoreError, Table};
+use crate::store::{Pending, Store};
 
 /// The lock around [`LockedState`], and the store.
 pub(crate) struct SharedState {
@@ -89,12 +90,6 @@ impl SharedState {
     }
 }
 
-impl Lookup for Store {
-    fn lookup(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        Self::lookup(self, table, key)
-    }
-}
-
 /// The data under the state lock: the decision [`State`], which it dereferences to, and the
 /// runtime state that must change in the same step.
 pub(crate) struct LockedState {
@@ -108,26 +103,26 @@ pub(crate) struct LockedState {
     /// Per-key locks that serialise changes.
     key_locks: BTreeMap<[u8; 32], Arc<tokio::sync::Mutex<()>>>,
     /// Last, because it keeps the store open: the audit log must be released first.
-    state: State,
+    state: State<ActiveShare>,
 }
 
 impl Deref for LockedState {
-    type Target = State;
+    type Target = State<ActiveShare>;
 
-    fn deref(&self) -> &State {
+    fn deref(&self) -> &State<ActiveShare> {
         &self.state
     }
 }
 
 impl DerefMut for LockedState {
-    fn deref_mut(&mut self) -> &mut State {
+    fn deref_mut(&mut self) -> &mut State<ActiveShare> {
         &mut self.state
     }
 }
 
 impl LockedState {
     pub(crate) fn new(
-        state: State,
+        state: State<ActiveShare>,
         clock: Clock,
         clones: CloneDetector,
         ceremonies: CeremonyTable,

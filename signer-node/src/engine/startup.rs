@@ -13,6 +13,7 @@ use quorate_service::record::Recorder;
 
 use crate::clock::{Clock, ClockFault, Mark};
 use crate::config::Config;
+use crate::engine::active_share::ActiveShare;
 use crate::engine::audit::open_recorder;
 use crate::engine::ceremony_table::CeremonyTable;
 use crate::engine::ceremony_table::load::load_ceremonies;
@@ -23,9 +24,9 @@ use crate::engine::pairs::failure_file::FailureFile;
 use crate::engine::pairs::load::restore_pairs;
 use crate::engine::pairs::table::PairTable;
 use crate::engine::state::State;
-use crate::engine::state::effects::{Lookup, damaged_row};
 use crate::engine::state::governance::Governance;
 use crate::engine::state::governance::load::load_book;
+use crate::engine::state::identity::LocalNode;
 use crate::engine::state::keyring::Keyring;
 use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
 use crate::engine::state::keyring::retirement::load_retirements;
@@ -34,6 +35,7 @@ use crate::engine::state::limits::holders::NodeHistory;
 use crate::engine::state::limits::load::load_ledger;
 use crate::engine::state::requests::Requests;
 use crate::engine::state::requests::intents::{IntentRecord, Intents};
+use crate::engine::state::rows::{Lookup, RowError, StoredRows, damaged_row};
 use crate::engine::time::TimeSource;
 use crate::init::open_identity;
 use crate::seal::{self, Owner, SealError, Vault, random};
@@ -68,6 +70,13 @@ impl From<SealError> for OpenError {
     }
 }
 
+#[doc(hidden)]
+impl From<RowError> for OpenError {
+    fn from(error: RowError) -> Self {
+        Self::Store(error.into())
+    }
+}
+
 /// The node's components, as restored from its store and audit log.
 pub(crate) struct Loaded {
     pub(crate) local: Arc<NodeIdentity>,
@@ -78,7 +87,7 @@ pub(crate) struct Loaded {
     pub(crate) seals: seal::Watch,
     pub(crate) clock: Clock,
     pub(crate) detector: SnapshotDetector,
-    pub(crate) state: State,
+    pub(crate) state: State<ActiveShare>,
     pub(crate) ceremonies: CeremonyTable,
     pub(crate) pair_table: PairTable,
     pub(crate) failure_file: FailureFile,
@@ -104,8 +113,8 @@ pub(crate) fn load(config: &Config, time: &TimeSource) -> Result<Loaded, OpenErr
     random(&mut boot)?;
     let mut challenge = [0; 32];
     random(&mut challenge)?;
-    let local =
-        Arc::new(NodeIdentity { cluster, roster, node, index, identity: Arc::new(identity), boot });
+    let public = Arc::new(LocalNode { cluster, roster, node, index });
+    let local = Arc::new(NodeIdentity { public, identity: Arc::new(identity), boot });
     let clock = Clock::resume(config.clock, contents.mark, time()?);
     let mark = clock.mark();
     let detector = SnapshotDetector::new(&config.snapshots)?;
@@ -113,7 +122,7 @@ pub(crate) fn load(config: &Config, time: &TimeSource) -> Result<Loaded, OpenErr
     let ceremonies = load_ceremonies(&contents)?;
     let disk = Arc::new(store.clone());
     let (mut state, mut first_rows) =
-        load_state(&local, &contents, keyring, disk, mark.witnessed_ms)?;
+        load_state(&local.public, &contents, keyring, disk, mark.witnessed_ms)?;
     first_rows.extend(resume_catch_up(&mut state, &local.cluster, &contents, mark.wall_ms)?);
     first_rows.extend(resume_history(&mut state.requests, &contents)?);
     write_first(&store, first_rows, mark)?;
@@ -137,13 +146,13 @@ pub(crate) fn load(config: &Config, time: &TimeSource) -> Result<Loaded, OpenErr
 
 /// Rebuilds the decision state at the witnessed time `born_ms`. Also returns the rows that must be
 /// durable before any other of this start.
-pub(crate) fn load_state(
-    local: &Arc<NodeIdentity>,
-    contents: &Contents,
-    keyring: Keyring,
+pub(crate) fn load_state<S>(
+    local: &Arc<LocalNode>,
+    contents: &dyn StoredRows,
+    keyring: Keyring<S>,
     disk: Arc<dyn Lookup>,
     born_ms: u64,
-) -> Result<(State, Vec<Change>), StoreError> {
+) -> Result<(State<S>, Vec<Change>), RowError> {
     let (nodes, mut new) = NodeHistory::read(contents, &local.cluster, born_ms)?;
     let retirements = load_retirements(contents)?;
     let governance = Governance::new(load_book(contents, &local.cluster, false, retirements)?);
@@ -170,7 +179,7 @@ pub(crate) struct CatchUpRows {
 }
 
 impl CatchUpRows {
-    pub(crate) fn read(contents: &Contents) -> Result<Self, StoreError> {
+    pub(crate) fn read(contents: &dyn StoredRows) -> Result<Self, RowError> {
         let mut rows = Self::default();
         for row in contents.rows(Table::Sharings) {
             match SharingRecord::decode(&row.body).map_err(damaged_row(Table::Sharings, row))? {
@@ -190,20 +199,21 @@ impl CatchUpRows {
     /// Only the new store of a founding node starts a history by itself. Earlier builds let a
     /// restored store accept any history, and a store that they left without a policy may belong to
     /// a cluster that has one.
-    pub(crate) fn is_catching_up(&self, contents: &Contents, book: &Book) -> bool {
-        let may_lack_policy = book.newest().is_none() && (self.is_late || contents.mark.is_some());
+    pub(crate) fn is_catching_up(&self, contents: &dyn StoredRows, book: &Book) -> bool {
+        let may_lack_policy =
+            book.newest().is_none() && (self.is_late || contents.mark().is_some());
         !self.is_caught_up && (self.anchor.is_some() || self.is_restored || may_lack_policy)
     }
 }
 
 /// Puts the node into the governance stage if it belongs there. Returns the row that records the
 /// decision, at the first start of a store with this build.
-fn resume_catch_up(
-    state: &mut State,
+fn resume_catch_up<S>(
+    state: &mut State<S>,
     cluster: &ClusterFile,
-    contents: &Contents,
+    contents: &dyn StoredRows,
     now_ms: u64,
-) -> Result<Option<Change>, StoreError> {
+) -> Result<Option<Change>, RowError> {
     let rows = CatchUpRows::read(contents)?;
     state.keyring.discount(rows.discounted.iter().copied().collect());
     let first = if rows.is_catching_up(contents, state.governance.book()) {
@@ -219,7 +229,10 @@ fn resume_catch_up(
 
 /// Sets the time from which the store has the history of transfers. Returns the rows that start the
 /// history, at the first start of a store with this build.
-fn resume_history(requests: &mut Requests, contents: &Contents) -> Result<Vec<Change>, StoreError> {
+fn resume_history(
+    requests: &mut Requests,
+    contents: &dyn StoredRows,
+) -> Result<Vec<Change>, RowError> {
     for row in contents.rows(Table::Sharings) {
         let record = SharingRecord::decode(&row.body).map_err(damaged_row(Table::Sharings, row))?;
         if let SharingRecord::Upgraded { at_ms } = record {
@@ -228,14 +241,14 @@ fn resume_history(requests: &mut Requests, contents: &Contents) -> Result<Vec<Ch
         }
     }
     // The earlier build's last write, because the clock of this start may be wrong.
-    let at_ms = contents.mark.map_or(0, |mark| mark.wall_ms);
+    let at_ms = contents.mark().map_or(0, |mark| mark.wall_ms);
     requests.set_upgrade_time(at_ms);
     let mut rows = requests.first_history_rows(at_ms);
     rows.push(append_sharing_record(&SharingRecord::Upgraded { at_ms }));
     Ok(rows)
 }
 
-fn load_intents(contents: &Contents) -> Result<Intents, StoreError> {
+fn load_intents(contents: &dyn StoredRows) -> Result<Intents, RowError> {
     let mut intents = Intents::default();
     for row in contents.rows(Table::Intents) {
         intents.record(IntentRecord::decode(&row.body).map_err(damaged_row(Table::Intents, row))?);
@@ -249,13 +262,13 @@ pub(crate) fn load_keyring(
     contents: &Contents,
     vault: &Vault,
     challenge: [u8; 32],
-) -> Result<Keyring, StoreError> {
+) -> Result<Keyring<ActiveShare>, StoreError> {
     let origin = load_backup_origin(contents)?;
     let lost =
         load_lost_nodes(contents)?.into_iter().filter_map(|number| PartyIndex::new(number).ok());
     let lost = lost.filter_map(|index| local.roster.node_id(index)).collect();
     let (keys, shares) = load_keys(contents, vault)?;
-    Ok(Keyring::new(Arc::clone(local), keys, shares, origin, lost, challenge))
+    Ok(Keyring::new(Arc::clone(&local.public), keys, shares, origin, lost, challenge))
 }
 
 /// Writes the rows that must precede all others of this start. Otherwise a later start would

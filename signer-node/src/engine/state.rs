@@ -1,17 +1,19 @@
 //! The node's decision state: governance, keys, limits and requests.
 //!
 //! Everything here is synchronous and deterministic. The time is an argument, stored rows are read
-//! through [`effects::Lookup`], and rows to write are returned as [`Effects`]. The caller holds one
+//! through [`rows::Lookup`], and rows to write are returned as [`Effects`]. The caller holds one
 //! lock around [`State`], so a check and its debit are one step, and queues the effects before it
 //! unlocks.
 
 pub(crate) mod authorize;
 pub(crate) mod effects;
 pub(crate) mod governance;
+pub(crate) mod identity;
 pub(crate) mod keyring;
 pub(crate) mod limits;
 pub(crate) mod requests;
 mod retention;
+pub(crate) mod rows;
 
 use std::sync::Arc;
 
@@ -29,25 +31,26 @@ use self::requests::intents::SeenIntent;
 use self::requests::sync::wire::{KeyPage, KeyQuery};
 use self::retention::expired_rows;
 use crate::clock::Now;
-use crate::engine::identity::NodeIdentity;
+use crate::engine::state::identity::LocalNode;
 use crate::failure::Refusal;
 
-/// The state that decides whether this node signs.
-pub(crate) struct State {
-    local: Arc<NodeIdentity>,
+/// The state that decides whether this node signs. `S` is opaque; see
+/// [`ShareHandle`](crate::engine::state::keyring::ShareHandle).
+pub(crate) struct State<S> {
+    local: Arc<LocalNode>,
     pub(crate) governance: Governance,
-    pub(crate) keyring: Keyring,
+    pub(crate) keyring: Keyring<S>,
     pub(crate) limits: LimitState,
     pub(crate) requests: Requests,
     /// Cache of decoded transactions that need many signatures.
     decoded: Memory,
 }
 
-impl State {
+impl<S> State<S> {
     pub(crate) fn new(
-        local: Arc<NodeIdentity>,
+        local: Arc<LocalNode>,
         governance: Governance,
-        keyring: Keyring,
+        keyring: Keyring<S>,
         limits: LimitState,
         requests: Requests,
     ) -> Self {

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_proto::limits;
-use quorate_proto::v1::{FreezeState, KeyState, NodeFrame, NodeStatus, PolicyState, node_frame};
+use quorate_proto::v1::{
+    self, FreezeState, KeyState, NodeFrame, NodeStatus, PolicyState, PreparedState, node_frame,
+};
 use quorate_service::metrics::host;
 
 use crate::config::Limits;
@@ -15,7 +17,8 @@ use crate::engine::pairs::Pairs;
 use crate::engine::peers::Peers;
 use crate::engine::pools::Pools;
 use crate::engine::shared::{LockedState, SharedState};
-use crate::engine::state::keyring::known_key::KnownKey;
+use crate::engine::state::keyring::known_key::{KnownKey, sharing_of};
+use crate::engine::state::keyring::record::SharingPosition;
 use crate::engine::time::HostTime;
 
 pub use quorate_proto::versions::SOFTWARE;
@@ -105,7 +108,7 @@ impl StatusReporter {
     pub(crate) fn key_states(&self, state: &LockedState) -> Vec<KeyState> {
         let one = |(key, held): (&[u8; 32], &KnownKey)| {
             let running = state.ceremonies.reshares_of(key);
-            held.state(&self.local, &running)
+            key_state(held, &self.local, &running)
         };
         let pending = state.ceremonies.key_states();
         state.keyring.iter().map(one).chain(pending).collect()
@@ -169,4 +172,50 @@ impl StatusReporter {
         let left = seconds(leaf.not_after).saturating_sub(seconds(reading.wall_ms / 1_000));
         left.div_euclid(86_400)
     }
+}
+
+/// Describes a key. `running` lists its reshares that are in progress.
+fn key_state(key: &KnownKey, local: &NodeIdentity, running: &[SharingPosition]) -> KeyState {
+    let me = &local.node;
+    let public = key.lineage.active();
+    // Report only the highest attempt, to bound the size of the status. Lower ones can be
+    // queried by their requests.
+    let highest = key.prepared.last_key_value();
+    let prepared = highest.map(|(place, stored)| PreparedState {
+        sharing: Some(v1::Sharing {
+            epoch: place.0,
+            attempt: place.1,
+            id: stored.sharing.to_vec().into(),
+        }),
+        request_id: stored.request.to_vec().into(),
+        part: local.signed_vote(stored).into(),
+        running: running.contains(place),
+    });
+    KeyState {
+        key_id: public.key_id().as_bytes().to_vec().into(),
+        name: key.name.clone(),
+        scheme: public.purpose().as_str().to_owned(),
+        epoch: public.epoch().0,
+        state: key.word(me).to_owned(),
+        public_key: public.public_key().into(),
+        request_id: key.request.to_vec().into(),
+        certificate_part: key.part.clone().into(),
+        threshold: public.params().threshold().into(),
+        sharing: Some(sharing_of(public)),
+        index: public.index_of(me).map_or(0, |index| index.get().into()),
+        since_ms: key.since_ms,
+        prepared: prepared.into_iter().collect(),
+        confirmation: key.confirmation(local).to_vec().into(),
+        nodes: generating_nodes(key, local),
+    }
+}
+
+/// Returns the numbers of the nodes that generated the key, ascending, without those that have
+/// left the cluster file.
+fn generating_nodes(key: &KnownKey, local: &NodeIdentity) -> Vec<u32> {
+    let made = key.lineage.base().nodes();
+    let numbers = made.values().filter_map(|node| local.roster.index(node));
+    let mut numbers: Vec<u32> = numbers.map(|number| number.get().into()).collect();
+    numbers.sort_unstable();
+    numbers
 }

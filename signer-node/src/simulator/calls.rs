@@ -112,7 +112,7 @@ impl StateNode {
         let (key, place) = (*public.key_id().as_bytes(), place_of(&public));
         let vouched = Vouched { key, place, members: self.state.keyring.members_of(&public) };
         let (approved, effects) = self.state.reserve(authorization, &[], Some(vouched), Vec::new());
-        Ok((self.state.limits.voucher(now, &approved, place), effects))
+        Ok((self.state.limits.voucher(&*self.local, now, &approved, place), effects))
     }
 
     /// Computes the most that this node can reserve for a request, from the usage that it reports.

@@ -7,6 +7,7 @@ use quorate_core::lineage::Lineage;
 use super::calls::KEY_NAME;
 use super::state_node::VAULT;
 use crate::clock::Now;
+use crate::engine::active_share::ActiveShare;
 use crate::engine::key_store::{erasures, seal_lineage, sealed_digest, share_label};
 use crate::engine::state::State;
 use crate::engine::state::effects::Effects;
@@ -35,7 +36,7 @@ impl KeyChange {
     /// Activates the highest sharing of a lineage. `is_new` is set if no earlier row adds the key;
     /// the node must then have a share.
     pub(crate) fn activation(
-        keyring: &Keyring,
+        keyring: &Keyring<ActiveShare>,
         (lineage, share): (Lineage, Option<KeyShare>),
         is_new: bool,
         now: Now,
@@ -68,7 +69,7 @@ impl KeyChange {
 
     /// Confirms the restored keys that these attestations suffice for; `None` if there are none.
     pub(crate) fn confirmation(
-        keyring: &Keyring,
+        keyring: &Keyring<ActiveShare>,
         attestations: &[RestoreAttestation],
         now: Now,
     ) -> Option<(Self, Effects)> {
@@ -85,12 +86,12 @@ impl KeyChange {
         (lineage.key_id() == *key).then(|| place_of(lineage.active()))
     }
 
-    pub(crate) fn apply(self, state: &mut State) {
+    pub(crate) fn apply(self, state: &mut State<ActiveShare>) {
         state.settle(self.now.witnessed_ms);
         match self.kind {
             KeyChangeKind::Activation { lineage, share } => {
                 let (key, place) = (*lineage.key_id().as_bytes(), place_of(lineage.active()));
-                let share = share.map(|share| *share);
+                let share = share.map(|share| ActiveShare::new(*share));
                 if state.keyring.contains_key(&key) {
                     state.keyring.activate(&key, *lineage, (place, self.now.wall_ms), share);
                 } else if let Some(share) = share {

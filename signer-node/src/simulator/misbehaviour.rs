@@ -118,6 +118,6 @@ fn change(cluster: &Cluster, place: usize, bytes: &[u8], dice: &mut SeededRng) -
     let at =
         if dice.chance(700) { body.len() - 1 - dice.place(last) } else { dice.place(body.len()) };
     body[at] ^= 1 << dice.below(8);
-    debug_assert!(header.to == Recipient::Everyone || dice.chance(1000));
+    assert!(header.to == Recipient::Everyone || dice.chance(1000));
     Envelope::seal(&cluster.identities[place], &header, &body)
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 
 use crate::clock::Mark;
-use crate::engine::state::effects::Lookup;
+use crate::engine::state::rows::{Lookup, RowError};
 use crate::seal::Label;
 use crate::store::{Change, Contents, Row, StoreError, Table};
 
@@ -126,7 +126,7 @@ impl RowStore {
 }
 
 impl Lookup for RowStore {
-    fn lookup(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+    fn lookup(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, RowError> {
         Ok(self.lock().get(table, key).map(|row| row.body.clone()))
     }
 }

@@ -19,6 +19,7 @@ use tonic::codegen::Bytes;
 
 use super::row_store::{RowStore, Rows};
 use crate::clock::{Clock, ClockFault, Now, Reading};
+use crate::engine::active_share::ActiveShare;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::key_store::{seal_lineage, sealed_digest, share_label};
 use crate::engine::startup::{load_keyring, load_state};
@@ -26,6 +27,7 @@ use crate::engine::state::State;
 use crate::engine::state::effects::{Capacity, Effects};
 use crate::engine::state::governance::decision::Decision;
 use crate::engine::state::governance::policies::with_document;
+use crate::engine::state::identity::LocalNode;
 use crate::engine::state::keyring::known_key::{KnownKey, place_of};
 use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
 use crate::engine::state::requests::idempotency::sign_acknowledgement;
@@ -69,14 +71,13 @@ pub(crate) fn identities(
     let cluster = ClusterFile { nodes: members.iter().map(entry).collect(), ..template.clone() };
     let roster = Roster::new(members.iter().copied()).unwrap();
     let identity = |(member, key): (&Member, &Arc<IdentityKey>)| {
-        Arc::new(NodeIdentity {
+        let public = Arc::new(LocalNode {
             cluster: cluster.clone(),
             roster: roster.clone(),
             node: member.identity.node_id(),
             index: member.index,
-            identity: Arc::clone(key),
-            boot: [0; 16],
-        })
+        });
+        Arc::new(NodeIdentity { public, identity: Arc::clone(key), boot: [0; 16] })
     };
     members.iter().zip(keys).map(identity).collect()
 }
@@ -102,7 +103,7 @@ pub(crate) fn key_rows(name: &str, share: &KeyShare, at_ms: u64) -> Vec<Change> 
 /// A running node, reduced to its state, clock and store.
 pub(crate) struct StateNode {
     pub(crate) local: Arc<NodeIdentity>,
-    pub(crate) state: State,
+    pub(crate) state: State<ActiveShare>,
     pub(crate) store: Arc<RowStore>,
     pub(crate) clock: Clock,
     time: Arc<HostTime>,
@@ -121,7 +122,7 @@ impl StateNode {
         let keyring = load_keyring(local, &contents, &VAULT, challenge).expect("the keys load");
         let (disk, born_ms) = (Arc::clone(&store), clock.mark().witnessed_ms);
         let (state, first_rows) =
-            load_state(local, &contents, keyring, disk, born_ms).expect("the state loads");
+            load_state(&local.public, &contents, keyring, disk, born_ms).expect("the state loads");
         let reading = Arc::new(Mutex::new(reading));
         let source = Arc::clone(&reading);
         let time = HostTime::new(Arc::new(move || Ok(*source.lock().unwrap())), local);
@@ -171,7 +172,7 @@ impl StateNode {
     pub(crate) fn announce(&mut self, signed: &SignedIntent, now: Now) -> Result<Bytes, Refusal> {
         let (seen, effects) = self.state.admit(signed, now, &UNLIMITED)?;
         self.commit(effects);
-        Ok(sign_acknowledgement(&self.local, &seen, self.state.is_key_unique(signed, &seen, now)))
+        Ok(sign_acknowledgement(&*self.local, &seen, self.state.is_key_unique(signed, &seen, now)))
     }
 
     /// Handles the request for a non-signing commitment, up to its signature.

@@ -363,7 +363,7 @@ fn document(key_id: &KeyId, purpose: Purpose, rules: &str) -> String {
         "[[address]]\nlabel = \"friend\"\nchain = \"{}\"\nto = \"{}\"\nassets = [\"native\"]\nadded = \"2026-11-01T00:00:00Z\"\nusable_after = \"2026-11-02T00:00:00Z\"\n",
         coin.chain, coin.friend
     ));
-    debug_assert_ne!(coin.friend, coin.stranger);
+    assert_ne!(coin.friend, coin.stranger);
     let rules = rules
         .replace("MAX", &(12 * coin.unit).to_string())
         .replace("LIMIT", &LIMIT.to_string())

@@ -287,7 +287,7 @@ impl Resharer {
             let stored = held.prepared.get(&place);
             if let Some(stored) = stored.filter(|stored| stored.request == digest) {
                 return Some(ReshareProgress {
-                    part: stored.signed_part(&self.local).into(),
+                    part: self.local.signed_vote(stored).into(),
                     holds: stored.holds,
                     sharing: Some(quorate_proto::v1::Sharing {
                         epoch: place.0,

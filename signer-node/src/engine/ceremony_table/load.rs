@@ -3,7 +3,7 @@
 use super::CeremonyTable;
 use super::record::DkgRecord;
 use crate::engine::key_store::sealed_as;
-use crate::engine::state::effects::damaged_row;
+use crate::engine::state::rows::damaged_row;
 use crate::store::{Contents, StoreError, Table};
 
 /// Loads the shares that wait for their certificate.

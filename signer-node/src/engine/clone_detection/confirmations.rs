@@ -17,6 +17,7 @@ use super::CloneDetector;
 use super::markers::MarkerFinding;
 use super::wire::{LivenessMarker, MarkerMessage, MarkerPage};
 use crate::config::Snapshots;
+use crate::engine::active_share::ActiveShare;
 use crate::engine::state::keyring::Keyring;
 use crate::failure::Refusal;
 
@@ -194,7 +195,7 @@ impl CloneDetector {
     }
 
     /// Sends a marker without waiting, so that an earlier snapshot can be recognised.
-    pub(crate) fn publish_marker(&mut self, keyring: &Keyring) {
+    pub(crate) fn publish_marker(&mut self, keyring: &Keyring<ActiveShare>) {
         // Without a key there are no nonces, so no peer session is needed.
         if keyring.has_shares() {
             self.peers.request_dials();
@@ -224,7 +225,7 @@ impl CloneDetector {
     }
 
     /// Resends the unconfirmed markers and the newest marker in a new session.
-    pub(crate) fn resend_markers(&mut self, keyring: &Keyring, peer: &NodeId) {
+    pub(crate) fn resend_markers(&mut self, keyring: &Keyring<ActiveShare>, peer: &NodeId) {
         let Some(newest) = self.detector.markers.newest() else {
             return self.publish_marker(keyring);
         };
@@ -237,7 +238,12 @@ impl CloneDetector {
     }
 
     /// Handles a peer's marker, or its answer to one.
-    pub(crate) fn on_marker(&mut self, keyring: &Keyring, from: NodeId, message: MarkerMessage) {
+    pub(crate) fn on_marker(
+        &mut self,
+        keyring: &Keyring<ActiveShare>,
+        from: NodeId,
+        message: MarkerMessage,
+    ) {
         match message {
             MarkerMessage::Store { marker, losses } => self.store_peer_marker(from, marker, losses),
             MarkerMessage::Stored(page) => self.read_marker_page(keyring, from, &page),
@@ -256,7 +262,12 @@ impl CloneDetector {
         }
     }
 
-    fn read_marker_page(&mut self, keyring: &Keyring, from: NodeId, page: &MarkerPage) {
+    fn read_marker_page(
+        &mut self,
+        keyring: &Keyring<ActiveShare>,
+        from: NodeId,
+        page: &MarkerPage,
+    ) {
         let Ok(now_ms) = self.time.boot_ms() else {
             return;
         };

@@ -87,7 +87,7 @@ impl Replication {
         }
         let offer = state.governance.offer(now);
         drop(state);
-        Ok(offer.response(&self.local, &have, room))
+        Ok(offer.response(&*self.local, &have, room))
     }
 
     /// Accepts the records that enough nodes attest. Returns those that it refused.

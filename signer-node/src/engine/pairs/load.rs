@@ -11,7 +11,7 @@ use super::record::{PairLogRecord, pair_label};
 use super::table::PairTable;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::key_store::sealed_as;
-use crate::engine::state::effects::damaged_row;
+use crate::engine::state::rows::damaged_row;
 use crate::seal::Vault;
 use crate::store::{Contents, Row, StoreError, Table};
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_core::id::{NodeId, PartyIndex, Purpose};
 
+use crate::engine::active_share::ActiveShare;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::state::keyring::Keyring;
 use crate::failure::Refusal;
@@ -58,7 +59,7 @@ pub(crate) fn signer_sets(
 }
 
 /// The committees of the active ECDSA keys.
-pub(crate) fn committees(keyring: &Keyring) -> BTreeSet<Committee> {
+pub(crate) fn committees(keyring: &Keyring<ActiveShare>) -> BTreeSet<Committee> {
     let keys = keyring.shares().map(|key| key.share.public());
     keys.filter(|public| matches!(public.purpose(), Purpose::Ecdsa | Purpose::EcdsaRaw))
         .map(|public| {

@@ -74,7 +74,7 @@ impl LockedState {
     /// even if it refuses.
     fn at_current_time<T>(
         &mut self,
-        decide: impl FnOnce(&mut State, Now, &mut PeerTimes) -> Result<T, Refusal>,
+        decide: impl FnOnce(&mut State<ActiveShare>, Now, &mut PeerTimes) -> Result<T, Refusal>,
     ) -> Result<T, Refusal> {
         let now = self.now()?;
         let mut peer_times = PeerTimes::new();

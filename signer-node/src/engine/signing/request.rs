@@ -46,7 +46,7 @@ pub(super) struct AuthorizedRequest<'a> {
 
 impl<'a> AuthorizedRequest<'a> {
     pub(super) fn approved(&self) -> &'a Approved {
-        &self.authorization.approved
+        self.authorization.approved()
     }
 
     /// Makes the last checks before a nonce is spent on a share with these signers.
@@ -143,7 +143,7 @@ impl<T> PendingShares<T> {
                 }
             };
         let losses = state.clones.losses();
-        let digest = authorization.approved.digest();
+        let digest = authorization.approved().digest();
         let mut authorized = AuthorizedRequest {
             receipt_signers: state.requests.receipt_signers(digest, request.evidence.receipts),
             state: &mut state,
@@ -164,7 +164,7 @@ impl<T> PendingShares<T> {
         }
         let (names, burns) =
             spent.iter_mut().flatten().filter_map(|(it, _)| it.burn.take()).unzip();
-        let audit_context = authorization.audit_context;
+        let audit_context = authorization.audit_context();
         let (approved, effects) = state.reserve(authorization, &digests, None, burns);
         let pending = shared.queue(&state, effects);
         drop(state);

@@ -9,6 +9,7 @@ mod waivers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use prost::bytes::Bytes;
 use quorate_core::id::{NodeId, Purpose};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::chain::Chain;
@@ -25,11 +26,11 @@ use quorate_proto::convert::wallet_keys::PackageKeys;
 use quorate_proto::internal::cause::Cause;
 use quorate_proto::internal::waivers::MAX_ATTEMPT_EVIDENCE;
 use quorate_proto::v1::{self, FailureCode};
-use tonic::codegen::Bytes;
 
 use self::late_blockhash::check_late_blockhash;
 use super::State;
 use super::effects::{Effects, PeerTimes};
+use super::keyring::ShareHandle;
 use super::keyring::known_key::KnownKey;
 use super::limits::ledger::check::{LimitCheck, LimitRole};
 use super::limits::ledger::row::{Reservation, Vouched};
@@ -37,7 +38,6 @@ use super::requests::attempts::AttemptFacts;
 use super::requests::idempotency::Quorum;
 use super::requests::intents::SeenIntent;
 use crate::clock::Now;
-use crate::engine::active_share::ActiveShare;
 use crate::failure::Refusal;
 use crate::store::Change;
 
@@ -94,9 +94,9 @@ pub(crate) struct AuditContext {
 /// A request that this node's policy currently approves, and the quota that the node reserves for
 /// it.
 pub(crate) struct Authorization {
-    pub(crate) approved: Box<Approved>,
-    pub(crate) now: Now,
-    pub(crate) audit_context: AuditContext,
+    approved: Box<Approved>,
+    now: Now,
+    audit_context: AuditContext,
     unannounced: Option<SeenIntent>,
     attempt: AttemptFacts,
     /// The acknowledgements that a signer needs; `None` for a reservation proof.
@@ -110,7 +110,19 @@ pub(crate) struct Authorization {
     version: [u8; 32],
 }
 
-impl State {
+impl Authorization {
+    /// The policy's verdict.
+    pub(crate) fn approved(&self) -> &Approved {
+        &self.approved
+    }
+
+    /// The data for the audit entry.
+    pub(crate) const fn audit_context(&self) -> AuditContext {
+        self.audit_context
+    }
+}
+
+impl<S> State<S> {
     /// Returns the active share of the intent's key, if the call is for its sharing and the chain
     /// matches its purpose.
     ///
@@ -119,13 +131,13 @@ impl State {
         &self,
         signed: &SignedIntent,
         evidence: &SigningEvidence<'_>,
-    ) -> Result<Arc<ActiveShare>, Refusal> {
+    ) -> Result<ShareHandle<S>, Refusal> {
         if !self.requests.intents().is_in_turn(&signed.digest(), evidence.turn) {
             return Err(Refusal::stale("another coordinator has taken this request over"));
         }
         let intent = signed.intent();
         let key = self.keyring.signing_share(&intent.key_id, evidence.epoch, evidence.sharing)?;
-        let public = key.share.public();
+        let public = self.key_of(intent)?.lineage.active();
         let chain = Chain::parse(&intent.chain).map_err(Refusal::malformed)?;
         if !chain_accepts(chain, public.purpose()) {
             return Err(Refusal::denied(format!(
@@ -336,7 +348,7 @@ impl State {
     pub(crate) fn check_unchanged(
         &self,
         approved: &Approved,
-        key: &Arc<ActiveShare>,
+        key: &ShareHandle<S>,
         now: Now,
     ) -> Result<(), Refusal> {
         if self.governance.frozen(now) {

@@ -4,9 +4,8 @@ use core::fmt::Debug;
 
 use quorate_core::id::NodeId;
 
-use crate::codec::Malformed;
 use crate::failure::Refusal;
-use crate::store::{Change, Row, StoreError, Table};
+use crate::store::Change;
 
 /// Rows that a state change must write. Queue them before releasing the state lock, so that they
 /// reach the disk in the order of the decisions, and answer only when they are durable.
@@ -35,12 +34,6 @@ impl From<Vec<Change>> for Effects {
     }
 }
 
-/// Read access to rows that are not kept in memory: idempotency keys and archived totals.
-pub(crate) trait Lookup: Debug + Send + Sync {
-    /// Returns the body of a row of a keyed table.
-    fn lookup(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError>;
-}
-
 /// The bounds on new work.
 pub(crate) struct Capacity<'a> {
     /// The maximum number of live requests, and of waived ones.
@@ -52,10 +45,3 @@ pub(crate) struct Capacity<'a> {
 /// Wall times that other nodes have signed, in Unix milliseconds. The caller passes them to the
 /// clock even if the call is refused.
 pub(crate) type PeerTimes = Vec<(NodeId, u64)>;
-
-/// Builds the error for an authentic row that does not decode, which other software must have
-/// written.
-pub(crate) fn damaged_row(table: Table, row: &Row) -> impl Fn(Malformed) -> StoreError {
-    let number = row.number;
-    move |error| StoreError::Damaged { table: table.name(), row: number, what: error.to_string() }
-}

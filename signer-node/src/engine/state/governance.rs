@@ -26,7 +26,7 @@ use self::decision::Decision;
 use self::replication::ReplicationState;
 use super::effects::Effects;
 use crate::clock::Now;
-use crate::engine::identity::NodeIdentity;
+use crate::engine::state::identity::LocalNode;
 use crate::failure::Refusal;
 use crate::store::Change;
 
@@ -218,7 +218,7 @@ impl Governance {
     /// Checks that an intent is for this cluster and signed by an initiator of the active policy.
     pub(crate) fn check_origin(
         &self,
-        local: &NodeIdentity,
+        local: &LocalNode,
         now: Now,
         signed: &SignedIntent,
     ) -> Result<(), Refusal> {
@@ -251,7 +251,7 @@ pub(crate) fn wallet_of<'d>(
     named.ok_or_else(|| Refusal::unknown("a wallet of that name with that key on that chain"))
 }
 
-fn name(record: &RecordId) -> tonic::codegen::Bytes {
+fn name(record: &RecordId) -> prost::bytes::Bytes {
     record.as_bytes().to_vec().into()
 }
 

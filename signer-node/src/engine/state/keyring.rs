@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet, btree_map};
 use std::sync::Arc;
 
 use quorate_core::id::NodeId;
-use quorate_core::keys::{KeyShare, PublicKeyPackage};
+use quorate_core::keys::PublicKeyPackage;
 use quorate_core::lineage::Lineage;
 use quorate_policy::intent::SignedIntent;
 use quorate_proto::link;
@@ -26,17 +26,22 @@ use self::known_key::{
 };
 use self::record::SharingPosition;
 use self::restore::RestoreAttestation;
-use crate::engine::active_share::ActiveShare;
-use crate::engine::identity::NodeIdentity;
+use crate::engine::state::identity::LocalNode;
 use crate::failure::Refusal;
 
+/// An owning handle to an active share and its nonces.
+///
+/// `S` is the node's type for them. It has no trait bounds here, so the state can only keep,
+/// compare, hand out and drop a handle. The secrets are wiped when the last handle is dropped.
+pub(crate) type ShareHandle<S> = Arc<S>;
+
 /// The keys that this node knows, and its active shares.
-pub(crate) struct Keyring {
-    local: Arc<NodeIdentity>,
+pub(crate) struct Keyring<S> {
+    local: Arc<LocalNode>,
     /// Every key that is known here, with or without a share.
     keys: Sharings,
     /// The shares used for signing: those of each key's highest certified sharing.
-    shares: BTreeMap<[u8; 32], Arc<ActiveShare>>,
+    shares: BTreeMap<[u8; 32], ShareHandle<S>>,
     /// Set if the store was restored from a backup.
     origin: Option<BackupOrigin>,
     /// Nodes that the operator declared permanently lost when restoring this store.
@@ -49,11 +54,11 @@ pub(crate) struct Keyring {
     challenge: [u8; 32],
 }
 
-impl Keyring {
+impl<S> Keyring<S> {
     pub(crate) fn new(
-        local: Arc<NodeIdentity>,
+        local: Arc<LocalNode>,
         keys: Sharings,
-        shares: BTreeMap<[u8; 32], Arc<ActiveShare>>,
+        shares: BTreeMap<[u8; 32], ShareHandle<S>>,
         origin: Option<BackupOrigin>,
         lost: BTreeSet<NodeId>,
         challenge: [u8; 32],
@@ -83,11 +88,11 @@ impl Keyring {
     }
 
     /// Returns the active share of a key, whether or not it may sign; see [`Self::signing_share`].
-    pub(crate) fn share(&self, key: &[u8; 32]) -> Option<&Arc<ActiveShare>> {
+    pub(crate) fn share(&self, key: &[u8; 32]) -> Option<&ShareHandle<S>> {
         self.shares.get(key)
     }
 
-    pub(crate) fn shares(&self) -> impl Iterator<Item = &Arc<ActiveShare>> {
+    pub(crate) fn shares(&self) -> impl Iterator<Item = &ShareHandle<S>> {
         self.shares.values()
     }
 
@@ -105,8 +110,8 @@ impl Keyring {
     }
 
     /// Adds a newly generated key, once it is durable.
-    pub(crate) fn insert(&mut self, key: [u8; 32], known: KnownKey, share: KeyShare) {
-        self.shares.insert(key, Arc::new(ActiveShare::new(share)));
+    pub(crate) fn insert(&mut self, key: [u8; 32], known: KnownKey, share: S) {
+        self.shares.insert(key, Arc::new(share));
         self.keys.insert(key, known);
     }
 
@@ -150,10 +155,10 @@ impl Keyring {
         key: &[u8; 32],
         lineage: Lineage,
         (at, at_ms): (SharingPosition, u64),
-        share: Option<KeyShare>,
+        share: Option<S>,
     ) {
         match share {
-            Some(share) => self.shares.insert(*key, Arc::new(ActiveShare::new(share))),
+            Some(share) => self.shares.insert(*key, Arc::new(share)),
             None => self.shares.remove(key),
         };
         if let Some(held) = self.keys.get_mut(key) {
@@ -175,7 +180,7 @@ impl Keyring {
         key_id: &[u8; 32],
         epoch: u32,
         asked: Option<&v1::Sharing>,
-    ) -> Result<Arc<ActiveShare>, Refusal> {
+    ) -> Result<ShareHandle<S>, Refusal> {
         let held = self.get(key_id).ok_or_else(|| Refusal::unknown("the key"))?;
         check_same_sharing(held, epoch, asked)?;
         let public = held.lineage.active();

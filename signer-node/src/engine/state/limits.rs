@@ -25,12 +25,12 @@ use self::ledger::row::LedgerRow;
 use super::effects::Effects;
 use super::governance::Governance;
 use crate::clock::Now;
-use crate::engine::identity::NodeIdentity;
+use crate::engine::state::identity::LocalNode;
 use crate::failure::Refusal;
 
 /// The ledger, together with the history of quota holders that divides each limit.
 pub(crate) struct LimitState {
-    local: Arc<NodeIdentity>,
+    local: Arc<LocalNode>,
     ledger: Ledger,
     /// History of the cluster's nodes and of the quota holders.
     nodes: NodeHistory,
@@ -41,7 +41,7 @@ pub(crate) struct LimitState {
 
 impl LimitState {
     pub(crate) fn new(
-        local: Arc<NodeIdentity>,
+        local: Arc<LocalNode>,
         ledger: Ledger,
         nodes: NodeHistory,
         governance: &Governance,

@@ -10,6 +10,7 @@ pub(crate) mod sync;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use prost::bytes::Bytes;
 use quorate_core::id::NodeId;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::evaluate::MAX_SKEW_MS;
@@ -18,16 +19,16 @@ use quorate_policy::internal::transfers::PayloadKind;
 use quorate_proto::internal::cause::Cause;
 use quorate_proto::link::Receipt as FirstSeen;
 use quorate_proto::v1::FailureCode;
-use tonic::codegen::Bytes;
 
 use self::idempotency::bind_key;
 use self::intents::{IntentRecord, Intents, SeenIntent, intent_row};
 use self::sync::{KeyBindings, KeySyncProgress};
-use super::effects::{Capacity, Effects, Lookup, PeerTimes};
+use super::effects::{Capacity, Effects, PeerTimes};
 use super::governance::{Governance, wallet_of};
 use super::limits::LimitState;
 use crate::clock::Now;
-use crate::engine::identity::NodeIdentity;
+use crate::engine::state::identity::LocalNode;
+use crate::engine::state::rows::Lookup;
 use crate::failure::Refusal;
 
 /// The multiple of `limits.live_intents` up to which transfers, attempts and retries are admitted.
@@ -36,7 +37,7 @@ const TRANSFER_CAPACITY_FACTOR: u64 = 100;
 
 /// The live requests, and the idempotency keys of all remembered ones.
 pub(crate) struct Requests {
-    local: Arc<NodeIdentity>,
+    local: Arc<LocalNode>,
     intents: Intents,
     sync: KeySyncProgress,
     /// A peer's bindings that are not durable here yet.
@@ -48,7 +49,7 @@ pub(crate) struct Requests {
 }
 
 impl Requests {
-    pub(crate) fn new(local: Arc<NodeIdentity>, intents: Intents, disk: Arc<dyn Lookup>) -> Self {
+    pub(crate) fn new(local: Arc<LocalNode>, intents: Intents, disk: Arc<dyn Lookup>) -> Self {
         Self {
             local,
             intents,

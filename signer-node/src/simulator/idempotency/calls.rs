@@ -39,7 +39,7 @@ pub(super) fn sign(
     let role = LimitRole::Signer(&[]);
     let candidate = Candidate { signed, approvals: &[], evidence, public, role };
     let authorization = node.state.authorize(candidate, now, &mut Vec::new())?;
-    let receipts = node.state.requests.receipt_signers(authorization.approved.digest(), receipts);
+    let receipts = node.state.requests.receipt_signers(authorization.approved().digest(), receipts);
     node.state.check_acknowledged(&authorization, &receipts, signers.iter().copied())?;
     let mut package = [0; 32];
     package[..8].copy_from_slice(&attempt.to_be_bytes());

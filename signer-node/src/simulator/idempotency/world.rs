@@ -158,7 +158,7 @@ impl World {
         };
         let acknowledgements = self.hostile.iter().map(|node| {
             let local = &self.fixture.identities[usize::from(*node) - 1];
-            (*node, sign_acknowledgement(local, &seen, true))
+            (*node, sign_acknowledgement(local.as_ref(), &seen, true))
         });
         let request = Request { key, number, created_ms };
         self.open.push(OpenRequest {

@@ -130,9 +130,9 @@ impl Node {
         let proofs: Vec<Bytes> = call.vouchers.iter().cloned().map(Bytes::from).collect();
         let proofs = real.open_proofs(&payment, public, &proofs, now)?;
         let authorization = real.authorize(&payment, public, LimitRole::Signer(&proofs), now)?;
-        let package = open_package(&cluster, public, &authorization.approved, &call.commitments)?;
+        let package = open_package(&cluster, public, authorization.approved(), &call.commitments)?;
         let digest = package_digest(0, &package);
-        if real.state.limits.ledger().released(authorization.approved.digest(), &digest) {
+        if real.state.limits.ledger().released(authorization.approved().digest(), &digest) {
             return Err(Refusal::stale("share already released"));
         }
         let own = package.commitment(key.share.index());
@@ -197,14 +197,14 @@ fn wire_sharing(sharing: Sharing) -> v1::Sharing {
 /// per transaction has the same code, but no quota.
 fn lacks_quota(refusal: &Refusal) -> bool {
     refusal.code() == FailureCode::Limit
-        && refusal.0.reasons.iter().all(|why| why.contains("quota"))
+        && refusal.failure().reasons.iter().all(|why| why.contains("quota"))
 }
 
 fn refused(digest: [u8; 32], attempt: u32, refusal: &Refusal) -> Body {
     use FailureCode::{Conflict, Denied, Limit, NotYet};
     let lacks_quota = lacks_quota(refusal);
     let is_final = !lacks_quota && matches!(refusal.code(), Conflict | Denied | Limit | NotYet);
-    let why = format!("{refusal} {:?}", refusal.0.reasons);
+    let why = format!("{refusal} {:?}", refusal.failure().reasons);
     Body::Refused { digest, attempt, why, is_final, lacks_quota }
 }
 

@@ -49,7 +49,7 @@ impl StateNode {
 
     /// Answers the query of a party that has the records in `have`.
     pub(crate) fn records_for(&self, have: &BTreeSet<RecordId>, now: Now) -> Records {
-        self.state.governance.offer(now).response(&self.local, have, usize::MAX)
+        self.state.governance.offer(now).response(&*self.local, have, usize::MAX)
     }
 
     /// Accepts the records that enough nodes attest.

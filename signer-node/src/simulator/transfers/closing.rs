@@ -90,7 +90,7 @@ fn a_request_that_takes_the_key_during_the_write_prevents_the_commitment() {
     let (node, now) = cluster.node(0);
     let (_, _queued) = node.state.admit(&other, now, &UNLIMITED).unwrap();
     node.commit(closing);
-    let refusal = node.state.closing_commitment(&transfer.signed, now).unwrap_err();
+    let refusal = node.state.closing_commitment(&*node.local, &transfer.signed, now).unwrap_err();
     assert_eq!(refusal.cause(), Cause::KeyTaken { holder: Some(other.digest()) });
 }
 

@@ -262,7 +262,7 @@ impl Cluster {
             let (first_seen_ms, witnessed_ms, expires_ms) = (now_ms, now_ms, u64::MAX);
             let seen =
                 SeenIntent { intent, first_seen_ms, witnessed_ms, expires_ms, name: [0; 32] };
-            return Ok(sign_acknowledgement(&self.nodes[node].local, &seen, true));
+            return Ok(sign_acknowledgement(&*self.nodes[node].local, &seen, true));
         }
         let (real, now) = self.node(node);
         real.announce(&request.signed, now)
@@ -292,9 +292,9 @@ impl Cluster {
         self.verified_times += peer_times.len();
         let (authorization, state) = (authorization?, &self.nodes[node].state);
         let receipts =
-            state.requests.receipt_signers(authorization.approved.digest(), call.receipts);
+            state.requests.receipt_signers(authorization.approved().digest(), call.receipts);
         state.check_acknowledged(&authorization, &receipts, signers.into_iter())?;
-        state.check_unchanged(&authorization.approved, &key, now)?;
+        state.check_unchanged(authorization.approved(), &key, now)?;
         Ok(authorization)
     }
 
@@ -373,7 +373,7 @@ impl Cluster {
         let effects = self.begin_closing(node, transfer)?;
         let (real, now) = self.node(node);
         real.commit(effects);
-        real.state.closing_commitment(&transfer.signed, now)
+        real.state.closing_commitment(&*real.local, &transfer.signed, now)
     }
 
     fn identity_key(&self, node: usize) -> [u8; 32] {

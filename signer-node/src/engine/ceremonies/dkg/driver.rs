@@ -7,6 +7,7 @@ use quorate_core::session::{Effects, Write, WriteKind};
 use quorate_proto::v1::{DkgProgress, FailureCode, node_frame};
 
 use super::{KeyGenerator, progress};
+use crate::engine::active_share::ActiveShare;
 use crate::engine::ceremonies::session::{Ceremony, CeremonyError};
 use crate::engine::ceremony_table::record::{
     CertifiedKey, DkgRecord, DkgRequest, UncertifiedShare,
@@ -177,7 +178,7 @@ impl KeyGenerator {
         match self.state.commit_now(changes).await {
             Ok(()) => {
                 let mut state = self.state.lock();
-                state.keyring.insert(key_id, held, share);
+                state.keyring.insert(key_id, held, ActiveShare::new(share));
                 state.ceremonies.certified(order);
                 drop(state);
                 let peers: Vec<_> = pairs.iter().map(PairRecord::peer).collect();

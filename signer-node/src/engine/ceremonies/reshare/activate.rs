@@ -11,6 +11,7 @@ use quorate_proto::convert::array;
 use quorate_proto::v1::{Activate, FailureCode, ReshareProgress, node_frame};
 
 use super::{ApprovedReshare, Resharer};
+use crate::engine::active_share::ActiveShare;
 use crate::engine::ceremony_table::lockstep::Gate;
 use crate::engine::key_store::{
     erasures, prepared_label, seal_lineage, sealed_digest, share_label,
@@ -123,7 +124,7 @@ impl Resharer {
             let stored = held.prepared.get(&at);
             let stored =
                 stored.ok_or_else(|| Refusal::unknown("a prepared sharing of that number"))?;
-            (stored.sealed.clone(), stored.signed_part(&self.local))
+            (stored.sealed.clone(), self.local.signed_vote(stored))
         };
         let known = Known::NOTHING.roster(&self.local.roster);
         let prepared = self.open_prepared(key, at, &sealed, &known)?;
@@ -431,7 +432,7 @@ impl Resharer {
     ) -> ReshareProgress {
         let mut state = self.state.lock();
         state.ceremonies.stop_reshares_through(key, at);
-        state.keyring.activate(key, lineage, (at, at_ms), share);
+        state.keyring.activate(key, lineage, (at, at_ms), share.map(ActiveShare::new));
         let answer =
             state.keyring.get(key).map(|held| self.active_reshare(held)).unwrap_or_default();
         let mut pairs = self.pairs.write();

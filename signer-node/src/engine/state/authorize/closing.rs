@@ -20,11 +20,12 @@ use super::transfers::earliest_use_ms;
 use crate::clock::Now;
 use crate::engine::state::State;
 use crate::engine::state::effects::{Capacity, Effects};
+use crate::engine::state::identity::IdentitySigner;
 use crate::engine::state::requests::history::ClosedTransfer;
 use crate::engine::state::retention::kept_keys_ms;
 use crate::failure::Refusal;
 
-impl State {
+impl<S> State<S> {
     /// Refuses a transfer from now on, if `ends` shows that every round which this node has bound
     /// has ended. Call [`Self::closing_commitment`] once the effects are durable.
     pub(crate) fn begin_closing(
@@ -53,6 +54,7 @@ impl State {
     /// Signs the commitment for a transfer whose closing is durable.
     pub(crate) fn closing_commitment(
         &self,
+        signer: &dyn IdentitySigner,
         transfer: &SignedIntent,
         now: Now,
     ) -> Result<Vec<u8>, Refusal> {
@@ -60,14 +62,13 @@ impl State {
         self.check_closing_key(transfer, now)?;
         let closed = self.requests.closed(transfer)?;
         let closed = closed.ok_or_else(|| Refusal::internal("a closing was not recorded"))?;
-        let identity = &self.local.identity;
         let commitment = ClosingCommitment {
             transfer: transfer.digest(),
-            signer: *identity.public().as_bytes(),
+            signer: *signer.public_key().as_bytes(),
             is_observed: closed.is_observed,
             quorums: self.closing_quorums(transfer, now)?,
         };
-        Ok(commitment.sign(|hash| identity.sign(hash)))
+        Ok(commitment.sign(|hash| signer.sign(hash)))
     }
 
     /// Checks that no other request has the transfer's idempotency key, and that this node would

@@ -24,8 +24,8 @@ fn refused(message: &str, hint: &str) -> Refusal {
 /// # Errors
 /// `Conflict` for a second blockhash; `Denied` if another quorum might have signed one without this
 /// node's knowledge.
-pub(super) fn check_late_blockhash(
-    keyring: &Keyring,
+pub(super) fn check_late_blockhash<S>(
+    keyring: &Keyring<S>,
     ledger: &Ledger,
     public: &PublicKeyPackage,
     approved: &Approved,

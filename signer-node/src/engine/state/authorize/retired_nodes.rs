@@ -1,18 +1,18 @@
 //! Keeps retired nodes out of decisions. Nothing that they signed counts, whatever its date:
 //! whoever has a lost node's key would choose the date.
 
+use prost::bytes::Bytes;
 use quorate_core::id::{NodeId, PartyIndex};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::intent::SignedIntent;
 use quorate_proto::v1::{self, FailureCode};
-use tonic::codegen::Bytes;
 
 use crate::clock::Now;
 use crate::engine::state::State;
 use crate::engine::state::effects::PeerTimes;
 use crate::failure::Refusal;
 
-impl State {
+impl<S> State<S> {
     /// Returns the nodes that the policy in force has retired.
     pub(crate) fn retired_nodes(&self, now: Now) -> Vec<NodeId> {
         let retired = self.governance.book().retired_nodes(&now.into()).into_iter();

@@ -5,13 +5,13 @@
 
 use std::collections::BTreeMap;
 
+use prost::bytes::Bytes;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::evaluate::{Approved, MAX_SKEW_MS};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::internal::transfers::{FirstSeen, embedded_intents, obligations};
 use quorate_proto::link::Receipt;
 use quorate_proto::v1::FailureCode;
-use tonic::codegen::Bytes;
 
 use crate::clock::Now;
 use crate::engine::state::State;
@@ -30,7 +30,7 @@ pub(super) const fn earliest_use_ms(transfer: &Intent) -> u64 {
     transfer.created_ms.saturating_sub(CREATION_MARGIN_MS)
 }
 
-impl State {
+impl<S> State<S> {
     /// Returns the first-seen times of a request's transfers and retries. Each is the earlier of this
     /// node's own and the acknowledged one, because a node that missed a transfer first sees it in an
     /// attempt, after its delay.

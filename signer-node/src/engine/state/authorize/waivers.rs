@@ -27,7 +27,7 @@ use crate::engine::state::limits::ledger::row::LedgerRow;
 use crate::engine::state::requests::Requests;
 use crate::failure::Refusal;
 
-impl State {
+impl<S> State<S> {
     /// Stops signing a request, a transfer or a round, unless this node may have signed it. Returns
     /// the row to record once the effects are durable; `None` if it is already durable.
     pub(crate) fn begin_waiver(

@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use prost::Message as _;
+use prost::bytes::Bytes;
 use quorate_policy::internal::address_book::{AttestationSet, RecordKind};
 use quorate_policy::records::{Book, Disagreement, Moment, Record, RecordId, Role, Testimony};
 use quorate_proto::convert::records::attestations;
 use quorate_proto::v1::Records;
-use tonic::codegen::Bytes;
 
 use super::Governance;
 use super::decision::Decision;
 use super::replication::{MAX_RECORDS, Unaccepted};
 use crate::clock::Now;
-use crate::engine::identity::NodeIdentity;
+use crate::engine::state::identity::{IdentitySigner, LocalNode};
 
 /// Bytes of a response reserved for other nodes' attestations.
 const ATTESTATION_BYTES: usize = 256 << 10;
@@ -38,24 +38,24 @@ impl Governance {
 }
 
 impl RecordOffer {
-    fn attest(&self, local: &NodeIdentity, entries: BTreeMap<RecordId, u64>) -> Testimony {
-        let (node, said_ms) = (local.index.get(), self.now.wall_ms);
+    fn attest(&self, signer: &dyn IdentitySigner, entries: BTreeMap<RecordId, u64>) -> Testimony {
+        let (node, said_ms) = (signer.local().index.get(), self.now.wall_ms);
         let mut attestation = Testimony { node, said_ms, entries, signature: [0; 64] };
-        let digest = attestation.digest(local.cluster.cluster_id.as_str());
-        attestation.signature = local.identity.sign(&digest);
+        let digest = attestation.digest(signer.local().cluster.cluster_id.as_str());
+        attestation.signature = signer.sign(&digest);
         attestation
     }
 
     /// Returns the attestations, and as many of the records that `have` asks for as fit into `room` bytes.
     pub(crate) fn response(
         &self,
-        local: &NodeIdentity,
+        signer: &dyn IdentitySigner,
         have: &BTreeSet<RecordId>,
         room: usize,
     ) -> Records {
         let Self { book, now, others } = self;
-        let own = &self.attest(local, book.attestation(now));
-        let mut owed = book.history_answer(local.index.get(), have, now);
+        let own = &self.attest(signer, book.attestation(now));
+        let mut owed = book.history_answer(signer.local().index.get(), have, now);
         let (mut left, for_records) = (room, room.saturating_sub(ATTESTATION_BYTES));
         let mut said: Vec<Bytes> = Vec::new();
         for one in core::iter::once(own).chain(others.iter().map(Arc::as_ref)) {
@@ -70,7 +70,7 @@ impl RecordOffer {
         let mut response = Records { records: Vec::new(), testimonies: said };
         self.add_records(&owed.freezes, &mut response, &mut left);
         for page in core::mem::take(&mut owed.pages) {
-            let page = self.attest(local, page).encode();
+            let page = self.attest(signer, page).encode();
             // The requester asks again, and then knows which records it lacks.
             let Some(rest) = left.checked_sub(page.len().saturating_add(FRAMING)) else {
                 return response;
@@ -79,7 +79,7 @@ impl RecordOffer {
             response.testimonies.push(page.into());
         }
         self.add_records(&owed.records, &mut response, &mut left);
-        self.add_address_book(local, have, &mut response, left);
+        self.add_address_book(signer, have, &mut response, left);
         response
     }
 
@@ -99,7 +99,7 @@ impl RecordOffer {
     /// would be usable at the other party in between.
     fn add_address_book(
         &self,
-        local: &NodeIdentity,
+        signer: &dyn IdentitySigner,
         query: &BTreeSet<RecordId>,
         response: &mut Records,
         mut room: usize,
@@ -109,9 +109,9 @@ impl RecordOffer {
         };
         for kind in [RecordKind::Removal, RecordKind::Addition] {
             let (pages, ids) =
-                self.book.address_answer((local.index.get(), kind), query, &self.now);
+                self.book.address_answer((signer.local().index.get(), kind), query, &self.now);
             for page in pages {
-                let page = self.attest(local, page).encode();
+                let page = self.attest(signer, page).encode();
                 if !fits(page.len()) {
                     return;
                 }
@@ -129,7 +129,7 @@ impl RecordOffer {
 }
 
 /// Returns a batch's well-formed records, and the newest valid attestations of each other node.
-pub(crate) fn decode_batch(local: &NodeIdentity, call: &Records) -> (Vec<Record>, AttestationSet) {
+pub(crate) fn decode_batch(local: &LocalNode, call: &Records) -> (Vec<Record>, AttestationSet) {
     let mut said = attestations(call, &local.cluster);
     said.retain(|it| it.node != local.index.get());
     let shown = call.records.iter().take(MAX_RECORDS);

@@ -9,16 +9,16 @@ use super::catch_up::is_provisional;
 use super::freezes::decode_action_row;
 use super::policies::decode_policy_row;
 use crate::codec::Malformed;
-use crate::engine::state::effects::damaged_row;
-use crate::store::{Contents, StoreError, Table};
+use crate::engine::state::rows::{RowError, StoredRows, damaged_row};
+use crate::store::Table;
 
 /// The stored governance records, applied as they were decided.
 pub(crate) fn load_book(
-    contents: &Contents,
+    contents: &dyn StoredRows,
     cluster: &ClusterFile,
     with_provisional: bool,
     retirements: Vec<(decided::Record, Moment)>,
-) -> Result<Book, StoreError> {
+) -> Result<Book, RowError> {
     let acceptance = |bytes| Acceptance::decode(bytes).map_err(|_| Malformed("acceptance"));
     let mut records = Vec::new();
     let rows =
@@ -47,7 +47,7 @@ pub(crate) fn load_book(
 
 /// Refuses to start if a stored policy no longer parses. Falling back to the previous one could
 /// permit more.
-fn check_policies(book: &Book, contents: &Contents) -> Result<(), StoreError> {
+fn check_policies(book: &Book, contents: &dyn StoredRows) -> Result<(), RowError> {
     let mut left_out = book.left_out();
     let unreadable = left_out.find_map(|(id, error)| match error {
         RecordError::Policy(GovernanceError::Document(_)) => Some((id, error)),
@@ -58,7 +58,7 @@ fn check_policies(book: &Book, contents: &Contents) -> Result<(), StoreError> {
     };
     let mut rows = contents.rows(Table::Policies).iter();
     let row = rows.find(|row| row.key == id.as_bytes());
-    Err(StoreError::Damaged {
+    Err(RowError::Damaged {
         table: Table::Policies.name(),
         row: row.map_or(0, |row| row.number),
         what: format!("the stored policy can no longer be parsed: {error}"),

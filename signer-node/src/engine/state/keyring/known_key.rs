@@ -3,18 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
-use quorate_core::envelope::sign_drafts;
 use quorate_core::id::NodeId;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_core::lineage::{Lineage, Sharing};
 use quorate_core::reshare::Certificate;
 use quorate_proto::convert::reshare;
 use quorate_proto::link::KeyRecord;
-use quorate_proto::v1::{self, FailureCode, KeyState, PreparedState};
+use quorate_proto::v1::{self, FailureCode};
 
 use super::record::{SharingPosition, SharingRecord, append_sharing_record};
 use crate::codec::{Malformed, Reader, Writer};
-use crate::engine::identity::NodeIdentity;
+use crate::engine::state::identity::IdentitySigner;
 use crate::failure::Refusal;
 use crate::store::{Change, Table};
 
@@ -36,16 +35,6 @@ pub(crate) struct PreparedSharing {
     pub(crate) package: Option<PublicKeyPackage>,
     /// The sealed record.
     pub(crate) sealed: Vec<u8>,
-}
-
-impl PreparedSharing {
-    /// Returns the vote in a form that other nodes can verify. A draft is signed individually,
-    /// because the batch in which it was sent is not kept.
-    pub(crate) fn signed_part(&self, local: &NodeIdentity) -> Vec<u8> {
-        let mut part = self.part.clone();
-        sign_drafts(&local.identity, [&mut part]);
-        part
-    }
 }
 
 /// The reason that a key is disabled at this node. Only a conflict can be lifted, by an operator.
@@ -115,8 +104,7 @@ pub(crate) struct KnownKey {
     pub(crate) prepared: BTreeMap<SharingPosition, PreparedSharing>,
     /// The number of times that an operator has resumed a sharing of the key.
     resumptions: u32,
-    /// This node's signature that binds the name to the public key, for approvers and backends.
-    /// Computed once.
+    /// The cached result of [`Self::confirmation`].
     confirmation: OnceLock<[u8; 64]>,
 }
 
@@ -168,13 +156,15 @@ impl KnownKey {
         (!reaches_generation || count < self.activations.len()).then_some(since_ms)
     }
 
-    fn confirmation(&self, local: &NodeIdentity) -> [u8; 64] {
+    /// Returns this node's signature that binds the key's name to its public key, for approvers and
+    /// backends.
+    pub(crate) fn confirmation(&self, signer: &dyn IdentitySigner) -> [u8; 64] {
         let record = KeyRecord {
-            cluster_id: local.cluster.cluster_id.as_str(),
+            cluster_id: signer.local().cluster.cluster_id.as_str(),
             name: &self.name,
             package: self.lineage.active(),
         };
-        *self.confirmation.get_or_init(|| local.identity.sign(&record.digest()))
+        *self.confirmation.get_or_init(|| signer.sign(&record.digest()))
     }
 
     /// Builds the row that adds the key. `lineage` is the digest of its sealed lineage.
@@ -277,51 +267,6 @@ impl KnownKey {
                 FORK_HINT,
             )),
         }
-    }
-
-    pub(crate) fn state(&self, local: &NodeIdentity, running: &[SharingPosition]) -> KeyState {
-        let me = &local.node;
-        let public = self.lineage.active();
-        // Report only the highest attempt, to bound the size of the status. Lower ones can be
-        // queried by their requests.
-        let highest = self.prepared.last_key_value();
-        let prepared = highest.map(|(place, stored)| PreparedState {
-            sharing: Some(v1::Sharing {
-                epoch: place.0,
-                attempt: place.1,
-                id: stored.sharing.to_vec().into(),
-            }),
-            request_id: stored.request.to_vec().into(),
-            part: stored.signed_part(local).into(),
-            running: running.contains(place),
-        });
-        KeyState {
-            key_id: public.key_id().as_bytes().to_vec().into(),
-            name: self.name.clone(),
-            scheme: public.purpose().as_str().to_owned(),
-            epoch: public.epoch().0,
-            state: self.word(me).to_owned(),
-            public_key: public.public_key().into(),
-            request_id: self.request.to_vec().into(),
-            certificate_part: self.part.clone().into(),
-            threshold: public.params().threshold().into(),
-            sharing: Some(sharing_of(public)),
-            index: public.index_of(me).map_or(0, |index| index.get().into()),
-            since_ms: self.since_ms,
-            prepared: prepared.into_iter().collect(),
-            confirmation: self.confirmation(local).to_vec().into(),
-            nodes: self.generating_nodes(local),
-        }
-    }
-
-    /// Returns the numbers of the nodes that generated the key, ascending, without those that have
-    /// left the cluster file.
-    fn generating_nodes(&self, local: &NodeIdentity) -> Vec<u32> {
-        let made = self.lineage.base().nodes();
-        let numbers = made.values().filter_map(|node| local.roster.index(node));
-        let mut numbers: Vec<u32> = numbers.map(|number| number.get().into()).collect();
-        numbers.sort_unstable();
-        numbers
     }
 }
 

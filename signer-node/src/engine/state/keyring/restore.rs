@@ -21,8 +21,8 @@ use super::known_key::{KnownKey, place_of, sharing_of};
 use super::record::{SharingPosition, SharingRecord, append_sharing_record};
 use crate::clock::Now;
 use crate::codec::{Malformed, Reader, Writer};
-use crate::engine::identity::NodeIdentity;
 use crate::engine::state::effects::Effects;
+use crate::engine::state::identity::LocalNode;
 use crate::failure::Refusal;
 
 /// Attestation format 2. Its spending fields are unused and written empty.
@@ -132,7 +132,7 @@ impl RestoreAttestation {
 
     /// Verifies a signed attestation addressed to this node and this start.
     pub(crate) fn open(
-        local: &NodeIdentity,
+        local: &LocalNode,
         challenge: &[u8; 32],
         signed: &[u8],
     ) -> Result<Self, Refusal> {
@@ -169,7 +169,7 @@ pub(crate) struct RestoreOutcome {
     pub(crate) refused: Option<Refusal>,
 }
 
-impl Keyring {
+impl<S> Keyring<S> {
     /// Returns whether this node was restored and has not yet been cleared to sign.
     pub(crate) fn is_unsettled(&self) -> bool {
         self.origin.is_some_and(|origin| origin.settled.is_none())

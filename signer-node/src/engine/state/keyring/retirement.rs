@@ -3,21 +3,22 @@
 
 use std::collections::BTreeMap;
 
+use prost::bytes::Bytes;
 use quorate_policy::governance::{self, MAX_STATEMENTS, Matter};
 use quorate_policy::records as decided;
 use quorate_policy::records::Moment;
 use quorate_policy::statement::{Retirement, SignedStatement};
 use quorate_proto::convert::reshare::check_key;
 use quorate_proto::v1::{Failure, FailureCode};
-use tonic::codegen::Bytes;
 
 use super::Keyring;
 use super::record::{SharingRecord, append_sharing_record};
 use crate::clock::Now;
-use crate::engine::state::effects::{Effects, damaged_row};
+use crate::engine::state::effects::Effects;
 use crate::engine::state::governance::Governance;
+use crate::engine::state::rows::{RowError, StoredRows, damaged_row};
 use crate::failure::Refusal;
-use crate::store::{Change, Contents, StoreError, Table};
+use crate::store::{Change, Table};
 
 /// Parses the signed statements, and returns them with the key operation that the first one orders.
 pub(crate) fn read_key_action(
@@ -48,8 +49,8 @@ fn retirement_of(record: &SharingRecord) -> Option<(decided::Record, Moment)> {
 
 /// Loads the orders that retired keys, which are governance records too.
 pub(crate) fn load_retirements(
-    contents: &Contents,
-) -> Result<Vec<(decided::Record, Moment)>, StoreError> {
+    contents: &dyn StoredRows,
+) -> Result<Vec<(decided::Record, Moment)>, RowError> {
     let mut orders = Vec::new();
     for row in contents.rows(Table::Sharings) {
         let record = SharingRecord::decode(&row.body).map_err(damaged_row(Table::Sharings, row))?;
@@ -58,7 +59,7 @@ pub(crate) fn load_retirements(
     Ok(orders)
 }
 
-impl Keyring {
+impl<S> Keyring<S> {
     /// Returns the keys that a governance record retires and that are still in use, with one row
     /// for each.
     pub(crate) fn pending_retirements(&self, governance: &Governance) -> (Vec<[u8; 32]>, Effects) {

@@ -11,11 +11,11 @@ use quorate_policy::evaluate::MAX_SKEW_MS;
 use quorate_policy::keepers::Keepers;
 
 use super::LimitState;
-use crate::engine::state::effects::damaged_row;
 use crate::engine::state::governance::Governance;
 use crate::engine::state::keyring::Keyring;
 use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
-use crate::store::{Change, Contents, StoreError, Table};
+use crate::engine::state::rows::{RowError, StoredRows, damaged_row};
+use crate::store::{Change, Table};
 
 /// The history of the cluster file's nodes, and the time from which this node knows all spending.
 #[derive(Clone, Debug, Default)]
@@ -31,10 +31,10 @@ impl NodeHistory {
     /// Loads the history, and appends the current nodes if they differ. A new store records its
     /// creation time; a store of an earlier build counts as being as old as its cluster.
     pub(crate) fn read(
-        contents: &Contents,
+        contents: &dyn StoredRows,
         cluster: &ClusterFile,
         now_ms: u64,
-    ) -> Result<(Self, Vec<Change>), StoreError> {
+    ) -> Result<(Self, Vec<Change>), RowError> {
         let (mut all, mut late_ms) = (Vec::new(), None);
         for row in contents.rows(Table::Sharings) {
             let bad = damaged_row(Table::Sharings, row);
@@ -49,7 +49,7 @@ impl NodeHistory {
         let today: BTreeSet<u16> = cluster.nodes.iter().map(|node| node.index).collect();
         let mut changes = Vec::new();
         if all.last().is_none_or(|(_, last)| *last != today) {
-            let from_ms = match (all.last(), contents.mark) {
+            let from_ms = match (all.last(), contents.mark()) {
                 (None, Some(_)) => 0,
                 // Rows are keyed by their time, so it must increase.
                 (Some((last, _)), _) => now_ms.max(last.saturating_add(1)),
@@ -72,7 +72,7 @@ impl NodeHistory {
 
     /// Returns whether there are wallets whose keys this node does not sign with. Used at the first
     /// start on a store of an earlier build, which reported spending only to the signers.
-    pub(crate) fn lacks_history(&self, governance: &Governance, keyring: &Keyring) -> bool {
+    pub(crate) fn lacks_history<S>(&self, governance: &Governance, keyring: &Keyring<S>) -> bool {
         let mut keys = governance.keys();
         matches!(self.seen.as_slice(), [(0, _)]) && keys.any(|key| keyring.share(&key).is_none())
     }

@@ -21,8 +21,8 @@ use quorate_policy::part::Part;
 
 use self::archive::Archive;
 use self::row::{LedgerRow, Reservation, Vouched};
-use crate::engine::state::effects::Lookup;
-use crate::store::{Change, StoreError, Table};
+use crate::engine::state::rows::{Lookup, RowError};
+use crate::store::{Change, Table};
 
 /// Longer than any policy window (366 days), in milliseconds. Older reservations do not count.
 pub(crate) const MAX_WINDOW_MS: u64 = 367 * 86_400_000;
@@ -388,7 +388,7 @@ impl Ledger {
     }
 
     /// Opens the stored archive.
-    pub(crate) fn open_archive(&mut self, disk: Arc<dyn Lookup>) -> Result<(), StoreError> {
+    pub(crate) fn open_archive(&mut self, disk: Arc<dyn Lookup>) -> Result<(), RowError> {
         self.archive = Archive::of(disk)?;
         Ok(())
     }

@@ -14,9 +14,9 @@ use quorate_policy::ledger::ScopeKey;
 use quorate_policy::part::Part;
 
 use crate::codec::{Malformed, Reader};
-use crate::engine::state::effects::damaged_row;
 use crate::engine::state::keyring::record::{SharingPosition, SharingRecord};
-use crate::store::{Contents, StoreError, Table};
+use crate::engine::state::rows::{RowError, StoredRows, damaged_row};
+use crate::store::Table;
 
 const BAD: Malformed = Malformed("totals");
 
@@ -38,11 +38,11 @@ impl LegacyLimits {
     /// Loads the inherited spending. `threshold` returns the number of signers of a key.
     ///
     /// # Errors
-    /// [`StoreError::Damaged`].
+    /// [`RowError::Damaged`].
     pub(crate) fn read(
-        contents: &Contents,
+        contents: &dyn StoredRows,
         threshold: impl Fn(&[u8; 32]) -> u16,
-    ) -> Result<Self, StoreError> {
+    ) -> Result<Self, RowError> {
         let mut joined: BTreeMap<([u8; 32], SharingPosition), Inheritance> = BTreeMap::new();
         for row in contents.rows(Table::Sharings) {
             let bad = damaged_row(Table::Sharings, row);

@@ -5,12 +5,15 @@ use quorate_policy::cluster::MIN_THRESHOLD;
 use super::ledger::Ledger;
 use super::ledger::row::LedgerRow;
 use super::legacy::LegacyLimits;
-use crate::engine::state::effects::damaged_row;
 use crate::engine::state::keyring::Keyring;
-use crate::store::{Contents, StoreError, Table};
+use crate::engine::state::rows::{RowError, StoredRows, damaged_row};
+use crate::store::Table;
 
 /// Loads the reservations, including those that earlier builds wrote.
-pub(crate) fn load_ledger(contents: &Contents, keyring: &Keyring) -> Result<Ledger, StoreError> {
+pub(crate) fn load_ledger<S>(
+    contents: &dyn StoredRows,
+    keyring: &Keyring<S>,
+) -> Result<Ledger, RowError> {
     let mut ledger = Ledger::default();
     let of_key = |key: &[u8; 32]| lowest_threshold(keyring, key);
     let inherited = LegacyLimits::read(contents, of_key)?;
@@ -33,7 +36,7 @@ pub(crate) fn load_ledger(contents: &Contents, keyring: &Keyring) -> Result<Ledg
 /// Returns a lower bound on the number of signers for the whole-amount reservations of earlier
 /// builds: the lowest threshold in the key's history if that is complete, otherwise the lowest
 /// possible threshold.
-fn lowest_threshold(keyring: &Keyring, key: &[u8; 32]) -> u16 {
+fn lowest_threshold<S>(keyring: &Keyring<S>, key: &[u8; 32]) -> u16 {
     let Some(held) = keyring.get(key) else {
         return MIN_THRESHOLD;
     };

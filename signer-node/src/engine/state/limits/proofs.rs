@@ -1,6 +1,7 @@
 //! Reservation proofs and non-signing commitments, which nodes exchange through an untrusted
 //! coordinator.
 
+use prost::bytes::Bytes;
 use quorate_core::id::NodeId;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::evaluate::{Approved, MAX_SKEW_MS};
@@ -9,13 +10,13 @@ use quorate_policy::part::Part;
 use quorate_policy::time::format_utc;
 use quorate_proto::link::{self, Voucher};
 use quorate_proto::v1::{FailureCode, Kept};
-use tonic::codegen::Bytes;
 
 use super::LimitState;
 use super::ledger::row::{LedgerRow, Vouched};
 use super::ledger::{MAX_WINDOW_MS, RefundStatus};
 use crate::clock::Now;
 use crate::engine::state::effects::{Effects, PeerTimes};
+use crate::engine::state::identity::IdentitySigner;
 use crate::engine::state::keyring::known_key::place_of;
 use crate::engine::state::keyring::record::SharingPosition;
 use crate::failure::Refusal;
@@ -37,7 +38,13 @@ pub(crate) enum Refund {
 
 impl LimitState {
     /// Signs a proof of the request's current reservation.
-    pub(crate) fn voucher(&self, now: Now, approved: &Approved, place: SharingPosition) -> Voucher {
+    pub(crate) fn voucher(
+        &self,
+        signer: &dyn IdentitySigner,
+        now: Now,
+        approved: &Approved,
+        place: SharingPosition,
+    ) -> Voucher {
         let (local, intent) = (&self.local, *approved.digest());
         let meters = approved.metered().iter().map(|metered| &metered.meter);
         let mut parts: Vec<([u8; 32], Part)> = meters
@@ -55,7 +62,7 @@ impl LimitState {
             signature: [0; 64],
         };
         let digest = voucher.digest(local.cluster.cluster_id.as_str());
-        voucher.signature = local.identity.sign(&digest);
+        voucher.signature = signer.sign(&digest);
         voucher
     }
 

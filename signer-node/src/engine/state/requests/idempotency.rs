@@ -17,6 +17,7 @@
 
 use std::collections::BTreeSet;
 
+use prost::bytes::Bytes;
 use quorate_core::id::NodeId;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::internal::transfers::acknowledgement_quorum;
@@ -24,14 +25,13 @@ use quorate_proto::internal::cause::Cause;
 use quorate_proto::link::Receipt;
 use quorate_proto::v1::FailureCode;
 use sha2::{Digest as _, Sha256};
-use tonic::codegen::Bytes;
 
 use super::Requests;
 use super::intents::{IntentRecord, SeenIntent};
 use crate::clock::Now;
 use crate::codec::{Malformed, Reader, Writer};
-use crate::engine::identity::NodeIdentity;
 use crate::engine::state::governance::Governance;
+use crate::engine::state::identity::IdentitySigner;
 use crate::engine::state::limits::LimitState;
 use crate::failure::Refusal;
 use crate::store::{Change, Table};
@@ -98,10 +98,11 @@ pub(super) fn bind_key(seen: &SeenIntent, signed: bool) -> Change {
 /// Signs the first-seen acknowledgement of a request. Unless `is_key_unique` is set, it has a form
 /// that states only the time, and does not count in [`Requests::acknowledging_nodes`].
 pub(crate) fn sign_acknowledgement(
-    local: &NodeIdentity,
+    signer: &dyn IdentitySigner,
     seen: &SeenIntent,
     is_key_unique: bool,
 ) -> Bytes {
+    let local = signer.local();
     let cluster = local.cluster.cluster_id.as_str();
     let mut receipt = Receipt {
         intent: seen.intent,
@@ -110,10 +111,10 @@ pub(crate) fn sign_acknowledgement(
         signature: [0; 64],
     };
     if is_key_unique {
-        receipt.signature = local.identity.sign(&receipt.signed_digest(cluster));
+        receipt.signature = signer.sign(&receipt.signed_digest(cluster));
         receipt.encode().into()
     } else {
-        receipt.signature = local.identity.sign(&receipt.time_digest(cluster));
+        receipt.signature = signer.sign(&receipt.time_digest(cluster));
         receipt.encode_time().into()
     }
 }

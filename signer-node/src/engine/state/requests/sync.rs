@@ -25,9 +25,10 @@ use self::wire::{KeyPage, KeyQuery};
 use super::Requests;
 use super::idempotency::{COPIED, NO_REQUEST, decode_binding, encode_binding};
 use crate::clock::Now;
-use crate::engine::state::effects::{Effects, Lookup};
+use crate::engine::state::effects::Effects;
 use crate::engine::state::governance::Governance;
 use crate::engine::state::limits::LimitState;
+use crate::engine::state::rows::Lookup;
 use crate::failure::Refusal;
 use crate::store::{Change, Table};
 

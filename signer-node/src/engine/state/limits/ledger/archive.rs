@@ -14,8 +14,8 @@ use quorate_policy::part::Part;
 use super::totals::{decode_count, decode_totals, encode_count, encode_totals};
 use super::{FinishedRequests, MAX_WINDOW_MS};
 use crate::codec::Malformed;
-use crate::engine::state::effects::Lookup;
-use crate::store::{Change, StoreError, Table};
+use crate::engine::state::rows::{Lookup, RowError};
+use crate::store::{Change, Table};
 
 /// Maximum number of cached records.
 const CACHE_SIZE: usize = 1_024;
@@ -38,12 +38,12 @@ pub(crate) struct Archive {
     shares: u64,
 }
 
-fn bad(error: Malformed) -> StoreError {
-    StoreError::Damaged { table: Table::Totals.name(), row: 0, what: error.to_string() }
+fn bad(error: Malformed) -> RowError {
+    RowError::Damaged { table: Table::Totals.name(), row: 0, what: error.to_string() }
 }
 
 impl Archive {
-    pub(super) fn of(store: Arc<dyn Lookup>) -> Result<Self, StoreError> {
+    pub(super) fn of(store: Arc<dyn Lookup>) -> Result<Self, RowError> {
         let shares = store.lookup(Table::Totals, SHARES)?;
         let shares = shares.map_or(Ok(0), |bytes| decode_count(&bytes));
         Ok(Self { shares: shares.map_err(bad)?, store: Some(store), ..Self::default() })
@@ -53,7 +53,7 @@ impl Archive {
         self.read.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn find(&self, scope: &str) -> Result<Arc<Totals>, StoreError> {
+    fn find(&self, scope: &str) -> Result<Arc<Totals>, RowError> {
         if let Some(known) = self.fresh.get(scope) {
             return Ok(Arc::clone(known));
         }
@@ -104,7 +104,7 @@ impl Archive {
         &self,
         finished: &[FinishedRequests],
         now_ms: u64,
-    ) -> Result<BTreeMap<String, Totals>, StoreError> {
+    ) -> Result<BTreeMap<String, Totals>, RowError> {
         let mut changed: BTreeMap<String, Totals> = BTreeMap::new();
         for booking in finished.iter().filter_map(|finished| finished.booking.as_ref()) {
             for scope in booking.scopes() {
