@@ -2,18 +2,11 @@
 //! operator's confirmation that the host's clock is right.
 
 use quorate_core::id::NodeId;
+use quorate_node_state::codec::{Malformed, Reader, Writer};
 pub use quorate_proto::clock::{
     Clock, ClockFault, Forgotten, MalformedMark, Mark, Now, Reading, SettleFault, Wait, Witnesses,
     check_namespace,
 };
-
-use crate::codec::{Malformed, Reader, Writer};
-
-impl From<MalformedMark> for Malformed {
-    fn from(_: MalformedMark) -> Self {
-        Self("clock mark")
-    }
-}
 
 /// An operator's confirmation that a host's clock was right at one reading. It is valid for one
 /// node only.

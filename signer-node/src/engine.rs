@@ -42,7 +42,7 @@ mod ceremonies;
 mod ceremony_table;
 pub mod clock;
 mod clone_detection;
-#[cfg(any(test, feature = "fuzzing"))]
+#[cfg(all(any(test, feature = "fuzzing"), not(quorate_node_only)))]
 pub(crate) mod decoders;
 mod dialer;
 mod dispatch;
@@ -64,7 +64,6 @@ pub mod retained;
 mod shared;
 mod signing;
 pub(crate) mod startup;
-pub(crate) mod state;
 mod status;
 pub(crate) mod time;
 mod wiring;
@@ -74,6 +73,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use quorate_core::id::{NodeId, PartyIndex};
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::internal::SummaryVersion;
 use quorate_proto::internal::link::{self as wire};
@@ -88,7 +88,6 @@ use tokio::sync::mpsc;
 
 use self::wiring::Components;
 use crate::config::Config;
-use crate::failure::Refusal;
 use crate::seal::Watch;
 
 pub use self::startup::OpenError;

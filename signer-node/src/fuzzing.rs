@@ -2,11 +2,11 @@
 //! secret.
 
 use quorate_core::id::NodeId;
+use quorate_node_state::limits::ledger::row::LedgerRow;
+use quorate_node_state::recode;
 
 use crate::clock::Mark;
 use crate::engine::decoders;
-use crate::engine::state::limits::ledger::row::LedgerRow;
-use crate::engine::state::limits::ledger::totals::recode_totals;
 use crate::store;
 
 /// Decodes bytes and re-encodes them; `None` if they do not decode.
@@ -18,15 +18,15 @@ pub const RECORDS: [(&str, Recode); 13] = [
     ("check", decoders::check),
     ("clock mark", |bytes| Mark::decode(bytes).ok().map(|mark| mark.encode())),
     ("head", store::recode_head),
-    ("intent", decoders::intent),
+    ("intent", recode::intent),
     ("ledger row", |bytes| LedgerRow::decode(bytes).ok().map(|row| row.encode())),
-    ("order", decoders::order),
+    ("order", recode::order),
     ("pair", decoders::pair),
     ("peer message", decoders::peer_message),
-    ("policy", decoders::policy),
+    ("policy", recode::policy),
     ("run message", decoders::run_message),
-    ("sharing", decoders::sharing),
-    ("totals", recode_totals),
+    ("sharing", recode::sharing),
+    ("totals", recode::totals),
 ];
 
 /// Decodes a key's history from a backup of node `me`, and re-encodes it without the side-branch

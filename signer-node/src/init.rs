@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use quorate_core::identity::{ExchangeKey, IdentityKey};
+use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
 use quorate_policy::document::PolicyHash;
 use quorate_policy::id::ClusterId;
 use rand_core::UnwrapErr;
 use zeroize::Zeroizing;
 
 use crate::config::Unlock;
-use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
 use crate::seal::{Effort, Kind, Label, Owner, SealError, Secret, Vault};
 use crate::store::{Change, Contents, Store, StoreError};
 

@@ -12,15 +12,32 @@
 //! | [`link`] | maintains the connections to coordinators |
 //! | [`init`] | creates the store of a new node |
 //!
+//! The decision to sign is made in the crate `quorate-node-state`, which cannot read a secret.
 //! Signature shares are released only through the `release` module.
+//!
+//! # Where to find a rule
+//!
+//! | rule | in `src/engine/` |
+//! |---|---|
+//! | routing calls and peer messages | `dispatch.rs` |
+//! | the lock around the state; reading the clock under it | `shared.rs`, `shared/` |
+//! | the age and single use of FROST nonces | `active_share.rs` |
+//! | withholding a share until its rows and audit entry are durable | `signing/request.rs`, `audit/shares.rs` |
+//! | the phases of a batch; receiving one | `signing/batch.rs`; `../link/calls.rs` |
+//! | storing a pair check before it runs | `signing/preprocessing/run.rs` |
+//! | the size of preprocessing runs | `pools/run_size.rs` |
+//! | dropping nonces after a VM snapshot | `clone_detection.rs` |
+//! | permitting a reshare | `ceremonies/reshare/permit.rs` |
+//! | activating its result | `ceremonies/reshare/activate.rs` |
+//! | storing and exchanging governance records | `governance.rs`, `governance/replication.rs` |
+//! | catching up after a restore or after joining | `recovery.rs` |
+//! | choosing a coordinator for a tunnel; peer versions | `peers/tunnels.rs`; `peers/versions.rs` |
 #![forbid(unsafe_code)]
 
 pub mod clock;
-mod codec;
 pub mod config;
 pub mod engine;
-mod failure;
-#[cfg(any(test, feature = "fuzzing"))]
+#[cfg(all(any(test, feature = "fuzzing"), not(quorate_node_only)))]
 pub mod fuzzing;
 pub mod harden;
 pub mod init;
@@ -40,12 +57,14 @@ use std::sync::{Arc, OnceLock};
 use quorate_policy::internal::use_ed25519_verifier;
 use tokio::sync::oneshot;
 
-pub use codec::Malformed;
+use clock::{Reading, check_namespace};
+
 pub use config::{Config, ConfigError};
 pub use engine::{Engine, OpenError, backup, export, host};
-pub use failure::Refusal;
-
-use clock::{Reading, check_namespace};
+#[doc(inline)]
+pub use quorate_node_state::codec::Malformed;
+#[doc(inline)]
+pub use quorate_node_state::refusal::Refusal;
 
 /// The error that stopped a node.
 #[derive(Debug, thiserror::Error)]

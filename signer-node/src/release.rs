@@ -14,16 +14,16 @@ use quorate_core::id::{Attempt, NodeId, RequestId, SessionId};
 use quorate_core::identity::IdentityKey;
 use quorate_core::keys::KeyShare;
 use quorate_core::session::{Held, Write};
+use quorate_node_state::codec::Writer;
+use quorate_node_state::limits::ledger::row::share_key;
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::internal::{EcdsaHash, ecdsa_hash};
 use quorate_policy::transaction::Task;
 use rand_core::UnwrapErr;
 use sha2::{Digest as _, Sha256};
 
-use crate::codec::Writer;
 use crate::engine::active_share::EnvelopeForm;
-use crate::engine::state::limits::ledger::row::share_key;
-use crate::failure::Refusal;
 use crate::store::{Change, Receipt, Table};
 
 /// Returns the 32-byte id of a signing package. It covers the task number, key, epoch, path,

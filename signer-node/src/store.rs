@@ -50,201 +50,20 @@ use tokio::sync::oneshot;
 use crate::clock::Mark;
 use crate::seal::{Label, SealError};
 
-pub use open::{Contents, Row};
+pub use open::Contents;
+#[doc(inline)]
+pub use quorate_node_state::rows::{Change, Page, Row, Table};
 pub(crate) use wraps::{Editor, MAX_WRAPS, Wraps};
 
 /// Decodes and encodes the body of the head record, for [`crate::fuzzing`].
-#[cfg(any(test, feature = "fuzzing"))]
+#[cfg(all(any(test, feature = "fuzzing"), not(quorate_node_only)))]
 pub(crate) fn recode_head(body: &[u8]) -> Option<Vec<u8>> {
     let head = head::Head::decode_body(body, Table::STORED.len()).ok()?;
     Some(head.encode_body())
 }
 
-/// A table of the store.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub enum Table {
-    /// Key generations: pending shares, certificates.
-    Ceremonies,
-    /// Spent pool entries, with the use of each.
-    Entries,
-    /// Governance actions, such as freezes and unfreezes.
-    Freezes,
-    /// Announced intents with the time they were first seen.
-    Intents,
-    /// Debits and released signature shares of requests that are still live.
-    Ledger,
-    /// Idempotency keys, bound to their requests for the policy's retention period, and the
-    /// history of transfers.
-    Names,
-    /// States of the pair setups with other nodes: prepared, active, poisoned.
-    Pairs,
-    /// Installed policy documents with their signatures.
-    Policies,
-    /// Initial session IDs of every key generation, reshare and preprocessing run that this node
-    /// has joined.
-    Replay,
-    /// Sharings of keys: prepared, certified, retired.
-    Sharings,
-    /// Amounts of finished requests that still count towards limits, by scope.
-    Totals,
-}
-
-impl Table {
-    /// The tables whose rows are written once, by [`Change::Append`].
-    pub const ALL: [Self; 9] = [
-        Self::Ceremonies,
-        Self::Entries,
-        Self::Freezes,
-        Self::Intents,
-        Self::Ledger,
-        Self::Pairs,
-        Self::Policies,
-        Self::Replay,
-        Self::Sharings,
-    ];
-
-    /// The tables that are looked up by key.
-    pub const KEYED: [Self; 6] =
-        [Self::Entries, Self::Intents, Self::Ledger, Self::Names, Self::Replay, Self::Totals];
-
-    /// Every table, in the order of the head record: new ones come last.
-    const STORED: [Self; 11] = [
-        Self::Ceremonies,
-        Self::Entries,
-        Self::Freezes,
-        Self::Intents,
-        Self::Ledger,
-        Self::Pairs,
-        Self::Policies,
-        Self::Replay,
-        Self::Sharings,
-        Self::Names,
-        Self::Totals,
-    ];
-
-    /// Returns whether this is a keyed table rather than a log.
-    #[must_use]
-    pub const fn is_keyed(self) -> bool {
-        matches!(
-            self,
-            Self::Entries
-                | Self::Intents
-                | Self::Ledger
-                | Self::Names
-                | Self::Replay
-                | Self::Totals
-        )
-    }
-
-    /// Returns whether startup reads every row: true for logs, and for tables that hold only live
-    /// requests.
-    pub(crate) const fn is_read_whole(self) -> bool {
-        !self.is_keyed() || matches!(self, Self::Intents | Self::Ledger)
-    }
-
-    /// The table's name in the database.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Ceremonies => "ceremonies",
-            Self::Entries => "entries",
-            Self::Freezes => "freezes",
-            Self::Intents => "intents",
-            Self::Ledger => "ledger",
-            Self::Names => "names",
-            Self::Pairs => "pairs",
-            Self::Policies => "policies",
-            Self::Replay => "replay",
-            Self::Sharings => "sharings",
-            Self::Totals => "totals",
-        }
-    }
-}
-
-/// One change of the store.
-#[derive(Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Change {
-    /// Adds a row; the key must be new in its table.
-    Append {
-        /// The table.
-        table: Table,
-        /// Unique within the table.
-        key: Vec<u8>,
-        /// The row's contents.
-        body: Vec<u8>,
-    },
-    /// Writes a sealed record, replacing any with the same label.
-    Seal {
-        /// The record's label.
-        label: Label,
-        /// As made by [`crate::seal::Vault::seal`].
-        record: Vec<u8>,
-    },
-    /// Removes a sealed record.
-    Erase {
-        /// The record's label.
-        label: Label,
-    },
-    /// Removes the rows of a table up to and including a number.
-    Prune {
-        /// The table.
-        table: Table,
-        /// The number of the last row to remove; [`u64::MAX`] for all rows.
-        through: u64,
-    },
-    /// Writes a row of a keyed table, replacing any with the same key.
-    Put {
-        /// The table.
-        table: Table,
-        /// The row's key.
-        key: Vec<u8>,
-        /// The row's contents.
-        body: Vec<u8>,
-    },
-    /// Removes a row of a keyed table, if it exists.
-    Remove {
-        /// The table.
-        table: Table,
-        /// The row's key.
-        key: Vec<u8>,
-    },
-    /// Removes rows of a keyed table that were written before a time. Each such change scans only
-    /// the next [`EXPIRE_STEP`] non-empty buckets, so that it delays nothing. At one per tick of
-    /// the node, a full pass takes a few hours.
-    Expire {
-        /// The table.
-        table: Table,
-        /// Witnessed milliseconds, as in the [`Mark`] that a row was committed with.
-        before_ms: u64,
-    },
-}
-
 /// Number of buckets that one [`Change::Expire`] scans; a table has at most 65,536.
 pub const EXPIRE_STEP: usize = 64;
-
-impl fmt::Debug for Change {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Append { table, key, .. } => {
-                write!(f, "Append({}, {})", table.name(), hex::encode(key))
-            }
-            Self::Seal { label, .. } => write!(f, "Seal({label})"),
-            Self::Erase { label } => write!(f, "Erase({label})"),
-            Self::Prune { table, through } => write!(f, "Prune({}, {through})", table.name()),
-            Self::Put { table, key, .. } => {
-                write!(f, "Put({}, {})", table.name(), hex::encode(key))
-            }
-            Self::Remove { table, key } => {
-                write!(f, "Remove({}, {})", table.name(), hex::encode(key))
-            }
-            Self::Expire { table, before_ms } => {
-                write!(f, "Expire({}, {before_ms})", table.name())
-            }
-        }
-    }
-}
 
 /// Error of opening, reading or writing the store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -342,19 +161,12 @@ impl Receipt {
                     receipt.appended.push((*table, key.clone()));
                 }
                 Change::Seal { label, .. } => receipt.sealed.push(*label),
-                Change::Erase { .. }
-                | Change::Expire { .. }
-                | Change::Prune { .. }
-                | Change::Remove { .. } => {}
+                _ => {}
             }
         }
         receipt
     }
 }
-
-/// Key and body of some rows of a keyed table, and the bucket at which the next page starts; `None`
-/// on the last page.
-pub type Page = (Vec<(Vec<u8>, Vec<u8>)>, Option<u16>);
 
 /// A handle to the writer; cheap to clone.
 #[derive(Clone)]

@@ -7,9 +7,8 @@ use quorate_core::envelope::sign_drafts;
 use quorate_core::frost::{Commitment, Nonces, Pool, wire};
 use quorate_core::identity::IdentityKey;
 use quorate_core::keys::KeyShare;
+use quorate_node_state::refusal::Refusal;
 use rand_core::CryptoRng;
-
-use crate::failure::Refusal;
 
 /// Maximum time between issuing a commitment and using its nonces, in milliseconds. Other nodes'
 /// reservations for a signature count from about the time of issue, so an old commitment must not

@@ -4,6 +4,11 @@
 use std::sync::Arc;
 
 use quorate_audit::Kind;
+use quorate_node_state::effects::Capacity;
+use quorate_node_state::governance::wallet_of;
+use quorate_node_state::refusal::Refusal;
+use quorate_node_state::requests::idempotency::sign_acknowledgement;
+use quorate_node_state::requests::intents::SeenIntent;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::internal::SummaryVersion;
 use quorate_policy::internal::summary::{Summaries, Summary};
@@ -17,11 +22,6 @@ use crate::config::Limits;
 use crate::engine::audit::AuditLog;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::shared::SharedState;
-use crate::engine::state::effects::Capacity;
-use crate::engine::state::governance::wallet_of;
-use crate::engine::state::requests::idempotency::sign_acknowledgement;
-use crate::engine::state::requests::intents::SeenIntent;
-use crate::failure::Refusal;
 
 /// Handles the announcement, withdrawal and decoding of requests.
 pub(crate) struct Announcements {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use quorate_audit::{Entry, Kind, LogKey, Trust};
 use quorate_core::id::NodeId;
+use quorate_node_state::refusal::Refusal;
 use quorate_proto::internal::waivers::WaiverSubject;
 use quorate_proto::v1::coordinator_frame::Body;
 use quorate_service::record::{OpenError, Recorder, Start};
@@ -17,7 +18,6 @@ use tonic::codegen::Bytes;
 use crate::config::Config;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::time::TimeSource;
-use crate::failure::Refusal;
 
 /// Opens the node's audit log. The log's key is derived from the identity key, so a restored node
 /// signs with the same key as before.

@@ -9,6 +9,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use quorate_core::id::NodeId;
 use quorate_core::session::{Inbound, Outbound, Recipient};
+use quorate_node_state::keyring::record::SharingPosition;
+use quorate_node_state::refusal::Refusal;
 use quorate_proto::v1::{FailureCode, KeyState};
 use tokio::sync::mpsc;
 
@@ -16,8 +18,6 @@ use self::lockstep::{GateWaiter, Lockstep};
 use self::record::{DkgRequest, UncertifiedShare};
 use self::wire::encode_ceremony_message;
 use crate::config::Limits;
-use crate::engine::state::keyring::record::SharingPosition;
-use crate::failure::Refusal;
 
 /// Capacity of a session's message queue.
 const INBOX: usize = 256;

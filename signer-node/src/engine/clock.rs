@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use quorate_core::id::NodeId;
+use quorate_node_state::refusal::Refusal;
 use quorate_proto::v1::FailureCode;
 
-use crate::clock::{Clock, Reading, SettleFault, Settlement};
+use crate::clock::{Clock, Reading, Settlement};
 use crate::config::Config;
 use crate::engine::audit::AuditLog;
 use crate::engine::backup::place;
@@ -16,15 +17,7 @@ use crate::engine::identity::NodeIdentity;
 use crate::engine::inbox::{list_files, read_file, write_answer};
 use crate::engine::shared::SharedState;
 use crate::engine::startup::OpenError;
-use crate::failure::Refusal;
 use crate::seal::{self, Owner};
-
-impl From<SettleFault> for Refusal {
-    fn from(fault: SettleFault) -> Self {
-        let hint = "check the clock and confirm it again";
-        Self::new(FailureCode::Stale, fault.to_string(), hint)
-    }
-}
 
 /// Evaluates a reading of the host's clocks against the configured node's stored clock checkpoint.
 /// The node may be running.

@@ -14,6 +14,9 @@ pub(crate) mod wire;
 
 use std::sync::Arc;
 
+use quorate_node_state::codec::Writer;
+use quorate_node_state::keyring::Keyring;
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::cluster::ClusterFile;
 
 use self::confirmations::Confirmations;
@@ -21,16 +24,13 @@ use self::hedged_rng::HedgedRng;
 use self::markers::MarkerLog;
 use self::vm_generation::VmGeneration;
 use crate::clock::{ClockFault, Reading};
-use crate::codec::Writer;
 use crate::config::Snapshots;
 use crate::engine::active_share::ActiveShare;
 use crate::engine::audit::AuditLog;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::peers::Peers;
 use crate::engine::pools::Pools;
-use crate::engine::state::keyring::Keyring;
 use crate::engine::time::HostTime;
-use crate::failure::Refusal;
 
 /// Tolerated gain of the wall clock on the boot clock between two readings, in milliseconds. The
 /// wall clock is adjusted in small steps, and reading both clocks takes time.

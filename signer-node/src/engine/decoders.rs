@@ -1,6 +1,7 @@
 //! The engine's decoders, for [`crate::fuzzing`].
 
 use quorate_core::id::NodeId;
+use quorate_node_state::keyring::known_key::KnownKey;
 
 use crate::engine::ceremony_table::record::DkgRecord;
 use crate::engine::ceremony_table::wire::{decode_ceremony_message, encode_ceremony_message};
@@ -9,11 +10,6 @@ use crate::engine::pairs::checks::PendingCheck;
 use crate::engine::pairs::record::PairLogRecord;
 use crate::engine::pools::wire::RunMessage;
 use crate::engine::recovery::wire::Message;
-use crate::engine::state::governance::freezes::{decode_action_row, encode_action_row};
-use crate::engine::state::governance::policies::{decode_policy_row, encode_policy_row};
-use crate::engine::state::keyring::known_key::KnownKey;
-use crate::engine::state::keyring::record::SharingRecord;
-use crate::engine::state::requests::intents::IntentRecord;
 
 pub(crate) fn ceremony(bytes: &[u8]) -> Option<Vec<u8>> {
     let (record, digest) = DkgRecord::decode(bytes).ok()?;
@@ -34,16 +30,6 @@ pub(crate) fn history(bytes: &[u8], me: &NodeId) -> Option<Vec<u8>> {
     Some(held.history())
 }
 
-pub(crate) fn intent(bytes: &[u8]) -> Option<Vec<u8>> {
-    let record = IntentRecord::decode(bytes).ok()?;
-    Some(record.encode())
-}
-
-pub(crate) fn order(bytes: &[u8]) -> Option<Vec<u8>> {
-    let (statements, at, decision) = decode_action_row(bytes).ok()?;
-    Some(encode_action_row(&statements, at, decision))
-}
-
 pub(crate) fn pair(bytes: &[u8]) -> Option<Vec<u8>> {
     let record = PairLogRecord::decode(bytes).ok()?;
     Some(record.encode())
@@ -60,17 +46,7 @@ pub(crate) fn peer_message(bytes: &[u8]) -> Option<Vec<u8>> {
     Some(encode_ceremony_message(&early.request, early.attempt, &early.envelope))
 }
 
-pub(crate) fn policy(bytes: &[u8]) -> Option<Vec<u8>> {
-    let (signed, at, decision) = decode_policy_row(bytes).ok()?;
-    Some(encode_policy_row(&signed, at, decision))
-}
-
 pub(crate) fn run_message(bytes: &[u8]) -> Option<Vec<u8>> {
     let message = RunMessage::decode(bytes).ok()?;
     Some(message.run.encode(message.number, &message.envelope))
-}
-
-pub(crate) fn sharing(bytes: &[u8]) -> Option<Vec<u8>> {
-    let record = SharingRecord::decode(bytes).ok()?;
-    Some(record.encode())
 }

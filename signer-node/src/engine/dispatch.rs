@@ -3,6 +3,9 @@
 use std::time::Instant;
 
 use quorate_core::id::NodeId;
+use quorate_node_state::governance::replication::RECORDS;
+use quorate_node_state::refusal::Refusal;
+use quorate_node_state::requests::sync::wire::{is_key_page, is_key_query};
 use quorate_policy::records::{Origin, Role};
 use quorate_proto::internal::link::{self as wire, transfer_call};
 use quorate_proto::internal::waivers::WaiverSubject;
@@ -17,10 +20,7 @@ use crate::engine::peers::Received;
 use crate::engine::peers::versions::VERSIONS;
 use crate::engine::pools::wire::{BOOT, BULK_RUN, Greeting, RUN};
 use crate::engine::recovery::wire::HISTORY;
-use crate::engine::state::governance::replication::RECORDS;
-use crate::engine::state::requests::sync::wire::{is_key_page, is_key_query};
 use crate::engine::wiring::Components;
-use crate::failure::Refusal;
 
 /// The target by which released log filters select these events.
 const LOG_TARGET: &str = "signer_node::engine";

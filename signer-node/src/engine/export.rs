@@ -12,6 +12,10 @@ use std::sync::Arc;
 
 use quorate_core::export;
 use quorate_core::identity::IdentityPublic;
+use quorate_node_state::keyring::known_key::{DisableReason, sharing_of};
+use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
+use quorate_node_state::keyring::retirement::read_key_action;
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::governance::{self, Matter};
 use quorate_policy::statement::{Exportation, SignedStatement};
 use quorate_proto::convert::reshare::check_key;
@@ -23,10 +27,6 @@ use crate::clock::Now;
 use crate::engine::audit::AuditLog;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::shared::{LockedState, SharedState};
-use crate::engine::state::keyring::known_key::{DisableReason, sharing_of};
-use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
-use crate::engine::state::keyring::retirement::read_key_action;
-use crate::failure::Refusal;
 
 /// Number of this node's operators who must consent.
 const OPERATORS: usize = 2;

@@ -7,6 +7,10 @@ mod retirement;
 
 use std::sync::Arc;
 
+use quorate_node_state::governance::decision::{Decision, RecordSource};
+use quorate_node_state::governance::freezes::{evaluate_action, stop_refused};
+use quorate_node_state::governance::policies::with_document;
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::governance::SignedDocument;
 use quorate_policy::internal::catch_up::is_reversible_stop;
 use quorate_policy::records::{Book, Moment, Origin, Record, RecordId};
@@ -17,11 +21,7 @@ use crate::engine::audit::AuditLog;
 use crate::engine::idempotency::IdempotencySync;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::shared::SharedState;
-use crate::engine::state::governance::decision::{Decision, RecordSource};
-use crate::engine::state::governance::freezes::{evaluate_action, stop_refused};
-use crate::engine::state::governance::policies::with_document;
 use crate::engine::status::StatusReporter;
-use crate::failure::Refusal;
 
 /// Maximum number of signatures on one document.
 const MAX_SIGNATURES: usize = 64;

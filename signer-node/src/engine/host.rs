@@ -16,6 +16,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use prost::Message as _;
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::internal::StopError;
 use quorate_policy::records::{Origin, Record, Role};
 use quorate_policy::statement::StatementKind;
@@ -28,7 +29,6 @@ use crate::engine::governance::replication::Replication;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::inbox::{list_files, read_file, write_answer};
 use crate::engine::shared::SharedState;
-use crate::failure::Refusal;
 
 pub use crate::engine::audit::imported::leave_entry;
 pub use crate::engine::inbox::{ANSWER, Submission, folder};

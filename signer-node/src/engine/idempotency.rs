@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use quorate_core::id::NodeId;
+use quorate_node_state::refusal::Refusal;
+use quorate_node_state::requests::sync::wire::{KeyPage, KeyQuery, repeats_query};
+use quorate_node_state::requests::sync::{KeyBindings, decode_bindings, merge_keys};
 
 use crate::engine::dialer::Dialer;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::peers::Peers;
 use crate::engine::shared::SharedState;
-use crate::engine::state::requests::sync::wire::{KeyPage, KeyQuery, repeats_query};
-use crate::engine::state::requests::sync::{KeyBindings, decode_bindings, merge_keys};
-use crate::failure::Refusal;
 use crate::store::Table;
 
 /// Requests idempotency keys from peers, and answers their requests.

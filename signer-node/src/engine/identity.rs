@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use quorate_core::envelope::sign_drafts;
 use quorate_core::identity::{IdentityKey, IdentityPublic};
-
-use crate::engine::state::identity::{IdentitySigner, LocalNode};
-use crate::engine::state::keyring::known_key::PreparedSharing;
+use quorate_node_state::identity::{IdentitySigner, LocalNode};
+use quorate_node_state::keyring::known_key::PreparedSharing;
 
 /// The node's identity, fixed while it runs. It dereferences to its public half.
 pub(crate) struct NodeIdentity {

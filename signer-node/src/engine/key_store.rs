@@ -3,9 +3,9 @@
 pub(crate) mod load;
 
 use quorate_core::lineage::Lineage;
+use quorate_node_state::keyring::record::SharingPosition;
 use sha2::{Digest as _, Sha256};
 
-use crate::engine::state::keyring::record::SharingPosition;
 use crate::seal::{Kind, Label, SealError, Vault};
 use crate::store::{Change, Contents};
 

@@ -8,6 +8,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use quorate_node_state::keyring::known_key::place_of;
 use quorate_policy::amount::Amount;
 use quorate_policy::document::PolicyHash;
 use quorate_policy::ledger::window_start;
@@ -25,7 +26,6 @@ use crate::engine::pairs::Pairs;
 use crate::engine::peers::Peers;
 use crate::engine::pools::Pools;
 use crate::engine::shared::SharedState;
-use crate::engine::state::keyring::known_key::place_of;
 use crate::seal::Watch;
 
 const COORDINATORS: Figure =

@@ -24,6 +24,7 @@ use quorate_core::id::{NodeId, PairId};
 use quorate_core::pair::PairRecord;
 use quorate_core::roster::Roster;
 use quorate_core::{Abort, Error, Fault};
+use quorate_node_state::refusal::Refusal;
 use quorate_proto::v1::{FailureCode, PairAlarm, node_frame};
 
 use self::failure_file::FailureFile;
@@ -37,7 +38,6 @@ use crate::engine::peers::Peers;
 use crate::engine::pools::Pools;
 use crate::engine::pools::wire::Greeting;
 use crate::engine::shared::SharedState;
-use crate::failure::Refusal;
 use crate::seal::Vault;
 use crate::store::{Change, StoreError, Table};
 

@@ -11,6 +11,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_core::id::NodeId;
+use quorate_node_state::governance::replication::{RECORDS, SUMMARY};
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::internal::address_book::AttestationSet;
 use quorate_policy::internal::catch_up::{CatchUp, CaughtUp, Obstacle, PeerTerms};
 use quorate_policy::records::{Book, Moment, RecordId, Role};
@@ -25,8 +27,6 @@ use crate::engine::identity::NodeIdentity;
 use crate::engine::inbox::{list_files, read_file, write_answer};
 use crate::engine::peers::Peers;
 use crate::engine::shared::SharedState;
-use crate::engine::state::governance::replication::{RECORDS, SUMMARY};
-use crate::failure::Refusal;
 
 /// The most refused records that an answer names.
 const MAX_NAMED: usize = 20;

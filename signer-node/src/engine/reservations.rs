@@ -5,6 +5,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_audit::Kind;
+use quorate_node_state::authorize::SigningEvidence;
+use quorate_node_state::effects::Capacity;
+use quorate_node_state::keyring::known_key::place_of;
+use quorate_node_state::limits::ledger::check::LimitRole;
+use quorate_node_state::limits::ledger::row::{LedgerRow, Vouched};
+use quorate_node_state::limits::proofs::{MAX_PROOFS, Refund};
+use quorate_node_state::limits::read_parts;
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::internal::transfers::{MAX_ROUNDS, RoundEnd};
 use quorate_proto::convert::array;
@@ -20,14 +28,6 @@ use crate::engine::announcements::Announcements;
 use crate::engine::audit::AuditLog;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::shared::SharedState;
-use crate::engine::state::authorize::SigningEvidence;
-use crate::engine::state::effects::Capacity;
-use crate::engine::state::keyring::known_key::place_of;
-use crate::engine::state::limits::ledger::check::LimitRole;
-use crate::engine::state::limits::ledger::row::{LedgerRow, Vouched};
-use crate::engine::state::limits::proofs::{MAX_PROOFS, Refund};
-use crate::engine::state::limits::read_parts;
-use crate::failure::Refusal;
 use crate::store::{Pending, StoreError};
 
 /// Maximum number of limit counters in one query.

@@ -9,6 +9,8 @@ use quorate_core::keys::KeyShare;
 use quorate_core::known::Known;
 use quorate_core::lineage::{self, Lineage, Sharing};
 use quorate_core::reshare::Certificate;
+use quorate_node_state::keyring::known_key::{KnownKey, place_in_order};
+use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
 
 use crate::clock::{Clock, Reading};
 use crate::config::Config;
@@ -19,8 +21,6 @@ use crate::engine::key_store::{
     erasures, prepared_label, seal_lineage, sealed_digest, share_label,
 };
 use crate::engine::startup::OpenError;
-use crate::engine::state::keyring::known_key::{KnownKey, place_in_order};
-use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
 use crate::seal::{self, Owner, SealError, Vault};
 use crate::store::{Change, Contents, StoreError, Table};
 

@@ -7,16 +7,17 @@ use core::ops::{Deref, DerefMut};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use quorate_node_state::State;
+use quorate_node_state::effects::Effects;
+use quorate_node_state::refusal::Refusal;
+
 use crate::clock::Clock;
 use crate::engine::active_share::ActiveShare;
 use crate::engine::audit::AuditLog;
 use crate::engine::ceremony_table::CeremonyTable;
 use crate::engine::clone_detection::CloneDetector;
 use crate::engine::clone_detection::confirmations::PendingConfirmation;
-use crate::engine::state::State;
-use crate::engine::state::effects::Effects;
 use crate::engine::time::HostTime;
-use crate::failure::Refusal;
 use crate::store::{Pending, Store};
 
 /// The lock around [`LockedState`], and the store.

@@ -6,8 +6,12 @@ use std::sync::Arc;
 use quorate_core::id::PartyIndex;
 use quorate_core::identity::{IdentityKey, IdentityPublic};
 use quorate_core::roster::{Member, Roster};
+use quorate_node_state::State;
+use quorate_node_state::identity::LocalNode;
+use quorate_node_state::keyring::Keyring;
+use quorate_node_state::load::{load_state, resume_catch_up, resume_history};
+use quorate_node_state::rows::RowError;
 use quorate_policy::cluster::ClusterFile;
-use quorate_policy::records::{Book, RecordId};
 use quorate_proto::channel::nested::TunnelIdentity;
 use quorate_service::record::Recorder;
 
@@ -23,23 +27,10 @@ use crate::engine::key_store::load::{load_backup_origin, load_keys, load_lost_no
 use crate::engine::pairs::failure_file::FailureFile;
 use crate::engine::pairs::load::restore_pairs;
 use crate::engine::pairs::table::PairTable;
-use crate::engine::state::State;
-use crate::engine::state::governance::Governance;
-use crate::engine::state::governance::load::load_book;
-use crate::engine::state::identity::LocalNode;
-use crate::engine::state::keyring::Keyring;
-use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
-use crate::engine::state::keyring::retirement::load_retirements;
-use crate::engine::state::limits::LimitState;
-use crate::engine::state::limits::holders::NodeHistory;
-use crate::engine::state::limits::load::load_ledger;
-use crate::engine::state::requests::Requests;
-use crate::engine::state::requests::intents::{IntentRecord, Intents};
-use crate::engine::state::rows::{Lookup, RowError, StoredRows, damaged_row};
 use crate::engine::time::TimeSource;
 use crate::init::open_identity;
 use crate::seal::{self, Owner, SealError, Vault, random};
-use crate::store::{Change, Contents, Store, StoreError, Table};
+use crate::store::{Change, Contents, Store, StoreError};
 
 /// Error of starting a node.
 #[derive(Debug, thiserror::Error)]
@@ -142,118 +133,6 @@ pub(crate) fn load(config: &Config, time: &TimeSource) -> Result<Loaded, OpenErr
         pair_table,
         failure_file,
     })
-}
-
-/// Rebuilds the decision state at the witnessed time `born_ms`. Also returns the rows that must be
-/// durable before any other of this start.
-pub(crate) fn load_state<S>(
-    local: &Arc<LocalNode>,
-    contents: &dyn StoredRows,
-    keyring: Keyring<S>,
-    disk: Arc<dyn Lookup>,
-    born_ms: u64,
-) -> Result<(State<S>, Vec<Change>), RowError> {
-    let (nodes, mut new) = NodeHistory::read(contents, &local.cluster, born_ms)?;
-    let retirements = load_retirements(contents)?;
-    let governance = Governance::new(load_book(contents, &local.cluster, false, retirements)?);
-    let intents = load_intents(contents)?;
-    let mut ledger = load_ledger(contents, &keyring)?;
-    ledger.open_archive(Arc::clone(&disk))?;
-    if !new.is_empty() && nodes.lacks_history(&governance, &keyring) {
-        new.push(append_sharing_record(&SharingRecord::Late { before_ms: born_ms }));
-        ledger.mark_unknown_before(born_ms);
-    }
-    let limits = LimitState::new(Arc::clone(local), ledger, nodes, &governance);
-    let requests = Requests::new(Arc::clone(local), intents, disk);
-    Ok((State::new(Arc::clone(local), governance, keyring, limits, requests), new))
-}
-
-/// The rows that tell whether anybody has vouched for a store's governance.
-#[derive(Default)]
-pub(crate) struct CatchUpRows {
-    anchor: Option<[u8; 32]>,
-    is_caught_up: bool,
-    is_restored: bool,
-    is_late: bool,
-    discounted: Vec<u16>,
-}
-
-impl CatchUpRows {
-    pub(crate) fn read(contents: &dyn StoredRows) -> Result<Self, RowError> {
-        let mut rows = Self::default();
-        for row in contents.rows(Table::Sharings) {
-            match SharingRecord::decode(&row.body).map_err(damaged_row(Table::Sharings, row))? {
-                SharingRecord::CatchingUp { anchor } => rows.anchor = Some(anchor),
-                SharingRecord::CaughtUp { .. } => rows.is_caught_up = true,
-                SharingRecord::Restored { .. } | SharingRecord::Blind { .. } => {
-                    rows.is_restored = true;
-                }
-                SharingRecord::Late { .. } => rows.is_late = true,
-                SharingRecord::Discounted { nodes, .. } => rows.discounted = nodes,
-                _ => {}
-            }
-        }
-        Ok(rows)
-    }
-
-    /// Only the new store of a founding node starts a history by itself. Earlier builds let a
-    /// restored store accept any history, and a store that they left without a policy may belong to
-    /// a cluster that has one.
-    pub(crate) fn is_catching_up(&self, contents: &dyn StoredRows, book: &Book) -> bool {
-        let may_lack_policy =
-            book.newest().is_none() && (self.is_late || contents.mark().is_some());
-        !self.is_caught_up && (self.anchor.is_some() || self.is_restored || may_lack_policy)
-    }
-}
-
-/// Puts the node into the governance stage if it belongs there. Returns the row that records the
-/// decision, at the first start of a store with this build.
-fn resume_catch_up<S>(
-    state: &mut State<S>,
-    cluster: &ClusterFile,
-    contents: &dyn StoredRows,
-    now_ms: u64,
-) -> Result<Option<Change>, RowError> {
-    let rows = CatchUpRows::read(contents)?;
-    state.keyring.discount(rows.discounted.iter().copied().collect());
-    let first = if rows.is_catching_up(contents, state.governance.book()) {
-        let provisional = load_book(contents, cluster, true, load_retirements(contents)?)?;
-        let anchor = rows.anchor.filter(|it| *it != [0; 32]).map(RecordId::from_bytes);
-        state.governance.begin_catch_up(provisional, anchor);
-        rows.anchor.is_none().then_some(SharingRecord::CatchingUp { anchor: [0; 32] })
-    } else {
-        (!rows.is_caught_up).then_some(SharingRecord::CaughtUp { at_ms: now_ms })
-    };
-    Ok(first.as_ref().map(append_sharing_record))
-}
-
-/// Sets the time from which the store has the history of transfers. Returns the rows that start the
-/// history, at the first start of a store with this build.
-fn resume_history(
-    requests: &mut Requests,
-    contents: &dyn StoredRows,
-) -> Result<Vec<Change>, RowError> {
-    for row in contents.rows(Table::Sharings) {
-        let record = SharingRecord::decode(&row.body).map_err(damaged_row(Table::Sharings, row))?;
-        if let SharingRecord::Upgraded { at_ms } = record {
-            requests.set_upgrade_time(at_ms);
-            return Ok(Vec::new());
-        }
-    }
-    // The earlier build's last write, because the clock of this start may be wrong.
-    let at_ms = contents.mark().map_or(0, |mark| mark.wall_ms);
-    requests.set_upgrade_time(at_ms);
-    let mut rows = requests.first_history_rows(at_ms);
-    rows.push(append_sharing_record(&SharingRecord::Upgraded { at_ms }));
-    Ok(rows)
-}
-
-fn load_intents(contents: &dyn StoredRows) -> Result<Intents, RowError> {
-    let mut intents = Intents::default();
-    for row in contents.rows(Table::Intents) {
-        intents.record(IntentRecord::decode(&row.body).map_err(damaged_row(Table::Intents, row))?);
-    }
-    Ok(intents)
 }
 
 /// Opens the keys and shares. Peers must answer `challenge` to confirm a restored share.

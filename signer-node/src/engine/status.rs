@@ -4,6 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_node_state::keyring::known_key::{KnownKey, sharing_of};
+use quorate_node_state::keyring::record::SharingPosition;
 use quorate_proto::limits;
 use quorate_proto::v1::{
     self, FreezeState, KeyState, NodeFrame, NodeStatus, PolicyState, PreparedState, node_frame,
@@ -17,8 +19,6 @@ use crate::engine::pairs::Pairs;
 use crate::engine::peers::Peers;
 use crate::engine::pools::Pools;
 use crate::engine::shared::{LockedState, SharedState};
-use crate::engine::state::keyring::known_key::{KnownKey, sharing_of};
-use crate::engine::state::keyring::record::SharingPosition;
 use crate::engine::time::HostTime;
 
 pub use quorate_proto::versions::SOFTWARE;

@@ -3,10 +3,10 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_core::id::NodeId;
+use quorate_node_state::refusal::Refusal;
 
 use crate::clock::{Clock, ClockFault, Now, Reading, Witnesses};
 use crate::engine::identity::NodeIdentity;
-use crate::failure::Refusal;
 
 /// The source of time: the system clocks, or a test.
 pub type TimeSource = Arc<dyn Fn() -> Result<Reading, ClockFault> + Send + Sync>;

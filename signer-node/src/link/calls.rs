@@ -5,6 +5,7 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use prost::Message as _;
+use quorate_node_state::refusal::Refusal;
 use quorate_proto::internal::batch::{BatchSize, is_signing_call, timeout_factor};
 use quorate_proto::internal::link::{CoordinatorFrame, NodeFrame};
 use quorate_proto::v1::coordinator_frame;
@@ -13,7 +14,6 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::{CoordinatorLink, DisconnectReason};
-use crate::failure::Refusal;
 
 /// The receiving side of a link after its handshake.
 pub(super) struct CallReceiver<'a> {

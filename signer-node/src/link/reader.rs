@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{MutexGuard, PoisonError};
 
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::internal::SummaryVersion;
 use quorate_proto::internal::summary_version;
 use quorate_proto::limits;
@@ -14,7 +15,6 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 
 use super::{CoordinatorLink, DisconnectReason};
-use crate::failure::Refusal;
 
 /// Both directions of the stream.
 pub(super) struct Reader {

@@ -5,10 +5,10 @@
 
 use quorate_core::identity::ExchangeKey;
 use quorate_keystore::{Cause, Device};
+use quorate_node_state::codec::{Malformed, Reader, Writer};
 
 use super::settings::{KEY_FILE, PASSPHRASE, Source};
 use super::{Effort, Owner, Seal, SealError, Secret, UNLOCK, Vault, wrap};
-use crate::codec::{Malformed, Reader, Writer};
 use crate::store::Wraps;
 
 const MAGIC: &[u8; 8] = b"QKEPT/1\n";

@@ -4,13 +4,13 @@ use argon2::{Algorithm, Argon2, Params, Version};
 use chacha20poly1305::aead::{Aead as _, KeyInit as _, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use hkdf::Hkdf;
+use quorate_node_state::codec::{Malformed, Reader, Writer};
 use quorate_proto::internal::bounded;
 use quorate_service::internal::{SecretOwner, check_secret};
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
 use super::{Owner, SealError, random};
-use crate::codec::{Malformed, Reader, Writer};
 use crate::config::Unlock;
 
 const MAGIC: &[u8; 8] = b"QWRAP/1\n";

@@ -5,6 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use quorate_core::keys::PublicKeyPackage;
+use quorate_node_state::authorize::{Authorization, Candidate, SigningEvidence};
+use quorate_node_state::effects::{Effects, PeerTimes};
+use quorate_node_state::keyring::known_key::place_of;
+use quorate_node_state::limits::ledger::check::LimitRole;
+use quorate_node_state::limits::ledger::row::Vouched;
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::amount::Amount;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::ledger::window_start;
@@ -19,12 +25,6 @@ use super::state_node::StateNode;
 use crate::clock::Now;
 use crate::engine::active_share::ActiveShare;
 use crate::engine::identity::NodeIdentity;
-use crate::engine::state::authorize::{Authorization, Candidate, SigningEvidence};
-use crate::engine::state::effects::{Effects, PeerTimes};
-use crate::engine::state::keyring::known_key::place_of;
-use crate::engine::state::limits::ledger::check::LimitRole;
-use crate::engine::state::limits::ledger::row::Vouched;
-use crate::failure::Refusal;
 
 /// The name of every simulated key.
 pub(crate) const KEY_NAME: &str = "hot";

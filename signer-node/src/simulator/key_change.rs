@@ -3,20 +3,18 @@
 use quorate_core::id::KeyId;
 use quorate_core::keys::KeyShare;
 use quorate_core::lineage::Lineage;
+use quorate_node_state::State;
+use quorate_node_state::effects::Effects;
+use quorate_node_state::keyring::Keyring;
+use quorate_node_state::keyring::known_key::{KnownKey, place_of};
+use quorate_node_state::keyring::record::{SharingPosition, SharingRecord, append_sharing_record};
+use quorate_node_state::keyring::restore::RestoreAttestation;
 
 use super::calls::KEY_NAME;
 use super::state_node::VAULT;
 use crate::clock::Now;
 use crate::engine::active_share::ActiveShare;
 use crate::engine::key_store::{erasures, seal_lineage, sealed_digest, share_label};
-use crate::engine::state::State;
-use crate::engine::state::effects::Effects;
-use crate::engine::state::keyring::Keyring;
-use crate::engine::state::keyring::known_key::{KnownKey, place_of};
-use crate::engine::state::keyring::record::{
-    SharingPosition, SharingRecord, append_sharing_record,
-};
-use crate::engine::state::keyring::restore::RestoreAttestation;
 use crate::store::Change;
 
 /// A change of the keyring, to be applied once its rows are durable.

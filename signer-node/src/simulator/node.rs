@@ -25,13 +25,13 @@ use quorate_core::lineage::{Lineage, Sharing};
 use quorate_core::reshare::{Output as Reshared, Session as ReshareSession};
 use quorate_core::session::{Effects, Held, Inbound, Outbound, Recipient, Session as _, Step};
 use quorate_core::{Error, Fault};
+use quorate_node_state::effects::Effects as StateEffects;
+use quorate_node_state::governance::decision::Decision;
+use quorate_node_state::keyring::restore::RestoreAttestation;
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng as _;
 
 use crate::clock::Now;
-use crate::engine::state::effects::Effects as StateEffects;
-use crate::engine::state::governance::decision::Decision;
-use crate::engine::state::keyring::restore::RestoreAttestation;
 use crate::simulator::bug::Bug;
 use crate::simulator::cluster::Cluster;
 use crate::simulator::disk::{Answer, Change, Disk, DiskImage, Ticket, Transaction};

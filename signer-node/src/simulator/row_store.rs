@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 
+use quorate_node_state::rows::{Lookup, RowError};
+
 use crate::clock::Mark;
-use crate::engine::state::rows::{Lookup, RowError};
 use crate::seal::Label;
 use crate::store::{Change, Contents, Row, StoreError, Table};
 
@@ -82,6 +83,7 @@ impl Rows {
             }
             Change::Seal { label, record } => drop(self.sealed.insert(label, record)),
             Change::Erase { label } => drop(self.sealed.remove(&label)),
+            other => panic!("unsupported change {other:?}"),
         }
     }
 
@@ -96,9 +98,8 @@ impl Rows {
     /// Returns the rows of a table in the order of writing.
     pub(crate) fn rows(&self, table: Table) -> Vec<Row> {
         let rows = self.tables.get(&table).into_iter().flatten();
-        let mut rows: Vec<Row> = rows
-            .map(|(key, row)| Row { number: row.number, key: key.clone(), body: row.body.clone() })
-            .collect();
+        let mut rows: Vec<Row> =
+            rows.map(|(key, row)| Row::new(row.number, key.clone(), row.body.clone())).collect();
         rows.sort_unstable_by_key(|row| row.number);
         rows
     }

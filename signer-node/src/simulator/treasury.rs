@@ -3,6 +3,8 @@
 use ed25519_dalek::SigningKey;
 use quorate_core::id::{KeyId, Purpose};
 use quorate_core::keys::PublicKeyPackage;
+use quorate_node_state::governance::decision::Decision as GovernanceDecision;
+use quorate_node_state::governance::policies::with_document;
 use quorate_policy::approval::{Approval, Decision, summary_lines};
 use quorate_policy::chain::{Address, Asset, BitcoinAddress, BitcoinScript, Chain, Network};
 use quorate_policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor};
@@ -21,8 +23,6 @@ use quorate_policy::transaction::{self, Scheme};
 use quorate_proto::convert::wallet_keys::PackageKeys;
 
 use crate::clock::Now;
-use crate::engine::state::governance::decision::Decision as GovernanceDecision;
-use crate::engine::state::governance::policies::with_document;
 use crate::simulator::seeded_rng::SeededRng;
 
 /// The start time of every schedule: 2026-12-01T00:00:00Z.

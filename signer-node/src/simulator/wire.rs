@@ -2,12 +2,11 @@
 
 use quorate_core::id::{KeyId, Purpose};
 use quorate_core::lineage::Sharing;
+use quorate_node_state::keyring::restore::RestoreAttestation;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::part::Part;
 use quorate_policy::statement::SignedStatement;
 use quorate_proto::v1;
-
-use crate::engine::state::keyring::restore::RestoreAttestation;
 
 /// A sender or recipient.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use crate::engine::state::governance::decision::Decision;
+use quorate_node_state::governance::decision::Decision;
+
 use crate::simulator::bug::Bug;
 use crate::simulator::checks::{Checks, Violation};
 use crate::simulator::cluster::Cluster;
@@ -11,16 +12,15 @@ use crate::simulator::coordinator::reshare::Change;
 use crate::simulator::coordinator::{self, Coordinator, Outcome, Task};
 use crate::simulator::counters::Counters;
 use crate::simulator::disk::DiskImage;
-use crate::simulator::memo;
 use crate::simulator::misbehaviour::Misbehaviour;
 use crate::simulator::mutant::MutantGuard;
 use crate::simulator::network::{Network, NetworkFaults};
 use crate::simulator::node::{self, Node, NodeEffect, NodeEvent};
-use crate::simulator::pregenerated;
 use crate::simulator::schedule::{Operation, Schedule};
 use crate::simulator::seeded_rng::SeededRng;
 use crate::simulator::treasury::{NOW, RequestKind, Treasury};
 use crate::simulator::wire::{Address, Body, NewKey, short};
+use crate::simulator::{memo, pregenerated};
 
 /// Time that a schedule waits for an operation.
 const PATIENCE_MS: u64 = 30_000;

@@ -32,6 +32,8 @@ impl<'a> Draft<'a> {
         Self { connection, vault, tags, head, at_ms: 0, buckets: BTreeMap::new() }
     }
 
+    // The wildcard is required because `Change` is non-exhaustive; it must match no variant.
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub(super) fn apply(&mut self, change: &Change) -> Result<(), StoreError> {
         match change {
             Change::Append { table, key, body } if table.is_keyed() => {
@@ -61,6 +63,7 @@ impl<'a> Draft<'a> {
             Change::Put { table, key, body } => self.write(*table, key, body, false),
             Change::Remove { table, key } => self.remove(*table, key),
             Change::Expire { table, before_ms } => self.expire(*table, *before_ms),
+            _ => Err(StoreError::Unavailable { reason: format!("unsupported change {change:?}") }),
         }
     }
 

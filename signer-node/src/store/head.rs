@@ -1,9 +1,10 @@
 //! The authenticated head record: the extent of every log, the root tag of every keyed table, and
 //! the last trusted time.
 
+use quorate_node_state::codec::{Malformed, Reader, Writer};
+
 use super::{StoreError, Table};
 use crate::clock::Mark;
-use crate::codec::{Malformed, Reader, Writer};
 use crate::seal::Vault;
 
 /// Start and end of one log. A keyed table uses only the end: the number of its last written row

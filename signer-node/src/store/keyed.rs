@@ -7,12 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use quorate_node_state::codec::Writer;
 use rusqlite::Connection;
 
 use super::head::Head;
 use super::open::{damaged, run, unreadable};
 use super::{EXPIRE_STEP, Row, StoreError, Table};
-use crate::codec::Writer;
 use crate::seal::Vault;
 
 /// The columns of a keyed table.
@@ -269,10 +269,8 @@ impl Tags {
                 return Err(changed(place));
             }
             found = found.saturating_add(1);
-            all.extend(rows.into_iter().map(|row| Row {
-                number: u64::try_from(row.number).unwrap_or_default(),
-                key: row.key,
-                body: row.body,
+            all.extend(rows.into_iter().map(|row| {
+                Row::new(u64::try_from(row.number).unwrap_or_default(), row.key, row.body)
             }));
             Ok(())
         })?;

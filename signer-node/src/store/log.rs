@@ -67,7 +67,7 @@ pub(super) fn read(
             return Err(damaged(table.name(), due, "the row was changed"));
         }
         (number, before) = (due, expected);
-        each(Row { number: due, key, body })?;
+        each(Row::new(due, key, body))?;
     }
     if number != extent.last || before != extent.last_tag {
         let missing = number.saturating_add(1);

@@ -1,13 +1,13 @@
 //! The database layout and its migrations. They run in order, inside the transaction that opens the
 //! store.
 
+use quorate_node_state::requests::idempotency::binding_of_announcement;
 use rusqlite::Connection;
 
 use super::head::{Extent, Head};
 use super::keyed::{self, Tags};
 use super::open::{damaged, failed, meta, run};
 use super::{StoreError, Table, log};
-use crate::engine::state::requests::idempotency::binding_of_announcement;
 use crate::seal::Vault;
 
 /// The layout version; increased with every change of the layout.

@@ -11,7 +11,7 @@ use super::keyed::Tags;
 use super::lock::Lock;
 use super::migrate::{LAYOUT, make_table, make_tags, migrate};
 use super::reader::Reader;
-use super::{Change, Store, StoreError, Table, Wraps, log, parent, wraps, writer};
+use super::{Change, Row, Store, StoreError, Table, Wraps, log, parent, wraps, writer};
 use crate::clock::Mark;
 use crate::seal::{Label, Owner, SealError, Secret, UNLOCK, Vault};
 
@@ -24,18 +24,6 @@ const CACHE_KIB: i64 = 8 << 10;
 /// Pages in the write-ahead log at which it is copied into the database. A page that several commits
 /// have rewritten is copied once.
 const CHECKPOINT_PAGES: i64 = 4_000;
-
-/// One row of a table.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Row {
-    /// The row's number, in write order. A log has no gaps.
-    pub number: u64,
-    /// Its key, unique within the table.
-    pub key: Vec<u8>,
-    /// The row's contents.
-    pub body: Vec<u8>,
-}
 
 /// The verified data that is read at startup. Secrets are still sealed.
 #[derive(Debug, Default)]

@@ -1,11 +1,11 @@
 //! The decision state's read access to the store, and the conversions between their errors.
 
+use quorate_node_state::refusal::Refusal;
+use quorate_node_state::rows::{Lookup, RowError, StoredRows};
 use quorate_proto::v1::FailureCode;
 
 use super::{Contents, Row, Store, StoreError, Table};
 use crate::clock::Mark;
-use crate::engine::state::rows::{Lookup, RowError, StoredRows};
-use crate::failure::Refusal;
 
 #[doc(hidden)]
 impl StoredRows for Contents {

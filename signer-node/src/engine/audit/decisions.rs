@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_audit::{Entry, Kind};
+use quorate_node_state::governance::decision::RecordSource;
 use quorate_policy::document::restriction::Restriction;
 use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::internal::address_book::AddressRecord;
@@ -11,7 +12,6 @@ use quorate_policy::records::{Moment, Origin, Record, RecordId};
 use quorate_policy::statement::{SignedStatement, StatementKind};
 
 use super::AuditLog;
-use crate::engine::state::governance::decision::RecordSource;
 
 pub(super) fn approver_names(statements: &[SignedStatement]) -> Vec<&str> {
     statements.iter().map(SignedStatement::person).collect()

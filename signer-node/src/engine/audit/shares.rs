@@ -2,6 +2,8 @@
 
 use quorate_audit::{Entry, Kind};
 use quorate_core::id::NodeId;
+use quorate_node_state::authorize::AuditContext;
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::internal::deposit::{WalletSelector, wallet_id};
@@ -14,8 +16,6 @@ use sha2::{Digest as _, Sha256};
 
 use super::AuditLog;
 use super::decisions::approver_names;
-use crate::engine::state::authorize::AuditContext;
-use crate::failure::Refusal;
 
 /// Identifies a signature share among those of its request.
 pub(crate) struct ShareLabel {

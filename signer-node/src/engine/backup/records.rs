@@ -6,6 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_node_state::governance::decision::Decision;
+use quorate_node_state::governance::load::load_book;
+use quorate_node_state::keyring::retirement::load_retirements;
+use quorate_node_state::load::CatchUpRows;
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::internal::catch_up::CatchUp;
 use quorate_policy::records::{Book, Moment, Testimony};
@@ -15,11 +20,7 @@ use super::{RestoreError, Secrets, create_store, read_secrets};
 use crate::clock::{Clock, Reading};
 use crate::config::Config;
 use crate::engine::recovery::request::SuppliedRecords;
-use crate::engine::startup::{CatchUpRows, OpenError};
-use crate::engine::state::governance::decision::Decision;
-use crate::engine::state::governance::load::load_book;
-use crate::engine::state::keyring::retirement::load_retirements;
-use crate::failure::Refusal;
+use crate::engine::startup::OpenError;
 use crate::store::Change;
 
 /// Like [`export`](super::export), with the contents of the records file as of `reading`. There are

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use quorate_core::dkg::{Session, Setup};
 use quorate_core::id::{Attempt, Params, PartyIndex, Purpose, RequestId};
 use quorate_core::roster::{Member, Roster};
+use quorate_node_state::refusal::Refusal;
 use quorate_proto::convert::array;
 use quorate_proto::v1::{DkgCertificate, DkgProgress, FailureCode, StartDkg};
 use rand_core::UnwrapErr;
@@ -30,7 +31,6 @@ use crate::engine::pairs::table::PairTable;
 use crate::engine::peers::Peers;
 use crate::engine::shared::SharedState;
 use crate::engine::time::HostTime;
-use crate::failure::Refusal;
 use crate::seal::Vault;
 
 /// Maximum time by which a request may be ahead of this node's clock, in milliseconds.
@@ -263,7 +263,7 @@ impl KeyGenerator {
     fn check_new_key(&self, order: &DkgRequest) -> Result<(), Refusal> {
         self.check_age(&order.request)?;
         let state = self.state.lock();
-        let keys = state.keyring.len().saturating_add(state.ceremonies.uncertified_count());
+        let keys = state.keyring.key_count().saturating_add(state.ceremonies.uncertified_count());
         if u64::try_from(keys).unwrap_or(u64::MAX) >= self.limits.keys {
             return Err(Refusal::unavailable("too many keys", "retire some, or raise limits.keys"));
         }

@@ -20,6 +20,9 @@ use quorate_core::keys::PublicKeyPackage;
 use quorate_core::known::Known;
 use quorate_core::lineage::Lineage;
 use quorate_core::reshare::{Certificate, Request, Session, Setup};
+use quorate_node_state::keyring::known_key::{KnownKey, place_of, sharing_of};
+use quorate_node_state::keyring::record::SharingPosition;
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::governance::MAX_STATEMENTS;
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_proto::convert::array;
@@ -44,11 +47,8 @@ use crate::engine::pairs::table::PairTable;
 use crate::engine::peers::Peers;
 use crate::engine::pools::Pools;
 use crate::engine::shared::SharedState;
-use crate::engine::state::keyring::known_key::{KnownKey, place_of, sharing_of};
-use crate::engine::state::keyring::record::SharingPosition;
 use crate::engine::status::StatusReporter;
 use crate::engine::time::HostTime;
-use crate::failure::Refusal;
 use crate::seal::Vault;
 
 /// Maximum length of the certificate chain in a call.

@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use quorate_audit::Kind;
 use quorate_core::id::NodeId;
+use quorate_node_state::codec::Writer;
+use quorate_node_state::keyring::restore::{RestoreAttestation, RestoreOutcome};
+use quorate_node_state::refusal::Refusal;
 use quorate_proto::convert::array;
 use quorate_proto::v1::{AttestQuery, Attestation, CatchUp, NodeStatus};
 
-use crate::codec::Writer;
 use crate::engine::audit::AuditLog;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::shared::SharedState;
-use crate::engine::state::keyring::restore::{RestoreAttestation, RestoreOutcome};
 use crate::engine::status::StatusReporter;
-use crate::failure::Refusal;
 
 /// Maximum number of attestations in one call.
 const MAX_STATEMENTS: usize = 64;

@@ -8,6 +8,7 @@ use quorate_core::envelope::sign_drafts;
 use quorate_core::id::{NodeId, PairId};
 use quorate_core::session::{Effects, Inbound, Outbound, Ready, Session, Step, Write, WriteKind};
 use quorate_core::{Error, Fault, Rejection};
+use quorate_node_state::refusal::Refusal;
 use quorate_proto::v1::{DkgProgress, FailureCode, node_frame};
 use tokio::sync::{MutexGuard, mpsc};
 
@@ -22,7 +23,6 @@ use crate::engine::pairs::Pairs;
 use crate::engine::peers::Peers;
 use crate::engine::shared::SharedState;
 use crate::engine::time::HostTime;
-use crate::failure::Refusal;
 use crate::store::{Change, Table};
 
 /// Interval between checks for deadlines and broken tunnels.

@@ -1,9 +1,10 @@
 //! Rebuilds the unfinished key generations from the store.
 
+use quorate_node_state::rows::damaged_row;
+
 use super::CeremonyTable;
 use super::record::DkgRecord;
 use crate::engine::key_store::sealed_as;
-use crate::engine::state::rows::damaged_row;
 use crate::store::{Contents, StoreError, Table};
 
 /// Loads the shares that wait for their certificate.

@@ -1,8 +1,8 @@
 //! Rows of the ceremony table.
 
 use quorate_core::id::Purpose;
+use quorate_node_state::codec::{Malformed, Reader, Writer};
 
-use crate::codec::{Malformed, Reader, Writer};
 use crate::engine::key_store::sealed_digest;
 use crate::seal::{Kind, Label};
 

@@ -1,9 +1,9 @@
 //! Ceremony messages inside the session of two nodes.
 
 use quorate_core::id::NodeId;
+use quorate_node_state::codec::{Malformed, Reader, Writer};
 
 use super::EarlyMessage;
-use crate::codec::{Malformed, Reader, Writer};
 
 /// First byte of a message of a ceremony.
 pub(crate) const CEREMONY: u8 = 1;

@@ -9,6 +9,8 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::id::NodeId;
+use quorate_node_state::keyring::Keyring;
+use quorate_node_state::refusal::Refusal;
 use quorate_proto::versions::GREETING;
 use rand_core::Rng as _;
 use tokio::sync::watch;
@@ -18,8 +20,6 @@ use super::markers::MarkerFinding;
 use super::wire::{LivenessMarker, MarkerMessage, MarkerPage};
 use crate::config::Snapshots;
 use crate::engine::active_share::ActiveShare;
-use crate::engine::state::keyring::Keyring;
-use crate::failure::Refusal;
 
 /// Time without a nonce use that counts as a pause, in milliseconds.
 const PAUSE_MS: u64 = 1_000;

@@ -5,11 +5,10 @@ use core::convert::Infallible;
 
 use quorate_core::identity::IdentityKey;
 use quorate_core::secret::SecretBytes;
+use quorate_node_state::codec::Writer;
 use rand_core::{TryCryptoRng, TryRng};
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
-
-use crate::codec::Writer;
 
 /// A random stream for one purpose. Secret; wiped on drop.
 pub(crate) struct HedgedRng {

@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use quorate_core::id::NodeId;
+use quorate_node_state::codec::Writer;
 
 use super::wire::{LivenessMarker, MarkerPage, PAGE};
-use crate::codec::Writer;
 
 /// Number of its own markers that a node remembers. An older one looks like a clone's, which only
 /// costs nonces.

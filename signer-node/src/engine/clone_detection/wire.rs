@@ -5,7 +5,7 @@
 //! 6 | 2 | boot id 16 | u64be count | markers, 32 each     the answer
 //! ```
 
-use crate::codec::{Malformed, Reader, Writer};
+use quorate_node_state::codec::{Malformed, Reader, Writer};
 
 /// First byte of both messages.
 pub(crate) const MARKERS: u8 = 6;

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use quorate_node_state::governance::decision::{Decision, RecordSource};
+use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::internal::catch_up::{CaughtUp, Obstacle};
 use quorate_policy::records::{Book, Moment};
 
 use super::{GovernanceService, stopping};
-use crate::engine::state::governance::decision::{Decision, RecordSource};
-use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
-use crate::failure::Refusal;
 use crate::store::{Change, Table};
 
 /// The outcome of evaluating what a node knows.

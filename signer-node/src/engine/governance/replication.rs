@@ -17,6 +17,12 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use quorate_core::id::NodeId;
+use quorate_node_state::governance::batch::{decode_batch, evaluate_batch};
+use quorate_node_state::governance::decision::RecordSource;
+use quorate_node_state::governance::replication::{
+    QUERY, RECORDS, RECORDS_ANSWER, SUMMARY, Unaccepted,
+};
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::records::{Book, RecordError, RecordId, Role, Testimony};
 use quorate_proto::channel::nested::MAX_MESSAGE;
 use quorate_proto::convert::records::record_names;
@@ -27,13 +33,7 @@ use crate::engine::dialer::Dialer;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::peers::Peers;
 use crate::engine::shared::SharedState;
-use crate::engine::state::governance::batch::{decode_batch, evaluate_batch};
-use crate::engine::state::governance::decision::RecordSource;
-use crate::engine::state::governance::replication::{
-    QUERY, RECORDS, RECORDS_ANSWER, SUMMARY, Unaccepted,
-};
 use crate::engine::time::HostTime;
-use crate::failure::Refusal;
 
 /// Maximum size of a response to a coordinator, in bytes.
 const MAX_ANSWER_BYTES: usize = 7 << 19;

@@ -1,14 +1,14 @@
 //! Retires keys, on a direct order or on one that was replicated.
 
 use quorate_audit::Kind;
+use quorate_node_state::keyring::known_key::DisableReason;
+use quorate_node_state::keyring::retirement::read_key_action;
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::governance::Matter;
 use quorate_policy::records as decided;
 use quorate_proto::v1::{KeyState, Retire};
 
 use super::GovernanceService;
-use crate::engine::state::keyring::known_key::DisableReason;
-use crate::engine::state::keyring::retirement::read_key_action;
-use crate::failure::Refusal;
 
 impl GovernanceService {
     /// Retires the keys that governance records name and that are still in use here.

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use quorate_core::known::Known;
 use quorate_core::lineage::Lineage;
-
-use super::{lineage_label, prepared_label, sealed_digest, share_label};
-use crate::codec::Malformed;
-use crate::engine::active_share::ActiveShare;
-use crate::engine::state::keyring::known_key::{
+use quorate_node_state::codec::Malformed;
+use quorate_node_state::keyring::known_key::{
     BackupOrigin, DisableReason, KnownKey, PreparedSharing, Sharings, place_in_order, place_of,
 };
-use crate::engine::state::keyring::record::{SharingPosition, SharingRecord};
+use quorate_node_state::keyring::record::{SharingPosition, SharingRecord};
+
+use super::{lineage_label, prepared_label, sealed_digest, share_label};
+use crate::engine::active_share::ActiveShare;
 use crate::seal::{Label, Vault};
 use crate::store::{Contents, Row, StoreError, Table};
 
@@ -181,7 +181,7 @@ fn apply_record(
             let history = history.get_mut(&key).ok_or_else(unknown)?;
             (history.lineage, history.row) = (lineage, row.number);
         }
-        // These rows concern limits, and are read by [`crate::engine::state::limits`].
+        // These rows concern limits, and are read by [`quorate_node_state::limits`].
         SharingRecord::Blind { .. }
         | SharingRecord::Joined { .. }
         | SharingRecord::Inherited { .. } => {}

@@ -12,9 +12,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use quorate_core::keys::PublicKeyPackage;
+use quorate_node_state::keyring::known_key::place_of;
 use rustix::fs::{Mode, OFlags};
-
-use crate::engine::state::keyring::known_key::place_of;
 
 /// Maximum file size in bytes: enough for far more keys than a node may have.
 const MAX_FILE_BYTES: u64 = 4 << 20;

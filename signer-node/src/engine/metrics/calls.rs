@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use quorate_proto::v1::FailureCode;
-use quorate_proto::v1::coordinator_frame;
+use quorate_node_state::refusal::Refusal;
+use quorate_proto::internal::cause::Cause;
+use quorate_proto::v1::{FailureCode, coordinator_frame};
 use quorate_service::metrics::{Figure, Scrape, Tally, Timings};
-
-use crate::failure::{Cause, Refusal};
 
 const SIGN_CALLS: Figure =
     Figure::counter("sign_calls", "Calls for a signature share or a reservation proof, by result");

@@ -6,10 +6,10 @@ use quorate_core::Error;
 use quorate_core::ecdsa::preprocess::recheck;
 use quorate_core::id::{NodeId, PartyIndex, SessionId};
 use quorate_core::roster::Roster;
+use quorate_node_state::codec::{Malformed, Reader, Writer};
 
 use super::record::PairFailure;
 use super::table::{PairTable, poison_in_memory};
-use crate::codec::{Malformed, Reader, Writer};
 use crate::engine::identity::NodeIdentity;
 use crate::seal::{Kind, Label, Vault};
 use crate::store::{Change, Contents, StoreError};

@@ -15,10 +15,10 @@ use std::path::{Path, PathBuf};
 
 use quorate_core::id::{MAX_PARTIES, NodeId, PartyIndex};
 use quorate_core::roster::Roster;
+use quorate_node_state::codec::{Malformed, Reader, Writer};
 
 use super::record::PairFailure;
 use super::table::{PairTable, poison_in_memory};
-use crate::codec::{Malformed, Reader, Writer};
 
 /// Slot size. A slot lies within one sector, so it is written atomically.
 const SLOT: usize = 128;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use quorate_core::id::NodeId;
+use quorate_node_state::rows::damaged_row;
 
 use super::checks::repeat_pending_checks;
 use super::failure_file::FailureFile;
@@ -11,7 +12,6 @@ use super::record::{PairLogRecord, pair_label};
 use super::table::PairTable;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::key_store::sealed_as;
-use crate::engine::state::rows::damaged_row;
 use crate::seal::Vault;
 use crate::store::{Contents, Row, StoreError, Table};
 

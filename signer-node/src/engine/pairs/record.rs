@@ -1,8 +1,8 @@
 //! Rows of the pair log.
 
 use quorate_core::id::NodeId;
+use quorate_node_state::codec::{Malformed, Reader, Writer};
 
-use crate::codec::{Malformed, Reader, Writer};
 use crate::seal::{Kind, Label};
 
 /// A failed check, after which this node never uses its setups with that peer again.

@@ -14,9 +14,8 @@
 //! Any other first byte is a message of a later build, and is ignored. A byte never changes its
 //! meaning, and the format of kind 5 is fixed, so that every build can read it.
 
+use quorate_node_state::codec::{Malformed, Reader, Writer};
 use quorate_proto::versions::Versions;
-
-use crate::codec::{Malformed, Reader, Writer};
 
 /// First byte of a version announcement.
 pub(crate) const VERSIONS: u8 = 5;

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use quorate_core::id::{NodeId, PartyIndex, Purpose};
+use quorate_node_state::keyring::Keyring;
+use quorate_node_state::refusal::Refusal;
 
 use crate::engine::active_share::ActiveShare;
 use crate::engine::identity::NodeIdentity;
-use crate::engine::state::keyring::Keyring;
-use crate::failure::Refusal;
 
 /// Maximum number of sets that are filled in advance. With more, pools are filled only on demand.
 const MAX_SETS: usize = 64;

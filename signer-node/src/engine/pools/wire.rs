@@ -10,9 +10,8 @@ use std::collections::BTreeSet;
 
 use quorate_core::id::NodeId;
 use quorate_core::roster::Roster;
+use quorate_node_state::codec::{Malformed, Reader, Writer};
 use sha2::{Digest as _, Sha256};
-
-use crate::codec::{Malformed, Reader, Writer};
 
 /// First byte of a preprocessing message.
 pub(crate) const RUN: u8 = 2;

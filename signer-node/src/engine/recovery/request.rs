@@ -12,12 +12,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use prost::Message as _;
+use quorate_node_state::codec::{Malformed, Reader, Writer};
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::records::{Record, RecordId, Testimony};
 use quorate_proto::v1::{self, FailureCode};
-
-use crate::codec::{Malformed, Reader, Writer};
-use crate::failure::Refusal;
 
 /// The extension of a request in the inbox.
 pub const ENDING: &str = "recover";

@@ -14,12 +14,11 @@
 use std::collections::BTreeMap;
 
 use prost::Message as _;
+use quorate_node_state::codec::{Malformed, Reader, Writer};
 use quorate_policy::internal::catch_up::{HistoryReport, ListedRecord, PolicyReport, RecordClass};
 use quorate_policy::records::{Book, Moment, RecordId};
 use quorate_proto::channel::nested::MAX_MESSAGE;
 use quorate_proto::v1;
-
-use crate::codec::{Malformed, Reader, Writer};
 
 /// First byte of a message about a node's history.
 pub(crate) const HISTORY: u8 = 8;

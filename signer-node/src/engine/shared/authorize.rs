@@ -3,6 +3,11 @@
 use std::sync::Arc;
 
 use quorate_core::keys::PublicKeyPackage;
+use quorate_node_state::State;
+use quorate_node_state::authorize::{Authorization, Candidate, SigningEvidence};
+use quorate_node_state::effects::PeerTimes;
+use quorate_node_state::limits::ledger::check::LimitRole;
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
 use tonic::codegen::Bytes;
@@ -10,11 +15,6 @@ use tonic::codegen::Bytes;
 use super::LockedState;
 use crate::clock::Now;
 use crate::engine::active_share::ActiveShare;
-use crate::engine::state::State;
-use crate::engine::state::authorize::{Authorization, Candidate, SigningEvidence};
-use crate::engine::state::effects::PeerTimes;
-use crate::engine::state::limits::ledger::check::LimitRole;
-use crate::failure::Refusal;
 
 impl LockedState {
     /// Authorises a request for this node as a signer, from its own state and the call's evidence.

@@ -1,12 +1,12 @@
 //! Reading the time under the state lock. Every reading also checks for a resumed VM snapshot.
 
 use quorate_core::id::NodeId;
+use quorate_node_state::refusal::Refusal;
 use quorate_proto::v1::ClockState;
 
 use super::LockedState;
 use crate::clock::{ClockFault, Mark, Now, Reading};
 use crate::engine::clone_detection::wire::MarkerMessage;
-use crate::failure::Refusal;
 
 impl LockedState {
     /// Returns the current time if the clock is trusted.

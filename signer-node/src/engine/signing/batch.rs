@@ -13,6 +13,7 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
+use quorate_node_state::refusal::Refusal;
 use quorate_proto::v1::coordinator_frame::Body as Call;
 use quorate_proto::v1::node_frame::Body as Answer;
 use quorate_proto::v1::{EcdsaFinish, EcdsaOpen, Sign};
@@ -23,7 +24,6 @@ use super::request::{DurableShares, PendingShares, Verdict};
 use crate::engine::audit::AuditLog;
 use crate::engine::pools::Pools;
 use crate::engine::shared::SharedState;
-use crate::failure::Refusal;
 
 /// Consecutive calls of a batch that belong together, in one of the phases.
 enum CallGroup<Frost, Open, Finish> {

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use quorate_core::Error;
 use quorate_core::ecdsa::Responded;
 use quorate_core::id::{NodeId, PairId, SessionId};
+use quorate_node_state::authorize::SigningEvidence;
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::intent::SignedIntent;
 use quorate_proto::convert::array;
 use quorate_proto::v1::node_frame::Body as Answer;
@@ -27,9 +29,7 @@ use crate::engine::pools::Pools;
 use crate::engine::pools::signers::signer_set;
 use crate::engine::pools::table::OpenedSignature;
 use crate::engine::shared::SharedState;
-use crate::engine::state::authorize::SigningEvidence;
 use crate::engine::time::HostTime;
-use crate::failure::Refusal;
 use crate::release::{Spend, ecdsa_request, opening_digest, spend};
 use crate::store::Table;
 

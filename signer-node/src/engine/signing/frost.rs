@@ -9,6 +9,9 @@ use quorate_core::frost::{Commitment, Nonces, Package, SigningRequest, Tweak, wi
 use quorate_core::hd::DerivationPath;
 use quorate_core::id::{Attempt, NodeId, PartyIndex};
 use quorate_core::{Error, Rejection};
+use quorate_node_state::authorize::SigningEvidence;
+use quorate_node_state::keyring::known_key::sharing_of;
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::transaction;
@@ -28,10 +31,7 @@ use crate::engine::audit::shares::ShareLabel;
 use crate::engine::identity::NodeIdentity;
 use crate::engine::peers::Peers;
 use crate::engine::shared::SharedState;
-use crate::engine::state::authorize::SigningEvidence;
-use crate::engine::state::keyring::known_key::sharing_of;
 use crate::engine::time::HostTime;
-use crate::failure::Refusal;
 use crate::release::{package_digest, release_share, task_of};
 
 /// Maximum number of commitments in one answer, to stay within the frame size limit.

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quorate_core::id::NodeId;
+use quorate_node_state::refusal::Refusal;
 use quorate_proto::internal::batch::MAX_CALLS;
 use quorate_proto::v1::{FillPool, PoolEntries};
 use quorate_proto::versions::SIGNING_BATCHES;
@@ -22,7 +23,6 @@ use crate::engine::pools::table::{Delivery, PoolTable};
 use crate::engine::pools::wire::{RunHeader, RunMessage, signer_mask, signers_of_mask};
 use crate::engine::shared::SharedState;
 use crate::engine::time::HostTime;
-use crate::failure::Refusal;
 use crate::seal::Vault;
 
 /// Maximum size of a pool. With one more run, the list of its entries still fits into a frame.

@@ -7,6 +7,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quorate_core::id::NodeId;
+use quorate_node_state::authorize::{Authorization, SigningEvidence};
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
 use quorate_service::record::Promise;
@@ -17,8 +19,6 @@ use crate::engine::audit::AuditLog;
 use crate::engine::audit::shares::ShareLabel;
 use crate::engine::clone_detection::confirmations::PendingConfirmation;
 use crate::engine::shared::{LockedState, SharedState};
-use crate::engine::state::authorize::{Authorization, SigningEvidence};
-use crate::failure::Refusal;
 use crate::store::{Change, Pending, Receipt};
 
 /// A request as a coordinator presents it to a signer.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_node_state::limits::ledger::row::LedgerRow;
 use quorate_policy::amount::Amount;
 use quorate_policy::ledger::window_start;
 use quorate_policy::part::Part;
@@ -9,7 +10,6 @@ use quorate_policy::time::Period;
 use quorate_proto::link::Voucher;
 
 use super::{Checks, Violation};
-use crate::engine::state::limits::ledger::row::LedgerRow;
 use crate::simulator::disk::DiskImage;
 use crate::simulator::treasury::{LIFETIME, LIMIT, WINDOW, meter};
 use crate::simulator::wire::short;

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use quorate_node_state::requests::sync::wire::{KeyPage, KeyQuery};
+use quorate_node_state::requests::sync::{KeyBindings, decode_bindings, merge_keys};
 use quorate_proto::v1::FailureCode;
 
 use super::setting::Fixture;
 use super::{HOUR_MS, START_MS, calls};
 use crate::clock::Now;
-use crate::engine::state::requests::sync::wire::{KeyPage, KeyQuery};
-use crate::engine::state::requests::sync::{KeyBindings, decode_bindings, merge_keys};
 use crate::simulator::row_store::Rows;
 use crate::simulator::state_node::{StateNode, UNLIMITED, correct_reading};
 

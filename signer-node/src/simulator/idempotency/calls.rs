@@ -3,15 +3,15 @@
 
 use quorate_core::id::NodeId;
 use quorate_core::keys::PublicKeyPackage;
+use quorate_node_state::authorize::{Candidate, SigningEvidence};
+use quorate_node_state::limits::ledger::check::LimitRole;
+use quorate_node_state::refusal::Refusal;
+use quorate_node_state::requests::sync::wire::{KeyPage, KeyQuery};
+use quorate_node_state::requests::sync::{decode_bindings, merge_keys};
 use quorate_policy::intent::SignedIntent;
 use tonic::codegen::Bytes;
 
 use crate::clock::Now;
-use crate::engine::state::authorize::{Candidate, SigningEvidence};
-use crate::engine::state::limits::ledger::check::LimitRole;
-use crate::engine::state::requests::sync::wire::{KeyPage, KeyQuery};
-use crate::engine::state::requests::sync::{decode_bindings, merge_keys};
-use crate::failure::Refusal;
 use crate::simulator::state_node::StateNode;
 use crate::store::Table;
 

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use quorate_core::id::Purpose;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_core::testing::Simulator;
+use quorate_node_state::governance::decision::Decision;
 use quorate_policy::chain::Address;
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::SignedDocument;
@@ -15,7 +16,6 @@ use quorate_policy::solana::{Version, build};
 
 use super::{DAY_MS, HOUR_MS, RETENTION_MS, START_MS};
 use crate::engine::identity::NodeIdentity;
-use crate::engine::state::governance::decision::Decision;
 use crate::simulator::records::governors::{self, CLUSTER, GOVERNORS, PEOPLE};
 use crate::simulator::row_store::Rows;
 use crate::simulator::state_node::{StateNode, correct_reading, identities};

@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::id::NodeId;
+use quorate_node_state::requests::idempotency::sign_acknowledgement;
+use quorate_node_state::requests::intents::SeenIntent;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::records::Origin;
 use tonic::codegen::Bytes;
@@ -12,8 +14,6 @@ use super::rule::Rule;
 use super::setting::{Fixture, LOOSEN_MS};
 use super::{DAY_MS, HOUR_MS, RETENTION_MS, START_MS, calls};
 use crate::clock::Now;
-use crate::engine::state::requests::idempotency::sign_acknowledgement;
-use crate::engine::state::requests::intents::SeenIntent;
 use crate::simulator::Report;
 use crate::simulator::mutant::MutantGuard;
 use crate::simulator::row_store::Rows;

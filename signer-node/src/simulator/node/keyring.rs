@@ -3,11 +3,11 @@
 use quorate_core::id::KeyId;
 use quorate_core::keys::KeyShare;
 use quorate_core::lineage::Lineage;
+use quorate_node_state::effects::Effects;
+use quorate_node_state::keyring::known_key::place_of;
 
 use super::Node;
 use super::reshare::active_share;
-use crate::engine::state::effects::Effects;
-use crate::engine::state::keyring::known_key::place_of;
 use crate::simulator::disk::{Answer, Change, Table, Ticket};
 use crate::simulator::key_change::KeyChange;
 use crate::simulator::memo;

@@ -6,11 +6,11 @@
 
 use quorate_core::id::{KeyId, NodeId};
 use quorate_core::lineage::Sharing;
+use quorate_node_state::keyring::restore::RestoreAttestation;
 
 use super::reshare::{encode_lineage, row_of};
 use super::{AfterSync, Context, Memory, Node, NodeEffect};
 use crate::engine::backup;
-use crate::engine::state::keyring::restore::RestoreAttestation;
 use crate::simulator::disk::{DiskImage, Table};
 use crate::simulator::key_change::KeyChange;
 use crate::simulator::memo;

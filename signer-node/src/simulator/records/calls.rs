@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use quorate_node_state::governance::batch::{decode_batch, evaluate_batch};
+use quorate_node_state::governance::freezes::evaluate_action;
+use quorate_node_state::governance::replication::Unaccepted;
+use quorate_node_state::keyring::known_key::DisableReason;
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::governance::Matter;
 use quorate_policy::records::{Origin, Record, RecordId, Role};
 use quorate_proto::v1::Records;
 
 use crate::clock::Now;
-use crate::engine::state::governance::batch::{decode_batch, evaluate_batch};
-use crate::engine::state::governance::freezes::evaluate_action;
-use crate::engine::state::governance::replication::Unaccepted;
-use crate::engine::state::keyring::known_key::DisableReason;
-use crate::failure::Refusal;
 use crate::simulator::state_node::StateNode;
 
 impl StateNode {

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message as _;
+use quorate_node_state::governance::replication::Unaccepted;
 use quorate_policy::records::{Origin, Record, RecordId, Testimony};
 use quorate_policy::statement::StatementKind;
 use quorate_proto::convert::records::record_names;
@@ -11,15 +12,13 @@ use quorate_proto::v1::{Records, RecordsQuery};
 use quorate_proto::versions::{GREETING, RECORDS, Versions};
 use tonic::codegen::Bytes;
 
-use super::checks;
 use super::facts::{Facts, RecordContent};
 use super::governors::{self, APPROVER, Draft, GOVERNORS};
 use super::host::Host;
 use super::keys::ClusterKeys;
 use super::rule::Rule;
-use super::{DAY_MS, HOUR_MS, LIFE_MS, MINUTE_MS, START_MS};
+use super::{DAY_MS, HOUR_MS, LIFE_MS, MINUTE_MS, START_MS, checks};
 use crate::clock::Now;
-use crate::engine::state::governance::replication::Unaccepted;
 use crate::simulator::Report;
 use crate::simulator::mutant::MutantGuard;
 use crate::simulator::seeded_rng::SeededRng;

@@ -1,5 +1,8 @@
 //! Sequences that random runs rarely or never reach.
 
+use quorate_node_state::refusal::Refusal;
+use quorate_node_state::requests::sync::wire::{KeyPage, KeyQuery};
+use quorate_node_state::requests::sync::{decode_bindings, merge_keys};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_proto::internal::cause::Cause;
 use quorate_proto::internal::waivers::WaiverSubject;
@@ -12,9 +15,6 @@ use super::rule::Rule;
 use super::script::assert_needed;
 use super::setting::Setting;
 use super::{DAY_MS, HOUR_MS, MINUTE_MS};
-use crate::engine::state::requests::sync::wire::{KeyPage, KeyQuery};
-use crate::engine::state::requests::sync::{decode_bindings, merge_keys};
-use crate::failure::Refusal;
 use crate::simulator::idempotency::calls::key_page;
 use crate::simulator::mutant::{IS_WOVEN, MutantGuard};
 use crate::simulator::state_node::UNLIMITED;

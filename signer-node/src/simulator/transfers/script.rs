@@ -1,5 +1,6 @@
 //! Scripted runs for one payout, which the model chain checks as it does the random ones.
 
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::internal::transfers::RoundEnd;
 use quorate_proto::internal::waivers::WaiverSubject;
 use tonic::codegen::Bytes;
@@ -10,7 +11,6 @@ use super::requests::{Request, Transfer};
 use super::rule::Rule;
 use super::setting::Setting;
 use super::{HOUR_MS, MINUTE_MS};
-use crate::failure::Refusal;
 use crate::simulator::mutant::{IS_WOVEN, MutantGuard};
 use crate::simulator::treasury::NOW;
 

@@ -4,6 +4,9 @@ use quorate_core::dkg::{DkgCertificate, DkgOutput, Session as DkgSession};
 use quorate_core::lineage::Lineage;
 use quorate_core::pair::PairRecord;
 use quorate_core::session::{Effects, Write, WriteKind};
+use quorate_node_state::keyring::known_key::{KnownKey, place_of};
+use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
+use quorate_node_state::refusal::Refusal;
 use quorate_proto::v1::{DkgProgress, FailureCode, node_frame};
 
 use super::{KeyGenerator, progress};
@@ -14,9 +17,6 @@ use crate::engine::ceremony_table::record::{
 };
 use crate::engine::key_store::{seal_lineage, sealed_digest, share_label};
 use crate::engine::pairs::table::{append_pair_record, prepared_pair_records};
-use crate::engine::state::keyring::known_key::{KnownKey, place_of};
-use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
-use crate::failure::Refusal;
 use crate::store::{Change, StoreError, Table};
 
 impl Ceremony for DkgRequest {

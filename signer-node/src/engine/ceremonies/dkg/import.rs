@@ -6,11 +6,11 @@
 
 use quorate_core::identity::IdentityPublic;
 use quorate_core::import::Announcement;
+use quorate_node_state::refusal::Refusal;
 use quorate_proto::convert::array;
 use quorate_proto::v1::{FailureCode, Import, ImportMessage};
 
 use super::KeyGenerator;
-use crate::failure::Refusal;
 
 impl KeyGenerator {
     /// Accepts an import only if this node's operator configured the same name and public key.

@@ -7,6 +7,11 @@ use quorate_core::known::Known;
 use quorate_core::lineage::{Activation, Learned, Lineage, Sharing};
 use quorate_core::pair::PairRecord;
 use quorate_core::reshare::{Certificate, Prepared};
+use quorate_node_state::keyring::known_key::{
+    DisableReason, FORK_HINT, KnownKey, place_in_order, place_of, sharing_of,
+};
+use quorate_node_state::keyring::record::{SharingPosition, SharingRecord, append_sharing_record};
+use quorate_node_state::refusal::Refusal;
 use quorate_proto::convert::array;
 use quorate_proto::v1::{Activate, FailureCode, ReshareProgress, node_frame};
 
@@ -17,13 +22,6 @@ use crate::engine::key_store::{
     erasures, prepared_label, seal_lineage, sealed_digest, share_label,
 };
 use crate::engine::metrics::calls::CertificateRefusal;
-use crate::engine::state::keyring::known_key::{
-    DisableReason, FORK_HINT, KnownKey, place_in_order, place_of, sharing_of,
-};
-use crate::engine::state::keyring::record::{
-    SharingPosition, SharingRecord, append_sharing_record,
-};
-use crate::failure::Refusal;
 use crate::store::{Change, StoreError};
 
 /// The changes that a certificate causes at this node.

@@ -5,6 +5,9 @@ use quorate_core::known::Known;
 use quorate_core::lineage::{Lineage, Sharing};
 use quorate_core::reshare::{Output, Prepared, Session};
 use quorate_core::session::{Effects, Write, WriteKind};
+use quorate_node_state::keyring::known_key::PreparedSharing;
+use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
+use quorate_node_state::refusal::Refusal;
 use quorate_proto::v1::{ReshareProgress, node_frame};
 
 use super::{ApprovedReshare, Resharer, progress};
@@ -12,9 +15,6 @@ use crate::engine::ceremonies::session::{Ceremony, CeremonyError};
 use crate::engine::ceremony_table::lockstep::Gate;
 use crate::engine::key_store::{prepared_label, seal_lineage, sealed_digest};
 use crate::engine::pairs::table::{append_pair_record, prepared_pair_records};
-use crate::engine::state::keyring::known_key::PreparedSharing;
-use crate::engine::state::keyring::record::{SharingRecord, append_sharing_record};
-use crate::failure::Refusal;
 use crate::store::{Change, StoreError};
 
 impl Ceremony for ApprovedReshare {

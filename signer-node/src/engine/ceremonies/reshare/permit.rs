@@ -4,6 +4,8 @@
 
 use quorate_core::id::NodeId;
 use quorate_core::reshare::Request;
+use quorate_node_state::keyring::known_key::KnownKey;
+use quorate_node_state::refusal::Refusal;
 use quorate_policy::governance::{self, Matter};
 use quorate_policy::statement::SignedStatement;
 use quorate_proto::convert::reshare::{ordered, standing};
@@ -12,8 +14,6 @@ use quorate_proto::v1::{Failure, FailureCode};
 use super::Resharer;
 use crate::clock::Now;
 use crate::engine::shared::LockedState;
-use crate::engine::state::keyring::known_key::KnownKey;
-use crate::failure::Refusal;
 
 /// An attempt number must not exceed the hours since 1970 on this node's clock, a bound that real
 /// retries never reach. Getting a high attempt signed therefore cannot exhaust the numbers: every

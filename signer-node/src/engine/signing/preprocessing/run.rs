@@ -14,6 +14,7 @@ use quorate_core::ecdsa::{PoolEntry, Preprocessing, Setup};
 use quorate_core::envelope::{Envelope, Kind as Message, Recipient as To, sign_drafts};
 use quorate_core::id::{NodeId, PairId, PoolId};
 use quorate_core::session::{Outbound, Ready, Recipient, Session as _, Step};
+use quorate_node_state::refusal::Refusal;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::mpsc;
 
@@ -21,7 +22,6 @@ use super::Preprocessor;
 use crate::engine::pairs::checks::{PendingCheck, check_label};
 use crate::engine::pools::table::RunInput;
 use crate::engine::pools::wire::RunHeader;
-use crate::failure::Refusal;
 use crate::seal::Label;
 use crate::store::{Change, StoreError, Table};
 

@@ -1,0 +1,411 @@
+//! Decides whether this node may contribute to a signature, and debits the request.
+
+mod closing;
+mod late_blockhash;
+mod retired_nodes;
+mod transfers;
+mod waivers;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use prost::bytes::Bytes;
+use quorate_core::id::{NodeId, Purpose};
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::chain::Chain;
+use quorate_policy::conflict::ConflictKey;
+use quorate_policy::evaluate::{Approved, Code, Facts, Fraction, MAX_SKEW_MS, Reason, Verdict};
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::internal::implementation;
+use quorate_policy::internal::transfers::{FirstSeen, PayloadKind, evaluate_with};
+use quorate_policy::ledger::Earlier;
+use quorate_policy::meter::Meter;
+use quorate_policy::part::Part;
+use quorate_policy::statement::SignedStatement;
+use quorate_proto::clock::Now;
+use quorate_proto::convert::wallet_keys::PackageKeys;
+use quorate_proto::internal::cause::Cause;
+use quorate_proto::internal::waivers::MAX_ATTEMPT_EVIDENCE;
+use quorate_proto::v1::{self, FailureCode};
+
+use self::late_blockhash::check_late_blockhash;
+use crate::State;
+use crate::effects::{Effects, PeerTimes};
+use crate::keyring::ShareHandle;
+use crate::keyring::known_key::KnownKey;
+use crate::limits::ledger::check::{LimitCheck, LimitRole};
+use crate::limits::ledger::row::{Reservation, Vouched};
+use crate::refusal::Refusal;
+use crate::requests::attempts::AttemptFacts;
+use crate::requests::idempotency::Quorum;
+use crate::requests::intents::SeenIntent;
+use crate::rows::Change;
+
+/// Maximum number of statements or acknowledgements in one call, unless it is about an attempt.
+const MAX_EVIDENCE: usize = 256;
+
+/// The evidence that a coordinator presents for a signature.
+pub struct SigningEvidence<'a> {
+    /// Encoded approval statements.
+    pub approvals: &'a [Bytes],
+    /// Encoded first-seen acknowledgements.
+    pub receipts: &'a [Bytes],
+    /// The epoch of the sharing to sign with.
+    pub epoch: u32,
+    /// That sharing, if the coordinator names it in full.
+    pub sharing: Option<&'a v1::Sharing>,
+    /// The signed intent of an earlier version; empty for none.
+    pub replaced: &'a [u8],
+    /// The number of times that the request has been taken over by another coordinator.
+    pub turn: u32,
+}
+
+impl SigningEvidence<'_> {
+    /// Decodes the approvals. Refuses a call with too many of them, or of acknowledgements.
+    pub fn decode_approvals(&self, signed: &SignedIntent) -> Result<Vec<SignedStatement>, Refusal> {
+        let is_attempt = PayloadKind::of(&signed.intent().raw_tx) == Some(PayloadKind::Attempt);
+        let max = if is_attempt { MAX_ATTEMPT_EVIDENCE } else { MAX_EVIDENCE };
+        if self.approvals.len() > max || self.receipts.len() > max {
+            return Err(Refusal::malformed("too many approvals or receipts"));
+        }
+        self.approvals
+            .iter()
+            .map(|bytes| SignedStatement::decode(bytes).map_err(Refusal::malformed))
+            .collect()
+    }
+}
+
+/// A decoded request, with everything that is presented for it.
+pub struct Candidate<'a> {
+    /// The request.
+    pub signed: &'a SignedIntent,
+    /// The decoded approvals of `evidence`.
+    pub approvals: &'a [SignedStatement],
+    /// The coordinator's evidence.
+    pub evidence: &'a SigningEvidence<'a>,
+    /// The public record of the request's key.
+    pub public: &'a PublicKeyPackage,
+    /// This node's role in the request.
+    pub role: LimitRole<'a>,
+}
+
+/// Data for the audit entry, in addition to the verdict.
+#[derive(Clone, Copy)]
+pub struct AuditContext {
+    /// The version of the policy that approved the request.
+    pub policy_version: u64,
+    /// The epoch of the key's sharing.
+    pub epoch: u32,
+    /// Set if this node has released no earlier share for the request.
+    pub is_first: bool,
+}
+
+/// A request that this node's policy currently approves, and the quota that the node reserves for
+/// it.
+pub struct Authorization {
+    approved: Box<Approved>,
+    now: Now,
+    audit_context: AuditContext,
+    unannounced: Option<SeenIntent>,
+    attempt: AttemptFacts,
+    /// The acknowledgements that a signer needs; `None` for a reservation proof.
+    quorum: Option<Quorum>,
+    /// The number of signers among which the amount is divided; zero if this node reserves no
+    /// signer's share.
+    threshold: u16,
+    /// The limit counters on which it reserves a different amount.
+    parts: BTreeMap<Meter, Part>,
+    /// Identifies the requests of which the chain accepts at most one; see [`LimitCheck::version`].
+    version: [u8; 32],
+}
+
+impl Authorization {
+    /// The policy's verdict.
+    pub fn approved(&self) -> &Approved {
+        &self.approved
+    }
+
+    /// The data for the audit entry.
+    pub const fn audit_context(&self) -> AuditContext {
+        self.audit_context
+    }
+}
+
+impl<S> State<S> {
+    /// Returns the active share of the intent's key, if the call is for its sharing and the chain
+    /// matches its purpose.
+    ///
+    /// Refuses a coordinator whose request another coordinator has taken over.
+    pub fn key_for(
+        &self,
+        signed: &SignedIntent,
+        evidence: &SigningEvidence<'_>,
+    ) -> Result<ShareHandle<S>, Refusal> {
+        if !self.requests.intents().is_in_turn(&signed.digest(), evidence.turn) {
+            return Err(Refusal::stale("another coordinator has taken this request over"));
+        }
+        let intent = signed.intent();
+        let key = self.keyring.signing_share(&intent.key_id, evidence.epoch, evidence.sharing)?;
+        let public = self.key_of(intent)?.lineage.active();
+        let chain = Chain::parse(&intent.chain).map_err(Refusal::malformed)?;
+        if !chain_accepts(chain, public.purpose()) {
+            return Err(Refusal::denied(format!(
+                "the key is for {}, which {chain} does not use",
+                public.purpose()
+            )));
+        }
+        Ok(key)
+    }
+
+    /// Authorises a request, for any role of this node.
+    pub fn authorize(
+        &mut self,
+        candidate: Candidate<'_>,
+        now: Now,
+        peer_times: &mut PeerTimes,
+    ) -> Result<Authorization, Refusal> {
+        let Candidate { signed, approvals, evidence, public, role } = candidate;
+        let digest = signed.digest();
+        let first_seen_ms = self.first_seen(now, &digest, evidence.receipts, public, peer_times);
+        let embedded = self.embedded_first_seen(now, signed, evidence.receipts, public, peer_times);
+        let earlier = self.earlier(now, evidence, public, peer_times)?;
+        let attempt = self.requests.check_attempt(&self.limits, now, signed)?;
+        let threshold = public.params().threshold();
+        let highest = threshold.max(self.local.cluster.threshold);
+        let limit_check = LimitCheck {
+            ledger: self.limits.ledger(),
+            keepers: self.limits.quota_holders(),
+            me: self.local.index.get(),
+            intent: digest,
+            now,
+            threshold,
+            highest,
+            role,
+            is_member: self.keyring.contains_key(&signed.intent().key_id),
+            earlier,
+            reached_ms: self.governance.book().reached(&now.into()),
+        };
+        let facts = Facts {
+            now_ms: now.wall_ms,
+            first_seen_ms,
+            frozen: self.governance.frozen(now),
+            ledger: &limit_check,
+            share_of_limit: Fraction::WHOLE,
+        };
+        let approved = self.evaluate_policy(now, public, signed, approvals, &facts, &embedded)?;
+        check_late_blockhash(&self.keyring, self.limits.ledger(), public, &approved)?;
+        let is_asked_to_sign = matches!(limit_check.role, LimitRole::Signer(_));
+        let quorum =
+            is_asked_to_sign.then(|| self.check_signer_obligations(now, &approved, highest));
+        let quorum = quorum.transpose()?;
+        let is_signer = is_asked_to_sign || self.limits.ledger().may_be_signed(&digest);
+        let threshold = if is_signer && limit_check.is_keeper() { threshold } else { 0 };
+        let threshold = self.limits.ledger().effective_threshold(&digest, threshold);
+        let parts = limit_check.parts(approved.metered(), threshold);
+        let version = limit_check.version(approved.conflicts());
+        let seen_ms = first_seen_ms.unwrap_or(now.wall_ms);
+        let unannounced = self.requests.unannounced(&self.limits, now, signed, seen_ms)?;
+        let audit_context = AuditContext {
+            policy_version: self.governance.active(&now)?.document().version(),
+            epoch: public.epoch().0,
+            is_first: !self.limits.ledger().may_be_signed(&digest),
+        };
+        Ok(Authorization {
+            approved,
+            audit_context,
+            now,
+            unannounced,
+            attempt,
+            quorum,
+            threshold,
+            parts,
+            version,
+        })
+    }
+
+    /// Returns the earlier version of the request that a call presents, unless this node knows it
+    /// to be void. Its approvals are among those of the call.
+    fn earlier(
+        &self,
+        now: Now,
+        evidence: &SigningEvidence<'_>,
+        public: &PublicKeyPackage,
+        peer_times: &mut PeerTimes,
+    ) -> Result<Option<Earlier>, Refusal> {
+        if evidence.replaced.is_empty() {
+            return Ok(None);
+        }
+        let signed = SignedIntent::decode(evidence.replaced).map_err(Refusal::malformed)?;
+        let digest = signed.digest();
+        let is_void = self.requests.is_void(&self.limits, &digest);
+        // This node's knowledge of it may have been lost with its store.
+        let lost_ms = match self.limits.ledger().lost_ms() {
+            0 => 0,
+            lost_ms => now.on_wall(lost_ms).saturating_add(MAX_SKEW_MS),
+        };
+        if is_void || signed.intent().created_ms <= lost_ms {
+            return Ok(None);
+        }
+        let first_seen_ms = self.first_seen(now, &digest, evidence.receipts, public, peer_times);
+        Ok(Some(Earlier {
+            signed,
+            approvals: Vec::new(),
+            first_seen_ms: first_seen_ms.unwrap_or(now.wall_ms),
+        }))
+    }
+
+    /// Reserves a request's quota, for a share of each of `packages` or else for a reservation
+    /// proof. The effects include every row that must be durable before anything is released for it.
+    pub fn reserve(
+        &mut self,
+        authorization: Authorization,
+        packages: &[[u8; 32]],
+        vouched: Option<Vouched>,
+        also: Vec<Change>,
+    ) -> (Box<Approved>, Effects) {
+        let approved = authorization.approved;
+        let digest = *approved.digest();
+        let entry = Reservation {
+            intent: digest,
+            number: self.limits.ledger().next_number(&digest),
+            package: None,
+            at_ms: authorization.now.witnessed_ms,
+            expires_ms: approved.intent().expires_ms,
+            raw: *approved.raw_digest(),
+            conflicts: approved.conflicts().iter().map(ConflictKey::digest).collect(),
+            version: authorization.version,
+            debits: approved.debits().to_vec(),
+            threshold: authorization.threshold,
+            parts: authorization.parts,
+            vouched,
+        };
+        let mut rows = also;
+        for row in entry.into_rows(packages) {
+            rows.push(row.append());
+            self.limits.record(&row);
+        }
+        rows.extend(
+            self.requests.bind(&self.limits, digest, authorization.unannounced).into_rows(),
+        );
+        let is_share = !packages.is_empty();
+        rows.extend(self.requests.bind_attempt(&self.limits, authorization.attempt, is_share));
+        (approved, rows.into())
+    }
+
+    /// Evaluates a request under the policy in force.
+    fn evaluate_policy(
+        &self,
+        now: Now,
+        public: &PublicKeyPackage,
+        signed: &SignedIntent,
+        approvals: &[SignedStatement],
+        facts: &Facts<'_>,
+        embedded: &FirstSeen,
+    ) -> Result<Box<Approved>, Refusal> {
+        if self.requests.is_void(&self.limits, &signed.digest()) {
+            return Err(Refusal::denied("the request was withdrawn"));
+        }
+        let lost_ms = self.limits.ledger().lost_ms();
+        if lost_ms > 0 && signed.intent().created_ms <= now.on_wall(lost_ms) {
+            let message = "the request predates this node's restore from a backup, and may have been withdrawn here";
+            let hint = "other nodes may sign it, or may have signed it already";
+            return Err(Refusal::new(FailureCode::Denied, message, hint));
+        }
+        let active = self.governance.active(&now)?;
+        let keys = PackageKeys(public).remembering(&self.decoded);
+        match evaluate_with(active, &keys, signed, approvals, facts, embedded) {
+            Verdict::Approved(approved) => Ok(approved),
+            Verdict::Denied(denied) => {
+                let (code, hint) = refusal_code(&denied.reasons);
+                let message = "this node's policy refuses the request";
+                Err(Refusal::new(code, message, hint).with_reasons(sentences(&denied.reasons)))
+            }
+            Verdict::Needs(needs) => {
+                let hint = "gather the missing approvals or wait, then ask again";
+                let lacks = |reason: &Reason| reason.code == Code::ApprovalsMissing;
+                let (message, cause) = if needs.reasons.iter().any(lacks) {
+                    ("approvals are missing", Cause::ApprovalsMissing)
+                } else {
+                    ("request is not ready to sign yet", Cause::Unspecified)
+                };
+                let refusal = Refusal::new(FailureCode::NotYet, message, hint).with_cause(cause);
+                Err(refusal.with_reasons(sentences(&needs.reasons)))
+            }
+        }
+    }
+
+    /// Checks that no signer is retired, and that enough quota holders have acknowledged the
+    /// request.
+    pub fn check_acknowledged(
+        &self,
+        authorization: &Authorization,
+        receipt_signers: &BTreeSet<u16>,
+        signers: impl Iterator<Item = NodeId>,
+    ) -> Result<(), Refusal> {
+        let now = authorization.now;
+        let quorum = authorization.quorum.ok_or_else(|| Refusal::internal("not a signer"))?;
+        let signers: Vec<NodeId> = signers.collect();
+        self.check_not_retired(now, signers.iter().copied())?;
+        let Self { requests, governance, limits, .. } = self;
+        let nodes =
+            requests.acknowledging_nodes(governance, limits, now, receipt_signers, &signers);
+        quorum.check(limits, now, &nodes)
+    }
+
+    /// Refuses if a freeze, the request's expiry, a new policy or a change of the key has overtaken
+    /// an authorization.
+    pub fn check_unchanged(
+        &self,
+        approved: &Approved,
+        key: &ShareHandle<S>,
+        now: Now,
+    ) -> Result<(), Refusal> {
+        if self.governance.frozen(now) {
+            let hint = "signing is stopped; submit a signed unfreeze";
+            return Err(Refusal::new(FailureCode::Frozen, "this node was stopped meanwhile", hint));
+        }
+        // This is also the earliest expiry of an attempt's transfers.
+        if approved.expires_ms() <= now.wall_ms {
+            return Err(Refusal::denied("the intent expired meanwhile"));
+        }
+        if self.governance.active(&now)?.hash() != approved.policy() {
+            return Err(Refusal::stale("another policy came into force meanwhile"));
+        }
+        let same = self
+            .keyring
+            .share(&approved.intent().key_id)
+            .is_some_and(|active| Arc::ptr_eq(active, key));
+        if !same {
+            return Err(Refusal::stale("another sharing became active meanwhile"));
+        }
+        let held = self.keyring.get(&approved.intent().key_id);
+        held.map_or(Ok(()), KnownKey::in_use)
+    }
+}
+
+/// Returns whether a chain accepts signatures by keys of this purpose.
+fn chain_accepts(chain: Chain, purpose: Purpose) -> bool {
+    let schemes = implementation(chain.family()).info().schemes;
+    schemes.iter().any(|scheme| scheme.as_str() == purpose.as_str())
+}
+
+fn sentences(reasons: &[Reason]) -> Vec<String> {
+    reasons.iter().map(ToString::to_string).collect()
+}
+
+fn refusal_code(reasons: &[Reason]) -> (FailureCode, &'static str) {
+    if reasons.iter().any(|reason| reason.code == Code::Frozen) {
+        (FailureCode::Frozen, "signing is stopped; submit a signed unfreeze")
+    } else if reasons.iter().all(|reason| reason.code == Code::AddressCoolingOff) {
+        (FailureCode::NotYet, "retry later; this node's downtime does not count towards delays")
+    } else if reasons.iter().any(|reason| reason.code == Code::Conflict) {
+        (FailureCode::Conflict, "a conflicting request exists; follow that one")
+    } else if reasons.iter().all(|reason| reason.code == Code::Limit) {
+        (
+            FailureCode::Limit,
+            "query this node's reservations, and have nodes with remaining quota reserve the rest",
+        )
+    } else {
+        (FailureCode::Denied, "this request will not be signed as it is")
+    }
+}

@@ -1,0 +1,230 @@
+//! Closing a transfer: once a quorum has committed, nothing pays under its idempotency key.
+//!
+//! Every signed attempt was acknowledged by a quorum of quota holders, whoever held the key. That
+//! quorum shares a node with the closing quorum. The node commits only if every round that it has
+//! bound has ended unpaid, and binds no round afterwards.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_policy::evaluate::MAX_SKEW_MS;
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::internal::transfers::{
+    ClosingCommitment, ClosingTerms, HolderQuorum, MAX_HOLDER_SETS, MAX_ROUNDS, PayloadKind,
+    RoundEnd, WaivedRound, acknowledgement_quorum, closing_terms, observations_end_round, round_id,
+    was_authentic,
+};
+use quorate_proto::clock::Now;
+use quorate_proto::internal::cause::Cause;
+use quorate_proto::v1::FailureCode;
+
+use super::transfers::earliest_use_ms;
+use crate::State;
+use crate::effects::{Capacity, Effects};
+use crate::identity::IdentitySigner;
+use crate::refusal::Refusal;
+use crate::requests::history::ClosedTransfer;
+use crate::retention::kept_keys_ms;
+
+impl<S> State<S> {
+    /// Refuses a transfer from now on, if `ends` shows that every round which this node has bound
+    /// has ended. Call [`Self::closing_commitment`] once the effects are durable.
+    pub fn begin_closing(
+        &mut self,
+        transfer: &SignedIntent,
+        ends: &BTreeMap<u8, RoundEnd>,
+        now: Now,
+        capacity: &Capacity<'_>,
+    ) -> Result<Effects, Refusal> {
+        if PayloadKind::of(&transfer.intent().raw_tx) != Some(PayloadKind::Transfer) {
+            return Err(Refusal::malformed("only a transfer can be closed"));
+        }
+        self.check_closing_key(transfer, now)?;
+        let closed = if let Some(closed) = self.requests.closed(transfer)? {
+            closed
+        } else {
+            self.check_transfer_origin(transfer, now)?;
+            self.check_history(transfer, now)?;
+            (capacity.check_space)()?;
+            self.check_rounds_ended(transfer, ends, now)?
+        };
+        // The rows are repeated, because their first write may have failed.
+        Ok(self.requests.close(transfer, closed, now).into())
+    }
+
+    /// Signs the commitment for a transfer whose closing is durable.
+    pub fn closing_commitment(
+        &self,
+        signer: &dyn IdentitySigner,
+        transfer: &SignedIntent,
+        now: Now,
+    ) -> Result<Vec<u8>, Refusal> {
+        // Another request can take the key during the write.
+        self.check_closing_key(transfer, now)?;
+        let closed = self.requests.closed(transfer)?;
+        let closed = closed.ok_or_else(|| Refusal::internal("a closing was not recorded"))?;
+        let commitment = ClosingCommitment {
+            transfer: transfer.digest(),
+            signer: *signer.public_key().as_bytes(),
+            is_observed: closed.is_observed,
+            quorums: self.closing_quorums(transfer, now)?,
+        };
+        Ok(commitment.sign(|hash| signer.sign(hash)))
+    }
+
+    /// Checks that no other request has the transfer's idempotency key, and that this node would
+    /// know of one.
+    fn check_closing_key(&self, transfer: &SignedIntent, now: Now) -> Result<(), Refusal> {
+        self.governance.active(&now)?;
+        self.requests.unused_key(&self.limits, transfer)?;
+        if self.knows_all_keys(now) || self.is_former_holder(transfer, now) {
+            return Ok(());
+        }
+        let message = "this node is not a quota holder, or has not copied all idempotency keys";
+        let hint = "ask other nodes, or ask again when this one has caught up";
+        Err(Refusal::new(FailureCode::NotYet, message, hint).with_cause(Cause::KeysUnknown))
+    }
+
+    /// Returns whether this node has ceased to be a quota holder since a transfer was made. Its
+    /// commitment then covers only its rounds; the present holders' quorum covers the key.
+    fn is_former_holder(&self, transfer: &SignedIntent, now: Now) -> bool {
+        let held_since = |since_ms| {
+            let sets = self.limits.holder_sets(since_ms, now.witnessed_ms);
+            sets.iter().any(|holders| holders.contains(&self.local.index.get()))
+        };
+        held_since(now.witnessed(earliest_use_ms(transfer.intent())))
+            && !held_since(now.witnessed_ms)
+    }
+
+    /// Authenticates a transfer, so that the coordinator alone cannot use up idempotency keys. Its
+    /// initiator may have been removed or suspended since.
+    pub(super) fn check_transfer_origin(
+        &self,
+        transfer: &SignedIntent,
+        now: Now,
+    ) -> Result<(), Refusal> {
+        let was_authentic =
+            || was_authentic(self.governance.book(), transfer, earliest_use_ms(transfer.intent()));
+        match self.governance.check_origin(&self.local, now, transfer) {
+            Err(refusal)
+                if refusal.code() == FailureCode::NotAuthorised
+                    && (self.requests.has_key(transfer) || was_authentic()) =>
+            {
+                Ok(())
+            }
+            checked => checked,
+        }
+    }
+
+    /// Checks that this node remembers all that it has done for a transfer, and that it would still
+    /// refuse the transfer after losing its store.
+    pub(super) fn check_history(&self, transfer: &SignedIntent, now: Now) -> Result<(), Refusal> {
+        let intent = transfer.intent();
+        if intent.created_ms > now.wall_ms.saturating_add(MAX_SKEW_MS) {
+            let message = "the transfer's creation time is ahead of this node's clock";
+            let hint = "check the clocks of the initiator and of this node; then ask again";
+            return Err(Refusal::new(FailureCode::NotYet, message, hint));
+        }
+        let predates_store = intent.created_ms <= self.limits.unknown_until_ms(now);
+        let age_ms = now.wall_ms.saturating_sub(earliest_use_ms(intent));
+        let (message, cause) = if predates_store {
+            ("the transfer predates this node's store", Cause::HistoryLost)
+        } else if age_ms >= kept_keys_ms(self.closing_terms(transfer).key_retention_ms) {
+            ("the transfer is older than this node's idempotency keys", Cause::HistoryLost)
+        } else if self.requests.expired_before_upgrade(intent) {
+            ("the transfer expired before this node was upgraded", Cause::PredatesUpgrade)
+        } else {
+            return Ok(());
+        };
+        let hint = "ask other nodes; this one cannot tell whether it was signed";
+        Err(Refusal::new(FailureCode::Conflict, message, hint).with_cause(cause))
+    }
+
+    fn closing_terms(&self, transfer: &SignedIntent) -> ClosingTerms {
+        closing_terms(self.governance.book(), transfer, earliest_use_ms(transfer.intent()))
+    }
+
+    /// Checks that no round which this node has bound can pay.
+    fn check_rounds_ended(
+        &self,
+        transfer: &SignedIntent,
+        ends: &BTreeMap<u8, RoundEnd>,
+        now: Now,
+    ) -> Result<ClosedTransfer, Refusal> {
+        let mut closed = ClosedTransfer { is_observed: false };
+        for round in 0..MAX_ROUNDS {
+            let Some(conflict_key) = self.requests.conflict_key(transfer, round)? else {
+                continue;
+            };
+            let end = ends.get(&round);
+            if !end.is_some_and(|end| self.proves_unpaid(end, transfer, (round, conflict_key), now))
+            {
+                let message = format!("round {round} of the transfer may have paid, or may pay");
+                let hint = "present observations of its conflict key, or non-signing commitments";
+                let refusal = Refusal::new(FailureCode::Conflict, message, hint);
+                return Err(refusal.with_cause(Cause::RoundOpen { round }));
+            }
+            closed.is_observed |= matches!(end, Some(RoundEnd::Observed(_)));
+        }
+        Ok(closed)
+    }
+
+    fn proves_unpaid(
+        &self,
+        end: &RoundEnd,
+        transfer: &SignedIntent,
+        (round, conflict_key): (u8, [u8; 32]),
+        now: Now,
+    ) -> bool {
+        match end {
+            // A restored coordinator can have observers confirm a conflict key that no node signed.
+            RoundEnd::Observed(all) => self.governance.active(&now).is_ok_and(|policy| {
+                let observed = observations_end_round(policy.document(), transfer, round, all);
+                observed == Some(conflict_key)
+            }),
+            RoundEnd::Waived(waivers) => {
+                let waived = WaivedRound {
+                    transfer: transfer.clone(),
+                    round,
+                    round_id: round_id(&transfer.digest(), round),
+                    waivers: waivers.clone(),
+                };
+                self.check_waived_round(now, &waived, true).is_ok()
+            }
+            // Its approvers accepted that the round may have paid.
+            RoundEnd::Retry(_) => false,
+        }
+    }
+
+    /// Returns the quorum of each set of quota holders since a transfer was made.
+    fn closing_quorums(
+        &self,
+        transfer: &SignedIntent,
+        now: Now,
+    ) -> Result<Vec<HolderQuorum>, Refusal> {
+        let (intent, cluster) = (transfer.intent(), &self.local.cluster);
+        let is_strict = self.closing_terms(transfer).is_strict;
+        let since_ms = now.witnessed(earliest_use_ms(intent));
+        let key = self.keyring.get(&intent.key_id);
+        let threshold = key.map_or(0, |key| key.lineage.active().params().threshold());
+        let threshold = threshold.max(cluster.threshold);
+        let retired = self.governance.book().retired_nodes(&now.into());
+        let quorum_of = |holders: &BTreeSet<u16>| {
+            let needed = acknowledgement_quorum(holders.len(), threshold, is_strict);
+            let nodes = cluster.nodes.iter().filter(|node| !retired.contains(&node.index));
+            let nodes = nodes.filter(|node| holders.contains(&node.index));
+            HolderQuorum {
+                needed: u8::try_from(needed).unwrap_or(u8::MAX),
+                holders: nodes.map(|node| node.identity).collect(),
+            }
+        };
+        let sets = self.limits.holder_sets(since_ms, now.witnessed_ms);
+        if sets.len() > usize::from(MAX_HOLDER_SETS) {
+            let message = format!(
+                "the transfer has outlived more than {MAX_HOLDER_SETS} sets of quota holders"
+            );
+            let refusal = Refusal::new(FailureCode::Conflict, message, "check the chain");
+            return Err(refusal.with_cause(Cause::HistoryLost));
+        }
+        Ok(sets.into_iter().map(quorum_of).collect())
+    }
+}

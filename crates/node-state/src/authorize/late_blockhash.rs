@@ -1,0 +1,62 @@
+//! Messages whose blockhash is filled in after approval. Each may be signed with only one
+//! blockhash.
+//!
+//! Each node accepts one blockhash per request. That holds for the whole key as long as any two
+//! signer sets share a node that remembers it.
+
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::chain::Chain;
+use quorate_policy::evaluate::{Approved, MAX_SKEW_MS};
+use quorate_policy::internal::implementation;
+use quorate_policy::internal::transfers::transaction_of;
+use quorate_proto::v1::FailureCode;
+
+use crate::keyring::Keyring;
+use crate::limits::ledger::Ledger;
+use crate::refusal::Refusal;
+
+fn refused(message: &str, hint: &str) -> Refusal {
+    Refusal::new(FailureCode::Denied, message, hint)
+}
+
+/// Checks that this node may sign the message with the supplied blockhash.
+///
+/// # Errors
+/// `Conflict` for a second blockhash; `Denied` if another quorum might have signed one without this
+/// node's knowledge.
+pub(super) fn check_late_blockhash<S>(
+    keyring: &Keyring<S>,
+    ledger: &Ledger,
+    public: &PublicKeyPackage,
+    approved: &Approved,
+) -> Result<(), Refusal> {
+    let intent = approved.intent();
+    let chain = Chain::parse(&intent.chain).ok();
+    let binding = chain.and_then(|chain| implementation(chain.family()).late_binding());
+    if !binding.is_some_and(|binding| binding.is_open(transaction_of(&intent.raw_tx))) {
+        return Ok(());
+    }
+    if ledger.has_other_transaction(approved.digest(), approved.raw_digest()) {
+        return Err(Refusal::new(
+            FailureCode::Conflict,
+            "this node has accepted another blockhash for the request",
+            "a request takes only one blockhash; it may have been signed with the first, so check the chain",
+        ));
+    }
+    let params = public.params();
+    if params.threshold().saturating_mul(2) <= params.parties() {
+        let message = "two sets of signers of this key need not share a node, so each could take a blockhash of its own";
+        return Err(refused(message, "use a durable nonce with this key"));
+    }
+    // The holders of older shares may have signed it with another one.
+    let held = keyring.get(&intent.key_id);
+    let renewed_ms = held
+        .filter(|held| held.lineage.active().epoch().0 > 0)
+        .map_or(0, |held| held.since_ms.saturating_add(MAX_SKEW_MS));
+    if intent.created_ms <= renewed_ms {
+        let message = "the key has got new shares since the request was made, or less than five minutes before";
+        let hint = "it may have been signed with the earlier shares, so check the chain; open blockhashes work again five minutes after new shares";
+        return Err(refused(message, hint));
+    }
+    Ok(())
+}

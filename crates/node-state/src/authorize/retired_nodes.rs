@@ -1,0 +1,75 @@
+//! Keeps retired nodes out of decisions. Nothing that they signed counts, whatever its date:
+//! whoever has a lost node's key would choose the date.
+
+use prost::bytes::Bytes;
+use quorate_core::id::{NodeId, PartyIndex};
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::intent::SignedIntent;
+use quorate_proto::clock::Now;
+use quorate_proto::v1::{self, FailureCode};
+
+use crate::State;
+use crate::effects::PeerTimes;
+use crate::refusal::Refusal;
+
+impl<S> State<S> {
+    /// Returns the nodes that the policy in force has retired.
+    pub fn retired_nodes(&self, now: Now) -> Vec<NodeId> {
+        let retired = self.governance.book().retired_nodes(&now.into()).into_iter();
+        retired
+            .filter_map(|index| self.local.roster.node_id(PartyIndex::new(index).ok()?))
+            .collect()
+    }
+
+    /// Refuses to sign or to share a key with a retired node.
+    pub fn check_not_retired(
+        &self,
+        now: Now,
+        nodes: impl IntoIterator<Item = NodeId>,
+    ) -> Result<(), Refusal> {
+        let retired = self.retired_nodes(now);
+        let found = nodes.into_iter().find(|node| retired.contains(node));
+        found.and_then(|node| self.local.roster.index(&node)).map_or(Ok(()), |index| {
+            let message = format!("node {} is retired", index.get());
+            Err(Refusal::new(FailureCode::NotAuthorised, message, "choose other nodes"))
+        })
+    }
+
+    /// Returns the public record of a request's key.
+    pub fn public_key_of(
+        &self,
+        now: Now,
+        signed: &SignedIntent,
+        sharing: Option<&v1::Sharing>,
+        shown: Option<&v1::KeyRecord>,
+    ) -> Result<PublicKeyPackage, Refusal> {
+        let retired = self.governance.book().retired_nodes(&now.into());
+        self.keyring.public_key_of(signed, sharing, shown, &retired)
+    }
+
+    /// Returns the time at which a request was first seen, by this node or by enough others.
+    pub(super) fn first_seen(
+        &self,
+        now: Now,
+        digest: &[u8; 32],
+        receipts: &[Bytes],
+        public: &PublicKeyPackage,
+        peer_times: &mut PeerTimes,
+    ) -> Option<u64> {
+        let own = self.requests.own_first_seen(now, digest);
+        own.or_else(|| self.acknowledged_time(now, digest, receipts, public, peer_times))
+    }
+
+    /// Returns the time at which enough other nodes first saw a request.
+    pub(super) fn acknowledged_time(
+        &self,
+        now: Now,
+        digest: &[u8; 32],
+        receipts: &[Bytes],
+        public: &PublicKeyPackage,
+        peer_times: &mut PeerTimes,
+    ) -> Option<u64> {
+        let retired = self.retired_nodes(now);
+        self.requests.acknowledged_time(now, digest, receipts, public, &retired, peer_times)
+    }
+}

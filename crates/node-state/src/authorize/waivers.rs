@@ -1,0 +1,189 @@
+//! Non-signing commitments: when this node gives one, and when those of others end a round.
+//!
+//! They prove that nothing was signed only if they cover everybody who has held the key since a
+//! transfer was made. A removed member that never learned of its removal still holds it, and so do
+//! the members of a superseded reshare. Under a strict rule, and for a closing, they must therefore
+//! cover every node that is not retired.
+
+use std::collections::BTreeSet;
+
+use quorate_core::id::NodeId;
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::intent::Intent;
+use quorate_policy::internal::transfers::WaivedRound;
+use quorate_proto::clock::Now;
+use quorate_proto::internal::cause::Cause;
+use quorate_proto::internal::compat::MAY_BE_SIGNED;
+use quorate_proto::internal::waivers::{WaiverSubject, signer_of};
+use quorate_proto::link::Waiver;
+use quorate_proto::v1::{self, FailureCode};
+
+use super::transfers::earliest_use_ms;
+use crate::State;
+use crate::effects::{Capacity, Effects};
+use crate::keyring::known_key::{KnownKey, place_of};
+use crate::limits::ledger::ENTRY_RETENTION_MS;
+use crate::limits::ledger::row::LedgerRow;
+use crate::refusal::Refusal;
+use crate::requests::Requests;
+
+impl<S> State<S> {
+    /// Stops signing a request, a transfer or a round, unless this node may have signed it. Returns
+    /// the row to record once the effects are durable; `None` if it is already durable.
+    pub fn begin_waiver(
+        &mut self,
+        subject: &WaiverSubject,
+        sharing: &v1::Sharing,
+        now: Now,
+        capacity: &Capacity<'_>,
+    ) -> Result<Option<(LedgerRow, Effects)>, Refusal> {
+        let (signed, digest) = (&subject.signed, subject.id());
+        let intent = signed.intent();
+        // The commitments of this sharing's members must together cover every possible signer.
+        let transfer_key = match subject.round {
+            Some(_) => self.keyring.get(&intent.key_id),
+            None => subject.is_transfer().then(|| self.key_of(intent)).transpose()?,
+        };
+        if let Some(key) = transfer_key {
+            self.public_key_of(now, signed, Some(sharing), None)?;
+            members_since(key, intent)?;
+        }
+        self.check_waived_key(subject)?;
+        if self.limits.ledger().is_waiver_durable(&digest) {
+            return Ok(None);
+        }
+        self.check_unsigned(subject, now)?;
+        transfer_key.map_or(Ok(()), check_no_pending_reshare)?;
+        if subject.is_transfer() {
+            self.check_transfer_origin(signed, now)?;
+        } else if self.requests.intents().get(&signed.digest()).is_none() {
+            self.governance.check_origin(&self.local, now, signed)?;
+        }
+        // A restored node refuses requests that predate its restore, which works only if creation
+        // times are not in the future.
+        if intent.created_ms > now.wall_ms {
+            let message = "the request's creation time is ahead of this node's clock";
+            return Err(Refusal::new(FailureCode::NotYet, message, "ask again later"));
+        }
+        if u64::try_from(self.limits.ledger().waivers()).unwrap_or(u64::MAX)
+            >= capacity.live_intents
+        {
+            return Err(Refusal::unavailable(
+                "too many requests are waived",
+                "wait until some have expired, or raise limits.live_intents",
+            ));
+        }
+        (capacity.check_space)()?;
+        self.limits.begin_waiver(digest, intent.expires_ms);
+        let row = LedgerRow::Waived { intent: digest, expires_ms: intent.expires_ms };
+        let mut rows = vec![row.append()];
+        rows.extend(is_whole_transfer(subject).then(|| Requests::key_row(signed, false)));
+        Ok(Some((row, rows.into())))
+    }
+
+    /// Checks that this node has released no share for the subject, and would remember one.
+    fn check_unsigned(&self, subject: &WaiverSubject, now: Now) -> Result<(), Refusal> {
+        let (intent, id) = (subject.signed.intent(), subject.id());
+        let is_round = subject.round.is_some();
+        let is_forgotten = intent.expires_ms.saturating_add(ENTRY_RETENTION_MS) <= now.wall_ms
+            || intent.created_ms <= self.limits.unknown_until_ms(now)
+            || now.forgotten.may_have(intent.created_ms, intent.expires_ms);
+        let may_be_signed = self.requests.may_be_signed(&self.limits, &id)
+            || is_round && self.requests.has_signed_round(&id)?;
+        let cause = match (may_be_signed, is_forgotten) {
+            (true, _) => Cause::MayBeSigned,
+            (false, true) if is_round => return self.check_history(&subject.signed, now),
+            (false, true) => Cause::HistoryLost,
+            (false, false) => return Ok(()),
+        };
+        let hint = "its reservation counts until it is outside every limit window";
+        Err(Refusal::new(FailureCode::Conflict, MAY_BE_SIGNED, hint).with_cause(cause))
+    }
+
+    /// Refuses to waive a whole transfer whose idempotency key belongs to another request. A void
+    /// transfer may be sent again under a new key, so its own key must never pay. Repeat the check
+    /// after the write, during which another request can take the key.
+    pub fn check_waived_key(&self, subject: &WaiverSubject) -> Result<(), Refusal> {
+        if is_whole_transfer(subject) {
+            self.requests.unused_key(&self.limits, &subject.signed)?;
+        }
+        Ok(())
+    }
+
+    /// Checks that every possible signer has committed not to sign in a round.
+    pub(super) fn check_waived_round(
+        &self,
+        now: Now,
+        round: &WaivedRound,
+        needs_all_nodes: bool,
+    ) -> Result<(), Refusal> {
+        let (local, transfer) = (&self.local, round.transfer.intent());
+        let (key, retired) = (self.keyring.get(&transfer.key_id), self.retired_nodes(now));
+        let mut missing =
+            key.map(|key| members_since(key, transfer)).transpose()?.unwrap_or_default();
+        if needs_all_nodes || key.is_none() {
+            missing.extend(local.roster.nodes().filter(|node| !retired.contains(node)));
+        }
+        // A later sharing may have members that this node does not know.
+        let active = key.map_or((u32::MAX, u32::MAX), |key| place_of(key.lineage.active()));
+        let is_known =
+            |bytes: &&Vec<u8>| Waiver::decode(bytes).is_some_and(|it| it.sharing <= active);
+        let cluster = local.cluster.cluster_id.as_str();
+        let identity_of =
+            |node: &[u8; 32]| Some(&local.roster.get(&NodeId::from_bytes(*node))?.identity);
+        for waiver in round.waivers.iter().filter(is_known) {
+            let signer = signer_of(waiver, cluster, &round.round_id, &transfer.key_id, identity_of);
+            let signer = signer.map(NodeId::from_bytes);
+            if let Some(signer) = signer.filter(|node| !retired.contains(node)) {
+                missing.remove(&signer);
+            }
+        }
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let missing: Vec<NodeId> = missing.into_iter().collect();
+        let message = format!(
+            "{} nodes have given no valid non-signing commitment for round {}",
+            missing.len(),
+            round.round
+        );
+        let refusal = Refusal::new(FailureCode::NotYet, message, "ask every node for one");
+        Err(refusal.with_reasons(vec![format!("missing nodes: {:?}", local.indices(&missing))]))
+    }
+}
+
+fn is_whole_transfer(subject: &WaiverSubject) -> bool {
+    subject.is_transfer() && subject.round.is_none()
+}
+
+fn members_of(sharing: &PublicKeyPackage) -> BTreeSet<NodeId> {
+    sharing.nodes().values().copied().collect()
+}
+
+/// Returns the members of a transfer's key, if nobody else has held it since the transfer was made.
+fn members_since(key: &KnownKey, transfer: &Intent) -> Result<BTreeSet<NodeId>, Refusal> {
+    let members = members_of(key.lineage.active());
+    let since_ms = key.unbroken_since_ms(|sharing| members_of(sharing) == members);
+    if since_ms.is_some_and(|since_ms| earliest_use_ms(transfer) <= since_ms) {
+        return Err(Refusal::new(
+            FailureCode::Conflict,
+            "the key's members have changed since the transfer was made, so earlier ones may have signed it",
+            "check the chain; only a retry or observers can end this round",
+        ).with_cause(Cause::MembersChanged));
+    }
+    Ok(members)
+}
+
+/// Refuses while this node has voted for a reshare that may have other members. The coordinator can
+/// withhold its certificate while they sign. Every reshare has an honest dealer, which either
+/// refuses here or knows the new sharing.
+fn check_no_pending_reshare(key: &KnownKey) -> Result<(), Refusal> {
+    let members = members_of(key.lineage.active());
+    let mut pending = key.prepared.values().map(|prepared| prepared.package.as_ref());
+    if pending.all(|sharing| sharing.is_some_and(|sharing| members_of(sharing) == members)) {
+        return Ok(());
+    }
+    let message = "a reshare of the key is unfinished at this node, and its new members may sign";
+    let hint = "complete the reshare, or refresh the key; then ask again";
+    Err(Refusal::new(FailureCode::NotYet, message, hint))
+}

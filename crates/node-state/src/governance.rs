@@ -1,0 +1,302 @@
+//! The node's governance state: the policy in force, freezes and suspended credentials.
+
+pub mod batch;
+pub(crate) mod catch_up;
+pub mod decision;
+pub mod freezes;
+pub mod load;
+pub mod policies;
+mod refused;
+pub mod replication;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use quorate_policy::document::{Document, Wallet};
+use quorate_policy::governance::{Installed, Phase};
+use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::internal::address_book::AddressBookError;
+use quorate_policy::internal::deposit::resolve_sender;
+use quorate_policy::internal::transfers::authenticate;
+use quorate_policy::records::{Book, Record, RecordError, RecordId, RestrictionError};
+use quorate_proto::clock::Now;
+use quorate_proto::v1::{self, FailureCode, FreezeState, PolicyState};
+
+use self::catch_up::{CatchingUp, provisional_row};
+use self::decision::Decision;
+use self::replication::ReplicationState;
+use crate::effects::Effects;
+use crate::identity::LocalNode;
+use crate::refusal::Refusal;
+use crate::rows::Change;
+
+/// Maximum number of freezes listed in a status.
+const MAX_STANDING: usize = 32;
+
+/// The governance records of this node.
+#[derive(Debug)]
+pub struct Governance {
+    book: Arc<Book>,
+    /// Rows of urgent records that are not durable yet. The records are already in force.
+    unwritten: Vec<Change>,
+    replication: ReplicationState,
+    /// Set while `book` is provisional.
+    catching_up: Option<CatchingUp>,
+}
+
+impl Governance {
+    pub(crate) fn new(book: Book) -> Self {
+        Self {
+            book: Arc::new(book),
+            unwritten: Vec::new(),
+            replication: ReplicationState::default(),
+            catching_up: None,
+        }
+    }
+
+    /// The accepted governance records. They are provisional while [`Self::base`] is set.
+    pub fn book(&self) -> &Book {
+        &self.book
+    }
+
+    /// Shares the governance records for use outside the state lock.
+    pub fn shared(&self) -> Arc<Book> {
+        Arc::clone(&self.book)
+    }
+
+    /// A digest of all records, for comparison with other parties.
+    pub fn digest(&self, now: Option<Now>) -> [u8; 32] {
+        now.map_or_else(|| self.book.summary(), |now| self.book.digest(&now.into()))
+    }
+
+    pub(super) fn apply(&mut self, decision: &Decision) {
+        self.book = Arc::new(decision.book.clone());
+        self.replication.forget_refused();
+    }
+
+    /// The policy in force.
+    ///
+    /// # Errors
+    /// `Denied` while there is none: nothing is allowed without a policy. `CatchingUp` while nobody
+    /// has vouched for it.
+    pub fn active(&self, now: &Now) -> Result<&Installed, Refusal> {
+        self.check_caught_up()?;
+        self.book.in_force(&(*now).into()).ok_or_else(|| {
+            let hint = "install a signed policy first";
+            Refusal::new(FailureCode::Denied, "this node has no policy", hint)
+        })
+    }
+
+    /// The policy that authorises key operations; `None` before the first one, when the governors
+    /// of the cluster file do.
+    ///
+    /// # Errors
+    /// `CatchingUp`: a node that merely lacks the policy must not fall back to those governors.
+    pub fn authority(&self, now: &Now) -> Result<Option<&Document>, Refusal> {
+        self.check_caught_up()?;
+        Ok(self.book.in_force(&(*now).into()).map(Installed::document))
+    }
+
+    /// Returns whether signing is stopped, which includes the delay of an unfreeze.
+    pub fn frozen(&self, now: Now) -> bool {
+        self.book.phase(&now.into()) != Phase::Running
+    }
+
+    /// The quota holders named by each policy version, if any, with the witnessed time in
+    /// milliseconds from which they apply. Oldest first.
+    pub(super) fn keepers(&self) -> Vec<(u64, Option<BTreeSet<u16>>)> {
+        let mut keepers: Vec<(u64, Option<BTreeSet<u16>>)> = Vec::new();
+        for version in self.book.versions() {
+            // This version supersedes earlier ones that were still pending.
+            keepers.retain(|(from, _)| *from <= version.at.witnessed_ms);
+            let accepted = Now::new(version.at.wall_ms, version.at.witnessed_ms);
+            let from_ms = accepted.witnessed(version.effective_ms);
+            keepers.push((from_ms, version.keepers.clone()));
+        }
+        keepers
+    }
+
+    /// The key ids of all wallets in the newest policy.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = [u8; 32]> {
+        let newest = self.book.newest().map(Installed::document);
+        newest
+            .into_iter()
+            .flat_map(|document| document.wallets().values())
+            .map(|wallet| wallet.key_id)
+    }
+
+    /// The time at which the first policy was signed, in Unix milliseconds.
+    pub(super) fn first_signed_ms(&self) -> Option<u64> {
+        self.book.versions().first()?.signed_ms
+    }
+
+    /// Retention of idempotency keys in milliseconds; unlimited without a policy.
+    pub(super) fn key_retention_ms(&self, now: Now) -> u64 {
+        let active = self.active(&now);
+        active.map_or(u64::MAX, |active| active.document().names().as_ms())
+    }
+
+    /// Describes the policy in force and any pending one, for the status.
+    pub fn policy_state(&self, now: Now) -> PolicyState {
+        let Some(active) = self.book.in_force(&now.into()) else {
+            return PolicyState::default();
+        };
+        let pending = self.book.pending(&now.into());
+        PolicyState {
+            version: active.document().version(),
+            hash: active.hash().as_bytes().to_vec().into(),
+            effective_ms: active.effective_ms(),
+            active: self.catching_up.is_none(),
+            pending_version: pending.map_or(0, |pending| pending.document().version()),
+        }
+    }
+
+    /// Describes the freezes in force, for the status.
+    pub fn freeze_state(&self, now: Now) -> FreezeState {
+        let now = now.into();
+        let (since_ms, lifts_ms) = match self.book.phase(&now) {
+            Phase::Running => return FreezeState::default(),
+            Phase::Frozen { since_ms } => (since_ms, 0),
+            Phase::Thawing { since_ms, resumes_ms } => (since_ms, resumes_ms),
+        };
+        let standing = self.book.standing(&now);
+        FreezeState {
+            frozen: true,
+            by: standing.last().map(|last| last.by.clone()).unwrap_or_default(),
+            since_ms,
+            lifts_ms,
+            standing: standing
+                .into_iter()
+                .take(MAX_STANDING)
+                .map(|one| v1::Standing {
+                    record: name(&one.record),
+                    by: one.by,
+                    since_ms: one.since_ms,
+                })
+                .collect(),
+        }
+    }
+
+    /// Lists the suspended credentials, for the status.
+    pub fn suspended(&self, now: Now) -> Vec<v1::Suspended> {
+        let now = now.into();
+        let suspended = self.book.suspended(&now).map(|one| v1::Suspended {
+            record: name(&one.record),
+            person: one.holder.clone(),
+            credential: one.credential.clone(),
+            by: one.by.clone(),
+            since_ms: one.since_ms,
+        });
+        suspended.collect()
+    }
+
+    /// Adds a retirement that was authorised against the key's own record.
+    pub fn note_retirement(&mut self, action: Record, now: Now) {
+        let mut book = self.book().clone();
+        book.note_retirement(action, now.into());
+        self.book = Arc::new(book);
+    }
+
+    /// Returns `rows`, preceded by the urgent rows that earlier writes failed to store.
+    pub fn with_unwritten(&self, rows: &[Change]) -> Effects {
+        let rows = [self.unwritten.as_slice(), rows].concat();
+        match self.catching_up {
+            Some(_) => rows.into_iter().map(provisional_row).collect::<Vec<_>>().into(),
+            None => rows.into(),
+        }
+    }
+
+    /// Returns whether urgent records are in force but not durable.
+    pub const fn has_unwritten(&self) -> bool {
+        !self.unwritten.is_empty()
+    }
+
+    /// Keeps urgent rows whose write failed, for the next write.
+    pub fn keep_unwritten(&mut self, rows: Vec<Change>) {
+        self.unwritten.extend(rows);
+    }
+
+    /// Notes that the rows of [`Self::with_unwritten`] are durable.
+    pub fn mark_written(&mut self) {
+        self.unwritten.clear();
+    }
+
+    /// Checks that an intent is for this cluster and signed by an initiator of the active policy.
+    pub fn check_origin(
+        &self,
+        local: &LocalNode,
+        now: Now,
+        signed: &SignedIntent,
+    ) -> Result<(), Refusal> {
+        let intent = signed.intent();
+        if intent.cluster_id != local.cluster.cluster_id.as_str() {
+            return Err(Refusal::denied("the intent is for another cluster"));
+        }
+        let active = self.active(&now)?;
+        if authenticate(active.document(), signed) {
+            return Ok(());
+        }
+        let message = "the intent is not signed by an initiator of the active policy";
+        Err(Refusal::new(
+            FailureCode::NotAuthorised,
+            message,
+            "sign it with a key that the policy names",
+        ))
+    }
+}
+
+/// Finds the policy's wallet for an intent.
+pub fn wallet_of<'d>(document: &'d Document, intent: &Intent) -> Result<&'d Wallet, Refusal> {
+    let named = resolve_sender(document, intent).ok().map(|sender| sender.wallet);
+    let named = named.filter(|wallet| {
+        wallet.key_id == intent.key_id && wallet.chain.to_string() == intent.chain
+    });
+    named.ok_or_else(|| Refusal::unknown("a wallet of that name with that key on that chain"))
+}
+
+fn name(record: &RecordId) -> prost::bytes::Bytes {
+    record.as_bytes().to_vec().into()
+}
+
+fn restriction_refused(error: &RestrictionError) -> Refusal {
+    let (code, hint) = match error {
+        RestrictionError::Record(_) => (
+            FailureCode::NotAuthorised,
+            "a restriction needs one guardian's signature or the quorum for a tightening",
+        ),
+        _ => (FailureCode::Denied, "the current restrictions remain in force"),
+    };
+    Refusal::new(code, error.to_string(), hint)
+}
+
+fn address_record_refused(error: &AddressBookError) -> Refusal {
+    let (code, hint) = match error {
+        AddressBookError::Signatures { .. } => {
+            (FailureCode::NotAuthorised, "have it signed by people who maintain the list")
+        }
+        _ => (FailureCode::Denied, "this node's address book is unchanged"),
+    };
+    Refusal::new(code, error.to_string(), hint)
+}
+
+fn record_refused(error: &RecordError) -> Refusal {
+    let (code, hint) = match error {
+        RecordError::Policy(_) => (
+            FailureCode::NotAuthorised,
+            "have it signed by the governors the active policy asks for, on top of the active version",
+        ),
+        RecordError::WaitsHere { .. } => (
+            FailureCode::NotYet,
+            "retry once this node has been running for the policy's full delay",
+        ),
+        RecordError::Freeze(_) | RecordError::Order(_) | RecordError::UnknownCredential { .. } => (
+            FailureCode::NotAuthorised,
+            "one person of a freeze group stops or suspends, a quorum of the unfreeze clause resumes",
+        ),
+        RecordError::NoPolicy => (FailureCode::Denied, "install a signed policy first"),
+        RecordError::Lifted => (FailureCode::Conflict, "sign a new freeze if signing must stop"),
+        RecordError::Suspended { .. } => (FailureCode::Conflict, "no action is needed"),
+        RecordError::Full => (FailureCode::Limit, "no action is needed"),
+    };
+    Refusal::new(code, error.to_string(), hint)
+}

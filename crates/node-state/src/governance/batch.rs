@@ -1,0 +1,163 @@
+//! Batches of governance records and attestations: building one for another party, and evaluating
+//! one that it has sent.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use prost::Message as _;
+use prost::bytes::Bytes;
+use quorate_policy::internal::address_book::{AttestationSet, RecordKind};
+use quorate_policy::records::{Book, Disagreement, Moment, Record, RecordId, Role, Testimony};
+use quorate_proto::clock::Now;
+use quorate_proto::convert::records::attestations;
+use quorate_proto::v1::Records;
+
+use super::Governance;
+use super::decision::Decision;
+use super::replication::{MAX_RECORDS, Unaccepted};
+use crate::identity::{IdentitySigner, LocalNode};
+
+/// The target by which released log filters select these events.
+const LOG_TARGET: &str = "signer_node::engine::state::governance::batch";
+
+/// Bytes of a response reserved for other nodes' attestations.
+const ATTESTATION_BYTES: usize = 256 << 10;
+
+/// Framing overhead of each item in a response, in bytes.
+const FRAMING: usize = 8;
+
+/// The records and attestations that this node can send, for use outside the state lock.
+pub struct RecordOffer {
+    book: Arc<Book>,
+    now: Moment,
+    others: Vec<Arc<Testimony>>,
+}
+
+impl Governance {
+    /// Returns the records with the newest main attestation of each other node.
+    pub fn offer(&self, now: Now) -> RecordOffer {
+        RecordOffer { book: self.shared(), now: now.into(), others: self.peer_attestations() }
+    }
+}
+
+impl RecordOffer {
+    fn attest(&self, signer: &dyn IdentitySigner, entries: BTreeMap<RecordId, u64>) -> Testimony {
+        let (node, said_ms) = (signer.local().index.get(), self.now.wall_ms);
+        let mut attestation = Testimony { node, said_ms, entries, signature: [0; 64] };
+        let digest = attestation.digest(signer.local().cluster.cluster_id.as_str());
+        attestation.signature = signer.sign(&digest);
+        attestation
+    }
+
+    /// Returns the attestations, and as many of the records that `have` asks for as fit into `room` bytes.
+    pub fn response(
+        &self,
+        signer: &dyn IdentitySigner,
+        have: &BTreeSet<RecordId>,
+        room: usize,
+    ) -> Records {
+        let Self { book, now, others } = self;
+        let own = &self.attest(signer, book.attestation(now));
+        let mut owed = book.history_answer(signer.local().index.get(), have, now);
+        let (mut left, for_records) = (room, room.saturating_sub(ATTESTATION_BYTES));
+        let mut said: Vec<Bytes> = Vec::new();
+        for one in core::iter::once(own).chain(others.iter().map(Arc::as_ref)) {
+            let one = one.encode();
+            let rest = left.saturating_sub(one.len().saturating_add(FRAMING));
+            // Omitted nodes send their own attestations.
+            if said.is_empty() || rest >= for_records {
+                left = rest;
+                said.push(one.into());
+            }
+        }
+        let mut response = Records { records: Vec::new(), testimonies: said };
+        self.add_records(&owed.freezes, &mut response, &mut left);
+        for page in core::mem::take(&mut owed.pages) {
+            let page = self.attest(signer, page).encode();
+            // The requester asks again, and then knows which records it lacks.
+            let Some(rest) = left.checked_sub(page.len().saturating_add(FRAMING)) else {
+                return response;
+            };
+            left = rest;
+            response.testimonies.push(page.into());
+        }
+        self.add_records(&owed.records, &mut response, &mut left);
+        self.add_address_book(signer, have, &mut response, left);
+        response
+    }
+
+    /// Adds the records that fit into the `left` bytes.
+    fn add_records(&self, ids: &[RecordId], response: &mut Records, left: &mut usize) {
+        for (record, _) in ids.iter().filter_map(|id| self.book.accepted(id)) {
+            let record = quorate_proto::v1::Record::from(record);
+            if let Some(rest) = left.checked_sub(record.encoded_len().saturating_add(FRAMING)) {
+                *left = rest;
+                response.records.push(record);
+            }
+        }
+    }
+
+    /// Adds the attestation pages and the address book records that a query asks for, and stops at
+    /// the first that does not fit. No addition is sent before all removals, or a removed entry
+    /// would be usable at the other party in between.
+    fn add_address_book(
+        &self,
+        signer: &dyn IdentitySigner,
+        query: &BTreeSet<RecordId>,
+        response: &mut Records,
+        mut room: usize,
+    ) {
+        let mut fits = |size: usize| {
+            room.checked_sub(size.saturating_add(FRAMING)).map(|rest| room = rest).is_some()
+        };
+        for kind in [RecordKind::Removal, RecordKind::Addition] {
+            let (pages, ids) =
+                self.book.address_answer((signer.local().index.get(), kind), query, &self.now);
+            for page in pages {
+                let page = self.attest(signer, page).encode();
+                if !fits(page.len()) {
+                    return;
+                }
+                response.testimonies.push(page.into());
+            }
+            for (record, _) in ids.iter().filter_map(|id| self.book.accepted(id)) {
+                let record = quorate_proto::v1::Record::from(record);
+                if response.records.len() >= MAX_RECORDS || !fits(record.encoded_len()) {
+                    return;
+                }
+                response.records.push(record);
+            }
+        }
+    }
+}
+
+/// Returns a batch's well-formed records, and the newest valid attestations of each other node.
+pub fn decode_batch(local: &LocalNode, call: &Records) -> (Vec<Record>, AttestationSet) {
+    let mut said = attestations(call, &local.cluster);
+    said.retain(|it| it.node != local.index.get());
+    let shown = call.records.iter().take(MAX_RECORDS);
+    let shown = shown.filter_map(|record| match Record::try_from(record) {
+        Ok(record) => Some(record),
+        Err(failure) => {
+            tracing::warn!(target: LOG_TARGET, reason = failure.message, "ignoring a malformed governance record");
+            None
+        }
+    });
+    (shown.collect(), said)
+}
+
+/// Decides which records of a batch the attestations are enough for.
+pub fn evaluate_batch(
+    book: &Book,
+    shown: &[Record],
+    attestations: &[Arc<Testimony>],
+    role: Role,
+    now: Moment,
+) -> (Decision, (Unaccepted, Vec<Disagreement>)) {
+    let attestations = attestations.iter().map(Arc::as_ref);
+    let result = book.replicate(shown.iter().cloned(), attestations, role, now);
+    let (book, accepted) = (result.book, result.accepted);
+    let unaccepted =
+        Unaccepted { refused: result.refused.into_iter().collect(), deferred: result.deferred };
+    (Decision { book, accepted }, (unaccepted, result.disagreements))
+}

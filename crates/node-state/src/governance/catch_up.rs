@@ -1,0 +1,80 @@
+//! The governance stage of a restored or joining node; see
+//! [`CatchUp`](quorate_policy::internal::catch_up::CatchUp).
+//!
+//! Records that the node accepts in this stage are stored under keys of their own. Once the stage
+//! has ended, those rows are ignored, and the records that were confirmed have ordinary rows.
+
+use std::sync::Arc;
+
+use quorate_policy::cluster::ClusterFile;
+use quorate_policy::digest::{self, Tag};
+use quorate_policy::records::{Book, RecordId};
+use quorate_proto::clock::Now;
+use quorate_proto::v1::FailureCode;
+
+use super::Governance;
+use crate::refusal::Refusal;
+use crate::rows::{Change, Row};
+
+const PROVISIONAL: &[u8] = b"provisional";
+
+/// The durable state of the stage.
+#[derive(Debug)]
+pub(super) struct CatchingUp {
+    base: Arc<Book>,
+    anchor: Option<RecordId>,
+}
+
+/// Gives the row of a governance record a provisional key.
+pub(super) fn provisional_row(row: Change) -> Change {
+    let Change::Append { table, body, .. } = row else { return row };
+    let key = [PROVISIONAL, &digest::hash(Tag::RECORD, &[&body])].concat();
+    Change::Append { table, key, body }
+}
+
+pub(super) fn is_provisional(row: &Row) -> bool {
+    row.key.strip_prefix(PROVISIONAL).is_some_and(|hash| hash.len() == 32)
+}
+
+impl Governance {
+    /// Makes the present records the base, and continues with the provisional book.
+    pub(crate) fn begin_catch_up(&mut self, provisional: Book, anchor: Option<RecordId>) {
+        let base = core::mem::replace(&mut self.book, Arc::new(provisional));
+        self.catching_up = Some(CatchingUp { base, anchor });
+    }
+
+    /// Ends the stage, once the confirmed records are durable and applied.
+    pub fn end_catch_up(&mut self) {
+        self.catching_up = None;
+        self.unwritten.clear();
+    }
+
+    /// The records from before the stage; `None` unless the node is in it.
+    pub fn base(&self) -> Option<&Arc<Book>> {
+        self.catching_up.as_ref().map(|it| &it.base)
+    }
+
+    /// The policy version that was named when this joining node was created.
+    pub fn anchor(&self) -> Option<RecordId> {
+        self.catching_up.as_ref()?.anchor
+    }
+
+    /// The digest of the records that this node attests. It attests none in this stage.
+    pub fn attested_digest(&self, cluster: &ClusterFile, now: Option<Now>) -> [u8; 32] {
+        self.catching_up
+            .as_ref()
+            .map_or_else(|| self.digest(now), |_| Book::new(cluster.clone()).summary())
+    }
+
+    /// Refuses while the node is in this stage.
+    pub fn check_caught_up(&self) -> Result<(), Refusal> {
+        if self.catching_up.is_none() {
+            return Ok(());
+        }
+        Err(Refusal::new(
+            FailureCode::CatchingUp,
+            "this node is restored or new, and accepts only stops until its peers or `quorate node recover` vouch for its policy",
+            "see `quorate node status`",
+        ))
+    }
+}

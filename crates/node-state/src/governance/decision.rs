@@ -1,0 +1,88 @@
+//! The result of evaluating governance records, and the rows that store it.
+
+use quorate_policy::digest::{self, Tag};
+use quorate_policy::records::{Book, Moment, Origin, Record, RecordId};
+
+use super::freezes::encode_action_row;
+use super::policies::encode_policy_row;
+use crate::rows::{Change, Table};
+
+/// The source of accepted records, for the audit log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecordSource {
+    /// A direct submission.
+    FirstHand(Origin),
+    /// Attestations of other nodes, or a submission that the node's operator vouches for.
+    Replicated,
+}
+
+/// The result of an evaluation.
+pub struct Decision {
+    /// All governance records after the decision.
+    pub book: Book,
+    /// The records to store, in this order.
+    pub accepted: Vec<RecordId>,
+}
+
+impl Decision {
+    /// The decision on one directly submitted record. Nothing is stored if it was already accepted.
+    pub fn of(before: &Book, after: Book, record: RecordId) -> Self {
+        let accepted = Vec::from_iter((!before.follows(&record)).then_some(record));
+        Self { book: after, accepted }
+    }
+
+    /// The accepted records.
+    pub fn records(&self) -> impl Iterator<Item = &Record> {
+        let accepted = self.accepted.iter().filter_map(|id| self.book.accepted(id));
+        accepted.map(|(record, _)| record)
+    }
+
+    /// Returns whether the decision applies before it is durable, even if the write fails. That
+    /// holds for a freeze, a suspension, a removal, and a veto, whose target could take effect
+    /// during the write.
+    pub fn is_urgent(&self, before: &Book) -> bool {
+        self.records().any(Record::only_stops) || self.book.vetoed() != before.vetoed()
+    }
+
+    /// The additions to address lists that this decision vetoes.
+    pub fn vetoed_additions(&self, before: &Book) -> Vec<RecordId> {
+        let (vetoed, earlier) = (self.book.vetoed(), before.vetoed());
+        let new = vetoed.difference(&earlier).copied();
+        new.filter(|id| before.accepted_addition(id).is_some()).collect()
+    }
+
+    /// Returns whether it vetoes an addition whose wait ended between the decision and `later`.
+    pub fn vetoes_applied_addition(
+        &self,
+        before: &Book,
+        (decided, later): (&Moment, &Moment),
+    ) -> bool {
+        let vetoed = self.vetoed_additions(before);
+        !vetoed.is_empty()
+            && before
+                .waiting(decided)
+                .difference(&before.waiting(later))
+                .any(|id| vetoed.contains(id))
+    }
+
+    /// Returns the rows that store the accepted records.
+    pub fn rows(&self, before: &Book) -> Vec<Change> {
+        let row = |id: &RecordId| {
+            let (record, acceptance) = self.book.accepted(id)?;
+            let (at, decision) = (acceptance.at(), acceptance.encode());
+            // Keys are unique, and a record is stored again when attestations change its decision.
+            let key = match before.contains(id) {
+                true => digest::hash(Tag::RECORD, &[id.as_bytes(), &decision]).to_vec(),
+                false => id.as_bytes().to_vec(),
+            };
+            let (table, body) = match record {
+                Record::Policy(signed) => {
+                    (Table::Policies, encode_policy_row(signed, at, &decision))
+                }
+                Record::Order(order) => (Table::Freezes, encode_action_row(order, at, &decision)),
+            };
+            Some(Change::Append { table, key, body })
+        };
+        self.accepted.iter().filter_map(row).collect()
+    }
+}

@@ -1,0 +1,65 @@
+//! Rebuilds the governance records from stored rows.
+
+use quorate_policy::cluster::ClusterFile;
+use quorate_policy::governance::GovernanceError;
+use quorate_policy::records as decided;
+use quorate_policy::records::{Acceptance, Book, Moment, RecordError};
+
+use super::catch_up::is_provisional;
+use super::freezes::decode_action_row;
+use super::policies::decode_policy_row;
+use crate::codec::Malformed;
+use crate::rows::{RowError, StoredRows, Table, damaged_row};
+
+/// The stored governance records, applied as they were decided.
+pub fn load_book(
+    contents: &dyn StoredRows,
+    cluster: &ClusterFile,
+    with_provisional: bool,
+    retirements: Vec<(decided::Record, Moment)>,
+) -> Result<Book, RowError> {
+    let acceptance = |bytes| Acceptance::decode(bytes).map_err(|_| Malformed("acceptance"));
+    let mut records = Vec::new();
+    let rows =
+        |table| contents.rows(table).iter().filter(|row| with_provisional || !is_provisional(row));
+    for row in rows(Table::Policies) {
+        let damaged = damaged_row(Table::Policies, row);
+        let (signed, at, decision) = decode_policy_row(&row.body).map_err(&damaged)?;
+        let decision = acceptance(decision).map_err(damaged)?;
+        records.push((decided::Record::Policy(signed), at, decision));
+    }
+    for row in rows(Table::Freezes) {
+        let damaged = damaged_row(Table::Freezes, row);
+        let (statements, at, decision) = decode_action_row(&row.body).map_err(&damaged)?;
+        let decision = acceptance(decision).map_err(&damaged)?;
+        let orders = decided::Record::stored(statements);
+        if orders.is_empty() {
+            return Err(damaged(Malformed("order")));
+        }
+        records.extend(orders.into_iter().map(|order| (order, at, decision.clone())));
+    }
+    records.extend(retirements.into_iter().map(|(order, at)| (order, at, None)));
+    let book = Book::restore(cluster.clone(), records);
+    check_policies(&book, contents)?;
+    Ok(book)
+}
+
+/// Refuses to start if a stored policy no longer parses. Falling back to the previous one could
+/// permit more.
+fn check_policies(book: &Book, contents: &dyn StoredRows) -> Result<(), RowError> {
+    let mut left_out = book.left_out();
+    let unreadable = left_out.find_map(|(id, error)| match error {
+        RecordError::Policy(GovernanceError::Document(_)) => Some((id, error)),
+        _ => None,
+    });
+    let Some((id, error)) = unreadable else {
+        return Ok(());
+    };
+    let mut rows = contents.rows(Table::Policies).iter();
+    let row = rows.find(|row| row.key == id.as_bytes());
+    Err(RowError::Damaged {
+        table: Table::Policies.name(),
+        row: row.map_or(0, |row| row.number),
+        what: format!("the stored policy can no longer be parsed: {error}"),
+    })
+}

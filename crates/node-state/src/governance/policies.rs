@@ -1,0 +1,91 @@
+//! Policy documents, restrictions and address book records: their stored rows and their direct
+//! submission.
+
+use quorate_policy::cluster::ClusterFile;
+use quorate_policy::document::restriction::Restriction;
+use quorate_policy::governance::{self, Change, SignedDocument};
+use quorate_policy::internal::address_book::RecordKind;
+use quorate_policy::internal::check_tightening;
+use quorate_policy::records::{Book, Moment, Origin, Record, RecordId};
+use quorate_policy::statement::SignedStatement;
+use quorate_proto::v1::FailureCode;
+
+use super::{address_record_refused, record_refused, restriction_refused};
+use crate::codec::{Malformed, Reader, Writer};
+use crate::refusal::Refusal;
+
+/// Encodes a row of the policy log: the moment from which a document applies, the document, and the
+/// encoded [`Acceptance`](quorate_policy::records::Acceptance), which rows of earlier releases
+/// lack.
+pub(crate) fn encode_policy_row(signed: &SignedDocument, at: Moment, decision: &[u8]) -> Vec<u8> {
+    let signatures = signed.signatures.iter().map(SignedStatement::encode);
+    let signatures: Vec<Vec<u8>> = signatures.collect();
+    let writer = Writer::new()
+        .u64(at.wall_ms)
+        .u64(at.witnessed_ms)
+        .bytes(&signed.document)
+        .list(&signatures);
+    match decision {
+        [] => writer.finish(),
+        _ => writer.bytes(decision).finish(),
+    }
+}
+
+/// Decodes a row.
+pub(crate) fn decode_policy_row(
+    bytes: &[u8],
+) -> Result<(SignedDocument, Moment, &[u8]), Malformed> {
+    let mut reader = Reader::new("policy", bytes);
+    let at = Moment { wall_ms: reader.u64()?, witnessed_ms: reader.u64()? };
+    let document = reader.bytes()?.to_vec();
+    let signatures = reader
+        .list()?
+        .into_iter()
+        .map(|bytes| SignedStatement::decode(bytes).map_err(|_| Malformed("policy")));
+    let signatures = signatures.collect::<Result<_, _>>()?;
+    let decision = (!reader.is_empty()).then(|| reader.bytes()).transpose()?;
+    if decision.is_some_and(<[u8]>::is_empty) {
+        return Err(Malformed("policy"));
+    }
+    reader.finish()?;
+    let signed = SignedDocument { document, signatures };
+    Ok((signed, at, decision.unwrap_or_default()))
+}
+
+/// Returns the governance records with a restriction, an address book record or the next policy
+/// version added. A version that is already in force or pending changes nothing.
+pub fn with_document(
+    book: &Book,
+    cluster: &ClusterFile,
+    signed: &SignedDocument,
+    origin: Origin,
+    now: Moment,
+) -> Result<Book, Refusal> {
+    if Restriction::is_one(&signed.document) {
+        let after = book.with_restriction(signed, now);
+        return after.map_err(|error| restriction_refused(&error));
+    }
+    if RecordKind::of(&signed.document).is_some() {
+        let after = book.with_address_record(signed, origin, now);
+        return after.map_err(|error| address_record_refused(&error));
+    }
+    let id = RecordId::of_text(&signed.document);
+    let mut present = book.in_force(&now).into_iter().chain(book.pending(&now));
+    if present.any(|one| one.hash().as_bytes() == id.as_bytes()) {
+        return Ok(book.clone());
+    }
+    let after = book.submit(Record::Policy(signed.clone()), origin, now);
+    let after = after.map_err(|error| record_refused(&error))?;
+    if let Some(newest) = after.newest() {
+        governance::check_keepers(newest.document(), cluster).map_err(|error| {
+            let hint = "name nodes of the cluster file, at least as many as must sign";
+            Refusal::new(FailureCode::Denied, error.to_string(), hint)
+        })?;
+        if let Some(before) = book.in_force(&now).filter(|_| newest.change() == Change::Tighten) {
+            check_tightening(before.document(), newest.document()).map_err(|error| {
+                Refusal::new(FailureCode::Denied, error.to_string(), "edit and sign it again")
+            })?;
+        }
+    }
+    Ok(after)
+}

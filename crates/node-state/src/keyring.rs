@@ -1,0 +1,346 @@
+//! The sharings of every key that this node knows. It signs only with the highest certified one.
+//!
+//! Each key has one [`Lineage`], which applies the activation rules and holds no secrets, and its
+//! shares: the active one, and those prepared for uncertified sharings. A share is erased only for
+//! a durable certificate that descends from its sharing or that this node has signed. Any other
+//! share stays on disk as a retained share, unused, until an operator resumes or erases it.
+
+pub mod known_key;
+pub mod record;
+pub mod restore;
+pub mod retirement;
+
+use std::collections::{BTreeMap, BTreeSet, btree_map};
+use std::sync::Arc;
+
+use quorate_core::id::NodeId;
+use quorate_core::keys::PublicKeyPackage;
+use quorate_core::lineage::Lineage;
+use quorate_policy::intent::SignedIntent;
+use quorate_proto::link;
+use quorate_proto::v1::{self, FailureCode};
+
+use self::known_key::{
+    BackupOrigin, DisableReason, FORK_HINT, KnownKey, PreparedSharing, Sharings, place_of,
+    sharing_of,
+};
+use self::record::SharingPosition;
+use self::restore::RestoreAttestation;
+use crate::identity::LocalNode;
+use crate::refusal::Refusal;
+
+/// The target by which released log filters select these events.
+const LOG_TARGET: &str = "signer_node::engine::state::keyring";
+
+/// An owning handle to an active share and its nonces.
+///
+/// `S` is the node's type for them. It has no trait bounds here, so the state can only keep,
+/// compare, hand out and drop a handle. The secrets are wiped when the last handle is dropped.
+pub type ShareHandle<S> = Arc<S>;
+
+/// The keys that this node knows, and its active shares.
+pub struct Keyring<S> {
+    local: Arc<LocalNode>,
+    /// Every key that is known here, with or without a share.
+    keys: Sharings,
+    /// The shares used for signing: those of each key's highest certified sharing.
+    shares: BTreeMap<[u8; 32], ShareHandle<S>>,
+    /// Set if the store was restored from a backup.
+    origin: Option<BackupOrigin>,
+    /// Nodes that the operator declared permanently lost when restoring this store.
+    lost: BTreeSet<NodeId>,
+    /// Nodes that the operator's latest `node recover` has discounted.
+    discounted: BTreeSet<NodeId>,
+    /// The peers' latest attestations of their sharings, for the status.
+    attestations: Vec<RestoreAttestation>,
+    /// The challenge that peers' attestations must answer. Random at every start.
+    challenge: [u8; 32],
+}
+
+impl<S> Keyring<S> {
+    /// Assembles the keyring from the keys and shares that the node has loaded.
+    pub fn new(
+        local: Arc<LocalNode>,
+        keys: Sharings,
+        shares: BTreeMap<[u8; 32], ShareHandle<S>>,
+        origin: Option<BackupOrigin>,
+        lost: BTreeSet<NodeId>,
+        challenge: [u8; 32],
+    ) -> Self {
+        let (discounted, attestations) = (BTreeSet::new(), Vec::new());
+        Self { local, keys, shares, origin, lost, discounted, attestations, challenge }
+    }
+
+    /// Returns the record of a key.
+    pub fn get(&self, key: &[u8; 32]) -> Option<&KnownKey> {
+        self.keys.get(key)
+    }
+
+    /// Returns whether the key is known, with or without a share.
+    pub fn contains_key(&self, key: &[u8; 32]) -> bool {
+        self.keys.contains_key(key)
+    }
+
+    /// Iterates over the known keys and their ids.
+    pub fn iter(&self) -> impl Iterator<Item = (&[u8; 32], &KnownKey)> {
+        self.keys.iter()
+    }
+
+    /// Iterates over the known keys.
+    pub fn values(&self) -> btree_map::Values<'_, [u8; 32], KnownKey> {
+        self.keys.values()
+    }
+
+    /// The number of known keys.
+    pub fn key_count(&self) -> usize {
+        self.keys.len()
+    }
+
+    /// Returns the active share of a key, whether or not it may sign; see [`Self::signing_share`].
+    pub fn share(&self, key: &[u8; 32]) -> Option<&ShareHandle<S>> {
+        self.shares.get(key)
+    }
+
+    /// Iterates over the active shares, whether or not they may sign.
+    pub fn shares(&self) -> impl Iterator<Item = &ShareHandle<S>> {
+        self.shares.values()
+    }
+
+    /// Returns whether this node has any active share.
+    pub fn has_shares(&self) -> bool {
+        !self.shares.is_empty()
+    }
+
+    /// Describes the restore, if the store came from a backup.
+    pub const fn origin(&self) -> Option<BackupOrigin> {
+        self.origin
+    }
+
+    /// The nodes that the operator has declared lost, at the restore or since.
+    pub fn lost_nodes(&self) -> BTreeSet<NodeId> {
+        &self.lost | &self.discounted
+    }
+
+    /// Adds a newly generated key, once it is durable.
+    pub fn insert(&mut self, key: [u8; 32], known: KnownKey, share: S) {
+        self.shares.insert(key, Arc::new(share));
+        self.keys.insert(key, known);
+    }
+
+    /// Stops a key from signing.
+    pub fn disable(&mut self, key: &[u8; 32], reason: DisableReason) {
+        if let Some(known) = self.keys.get_mut(key) {
+            known.stop(reason);
+        }
+    }
+
+    /// Replaces a key's lineage with one that has the same active sharing.
+    pub fn set_lineage(&mut self, key: &[u8; 32], lineage: Lineage) {
+        if let Some(known) = self.keys.get_mut(key) {
+            known.lineage = lineage;
+        }
+    }
+
+    /// Adds a prepared sharing, once it is durable. `newcomer` describes a key that may be unknown
+    /// here.
+    pub fn add_prepared(
+        &mut self,
+        key: [u8; 32],
+        newcomer: Option<&KnownKey>,
+        lineage: Lineage,
+        place: SharingPosition,
+        prepared: PreparedSharing,
+    ) {
+        if let Some(newcomer) = newcomer {
+            self.keys.entry(key).or_insert_with(|| newcomer.clone());
+        }
+        if let Some(known) = self.keys.get_mut(&key) {
+            known.lineage = lineage;
+            known.prepared.insert(place, prepared);
+        }
+    }
+
+    /// Switches a key to a certified sharing, once it is durable. This drops the old share's
+    /// nonces.
+    pub fn activate(
+        &mut self,
+        key: &[u8; 32],
+        lineage: Lineage,
+        (at, at_ms): (SharingPosition, u64),
+        share: Option<S>,
+    ) {
+        match share {
+            Some(share) => self.shares.insert(*key, Arc::new(share)),
+            None => self.shares.remove(key),
+        };
+        if let Some(held) = self.keys.get_mut(key) {
+            held.lineage = lineage;
+            held.since_ms = at_ms;
+            held.activations.push((at, at_ms));
+            held.unconfirmed = false;
+            held.prepared.retain(|place, _| *place > at);
+        }
+    }
+
+    /// Returns the share to sign with, for a call that names its sharing.
+    ///
+    /// # Errors
+    /// `Unknown`; the errors of [`check_same_sharing`]; `Denied` if this node has left the key's
+    /// committee; `CatchingUp`; `ShareLost`.
+    pub fn signing_share(
+        &self,
+        key_id: &[u8; 32],
+        epoch: u32,
+        asked: Option<&v1::Sharing>,
+    ) -> Result<ShareHandle<S>, Refusal> {
+        let held = self.get(key_id).ok_or_else(|| Refusal::unknown("the key"))?;
+        check_same_sharing(held, epoch, asked)?;
+        let public = held.lineage.active();
+        let refuse = |code, message: &str, hint: &str| {
+            Err(Refusal::new(code, message, hint).with_sharing(sharing_of(public)))
+        };
+        if held.unconfirmed {
+            return refuse(
+                FailureCode::CatchingUp,
+                "the share was restored from a backup and no peer has confirmed it",
+                "have the other nodes attest their state to this one",
+            );
+        }
+        match self.share(key_id) {
+            Some(key) => Ok(Arc::clone(key)),
+            None if public.index_of(&self.local.node).is_none() => {
+                Err(Refusal::denied("this node is no longer a member of the key's committee"))
+            }
+            None => refuse(
+                FailureCode::ShareLost,
+                "this node has no share of the active sharing",
+                "refresh the key with the other members as dealers",
+            ),
+        }
+    }
+
+    /// Returns the public record of a request's key: this node's own, or one that enough members
+    /// have signed who are not `retired`.
+    pub(crate) fn public_key_of(
+        &self,
+        signed: &SignedIntent,
+        sharing: Option<&v1::Sharing>,
+        shown: Option<&v1::KeyRecord>,
+        retired: &BTreeSet<u16>,
+    ) -> Result<PublicKeyPackage, Refusal> {
+        let key_id = &signed.intent().key_id;
+        if let Some(held) = self.get(key_id) {
+            let epoch = held.lineage.active().epoch().0;
+            let epoch = sharing.map_or(epoch, |asked| asked.epoch);
+            check_same_sharing(held, epoch, sharing)?;
+            return Ok(held.lineage.active().clone());
+        }
+        let record =
+            shown.ok_or_else(|| Refusal::unknown("the key, whose record was not shown,"))?;
+        let package = PublicKeyPackage::decode(&record.package).map_err(Refusal::malformed)?;
+        if package.key_id().as_bytes() != key_id {
+            return Err(Refusal::malformed("the record is another key's"));
+        }
+        let local = &self.local;
+        let said = link::KeyRecord {
+            cluster_id: local.cluster.cluster_id.as_str(),
+            name: &record.name,
+            package: &package,
+        };
+        let confirmations = record.confirmations.iter().take(MAX_CONFIRMATIONS);
+        let signers = confirmations.filter_map(|one| {
+            let mut nodes = local.cluster.nodes.iter();
+            let node = nodes.find(|node| u32::from(node.index) == one.node)?;
+            said.is_signed(&node.identity, &one.signature).then_some(node.index)
+        });
+        let signers: BTreeSet<u16> = signers.filter(|node| !retired.contains(node)).collect();
+        let needed = package.params().threshold();
+        if signers.len() < usize::from(needed) {
+            return Err(Refusal::new(
+                FailureCode::NotAuthorised,
+                format!("{} of {needed} nodes confirm the record of the key", signers.len()),
+                "show the confirmations of more of its members",
+            ));
+        }
+        Ok(package)
+    }
+
+    /// Returns the nodes whose non-signing commitments a refund requires. The signed key record
+    /// does not identify the members, so a node without a share requires all other nodes: the
+    /// presenter of the record could have named the wrong ones.
+    pub fn members_of(&self, public: &PublicKeyPackage) -> BTreeSet<[u8; 32]> {
+        if self.contains_key(public.key_id().as_bytes()) {
+            public.nodes().values().map(|node| *node.as_bytes()).collect()
+        } else {
+            let others = self.local.roster.nodes();
+            let others = others.filter(|node| *node != self.local.node);
+            others.map(|node| *node.as_bytes()).collect()
+        }
+    }
+
+    /// Returns the peers that this node had setups with before its restore. The backup does not
+    /// record which of those pairs had failed.
+    pub fn peers_before_restore(&self) -> BTreeSet<NodeId> {
+        if self.origin.is_none() {
+            return BTreeSet::new();
+        }
+        let me = self.local.node;
+        let active = self.values().filter(|held| held.stopped.is_none());
+        active
+            .map(|held| held.lineage.active())
+            .filter(|public| public.purpose().needs_pairs() && public.index_of(&me).is_some())
+            .flat_map(|public| public.nodes().values().copied())
+            .filter(|peer| *peer != me)
+            .collect()
+    }
+}
+
+/// The maximum number of confirmations of a key record that are read: more than one per node.
+const MAX_CONFIRMATIONS: usize = 64;
+
+/// Checks that the sharing named in a call is the key's active one.
+///
+/// # Errors
+/// The errors of [`KnownKey::in_use`]; `NeedCertificate` or `StaleSharing`, with this node's own
+/// sharing; `SecurityAbort` for a different sharing at the same position, which must never exist.
+fn check_same_sharing(
+    held: &KnownKey,
+    epoch: u32,
+    asked: Option<&v1::Sharing>,
+) -> Result<(), Refusal> {
+    let public = held.lineage.active();
+    let own = place_of(public);
+    let wanted = asked.map_or((epoch, own.1), |asked| (asked.epoch, asked.attempt));
+    let refuse = |code, message: &str, hint: &str| {
+        Err(Refusal::new(code, message, hint).with_sharing(sharing_of(public)))
+    };
+    if wanted.0 != epoch {
+        return Err(Refusal::malformed("the call names two epochs"));
+    }
+    held.in_use()?;
+    if wanted > own {
+        return refuse(
+            FailureCode::NeedCertificate,
+            "this node does not know that sharing",
+            "send it the activation certificates above its own sharing, lowest first",
+        );
+    }
+    if wanted < own {
+        return refuse(
+            FailureCode::StaleSharing,
+            "a higher sharing is active",
+            "ask this node for the chain of the key, and use the highest sharing",
+        );
+    }
+    if let Some(asked) = asked.filter(|asked| !asked.id.is_empty())
+        && asked.id.as_ref() != public.sharing().as_bytes().as_slice()
+    {
+        tracing::error!(target: LOG_TARGET, key = %public.key_id(), "alert: two sharings with the same epoch and attempt are known in this cluster");
+        return refuse(
+            FailureCode::SecurityAbort,
+            "this node knows another sharing of that epoch and attempt",
+            FORK_HINT,
+        );
+    }
+    Ok(())
+}

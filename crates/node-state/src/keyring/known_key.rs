@@ -1,0 +1,303 @@
+//! The record of one key: its name, its lineage and its prepared sharings.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
+
+use quorate_core::id::NodeId;
+use quorate_core::keys::PublicKeyPackage;
+use quorate_core::lineage::{Lineage, Sharing};
+use quorate_core::reshare::Certificate;
+use quorate_proto::convert::reshare;
+use quorate_proto::link::KeyRecord;
+use quorate_proto::v1::{self, FailureCode};
+
+use super::record::{SharingPosition, SharingRecord, append_sharing_record};
+use crate::codec::{Malformed, Reader, Writer};
+use crate::identity::IdentitySigner;
+use crate::refusal::Refusal;
+use crate::rows::{Change, Table};
+
+/// The hint for every refusal that is caused by contradicting certificates.
+pub const FORK_HINT: &str =
+    "keep the certificates as evidence and follow docs/runbooks/key-fork.md";
+
+/// A stored sharing that has no certificate here.
+#[derive(Clone, PartialEq, Eq)]
+pub struct PreparedSharing {
+    /// The sharing's id.
+    pub sharing: [u8; 32],
+    /// Digest of the reshare's request.
+    pub request: [u8; 32],
+    /// Set if this node has a share of it.
+    pub holds: bool,
+    /// This node's vote for the result; a draft, if it is signed in a batch.
+    pub part: Vec<u8>,
+    /// The public record of the sharing; `None` if the sealed record does not open.
+    pub package: Option<PublicKeyPackage>,
+    /// The sealed record.
+    pub sealed: Vec<u8>,
+}
+
+/// The reason that a key is disabled at this node. Only a conflict can be lifted, by an operator.
+/// Later variants take precedence over earlier ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DisableReason {
+    /// Approvers ordered its retirement.
+    Retired,
+    /// Two sharings are certified for the same position, so a security assumption of the protocol
+    /// was violated.
+    Conflict,
+    /// This node has exported its share, so the recipient may have the whole key.
+    Exported,
+}
+
+impl DisableReason {
+    /// Returns the reason as one word.
+    pub(crate) const fn word(self) -> &'static str {
+        match self {
+            Self::Retired => "retired",
+            Self::Conflict => "conflict",
+            Self::Exported => "exported",
+        }
+    }
+
+    const fn code(stopped: Option<Self>) -> u8 {
+        match stopped {
+            None => 0,
+            Some(Self::Retired) => 1,
+            Some(Self::Conflict) => 2,
+            Some(Self::Exported) => 3,
+        }
+    }
+
+    const fn decode(code: u8) -> Option<Option<Self>> {
+        Some(match code {
+            0 => None,
+            1 => Some(Self::Retired),
+            2 => Some(Self::Conflict),
+            3 => Some(Self::Exported),
+            _ => return None,
+        })
+    }
+}
+
+/// A key that this node knows, with or without a share.
+#[derive(Clone)]
+pub struct KnownKey {
+    /// The operator's name for the key.
+    pub name: String,
+    /// The request of the key's generation.
+    pub request: [u8; 32],
+    /// This node's part of the certificate of that generation, if it took part.
+    pub part: Vec<u8>,
+    /// All parts of that certificate that this node has received.
+    pub parts: Vec<Vec<u8>>,
+    /// The certified sharings, and which of them this node has a share of.
+    pub lineage: Lineage,
+    /// The time at which the active sharing was activated here, in Unix milliseconds.
+    pub since_ms: u64,
+    /// Every activation at this node, with its time in Unix milliseconds. Oldest first.
+    pub activations: Vec<(SharingPosition, u64)>,
+    /// The reason that the key is disabled, if it is.
+    pub stopped: Option<DisableReason>,
+    /// Set if it was restored from a backup and peers have not confirmed it yet.
+    pub unconfirmed: bool,
+    /// The prepared sharings above the active one.
+    pub prepared: BTreeMap<SharingPosition, PreparedSharing>,
+    /// The number of times that an operator has resumed a sharing of the key.
+    resumptions: u32,
+    /// The cached result of [`Self::confirmation`].
+    confirmation: OnceLock<[u8; 64]>,
+}
+
+impl KnownKey {
+    /// Creates the record of a key that is in use and has no prepared sharing.
+    pub fn new(
+        name: String,
+        request: [u8; 32],
+        (part, parts): (Vec<u8>, Vec<Vec<u8>>),
+        lineage: Lineage,
+        since_ms: u64,
+    ) -> Self {
+        Self {
+            name,
+            request,
+            part,
+            parts,
+            lineage,
+            since_ms,
+            activations: Vec::new(),
+            stopped: None,
+            unconfirmed: false,
+            prepared: BTreeMap::new(),
+            resumptions: 0,
+            confirmation: OnceLock::new(),
+        }
+    }
+
+    /// Sets the number of resumptions, as counted in the stored rows.
+    pub const fn with_resumptions(mut self, resumptions: u32) -> Self {
+        self.resumptions = resumptions;
+        self
+    }
+
+    /// Returns the time in Unix milliseconds since which every active sharing has had a property;
+    /// `None` if all have had it since the key was generated.
+    pub(crate) fn unbroken_since_ms(
+        &self,
+        has_property: impl Fn(&PublicKeyPackage) -> bool,
+    ) -> Option<u64> {
+        let earlier = self.lineage.chain().iter().rev().map(|step| step.request().active());
+        let sharings = core::iter::once(self.lineage.active()).chain(earlier);
+        let run: BTreeSet<_> = sharings.take_while(|it| has_property(it)).map(place_of).collect();
+        // An activation outside the chain was superseded, and its members are no longer known.
+        let recent = self.activations.iter().rev().take_while(|(place, _)| run.contains(place));
+        let (count, since_ms) = recent.fold((0_usize, self.since_ms), |(count, _), (_, at_ms)| {
+            (count.saturating_add(1), *at_ms)
+        });
+        let reaches_generation = run.first().is_some_and(|(epoch, _)| *epoch == 0);
+        (!reaches_generation || count < self.activations.len()).then_some(since_ms)
+    }
+
+    /// Returns this node's signature that binds the key's name to its public key, for approvers and
+    /// backends.
+    pub fn confirmation(&self, signer: &dyn IdentitySigner) -> [u8; 64] {
+        let record = KeyRecord {
+            cluster_id: signer.local().cluster.cluster_id.as_str(),
+            name: &self.name,
+            package: self.lineage.active(),
+        };
+        *self.confirmation.get_or_init(|| signer.sign(&record.digest()))
+    }
+
+    /// Builds the row that adds the key. `lineage` is the digest of its sealed lineage.
+    pub fn known_row(&self, lineage: [u8; 32]) -> Change {
+        let record = SharingRecord::Known {
+            key: *self.lineage.active().key_id().as_bytes(),
+            name: self.name.clone(),
+            request: self.request,
+            part: self.part.clone(),
+            parts: self.parts.clone(),
+            at_ms: self.since_ms,
+            lineage,
+        };
+        append_sharing_record(&record)
+    }
+
+    /// Like [`append_sharing_record`], for a row that can recur after a resumption, which frees the
+    /// position that a forged certificate took.
+    pub fn append_recurring(&self, record: &SharingRecord) -> Change {
+        let mut key = record.key();
+        if self.resumptions > 0 {
+            key.extend(self.resumptions.to_be_bytes());
+        }
+        Change::Append { table: Table::Sharings, key, body: record.encode() }
+    }
+
+    /// Encodes the key's public history for a backup. It contains no secrets.
+    pub fn history(&self) -> Vec<u8> {
+        // Prepared and retained shares are omitted, because they could never be erased from a
+        // backup.
+        let (mut lineage, active) = (self.lineage.clone(), self.lineage.sharing());
+        for other in self.lineage.held().iter().filter(|held| **held != active) {
+            lineage.lose(other);
+        }
+        Writer::new()
+            .u8(1)
+            .bytes(self.name.as_bytes())
+            .fixed(&self.request)
+            .bytes(&self.part)
+            .list(&self.parts)
+            .u64(self.since_ms)
+            .u8(DisableReason::code(self.stopped))
+            .bytes(&lineage.encode())
+            .finish()
+    }
+
+    /// Decodes the output of [`Self::history`]. The file is untrusted: every certificate of the
+    /// chain is verified again, and side branches are dropped.
+    pub fn decode_history(bytes: &[u8], me: &NodeId) -> Result<Self, Malformed> {
+        const BAD: Malformed = Malformed("history of a key");
+        let mut reader = Reader::new("history of a key", bytes);
+        if reader.u8()? != 1 {
+            return Err(BAD);
+        }
+        let (name, request) = (reader.text()?, reader.array()?);
+        let part = reader.bytes()?.to_vec();
+        let parts = reader.list()?.into_iter().map(<[u8]>::to_vec).collect();
+        let since_ms = reader.u64()?;
+        let stopped = DisableReason::decode(reader.u8()?).ok_or(BAD)?;
+        let mut lineage = Lineage::decode(reader.bytes()?).map_err(|_| BAD)?;
+        reader.finish()?;
+        lineage.keep_chain();
+        let again = |certificate: &Certificate| Certificate::decode(&certificate.encode());
+        let chain = lineage.chain().iter().map(again);
+        let chain: Vec<Certificate> = chain.collect::<Result<_, _>>().map_err(|_| BAD)?;
+        let checked = Lineage::adopt(lineage.base().clone(), chain, me).map_err(|_| BAD)?;
+        if checked.active() != lineage.active() {
+            return Err(BAD);
+        }
+        Ok(Self { stopped, ..Self::new(name, request, (part, parts), lineage, since_ms) })
+    }
+
+    /// Returns the key's state at this node as one word.
+    pub fn word(&self, me: &NodeId) -> &'static str {
+        match (self.stopped, self.lineage.holds_active(), self.lineage.active().index_of(me)) {
+            (Some(stop), ..) => stop.word(),
+            (None, true, _) => "active",
+            (None, false, Some(_)) => "lost",
+            (None, false, None) => "left",
+        }
+    }
+
+    /// Disables the key.
+    pub(crate) fn stop(&mut self, why: DisableReason) {
+        self.stopped = self.stopped.max(Some(why));
+    }
+
+    /// Refuses if the key is disabled.
+    ///
+    /// # Errors
+    /// `Denied` for a retired or exported key; `SecurityAbort` for one with conflicting sharings.
+    pub fn in_use(&self) -> Result<(), Refusal> {
+        match self.stopped {
+            None => Ok(()),
+            Some(DisableReason::Retired) => Err(Refusal::denied("the key is retired")),
+            Some(DisableReason::Exported) => Err(Refusal::denied("the key was exported")),
+            Some(DisableReason::Conflict) => Err(Refusal::new(
+                FailureCode::SecurityAbort,
+                "two sharings of the key are certified for the same epoch and attempt",
+                FORK_HINT,
+            )),
+        }
+    }
+}
+
+/// The gaps in the knowledge of a store that was restored from a backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BackupOrigin {
+    /// The time of the restore, in Unix milliseconds. Any earlier order may already have been
+    /// executed here.
+    pub restored_ms: u64,
+    /// The witnessed time in milliseconds before which spending is unknown. `None` until peers or a
+    /// certificate have cleared this node to sign.
+    pub settled: Option<u64>,
+}
+
+/// All keys that this node knows.
+pub type Sharings = BTreeMap<[u8; 32], KnownKey>;
+
+/// Returns the position of a sharing.
+pub const fn place_in_order(sharing: &Sharing) -> SharingPosition {
+    (sharing.epoch.0, sharing.attempt.0)
+}
+
+/// Returns the position of a public key package's sharing.
+pub fn place_of(public: &PublicKeyPackage) -> SharingPosition {
+    (public.epoch().0, public.attempt().0)
+}
+
+/// Returns a public key package's sharing in its wire form.
+pub fn sharing_of(public: &PublicKeyPackage) -> v1::Sharing {
+    reshare::sharing_to_wire(reshare::sharing_of(public))
+}

@@ -1,0 +1,374 @@
+//! Rows of the sharing log.
+//!
+//! A row that changes a key's record carries the digest of the sealed lineage written with it. A
+//! key's last row identifies the lineage that must be in the store.
+
+use crate::codec::{Malformed, Reader, Writer};
+use crate::rows::{Change, Table};
+
+const BAD: Malformed = Malformed("sharing");
+
+/// The position of a sharing in a key's history: epoch, then attempt.
+pub type SharingPosition = (u32, u32);
+
+/// A row of the sharing log.
+///
+/// In every variant, `key` is a key id and `place` names a sharing of it. `sealed` and `lineage` are
+/// digests of sealed records, and `statements` are the encoded statements of an order.
+#[expect(missing_docs, reason = "the recurring fields are described once, above")]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SharingRecord {
+    /// A key became known to this node: by its generation, as a new member, or from a backup.
+    Known {
+        key: [u8; 32],
+        name: String,
+        /// The request of the key's generation.
+        request: [u8; 32],
+        /// This node's part of the certificate of that generation, if it took part.
+        part: Vec<u8>,
+        /// All parts of that certificate; empty if they were not received.
+        parts: Vec<Vec<u8>>,
+        at_ms: u64,
+        lineage: [u8; 32],
+    },
+    /// This node's part of a sharing is stored, so the node may sign its certificate.
+    Prepared {
+        key: [u8; 32],
+        place: SharingPosition,
+        /// The sharing's id.
+        sharing: [u8; 32],
+        /// Digest of the reshare's request.
+        request: [u8; 32],
+        /// Set if the sealed record contains a share. A dealer that leaves the committee has none.
+        holds: bool,
+        /// This node's signature over the result.
+        part: Vec<u8>,
+        sealed: [u8; 32],
+        lineage: [u8; 32],
+    },
+    /// A certificate arrived, and its sharing is active.
+    Active {
+        key: [u8; 32],
+        place: SharingPosition,
+        at_ms: u64,
+        /// Digest of the sealed share; zeros if this node holds none.
+        sealed: [u8; 32],
+        lineage: [u8; 32],
+    },
+    /// An operator made a sharing active again whose share this node holds. This also lifts an
+    /// earlier [`Self::Conflict`].
+    Resumed {
+        key: [u8; 32],
+        place: SharingPosition,
+        at_ms: u64,
+        /// Digest of the sealed share.
+        sealed: [u8; 32],
+        lineage: [u8; 32],
+    },
+    /// The lineage changed but the active sharing did not: a side-branch certificate arrived, or a
+    /// retained share was erased.
+    Noted { key: [u8; 32], place: SharingPosition, lineage: [u8; 32] },
+    /// Approvers ordered the key's retirement.
+    Retired { key: [u8; 32], at_ms: u64, statements: Vec<Vec<u8>> },
+    /// The key was restored from a backup. It may sign once peers have confirmed its sharing.
+    Restored { key: [u8; 32], place: SharingPosition, at_ms: u64 },
+    /// Peers confirmed, against the challenge of one start, that they know no higher sharing.
+    Confirmed { key: [u8; 32], challenge: [u8; 32], at_ms: u64 },
+    /// This node exports its share to the recipient named in the order, and no longer signs with
+    /// the key.
+    Exported {
+        key: [u8; 32],
+        /// The order.
+        request: [u8; 32],
+        at_ms: u64,
+        statements: Vec<Vec<u8>>,
+    },
+    /// A second sharing is certified for the position of a known one. Both certificates are kept;
+    /// that of the key's generation is empty.
+    Conflict { key: [u8; 32], at_ms: u64, one: Vec<u8>, other: Vec<u8> },
+    /// Written by earlier builds: this sharing changed the committee or the threshold, and the node
+    /// had to be told the spending before `before_ms` (witnessed time).
+    Joined { key: [u8; 32], place: SharingPosition, before_ms: u64 },
+    /// Written by earlier builds: the spending that this node inherited from the previous members,
+    /// in its own witnessed milliseconds.
+    Inherited { key: [u8; 32], place: SharingPosition, totals: Vec<u8> },
+    /// The store was restored from a backup, and spending before `before_ms` (witnessed time) is
+    /// unknown.
+    Blind { before_ms: u64 },
+    /// From `from_ms` (witnessed time) on, the cluster file lists these node numbers.
+    Nodes { from_ms: u64, nodes: Vec<u16> },
+    /// Other nodes' spending before `before_ms` (witnessed time) is unknown, because this node was
+    /// absent or not informed. [`u64::MAX`] stands for its first start.
+    Late { before_ms: u64 },
+    /// The operator who restored the store declared the nodes with these numbers permanently lost.
+    Lost { nodes: Vec<u16> },
+    /// Nobody has vouched for this node's governance. Its history must contain the policy version
+    /// `anchor`, unless that is all zeros.
+    CatchingUp { anchor: [u8; 32] },
+    /// The governance stage ended at `at_ms` (Unix milliseconds), or the store never needed it.
+    CaughtUp { at_ms: u64 },
+    /// From `at_ms` (witnessed time) on, the operator discounts these nodes as well as the lost
+    /// ones.
+    Discounted { at_ms: u64, nodes: Vec<u16> },
+    /// From `at_ms` (Unix milliseconds) on, the store keeps the history of transfers. Zero in a
+    /// store that always has.
+    Upgraded { at_ms: u64 },
+}
+
+impl SharingRecord {
+    pub(crate) fn key(&self) -> Vec<u8> {
+        match self {
+            Self::Known { key, .. } => Writer::new().u8(1).fixed(key).finish(),
+            Self::Prepared { key, place, .. } => at(2, key, *place).finish(),
+            Self::Active { key, place, .. } => at(3, key, *place).finish(),
+            // A side-branch certificate that was dropped can be recorded again.
+            Self::Noted { key, place, lineage } => at(7, key, *place).fixed(lineage).finish(),
+            Self::Resumed { key, place, .. } => at(16, key, *place).finish(),
+            Self::Blind { .. } => Writer::new().u8(8).finish(),
+            Self::Nodes { from_ms, .. } => Writer::new().u8(13).u64(*from_ms).finish(),
+            Self::Late { .. } => Writer::new().u8(14).finish(),
+            Self::Lost { .. } => Writer::new().u8(15).finish(),
+            Self::CatchingUp { .. } => Writer::new().u8(17).finish(),
+            Self::CaughtUp { .. } => Writer::new().u8(18).finish(),
+            Self::Upgraded { .. } => Writer::new().u8(20).finish(),
+            Self::Discounted { .. } => self.encode(),
+            Self::Joined { key, place, .. } => at(11, key, *place).finish(),
+            Self::Inherited { key, place, .. } => at(12, key, *place).finish(),
+            Self::Retired { key, .. } => Writer::new().u8(4).fixed(key).finish(),
+            Self::Exported { key, request, .. } => {
+                Writer::new().u8(9).fixed(key).fixed(request).finish()
+            }
+            Self::Conflict { key, .. } => Writer::new().u8(10).fixed(key).finish(),
+            Self::Restored { key, place, .. } => at(5, key, *place).finish(),
+            Self::Confirmed { key, challenge, .. } => {
+                Writer::new().u8(6).fixed(key).fixed(challenge).finish()
+            }
+        }
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        match self {
+            Self::Known { key, name, request, part, parts, at_ms, lineage } => Writer::new()
+                .u8(1)
+                .fixed(key)
+                .bytes(name.as_bytes())
+                .fixed(request)
+                .bytes(part)
+                .list(parts)
+                .u64(*at_ms)
+                .fixed(lineage),
+            Self::Prepared { key, place, sharing, request, holds, part, sealed, lineage } => {
+                at(2, key, *place)
+                    .fixed(sharing)
+                    .fixed(request)
+                    .u8(u8::from(*holds))
+                    .bytes(part)
+                    .fixed(sealed)
+                    .fixed(lineage)
+            }
+            Self::Active { key, place, at_ms, sealed, lineage } => {
+                at(3, key, *place).u64(*at_ms).fixed(sealed).fixed(lineage)
+            }
+            Self::Noted { key, place, lineage } => at(7, key, *place).fixed(lineage),
+            Self::Retired { key, at_ms, statements } => {
+                Writer::new().u8(4).fixed(key).u64(*at_ms).list(statements)
+            }
+            Self::Exported { key, request, at_ms, statements } => {
+                Writer::new().u8(9).fixed(key).fixed(request).u64(*at_ms).list(statements)
+            }
+            Self::Conflict { key, at_ms, one, other } => {
+                Writer::new().u8(10).fixed(key).u64(*at_ms).bytes(one).bytes(other)
+            }
+            Self::Joined { key, place, before_ms } => at(11, key, *place).u64(*before_ms),
+            Self::Inherited { key, place, totals } => at(12, key, *place).bytes(totals),
+            Self::Restored { key, place, at_ms } => at(5, key, *place).u64(*at_ms),
+            Self::Confirmed { key, challenge, at_ms } => {
+                Writer::new().u8(6).fixed(key).fixed(challenge).u64(*at_ms)
+            }
+            Self::Resumed { key, place, at_ms, sealed, lineage } => {
+                at(16, key, *place).u64(*at_ms).fixed(sealed).fixed(lineage)
+            }
+            Self::Blind { before_ms } => Writer::new().u8(8).fixed(&[0; 32]).u64(*before_ms),
+            Self::Late { before_ms } => Writer::new().u8(14).fixed(&[0; 32]).u64(*before_ms),
+            Self::Nodes { from_ms, nodes } => {
+                Writer::new().u8(13).fixed(&[0; 32]).u64(*from_ms).list(&numbers(nodes))
+            }
+            Self::Lost { nodes } => Writer::new().u8(15).fixed(&[0; 32]).list(&numbers(nodes)),
+            Self::CatchingUp { anchor } => Writer::new().u8(17).fixed(anchor),
+            Self::CaughtUp { at_ms } => Writer::new().u8(18).fixed(&[0; 32]).u64(*at_ms),
+            Self::Upgraded { at_ms } => Writer::new().u8(20).fixed(&[0; 32]).u64(*at_ms),
+            Self::Discounted { at_ms, nodes } => {
+                Writer::new().u8(19).fixed(&[0; 32]).u64(*at_ms).list(&numbers(nodes))
+            }
+        }
+        .finish()
+    }
+
+    /// Decodes the body of a row.
+    pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::new("sharing", bytes);
+        let kind = reader.u8()?;
+        let key = reader.array()?;
+        let record = match kind {
+            1 => Self::Known {
+                key,
+                name: reader.text()?,
+                request: reader.array()?,
+                part: reader.bytes()?.to_vec(),
+                parts: list(&mut reader)?,
+                at_ms: reader.u64()?,
+                lineage: reader.array()?,
+            },
+            2 => Self::Prepared {
+                key,
+                place: place(&mut reader)?,
+                sharing: reader.array()?,
+                request: reader.array()?,
+                holds: match reader.u8()? {
+                    0 => false,
+                    1 => true,
+                    _ => return Err(BAD),
+                },
+                part: reader.bytes()?.to_vec(),
+                sealed: reader.array()?,
+                lineage: reader.array()?,
+            },
+            3 => Self::Active {
+                key,
+                place: place(&mut reader)?,
+                at_ms: reader.u64()?,
+                sealed: reader.array()?,
+                lineage: reader.array()?,
+            },
+            4 => Self::Retired { key, at_ms: reader.u64()?, statements: list(&mut reader)? },
+            5 => Self::Restored { key, place: place(&mut reader)?, at_ms: reader.u64()? },
+            6 => Self::Confirmed { key, challenge: reader.array()?, at_ms: reader.u64()? },
+            8 if key == [0; 32] => Self::Blind { before_ms: reader.u64()? },
+            9 => Self::Exported {
+                key,
+                request: reader.array()?,
+                at_ms: reader.u64()?,
+                statements: list(&mut reader)?,
+            },
+            10 => Self::Conflict {
+                key,
+                at_ms: reader.u64()?,
+                one: reader.bytes()?.to_vec(),
+                other: reader.bytes()?.to_vec(),
+            },
+            11 => Self::Joined { key, place: place(&mut reader)?, before_ms: reader.u64()? },
+            12 => Self::Inherited {
+                key,
+                place: place(&mut reader)?,
+                totals: reader.bytes()?.to_vec(),
+            },
+            7 => Self::Noted { key, place: place(&mut reader)?, lineage: reader.array()? },
+            13 if key == [0; 32] => {
+                Self::Nodes { from_ms: reader.u64()?, nodes: read_numbers(&mut reader)? }
+            }
+            15 if key == [0; 32] => Self::Lost { nodes: read_numbers(&mut reader)? },
+            14 if key == [0; 32] => Self::Late { before_ms: reader.u64()? },
+            16 => Self::Resumed {
+                key,
+                place: place(&mut reader)?,
+                at_ms: reader.u64()?,
+                sealed: reader.array()?,
+                lineage: reader.array()?,
+            },
+            17 => Self::CatchingUp { anchor: key },
+            18 if key == [0; 32] => Self::CaughtUp { at_ms: reader.u64()? },
+            19 if key == [0; 32] => {
+                Self::Discounted { at_ms: reader.u64()?, nodes: read_numbers(&mut reader)? }
+            }
+            20 if key == [0; 32] => Self::Upgraded { at_ms: reader.u64()? },
+            _ => return Err(BAD),
+        };
+        reader.finish()?;
+        Ok(record)
+    }
+}
+
+fn at(kind: u8, key: &[u8; 32], place: SharingPosition) -> Writer {
+    Writer::new().u8(kind).fixed(key).u32(place.0).u32(place.1)
+}
+
+fn place(reader: &mut Reader<'_>) -> Result<SharingPosition, Malformed> {
+    Ok((reader.u32()?, reader.u32()?))
+}
+
+fn numbers(nodes: &[u16]) -> Vec<[u8; 2]> {
+    nodes.iter().map(|node| node.to_be_bytes()).collect()
+}
+
+fn read_numbers(reader: &mut Reader<'_>) -> Result<Vec<u16>, Malformed> {
+    let number = |bytes: &[u8]| bytes.try_into().map(u16::from_be_bytes);
+    let nodes = reader.list()?.into_iter().map(number);
+    nodes.collect::<Result<_, _>>().map_err(|_| BAD)
+}
+
+fn list(reader: &mut Reader<'_>) -> Result<Vec<Vec<u8>>, Malformed> {
+    Ok(reader.list()?.into_iter().map(<[u8]>::to_vec).collect())
+}
+
+/// Builds a row of the sharing log.
+pub fn append_sharing_record(record: &SharingRecord) -> Change {
+    Change::Append { table: Table::Sharings, key: record.key(), body: record.encode() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_row_has_one_encoding() {
+        let (key, place) = ([1; 32], (2, 3));
+        let all = [
+            SharingRecord::Known {
+                key,
+                name: "hot".to_owned(),
+                request: [2; 32],
+                part: vec![7],
+                parts: vec![vec![1], vec![]],
+                at_ms: 5,
+                lineage: [3; 32],
+            },
+            SharingRecord::Prepared {
+                key,
+                place,
+                sharing: [4; 32],
+                request: [5; 32],
+                holds: true,
+                part: vec![8, 8],
+                sealed: [6; 32],
+                lineage: [7; 32],
+            },
+            SharingRecord::Active { key, place, at_ms: 9, sealed: [0; 32], lineage: [8; 32] },
+            SharingRecord::Resumed { key, place, at_ms: 9, sealed: [1; 32], lineage: [8; 32] },
+            SharingRecord::Noted { key, place, lineage: [8; 32] },
+            SharingRecord::Retired { key, at_ms: 9, statements: vec![vec![4]] },
+            SharingRecord::Restored { key, place, at_ms: 9 },
+            SharingRecord::Confirmed { key, challenge: [9; 32], at_ms: 9 },
+            SharingRecord::Blind { before_ms: 8 },
+            SharingRecord::Late { before_ms: 8 },
+            SharingRecord::Nodes { from_ms: 8, nodes: vec![1, 2] },
+            SharingRecord::Lost { nodes: vec![3] },
+            SharingRecord::Upgraded { at_ms: 9 },
+            SharingRecord::CatchingUp { anchor: [4; 32] },
+            SharingRecord::CaughtUp { at_ms: 9 },
+            SharingRecord::Discounted { at_ms: 9, nodes: vec![3] },
+            SharingRecord::Exported { key, request: [3; 32], at_ms: 9, statements: vec![vec![4]] },
+            SharingRecord::Joined { key, place, before_ms: 8 },
+            SharingRecord::Inherited { key, place, totals: vec![1] },
+            SharingRecord::Conflict { key, at_ms: 9, one: Vec::new(), other: vec![1, 2] },
+        ];
+        let mut keys = std::collections::BTreeSet::new();
+        for record in all {
+            let bytes = record.encode();
+            assert_eq!(SharingRecord::decode(&bytes).as_ref(), Ok(&record));
+            assert!(keys.insert(record.key()));
+            for end in 0..bytes.len() {
+                assert!(SharingRecord::decode(&bytes[..end]).is_err());
+            }
+        }
+    }
+}

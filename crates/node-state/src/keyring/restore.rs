@@ -1,0 +1,365 @@
+//! Catching up after a restore. A restored share does not sign until peers confirm, against this
+//! start's challenge, that its sharing is the active one.
+//!
+//! The coordinator only relays the peers' signed attestations. A threshold of other members must
+//! confirm, so at least one of them is honest and this node is no worse than a member that is
+//! merely behind. Restored peers do not count unless all other members that are neither
+//! lost nor retired agree; this lets a cluster recover from backups alone.
+//!
+//! Backups do not contain spending. Once the node may sign again, limit windows that reach back
+//! before that moment count as exhausted.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_core::id::{NodeId, PartyIndex};
+use quorate_core::keys::PublicKeyPackage;
+use quorate_proto::clock::Now;
+use quorate_proto::v1::FailureCode;
+use sha2::{Digest as _, Sha256};
+
+use super::Keyring;
+use super::known_key::{KnownKey, place_of, sharing_of};
+use super::record::{SharingPosition, SharingRecord, append_sharing_record};
+use crate::codec::{Malformed, Reader, Writer};
+use crate::effects::Effects;
+use crate::identity::LocalNode;
+use crate::refusal::Refusal;
+
+/// Attestation format 2. Its spending fields are unused and written empty.
+const VERSION: u8 = 2;
+
+const NO_TOTALS: [u8; 4] = [0; 4];
+
+const TAG: &[u8] = b"quorate/attestation/v1";
+
+/// A peer's view of one key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct AttestedSharing {
+    place: SharingPosition,
+    /// Hash of the public record of the sharing.
+    record: [u8; 32],
+    /// Whether the peer may sign with it itself.
+    confirmed: bool,
+}
+
+fn hash_of(public: &PublicKeyPackage) -> [u8; 32] {
+    Sha256::digest(public.encode()).into()
+}
+
+/// A peer's attestation of the cluster's state to a restored node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RestoreAttestation {
+    from: [u8; 32],
+    about: [u8; 32],
+    challenge: [u8; 32],
+    keys: BTreeMap<[u8; 32], AttestedSharing>,
+}
+
+impl RestoreAttestation {
+    /// The node that signed it.
+    pub fn signer(&self) -> NodeId {
+        NodeId::from_bytes(self.from)
+    }
+
+    /// Encodes the body that [`Self::digest`] covers.
+    pub fn encode(&self) -> Vec<u8> {
+        let keys: Vec<Vec<u8>> = self
+            .keys
+            .iter()
+            .map(|(key, seen)| {
+                Writer::new()
+                    .fixed(key)
+                    .u32(seen.place.0)
+                    .u32(seen.place.1)
+                    .fixed(&seen.record)
+                    .u8(u8::from(seen.confirmed))
+                    .u8(0)
+                    .finish()
+            })
+            .collect();
+        Writer::new()
+            .u8(VERSION)
+            .fixed(&self.from)
+            .fixed(&self.about)
+            .fixed(&self.challenge)
+            .list(&keys)
+            .bytes(&NO_TOTALS)
+            .finish()
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        const BAD: Malformed = Malformed("attestation");
+        let mut reader = Reader::new("attestation", bytes);
+        if reader.u8()? != VERSION {
+            return Err(BAD);
+        }
+        let (from, about, challenge) = (reader.array()?, reader.array()?, reader.array()?);
+        let mut keys = BTreeMap::new();
+        let listed = reader.list()?;
+        if !listed.is_sorted() {
+            return Err(BAD);
+        }
+        for bytes in listed {
+            let mut reader = Reader::new("attestation", bytes);
+            let key = reader.array()?;
+            let flag = |reader: &mut Reader<'_>| match reader.u8()? {
+                0 => Ok(false),
+                1 => Ok(true),
+                _ => Err(BAD),
+            };
+            let seen = AttestedSharing {
+                place: (reader.u32()?, reader.u32()?),
+                record: reader.array()?,
+                confirmed: flag(&mut reader)?,
+            };
+            if flag(&mut reader)? {
+                let _told_by_an_earlier_build: [u8; 8] = reader.array()?;
+            }
+            reader.finish()?;
+            if keys.insert(key, seen).is_some() {
+                return Err(BAD);
+            }
+        }
+        let _told_by_an_earlier_build = reader.bytes()?;
+        reader.finish()?;
+        Ok(Self { from, about, challenge, keys })
+    }
+
+    /// The digest that the identity key signs.
+    pub fn digest(cluster: &str, body: &[u8]) -> [u8; 32] {
+        let bytes = Writer::new().bytes(TAG).bytes(cluster.as_bytes()).bytes(body).finish();
+        Sha256::digest(bytes).into()
+    }
+
+    /// Verifies a signed attestation addressed to this node and this start.
+    pub fn open(local: &LocalNode, challenge: &[u8; 32], signed: &[u8]) -> Result<Self, Refusal> {
+        let mut reader = Reader::new("attestation", signed);
+        let body = reader.bytes().map_err(Refusal::malformed)?;
+        let signature: [u8; 64] = reader.array().map_err(Refusal::malformed)?;
+        reader.finish().map_err(Refusal::malformed)?;
+        let attestation = Self::decode(body).map_err(Refusal::malformed)?;
+        let from = NodeId::from_bytes(attestation.from);
+        let peer = local
+            .roster
+            .get(&from)
+            .filter(|_| from != local.node)
+            .ok_or_else(|| Refusal::malformed("attestation from an unknown node"))?;
+        let digest = Self::digest(local.cluster.cluster_id.as_str(), body);
+        if !peer.identity.verify(&digest, &signature) {
+            return Err(Refusal::malformed("attestation has an invalid signature"));
+        }
+        if attestation.about != *local.node.as_bytes() || attestation.challenge != *challenge {
+            return Err(Refusal::new(
+                FailureCode::Replayed,
+                "an attestation for another node, or for another start of this one",
+                "ask the peers again with the challenge in this node's status",
+            ));
+        }
+        Ok(attestation)
+    }
+}
+
+/// The restored keys that peers have confirmed.
+pub struct RestoreOutcome {
+    /// The ids of the confirmed keys.
+    pub confirmed: Vec<[u8; 32]>,
+    /// The reason that the last unconfirmed key stays so.
+    pub refused: Option<Refusal>,
+}
+
+impl<S> Keyring<S> {
+    /// Returns whether this node was restored and has not yet been cleared to sign.
+    pub fn is_unsettled(&self) -> bool {
+        self.origin.is_some_and(|origin| origin.settled.is_none())
+    }
+
+    /// Ends the unsettled period after a restore. Returns whether this call ended it.
+    pub(crate) fn settle(&mut self, before_ms: u64) -> bool {
+        let origin = self.origin.as_mut().filter(|one| one.settled.is_none());
+        origin.map(|origin| origin.settled = Some(before_ms)).is_some()
+    }
+
+    /// The challenge that peers' attestations must answer.
+    pub const fn challenge(&self) -> [u8; 32] {
+        self.challenge
+    }
+
+    fn numbers(&self, nodes: impl Iterator<Item = NodeId>) -> BTreeSet<u16> {
+        nodes.filter_map(|node| self.local.roster.index(&node)).map(PartyIndex::get).collect()
+    }
+
+    /// The nodes that the operator declared lost when restoring this store.
+    pub fn lost_at_restore(&self) -> BTreeSet<u16> {
+        self.numbers(self.lost.iter().copied())
+    }
+
+    /// Sets the nodes that count as lost beside those.
+    pub fn discount(&mut self, nodes: BTreeSet<u16>) {
+        let indexes = nodes.into_iter().filter_map(|node| PartyIndex::new(node).ok());
+        self.discounted = indexes.filter_map(|index| self.local.roster.node_id(index)).collect();
+    }
+
+    /// The members of each key in use; `None` unless the store was restored.
+    pub fn committees(&self) -> Option<Vec<BTreeSet<u16>>> {
+        let members =
+            |held: &KnownKey| self.numbers(held.lineage.active().nodes().values().copied());
+        self.origin.map(|_| self.values().filter(|it| it.stopped.is_none()).map(members).collect())
+    }
+
+    /// Keeps the peers' latest attestations for [`Self::unconfirmed_key`].
+    pub fn note_attestations(&mut self, attestations: Vec<RestoreAttestation>) {
+        self.attestations = attestations;
+    }
+
+    /// Returns the name of a restored key that may not sign yet, the members that have not
+    /// confirmed it, and the reason.
+    pub fn unconfirmed_key(&self, retired: &[NodeId]) -> Option<(&str, BTreeSet<u16>, Refusal)> {
+        let gone = self.gone_nodes(retired);
+        self.iter().filter(|(_, held)| held.unconfirmed).find_map(|(key, held)| {
+            let refusal = check_confirmed(held, key, &self.attestations, &gone).err()?;
+            let public = held.lineage.active();
+            let may_have_it = |node: &&NodeId| {
+                let mut said = self.attestations.iter().filter(|it| it.signer() == **node);
+                said.all(|it| it.keys.contains_key(key))
+            };
+            if refusal.code() != FailureCode::NeedCertificate
+                && public.nodes().values().filter(may_have_it).count()
+                    < public.params().threshold().into()
+            {
+                let message = "too few of its members have the key";
+                let refusal = Refusal::new(FailureCode::Unknown, message, "restore more members");
+                return Some((held.name.as_str(), BTreeSet::new(), refusal));
+            }
+            let agrees = |node: &NodeId| {
+                let said = self.attestations.iter().filter(|it| it.signer() == *node);
+                said.filter_map(|it| it.keys.get(key)).any(|it| it.record == hash_of(public))
+            };
+            let members = public.nodes().values().copied();
+            let awaited =
+                members.filter(|it| *it != self.local.node && !gone.contains(it) && !agrees(it));
+            Some((held.name.as_str(), self.numbers(awaited), refusal))
+        })
+    }
+
+    /// The nodes that will never attest.
+    fn gone_nodes(&self, retired: &[NodeId]) -> BTreeSet<NodeId> {
+        let mut gone = self.lost_nodes();
+        gone.extend(retired.iter().filter(|node| **node != self.local.node));
+        gone
+    }
+
+    /// Describes this node's active sharings to a restored node.
+    pub fn attest(&self, about: [u8; 32], challenge: [u8; 32]) -> RestoreAttestation {
+        let seen = |(key, held): (&[u8; 32], &KnownKey)| {
+            let public = held.lineage.active();
+            let seen = AttestedSharing {
+                place: place_of(public),
+                record: hash_of(public),
+                confirmed: !held.unconfirmed,
+            };
+            (*key, seen)
+        };
+        let keys = self.iter().map(seen).collect();
+        RestoreAttestation { from: *self.local.node.as_bytes(), about, challenge, keys }
+    }
+
+    /// Decides which restored keys the attestations confirm. Call [`Self::confirm`] for each of
+    /// them once the effects are durable.
+    pub fn evaluate_attestations(
+        &self,
+        attestations: &[RestoreAttestation],
+        retired: &[NodeId],
+        now: Now,
+    ) -> (RestoreOutcome, Effects) {
+        let (challenge, gone) = (self.challenge, self.gone_nodes(retired));
+        let mut confirmed = Vec::new();
+        let mut refused = None;
+        for (key, held) in self.iter().filter(|(_, held)| held.unconfirmed) {
+            match check_confirmed(held, key, attestations, &gone) {
+                Ok(()) => confirmed.push(*key),
+                Err(refusal) => refused = Some(refusal),
+            }
+        }
+        let unknown_before_ms = now.witnessed_ms;
+        let mut rows: Vec<_> = confirmed
+            .iter()
+            .map(|key| SharingRecord::Confirmed { key: *key, challenge, at_ms: now.wall_ms })
+            .collect();
+        if !confirmed.is_empty() && self.is_unsettled() {
+            rows.push(SharingRecord::Blind { before_ms: unknown_before_ms });
+        }
+        let changes: Vec<_> = rows.iter().map(append_sharing_record).collect();
+        (RestoreOutcome { confirmed, refused }, changes.into())
+    }
+
+    /// Lets a restored key sign again.
+    pub fn confirm(&mut self, key: &[u8; 32]) {
+        if let Some(held) = self.keys.get_mut(key) {
+            held.unconfirmed = false;
+        }
+    }
+}
+
+/// Checks that peers confirm the sharing of a restored key. A peer's claim of a higher sharing is
+/// not proof; only its certificate is.
+fn check_confirmed(
+    held: &KnownKey,
+    key: &[u8; 32],
+    attestations: &[RestoreAttestation],
+    lost: &BTreeSet<NodeId>,
+) -> Result<(), Refusal> {
+    let public = held.lineage.active();
+    let (own, record) = (place_of(public), hash_of(public));
+    let refuse = |code, message: String, hint: &str| {
+        Err(Refusal::new(code, message, hint).with_sharing(sharing_of(public)))
+    };
+    let (mut sure, mut restored, mut higher) = (BTreeSet::new(), BTreeSet::new(), None);
+    for statement in attestations {
+        let Some(seen) = statement.keys.get(key) else {
+            continue;
+        };
+        if seen.place > own {
+            higher = higher.max(Some(seen.place));
+        }
+        let from = statement.signer();
+        // The holder of a lost node's keys must not count in place of a remaining node.
+        let counts = public.index_of(&from).is_some() && !lost.contains(&from);
+        if seen.place == own && seen.record == record && counts {
+            if seen.confirmed {
+                sure.insert(from);
+            } else {
+                restored.insert(from);
+            }
+        }
+    }
+    let members = public.nodes().len().saturating_sub(1);
+    let lost = public.nodes().values().filter(|node| lost.contains(node));
+    let others = members.saturating_sub(lost.count());
+    let threshold = usize::from(public.params().threshold());
+    let (needed, all) = (threshold.min(members), sure.union(&restored).count());
+    // All remaining members agree and, with this node, reach the threshold, so no newer sharing can
+    // exist.
+    let are_all = all >= others && all.saturating_add(1) >= threshold;
+    if sure.len() >= needed || are_all {
+        return Ok(());
+    }
+    if let Some(place) = higher {
+        let message = format!(
+            "the backup is stale: a peer knows epoch {} attempt {}, the backup has epoch {} attempt {}",
+            place.0, place.1, own.0, own.1
+        );
+        return refuse(
+            FailureCode::NeedCertificate,
+            message,
+            "send the activation certificates; then refresh the key with the other members as dealers",
+        );
+    }
+    refuse(
+        FailureCode::CatchingUp,
+        format!(
+            "{} of {needed} members confirm the sharing, and {all} of {others} agree",
+            sure.len()
+        ),
+        "have more members of the key attest their state, or order a reshare with this node as a dealer",
+    )
+}

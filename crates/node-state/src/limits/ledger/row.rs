@@ -1,0 +1,359 @@
+//! Rows of the ledger.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_policy::bookings::Booking;
+use quorate_policy::chain::{Address, Asset, Chain};
+use quorate_policy::id::WalletId;
+use quorate_policy::ledger::Debit;
+use quorate_policy::meter::{Counted, Meter};
+use quorate_policy::part::Part;
+use quorate_policy::time::Period;
+
+use crate::codec::{Malformed, Reader, Writer};
+use crate::keyring::record::SharingPosition;
+use crate::rows::{Change, Table};
+
+const BAD: Malformed = Malformed("ledger row");
+
+/// The key length of rows from builds that reserved whole amounts; see [`LegacyRow`].
+const LEGACY_KEY_LEN: usize = 64;
+
+/// A row of the ledger.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "nearly all rows are bookings, and none is kept")]
+#[expect(missing_docs, reason = "the fields are those of `Reservation`")]
+pub enum LedgerRow {
+    /// Quota was reserved for a request.
+    Booked(Reservation),
+    /// This node has committed not to sign a request, which expires at `expires_ms` (Unix
+    /// milliseconds).
+    Waived { intent: [u8; 32], expires_ms: u64 },
+    /// A request's reservation was refunded.
+    GivenBack { intent: [u8; 32], number: u32 },
+}
+
+/// A request's reservation. It replaces any earlier one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reservation {
+    /// Digest of the intent.
+    pub(crate) intent: [u8; 32],
+    /// The sequence number of this row among the request's rows.
+    pub(crate) number: u32,
+    /// Hash of the exact package, if the reservation is for a share that may have been released.
+    pub(crate) package: Option<[u8; 32]>,
+    /// The witnessed time of the reservation, in milliseconds.
+    pub(crate) at_ms: u64,
+    /// The intent's expiry, in Unix milliseconds.
+    pub(crate) expires_ms: u64,
+    /// Digest of the raw transaction.
+    pub(crate) raw: [u8; 32],
+    /// The ids of the conflict keys that the transaction consumes on its chain.
+    pub(crate) conflicts: Vec<[u8; 32]>,
+    /// Identifies the requests of which the chain accepts at most one.
+    pub(crate) version: [u8; 32],
+    /// Gross outflow.
+    pub(crate) debits: Vec<Debit>,
+    /// The number of signers; zero if this node reserved no signer's share.
+    pub(crate) threshold: u16,
+    /// Limit counters on which it reserved an amount other than a signer's share.
+    pub(crate) parts: BTreeMap<Meter, Part>,
+    /// The sharing for which it issued a reservation proof, if any.
+    pub(crate) vouched: Option<Vouched>,
+}
+
+/// The sharing that a reservation proof names, and its possible signers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Vouched {
+    /// The key's id.
+    pub key: [u8; 32],
+    /// The sharing's position.
+    pub place: SharingPosition,
+    /// The ids of the nodes whose non-signing commitments a refund requires.
+    pub members: BTreeSet<[u8; 32]>,
+}
+
+/// A row of earlier builds, in which each signer reserved the whole amount.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct LegacyRow {
+    pub(crate) intent: [u8; 32],
+    pub(crate) package: [u8; 32],
+    pub(crate) at_ms: u64,
+    pub(crate) expires_ms: u64,
+    pub(crate) raw: [u8; 32],
+    pub(crate) conflicts: Vec<[u8; 32]>,
+    pub(crate) debits: Vec<Debit>,
+}
+
+impl LedgerRow {
+    /// The digest of the row's request.
+    pub const fn intent(&self) -> &[u8; 32] {
+        match self {
+            Self::Booked(entry) => &entry.intent,
+            Self::Waived { intent, .. } | Self::GivenBack { intent, .. } => intent,
+        }
+    }
+
+    /// The row's key.
+    pub fn key(&self) -> Vec<u8> {
+        match self {
+            Self::Booked(entry) => match &entry.package {
+                Some(package) => share_key(&entry.intent, package),
+                None => numbered(2, &entry.intent, entry.number),
+            },
+            Self::Waived { intent, .. } => Writer::new().u8(3).fixed(intent).finish(),
+            Self::GivenBack { intent, number } => numbered(4, intent, *number),
+        }
+    }
+
+    /// The change that writes it.
+    pub(crate) fn append(&self) -> Change {
+        Change::Append { table: Table::Ledger, key: self.key(), body: self.encode() }
+    }
+
+    /// Encodes the body of the row.
+    pub fn encode(&self) -> Vec<u8> {
+        match self {
+            Self::Booked(entry) => entry.encode(),
+            Self::Waived { intent, expires_ms } => {
+                Writer::new().u8(2).fixed(intent).u64(*expires_ms).finish()
+            }
+            Self::GivenBack { intent, number } => {
+                Writer::new().u8(3).fixed(intent).u32(*number).finish()
+            }
+        }
+    }
+
+    /// Decodes the body of a row in the current format.
+    pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::new("ledger row", bytes);
+        let row = match reader.u8()? {
+            1 => Self::Booked(Reservation::read(&mut reader)?),
+            2 => Self::Waived { intent: reader.array()?, expires_ms: reader.u64()? },
+            3 => Self::GivenBack { intent: reader.array()?, number: reader.u32()? },
+            _ => return Err(BAD),
+        };
+        reader.finish()?;
+        Ok(row)
+    }
+
+    /// Decodes a stored row. Rows of earlier builds are recognised by their keys; `threshold` is
+    /// the number of signers to assume for them.
+    pub(crate) fn decode_stored(
+        key: &[u8],
+        body: &[u8],
+        threshold: u16,
+    ) -> Result<Self, Malformed> {
+        if key.len() != LEGACY_KEY_LEN {
+            return Self::decode(body);
+        }
+        let whole = LegacyRow::decode(body)?;
+        Ok(Self::Booked(Reservation {
+            threshold,
+            intent: whole.intent,
+            number: 0,
+            package: Some(whole.package),
+            at_ms: whole.at_ms,
+            expires_ms: whole.expires_ms,
+            raw: whole.raw,
+            conflicts: whole.conflicts,
+            version: whole.intent,
+            debits: whole.debits,
+            parts: BTreeMap::new(),
+            vouched: None,
+        }))
+    }
+}
+
+/// The key of the row that permits one share.
+pub fn share_key(intent: &[u8; 32], package: &[u8; 32]) -> Vec<u8> {
+    Writer::new().u8(1).fixed(intent).fixed(package).finish()
+}
+
+fn numbered(kind: u8, intent: &[u8; 32], number: u32) -> Vec<u8> {
+    Writer::new().u8(kind).fixed(intent).u32(number).finish()
+}
+
+impl Reservation {
+    /// Returns one row for each package, or one row if there is none. They must be committed
+    /// together, in this order.
+    ///
+    /// The ledger takes a request's conflict keys from its first row and its amounts from the last.
+    /// The rows between omit both, or a transaction's rows would grow with the square of its inputs.
+    pub(crate) fn into_rows(self, packages: &[[u8; 32]]) -> Vec<LedgerRow> {
+        let Some((last, others)) = packages.split_last() else {
+            return vec![LedgerRow::Booked(self)];
+        };
+        let brief = |package: &[u8; 32]| Self {
+            package: Some(*package),
+            conflicts: Vec::new(),
+            debits: Vec::new(),
+            parts: BTreeMap::new(),
+            vouched: None,
+            ..self
+        };
+        let mut rows: Vec<Self> = others.iter().map(brief).collect();
+        if let Some(first) = rows.first_mut() {
+            *first = Self { package: first.package, ..self.clone() };
+        }
+        let first_number = self.number;
+        rows.push(Self { package: Some(*last), ..self });
+        let numbered = (0..).zip(rows).map(|(offset, row): (u32, Self)| Self {
+            number: first_number.saturating_add(offset),
+            ..row
+        });
+        numbered.map(LedgerRow::Booked).collect()
+    }
+
+    /// Returns the reservation as it counts towards limits.
+    pub fn booking(&self) -> Booking {
+        let shares = match self.threshold {
+            0 => Booking::default(),
+            threshold => Booking::of_signer(self.at_ms, &self.debits, threshold),
+        };
+        Booking { at_ms: self.at_ms, parts: self.parts.clone(), ..shares }
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        let debits: Vec<Vec<u8>> = self.debits.iter().map(encode_debit).collect();
+        let parts: Vec<Vec<u8>> = self.parts.iter().map(encode_part).collect();
+        let vouched = self.vouched.as_ref().map(|vouched| {
+            let members: Vec<&[u8; 32]> = vouched.members.iter().collect();
+            Writer::new()
+                .fixed(&vouched.key)
+                .u32(vouched.place.0)
+                .u32(vouched.place.1)
+                .list(&members)
+                .finish()
+        });
+        Writer::new()
+            .u8(1)
+            .fixed(&self.intent)
+            .u32(self.number)
+            .bytes(self.package.as_ref().map_or(&[], <[u8; 32]>::as_slice))
+            .u64(self.at_ms)
+            .u64(self.expires_ms)
+            .fixed(&self.raw)
+            .list(&self.conflicts)
+            .fixed(&self.version)
+            .list(&debits)
+            .u16(self.threshold)
+            .list(&parts)
+            .bytes(&vouched.unwrap_or_default())
+            .finish()
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        Ok(Self {
+            intent: reader.array()?,
+            number: reader.u32()?,
+            package: match reader.bytes()? {
+                [] => None,
+                package => Some(package.try_into().map_err(|_| BAD)?),
+            },
+            at_ms: reader.u64()?,
+            expires_ms: reader.u64()?,
+            raw: reader.array()?,
+            conflicts: names(reader)?,
+            version: reader.array()?,
+            debits: debits(reader)?,
+            threshold: reader.u16()?,
+            parts: parts(reader)?,
+            vouched: match reader.bytes()? {
+                [] => None,
+                bytes => Some(Vouched::decode(bytes)?),
+            },
+        })
+    }
+}
+
+impl Vouched {
+    fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::new("ledger row", bytes);
+        let (key, place) = (reader.array()?, (reader.u32()?, reader.u32()?));
+        let listed = names(&mut reader)?;
+        reader.finish()?;
+        let ascending = listed.is_sorted_by(|one, next| one < next);
+        ascending.then(|| Self { key, place, members: listed.into_iter().collect() }).ok_or(BAD)
+    }
+}
+
+impl LegacyRow {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::new("ledger entry", bytes);
+        let whole = Self {
+            intent: reader.array()?,
+            package: reader.array()?,
+            at_ms: reader.u64()?,
+            expires_ms: reader.u64()?,
+            raw: reader.array()?,
+            conflicts: names(&mut reader)?,
+            debits: debits(&mut reader)?,
+        };
+        reader.finish()?;
+        Ok(whole)
+    }
+}
+
+fn names(reader: &mut Reader<'_>) -> Result<Vec<[u8; 32]>, Malformed> {
+    let listed = reader.list()?.into_iter();
+    listed.map(|name| name.try_into().map_err(|_| BAD)).collect()
+}
+
+fn debits(reader: &mut Reader<'_>) -> Result<Vec<Debit>, Malformed> {
+    reader.list()?.into_iter().map(decode_debit).collect()
+}
+
+fn parts(reader: &mut Reader<'_>) -> Result<BTreeMap<Meter, Part>, Malformed> {
+    let listed = reader.list()?.into_iter().map(decode_part);
+    let listed: Vec<(Meter, Part)> = listed.collect::<Result<_, _>>()?;
+    let ascending = listed.is_sorted_by(|(one, _), (next, _)| one < next);
+    ascending.then(|| listed.into_iter().collect()).ok_or(BAD)
+}
+
+fn encode_part((meter, part): (&Meter, &Part)) -> Vec<u8> {
+    Writer::new()
+        .bytes(meter.scope().as_bytes())
+        .u64(meter.window().as_ms())
+        .u8(u8::from(meter.counted() == Counted::Requests))
+        .fixed(&part.to_be_bytes())
+        .finish()
+}
+
+fn decode_part(bytes: &[u8]) -> Result<(Meter, Part), Malformed> {
+    let mut reader = Reader::new("ledger row", bytes);
+    let (scope, window) = (reader.text()?, Period::from_ms(reader.u64()?));
+    let counted = match reader.u8()? {
+        0 => Counted::Amounts,
+        1 => Counted::Requests,
+        _ => return Err(BAD),
+    };
+    let part = Part::from_be_bytes(reader.array()?);
+    reader.finish()?;
+    let meter = Meter::named(&scope, window, counted).ok_or(BAD)?;
+    Ok((meter, part))
+}
+
+fn encode_debit(debit: &Debit) -> Vec<u8> {
+    let to = debit.destination.map(|to| to.to_string()).unwrap_or_default();
+    Writer::new()
+        .bytes(debit.wallet.as_str().as_bytes())
+        .bytes(debit.chain.to_string().as_bytes())
+        .bytes(to.as_bytes())
+        .bytes(debit.asset.to_string().as_bytes())
+        .fixed(&debit.amount.to_be_bytes())
+        .finish()
+}
+
+fn decode_debit(bytes: &[u8]) -> Result<Debit, Malformed> {
+    let mut reader = Reader::new("ledger row", bytes);
+    let wallet = WalletId::parse(&reader.text()?).map_err(|_| BAD)?;
+    let chain = Chain::parse(&reader.text()?).map_err(|_| BAD)?;
+    let to = reader.text()?;
+    let destination =
+        if to.is_empty() { None } else { Some(Address::parse(&to).map_err(|_| BAD)?) };
+    let asset = Asset::parse(&reader.text()?).map_err(|_| BAD)?;
+    let amount = quorate_policy::amount::Amount::from_be_bytes(reader.array()?);
+    reader.finish()?;
+    Ok(Debit { wallet, chain, destination, asset, amount })
+}

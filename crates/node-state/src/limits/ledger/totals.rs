@@ -1,0 +1,136 @@
+//! Encoding of the totals of a scope.
+
+use quorate_policy::bookings::{Steps, Totals};
+use quorate_policy::meter::{Counted, Meter};
+use quorate_policy::part::Part;
+use quorate_policy::time::Period;
+
+use crate::codec::{Malformed, Reader, Writer};
+
+const WHAT: &str = "totals";
+
+const BAD: Malformed = Malformed(WHAT);
+
+/// Encodes sums without leading zeros, since most are small.
+fn encode_steps(steps: &Steps) -> Vec<u8> {
+    steps
+        .iter()
+        .fold(Writer::new(), |writer, (at_ms, part)| {
+            let bytes = part.to_be_bytes();
+            let zeros = bytes.iter().take_while(|byte| **byte == 0).count();
+            let part = bytes.get(zeros..).unwrap_or_default();
+            let length = u8::try_from(part.len()).unwrap_or(u8::MAX);
+            writer.u64(*at_ms).u8(length).fixed(part)
+        })
+        .finish()
+}
+
+fn decode_steps(bytes: &[u8]) -> Result<Steps, Malformed> {
+    let mut reader = Reader::new(WHAT, bytes);
+    let mut steps = Steps::new();
+    while !reader.is_empty() {
+        let at_ms = reader.u64()?;
+        let part = reader.short()?;
+        let mut whole = [0; 32];
+        let zeros = whole.len().checked_sub(part.len()).ok_or(BAD)?;
+        whole.get_mut(zeros..).ok_or(BAD)?.copy_from_slice(part);
+        let ascending = steps.last_key_value().is_none_or(|(last, _)| *last < at_ms);
+        if !ascending || part.first().is_none_or(|first| *first == 0) {
+            return Err(BAD);
+        }
+        steps.insert(at_ms, Part::from_be_bytes(whole));
+    }
+    Ok(steps)
+}
+
+pub(crate) fn encode_totals(totals: &Totals) -> Vec<u8> {
+    let named: Vec<Vec<u8>> = totals
+        .named
+        .iter()
+        .map(|(meter, steps)| {
+            Writer::new()
+                .u64(meter.window().as_ms())
+                .u8(u8::from(meter.counted() == Counted::Requests))
+                .bytes(&encode_steps(steps))
+                .finish()
+        })
+        .collect();
+    let [amounts, requests] = &totals.unnamed;
+    Writer::new().bytes(&encode_steps(amounts)).bytes(&encode_steps(requests)).list(&named).finish()
+}
+
+pub(crate) fn decode_totals(scope: &str, bytes: &[u8]) -> Result<Totals, Malformed> {
+    let mut reader = Reader::new(WHAT, bytes);
+    let mut totals = Totals {
+        unnamed: [decode_steps(reader.bytes()?)?, decode_steps(reader.bytes()?)?],
+        ..Totals::default()
+    };
+    for bytes in reader.list()? {
+        let mut reader = Reader::new(WHAT, bytes);
+        let window = Period::from_ms(reader.u64()?);
+        let counted = match reader.u8()? {
+            0 => Counted::Amounts,
+            1 => Counted::Requests,
+            _ => return Err(BAD),
+        };
+        let meter = Meter::named(scope, window, counted).ok_or(BAD)?;
+        let steps = decode_steps(reader.bytes()?)?;
+        reader.finish()?;
+        let ascending = totals.named.last_key_value().is_none_or(|(last, _)| *last < meter);
+        if !ascending {
+            return Err(BAD);
+        }
+        totals.named.insert(meter, steps);
+    }
+    reader.finish()?;
+    Ok(totals)
+}
+
+pub(super) fn encode_count(count: u64) -> Vec<u8> {
+    Writer::new().u64(count).finish()
+}
+
+pub(super) fn decode_count(bytes: &[u8]) -> Result<u64, Malformed> {
+    let mut reader = Reader::new(WHAT, bytes);
+    let count = reader.u64()?;
+    reader.finish()?;
+    Ok(count)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn totals_have_one_encoding() {
+        let scope = "wallet/hot/native";
+        let meter = |ms| Meter::named(scope, Period::from_ms(ms), Counted::Requests).unwrap();
+        let part = |last: u8| {
+            let mut bytes = [0; 32];
+            bytes[31] = last;
+            Part::from_be_bytes(bytes)
+        };
+        let totals = Totals {
+            unnamed: [Steps::from([(5, part(7)), (9, Part::ENDLESS)]), Steps::default()],
+            named: [
+                (meter(60_000), Steps::from([(5, part(1))])),
+                (meter(61_000), Steps::default()),
+            ]
+            .into(),
+        };
+        let bytes = encode_totals(&totals);
+        assert_eq!(decode_totals(scope, &bytes), Ok(totals));
+        for end in 0..bytes.len() {
+            assert!(decode_totals(scope, &bytes[..end]).is_err());
+        }
+        // The length of the amounts, a time, the length of an amount, the amount. Leading zeros are
+        // invalid, and times must ascend.
+        let one = [&[0, 0, 0, 10][..], &5_u64.to_be_bytes(), &[1, 7]].concat();
+        let rest = [0; 8];
+        assert!(decode_totals(scope, &[&one, &rest[..]].concat()).is_ok());
+        let zero = [&[0, 0, 0, 11][..], &5_u64.to_be_bytes(), &[2, 0, 7]].concat();
+        assert_eq!(decode_totals(scope, &[&zero, &rest[..]].concat()), Err(BAD));
+        let twice = [&[0, 0, 0, 20][..], &one[4..], &one[4..]].concat();
+        assert_eq!(decode_totals(scope, &[&twice, &rest[..]].concat()), Err(BAD));
+    }
+}

@@ -1,0 +1,159 @@
+//! Refusals of calls. Each has a code and a cause for the coordinator and a readable message, and
+//! never contains a secret.
+
+use quorate_proto::clock::{ClockFault, SettleFault};
+use quorate_proto::internal::cause::Cause;
+use quorate_proto::internal::link::Answer;
+use quorate_proto::v1::{Failure, FailureCode, Sharing};
+use quorate_proto::versions::Versions;
+
+use crate::rows::RowError;
+
+/// A refusal of one call.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Refusal(Box<Failure>, Cause);
+
+impl Refusal {
+    /// The code the coordinator acts on.
+    #[must_use]
+    pub fn code(&self) -> FailureCode {
+        self.0.code()
+    }
+}
+
+// The node needs these, but they are not part of its released API.
+#[doc(hidden)]
+impl Refusal {
+    pub fn new(code: FailureCode, message: impl Into<String>, hint: &str) -> Self {
+        Self::from(Failure {
+            code: code.into(),
+            message: message.into(),
+            hint: hint.to_owned(),
+            ..Failure::default()
+        })
+    }
+
+    pub fn malformed(what: impl core::fmt::Display) -> Self {
+        Self::new(
+            FailureCode::Malformed,
+            format!("cannot read the call: {what}"),
+            "do not send the same bytes again",
+        )
+    }
+
+    pub fn version(got: u32) -> Self {
+        let ours = Versions::OURS;
+        let message = format!("a frame in version {got}; this node speaks {ours}");
+        let hint = "use the version that was negotiated in the handshake";
+        Self::new(FailureCode::Version, message, hint)
+    }
+
+    pub fn unknown(what: impl core::fmt::Display) -> Self {
+        Self::new(
+            FailureCode::Unknown,
+            format!("{what} is not known to this node"),
+            "ask for the node's status",
+        )
+    }
+
+    pub fn denied(message: impl Into<String>) -> Self {
+        Self::new(FailureCode::Denied, message, "this request will not be signed by this node")
+    }
+
+    pub fn stale(message: impl Into<String>) -> Self {
+        Self::new(FailureCode::Stale, message, "fetch fresh commitments and try again")
+    }
+
+    pub fn unavailable(message: impl Into<String>, hint: &str) -> Self {
+        Self::new(FailureCode::Unavailable, message, hint)
+    }
+
+    pub fn internal(message: impl core::fmt::Display) -> Self {
+        Self::new(
+            FailureCode::Internal,
+            format!("internal error: {message}"),
+            "report this; see the node's log",
+        )
+    }
+
+    pub fn with_reasons(mut self, reasons: Vec<String>) -> Self {
+        self.0.reasons = reasons;
+        self
+    }
+
+    /// Adds the sharing that is active at this node.
+    pub fn with_sharing(mut self, sharing: Sharing) -> Self {
+        self.0.sharing = Some(Box::new(sharing));
+        self
+    }
+
+    pub fn with_culprits(mut self, culprits: Vec<u32>) -> Self {
+        self.0.culprits = culprits;
+        self
+    }
+
+    pub const fn with_cause(mut self, cause: Cause) -> Self {
+        self.1 = cause;
+        self
+    }
+
+    pub fn failure(&self) -> &Failure {
+        &self.0
+    }
+
+    pub const fn cause(&self) -> Cause {
+        self.1
+    }
+}
+
+impl core::fmt::Display for Refusal {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "{}", self.0.message)
+    }
+}
+
+impl core::error::Error for Refusal {}
+
+impl From<Failure> for Refusal {
+    fn from(failure: Failure) -> Self {
+        Self(Box::new(failure), Cause::Unspecified)
+    }
+}
+
+impl From<Refusal> for Failure {
+    fn from(refusal: Refusal) -> Self {
+        *refusal.0
+    }
+}
+
+impl From<Refusal> for Answer {
+    fn from(Refusal(failure, cause): Refusal) -> Self {
+        Self::Refusal(failure, cause)
+    }
+}
+
+impl From<ClockFault> for Refusal {
+    fn from(fault: ClockFault) -> Self {
+        Self::unavailable(
+            fault.to_string(),
+            "correct this node's clock; the node then resumes automatically",
+        )
+    }
+}
+
+#[doc(hidden)]
+impl From<RowError> for Refusal {
+    fn from(error: RowError) -> Self {
+        match error {
+            RowError::Damaged { .. } => Self::internal(error),
+            RowError::Unavailable { .. } => Self::unavailable(error.to_string(), "try again later"),
+        }
+    }
+}
+
+impl From<SettleFault> for Refusal {
+    fn from(fault: SettleFault) -> Self {
+        let hint = "check the clock and confirm it again";
+        Self::new(FailureCode::Stale, fault.to_string(), hint)
+    }
+}

@@ -1,0 +1,270 @@
+//! Announced requests: when this node first saw each, and which idempotency key it has.
+
+pub(crate) mod attempts;
+mod bindings;
+pub mod history;
+pub mod idempotency;
+pub mod intents;
+pub mod sync;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use prost::bytes::Bytes;
+use quorate_core::id::NodeId;
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::evaluate::MAX_SKEW_MS;
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::internal::transfers::PayloadKind;
+use quorate_proto::clock::Now;
+use quorate_proto::internal::cause::Cause;
+use quorate_proto::link::Receipt as FirstSeen;
+use quorate_proto::v1::FailureCode;
+
+use self::idempotency::bind_key;
+use self::intents::{IntentRecord, Intents, SeenIntent, intent_row};
+use self::sync::{KeyBindings, KeySyncProgress};
+use crate::effects::{Capacity, Effects, PeerTimes};
+use crate::governance::{Governance, wallet_of};
+use crate::identity::LocalNode;
+use crate::limits::LimitState;
+use crate::refusal::Refusal;
+use crate::rows::Lookup;
+
+/// The multiple of `limits.live_intents` up to which transfers, attempts and retries are admitted.
+/// That limit suits requests that wait, but every transfer is announced and stays until it expires.
+const TRANSFER_CAPACITY_FACTOR: u64 = 100;
+
+/// The live requests, and the idempotency keys of all remembered ones.
+pub struct Requests {
+    local: Arc<LocalNode>,
+    intents: Intents,
+    sync: KeySyncProgress,
+    /// A peer's bindings that are not durable here yet.
+    incoming: KeyBindings,
+    disk: Arc<dyn Lookup>,
+    /// The time at which the store began to keep the [`history`], in Unix milliseconds; zero if it
+    /// always has.
+    upgraded_ms: u64,
+}
+
+impl Requests {
+    pub(crate) fn new(local: Arc<LocalNode>, intents: Intents, disk: Arc<dyn Lookup>) -> Self {
+        Self {
+            local,
+            intents,
+            sync: KeySyncProgress::default(),
+            incoming: KeyBindings::new(),
+            disk,
+            upgraded_ms: 0,
+        }
+    }
+
+    /// The requests that have not expired.
+    pub const fn intents(&self) -> &Intents {
+        &self.intents
+    }
+
+    pub(crate) fn expire(&mut self, now: Now) {
+        self.intents.expire(now.certain_ms);
+    }
+
+    /// Forgets an announcement whose row could not be written.
+    pub fn forget(&mut self, intent: &[u8; 32]) {
+        self.intents.forget(intent);
+    }
+
+    /// Records the number of times that a request has been taken over by another coordinator.
+    pub fn note_turn(&mut self, intent: [u8; 32], turn: u32) {
+        self.intents.note_turn(intent, turn);
+    }
+
+    /// Builds the row stored with the first signature share of an intent that was never announced
+    /// here. It binds the idempotency key and starts delays at `first_seen_ms`, as an announcement
+    /// would. Returns `None` for an announced intent.
+    ///
+    /// # Errors
+    /// `Conflict` if another intent has the idempotency key. Otherwise a coordinator could get both
+    /// signed by announcing neither.
+    pub(super) fn unannounced(
+        &mut self,
+        limits: &LimitState,
+        now: Now,
+        signed: &SignedIntent,
+        first_seen_ms: u64,
+    ) -> Result<Option<SeenIntent>, Refusal> {
+        let digest = signed.digest();
+        self.intents.expire(now.certain_ms);
+        if let Some(seen) = self.intents.get(&digest) {
+            self.check_key_not_blocked(seen)?;
+            return Ok(None);
+        }
+        Ok(Some(SeenIntent {
+            intent: digest,
+            first_seen_ms,
+            witnessed_ms: now.witnessed(first_seen_ms),
+            expires_ms: signed.intent().expires_ms,
+            name: self.key_for_new_request(limits, now, signed)?,
+        }))
+    }
+
+    /// Returns the idempotency key of a new request. Refuses if another request has the key, or if
+    /// this node may have seen and forgotten the request.
+    fn key_for_new_request(
+        &self,
+        limits: &LimitState,
+        now: Now,
+        signed: &SignedIntent,
+    ) -> Result<[u8; 32], Refusal> {
+        let intent = signed.intent();
+        if now.forgotten.may_have(intent.created_ms, intent.expires_ms) {
+            let message = "the request had expired before this node's clock was set back, and may have been withdrawn";
+            let hint = "other nodes may still sign it; check this node's clock";
+            return Err(Refusal::new(FailureCode::Denied, message, hint));
+        }
+        self.unused_key(limits, signed)
+    }
+
+    /// Records the first announcement of a request. A known request has no effects, except that an
+    /// attempt's bindings are written again: a copied idempotency key does not show that they are
+    /// durable.
+    pub(crate) fn admit(
+        &mut self,
+        governance: &Governance,
+        limits: &LimitState,
+        now: Now,
+        signed: &SignedIntent,
+        capacity: &Capacity<'_>,
+    ) -> Result<(SeenIntent, Effects), Refusal> {
+        let (intent, digest) = (signed.intent(), signed.digest());
+        if intent.expires_ms <= now.wall_ms {
+            return Err(Refusal::denied("the intent has expired"));
+        }
+        governance.check_origin(&self.local, now, signed)?;
+        let active = governance.active(&now)?;
+        wallet_of(active.document(), intent)?;
+        self.intents.expire(now.certain_ms);
+        let payload = PayloadKind::of(&intent.raw_tx);
+        if payload == Some(PayloadKind::Transfer) {
+            self.check_not_stopped(limits, signed)?;
+        }
+        let attempt = self.check_attempt(limits, now, signed)?;
+        if let Some(seen) = self.intents.get(&digest).cloned() {
+            self.check_key_not_blocked(&seen)?;
+            return Ok((seen, self.bind_attempt(limits, attempt, false).into()));
+        }
+        let name = self.key_for_new_request(limits, now, signed)?;
+        let factor = if payload.is_some() { TRANSFER_CAPACITY_FACTOR } else { 1 };
+        let live = u64::try_from(self.intents.len()).unwrap_or(u64::MAX);
+        if live >= capacity.live_intents.saturating_mul(factor) {
+            return Err(Refusal::unavailable(
+                "too many live intents",
+                "wait until some expire, or raise limits.live_intents",
+            ));
+        }
+        (capacity.check_space)()?;
+        let seen = SeenIntent {
+            intent: digest,
+            first_seen_ms: now.wall_ms,
+            witnessed_ms: now.witnessed_ms,
+            expires_ms: intent.expires_ms,
+            name,
+        };
+        let mut rows = self.bind(limits, digest, Some(seen.clone())).into_rows();
+        rows.extend(self.bind_attempt(limits, attempt, false));
+        Ok((seen, rows.into()))
+    }
+
+    /// Withdraws a request. There are no effects if it is unknown or already withdrawn. A transfer
+    /// gets no further attempts, but those that are signed can still pay.
+    pub(crate) fn withdraw(
+        &mut self,
+        limits: &LimitState,
+        digest: [u8; 32],
+    ) -> Result<Effects, Refusal> {
+        if limits.ledger().may_be_signed(&digest) {
+            let message = "a share for this request may have left; it cannot be withdrawn";
+            return Err(Refusal::new(
+                FailureCode::Conflict,
+                message,
+                "wait for the request to expire",
+            )
+            .with_cause(Cause::MayBeSigned));
+        }
+        if self.intents.get(&digest).is_none() || self.intents.withdrawn(&digest) {
+            return Ok(Effects::default());
+        }
+        let record = IntentRecord::Withdrawn(digest);
+        let rows = vec![intent_row(&record)];
+        self.intents.record(record);
+        Ok(rows.into())
+    }
+
+    /// Records a request if it is `unannounced`, and returns the rows that bind its idempotency key.
+    pub(super) fn bind(
+        &mut self,
+        limits: &LimitState,
+        digest: [u8; 32],
+        unannounced: Option<SeenIntent>,
+    ) -> Effects {
+        let mut rows = Vec::new();
+        // A known request's row is rewritten, to record that a share may have been released.
+        let known = self.intents.get(&digest).cloned();
+        if let Some(seen) = unannounced.clone().or(known) {
+            rows.push(bind_key(&seen, self.may_be_signed(limits, &digest)));
+        }
+        if let Some(seen) = unannounced {
+            let record = IntentRecord::Announced(seen);
+            rows.push(intent_row(&record));
+            self.intents.record(record);
+        }
+        rows.into()
+    }
+
+    /// Returns the time at which this node first saw a request, in Unix milliseconds.
+    pub(super) fn own_first_seen(&self, now: Now, digest: &[u8; 32]) -> Option<u64> {
+        self.intents.get(digest).map(|seen| now.on_wall(seen.witnessed_ms))
+    }
+
+    /// Returns the latest first-seen time in `threshold` acknowledgements by distinct committee
+    /// members that are not `retired`. At most `threshold - 1` of them are dishonest, so it is not
+    /// earlier than an honest one.
+    pub(super) fn acknowledged_time(
+        &self,
+        now: Now,
+        digest: &[u8; 32],
+        receipts: &[Bytes],
+        public: &PublicKeyPackage,
+        retired: &[NodeId],
+        peer_times: &mut PeerTimes,
+    ) -> Option<u64> {
+        let threshold = public.params().threshold();
+        let local = &self.local;
+        let mut times: BTreeMap<[u8; 32], u64> = BTreeMap::new();
+        for bytes in receipts {
+            let about = FirstSeen::about(bytes).filter(|(_, intent)| intent == digest);
+            let by = about.map(|(node, _)| NodeId::from_bytes(node));
+            let member =
+                by.filter(|node| public.index_of(node).is_some() && !retired.contains(node));
+            let member = member.and_then(|node| local.roster.get(&node));
+            let cluster = local.cluster.cluster_id.as_str();
+            let receipt =
+                member.and_then(|member| FirstSeen::decode_time(bytes, cluster, &member.identity));
+            if let Some(receipt) = receipt {
+                let time = times.entry(receipt.node_id).or_insert(receipt.first_seen_ms);
+                *time = (*time).max(receipt.first_seen_ms);
+                peer_times.push((NodeId::from_bytes(receipt.node_id), receipt.first_seen_ms));
+            }
+        }
+        // A clock that was set ahead would overstate how long the request has waited.
+        let is_certain = now.wall_ms.saturating_sub(now.certain_ms) <= MAX_SKEW_MS;
+        if !is_certain || times.len() < usize::from(threshold) {
+            return None;
+        }
+        // With surplus acknowledgements, use the earliest `threshold`, which any honest caller
+        // could have presented.
+        let mut earliest: Vec<u64> = times.into_values().collect();
+        earliest.sort_unstable();
+        earliest.get(usize::from(threshold).saturating_sub(1)).copied()
+    }
+}

@@ -1,0 +1,235 @@
+//! Attempts: one conflict key for each round of a transfer.
+//!
+//! Before a node acknowledges an attempt, proves a reservation for it or releases a share, it records
+//! the attempt's bindings and the idempotency keys of its transfers. It refuses every attempt that
+//! contradicts them. The rows share a transaction with the attempt's own idempotency key, so an
+//! acknowledgement that covers that key also covers transfer, round and conflict key.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_policy::chain::Chain;
+use quorate_policy::evaluate::MAX_SKEW_MS;
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::internal::implementation;
+use quorate_policy::internal::transfers::{self, Attempt, Claim, PayloadKind, RoundEnd, round_id};
+use quorate_proto::clock::Now;
+use quorate_proto::internal::cause::Cause;
+use quorate_proto::v1::FailureCode;
+use sha2::{Digest as _, Sha256};
+
+use super::Requests;
+use super::bindings::Binding;
+use super::history::history_row;
+use super::idempotency::key_digest;
+use super::intents::{IntentRecord, SeenIntent, intent_row};
+use crate::limits::LimitState;
+use crate::limits::ledger::ENTRY_RETENTION_MS;
+use crate::refusal::Refusal;
+use crate::rows::Change;
+
+/// The facts that a node records about an attempt. Empty for other requests.
+#[derive(Debug, Default)]
+pub(crate) struct AttemptFacts {
+    /// The id of each transfer, with its record if it is new to this node.
+    transfers: Vec<([u8; 32], Option<SeenIntent>)>,
+    bindings: Vec<Binding>,
+    /// The marks that a share sets: one for each transfer, and one for its round.
+    share_marks: Vec<Binding>,
+    /// The names of the bindings and marks that the history keeps.
+    lasting: BTreeSet<[u8; 32]>,
+}
+
+/// Returns the transfers that a request pays; none unless it is an attempt.
+pub(crate) fn claims_of(signed: &SignedIntent) -> Result<Vec<Claim>, Refusal> {
+    let raw = &signed.intent().raw_tx;
+    if PayloadKind::of(raw) != Some(PayloadKind::Attempt) {
+        return Ok(Vec::new());
+    }
+    Ok(Attempt::decode(raw).map_err(Refusal::malformed)?.claims)
+}
+
+/// Returns the name that is bound once a share may have been released for a transfer or round.
+pub(super) fn share_mark(id: &[u8; 32]) -> [u8; 32] {
+    Sha256::new_with_prefix(b"quorate/share-mark/v1").chain_update(id).finalize().into()
+}
+
+/// Returns the cluster, wallet selector, key and chain of a request.
+fn sender_of(signed: &SignedIntent) -> (&str, &str, &[u8; 32], &str) {
+    let intent = signed.intent();
+    (&intent.cluster_id, &intent.wallet, &intent.key_id, &intent.chain)
+}
+
+/// Refuses a transfer about which this node may have forgotten something.
+fn check_transfer_is_current(
+    limits: &LimitState,
+    now: Now,
+    transfer: &SignedIntent,
+) -> Result<(), Refusal> {
+    let intent = transfer.intent();
+    if intent.expires_ms <= now.wall_ms
+        || now.forgotten.may_have(intent.created_ms, intent.expires_ms)
+    {
+        return Err(Refusal::denied("a transfer of the attempt has expired"));
+    }
+    // After losing its store, this node would take a forward-dated transfer for a new one.
+    if intent.created_ms > now.wall_ms.saturating_add(MAX_SKEW_MS) {
+        let message = "a transfer's creation time is ahead of this node's clock";
+        let hint = "check the clocks of the initiator and of this node";
+        return Err(Refusal::new(FailureCode::NotYet, message, hint));
+    }
+    let unknown_until_ms = limits.unknown_until_ms(now);
+    if unknown_until_ms > 0 && intent.created_ms <= unknown_until_ms {
+        let message = "a transfer predates this node's store, so its conflict key is unknown here";
+        return Err(Refusal::new(FailureCode::Denied, message, "ask other nodes")
+            .with_cause(Cause::HistoryLost));
+    }
+    Ok(())
+}
+
+impl Requests {
+    /// Returns whether a share may have been released for a request, a transfer or a round.
+    pub(crate) fn may_be_signed(&self, limits: &LimitState, id: &[u8; 32]) -> bool {
+        limits.ledger().may_be_signed(id) || self.intents.bound(&share_mark(id)).is_some()
+    }
+
+    /// Returns whether this node has stopped signing a request, a transfer or a round.
+    pub(crate) fn is_void(&self, limits: &LimitState, id: &[u8; 32]) -> bool {
+        self.intents.withdrawn(id) || limits.ledger().is_waived(id)
+    }
+
+    /// Checks an attempt against everything that this node has recorded.
+    pub(crate) fn check_attempt(
+        &mut self,
+        limits: &LimitState,
+        now: Now,
+        signed: &SignedIntent,
+    ) -> Result<AttemptFacts, Refusal> {
+        let (mut facts, mut keys) = (AttemptFacts::default(), BTreeSet::new());
+        for claim in claims_of(signed)? {
+            let transfer = &claim.transfer;
+            // Otherwise a relayer could bind the rounds of another relayer's wallet.
+            if sender_of(transfer) != sender_of(signed) {
+                return Err(Refusal::denied(
+                    "an attempt must name the cluster, wallet, key and chain of its transfers",
+                ));
+            }
+            check_transfer_is_current(limits, now, transfer)?;
+            self.check_not_stopped(limits, transfer)?;
+            self.check_claim_not_void(limits, &claim)?;
+            self.check_single_marker(&claim)?;
+            if !keys.insert(key_digest(transfer)) {
+                return Err(Refusal::denied(
+                    "two transfers of the attempt have one idempotency key",
+                ));
+            }
+            // A whole transfer can be waived for a day after its expiry.
+            let until_ms = transfer.intent().expires_ms.saturating_add(ENTRY_RETENTION_MS);
+            let mark = |id| Binding { name: share_mark(&id), value: id, until_ms };
+            facts.share_marks.extend([transfer.digest(), claim.round_id()].map(mark));
+            let rounds = (0..=claim.round()).map(|round| round_id(&transfer.digest(), round));
+            facts.lasting.extend(rounds.chain([share_mark(&claim.round_id())]));
+            let new = self.unannounced(limits, now, transfer, now.wall_ms)?;
+            facts.transfers.push((transfer.digest(), new));
+        }
+        facts.bindings = self.check_bindings(signed)?;
+        Ok(facts)
+    }
+
+    /// Refuses a transfer that this node has withdrawn, waived or closed.
+    pub(super) fn check_not_stopped(
+        &self,
+        limits: &LimitState,
+        transfer: &SignedIntent,
+    ) -> Result<(), Refusal> {
+        let id = transfer.digest();
+        let (is_void, is_closed) = (self.is_void(limits, &id), self.closed(transfer)?.is_some());
+        if !is_void && !is_closed {
+            return Ok(());
+        }
+        let message = format!("transfer {} was withdrawn", hex::encode(id));
+        Err(Refusal::denied(message).with_cause(Cause::TransferStopped))
+    }
+
+    /// Refuses a later Solana round that an earlier build may have signed with a marker of its own.
+    fn check_single_marker(&self, claim: &Claim) -> Result<(), Refusal> {
+        let transfer = claim.transfer.intent();
+        let family = Chain::parse(&transfer.chain).ok().map(|it| implementation(it.family()));
+        let has_marker = family.and_then(|it| it.transfers()?.numbered_attempts()).is_some();
+        if claim.round() > 0 && self.predates_upgrade(transfer) && has_marker {
+            let message = "a Solana transfer from before this node's upgrade gets no later round";
+            let refusal =
+                Refusal::new(FailureCode::Denied, message, "check the chain for its payment");
+            return Err(refusal.with_cause(Cause::PredatesUpgrade));
+        }
+        Ok(())
+    }
+
+    fn check_claim_not_void(&self, limits: &LimitState, claim: &Claim) -> Result<(), Refusal> {
+        let is_void = |id: [u8; 32]| self.is_void(limits, &id);
+        let is_void_retry =
+            |end: &RoundEnd| matches!(end, RoundEnd::Retry(retry) if is_void(retry.digest()));
+        let reason = if is_void(claim.round_id()) {
+            "has a non-signing commitment for this round"
+        } else if claim.ended.iter().any(is_void_retry) {
+            "relies on a retry that was withdrawn"
+        } else {
+            return Ok(());
+        };
+        Err(Refusal::denied(format!("transfer {} {reason}", hex::encode(claim.transfer.digest()))))
+    }
+
+    /// Returns an attempt's bindings, unless one contradicts another or a recorded one.
+    fn check_bindings(&self, signed: &SignedIntent) -> Result<Vec<Binding>, Refusal> {
+        let mut own = BTreeMap::new();
+        let check = |binding: transfers::Binding| {
+            let (name, value) = (binding.name, binding.value);
+            // A closing at the expiry must see a binding whose row is still being written.
+            let until_ms = binding.expires_ms.saturating_add(ENTRY_RETENTION_MS);
+            let earlier = own.insert(name, value).or_else(|| self.intents.bound(&name).copied());
+            if earlier.is_none_or(|earlier| earlier == value) {
+                return Ok(Binding { name, value, until_ms });
+            }
+            let round = hex::encode(binding.round_id);
+            Err(Refusal::new(
+                FailureCode::Conflict,
+                format!("round {round} is bound to another conflict key or transaction"),
+                "repeat the conflict key of the round's first attempt, or end the round first",
+            ))
+        };
+        transfers::bindings(signed.intent()).into_iter().map(check).collect()
+    }
+
+    /// Records the facts of a checked attempt. The rows repeat known facts too, because the write
+    /// that first had them may have failed.
+    pub(crate) fn bind_attempt(
+        &mut self,
+        limits: &LimitState,
+        facts: AttemptFacts,
+        is_share: bool,
+    ) -> Vec<Change> {
+        let AttemptFacts { transfers, mut bindings, share_marks, lasting } = facts;
+        if is_share {
+            bindings.extend(share_marks);
+        }
+        let kept = bindings.iter().filter(|binding| lasting.contains(&binding.name));
+        let mut rows: Vec<Change> = kept.map(history_row).collect();
+        if !bindings.is_empty() {
+            let record = IntentRecord::Bound(bindings);
+            rows.push(intent_row(&record));
+            self.intents.record(record);
+        }
+        for (transfer, new) in transfers {
+            rows.extend(self.bind(limits, transfer, new).into_rows());
+        }
+        rows
+    }
+
+    /// Returns whether the idempotency key of each transfer in a request is durably bound to it.
+    pub(crate) fn are_transfer_keys_bound(&self, signed: &SignedIntent) -> bool {
+        let is_bound = |claim: &Claim| {
+            let seen = self.intents.get(&claim.transfer.digest());
+            seen.is_some_and(|seen| self.is_key_bound_to(seen))
+        };
+        claims_of(signed).is_ok_and(|claims| claims.iter().all(is_bound))
+    }
+}

@@ -1,0 +1,113 @@
+//! The lasting history of transfers: bound rounds, released shares and closings.
+//!
+//! It is kept as long as idempotency keys are, so that closing has no deadline. Its rows share their
+//! table, and are never copied to peers.
+//!
+//! ```text
+//! names        u8 1 | name of a binding 32   ->  value 32
+//! ```
+
+use quorate_policy::evaluate::MAX_SKEW_MS;
+use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::internal::transfers::round_id;
+use quorate_proto::clock::Now;
+use sha2::{Digest as _, Sha256};
+
+use super::Requests;
+use super::attempts::share_mark;
+use super::bindings::Binding;
+use super::intents::IntentRecord;
+use crate::refusal::Refusal;
+use crate::rows::{Change, Table};
+
+/// The time for which a closing is also kept in memory, to cover the write of its row.
+const CLOSING_WRITE_MS: u64 = 3_600_000;
+
+/// A transfer that this node has closed.
+#[derive(Clone, Copy, Debug)]
+pub struct ClosedTransfer {
+    /// Whether observers ended a round that this node had bound.
+    pub(crate) is_observed: bool,
+}
+
+fn row_key(name: &[u8; 32]) -> Vec<u8> {
+    [&[1], name.as_slice()].concat()
+}
+
+/// Builds the row that keeps a binding beyond its transfer's expiry.
+pub(super) fn history_row(binding: &Binding) -> Change {
+    Change::Put { table: Table::Names, key: row_key(&binding.name), body: binding.value.to_vec() }
+}
+
+fn closing_mark(transfer: &SignedIntent) -> [u8; 32] {
+    let hash = Sha256::new_with_prefix(b"quorate/closing-mark/v1");
+    hash.chain_update(transfer.digest()).finalize().into()
+}
+
+impl Requests {
+    /// Reads memory first, because a row is not visible until it is durable.
+    fn recorded(&self, name: &[u8; 32]) -> Result<Option<[u8; 32]>, Refusal> {
+        if let Some(value) = self.intents.bound(name) {
+            return Ok(Some(*value));
+        }
+        let value = self.disk.lookup(Table::Names, &row_key(name))?.map(<[u8; 32]>::try_from);
+        value.transpose().map_err(|_| Refusal::internal("a stored binding is malformed"))
+    }
+
+    /// Returns the conflict key to which this node has bound a round.
+    pub(crate) fn conflict_key(
+        &self,
+        transfer: &SignedIntent,
+        round: u8,
+    ) -> Result<Option<[u8; 32]>, Refusal> {
+        self.recorded(&round_id(&transfer.digest(), round))
+    }
+
+    /// Returns whether this node may ever have released a share in a round.
+    pub(crate) fn has_signed_round(&self, round_id: &[u8; 32]) -> Result<bool, Refusal> {
+        Ok(self.recorded(&share_mark(round_id))?.is_some())
+    }
+
+    /// Returns this node's closing of a transfer, if any.
+    pub fn closed(&self, transfer: &SignedIntent) -> Result<Option<ClosedTransfer>, Refusal> {
+        let mark = self.recorded(&closing_mark(transfer))?;
+        Ok(mark.map(|value| ClosedTransfer { is_observed: value != [0; 32] }))
+    }
+
+    /// Refuses a transfer from now on. Returns the rows that record this and bind its idempotency
+    /// key.
+    pub(crate) fn close(
+        &mut self,
+        transfer: &SignedIntent,
+        closed: ClosedTransfer,
+        now: Now,
+    ) -> Vec<Change> {
+        let mark = Binding {
+            name: closing_mark(transfer),
+            value: [closed.is_observed.into(); 32],
+            until_ms: now.wall_ms.saturating_add(CLOSING_WRITE_MS),
+        };
+        self.intents.record(IntentRecord::Bound(vec![mark]));
+        vec![history_row(&mark), Self::key_row(transfer, closed.is_observed)]
+    }
+
+    /// Returns the rows that start the history with the bindings of unexpired transfers, which an
+    /// earlier build kept only in the intent log.
+    pub(crate) fn first_history_rows(&self, wall_ms: u64) -> Vec<Change> {
+        self.intents.bindings().after(wall_ms).map(|binding| history_row(&binding)).collect()
+    }
+
+    pub(crate) const fn set_upgrade_time(&mut self, wall_ms: u64) {
+        self.upgraded_ms = wall_ms;
+    }
+
+    /// Returns whether a transfer had expired when the history began, so that it may be missing.
+    pub(crate) const fn expired_before_upgrade(&self, transfer: &Intent) -> bool {
+        transfer.expires_ms <= self.upgraded_ms
+    }
+
+    /// Returns whether an earlier build of this node may have acted on a transfer.
+    pub(super) const fn predates_upgrade(&self, transfer: &Intent) -> bool {
+        self.upgraded_ms > 0 && transfer.created_ms <= self.upgraded_ms.saturating_add(MAX_SKEW_MS)
+    }
+}

@@ -1,0 +1,294 @@
+//! Idempotency keys. A key identifies one request for the policy's retention period, regardless of
+//! the coordinator's state.
+//!
+//! A node records a key before it answers an announcement or releases a share, and refuses every
+//! other request with that key. A share is released only if more than half of the quota holders are
+//! known to have recorded the key, so two requests with one key would have an honest node in
+//! common. A node that joined after the policy, or has lost its store, does not know earlier keys.
+//! Its acknowledgement does not count until it has copied them from more than half of the previous
+//! quota holders.
+//!
+//! ```text
+//! names        initiator and key, hashed 32   ->  request 32 | u8 1 if this node may have released a share
+//!              "copied"                       ->  u64be witnessed ms up to which earlier keys were copied
+//! 4 | 4 | u16be bucket                           asks for keys, starting at one of the peer's buckets
+//! 4 | 5 | u8 1 if it knows all | u16be next, 0 at the end | list of (key 32 | request 32)
+//! ```
+
+use std::collections::BTreeSet;
+
+use prost::bytes::Bytes;
+use quorate_core::id::NodeId;
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::internal::transfers::acknowledgement_quorum;
+use quorate_proto::clock::Now;
+use quorate_proto::internal::cause::Cause;
+use quorate_proto::link::Receipt;
+use quorate_proto::v1::FailureCode;
+use sha2::{Digest as _, Sha256};
+
+use super::Requests;
+use super::intents::{IntentRecord, SeenIntent};
+use crate::codec::{Malformed, Reader, Writer};
+use crate::governance::Governance;
+use crate::identity::IdentitySigner;
+use crate::limits::LimitState;
+use crate::refusal::Refusal;
+use crate::rows::{Change, Table};
+
+/// The key of the row that marks all earlier idempotency keys as copied.
+pub(super) const COPIED: &[u8] = b"copied";
+
+/// The request that a key is bound to if nodes disagree about it. It matches no real request.
+pub(super) const NO_REQUEST: [u8; 32] = [0; 32];
+
+/// The acknowledgements that a request needs.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Quorum {
+    /// Each set of quota holders in force since this witnessed time must reach the quorum, so that a
+    /// change of the set gives no second quorum.
+    pub(crate) since_ms: u64,
+    /// One more than the number of dishonest nodes.
+    pub(crate) threshold: u16,
+    /// Set if any two quorums must share an honest node; otherwise a majority suffices.
+    pub(crate) is_strict: bool,
+}
+
+/// Hashes the initiator and the idempotency key. The result is the same for every intent with that
+/// key.
+pub(super) fn key_digest(signed: &SignedIntent) -> [u8; 32] {
+    let intent = signed.intent();
+    let named = Writer::new()
+        .bytes(b"quorate/request-name/v1")
+        .bytes(intent.initiator.as_bytes())
+        .bytes(intent.idempotency_key.as_bytes())
+        .finish();
+    Sha256::digest(named).into()
+}
+
+pub(super) fn encode_binding(request: &[u8; 32], signed: bool) -> Vec<u8> {
+    Writer::new().fixed(request).u8(signed.into()).finish()
+}
+
+pub(crate) fn decode_binding(body: &[u8]) -> Result<([u8; 32], bool), Malformed> {
+    let mut reader = Reader::new("name", body);
+    let (request, signed) = (reader.array()?, reader.u8()?);
+    reader.finish()?;
+    Ok((request, signed == 1))
+}
+
+/// Extracts the key and its binding from a row of the intent log. The row does not record whether a
+/// share was released, so this assumes that one was.
+pub fn binding_of_announcement(body: &[u8]) -> Option<([u8; 32], Vec<u8>)> {
+    match IntentRecord::decode(body) {
+        Ok(IntentRecord::Announced(seen)) => Some((seen.name, encode_binding(&seen.intent, true))),
+        Ok(IntentRecord::Withdrawn(_) | IntentRecord::Bound(_)) | Err(_) => None,
+    }
+}
+
+/// Builds the row that binds an idempotency key to a request.
+pub(super) fn bind_key(seen: &SeenIntent, signed: bool) -> Change {
+    Change::Put {
+        table: Table::Names,
+        key: seen.name.to_vec(),
+        body: encode_binding(&seen.intent, signed),
+    }
+}
+
+/// Signs the first-seen acknowledgement of a request. Unless `is_key_unique` is set, it has a form
+/// that states only the time, and does not count in [`Requests::acknowledging_nodes`].
+pub fn sign_acknowledgement(
+    signer: &dyn IdentitySigner,
+    seen: &SeenIntent,
+    is_key_unique: bool,
+) -> Bytes {
+    let local = signer.local();
+    let cluster = local.cluster.cluster_id.as_str();
+    let mut receipt = Receipt {
+        intent: seen.intent,
+        node_id: *local.node.as_bytes(),
+        first_seen_ms: seen.first_seen_ms,
+        signature: [0; 64],
+    };
+    if is_key_unique {
+        receipt.signature = signer.sign(&receipt.signed_digest(cluster));
+        receipt.encode().into()
+    } else {
+        receipt.signature = signer.sign(&receipt.time_digest(cluster));
+        receipt.encode_time().into()
+    }
+}
+
+/// Builds the refusal for a key that is bound to the request `other`.
+fn key_in_use(other: &[u8; 32], may_be_signed: bool) -> Refusal {
+    let left = if may_be_signed {
+        "a share of this node for it may have left"
+    } else {
+        "no share of this node has left for it"
+    };
+    let message = if *other == NO_REQUEST {
+        format!("nodes have recorded this idempotency key for different requests; {left}")
+    } else {
+        let other = hex::encode(other);
+        format!("this idempotency key was used for another intent: request {other}; {left}")
+    };
+    let hint = quorate_proto::convert::KEY_TAKEN_HINT;
+    let holder = (*other != NO_REQUEST).then_some(*other);
+    Refusal::new(FailureCode::Conflict, message, hint).with_cause(Cause::KeyTaken { holder })
+}
+
+impl Requests {
+    /// Returns the request's idempotency key, unless another request has it.
+    pub(crate) fn unused_key(
+        &self,
+        limits: &LimitState,
+        signed: &SignedIntent,
+    ) -> Result<[u8; 32], Refusal> {
+        let (name, digest) = (key_digest(signed), signed.digest());
+        self.check_incoming(&name, &digest)?;
+        let live = self.intents.conflict(&name, &digest);
+        let kept = match live {
+            Some(other) => Some((other, self.may_be_signed(limits, &other))),
+            None => match self.disk.lookup(Table::Names, &name)? {
+                Some(body) => Some(decode_binding(&body).map_err(Refusal::internal)?),
+                None => None,
+            },
+        };
+        let Some((other, may_be_signed)) = kept.filter(|(other, _)| *other != digest) else {
+            return Ok(name);
+        };
+        Err(key_in_use(&other, may_be_signed))
+    }
+
+    /// Builds the row that binds the idempotency key of a request, which need not be live.
+    /// Other requests with that key are refused only once the row is durable.
+    pub(crate) fn key_row(signed: &SignedIntent, may_be_signed: bool) -> Change {
+        let (key, body) =
+            (key_digest(signed).to_vec(), encode_binding(&signed.digest(), may_be_signed));
+        Change::Put { table: Table::Names, key, body }
+    }
+
+    /// Checks that the key of a known request has not been blocked since its announcement, which
+    /// happens when a peer's copy binds the key to another request.
+    pub(super) fn check_key_not_blocked(&self, seen: &SeenIntent) -> Result<(), Refusal> {
+        self.check_incoming(&seen.name, &seen.intent)?;
+        let body = self.disk.lookup(Table::Names, &seen.name)?;
+        match body.map(|body| decode_binding(&body)).transpose().map_err(Refusal::internal)? {
+            Some((other, may_be_signed)) if other != seen.intent => {
+                Err(key_in_use(&other, may_be_signed))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns whether the key is durably bound to this request, and no incoming page disputes it.
+    pub(crate) fn is_key_bound_to(&self, seen: &SeenIntent) -> bool {
+        self.is_bound(&seen.name, &seen.intent)
+    }
+
+    /// Like [`Self::is_key_bound_to`], for a request that need not be live.
+    pub(crate) fn has_key(&self, signed: &SignedIntent) -> bool {
+        self.is_bound(&key_digest(signed), &signed.digest())
+    }
+
+    fn is_bound(&self, name: &[u8; 32], digest: &[u8; 32]) -> bool {
+        let body = self.disk.lookup(Table::Names, name).ok().flatten();
+        let bound = body.and_then(|body| decode_binding(&body).ok());
+        bound.is_some_and(|(request, _)| request == *digest)
+            && self.check_incoming(name, digest).is_ok()
+    }
+
+    /// Checks that the page being copied does not bind the key to another request.
+    fn check_incoming(&self, name: &[u8; 32], digest: &[u8; 32]) -> Result<(), Refusal> {
+        let other = self.incoming.get(name).filter(|other| *other != digest);
+        other.map_or(Ok(()), |other| Err(key_in_use(other, true)))
+    }
+
+    /// Returns the witnessed time in milliseconds since which this node has seen every request:
+    /// since it became a quota holder and has had its store. `None` if it is not a quota holder,
+    /// because requests may then be signed without it.
+    pub(super) fn informed_since(&self, limits: &LimitState, now: Now) -> Option<u64> {
+        let keeps = limits.quota_holders().since(self.local.index.get(), now.witnessed_ms)?;
+        Some(keeps.max(limits.ledger().unknown_before_ms()))
+    }
+
+    /// Returns whether this node knows every idempotency key that is still remembered.
+    pub(crate) fn knows_all_keys(
+        &self,
+        governance: &Governance,
+        limits: &LimitState,
+        now: Now,
+    ) -> bool {
+        let Some(since_ms) = self.informed_since(limits, now) else {
+            return false;
+        };
+        let told_ms = now.witnessed_ms.saturating_sub(since_ms);
+        let has_copied = || {
+            let copied = self.disk.lookup(Table::Names, COPIED).ok().flatten();
+            let copied = copied.and_then(|row| Some(u64::from_be_bytes(row.try_into().ok()?)));
+            copied.is_some_and(|copied_ms| copied_ms >= since_ms)
+        };
+        since_ms == 0 || told_ms >= governance.key_retention_ms(now) || has_copied()
+    }
+
+    /// Returns the nodes that have signed one of these receipts for a request.
+    pub fn receipt_signers(&self, digest: &[u8; 32], receipts: &[Bytes]) -> BTreeSet<u16> {
+        let local = &self.local;
+        let cluster = local.cluster.cluster_id.as_str();
+        let signers = receipts.iter().filter_map(|bytes| {
+            let receipt = Receipt::decode(bytes).filter(|receipt| receipt.intent == *digest)?;
+            let member = local.roster.get(&NodeId::from_bytes(receipt.node_id))?;
+            let signed =
+                Receipt::digest(cluster, &receipt.intent, &receipt.node_id, receipt.first_seen_ms);
+            let is_signed = member.identity.verify(&signed, &receipt.signature);
+            is_signed.then(|| member.index.get())
+        });
+        signers.collect()
+    }
+
+    /// Returns the nodes that are known to have recorded the idempotency key of a request, and the
+    /// bindings of an attempt. Signers count, because each records them before it releases a share.
+    pub(crate) fn acknowledging_nodes(
+        &self,
+        governance: &Governance,
+        limits: &LimitState,
+        now: Now,
+        receipt_signers: &BTreeSet<u16>,
+        signers: &[NodeId],
+    ) -> BTreeSet<u16> {
+        let local = &self.local;
+        let number = |node: &NodeId| local.roster.index(node).map(|index| index.get());
+        let mut known = receipt_signers.clone();
+        known.extend(signers.iter().filter_map(number));
+        if !self.knows_all_keys(governance, limits, now) {
+            known.remove(&local.index.get());
+        }
+        known.difference(&governance.book().retired_nodes(&now.into())).copied().collect()
+    }
+}
+
+impl Quorum {
+    /// Checks that these nodes reach the quorum.
+    ///
+    /// # Errors
+    /// `NotYet`.
+    pub(crate) fn check(
+        self,
+        limits: &LimitState,
+        now: Now,
+        nodes: &BTreeSet<u16>,
+    ) -> Result<(), Refusal> {
+        for holders in limits.holder_sets(self.since_ms, now.witnessed_ms) {
+            let (count, all) = (nodes.intersection(holders).count(), holders.len());
+            let needed = acknowledgement_quorum(all, self.threshold, self.is_strict);
+            if count < needed {
+                let message = format!(
+                    "{count} of {all} quota holders are known to have recorded the request's idempotency key; {needed} must"
+                );
+                let hint = "announce it to more of them and present their acknowledgements";
+                return Err(Refusal::new(FailureCode::NotYet, message, hint));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,231 @@
+//! Announced intents and when this node first saw them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sha2::{Digest as _, Sha256};
+
+use super::bindings::{Binding, Bindings};
+use crate::codec::{Malformed, Reader, Writer};
+use crate::rows::{Change, Table};
+
+/// An announced intent. Later announcements and withdrawals never change its first-seen time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SeenIntent {
+    /// Digest of the intent.
+    pub intent: [u8; 32],
+    /// Wall time of the first announcement in Unix milliseconds, as stated in the acknowledgement.
+    pub first_seen_ms: u64,
+    /// The same moment in witnessed milliseconds. Delays are measured from it.
+    pub witnessed_ms: u64,
+    /// The intent's expiry.
+    pub expires_ms: u64,
+    /// Hash over initiator and idempotency key.
+    pub name: [u8; 32],
+}
+
+/// A row of the intent log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum IntentRecord {
+    /// An announcement.
+    Announced(SeenIntent),
+    /// A withdrawal.
+    Withdrawn([u8; 32]),
+    /// The bindings of an attempt.
+    Bound(Vec<Binding>),
+}
+
+impl IntentRecord {
+    pub(crate) fn key(&self) -> Vec<u8> {
+        match self {
+            Self::Announced(seen) => Writer::new().u8(1).fixed(&seen.intent).finish(),
+            Self::Withdrawn(intent) => Writer::new().u8(2).fixed(intent).finish(),
+            Self::Bound(_) => Writer::new().u8(3).fixed(&Sha256::digest(self.encode())).finish(),
+        }
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        match self {
+            Self::Announced(seen) => Writer::new()
+                .u8(1)
+                .fixed(&seen.intent)
+                .u64(seen.first_seen_ms)
+                .u64(seen.witnessed_ms)
+                .u64(seen.expires_ms)
+                .fixed(&seen.name)
+                .finish(),
+            Self::Withdrawn(intent) => Writer::new().u8(2).fixed(intent).finish(),
+            Self::Bound(all) => all.iter().fold(Writer::new().u8(3), Binding::write).finish(),
+        }
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::new("intent", bytes);
+        let record = match reader.u8()? {
+            1 => Self::Announced(SeenIntent {
+                intent: reader.array()?,
+                first_seen_ms: reader.u64()?,
+                witnessed_ms: reader.u64()?,
+                expires_ms: reader.u64()?,
+                name: reader.array()?,
+            }),
+            2 => Self::Withdrawn(reader.array()?),
+            3 => Self::Bound(Binding::read_all(&mut reader)?),
+            _ => return Err(Malformed("intent")),
+        };
+        reader.finish()?;
+        Ok(record)
+    }
+}
+
+/// All intents that have not expired.
+#[derive(Clone, Debug, Default)]
+pub struct Intents {
+    seen: BTreeMap<[u8; 32], SeenIntent>,
+    names: BTreeMap<[u8; 32], [u8; 32]>,
+    by_expiry: BTreeSet<(u64, [u8; 32])>,
+    withdrawn: BTreeSet<[u8; 32]>,
+    /// The takeover count of each request when this node was last asked to sign it.
+    turns: BTreeMap<[u8; 32], u32>,
+    bindings: Bindings,
+}
+
+impl Intents {
+    /// Returns whether no later coordinator has requested a signature for this request.
+    pub(crate) fn is_in_turn(&self, intent: &[u8; 32], turn: u32) -> bool {
+        self.turns.get(intent).is_none_or(|last| *last <= turn)
+    }
+
+    pub(crate) fn note_turn(&mut self, intent: [u8; 32], turn: u32) {
+        if turn > 0 {
+            self.turns.insert(intent, turn);
+        }
+    }
+
+    pub(crate) fn record(&mut self, record: IntentRecord) {
+        match record {
+            IntentRecord::Announced(seen) => {
+                self.names.entry(seen.name).or_insert(seen.intent);
+                self.by_expiry.insert((seen.expires_ms, seen.intent));
+                self.seen.entry(seen.intent).or_insert(seen);
+            }
+            IntentRecord::Withdrawn(intent) => {
+                self.withdrawn.insert(intent);
+            }
+            IntentRecord::Bound(all) => all.into_iter().for_each(|one| self.bindings.insert(one)),
+        }
+    }
+
+    /// Returns the value that an attempt has bound a name to.
+    pub(super) fn bound(&self, name: &[u8; 32]) -> Option<&[u8; 32]> {
+        self.bindings.get(name)
+    }
+
+    pub(super) const fn bindings(&self) -> &Bindings {
+        &self.bindings
+    }
+
+    /// Returns an announced intent by its digest.
+    pub fn get(&self, intent: &[u8; 32]) -> Option<&SeenIntent> {
+        self.seen.get(intent)
+    }
+
+    /// Returns whether the intent was withdrawn.
+    pub fn withdrawn(&self, intent: &[u8; 32]) -> bool {
+        self.withdrawn.contains(intent)
+    }
+
+    /// Another intent of the same initiator under the same idempotency key.
+    pub(crate) fn conflict(&self, name: &[u8; 32], intent: &[u8; 32]) -> Option<[u8; 32]> {
+        self.names.get(name).copied().filter(|other| other != intent)
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.seen.len()
+    }
+
+    /// Forgets one intent whose row could not be written.
+    pub(crate) fn forget(&mut self, intent: &[u8; 32]) {
+        self.turns.remove(intent);
+        if let Some(seen) = self.seen.remove(intent) {
+            self.by_expiry.remove(&(seen.expires_ms, *intent));
+            if self.names.get(&seen.name) == Some(intent) {
+                self.names.remove(&seen.name);
+            }
+        }
+    }
+
+    /// Drops expired intents, which can no longer be announced or signed.
+    pub(crate) fn expire(&mut self, wall_ms: u64) {
+        self.bindings.expire(wall_ms);
+        while let Some((expires_ms, intent)) =
+            self.by_expiry.first().copied().filter(|(at, _)| *at <= wall_ms)
+        {
+            self.by_expiry.remove(&(expires_ms, intent));
+            self.withdrawn.remove(&intent);
+            self.forget(&intent);
+        }
+    }
+}
+
+/// Builds the row of a record. Only bindings may be written again.
+pub(super) fn intent_row(record: &IntentRecord) -> Change {
+    let (table, key, body) = (Table::Intents, record.key(), record.encode());
+    match record {
+        IntentRecord::Bound(_) => Change::Put { table, key, body },
+        IntentRecord::Announced(_) | IntentRecord::Withdrawn(_) => {
+            Change::Append { table, key, body }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn seen(intent: u8, name: u8, expires_ms: u64) -> SeenIntent {
+        SeenIntent {
+            intent: [intent; 32],
+            first_seen_ms: 5,
+            witnessed_ms: 4,
+            expires_ms,
+            name: [name; 32],
+        }
+    }
+
+    #[test]
+    fn records_have_one_encoding() {
+        let bound =
+            IntentRecord::Bound(vec![Binding { name: [5; 32], value: [6; 32], until_ms: 7 }]);
+        for record in
+            [IntentRecord::Announced(seen(1, 2, 3)), IntentRecord::Withdrawn([4; 32]), bound]
+        {
+            let bytes = record.encode();
+            assert_eq!(IntentRecord::decode(&bytes), Ok(record));
+            assert!(IntentRecord::decode(&bytes[..bytes.len() - 1]).is_err());
+        }
+        assert_eq!(IntentRecord::decode(&[4; 33]), Err(Malformed("intent")));
+    }
+
+    #[test]
+    fn the_first_announcement_counts_and_expiry_forgets() {
+        let mut intents = Intents::default();
+        intents.record(IntentRecord::Announced(seen(1, 7, 100)));
+        intents
+            .record(IntentRecord::Announced(SeenIntent { first_seen_ms: 50, ..seen(1, 7, 100) }));
+        intents.record(IntentRecord::Withdrawn([1; 32]));
+        assert_eq!(intents.get(&[1; 32]).unwrap().first_seen_ms, 5);
+        assert_eq!(intents.conflict(&[7; 32], &[2; 32]), Some([1; 32]));
+        assert_eq!(intents.conflict(&[7; 32], &[1; 32]), None);
+        intents.note_turn([1; 32], 2);
+        assert!(!intents.is_in_turn(&[1; 32], 1) && intents.is_in_turn(&[1; 32], 2));
+        intents.expire(99);
+        assert!(intents.len() == 1 && intents.withdrawn(&[1; 32]));
+        intents.expire(100);
+        assert!(
+            intents.len() == 0
+                && intents.is_in_turn(&[1; 32], 0)
+                && !intents.withdrawn(&[1; 32])
+                && intents.conflict(&[7; 32], &[2; 32]).is_none()
+        );
+    }
+}

@@ -1,0 +1,111 @@
+//! The labels of sealed records. Only the node can seal or open the records themselves.
+
+use crate::codec::{Reader, Writer};
+
+/// The kind of a sealed record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Kind {
+    /// A peer's messages that await a check and may poison a pair setup. Not secret, but replaced
+    /// and erased in place.
+    Check,
+    /// Secret of the exchange key, 32 bytes.
+    Exchange,
+    /// Seed of the Ed25519 identity key, 32 bytes.
+    Identity,
+    /// The known sharings of a key. Not secret, but replaced in place.
+    Lineage,
+    /// This node's half of a pair setup.
+    Pair,
+    /// A share whose key generation has no certificate yet.
+    Pending,
+    /// This node's state for a sharing without a certificate yet: its share, or only its signed
+    /// statement if it deals and receives no share.
+    Prepared,
+    /// An active share.
+    Share,
+}
+
+impl Kind {
+    #[doc(hidden)]
+    pub const fn byte(self) -> u8 {
+        match self {
+            Self::Exchange => 1,
+            Self::Identity => 2,
+            Self::Pending => 3,
+            Self::Share => 4,
+            Self::Pair => 5,
+            Self::Check => 6,
+            Self::Lineage => 7,
+            Self::Prepared => 8,
+        }
+    }
+
+    #[doc(hidden)]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Check => "check",
+            Self::Exchange => "exchange",
+            Self::Identity => "identity",
+            Self::Lineage => "lineage",
+            Self::Pair => "pair",
+            Self::Pending => "pending",
+            Self::Prepared => "prepared",
+            Self::Share => "share",
+        }
+    }
+}
+
+/// The identifier of a sealed record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct Label {
+    /// The kind of record.
+    pub kind: Kind,
+    /// The key ID, the request ID of a pending key generation, or zeros for the node's own records.
+    pub key: [u8; 32],
+    /// Epoch of the sharing.
+    pub epoch: u32,
+    /// Attempt of the sharing. Several attempts of one epoch may coexist.
+    pub attempt: u32,
+}
+
+impl Label {
+    /// Creates a label.
+    #[must_use]
+    pub const fn new(kind: Kind, key: [u8; 32], epoch: u32, attempt: u32) -> Self {
+        Self { kind, key, epoch, attempt }
+    }
+
+    /// Returns the record's row ID in the store.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn row(&self) -> Vec<u8> {
+        Writer::new()
+            .u8(self.kind.byte())
+            .fixed(&self.key)
+            .u32(self.epoch)
+            .u32(self.attempt)
+            .finish()
+    }
+
+    /// Parses a row ID; `None` if it is malformed or of another kind.
+    #[doc(hidden)]
+    pub fn of_row(kind: Kind, row: &[u8]) -> Option<Self> {
+        let mut reader = Reader::new("label", row);
+        if reader.u8() != Ok(kind.byte()) {
+            return None;
+        }
+        let key = reader.array().ok()?;
+        let (epoch, attempt) = (reader.u32().ok()?, reader.u32().ok()?);
+        reader.finish().ok()?;
+        Some(Self::new(kind, key, epoch, attempt))
+    }
+}
+
+impl core::fmt::Display for Label {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        let key = hex::encode(self.key);
+        write!(f, "{} {key} epoch {} attempt {}", self.kind.name(), self.epoch, self.attempt)
+    }
+}

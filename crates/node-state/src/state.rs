@@ -1,0 +1,117 @@
+//! The whole decision state, and the operations that span several of its parts.
+
+use std::sync::Arc;
+
+use quorate_core::id::NodeId;
+use quorate_policy::intent::SignedIntent;
+use quorate_policy::transaction::Memory;
+use quorate_proto::clock::Now;
+
+use crate::effects::{Capacity, Effects};
+use crate::governance::Governance;
+use crate::governance::decision::Decision;
+use crate::identity::LocalNode;
+use crate::keyring::Keyring;
+use crate::limits::LimitState;
+use crate::refusal::Refusal;
+use crate::requests::Requests;
+use crate::requests::intents::SeenIntent;
+use crate::requests::sync::wire::{KeyPage, KeyQuery};
+use crate::retention::expired_rows;
+
+/// The state that decides whether this node signs. `S` is opaque; see
+/// [`ShareHandle`](crate::keyring::ShareHandle).
+pub struct State<S> {
+    pub(super) local: Arc<LocalNode>,
+    /// The policy, freezes and their replication.
+    pub governance: Governance,
+    /// The known keys and active shares.
+    pub keyring: Keyring<S>,
+    /// The ledger and the quota holders.
+    pub limits: LimitState,
+    /// First-seen times, idempotency keys and the conflict keys of transfers.
+    pub requests: Requests,
+    /// Cache of decoded transactions that need many signatures.
+    pub(super) decoded: Memory,
+}
+
+impl<S> State<S> {
+    pub(crate) fn new(
+        local: Arc<LocalNode>,
+        governance: Governance,
+        keyring: Keyring<S>,
+        limits: LimitState,
+        requests: Requests,
+    ) -> Self {
+        Self { local, governance, keyring, limits, requests, decoded: Memory::default() }
+    }
+
+    /// Puts a governance decision into force, including the quota holders that it names.
+    pub fn apply_decision(&mut self, decision: &Decision) {
+        self.governance.apply(decision);
+        self.limits.update_holders(&self.governance);
+    }
+
+    /// Records the announcement of a request; see [`Requests::admit`].
+    pub fn admit(
+        &mut self,
+        signed: &SignedIntent,
+        now: Now,
+        capacity: &Capacity<'_>,
+    ) -> Result<(SeenIntent, Effects), Refusal> {
+        self.requests.admit(&self.governance, &self.limits, now, signed, capacity)
+    }
+
+    /// Withdraws a request. There are no effects if it is unknown or already withdrawn.
+    pub fn withdraw(&mut self, digest: [u8; 32]) -> Result<Effects, Refusal> {
+        self.requests.withdraw(&self.limits, digest)
+    }
+
+    /// Returns whether this node knows every idempotency key that is still remembered.
+    pub fn knows_all_keys(&self, now: Now) -> bool {
+        self.requests.knows_all_keys(&self.governance, &self.limits, now)
+    }
+
+    /// Returns whether this node can confirm that no other request has this one's idempotency key,
+    /// or that of a transfer in it.
+    pub fn is_key_unique(&self, signed: &SignedIntent, seen: &SeenIntent, now: Now) -> bool {
+        self.knows_all_keys(now)
+            && self.requests.is_key_bound_to(seen)
+            && self.requests.are_transfer_keys_bound(signed)
+    }
+
+    /// Returns whether a page of a peer's idempotency keys is still wanted. After the sync it is
+    /// not: a malicious peer could hold it back, and then use it to block new requests.
+    pub fn expects_key_page(&self, node: u16, page: &KeyPage<'_>, now: Now) -> bool {
+        self.requests.expects_page(&self.limits, node, page, now) && !self.knows_all_keys(now)
+    }
+
+    /// Returns the peers to ask for idempotency keys, each with its next query; `None` if no sync
+    /// is due.
+    pub fn plan_key_sync(&mut self, now: Now) -> Option<Vec<(NodeId, KeyQuery)>> {
+        // The policy names the nodes to copy from.
+        self.governance.check_caught_up().ok()?;
+        self.requests.plan_sync(&self.governance, &self.limits, now)
+    }
+
+    /// The challenge for peers' attestations while this node may not sign; otherwise empty.
+    pub fn open_challenge(&self) -> Vec<u8> {
+        let is_open =
+            self.governance.base().is_some() || self.keyring.values().any(|held| held.unconfirmed);
+        if is_open { self.keyring.challenge().to_vec() } else { Vec::new() }
+    }
+
+    /// Records the time before which this node's spending is unknown.
+    pub fn settle(&mut self, before_ms: u64) {
+        if self.keyring.settle(before_ms) {
+            self.limits.mark_lost_before(before_ms);
+        }
+    }
+
+    /// Forgets expired requests, and removes the stored rows that are no longer needed.
+    pub fn expire(&mut self, now: Now) -> Effects {
+        self.requests.expire(now);
+        self.limits.compact(now);
+        expired_rows(now.witnessed_ms, self.governance.key_retention_ms(now)).into()
+    }
+}
