@@ -129,7 +129,7 @@ pub(crate) fn hold<'a>(
 /// Maintains a link to every coordinator in the cluster file, including those added later. A
 /// removed coordinator keeps its link until that ends.
 async fn follow(engine: &Engine, config: &Config) {
-    let (told, coordinators) = watch::channel(engine.cluster().coordinator.clone());
+    let (updates, coordinators) = watch::channel(engine.cluster().coordinator.clone());
     let most = usize::try_from(config.limits.concurrent_calls).unwrap_or(usize::MAX);
     let line = CoordinatorLink {
         engine: engine.clone(),
@@ -149,11 +149,11 @@ async fn follow(engine: &Engine, config: &Config) {
     loop {
         looks.tick().await;
         if let Some(changed) = changed(engine, config, &mut last) {
-            told.send_replace(changed);
+            updates.send_replace(changed);
         }
         while tasks.try_join_next().is_some() {}
         kept.retain(|_, task| !task.is_finished());
-        let now = told.borrow().clone();
+        let now = updates.borrow().clone();
         for addr in now.addresses() {
             if !kept.contains_key(addr) {
                 let line = CoordinatorLink { addr: addr.to_owned(), number, ..line.clone() };

@@ -2,9 +2,9 @@
 
 mod closing;
 mod late_blockhash;
+mod non_signing;
 mod retired_nodes;
 mod transfers;
-mod waivers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -34,7 +34,7 @@ use crate::effects::{Effects, PeerTimes};
 use crate::keyring::ShareHandle;
 use crate::keyring::known_key::KnownKey;
 use crate::limits::ledger::check::{LimitCheck, LimitRole};
-use crate::limits::ledger::row::{Reservation, Vouched};
+use crate::limits::ledger::row::{ProofScope, Reservation};
 use crate::refusal::Refusal;
 use crate::requests::attempts::AttemptFacts;
 use crate::requests::idempotency::Quorum;
@@ -49,7 +49,7 @@ pub struct SigningEvidence<'a> {
     /// Encoded approval statements.
     pub approvals: &'a [Bytes],
     /// Encoded first-seen acknowledgements.
-    pub receipts: &'a [Bytes],
+    pub acknowledgements: &'a [Bytes],
     /// The epoch of the sharing to sign with.
     pub epoch: u32,
     /// That sharing, if the coordinator names it in full.
@@ -65,7 +65,7 @@ impl SigningEvidence<'_> {
     pub fn decode_approvals(&self, signed: &SignedIntent) -> Result<Vec<SignedStatement>, Refusal> {
         let is_attempt = PayloadKind::of(&signed.intent().raw_tx) == Some(PayloadKind::Attempt);
         let max = if is_attempt { MAX_ATTEMPT_EVIDENCE } else { MAX_EVIDENCE };
-        if self.approvals.len() > max || self.receipts.len() > max {
+        if self.approvals.len() > max || self.acknowledgements.len() > max {
             return Err(Refusal::malformed("too many approvals or receipts"));
         }
         self.approvals
@@ -114,7 +114,7 @@ pub struct Authorization {
     /// signer's share.
     threshold: u16,
     /// The limit counters on which it reserves a different amount.
-    parts: BTreeMap<Meter, Part>,
+    quota_shares: BTreeMap<Meter, Part>,
     /// Identifies the requests of which the chain accepts at most one; see [`LimitCheck::version`].
     version: [u8; 32],
 }
@@ -166,15 +166,17 @@ impl<S> State<S> {
     ) -> Result<Authorization, Refusal> {
         let Candidate { signed, approvals, evidence, public, role } = candidate;
         let digest = signed.digest();
-        let first_seen_ms = self.first_seen(now, &digest, evidence.receipts, public, peer_times);
-        let embedded = self.embedded_first_seen(now, signed, evidence.receipts, public, peer_times);
+        let first_seen_ms =
+            self.first_seen(now, &digest, evidence.acknowledgements, public, peer_times);
+        let embedded =
+            self.embedded_first_seen(now, signed, evidence.acknowledgements, public, peer_times);
         let earlier = self.earlier(now, evidence, public, peer_times)?;
         let attempt = self.requests.check_attempt(&self.limits, now, signed)?;
         let threshold = public.params().threshold();
         let highest = threshold.max(self.local.cluster.threshold);
         let limit_check = LimitCheck {
             ledger: self.limits.ledger(),
-            keepers: self.limits.quota_holders(),
+            holders: self.limits.quota_holders(),
             me: self.local.index.get(),
             intent: digest,
             now,
@@ -199,9 +201,9 @@ impl<S> State<S> {
             is_asked_to_sign.then(|| self.check_signer_obligations(now, &approved, highest));
         let quorum = quorum.transpose()?;
         let is_signer = is_asked_to_sign || self.limits.ledger().may_be_signed(&digest);
-        let threshold = if is_signer && limit_check.is_keeper() { threshold } else { 0 };
+        let threshold = if is_signer && limit_check.is_quota_holder() { threshold } else { 0 };
         let threshold = self.limits.ledger().effective_threshold(&digest, threshold);
-        let parts = limit_check.parts(approved.metered(), threshold);
+        let quota_shares = limit_check.quota_shares(approved.metered(), threshold);
         let version = limit_check.version(approved.conflicts());
         let seen_ms = first_seen_ms.unwrap_or(now.wall_ms);
         let unannounced = self.requests.unannounced(&self.limits, now, signed, seen_ms)?;
@@ -218,7 +220,7 @@ impl<S> State<S> {
             attempt,
             quorum,
             threshold,
-            parts,
+            quota_shares,
             version,
         })
     }
@@ -246,7 +248,8 @@ impl<S> State<S> {
         if is_void || signed.intent().created_ms <= lost_ms {
             return Ok(None);
         }
-        let first_seen_ms = self.first_seen(now, &digest, evidence.receipts, public, peer_times);
+        let first_seen_ms =
+            self.first_seen(now, &digest, evidence.acknowledgements, public, peer_times);
         Ok(Some(Earlier {
             signed,
             approvals: Vec::new(),
@@ -260,7 +263,7 @@ impl<S> State<S> {
         &mut self,
         authorization: Authorization,
         packages: &[[u8; 32]],
-        vouched: Option<Vouched>,
+        proof_scope: Option<ProofScope>,
         also: Vec<Change>,
     ) -> (Box<Approved>, Effects) {
         let approved = authorization.approved;
@@ -276,8 +279,8 @@ impl<S> State<S> {
             version: authorization.version,
             debits: approved.debits().to_vec(),
             threshold: authorization.threshold,
-            parts: authorization.parts,
-            vouched,
+            quota_shares: authorization.quota_shares,
+            proof_scope,
         };
         let mut rows = also;
         for row in entry.into_rows(packages) {
@@ -339,7 +342,7 @@ impl<S> State<S> {
     pub fn check_acknowledged(
         &self,
         authorization: &Authorization,
-        receipt_signers: &BTreeSet<u16>,
+        acknowledgers: &BTreeSet<u16>,
         signers: impl Iterator<Item = NodeId>,
     ) -> Result<(), Refusal> {
         let now = authorization.now;
@@ -347,8 +350,7 @@ impl<S> State<S> {
         let signers: Vec<NodeId> = signers.collect();
         self.check_not_retired(now, signers.iter().copied())?;
         let Self { requests, governance, limits, .. } = self;
-        let nodes =
-            requests.acknowledging_nodes(governance, limits, now, receipt_signers, &signers);
+        let nodes = requests.acknowledging_nodes(governance, limits, now, acknowledgers, &signers);
         quorum.check(limits, now, &nodes)
     }
 

@@ -38,7 +38,7 @@ impl From<Vec<Change>> for Effects {
 
 /// The bounds on new work.
 pub struct Capacity<'a> {
-    /// The maximum number of live requests, and of waived ones.
+    /// The maximum number of live requests, and of non-signing commitments.
     pub live_intents: u64,
     /// Refuses if the disk is nearly full.
     pub check_space: &'a dyn Fn() -> Result<(), Refusal>,

@@ -104,16 +104,16 @@ impl Governance {
 
     /// The quota holders named by each policy version, if any, with the witnessed time in
     /// milliseconds from which they apply. Oldest first.
-    pub(super) fn keepers(&self) -> Vec<(u64, Option<BTreeSet<u16>>)> {
-        let mut keepers: Vec<(u64, Option<BTreeSet<u16>>)> = Vec::new();
+    pub(super) fn named_holders(&self) -> Vec<(u64, Option<BTreeSet<u16>>)> {
+        let mut holders: Vec<(u64, Option<BTreeSet<u16>>)> = Vec::new();
         for version in self.book.versions() {
             // This version supersedes earlier ones that were still pending.
-            keepers.retain(|(from, _)| *from <= version.at.witnessed_ms);
+            holders.retain(|(from, _)| *from <= version.at.witnessed_ms);
             let accepted = Now::new(version.at.wall_ms, version.at.witnessed_ms);
             let from_ms = accepted.witnessed(version.effective_ms);
-            keepers.push((from_ms, version.keepers.clone()));
+            holders.push((from_ms, version.keepers.clone()));
         }
-        keepers
+        holders
     }
 
     /// The key ids of all wallets in the newest policy.

@@ -21,7 +21,7 @@ use quorate_proto::link;
 use quorate_proto::v1::{self, FailureCode};
 
 use self::known_key::{
-    BackupOrigin, DisableReason, FORK_HINT, KnownKey, PreparedSharing, Sharings, place_of,
+    BackupOrigin, DisableReason, FORK_HINT, KnownKey, PreparedSharing, Sharings, position_of,
     sharing_of,
 };
 use self::record::SharingPosition;
@@ -148,7 +148,7 @@ impl<S> Keyring<S> {
         key: [u8; 32],
         newcomer: Option<&KnownKey>,
         lineage: Lineage,
-        place: SharingPosition,
+        position: SharingPosition,
         prepared: PreparedSharing,
     ) {
         if let Some(newcomer) = newcomer {
@@ -156,7 +156,7 @@ impl<S> Keyring<S> {
         }
         if let Some(known) = self.keys.get_mut(&key) {
             known.lineage = lineage;
-            known.prepared.insert(place, prepared);
+            known.prepared.insert(position, prepared);
         }
     }
 
@@ -178,7 +178,7 @@ impl<S> Keyring<S> {
             held.since_ms = at_ms;
             held.activations.push((at, at_ms));
             held.unconfirmed = false;
-            held.prepared.retain(|place, _| *place > at);
+            held.prepared.retain(|position, _| *position > at);
         }
     }
 
@@ -242,7 +242,7 @@ impl<S> Keyring<S> {
             return Err(Refusal::malformed("the record is another key's"));
         }
         let local = &self.local;
-        let said = link::KeyRecord {
+        let statement = link::KeyRecord {
             cluster_id: local.cluster.cluster_id.as_str(),
             name: &record.name,
             package: &package,
@@ -251,7 +251,7 @@ impl<S> Keyring<S> {
         let signers = confirmations.filter_map(|one| {
             let mut nodes = local.cluster.nodes.iter();
             let node = nodes.find(|node| u32::from(node.index) == one.node)?;
-            said.is_signed(&node.identity, &one.signature).then_some(node.index)
+            statement.is_signed(&node.identity, &one.signature).then_some(node.index)
         });
         let signers: BTreeSet<u16> = signers.filter(|node| !retired.contains(node)).collect();
         let needed = package.params().threshold();
@@ -309,7 +309,7 @@ fn check_same_sharing(
     asked: Option<&v1::Sharing>,
 ) -> Result<(), Refusal> {
     let public = held.lineage.active();
-    let own = place_of(public);
+    let own = position_of(public);
     let wanted = asked.map_or((epoch, own.1), |asked| (asked.epoch, asked.attempt));
     let refuse = |code, message: &str, hint: &str| {
         Err(Refusal::new(code, message, hint).with_sharing(sharing_of(public)))

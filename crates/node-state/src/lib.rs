@@ -25,12 +25,23 @@
 //! | one request per idempotency key; copying keys | `requests/idempotency.rs`; `requests/sync.rs` |
 //! | one conflict key per round of a transfer | `requests/attempts.rs` |
 //! | the quorum for an attempt; new members | `requests/idempotency.rs`; `authorize/transfers.rs` |
-//! | giving non-signing commitments; ending a round with them | `authorize/waivers.rs` |
+//! | giving non-signing commitments; ending a round with them | `authorize/non_signing.rs` |
 //! | closing a transfer; remembering its rounds | `authorize/closing.rs`; `requests/history.rs` |
 //! | ignoring retired nodes | `authorize/retired_nodes.rs` |
 //! | debiting once; checking quota; archiving | `limits/ledger.rs`, `limits/ledger/` |
 //! | reservation proofs; refunds | `limits/proofs.rs` |
 //! | how long rows are kept | `retention.rs` |
+//!
+//! # Released names
+//!
+//! Types of other crates keep the names under which they were released.
+//!
+//! | type | term used here |
+//! |---|---|
+//! | `Keepers`; `Part`; `Meter` | quota holders; quota share; limit counter |
+//! | `Booking`; `Voucher` | reservation; reservation proof |
+//! | `Waiver`; `Receipt` | non-signing commitment; first-seen acknowledgement |
+//! | `Book`; `Testimony` | governance records; governance attestation |
 #![forbid(unsafe_code)]
 #![expect(missing_debug_implementations, reason = "handles and buffers must not be printed")]
 #![expect(

@@ -68,8 +68,8 @@ impl LimitState {
     }
 
     /// Stops signing a request at once. The commitment may be signed once its row is durable.
-    pub(crate) fn begin_waiver(&mut self, intent: [u8; 32], expires_ms: u64) {
-        self.ledger.begin_waiver(intent, expires_ms);
+    pub(crate) fn begin_non_signing(&mut self, intent: [u8; 32], expires_ms: u64) {
+        self.ledger.begin_non_signing(intent, expires_ms);
     }
 
     /// Counts every window that begins before this witnessed time as exhausted.
@@ -107,22 +107,22 @@ impl LimitState {
 
     /// Returns the usage of the queried limit counters.
     pub fn usage(&self, call: &RoomQuery, now: Now) -> Result<Booked, Refusal> {
-        let one = |meter: &v1::Meter| {
-            let meter = read_meter(Some(meter))?;
-            let start = quorate_policy::ledger::window_start(now.wall_ms, meter.window());
-            let steps = self.ledger.steps(&meter, now.witnessed(start));
-            let sums = steps.into_iter().map(|(at_ms, part)| BookedAt {
+        let one = |counter: &v1::Meter| {
+            let counter = read_counter(Some(counter))?;
+            let start = quorate_policy::ledger::window_start(now.wall_ms, counter.window());
+            let steps = self.ledger.steps(&counter, now.witnessed(start));
+            let sums = steps.into_iter().map(|(at_ms, quota_share)| BookedAt {
                 at_ms: now.on_wall(at_ms).min(now.wall_ms),
-                part: part.to_be_bytes().to_vec().into(),
+                part: quota_share.to_be_bytes().to_vec().into(),
             });
             Ok(MeterBooked { sums: sums.collect() })
         };
-        let meters = call.meters.iter().map(one);
-        let kept_ms = self.holders.since(self.local.index.get(), now.witnessed_ms);
-        let since_ms =
-            kept_ms.map_or(now.witnessed_ms, |kept| kept.max(self.ledger.unknown_before_ms()));
+        let counters = call.meters.iter().map(one);
+        let holder_since_ms = self.holders.since(self.local.index.get(), now.witnessed_ms);
+        let since_ms = holder_since_ms
+            .map_or(now.witnessed_ms, |kept| kept.max(self.ledger.unknown_before_ms()));
         Ok(Booked {
-            meters: meters.collect::<Result<_, Refusal>>()?,
+            meters: counters.collect::<Result<_, Refusal>>()?,
             since_ms: match since_ms {
                 0 => 0,
                 since_ms => now.on_wall(since_ms),
@@ -131,22 +131,23 @@ impl LimitState {
     }
 }
 
-fn read_meter(meter: Option<&v1::Meter>) -> Result<Meter, Refusal> {
-    let meter = meter.ok_or_else(|| Refusal::malformed("a quota share has no limit counter"))?;
-    let counted = if meter.requests { Counted::Requests } else { Counted::Amounts };
-    Meter::named(&meter.scope, Period::from_ms(meter.window_ms), counted)
+fn read_counter(counter: Option<&v1::Meter>) -> Result<Meter, Refusal> {
+    let counter =
+        counter.ok_or_else(|| Refusal::malformed("a quota share has no limit counter"))?;
+    let counted = if counter.requests { Counted::Requests } else { Counted::Amounts };
+    Meter::named(&counter.scope, Period::from_ms(counter.window_ms), counted)
         .ok_or_else(|| Refusal::malformed("invalid limit counter"))
 }
 
 /// Decodes the amounts that a call asks this node to reserve, by limit counter.
-pub fn read_parts(parts: &[v1::Part]) -> Result<BTreeMap<Meter, Part>, Refusal> {
-    if parts.len() > MAX_PARTS {
+pub fn read_quota_shares(quota_shares: &[v1::Part]) -> Result<BTreeMap<Meter, Part>, Refusal> {
+    if quota_shares.len() > MAX_PARTS {
         return Err(Refusal::malformed("too many parts"));
     }
-    let one = |part: &v1::Part| {
-        let meter = read_meter(part.meter.as_ref())?;
-        let amount = array("part", &part.part).map_err(Refusal::malformed)?;
-        Ok((meter, Part::from_be_bytes(amount)))
+    let one = |quota_share: &v1::Part| {
+        let counter = read_counter(quota_share.meter.as_ref())?;
+        let amount = array("part", &quota_share.part).map_err(Refusal::malformed)?;
+        Ok((counter, Part::from_be_bytes(amount)))
     };
-    parts.iter().map(one).collect()
+    quota_shares.iter().map(one).collect()
 }

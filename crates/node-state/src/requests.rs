@@ -104,7 +104,7 @@ impl Requests {
             first_seen_ms,
             witnessed_ms: now.witnessed(first_seen_ms),
             expires_ms: signed.intent().expires_ms,
-            name: self.key_for_new_request(limits, now, signed)?,
+            key: self.key_for_new_request(limits, now, signed)?,
         }))
     }
 
@@ -153,7 +153,7 @@ impl Requests {
             self.check_key_not_blocked(&seen)?;
             return Ok((seen, self.bind_attempt(limits, attempt, false).into()));
         }
-        let name = self.key_for_new_request(limits, now, signed)?;
+        let key = self.key_for_new_request(limits, now, signed)?;
         let factor = if payload.is_some() { TRANSFER_CAPACITY_FACTOR } else { 1 };
         let live = u64::try_from(self.intents.len()).unwrap_or(u64::MAX);
         if live >= capacity.live_intents.saturating_mul(factor) {
@@ -168,7 +168,7 @@ impl Requests {
             first_seen_ms: now.wall_ms,
             witnessed_ms: now.witnessed_ms,
             expires_ms: intent.expires_ms,
-            name,
+            key,
         };
         let mut rows = self.bind(limits, digest, Some(seen.clone())).into_rows();
         rows.extend(self.bind_attempt(limits, attempt, false));
@@ -233,7 +233,7 @@ impl Requests {
         &self,
         now: Now,
         digest: &[u8; 32],
-        receipts: &[Bytes],
+        acknowledgements: &[Bytes],
         public: &PublicKeyPackage,
         retired: &[NodeId],
         peer_times: &mut PeerTimes,
@@ -241,19 +241,23 @@ impl Requests {
         let threshold = public.params().threshold();
         let local = &self.local;
         let mut times: BTreeMap<[u8; 32], u64> = BTreeMap::new();
-        for bytes in receipts {
+        for bytes in acknowledgements {
             let about = FirstSeen::about(bytes).filter(|(_, intent)| intent == digest);
             let by = about.map(|(node, _)| NodeId::from_bytes(node));
             let member =
                 by.filter(|node| public.index_of(node).is_some() && !retired.contains(node));
             let member = member.and_then(|node| local.roster.get(&node));
             let cluster = local.cluster.cluster_id.as_str();
-            let receipt =
+            let acknowledgement =
                 member.and_then(|member| FirstSeen::decode_time(bytes, cluster, &member.identity));
-            if let Some(receipt) = receipt {
-                let time = times.entry(receipt.node_id).or_insert(receipt.first_seen_ms);
-                *time = (*time).max(receipt.first_seen_ms);
-                peer_times.push((NodeId::from_bytes(receipt.node_id), receipt.first_seen_ms));
+            if let Some(acknowledgement) = acknowledgement {
+                let time =
+                    times.entry(acknowledgement.node_id).or_insert(acknowledgement.first_seen_ms);
+                *time = (*time).max(acknowledgement.first_seen_ms);
+                peer_times.push((
+                    NodeId::from_bytes(acknowledgement.node_id),
+                    acknowledgement.first_seen_ms,
+                ));
             }
         }
         // A clock that was set ahead would overstate how long the request has waited.

@@ -19,7 +19,8 @@ use crate::rows::{Change, Table};
 /// Longer than any intent lives (30 days), in milliseconds.
 const INTENT_RETENTION_MS: u64 = 31 * 86_400_000;
 
-/// Also covers the day after a transfer's expiry, in which it can still be waived.
+/// Also covers the day after a transfer's expiry, in which it can still get a non-signing
+/// commitment.
 const BINDING_RETENTION_MS: u64 = INTENT_RETENTION_MS + ENTRY_RETENTION_MS;
 
 /// Returns the time for which idempotency keys are kept under a policy's retention, in milliseconds.

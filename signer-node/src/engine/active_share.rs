@@ -42,7 +42,7 @@ struct Batch {
     began_ms: u64,
     /// The nonce reset count when their randomness was drawn. Another reset may have occurred
     /// before they were added.
-    losses: u64,
+    nonce_resets: u64,
     nonces: Pool,
     /// Their commitments, by the envelope in which each was issued.
     sealed: BTreeMap<Vec<u8>, Commitment>,
@@ -62,7 +62,7 @@ impl ActiveShare {
         boot: &[u8; 16],
         boot_ms: u64,
         (count, limit): (usize, usize),
-        (mut rng, losses): (impl CryptoRng, u64),
+        (mut rng, nonce_resets): (impl CryptoRng, u64),
         form: EnvelopeForm,
     ) -> Result<Vec<Vec<u8>>, Refusal> {
         let public = self.share.public();
@@ -72,12 +72,12 @@ impl ActiveShare {
             batches.clear();
         }
         let is_open = |batch: &Batch| {
-            batch.losses == losses && boot_ms.saturating_sub(batch.began_ms) < BATCH_MS
+            batch.nonce_resets == nonce_resets && boot_ms.saturating_sub(batch.began_ms) < BATCH_MS
         };
         if !batches.back().is_some_and(is_open) {
             batches.push_back(Batch {
                 began_ms: boot_ms,
-                losses,
+                nonce_resets,
                 nonces: Pool::new(),
                 sealed: BTreeMap::new(),
             });
@@ -116,12 +116,12 @@ impl ActiveShare {
         &self,
         commitment: &Commitment,
         boot_ms: u64,
-        losses: u64,
+        nonce_resets: u64,
     ) -> Option<Nonces> {
         let mut batches = self.live(boot_ms);
         batches
             .iter_mut()
-            .filter(|batch| batch.losses == losses)
+            .filter(|batch| batch.nonce_resets == nonce_resets)
             .find_map(|batch| batch.nonces.take(commitment))
     }
 

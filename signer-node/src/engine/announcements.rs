@@ -72,7 +72,10 @@ impl Announcements {
             }
             return Err(error.into());
         }
-        Ok(ReceiptFrame { signed_receipt: self.receipt(&signed, &seen), ..ReceiptFrame::default() })
+        Ok(ReceiptFrame {
+            signed_receipt: self.acknowledgement(&signed, &seen),
+            ..ReceiptFrame::default()
+        })
     }
 
     pub(crate) async fn withdraw(&self, call: &Withdraw) -> Result<(), Refusal> {
@@ -92,7 +95,7 @@ impl Announcements {
 
     /// Signs the first-seen acknowledgement of a request. Its form also states whether this node
     /// can confirm that the idempotency key is unique.
-    pub(crate) fn receipt(&self, signed: &SignedIntent, seen: &SeenIntent) -> Bytes {
+    pub(crate) fn acknowledgement(&self, signed: &SignedIntent, seen: &SeenIntent) -> Bytes {
         let is_key_unique = {
             let mut state = self.state.lock();
             let now = state.now();

@@ -115,33 +115,45 @@ impl AuditLog {
     }
 
     /// Logs a non-signing commitment.
-    pub(crate) fn note_waived(&self, subject: &WaiverSubject) {
+    pub(crate) fn note_non_signing(&self, subject: &WaiverSubject) {
         let entry = self.recorder().entry(Kind::REQUEST, "waived");
         self.recorder().note(entry.request(subject.signed.digest()).with("round", subject.round));
     }
 
-    /// Logs a lifecycle event of a key; `place` is the sharing's epoch and attempt.
-    pub(crate) fn note_key(&self, kind: Kind, event: &str, key: &[u8], place: Option<(u32, u32)>) {
-        self.recorder().note(self.key_entry(kind, event, key, place));
+    /// Logs a lifecycle event of a key; `position` is the sharing's epoch and attempt.
+    pub(crate) fn note_key(
+        &self,
+        kind: Kind,
+        event: &str,
+        key: &[u8],
+        position: Option<(u32, u32)>,
+    ) {
+        self.recorder().note(self.key_entry(kind, event, key, position));
     }
 
-    fn key_entry(&self, kind: Kind, event: &str, key: &[u8], place: Option<(u32, u32)>) -> Entry {
+    fn key_entry(
+        &self,
+        kind: Kind,
+        event: &str,
+        key: &[u8],
+        position: Option<(u32, u32)>,
+    ) -> Entry {
         self.recorder()
             .entry(kind, event)
             .with("key", hex::encode(key))
-            .with("epoch", place.map(|(epoch, _)| epoch))
-            .with("attempt", place.map(|(_, attempt)| attempt))
+            .with("epoch", position.map(|(epoch, _)| epoch))
+            .with("attempt", position.map(|(_, attempt)| attempt))
     }
 
     /// Logs a refused reshare certificate. A coordinator may present it every second, so
     /// repetitions are aggregated.
-    pub(crate) fn note_certificate_refused(&self, key: &[u8], place: (u32, u32), reason: &str) {
-        let entry = self.key_entry(Kind::EVIDENCE, "certificate-refused", key, Some(place));
+    pub(crate) fn note_certificate_refused(&self, key: &[u8], position: (u32, u32), reason: &str) {
+        let entry = self.key_entry(Kind::EVIDENCE, "certificate-refused", key, Some(position));
         self.recorder().note_folded(entry.with("reason", reason));
     }
 
-    pub(crate) fn note_reshare_failed(&self, key: &[u8], place: (u32, u32), why: &Refusal) {
-        let entry = self.key_entry(Kind::CEREMONY, "reshare-failed", key, Some(place));
+    pub(crate) fn note_reshare_failed(&self, key: &[u8], position: (u32, u32), why: &Refusal) {
+        let entry = self.key_entry(Kind::CEREMONY, "reshare-failed", key, Some(position));
         self.recorder().note(failed(entry, why));
     }
 

@@ -17,7 +17,7 @@ use quorate_core::id::{NodeId, PartyIndex};
 use quorate_core::identity::{ExchangeKey, IdentityKey, IdentityPublic};
 use quorate_core::keys::KeyShare;
 use quorate_node_state::codec::Malformed;
-use quorate_node_state::keyring::known_key::{DisableReason, KnownKey, place_of};
+use quorate_node_state::keyring::known_key::{DisableReason, KnownKey, position_of};
 use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
 use quorate_policy::cluster::ClusterFile;
 
@@ -107,7 +107,7 @@ pub fn export(config: &Config) -> Result<Secrets, OpenError> {
 }
 
 fn read_secrets(config: &Config) -> Result<(Secrets, ClusterFile, Contents), OpenError> {
-    let (cluster, node) = place(config)?;
+    let (cluster, node) = configured_node(config)?;
     let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
     let (contents, vault) = seal::look(config, &owner)?;
     let secrets = Secrets {
@@ -132,7 +132,7 @@ pub(crate) fn active(contents: &Contents, vault: &Vault) -> Result<Vec<Held>, St
 }
 
 /// Reads the cluster file and finds the configured node in it.
-pub(crate) fn place(config: &Config) -> Result<(ClusterFile, NodeId), OpenError> {
+pub(crate) fn configured_node(config: &Config) -> Result<(ClusterFile, NodeId), OpenError> {
     let (cluster, roster) = read_cluster(&config.cluster)?;
     let index = PartyIndex::new(config.index).ok();
     let node = index.and_then(|index| roster.node_id(index));
@@ -190,7 +190,7 @@ fn create_store(
     mut changes: Vec<Change>,
     now_ms: u64,
 ) -> Result<(), RestoreError> {
-    let (cluster, node) = place(config)?;
+    let (cluster, node) = configured_node(config)?;
     let is_other = |number: &u16| *number != config.index && cluster.node(*number).is_some();
     if let Some(number) = lost.iter().find(|number| !is_other(number)) {
         return Err(RestoreError::NotLost(*number));
@@ -256,18 +256,18 @@ pub(crate) fn restored(
     {
         return Err(history());
     }
-    let (key, place) = (*public.key_id().as_bytes(), place_of(public));
-    let label = share_label(key, place);
+    let (key, position) = (*public.key_id().as_bytes(), position_of(public));
+    let label = share_label(key, position);
     let share = vault.seal_share(&label, &held.share)?;
     let (lineage, digest) = seal_lineage(vault, &known.lineage)?;
     let active = SharingRecord::Active {
         key,
-        place,
+        position,
         at_ms: known.since_ms,
         sealed: sealed_digest(&share),
         lineage: digest,
     };
-    let mark = SharingRecord::Restored { key, place, at_ms };
+    let mark = SharingRecord::Restored { key, position, at_ms };
     let (at_ms, statements) = (known.since_ms, Vec::new());
     let stopped = known.stopped.map(|stop| match stop {
         DisableReason::Retired => SharingRecord::Retired { key, at_ms, statements },

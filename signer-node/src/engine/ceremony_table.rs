@@ -103,11 +103,11 @@ impl CeremonyTable {
     /// The reshares of a key that are under way.
     pub(crate) fn reshares_of(&self, key: &[u8; 32]) -> Vec<SharingPosition> {
         let reshares = self.running.values().filter_map(|one| one.slot.reshare);
-        reshares.filter(|(other, _)| other == key).map(|(_, place)| place).collect()
+        reshares.filter(|(other, _)| other == key).map(|(_, position)| position).collect()
     }
 
-    pub(crate) fn stop_reshare(&mut self, key: &[u8; 32], place: SharingPosition) {
-        self.running.retain(|_, one| one.slot.reshare != Some((*key, place)));
+    pub(crate) fn stop_reshare(&mut self, key: &[u8; 32], position: SharingPosition) {
+        self.running.retain(|_, one| one.slot.reshare != Some((*key, position)));
     }
 
     /// Returns whether a running session creates pair setups.
@@ -129,9 +129,9 @@ impl CeremonyTable {
     }
 
     /// Stops every reshare of a key up to the given position, since none can succeed now.
-    pub(crate) fn stop_reshares_through(&mut self, key: &[u8; 32], place: SharingPosition) {
+    pub(crate) fn stop_reshares_through(&mut self, key: &[u8; 32], position: SharingPosition) {
         let is_over = |slot: &SessionSlot| {
-            slot.reshare.is_some_and(|(other, at)| other == *key && at <= place)
+            slot.reshare.is_some_and(|(other, at)| other == *key && at <= position)
         };
         self.running.retain(|_, one| !is_over(&one.slot));
     }

@@ -11,7 +11,7 @@ use quorate_proto::v1::FailureCode;
 use crate::clock::{Clock, Reading, Settlement};
 use crate::config::Config;
 use crate::engine::audit::AuditLog;
-use crate::engine::backup::place;
+use crate::engine::backup::configured_node;
 use crate::engine::host::answer::{RecordAnswer, RecordOutcome};
 use crate::engine::identity::NodeIdentity;
 use crate::engine::inbox::{list_files, read_file, write_answer};
@@ -25,7 +25,7 @@ use crate::seal::{self, Owner};
 /// # Errors
 /// [`OpenError`] if the cluster file, the unlock secret or the store is invalid.
 pub fn look(config: &Config, reading: Reading) -> Result<(NodeId, Clock), OpenError> {
-    let (cluster, node) = place(config)?;
+    let (cluster, node) = configured_node(config)?;
     let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
     let (contents, _) = seal::look(config, &owner)?;
     let mut clock = Clock::resume(config.clock, contents.mark, reading);

@@ -67,7 +67,7 @@ pub(crate) struct SnapshotDetector {
     generation: VmGeneration,
     markers: MarkerLog,
     tracker: Confirmations,
-    losses: u64,
+    nonce_resets: u64,
     draws: u64,
 }
 
@@ -78,14 +78,14 @@ impl SnapshotDetector {
             generation: VmGeneration::open(settings)?,
             markers: MarkerLog::default(),
             tracker: Confirmations::new(settings),
-            losses: 0,
+            nonce_resets: 0,
             draws: 0,
         })
     }
 
     /// Counts the nonce resets. A nonce taken before the latest reset must not be used.
-    pub(crate) const fn losses(&self) -> u64 {
-        self.losses
+    pub(crate) const fn nonce_resets(&self) -> u64 {
+        self.nonce_resets
     }
 
     /// Returns the sign, if any, that this machine was resumed since the last check.
@@ -108,7 +108,7 @@ impl SnapshotDetector {
         self.draws = self.draws.wrapping_add(1);
         Writer::new()
             .u64(self.draws)
-            .u64(self.losses)
+            .u64(self.nonce_resets)
             .u64(self.reading.map_or(0, |reading| reading.wall_ms))
             .u64(self.reading.map_or(0, |reading| reading.boot_ms))
             .u64(self.generation.counter())
@@ -147,8 +147,8 @@ impl CloneDetector {
     }
 
     /// Returns how often all nonces were dropped.
-    pub(crate) const fn losses(&self) -> u64 {
-        self.detector.losses()
+    pub(crate) const fn nonce_resets(&self) -> u64 {
+        self.detector.nonce_resets()
     }
 
     /// Reads the clocks and drops the nonces that a clone may have used. Call it before creating or
@@ -171,7 +171,7 @@ impl CloneDetector {
             "{sign}: all nonces and pool entries are dropped, in case this memory is a copy"
         );
         self.audit.note_evidence("possible-copy", None, sign);
-        self.detector.losses = self.detector.losses.saturating_add(1);
+        self.detector.nonce_resets = self.detector.nonce_resets.saturating_add(1);
         keyring.shares().for_each(|key| key.forget_nonces());
         self.pools.lock().forget_all();
         self.publish_marker(keyring);

@@ -121,8 +121,9 @@ impl Components {
             transfer_call::Kind::WaiveRound(call) => {
                 let subject = WaiverSubject::of_round(&call.signed_transfer, call.round)
                     .map_err(Refusal::malformed)?;
-                let waiver = reservations.waive(&subject, call.sharing.as_ref()).await?;
-                wire::Answer::Body(node_frame::Body::Waiver(waiver))
+                let commitment =
+                    reservations.commit_not_to_sign(&subject, call.sharing.as_ref()).await?;
+                wire::Answer::Body(node_frame::Body::Waiver(commitment))
             }
         })
     }
@@ -190,8 +191,9 @@ impl Components {
             Call::Waive(call) => {
                 let subject =
                     WaiverSubject::decode(&call.signed_intent).map_err(Refusal::malformed)?;
-                let waiver = Box::pin(self.reservations.waive(&subject, call.sharing.as_ref()));
-                Answer::Waiver(waiver.await?)
+                let commitment =
+                    Box::pin(self.reservations.commit_not_to_sign(&subject, call.sharing.as_ref()));
+                Answer::Waiver(commitment.await?)
             }
             Call::GiveBack(call) => Answer::Kept(Box::pin(self.reservations.refund(&call)).await?),
             Call::RoomQuery(call) => Answer::Booked(self.reservations.usage(&call)?),

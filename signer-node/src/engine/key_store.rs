@@ -15,20 +15,20 @@ pub(crate) fn sealed_digest(sealed: &[u8]) -> [u8; 32] {
 }
 
 /// The storage label of an active share.
-pub(crate) const fn share_label(key: [u8; 32], place: SharingPosition) -> Label {
-    Label::new(Kind::Share, key, place.0, place.1)
+pub(crate) const fn share_label(key: [u8; 32], position: SharingPosition) -> Label {
+    Label::new(Kind::Share, key, position.0, position.1)
 }
 
 /// The storage label of a prepared sharing.
-pub(crate) const fn prepared_label(key: [u8; 32], place: SharingPosition) -> Label {
-    Label::new(Kind::Prepared, key, place.0, place.1)
+pub(crate) const fn prepared_label(key: [u8; 32], position: SharingPosition) -> Label {
+    Label::new(Kind::Prepared, key, position.0, position.1)
 }
 
 /// Erases the share of a sharing under both labels that it can have.
-pub(crate) const fn erasures(key: [u8; 32], place: SharingPosition) -> [Change; 2] {
+pub(crate) const fn erasures(key: [u8; 32], position: SharingPosition) -> [Change; 2] {
     [
-        Change::Erase { label: share_label(key, place) },
-        Change::Erase { label: prepared_label(key, place) },
+        Change::Erase { label: share_label(key, position) },
+        Change::Erase { label: prepared_label(key, position) },
     ]
 }
 

@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use quorate_node_state::keyring::known_key::place_of;
+use quorate_node_state::keyring::known_key::position_of;
 use quorate_policy::amount::Amount;
 use quorate_policy::document::PolicyHash;
 use quorate_policy::ledger::window_start;
@@ -85,7 +85,7 @@ const SEAL_FAILURES: Figure =
 /// Maximum number of limits reported, most used first. A policy may have thousands of wallets.
 const LIMITS: usize = 256;
 
-/// The possible results of `KnownKey::word`.
+/// The possible results of `KnownKey::state_name`.
 const KEY_STATES: [&str; 6] = ["active", "lost", "left", "retired", "exported", "conflict"];
 
 /// The limit amounts, keyed by the policy hash and the digest of all governance records, because a
@@ -198,15 +198,15 @@ impl MetricsReporter {
             let retained = state.keyring.values().map(|held| held.lineage.retained().len());
             scrape.put(&RETAINED, &[], retained.sum::<usize>());
             for (key, held) in state.keyring.iter() {
-                let word = held.word(&self.local.node);
-                states.count(word);
-                if word == "active" && !backups.has(key, place_of(held.lineage.active())) {
+                let label = held.state_name(&self.local.node);
+                states.count(label);
+                if label == "active" && !backups.has(key, position_of(held.lineage.active())) {
                     unsaved.push(held.since_ms);
                 }
             }
         }
-        for word in KEY_STATES {
-            scrape.put(&KEYS, &[("state", word)], states.of(&word));
+        for label in KEY_STATES {
+            scrape.put(&KEYS, &[("state", label)], states.of(&label));
         }
         scrape.put(&UNSAVED, &[], unsaved.len());
         if let Some(since_ms) = unsaved.into_iter().min() {
@@ -222,22 +222,22 @@ impl MetricsReporter {
             return;
         };
         let mut used = Vec::new();
-        for (meter, limit) in limits.iter() {
-            if let Some(thousandths) = self.used(meter, *limit) {
-                used.push((thousandths, meter));
+        for (counter, limit) in limits.iter() {
+            if let Some(thousandths) = self.used(counter, *limit) {
+                used.push((thousandths, counter));
             }
             // Let calls that wait for the lock go first.
             std::thread::yield_now();
         }
         used.sort_by_key(|(thousandths, _)| Reverse(*thousandths));
-        for (thousandths, meter) in used.iter().take(LIMITS) {
-            let window = meter.window().to_string();
-            let counted = match meter.counted() {
+        for (thousandths, counter) in used.iter().take(LIMITS) {
+            let window = counter.window().to_string();
+            let counted = match counter.counted() {
                 Counted::Amounts => "amounts",
                 Counted::Requests => "requests",
             };
             let labels =
-                [("scope", meter.scope()), ("window", window.as_str()), ("counted", counted)];
+                [("scope", counter.scope()), ("window", window.as_str()), ("counted", counted)];
             scrape.put(&LIMIT, &labels, thousandths.value() / 1000.0);
         }
     }
@@ -264,15 +264,15 @@ impl MetricsReporter {
 
     /// Returns the used fraction of this node's quota share, in thousandths. `None` if it has no
     /// share or does not know the whole window.
-    fn used(&self, meter: &Meter, limit: Amount) -> Option<u64> {
+    fn used(&self, counter: &Meter, limit: Amount) -> Option<u64> {
         let mut state = self.state.lock();
         let now = state.now().ok()?;
-        let since_ms = now.witnessed(window_start(now.wall_ms, meter.window()));
-        let keepers = state.limits.quota_holders();
-        let kept_ms = keepers.since(self.local.index.get(), now.witnessed_ms)?;
-        let part = Part::of(limit, keepers.most(since_ms, now.witnessed_ms));
-        let is_known = since_ms >= kept_ms.max(state.limits.ledger().unknown_before_ms());
-        (is_known && !part.is_zero())
-            .then(|| state.limits.ledger().used(meter, since_ms).thousandths_of(part))
+        let since_ms = now.witnessed(window_start(now.wall_ms, counter.window()));
+        let holders = state.limits.quota_holders();
+        let holder_since_ms = holders.since(self.local.index.get(), now.witnessed_ms)?;
+        let quota_share = Part::of(limit, holders.most(since_ms, now.witnessed_ms));
+        let is_known = since_ms >= holder_since_ms.max(state.limits.ledger().unknown_before_ms());
+        (is_known && !quota_share.is_zero())
+            .then(|| state.limits.ledger().used(counter, since_ms).thousandths_of(quota_share))
     }
 }

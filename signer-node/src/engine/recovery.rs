@@ -1,4 +1,4 @@
-//! Ends the governance stage of a restored or joining node, on the word of its peers or of its
+//! Ends the governance stage of a restored or joining node, on the authority of its peers or of its
 //! operator. [`CatchUp`] has the rules; this component gathers what they need.
 
 pub(crate) mod request;
@@ -186,7 +186,7 @@ impl Recovery {
         }
     }
 
-    /// Ends the stage with the operator's `policy`, or else on the word of peers.
+    /// Ends the stage with the operator's `policy`, or else on the reports of peers.
     async fn conclude(
         &self,
         policy: Option<RecordId>,

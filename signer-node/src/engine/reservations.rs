@@ -7,11 +7,11 @@ use std::sync::Arc;
 use quorate_audit::Kind;
 use quorate_node_state::authorize::SigningEvidence;
 use quorate_node_state::effects::Capacity;
-use quorate_node_state::keyring::known_key::place_of;
+use quorate_node_state::keyring::known_key::position_of;
 use quorate_node_state::limits::ledger::check::LimitRole;
-use quorate_node_state::limits::ledger::row::{LedgerRow, Vouched};
+use quorate_node_state::limits::ledger::row::{LedgerRow, ProofScope};
 use quorate_node_state::limits::proofs::{MAX_PROOFS, Refund};
-use quorate_node_state::limits::read_parts;
+use quorate_node_state::limits::read_quota_shares;
 use quorate_node_state::refusal::Refusal;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::internal::transfers::{MAX_ROUNDS, RoundEnd};
@@ -31,7 +31,7 @@ use crate::engine::shared::SharedState;
 use crate::store::{Pending, StoreError};
 
 /// Maximum number of limit counters in one query.
-const MAX_METERS: usize = 1_024;
+const MAX_COUNTERS: usize = 1_024;
 
 /// Number of requests archived in one transaction.
 const STEP: usize = 128;
@@ -76,75 +76,76 @@ impl Reservations {
         call: &Announce,
     ) -> Result<ReceiptFrame, Refusal> {
         let signed = SignedIntent::decode(&call.signed_intent).map_err(Refusal::malformed)?;
-        let asked = read_parts(&call.parts)?;
-        let (seen, voucher, pending, approved, audit_context) = {
+        let asked = read_quota_shares(&call.parts)?;
+        let (seen, proof, pending, approved, audit_context) = {
             let mut state = self.state.lock();
             let now = state.now()?;
             let public =
                 state.public_key_of(now, &signed, call.sharing.as_ref(), call.key.as_ref())?;
             let evidence = SigningEvidence {
                 approvals: &call.approvals,
-                receipts: &call.receipts,
+                acknowledgements: &call.receipts,
                 epoch: public.epoch().0,
                 sharing: call.sharing.as_ref(),
                 replaced: &call.replaced,
                 turn: 0,
             };
             let authorization =
-                state.authorize_as(LimitRole::Voucher(&asked), &signed, &evidence, &public)?;
+                state.authorize_as(LimitRole::ProofIssuer(&asked), &signed, &evidence, &public)?;
             self.state.check_space()?;
-            let vouched = Vouched {
+            let proof_scope = ProofScope {
                 key: *public.key_id().as_bytes(),
-                place: place_of(&public),
+                position: position_of(&public),
                 members: state.keyring.members_of(&public),
             };
-            let (place, now) = (vouched.place, state.now()?);
+            let (position, now) = (proof_scope.position, state.now()?);
             let audit_context = authorization.audit_context();
-            let (approved, effects) = state.reserve(authorization, &[], Some(vouched), Vec::new());
+            let (approved, effects) =
+                state.reserve(authorization, &[], Some(proof_scope), Vec::new());
             let pending = self.state.commit(&state, effects);
             let seen = state.requests.intents().get(approved.digest()).cloned();
             let seen = seen.ok_or_else(|| Refusal::internal("an intent was not recorded"))?;
             // Build the proof now: later reservations for the request may not be durable when this
             // one is.
-            let voucher = state.limits.voucher(&*self.local, now, &approved, place);
-            (seen, voucher, pending, approved, audit_context)
+            let proof = state.limits.sign_proof(&*self.local, now, &approved, position);
+            (seen, proof, pending, approved, audit_context)
         };
         pending.durable().await?;
-        self.audit.note_vouched(&approved, audit_context);
+        self.audit.note_reservation_proof(&approved, audit_context);
         Ok(ReceiptFrame {
-            signed_receipt: self.announcements.receipt(&signed, &seen),
-            voucher: voucher.encode().into(),
+            signed_receipt: self.announcements.acknowledgement(&signed, &seen),
+            voucher: proof.encode().into(),
         })
     }
 
     /// Signs a non-signing commitment: this node has released no share for a request, a transfer or
     /// a round, and never will.
-    pub(crate) async fn waive(
+    pub(crate) async fn commit_not_to_sign(
         &self,
         subject: &WaiverSubject,
         sharing: Option<&v1::Sharing>,
     ) -> Result<v1::Waiver, Refusal> {
         let sharing = sharing.ok_or_else(|| Refusal::malformed("the call names no sharing"))?;
-        if let Some((row, pending)) = self.queue_waiver(subject, sharing)? {
+        if let Some((row, pending)) = self.queue_non_signing(subject, sharing)? {
             match pending.durable().await {
                 // On a conflict, a concurrent call has already written the row.
                 Ok(_) | Err(StoreError::Conflict { .. }) => self.state.lock().limits.record(&row),
                 Err(error) => return Err(error.into()),
             }
-            self.audit.note_waived(subject);
-            self.state.lock().check_waived_key(subject)?;
+            self.audit.note_non_signing(subject);
+            self.state.lock().check_non_signing_key(subject)?;
         }
         let local = &self.local;
-        let mut waiver = link::Waiver {
+        let mut commitment = link::Waiver {
             intent: subject.id(),
             node_id: *local.node.as_bytes(),
             key_id: subject.signed.intent().key_id,
             sharing: (sharing.epoch, sharing.attempt),
             signature: [0; 64],
         };
-        let digest = waiver.digest(local.cluster.cluster_id.as_str());
-        waiver.signature = local.identity.sign(&digest);
-        Ok(v1::Waiver { waiver: waiver.encode().into() })
+        let digest = commitment.digest(local.cluster.cluster_id.as_str());
+        commitment.signature = local.identity.sign(&digest);
+        Ok(v1::Waiver { waiver: commitment.encode().into() })
     }
 
     /// Signs a closing commitment, once this node durably refuses the transfer.
@@ -192,7 +193,7 @@ impl Reservations {
     }
 
     /// Stops signing a request and queues the row that says so; `None` if that is durable already.
-    fn queue_waiver(
+    fn queue_non_signing(
         &self,
         subject: &WaiverSubject,
         sharing: &v1::Sharing,
@@ -203,13 +204,13 @@ impl Reservations {
             live_intents: self.limits.live_intents,
             check_space: &|| self.state.check_space(),
         };
-        let begun = state.begin_waiver(subject, sharing, now, &capacity)?;
+        let begun = state.begin_non_signing(subject, sharing, now, &capacity)?;
         Ok(begun.map(|(row, effects)| (row, self.state.commit(&state, effects))))
     }
 
     /// Reports how much is reserved on some limit counters.
     pub(crate) fn usage(&self, call: &RoomQuery) -> Result<Booked, Refusal> {
-        if call.meters.len() > MAX_METERS {
+        if call.meters.len() > MAX_COUNTERS {
             return Err(Refusal::malformed("too many meters"));
         }
         let mut state = self.state.lock();

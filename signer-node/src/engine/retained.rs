@@ -9,13 +9,13 @@ use quorate_core::keys::KeyShare;
 use quorate_core::known::Known;
 use quorate_core::lineage::{self, Lineage, Sharing};
 use quorate_core::reshare::Certificate;
-use quorate_node_state::keyring::known_key::{KnownKey, place_in_order};
+use quorate_node_state::keyring::known_key::{KnownKey, sharing_position};
 use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
 
 use crate::clock::{Clock, Reading};
 use crate::config::Config;
 use crate::engine::audit::imported::leave_entry;
-use crate::engine::backup::place;
+use crate::engine::backup::configured_node;
 use crate::engine::key_store::load::load_keys;
 use crate::engine::key_store::{
     erasures, prepared_label, seal_lineage, sealed_digest, share_label,
@@ -108,13 +108,13 @@ impl From<SealError> for ShareError {
 /// # Errors
 /// [`OpenError`] if the store cannot be read.
 pub fn list(config: &Config) -> Result<Vec<KeySharings>, OpenError> {
-    let (cluster, node) = place(config)?;
+    let (cluster, node) = configured_node(config)?;
     let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
     let (contents, vault) = seal::look(config, &owner)?;
     let (keys, _) = load_keys(&contents, &vault)?;
     let describe = |held: &KnownKey| KeySharings {
         name: held.name.clone(),
-        state: held.word(&node),
+        state: held.state_name(&node),
         requires_proofs: held.lineage.requires_possession_proofs(),
         sharings: summaries(&held.lineage),
     };
@@ -172,7 +172,7 @@ async fn change(
     event: &str,
     plan: Planner,
 ) -> Result<ShareChange, ShareError> {
-    let (cluster, node) = place(config)?;
+    let (cluster, node) = configured_node(config)?;
     let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
     let reading = Reading::take(Reading::kernel_boot()).map_err(OpenError::from)?;
     let ((store, contents, vault), _) = seal::start(config, &owner)?;
@@ -212,26 +212,26 @@ async fn change(
 }
 
 fn plan_erasure(share: &StoredShare<'_>) -> Result<Vec<Change>, ShareError> {
-    let (key, place) = (share.key, place_in_order(&share.sharing));
+    let (key, position) = (share.key, sharing_position(&share.sharing));
     let mut lineage = share.held.lineage.clone();
     if !lineage.retained().contains(&share.sharing) {
         return Err(ShareError::NotRetained(share.sharing));
     }
     lineage.lose(&share.sharing);
     let (seal, lineage) = seal_lineage(share.vault, &lineage)?;
-    let row = append_sharing_record(&SharingRecord::Noted { key, place, lineage });
-    Ok([seal, row].into_iter().chain(erasures(key, place)).collect())
+    let row = append_sharing_record(&SharingRecord::Noted { key, position, lineage });
+    Ok([seal, row].into_iter().chain(erasures(key, position)).collect())
 }
 
 fn plan_resumption(share: &StoredShare<'_>) -> Result<Vec<Change>, ShareError> {
-    let (key, place) = (share.key, place_in_order(&share.sharing));
+    let (key, position) = (share.key, sharing_position(&share.sharing));
     if has_proven_conflict(share) {
         return Err(ShareError::ProvenConflict);
     }
     let mut lineage = share.held.lineage.clone();
     // A share that was active here has no prepared record, so it could never become active again.
     let was_active = |other: &&Sharing| {
-        let label = share_label(key, place_in_order(other));
+        let label = share_label(key, sharing_position(other));
         other.place() > share.sharing.place() && share.contents.sealed(&label).is_some()
     };
     if let Some(higher) = lineage.held().iter().rfind(was_active) {
@@ -242,17 +242,17 @@ fn plan_resumption(share: &StoredShare<'_>) -> Result<Vec<Change>, ShareError> {
         None => lineage.resume(&share.sharing),
     };
     resumed.map_err(|refusal| ShareError::Refused(share.sharing, refusal))?;
-    let label = share_label(key, place);
+    let label = share_label(key, position);
     let record = share.vault.seal_share(&label, &open_share(share, &lineage)?)?;
     let (seal, digest) = seal_lineage(share.vault, &lineage)?;
     let row = share.held.append_recurring(&SharingRecord::Resumed {
         key,
-        place,
+        position,
         at_ms: share.now_ms,
         sealed: sealed_digest(&record),
         lineage: digest,
     });
-    let prepared = Change::Erase { label: prepared_label(key, place) };
+    let prepared = Change::Erase { label: prepared_label(key, position) };
     Ok(vec![seal, row, Change::Seal { label, record }, prepared])
 }
 
@@ -281,8 +281,9 @@ fn chain_from_conflict(share: &StoredShare<'_>) -> Option<Vec<Certificate>> {
 /// have replaced them.
 fn open_share(share: &StoredShare<'_>, resumed: &Lineage) -> Result<KeyShare, ShareError> {
     let (contents, vault) = (share.contents, share.vault);
-    let place = place_in_order(&share.sharing);
-    let (active, prepared) = (share_label(share.key, place), prepared_label(share.key, place));
+    let position = sharing_position(&share.sharing);
+    let (active, prepared) =
+        (share_label(share.key, position), prepared_label(share.key, position));
     let opened = match (contents.sealed(&active), contents.sealed(&prepared)) {
         (Some(sealed), _) => Some(vault.open_share(&active, sealed)?),
         (None, Some(sealed)) => {

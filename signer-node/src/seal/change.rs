@@ -14,7 +14,7 @@ use super::settings::{KEY_FILE, PASSPHRASE, Source};
 use super::stored::{self, PARTS, StoredSeal};
 use super::{Owner, Seal, SealError, UNLOCK, Vault, random, unlock};
 use crate::config::{Config, Unlock};
-use crate::engine::{OpenError, backup::place, host::leave_entry};
+use crate::engine::{OpenError, backup::configured_node, host::leave_entry};
 use crate::store::{Editor, MAX_WRAPS, Store, StoreError, Wraps};
 
 /// The kind of a wrap that this build cannot read.
@@ -122,7 +122,7 @@ impl Changed {
 }
 
 fn owner(config: &Config) -> Result<Owner, OpenError> {
-    let (cluster, node) = place(config)?;
+    let (cluster, node) = configured_node(config)?;
     Ok(Owner::new(cluster.cluster_id.as_str(), *node.as_bytes()))
 }
 

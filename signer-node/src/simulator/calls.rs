@@ -7,9 +7,9 @@ use std::sync::Arc;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_node_state::authorize::{Authorization, Candidate, SigningEvidence};
 use quorate_node_state::effects::{Effects, PeerTimes};
-use quorate_node_state::keyring::known_key::place_of;
+use quorate_node_state::keyring::known_key::position_of;
 use quorate_node_state::limits::ledger::check::LimitRole;
-use quorate_node_state::limits::ledger::row::Vouched;
+use quorate_node_state::limits::ledger::row::ProofScope;
 use quorate_node_state::refusal::Refusal;
 use quorate_policy::amount::Amount;
 use quorate_policy::intent::SignedIntent;
@@ -41,7 +41,7 @@ impl PaymentCall<'_> {
     const fn evidence(&self) -> SigningEvidence<'_> {
         SigningEvidence {
             approvals: &[],
-            receipts: &[],
+            acknowledgements: &[],
             epoch: self.sharing.epoch,
             sharing: Some(&self.sharing),
             replaced: &[],
@@ -82,7 +82,7 @@ impl StateNode {
         proofs: &[Bytes],
         now: Now,
     ) -> Result<Vec<Voucher>, Refusal> {
-        self.state.limits.open_vouchers(now, call.intent, public, proofs, &mut PeerTimes::new())
+        self.state.limits.verify_proofs(now, call.intent, public, proofs, &mut PeerTimes::new())
     }
 
     /// Evaluates a request for this node's role in it. Nothing is reserved yet.
@@ -103,31 +103,34 @@ impl StateNode {
         &mut self,
         call: &PaymentCall<'_>,
         record: &v1::KeyRecord,
-        parts: &BTreeMap<Meter, Part>,
+        quota_shares: &BTreeMap<Meter, Part>,
         now: Now,
     ) -> Result<(Voucher, Effects), Refusal> {
         let public =
             self.state.public_key_of(now, call.intent, Some(&call.sharing), Some(record))?;
-        let authorization = self.authorize(call, &public, LimitRole::Voucher(parts), now)?;
-        let (key, place) = (*public.key_id().as_bytes(), place_of(&public));
-        let vouched = Vouched { key, place, members: self.state.keyring.members_of(&public) };
-        let (approved, effects) = self.state.reserve(authorization, &[], Some(vouched), Vec::new());
-        Ok((self.state.limits.voucher(&*self.local, now, &approved, place), effects))
+        let authorization =
+            self.authorize(call, &public, LimitRole::ProofIssuer(quota_shares), now)?;
+        let (key, position) = (*public.key_id().as_bytes(), position_of(&public));
+        let proof_scope =
+            ProofScope { key, position, members: self.state.keyring.members_of(&public) };
+        let (approved, effects) =
+            self.state.reserve(authorization, &[], Some(proof_scope), Vec::new());
+        Ok((self.state.limits.sign_proof(&*self.local, now, &approved, position), effects))
     }
 
     /// Computes the most that this node can reserve for a request, from the usage that it reports.
     pub(crate) fn remaining_quota(
         &self,
         request: &[u8; 32],
-        meter: &Meter,
+        limit_counter: &Meter,
         limit: u64,
         now: Now,
     ) -> Part {
         let limits = &self.state.limits;
-        let (scope, window_ms) = (meter.scope().to_owned(), meter.window().as_ms());
+        let (scope, window_ms) = (limit_counter.scope().to_owned(), limit_counter.window().as_ms());
         let query = v1::RoomQuery { meters: vec![v1::Meter { scope, window_ms, requests: false }] };
         let usage = limits.usage(&query, now).expect("a valid query");
-        let start_ms = window_start(now.wall_ms, meter.window());
+        let start_ms = window_start(now.wall_ms, limit_counter.window());
         if start_ms < usage.since_ms {
             return Part::ZERO;
         }
@@ -135,8 +138,8 @@ impl StateNode {
         let sums = sums.map(|sum| Part::from_be_bytes(sum.part.as_ref().try_into().unwrap()));
         let mut used = sums.fold(Part::ZERO, Part::saturating_add);
         // A new reservation for the request replaces its earlier one.
-        if limits.ledger().booked_at(request).is_some_and(|at_ms| at_ms >= start_ms) {
-            used = used.saturating_sub(limits.ledger().part(request, meter));
+        if limits.ledger().reserved_at(request).is_some_and(|at_ms| at_ms >= start_ms) {
+            used = used.saturating_sub(limits.ledger().reserved(request, limit_counter));
         }
         let holders = limits.quota_holders().most(start_ms, now.witnessed_ms);
         Part::of(Amount::from_u64(limit), holders).saturating_sub(used)

@@ -130,9 +130,7 @@ impl Checks {
                 Ok(())
             }
             Body::Part { request, part } => self.on_part(from, *request, part, disk),
-            Body::Voucher { digest, voucher } => {
-                self.on_voucher(from, digest, voucher, (disk, now_ms))
-            }
+            Body::Proof { digest, proof } => self.on_proof(from, digest, proof, (disk, now_ms)),
             body => self.on_reshare_send(from, body, disk),
         }
     }
@@ -371,7 +369,7 @@ impl Checks {
         if used.is_some() {
             return Err(format!("node {from} used a nonce twice, the second time for {request}"));
         }
-        self.on_booked(from, &released.digest, disk, now_ms)?;
+        self.on_reserved(from, &released.digest, disk, now_ms)?;
         let cluster = &self.cluster;
         let attempted = self.attempted.entry(released.package).or_insert_with(|| SigningAttempt {
             digest: released.digest,

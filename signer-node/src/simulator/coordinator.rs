@@ -4,7 +4,7 @@
 //! Its tasks and collected parts are durable. Work in progress is in memory and restarts after a
 //! crash.
 
-mod booking;
+mod reservation;
 pub(crate) mod reshare;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -128,7 +128,7 @@ pub(crate) struct Coordinator {
     making: Option<KeyGeneration>,
     signings: BTreeMap<[u8; 32], Signing>,
     /// Requests whose signers had insufficient quota.
-    bookings: BTreeMap<[u8; 32], booking::Booking>,
+    reservations: BTreeMap<[u8; 32], reservation::QuotaReservation>,
 }
 
 impl Coordinator {
@@ -145,7 +145,7 @@ impl Coordinator {
             outcomes: Vec::new(),
             making: None,
             signings: BTreeMap::new(),
-            bookings: BTreeMap::new(),
+            reservations: BTreeMap::new(),
         }
     }
 
@@ -205,7 +205,7 @@ impl Coordinator {
     /// Discards signing and reservation progress, so that open requests start again.
     fn start_over(&mut self) {
         self.signings.clear();
-        self.bookings.clear();
+        self.reservations.clear();
     }
 
     pub(crate) fn on_pulse(&mut self, context: &mut Context<'_>) {
@@ -264,15 +264,18 @@ impl Coordinator {
                 self.on_share(digest, attempt, &envelope, context);
             }
             Body::Refused { digest, lacks_quota: true, .. }
-                if !self.bookings.contains_key(&digest) && self.signings.contains_key(&digest) =>
+                if !self.reservations.contains_key(&digest)
+                    && self.signings.contains_key(&digest) =>
             {
                 self.book(digest, context);
             }
             Body::Refused { digest, attempt, is_final, .. } => {
                 self.on_refusal(from, digest, attempt, is_final, context);
             }
-            Body::Room { digest, room } => self.on_room(from, digest, room),
-            Body::Voucher { digest, voucher } => self.on_voucher(from, digest, voucher),
+            Body::RemainingQuota { digest, remaining } => {
+                self.on_remaining_quota(from, digest, remaining)
+            }
+            Body::Proof { digest, proof } => self.on_proof(from, digest, proof),
             _ => {}
         }
     }
@@ -367,7 +370,7 @@ impl Coordinator {
     }
 
     fn sign(&mut self, digest: [u8; 32], context: &mut Context<'_>) {
-        if !self.is_booked(digest, context) {
+        if !self.is_reserved(digest, context) {
             return;
         }
         let (Some(newest), Some(request)) = (self.key.clone(), self.wanted.get(&digest)) else {
@@ -382,8 +385,8 @@ impl Coordinator {
             let key = package.key_id();
             let spare = usize::from(package.params().threshold()) - 1;
             let members = self.cluster.members_of(&package);
-            let chosen = self.bookings.get(&digest);
-            let chosen = chosen.and_then(booking::Booking::signers);
+            let chosen = self.reservations.get(&digest);
+            let chosen = chosen.and_then(reservation::QuotaReservation::signers);
             let request = request.clone();
             let signing = start(package, request, &members, chosen.unwrap_or(&members), context);
             self.signings.insert(digest, signing);
@@ -424,7 +427,7 @@ impl Coordinator {
     fn end(&mut self, digest: [u8; 32], outcome: Outcome) {
         self.wanted.remove(&digest);
         self.signings.remove(&digest);
-        self.bookings.remove(&digest);
+        self.reservations.remove(&digest);
         self.outcomes.push(outcome);
     }
 
@@ -555,9 +558,9 @@ impl Coordinator {
             commitments: package.signers().keys().map(|index| sealed(*index)).collect(),
             attempt: attempt.0,
             sharing,
-            vouchers: Vec::new(),
+            proofs: Vec::new(),
         };
-        let booking = self.bookings.get(&digest);
+        let reservation = self.reservations.get(&digest);
         for node in package.signers().values() {
             let Some(to) = self.cluster.place(node) else {
                 continue;
@@ -566,7 +569,8 @@ impl Coordinator {
                 *spare = spare.saturating_sub(1);
             }
             let mut call = call.clone();
-            call.vouchers = booking.map_or_else(Vec::new, |booking| booking.vouchers_for(to));
+            call.proofs =
+                reservation.map_or_else(Vec::new, |reservation| reservation.proofs_for(to));
             let mut calls = vec![call.clone()];
             if let Some(other) = other.as_ref().filter(|_| self.is_malicious) {
                 calls.push(SignCall {

@@ -58,7 +58,7 @@ counters! {
         /// Signature shares released.
         shares,
         /// Reservation proofs issued.
-        vouchers,
+        proofs,
         /// Nodes blamed.
         accused,
         /// Subsets of shares read from disks and tested by signing.
@@ -95,9 +95,9 @@ counters! {
         later_rounds,
         refusals,
         confirmations,
-        /// Rounds that every member has waived.
-        waived_rounds,
-        /// Transfers that every member has waived.
+        /// Rounds that every member has committed not to sign.
+        unsigned_rounds,
+        /// Transfers that every member has committed not to sign.
         void_transfers,
         /// Transfers that closed without observations.
         void_closings,

@@ -6,7 +6,7 @@ use quorate_core::lineage::Lineage;
 use quorate_node_state::State;
 use quorate_node_state::effects::Effects;
 use quorate_node_state::keyring::Keyring;
-use quorate_node_state::keyring::known_key::{KnownKey, place_of};
+use quorate_node_state::keyring::known_key::{KnownKey, position_of};
 use quorate_node_state::keyring::record::{SharingPosition, SharingRecord, append_sharing_record};
 use quorate_node_state::keyring::restore::RestoreAttestation;
 
@@ -39,24 +39,24 @@ impl KeyChange {
         is_new: bool,
         now: Now,
     ) -> (Self, Effects) {
-        let (key, place) = (*lineage.key_id().as_bytes(), place_of(lineage.active()));
+        let (key, position) = (*lineage.key_id().as_bytes(), position_of(lineage.active()));
         let (sealed_lineage, digest) = seal_lineage(&VAULT, &lineage).unwrap();
         let mut rows = vec![sealed_lineage];
         if is_new {
             rows.push(known_key(lineage.clone(), now).known_row(digest));
         }
         if let Some(old) = keyring.share(&key) {
-            rows.extend(erasures(key, place_of(old.share.public())));
+            rows.extend(erasures(key, position_of(old.share.public())));
         }
         let mut sealed = [0; 32];
         if let Some(share) = &share {
-            let label = share_label(key, place);
+            let label = share_label(key, position);
             let record = VAULT.seal_share(&label, share).unwrap();
             sealed = sealed_digest(&record);
             rows.push(Change::Seal { label, record });
         }
         let at_ms = now.wall_ms;
-        let active = SharingRecord::Active { key, place, at_ms, sealed, lineage: digest };
+        let active = SharingRecord::Active { key, position, at_ms, sealed, lineage: digest };
         rows.push(append_sharing_record(&active));
         if keyring.is_unsettled() {
             rows.push(append_sharing_record(&SharingRecord::Blind { before_ms: now.witnessed_ms }));
@@ -81,17 +81,17 @@ impl KeyChange {
         let KeyChangeKind::Activation { lineage, .. } = &self.kind else {
             return None;
         };
-        (lineage.key_id() == *key).then(|| place_of(lineage.active()))
+        (lineage.key_id() == *key).then(|| position_of(lineage.active()))
     }
 
     pub(crate) fn apply(self, state: &mut State<ActiveShare>) {
         state.settle(self.now.witnessed_ms);
         match self.kind {
             KeyChangeKind::Activation { lineage, share } => {
-                let (key, place) = (*lineage.key_id().as_bytes(), place_of(lineage.active()));
+                let (key, position) = (*lineage.key_id().as_bytes(), position_of(lineage.active()));
                 let share = share.map(|share| ActiveShare::new(*share));
                 if state.keyring.contains_key(&key) {
-                    state.keyring.activate(&key, *lineage, (place, self.now.wall_ms), share);
+                    state.keyring.activate(&key, *lineage, (position, self.now.wall_ms), share);
                 } else if let Some(share) = share {
                     state.keyring.insert(key, known_key(*lineage, self.now), share);
                 }

@@ -19,7 +19,7 @@ use crate::simulator::seeded_rng::SeededRng;
 use crate::simulator::{FIRST, Report, assert_detected_by, seeds, show};
 use cluster::Cluster;
 use honest_coordinator::HonestCoordinator;
-use policy::{Limit, METERS, Payment, Request};
+use policy::{LIMIT_COUNTERS, Limit, Payment, Request};
 use rule::Rule;
 use world::{SETTINGS, World};
 
@@ -74,8 +74,8 @@ fn every_broken_rule_of_limits_is_found() {
 /// A non-signing commitment also holds for sharings that the node joins later, so the restore must
 /// be recorded even if the backup lacks the key, or has no key at all.
 #[test]
-fn a_node_restored_without_the_key_does_not_sign_a_request_that_it_waived() {
-    // Node 2 waives a request for the first key, and has a share only of the second.
+fn a_node_restored_without_the_key_keeps_its_non_signing_commitment() {
+    // Node 2 commits not to sign a request for the first key, and has a share only of the second.
     let both: [(&[usize], u16); 2] = [(&[0, 1], 2), (&[1, 2], 2)];
     for keys in [&both[..], &both[..1]] {
         let limit = Limit { amount: LIMIT, window_ms: WINDOW_MS };
@@ -85,15 +85,16 @@ fn a_node_restored_without_the_key_does_not_sign_a_request_that_it_waived() {
             let lifetime = (cluster.now_ms, cluster.now_ms + WINDOW_MS);
             Request::new(payment, &cluster.active(0).public, lifetime)
         };
-        let waived = request(&cluster, 1);
-        assert!(cluster.waive(2, &waived));
+        let committed = request(&cluster, 1);
+        assert!(cluster.commit_not_to_sign(2, &committed));
         cluster.wait(3 * SKEW_MS);
         cluster.restore(2);
         cluster.activate(0, 2, &[0, 1, 2]);
         cluster.wait(3 * SKEW_MS);
         let (later, sharing) = (request(&cluster, 2), cluster.active(0));
-        let is_signed = [waived, later].map(|request| {
-            let reserve = |node| cluster.reserve(node, &request, &sharing, [Part::ENDLESS; METERS]);
+        let is_signed = [committed, later].map(|request| {
+            let reserve =
+                |node| cluster.reserve(node, &request, &sharing, [Part::ENDLESS; LIMIT_COUNTERS]);
             let proofs = [0, 1].map(reserve).map(Option::unwrap);
             let commitment = cluster.commitment(2, &sharing).unwrap();
             cluster.sign(2, &request, (&sharing, &commitment), &proofs)
@@ -136,9 +137,9 @@ fn the_remaining_limit_can_be_paid() {
                 continue;
             }
             let paid = honest_coordinator.pay(key, asked, &everybody);
-            let vouched = paid.unwrap_or_else(|| panic!("{asked:?} of {left:?} did not pass"));
+            let used_proofs = paid.unwrap_or_else(|| panic!("{asked:?} of {left:?} did not pass"));
             payments += 1;
-            divided += u64::from(vouched);
+            divided += u64::from(used_proofs);
         }
     }
     show(&format!("limits: {payments} payments, {divided} of them with prior reservations"));

@@ -68,8 +68,8 @@ impl Misbehaviour {
                 }),
                 _ => Some(Body::Share { digest, attempt, envelope }),
             },
-            Body::Voucher { digest, voucher } => {
-                Some(Body::Voucher { digest, voucher: inflate(cluster, place, &voucher) })
+            Body::Proof { digest, proof } => {
+                Some(Body::Proof { digest, proof: inflate(cluster, place, &proof) })
             }
             Body::Part { .. } if dice.chance(300) => None,
             body => Some(body),
@@ -91,14 +91,14 @@ impl Plan {
 
 /// Inflates a reservation proof to claim more than was reserved.
 fn inflate(cluster: &Cluster, place: usize, bytes: &[u8]) -> Vec<u8> {
-    let Some(mut voucher) = Voucher::decode(bytes) else {
+    let Some(mut proof) = Voucher::decode(bytes) else {
         return bytes.to_vec();
     };
-    for (_, part) in &mut voucher.parts {
+    for (_, part) in &mut proof.parts {
         *part = Part::ENDLESS;
     }
-    voucher.signature = cluster.identities[place].sign(&voucher.digest(CLUSTER));
-    voucher.encode()
+    proof.signature = cluster.identities[place].sign(&proof.digest(CLUSTER));
+    proof.encode()
 }
 
 /// Returns the round in the header of an envelope.

@@ -311,7 +311,7 @@ impl Node {
             Body::Prepare { key, digest } => self.on_prepare(key, digest, context),
             Body::Sign(call) => self.on_sign(&call, context),
             Body::QuotaQuery(digest) => self.on_quota_query(digest, context),
-            Body::Vouch(call) => self.on_vouch(&call, context),
+            Body::Reserve(call) => self.on_reserve(&call, context),
             Body::Reshare(call) => self.on_reshare(&call, context),
             Body::ReshareParts { key, sharing, parts } => {
                 self.on_reshare_parts(key, &sharing, &parts, context);
@@ -333,8 +333,8 @@ impl Node {
             | Body::Active { .. }
             | Body::Failed { .. }
             | Body::Commitments { .. }
-            | Body::Room { .. }
-            | Body::Voucher { .. }
+            | Body::RemainingQuota { .. }
+            | Body::Proof { .. }
             | Body::Share { .. }
             | Body::Refused { .. } => {}
         }

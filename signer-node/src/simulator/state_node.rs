@@ -13,7 +13,7 @@ use quorate_node_state::effects::{Capacity, Effects};
 use quorate_node_state::governance::decision::Decision;
 use quorate_node_state::governance::policies::with_document;
 use quorate_node_state::identity::LocalNode;
-use quorate_node_state::keyring::known_key::{KnownKey, place_of};
+use quorate_node_state::keyring::known_key::{KnownKey, position_of};
 use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
 use quorate_node_state::load::load_state;
 use quorate_node_state::refusal::Refusal;
@@ -85,14 +85,14 @@ pub(crate) fn identities(
 
 /// Returns the rows that a key generation leaves for a share.
 pub(crate) fn key_rows(name: &str, share: &KeyShare, at_ms: u64) -> Vec<Change> {
-    let (key, place) = (*share.public().key_id().as_bytes(), place_of(share.public()));
-    let label = share_label(key, place);
+    let (key, position) = (*share.public().key_id().as_bytes(), position_of(share.public()));
+    let label = share_label(key, position);
     let record = VAULT.seal_share(&label, share).unwrap();
     let lineage = Lineage::new(share.public().clone(), true);
     let (sealed_lineage, digest) = seal_lineage(&VAULT, &lineage).unwrap();
     let known = KnownKey::new(name.to_owned(), key, Default::default(), lineage, at_ms);
     let sealed = sealed_digest(&record);
-    let active = SharingRecord::Active { key, place, at_ms, sealed, lineage: digest };
+    let active = SharingRecord::Active { key, position, at_ms, sealed, lineage: digest };
     vec![
         Change::Seal { label, record },
         sealed_lineage,
@@ -177,13 +177,15 @@ impl StateNode {
     }
 
     /// Handles the request for a non-signing commitment, up to its signature.
-    pub(crate) fn waive(
+    pub(crate) fn commit_not_to_sign(
         &mut self,
         subject: &WaiverSubject,
         sharing: &v1::Sharing,
         now: Now,
     ) -> Result<(), Refusal> {
-        if let Some((row, effects)) = self.state.begin_waiver(subject, sharing, now, &UNLIMITED)? {
+        if let Some((row, effects)) =
+            self.state.begin_non_signing(subject, sharing, now, &UNLIMITED)?
+        {
             // The engine accepts an existing row too. That of an expired transfer's round stays in
             // the store after it has left memory.
             let written = self.store.lock().commit(effects.into_rows(), Some(self.clock.mark()));

@@ -78,7 +78,7 @@ pub(crate) struct Treasury {
 struct ChainParams {
     chain: &'static str,
     friend: String,
-    stranger: String,
+    unlisted: String,
     unit: u64,
     fee: u64,
 }
@@ -89,21 +89,21 @@ impl ChainParams {
             Purpose::Ecdsa | Purpose::EcdsaRaw => Self {
                 chain: "ethereum:1",
                 friend: format!("0x{}", "22".repeat(20)),
-                stranger: format!("0x{}", "33".repeat(20)),
+                unlisted: format!("0x{}", "33".repeat(20)),
                 unit: COIN,
                 fee: 21_000 * 1_000,
             },
             Purpose::Bip340 => Self {
                 chain: "bitcoin:regtest",
                 friend: bitcoin_address(9).to_string(),
-                stranger: bitcoin_address(8).to_string(),
+                unlisted: bitcoin_address(8).to_string(),
                 unit: COIN,
                 fee: 5_000,
             },
             Purpose::Ed25519 => Self {
                 chain: "solana:devnet",
                 friend: Address::from_bytes([9; 32]).to_string(),
-                stranger: Address::from_bytes([8; 32]).to_string(),
+                unlisted: Address::from_bytes([8; 32]).to_string(),
                 unit: COIN,
                 fee: 5_000,
             },
@@ -179,13 +179,13 @@ impl Treasury {
             RequestKind::TooLarge => dice.between(13, 25),
         };
         let amount = coins * coin.unit;
-        let stranger = kind == RequestKind::UnlistedAddress;
+        let unlisted = kind == RequestKind::UnlistedAddress;
         let raw_tx = match package.purpose() {
-            Purpose::Ecdsa | Purpose::EcdsaRaw => ethereum(number, amount, stranger),
+            Purpose::Ecdsa | Purpose::EcdsaRaw => ethereum(number, amount, unlisted),
             Purpose::Bip340 => {
-                bitcoin(package, &[number], &[(if stranger { 8 } else { 9 }, amount)], coin.fee)
+                bitcoin(package, &[number], &[(if unlisted { 8 } else { 9 }, amount)], coin.fee)
             }
-            Purpose::Ed25519 => solana(package, number, amount, stranger),
+            Purpose::Ed25519 => solana(package, number, amount, unlisted),
         };
         let (created_ms, expires_ms) = match kind {
             RequestKind::Expired => (now_ms - 2 * LIFETIME, now_ms - LIFETIME),
@@ -234,7 +234,7 @@ impl Treasury {
 }
 
 /// Returns the wallet's limit counter.
-pub(crate) fn meter() -> Meter {
+pub(crate) fn limit_counter() -> Meter {
     let scope =
         ScopeKey::Wallet { wallet: WalletId::parse("hot").unwrap(), asset: Some(Asset::Native) };
     Meter::new(&scope, Period::from_ms(WINDOW), Counted::Amounts)
@@ -363,7 +363,7 @@ fn document(key_id: &KeyId, purpose: Purpose, rules: &str) -> String {
         "[[address]]\nlabel = \"friend\"\nchain = \"{}\"\nto = \"{}\"\nassets = [\"native\"]\nadded = \"2026-11-01T00:00:00Z\"\nusable_after = \"2026-11-02T00:00:00Z\"\n",
         coin.chain, coin.friend
     ));
-    assert_ne!(coin.friend, coin.stranger);
+    assert_ne!(coin.friend, coin.unlisted);
     let rules = rules
         .replace("MAX", &(12 * coin.unit).to_string())
         .replace("LIMIT", &LIMIT.to_string())
@@ -371,9 +371,9 @@ fn document(key_id: &KeyId, purpose: Purpose, rules: &str) -> String {
     text + &rules
 }
 
-fn solana(package: &PublicKeyPackage, number: u64, amount: u64, stranger: bool) -> Vec<u8> {
+fn solana(package: &PublicKeyPackage, number: u64, amount: u64, unlisted: bool) -> Vec<u8> {
     let from = Address::from_bytes(package.public_key().try_into().unwrap());
-    let to = Address::from_bytes([if stranger { 8 } else { 9 }; 32]);
+    let to = Address::from_bytes([if unlisted { 8 } else { 9 }; 32]);
     let mut recent = [1; 32];
     recent[..8].copy_from_slice(&number.to_be_bytes());
     build::transfer(from, to, amount, recent, Version::V0).unwrap()
@@ -446,14 +446,14 @@ fn rlp_number(value: u64) -> Vec<u8> {
 }
 
 /// Builds the signing payload of an EIP-1559 transfer.
-fn ethereum(number: u64, amount: u64, stranger: bool) -> Vec<u8> {
+fn ethereum(number: u64, amount: u64, unlisted: bool) -> Vec<u8> {
     let items = [
         rlp_number(1),
         rlp_number(number),
         rlp_number(1),
         rlp_number(1_000),
         rlp_number(21_000),
-        rlp(&[if stranger { 0x33 } else { 0x22 }; 20]),
+        rlp(&[if unlisted { 0x33 } else { 0x22 }; 20]),
         rlp_number(amount),
         rlp(&[]),
         vec![0xc0],

@@ -60,7 +60,7 @@ pub(crate) struct SignCall {
     /// The sharing that the coordinator considers active.
     pub(crate) sharing: Sharing,
     /// Reservation proofs of other nodes.
-    pub(crate) vouchers: Vec<Vec<u8>>,
+    pub(crate) proofs: Vec<Vec<u8>>,
 }
 
 /// A request to reserve part of a payment, so that others can sign it.
@@ -71,7 +71,7 @@ pub(crate) struct ReserveCall {
     pub(crate) sharing: Sharing,
     pub(crate) intent: SignedIntent,
     pub(crate) approvals: Vec<SignedStatement>,
-    pub(crate) part: Part,
+    pub(crate) quota_share: Part,
 }
 
 /// A message.
@@ -95,7 +95,7 @@ pub(crate) enum Body {
     /// To a node: report the remaining quota for this request.
     QuotaQuery([u8; 32]),
     /// To a node: reserve part of this request and return a proof.
-    Vouch(Box<ReserveCall>),
+    Reserve(Box<ReserveCall>),
 
     /// To a node: take part in a reshare.
     Reshare(Box<ReshareCall>),
@@ -135,9 +135,9 @@ pub(crate) enum Body {
         lacks_quota: bool,
     },
     /// To the coordinator: the remaining quota for a request.
-    Room { digest: [u8; 32], room: Part },
+    RemainingQuota { digest: [u8; 32], remaining: Part },
     /// To the coordinator: a signed reservation proof.
-    Voucher { digest: [u8; 32], voucher: Vec<u8> },
+    Proof { digest: [u8; 32], proof: Vec<u8> },
 }
 
 impl Body {
@@ -167,9 +167,9 @@ impl Body {
                 format!("sign {} attempt {}", short(&call.intent.digest()), call.attempt)
             }
             Self::QuotaQuery(digest) => format!("query quota for {}", short(digest)),
-            Self::Vouch(call) => {
+            Self::Reserve(call) => {
                 let digest = call.intent.digest();
-                format!("reserve {} of {}", call.part, short(&digest))
+                format!("reserve {} of {}", call.quota_share, short(&digest))
             }
             Self::Reshare(_) => "reshare".to_owned(),
             Self::ReshareParts { sharing, parts, .. } => {
@@ -190,8 +190,10 @@ impl Body {
             Self::Refused { digest, attempt, why, .. } => {
                 format!("refused {} attempt {attempt}: {why}", short(digest))
             }
-            Self::Room { digest, room } => format!("remaining quota {room} for {}", short(digest)),
-            Self::Voucher { digest, .. } => format!("reservation proof for {}", short(digest)),
+            Self::RemainingQuota { digest, remaining } => {
+                format!("remaining quota {remaining} for {}", short(digest))
+            }
+            Self::Proof { digest, .. } => format!("reservation proof for {}", short(digest)),
         }
     }
 }

@@ -72,13 +72,17 @@ fn key_tables(connection: &Connection, vault: &Vault) -> Result<(), StoreError> 
         let extent = Extent { last: old.extent(table).last, last_tag: root, ..Extent::default() };
         head.set(table, extent);
     }
-    head.set(Table::Names, bind_names(connection, vault, &old)?);
+    head.set(Table::Names, bind_idempotency_keys(connection, vault, &old)?);
     let sql = "UPDATE meta SET body = ?1 WHERE name = 'head'";
     run(connection, sql, (head.encode(vault)?,))
 }
 
 /// Binds the idempotency keys of all requests that the older build still had.
-fn bind_names(connection: &Connection, vault: &Vault, old: &Head) -> Result<Extent, StoreError> {
+fn bind_idempotency_keys(
+    connection: &Connection,
+    vault: &Vault,
+    old: &Head,
+) -> Result<Extent, StoreError> {
     let at_ms = old.mark.map_or(0, |mark| mark.witnessed_ms);
     let at_ms = i64::try_from(at_ms).unwrap_or(i64::MAX);
     let mut last = 0_i64;

@@ -181,14 +181,14 @@ impl<S> State<S> {
                 let observed = observations_end_round(policy.document(), transfer, round, all);
                 observed == Some(conflict_key)
             }),
-            RoundEnd::Waived(waivers) => {
-                let waived = WaivedRound {
+            RoundEnd::Waived(commitments) => {
+                let unsigned_round = WaivedRound {
                     transfer: transfer.clone(),
                     round,
                     round_id: round_id(&transfer.digest(), round),
-                    waivers: waivers.clone(),
+                    waivers: commitments.clone(),
                 };
-                self.check_waived_round(now, &waived, true).is_ok()
+                self.check_round_unsigned(now, &unsigned_round, true).is_ok()
             }
             // Its approvers accepted that the round may have paid.
             RoundEnd::Retry(_) => false,

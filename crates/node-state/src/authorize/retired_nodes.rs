@@ -52,12 +52,12 @@ impl<S> State<S> {
         &self,
         now: Now,
         digest: &[u8; 32],
-        receipts: &[Bytes],
+        acknowledgements: &[Bytes],
         public: &PublicKeyPackage,
         peer_times: &mut PeerTimes,
     ) -> Option<u64> {
         let own = self.requests.own_first_seen(now, digest);
-        own.or_else(|| self.acknowledged_time(now, digest, receipts, public, peer_times))
+        own.or_else(|| self.acknowledged_time(now, digest, acknowledgements, public, peer_times))
     }
 
     /// Returns the time at which enough other nodes first saw a request.
@@ -65,11 +65,11 @@ impl<S> State<S> {
         &self,
         now: Now,
         digest: &[u8; 32],
-        receipts: &[Bytes],
+        acknowledgements: &[Bytes],
         public: &PublicKeyPackage,
         peer_times: &mut PeerTimes,
     ) -> Option<u64> {
         let retired = self.retired_nodes(now);
-        self.requests.acknowledged_time(now, digest, receipts, public, &retired, peer_times)
+        self.requests.acknowledged_time(now, digest, acknowledgements, public, &retired, peer_times)
     }
 }

@@ -38,7 +38,7 @@ impl<S> State<S> {
         &self,
         now: Now,
         signed: &SignedIntent,
-        receipts: &[Bytes],
+        acknowledgements: &[Bytes],
         public: &PublicKeyPackage,
         peer_times: &mut PeerTimes,
     ) -> FirstSeen {
@@ -47,14 +47,15 @@ impl<S> State<S> {
         let embedded = embedded_intents(signed.intent());
         let mut by_intent: BTreeMap<[u8; 32], Vec<Bytes>> =
             embedded.iter().map(|intent| (intent.digest(), Vec::new())).collect();
-        for bytes in receipts {
+        for bytes in acknowledgements {
             let about = Receipt::about(bytes).and_then(|(_, intent)| by_intent.get_mut(&intent));
             if let Some(about) = about {
                 about.push(bytes.clone());
             }
         }
-        let first_seen = |(digest, receipts): ([u8; 32], Vec<Bytes>)| {
-            let acknowledged = self.acknowledged_time(now, &digest, &receipts, public, peer_times);
+        let first_seen = |(digest, acknowledgements): ([u8; 32], Vec<Bytes>)| {
+            let acknowledged =
+                self.acknowledged_time(now, &digest, &acknowledgements, public, peer_times);
             let own = self.requests.own_first_seen(now, &digest);
             Some((digest, own.into_iter().chain(acknowledged).min()?))
         };
@@ -81,13 +82,13 @@ impl<S> State<S> {
             quorum.since_ms = quorum.since_ms.min(now.witnessed(earliest_use_ms(transfer)));
         }
         for round in &obligations.waived {
-            self.check_waived_round(now, round, obligations.is_strict)?;
+            self.check_round_unsigned(now, round, obligations.is_strict)?;
         }
         Ok(quorum)
     }
 
     /// Refuses a transfer from before this node joined the key's committee: the members of that
-    /// time may all have waived it.
+    /// time may all have committed not to sign it.
     fn check_member_since(&self, transfer: &Intent) -> Result<(), Refusal> {
         let key = self.key_of(transfer)?;
         let since_ms =
@@ -100,7 +101,7 @@ impl<S> State<S> {
     }
 
     /// Refuses while this node has voted for a reshare that removes it. The coordinator can withhold
-    /// the certificate from it, while the new members waive what it signs.
+    /// the certificate from it, while the new members commit not to sign what it signs.
     fn check_not_leaving(&self, transfer: &Intent) -> Result<(), Refusal> {
         if self.key_of(transfer)?.prepared.values().all(|prepared| prepared.holds) {
             return Ok(());

@@ -49,28 +49,28 @@ impl RecordOffer {
         attestation
     }
 
-    /// Returns the attestations, and as many of the records that `have` asks for as fit into `room` bytes.
+    /// Returns the attestations, and as many of the records that `have` asks for as fit into `max_bytes` bytes.
     pub fn response(
         &self,
         signer: &dyn IdentitySigner,
         have: &BTreeSet<RecordId>,
-        room: usize,
+        max_bytes: usize,
     ) -> Records {
         let Self { book, now, others } = self;
         let own = &self.attest(signer, book.attestation(now));
         let mut owed = book.history_answer(signer.local().index.get(), have, now);
-        let (mut left, for_records) = (room, room.saturating_sub(ATTESTATION_BYTES));
-        let mut said: Vec<Bytes> = Vec::new();
+        let (mut left, for_records) = (max_bytes, max_bytes.saturating_sub(ATTESTATION_BYTES));
+        let mut attested: Vec<Bytes> = Vec::new();
         for one in core::iter::once(own).chain(others.iter().map(Arc::as_ref)) {
             let one = one.encode();
             let rest = left.saturating_sub(one.len().saturating_add(FRAMING));
             // Omitted nodes send their own attestations.
-            if said.is_empty() || rest >= for_records {
+            if attested.is_empty() || rest >= for_records {
                 left = rest;
-                said.push(one.into());
+                attested.push(one.into());
             }
         }
-        let mut response = Records { records: Vec::new(), testimonies: said };
+        let mut response = Records { records: Vec::new(), testimonies: attested };
         self.add_records(&owed.freezes, &mut response, &mut left);
         for page in core::mem::take(&mut owed.pages) {
             let page = self.attest(signer, page).encode();
@@ -105,10 +105,13 @@ impl RecordOffer {
         signer: &dyn IdentitySigner,
         query: &BTreeSet<RecordId>,
         response: &mut Records,
-        mut room: usize,
+        mut max_bytes: usize,
     ) {
         let mut fits = |size: usize| {
-            room.checked_sub(size.saturating_add(FRAMING)).map(|rest| room = rest).is_some()
+            max_bytes
+                .checked_sub(size.saturating_add(FRAMING))
+                .map(|rest| max_bytes = rest)
+                .is_some()
         };
         for kind in [RecordKind::Removal, RecordKind::Addition] {
             let (pages, ids) =
@@ -133,8 +136,8 @@ impl RecordOffer {
 
 /// Returns a batch's well-formed records, and the newest valid attestations of each other node.
 pub fn decode_batch(local: &LocalNode, call: &Records) -> (Vec<Record>, AttestationSet) {
-    let mut said = attestations(call, &local.cluster);
-    said.retain(|it| it.node != local.index.get());
+    let mut attested = attestations(call, &local.cluster);
+    attested.retain(|it| it.node != local.index.get());
     let shown = call.records.iter().take(MAX_RECORDS);
     let shown = shown.filter_map(|record| match Record::try_from(record) {
         Ok(record) => Some(record),
@@ -143,7 +146,7 @@ pub fn decode_batch(local: &LocalNode, call: &Records) -> (Vec<Record>, Attestat
             None
         }
     });
-    (shown.collect(), said)
+    (shown.collect(), attested)
 }
 
 /// Decides which records of a batch the attestations are enough for.

@@ -25,14 +25,14 @@ impl RefusedRecords {
     pub(super) fn note(&mut self, refused: impl Iterator<Item = RecordId>, deferred: &[RecordId]) {
         let retried = self.retried.len();
         if !self.refused.is_empty() {
-            let room = MAX_RECORDS.saturating_sub(retried);
-            self.retried.extend(deferred.iter().take(room));
+            let free_slots = MAX_RECORDS.saturating_sub(retried);
+            self.retried.extend(deferred.iter().take(free_slots));
         }
         if self.retried.len() > retried {
             self.refused.clear();
         } else {
-            let room = MAX_RECORDS.saturating_sub(self.refused.len());
-            self.refused.extend(refused.take(room));
+            let free_slots = MAX_RECORDS.saturating_sub(self.refused.len());
+            self.refused.extend(refused.take(free_slots));
         }
     }
 }

@@ -72,15 +72,15 @@ impl ReplicationState {
     pub(crate) fn disagreements(&mut self, book: &Book, now: &Moment) -> usize {
         let attestations = self.attestations.plausible(book);
         self.disagreements.retain(|id, disagreement| {
-            attestations.iter().any(|said| said.entries.contains_key(id))
+            attestations.iter().any(|attested| attested.entries.contains_key(id))
                 && !book.has_settled(disagreement, now)
         });
         self.disagreements.len()
     }
 
     fn note(&mut self, disagreements: Vec<Disagreement>) {
-        let room = MAX_RECORDS.saturating_sub(self.disagreements.len());
-        for one in disagreements.into_iter().take(room) {
+        let free_slots = MAX_RECORDS.saturating_sub(self.disagreements.len());
+        for one in disagreements.into_iter().take(free_slots) {
             let (record, kind, node) = (one.record, one.kind, one.node);
             if self.disagreements.insert(record, one).is_none() {
                 tracing::warn!(target: LOG_TARGET, %record, ?kind, node, "another node has applied a governance record that this node has not accepted");
@@ -106,13 +106,13 @@ impl Governance {
     /// Keeps the newest attestations of each node, and returns those that count for this message.
     pub fn merge_attestations(
         &mut self,
-        mut said: AttestationSet,
+        mut attested: AttestationSet,
         role: Role,
         now: Now,
     ) -> Vec<Arc<Testimony>> {
         // An attestation dated in the future by a wrong clock would hide all later ones.
-        said.retain(|said| said.said_ms <= now.wall_ms.saturating_add(MAX_SKEW_MS));
-        self.replication.attestations.merge(&said);
+        attested.retain(|attested| attested.said_ms <= now.wall_ms.saturating_add(MAX_SKEW_MS));
+        self.replication.attestations.merge(&attested);
         self.replication.attestations.drop_distant_pages(&self.book);
         // Drops the settled disagreements, to make room for those of this message.
         self.count_disagreements(now);
@@ -121,7 +121,7 @@ impl Governance {
         let newest = self.replication.attestations.iter();
         // An operator vouches for a file, not for what peers have sent.
         let newest = newest.filter(|_| role != Role::Operator);
-        newest.chain(said.iter()).cloned().collect()
+        newest.chain(attested.iter()).cloned().collect()
     }
 
     /// Remembers records that peers have applied and this node has not, and logs each once.

@@ -53,7 +53,7 @@ pub enum DisableReason {
 
 impl DisableReason {
     /// Returns the reason as one word.
-    pub(crate) const fn word(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Retired => "retired",
             Self::Conflict => "conflict",
@@ -149,9 +149,11 @@ impl KnownKey {
     ) -> Option<u64> {
         let earlier = self.lineage.chain().iter().rev().map(|step| step.request().active());
         let sharings = core::iter::once(self.lineage.active()).chain(earlier);
-        let run: BTreeSet<_> = sharings.take_while(|it| has_property(it)).map(place_of).collect();
+        let run: BTreeSet<_> =
+            sharings.take_while(|it| has_property(it)).map(position_of).collect();
         // An activation outside the chain was superseded, and its members are no longer known.
-        let recent = self.activations.iter().rev().take_while(|(place, _)| run.contains(place));
+        let recent =
+            self.activations.iter().rev().take_while(|(position, _)| run.contains(position));
         let (count, since_ms) = recent.fold((0_usize, self.since_ms), |(count, _), (_, at_ms)| {
             (count.saturating_add(1), *at_ms)
         });
@@ -241,9 +243,9 @@ impl KnownKey {
     }
 
     /// Returns the key's state at this node as one word.
-    pub fn word(&self, me: &NodeId) -> &'static str {
+    pub fn state_name(&self, me: &NodeId) -> &'static str {
         match (self.stopped, self.lineage.holds_active(), self.lineage.active().index_of(me)) {
-            (Some(stop), ..) => stop.word(),
+            (Some(stop), ..) => stop.name(),
             (None, true, _) => "active",
             (None, false, Some(_)) => "lost",
             (None, false, None) => "left",
@@ -288,12 +290,12 @@ pub struct BackupOrigin {
 pub type Sharings = BTreeMap<[u8; 32], KnownKey>;
 
 /// Returns the position of a sharing.
-pub const fn place_in_order(sharing: &Sharing) -> SharingPosition {
+pub const fn sharing_position(sharing: &Sharing) -> SharingPosition {
     (sharing.epoch.0, sharing.attempt.0)
 }
 
 /// Returns the position of a public key package's sharing.
-pub fn place_of(public: &PublicKeyPackage) -> SharingPosition {
+pub fn position_of(public: &PublicKeyPackage) -> SharingPosition {
     (public.epoch().0, public.attempt().0)
 }
 

@@ -13,7 +13,7 @@ pub type SharingPosition = (u32, u32);
 
 /// A row of the sharing log.
 ///
-/// In every variant, `key` is a key id and `place` names a sharing of it. `sealed` and `lineage` are
+/// In every variant, `key` is a key id and `position` names a sharing of it. `sealed` and `lineage` are
 /// digests of sealed records, and `statements` are the encoded statements of an order.
 #[expect(missing_docs, reason = "the recurring fields are described once, above")]
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +34,7 @@ pub enum SharingRecord {
     /// This node's part of a sharing is stored, so the node may sign its certificate.
     Prepared {
         key: [u8; 32],
-        place: SharingPosition,
+        position: SharingPosition,
         /// The sharing's id.
         sharing: [u8; 32],
         /// Digest of the reshare's request.
@@ -49,7 +49,7 @@ pub enum SharingRecord {
     /// A certificate arrived, and its sharing is active.
     Active {
         key: [u8; 32],
-        place: SharingPosition,
+        position: SharingPosition,
         at_ms: u64,
         /// Digest of the sealed share; zeros if this node holds none.
         sealed: [u8; 32],
@@ -59,7 +59,7 @@ pub enum SharingRecord {
     /// earlier [`Self::Conflict`].
     Resumed {
         key: [u8; 32],
-        place: SharingPosition,
+        position: SharingPosition,
         at_ms: u64,
         /// Digest of the sealed share.
         sealed: [u8; 32],
@@ -67,11 +67,11 @@ pub enum SharingRecord {
     },
     /// The lineage changed but the active sharing did not: a side-branch certificate arrived, or a
     /// retained share was erased.
-    Noted { key: [u8; 32], place: SharingPosition, lineage: [u8; 32] },
+    Noted { key: [u8; 32], position: SharingPosition, lineage: [u8; 32] },
     /// Approvers ordered the key's retirement.
     Retired { key: [u8; 32], at_ms: u64, statements: Vec<Vec<u8>> },
     /// The key was restored from a backup. It may sign once peers have confirmed its sharing.
-    Restored { key: [u8; 32], place: SharingPosition, at_ms: u64 },
+    Restored { key: [u8; 32], position: SharingPosition, at_ms: u64 },
     /// Peers confirmed, against the challenge of one start, that they know no higher sharing.
     Confirmed { key: [u8; 32], challenge: [u8; 32], at_ms: u64 },
     /// This node exports its share to the recipient named in the order, and no longer signs with
@@ -88,10 +88,10 @@ pub enum SharingRecord {
     Conflict { key: [u8; 32], at_ms: u64, one: Vec<u8>, other: Vec<u8> },
     /// Written by earlier builds: this sharing changed the committee or the threshold, and the node
     /// had to be told the spending before `before_ms` (witnessed time).
-    Joined { key: [u8; 32], place: SharingPosition, before_ms: u64 },
+    Joined { key: [u8; 32], position: SharingPosition, before_ms: u64 },
     /// Written by earlier builds: the spending that this node inherited from the previous members,
     /// in its own witnessed milliseconds.
-    Inherited { key: [u8; 32], place: SharingPosition, totals: Vec<u8> },
+    Inherited { key: [u8; 32], position: SharingPosition, totals: Vec<u8> },
     /// The store was restored from a backup, and spending before `before_ms` (witnessed time) is
     /// unknown.
     Blind { before_ms: u64 },
@@ -119,11 +119,11 @@ impl SharingRecord {
     pub(crate) fn key(&self) -> Vec<u8> {
         match self {
             Self::Known { key, .. } => Writer::new().u8(1).fixed(key).finish(),
-            Self::Prepared { key, place, .. } => at(2, key, *place).finish(),
-            Self::Active { key, place, .. } => at(3, key, *place).finish(),
+            Self::Prepared { key, position, .. } => at(2, key, *position).finish(),
+            Self::Active { key, position, .. } => at(3, key, *position).finish(),
             // A side-branch certificate that was dropped can be recorded again.
-            Self::Noted { key, place, lineage } => at(7, key, *place).fixed(lineage).finish(),
-            Self::Resumed { key, place, .. } => at(16, key, *place).finish(),
+            Self::Noted { key, position, lineage } => at(7, key, *position).fixed(lineage).finish(),
+            Self::Resumed { key, position, .. } => at(16, key, *position).finish(),
             Self::Blind { .. } => Writer::new().u8(8).finish(),
             Self::Nodes { from_ms, .. } => Writer::new().u8(13).u64(*from_ms).finish(),
             Self::Late { .. } => Writer::new().u8(14).finish(),
@@ -132,14 +132,14 @@ impl SharingRecord {
             Self::CaughtUp { .. } => Writer::new().u8(18).finish(),
             Self::Upgraded { .. } => Writer::new().u8(20).finish(),
             Self::Discounted { .. } => self.encode(),
-            Self::Joined { key, place, .. } => at(11, key, *place).finish(),
-            Self::Inherited { key, place, .. } => at(12, key, *place).finish(),
+            Self::Joined { key, position, .. } => at(11, key, *position).finish(),
+            Self::Inherited { key, position, .. } => at(12, key, *position).finish(),
             Self::Retired { key, .. } => Writer::new().u8(4).fixed(key).finish(),
             Self::Exported { key, request, .. } => {
                 Writer::new().u8(9).fixed(key).fixed(request).finish()
             }
             Self::Conflict { key, .. } => Writer::new().u8(10).fixed(key).finish(),
-            Self::Restored { key, place, .. } => at(5, key, *place).finish(),
+            Self::Restored { key, position, .. } => at(5, key, *position).finish(),
             Self::Confirmed { key, challenge, .. } => {
                 Writer::new().u8(6).fixed(key).fixed(challenge).finish()
             }
@@ -157,8 +157,8 @@ impl SharingRecord {
                 .list(parts)
                 .u64(*at_ms)
                 .fixed(lineage),
-            Self::Prepared { key, place, sharing, request, holds, part, sealed, lineage } => {
-                at(2, key, *place)
+            Self::Prepared { key, position, sharing, request, holds, part, sealed, lineage } => {
+                at(2, key, *position)
                     .fixed(sharing)
                     .fixed(request)
                     .u8(u8::from(*holds))
@@ -166,10 +166,10 @@ impl SharingRecord {
                     .fixed(sealed)
                     .fixed(lineage)
             }
-            Self::Active { key, place, at_ms, sealed, lineage } => {
-                at(3, key, *place).u64(*at_ms).fixed(sealed).fixed(lineage)
+            Self::Active { key, position, at_ms, sealed, lineage } => {
+                at(3, key, *position).u64(*at_ms).fixed(sealed).fixed(lineage)
             }
-            Self::Noted { key, place, lineage } => at(7, key, *place).fixed(lineage),
+            Self::Noted { key, position, lineage } => at(7, key, *position).fixed(lineage),
             Self::Retired { key, at_ms, statements } => {
                 Writer::new().u8(4).fixed(key).u64(*at_ms).list(statements)
             }
@@ -179,14 +179,14 @@ impl SharingRecord {
             Self::Conflict { key, at_ms, one, other } => {
                 Writer::new().u8(10).fixed(key).u64(*at_ms).bytes(one).bytes(other)
             }
-            Self::Joined { key, place, before_ms } => at(11, key, *place).u64(*before_ms),
-            Self::Inherited { key, place, totals } => at(12, key, *place).bytes(totals),
-            Self::Restored { key, place, at_ms } => at(5, key, *place).u64(*at_ms),
+            Self::Joined { key, position, before_ms } => at(11, key, *position).u64(*before_ms),
+            Self::Inherited { key, position, totals } => at(12, key, *position).bytes(totals),
+            Self::Restored { key, position, at_ms } => at(5, key, *position).u64(*at_ms),
             Self::Confirmed { key, challenge, at_ms } => {
                 Writer::new().u8(6).fixed(key).fixed(challenge).u64(*at_ms)
             }
-            Self::Resumed { key, place, at_ms, sealed, lineage } => {
-                at(16, key, *place).u64(*at_ms).fixed(sealed).fixed(lineage)
+            Self::Resumed { key, position, at_ms, sealed, lineage } => {
+                at(16, key, *position).u64(*at_ms).fixed(sealed).fixed(lineage)
             }
             Self::Blind { before_ms } => Writer::new().u8(8).fixed(&[0; 32]).u64(*before_ms),
             Self::Late { before_ms } => Writer::new().u8(14).fixed(&[0; 32]).u64(*before_ms),
@@ -221,7 +221,7 @@ impl SharingRecord {
             },
             2 => Self::Prepared {
                 key,
-                place: place(&mut reader)?,
+                position: position(&mut reader)?,
                 sharing: reader.array()?,
                 request: reader.array()?,
                 holds: match reader.u8()? {
@@ -235,13 +235,13 @@ impl SharingRecord {
             },
             3 => Self::Active {
                 key,
-                place: place(&mut reader)?,
+                position: position(&mut reader)?,
                 at_ms: reader.u64()?,
                 sealed: reader.array()?,
                 lineage: reader.array()?,
             },
             4 => Self::Retired { key, at_ms: reader.u64()?, statements: list(&mut reader)? },
-            5 => Self::Restored { key, place: place(&mut reader)?, at_ms: reader.u64()? },
+            5 => Self::Restored { key, position: position(&mut reader)?, at_ms: reader.u64()? },
             6 => Self::Confirmed { key, challenge: reader.array()?, at_ms: reader.u64()? },
             8 if key == [0; 32] => Self::Blind { before_ms: reader.u64()? },
             9 => Self::Exported {
@@ -256,13 +256,13 @@ impl SharingRecord {
                 one: reader.bytes()?.to_vec(),
                 other: reader.bytes()?.to_vec(),
             },
-            11 => Self::Joined { key, place: place(&mut reader)?, before_ms: reader.u64()? },
+            11 => Self::Joined { key, position: position(&mut reader)?, before_ms: reader.u64()? },
             12 => Self::Inherited {
                 key,
-                place: place(&mut reader)?,
+                position: position(&mut reader)?,
                 totals: reader.bytes()?.to_vec(),
             },
-            7 => Self::Noted { key, place: place(&mut reader)?, lineage: reader.array()? },
+            7 => Self::Noted { key, position: position(&mut reader)?, lineage: reader.array()? },
             13 if key == [0; 32] => {
                 Self::Nodes { from_ms: reader.u64()?, nodes: read_numbers(&mut reader)? }
             }
@@ -270,7 +270,7 @@ impl SharingRecord {
             14 if key == [0; 32] => Self::Late { before_ms: reader.u64()? },
             16 => Self::Resumed {
                 key,
-                place: place(&mut reader)?,
+                position: position(&mut reader)?,
                 at_ms: reader.u64()?,
                 sealed: reader.array()?,
                 lineage: reader.array()?,
@@ -288,11 +288,11 @@ impl SharingRecord {
     }
 }
 
-fn at(kind: u8, key: &[u8; 32], place: SharingPosition) -> Writer {
-    Writer::new().u8(kind).fixed(key).u32(place.0).u32(place.1)
+fn at(kind: u8, key: &[u8; 32], position: SharingPosition) -> Writer {
+    Writer::new().u8(kind).fixed(key).u32(position.0).u32(position.1)
 }
 
-fn place(reader: &mut Reader<'_>) -> Result<SharingPosition, Malformed> {
+fn position(reader: &mut Reader<'_>) -> Result<SharingPosition, Malformed> {
     Ok((reader.u32()?, reader.u32()?))
 }
 
@@ -321,7 +321,7 @@ mod tests {
 
     #[test]
     fn every_row_has_one_encoding() {
-        let (key, place) = ([1; 32], (2, 3));
+        let (key, position) = ([1; 32], (2, 3));
         let all = [
             SharingRecord::Known {
                 key,
@@ -334,7 +334,7 @@ mod tests {
             },
             SharingRecord::Prepared {
                 key,
-                place,
+                position,
                 sharing: [4; 32],
                 request: [5; 32],
                 holds: true,
@@ -342,11 +342,11 @@ mod tests {
                 sealed: [6; 32],
                 lineage: [7; 32],
             },
-            SharingRecord::Active { key, place, at_ms: 9, sealed: [0; 32], lineage: [8; 32] },
-            SharingRecord::Resumed { key, place, at_ms: 9, sealed: [1; 32], lineage: [8; 32] },
-            SharingRecord::Noted { key, place, lineage: [8; 32] },
+            SharingRecord::Active { key, position, at_ms: 9, sealed: [0; 32], lineage: [8; 32] },
+            SharingRecord::Resumed { key, position, at_ms: 9, sealed: [1; 32], lineage: [8; 32] },
+            SharingRecord::Noted { key, position, lineage: [8; 32] },
             SharingRecord::Retired { key, at_ms: 9, statements: vec![vec![4]] },
-            SharingRecord::Restored { key, place, at_ms: 9 },
+            SharingRecord::Restored { key, position, at_ms: 9 },
             SharingRecord::Confirmed { key, challenge: [9; 32], at_ms: 9 },
             SharingRecord::Blind { before_ms: 8 },
             SharingRecord::Late { before_ms: 8 },
@@ -357,8 +357,8 @@ mod tests {
             SharingRecord::CaughtUp { at_ms: 9 },
             SharingRecord::Discounted { at_ms: 9, nodes: vec![3] },
             SharingRecord::Exported { key, request: [3; 32], at_ms: 9, statements: vec![vec![4]] },
-            SharingRecord::Joined { key, place, before_ms: 8 },
-            SharingRecord::Inherited { key, place, totals: vec![1] },
+            SharingRecord::Joined { key, position, before_ms: 8 },
+            SharingRecord::Inherited { key, position, totals: vec![1] },
             SharingRecord::Conflict { key, at_ms: 9, one: Vec::new(), other: vec![1, 2] },
         ];
         let mut keys = std::collections::BTreeSet::new();

@@ -18,7 +18,7 @@ use quorate_proto::v1::FailureCode;
 use sha2::{Digest as _, Sha256};
 
 use super::Keyring;
-use super::known_key::{KnownKey, place_of, sharing_of};
+use super::known_key::{KnownKey, position_of, sharing_of};
 use super::record::{SharingPosition, SharingRecord, append_sharing_record};
 use crate::codec::{Malformed, Reader, Writer};
 use crate::effects::Effects;
@@ -35,7 +35,7 @@ const TAG: &[u8] = b"quorate/attestation/v1";
 /// A peer's view of one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct AttestedSharing {
-    place: SharingPosition,
+    position: SharingPosition,
     /// Hash of the public record of the sharing.
     record: [u8; 32],
     /// Whether the peer may sign with it itself.
@@ -69,8 +69,8 @@ impl RestoreAttestation {
             .map(|(key, seen)| {
                 Writer::new()
                     .fixed(key)
-                    .u32(seen.place.0)
-                    .u32(seen.place.1)
+                    .u32(seen.position.0)
+                    .u32(seen.position.1)
                     .fixed(&seen.record)
                     .u8(u8::from(seen.confirmed))
                     .u8(0)
@@ -108,19 +108,19 @@ impl RestoreAttestation {
                 _ => Err(BAD),
             };
             let seen = AttestedSharing {
-                place: (reader.u32()?, reader.u32()?),
+                position: (reader.u32()?, reader.u32()?),
                 record: reader.array()?,
                 confirmed: flag(&mut reader)?,
             };
             if flag(&mut reader)? {
-                let _told_by_an_earlier_build: [u8; 8] = reader.array()?;
+                let _legacy_spending: [u8; 8] = reader.array()?;
             }
             reader.finish()?;
             if keys.insert(key, seen).is_some() {
                 return Err(BAD);
             }
         }
-        let _told_by_an_earlier_build = reader.bytes()?;
+        let _legacy_spending = reader.bytes()?;
         reader.finish()?;
         Ok(Self { from, about, challenge, keys })
     }
@@ -219,8 +219,8 @@ impl<S> Keyring<S> {
             let refusal = check_confirmed(held, key, &self.attestations, &gone).err()?;
             let public = held.lineage.active();
             let may_have_it = |node: &&NodeId| {
-                let mut said = self.attestations.iter().filter(|it| it.signer() == **node);
-                said.all(|it| it.keys.contains_key(key))
+                let mut attested = self.attestations.iter().filter(|it| it.signer() == **node);
+                attested.all(|it| it.keys.contains_key(key))
             };
             if refusal.code() != FailureCode::NeedCertificate
                 && public.nodes().values().filter(may_have_it).count()
@@ -231,8 +231,8 @@ impl<S> Keyring<S> {
                 return Some((held.name.as_str(), BTreeSet::new(), refusal));
             }
             let agrees = |node: &NodeId| {
-                let said = self.attestations.iter().filter(|it| it.signer() == *node);
-                said.filter_map(|it| it.keys.get(key)).any(|it| it.record == hash_of(public))
+                let attested = self.attestations.iter().filter(|it| it.signer() == *node);
+                attested.filter_map(|it| it.keys.get(key)).any(|it| it.record == hash_of(public))
             };
             let members = public.nodes().values().copied();
             let awaited =
@@ -253,7 +253,7 @@ impl<S> Keyring<S> {
         let seen = |(key, held): (&[u8; 32], &KnownKey)| {
             let public = held.lineage.active();
             let seen = AttestedSharing {
-                place: place_of(public),
+                position: position_of(public),
                 record: hash_of(public),
                 confirmed: !held.unconfirmed,
             };
@@ -309,7 +309,7 @@ fn check_confirmed(
     lost: &BTreeSet<NodeId>,
 ) -> Result<(), Refusal> {
     let public = held.lineage.active();
-    let (own, record) = (place_of(public), hash_of(public));
+    let (own, record) = (position_of(public), hash_of(public));
     let refuse = |code, message: String, hint: &str| {
         Err(Refusal::new(code, message, hint).with_sharing(sharing_of(public)))
     };
@@ -318,13 +318,13 @@ fn check_confirmed(
         let Some(seen) = statement.keys.get(key) else {
             continue;
         };
-        if seen.place > own {
-            higher = higher.max(Some(seen.place));
+        if seen.position > own {
+            higher = higher.max(Some(seen.position));
         }
         let from = statement.signer();
         // The holder of a lost node's keys must not count in place of a remaining node.
         let counts = public.index_of(&from).is_some() && !lost.contains(&from);
-        if seen.place == own && seen.record == record && counts {
+        if seen.position == own && seen.record == record && counts {
             if seen.confirmed {
                 sure.insert(from);
             } else {
@@ -343,10 +343,10 @@ fn check_confirmed(
     if sure.len() >= needed || are_all {
         return Ok(());
     }
-    if let Some(place) = higher {
+    if let Some(position) = higher {
         let message = format!(
             "the backup is stale: a peer knows epoch {} attempt {}, the backup has epoch {} attempt {}",
-            place.0, place.1, own.0, own.1
+            position.0, position.1, own.0, own.1
         );
         return refuse(
             FailureCode::NeedCertificate,

@@ -92,13 +92,13 @@ impl LimitState {
 
     /// Rebuilds the history of quota holders, at startup and after a policy is accepted.
     pub(crate) fn update_holders(&mut self, governance: &Governance) {
-        let named = governance.keepers();
+        let named = governance.named_holders();
         let times: BTreeSet<u64> = named
             .iter()
             .map(|(from, _)| *from)
             .chain(self.nodes.seen.iter().map(|(from, _)| *from))
             .collect();
-        let mut keepers = Keepers::default();
+        let mut holders = Keepers::default();
         for &time in &times {
             // The first policy's quota holders apply from the beginning: nothing was signed before
             // it.
@@ -106,10 +106,10 @@ impl LimitState {
             let document = document.or_else(|| named.first());
             let listed = document.and_then(|(_, listed)| listed.as_ref());
             if let Some(nodes) = listed.or_else(|| self.nodes.at(time)) {
-                keepers.change(time, nodes.clone());
+                holders.change(time, nodes.clone());
             }
         }
-        (self.holders, self.holder_changes) = (keepers, times);
+        (self.holders, self.holder_changes) = (holders, times);
         if let Some(from_ms) = missed_history_until(&self.nodes, governance) {
             self.ledger.mark_unknown_before(from_ms);
         }

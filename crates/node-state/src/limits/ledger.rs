@@ -20,7 +20,7 @@ use quorate_policy::meter::Meter;
 use quorate_policy::part::Part;
 
 use self::archive::Archive;
-use self::row::{LedgerRow, Reservation, Vouched};
+use self::row::{LedgerRow, ProofScope, Reservation};
 use crate::rows::{Change, Lookup, RowError, Table};
 
 /// Longer than any policy window (366 days), in milliseconds. Older reservations do not count.
@@ -43,7 +43,7 @@ struct RequestEntry {
     /// reserved.
     threshold: u16,
     /// The sharings for which this node has issued a reservation proof.
-    vouched: Vec<Vouched>,
+    proof_scopes: Vec<ProofScope>,
 }
 
 /// A raw transaction digest, the account nonce that identifies its sender if known, and a request.
@@ -72,7 +72,7 @@ struct ConflictHolder {
 #[derive(Clone, Debug, Default)]
 pub struct FinishedRequests {
     /// Their reservation, which counts until it is outside every window.
-    booking: Option<Booking>,
+    reservation: Option<Booking>,
     /// The changes that remove their rows.
     removals: Vec<Change>,
     /// The number of shares released for them.
@@ -87,7 +87,7 @@ pub(crate) enum RefundStatus {
     /// Not refundable: a share may have been released, or proofs were issued for two sharings.
     Stays,
     /// Refundable with the non-signing commitments of these members.
-    Vouched(Vouched),
+    Refundable(ProofScope),
 }
 
 /// All reservations of this node.
@@ -102,8 +102,8 @@ pub struct Ledger {
     held: BTreeMap<[u8; 32], ConflictHolder>,
     by_expiry: BTreeSet<(u64, [u8; 32])>,
     /// Requests that this node will not sign, and whether that is durable.
-    waived: BTreeMap<[u8; 32], bool>,
-    bookings: Bookings,
+    non_signing: BTreeMap<[u8; 32], bool>,
+    reservations: Bookings,
     shares: u64,
     /// Spending before this time is unknown, because it was lost with a store.
     lost_ms: u64,
@@ -131,38 +131,38 @@ impl Ledger {
     pub(crate) fn load(&mut self, key: Vec<u8>, row: &LedgerRow) {
         self.keys.entry(*row.intent()).or_default().insert(key);
         match row {
-            LedgerRow::Booked(entry) => {
+            LedgerRow::Reserved(entry) => {
                 self.rows.insert(entry.intent, entry.number);
-                self.book(entry);
+                self.reserve(entry);
             }
-            LedgerRow::Waived { intent, expires_ms } => {
-                self.waived.insert(*intent, true);
+            LedgerRow::NonSigning { intent, expires_ms } => {
+                self.non_signing.insert(*intent, true);
                 self.by_expiry.insert((*expires_ms, *intent));
             }
-            LedgerRow::GivenBack { intent, number } => {
+            LedgerRow::Refunded { intent, number } => {
                 self.rows.insert(*intent, *number);
                 self.forget(intent, Bookings::give_back);
             }
         }
     }
 
-    fn book(&mut self, entry: &Reservation) {
+    fn reserve(&mut self, entry: &Reservation) {
         let own = self.own.entry(entry.intent).or_insert_with(|| RequestEntry {
             raw: entry.raw,
             conflicts: entry.conflicts.clone(),
             packages: BTreeSet::new(),
             threshold: 0,
-            vouched: Vec::new(),
+            proof_scopes: Vec::new(),
         });
         own.threshold = entry.threshold;
         if let Some(package) = entry.package {
             own.packages.insert(package);
             self.shares = self.shares.saturating_add(1);
         }
-        if let Some(vouched) = &entry.vouched
-            && !own.vouched.contains(vouched)
+        if let Some(proof_scope) = &entry.proof_scope
+            && !own.proof_scopes.contains(proof_scope)
         {
-            own.vouched.push(vouched.clone());
+            own.proof_scopes.push(proof_scope.clone());
         }
         self.by_raw.insert(own.raw_index_key(entry.intent));
         for name in &entry.conflicts {
@@ -176,12 +176,12 @@ impl Ledger {
             self.held.insert(*name, held);
         }
         self.by_expiry.insert((entry.expires_ms, entry.intent));
-        self.bookings.book(entry.intent, entry.version, entry.booking());
+        self.reservations.book(entry.intent, entry.version, entry.booking());
     }
 
     /// Removes an intent's entry, and applies `with` to its reservations.
     fn forget(&mut self, intent: &[u8; 32], with: fn(&mut Bookings, &[u8; 32])) {
-        with(&mut self.bookings, intent);
+        with(&mut self.reservations, intent);
         let Some(own) = self.own.remove(intent) else {
             return;
         };
@@ -194,15 +194,15 @@ impl Ledger {
     }
 
     /// Adds the reservations that a store of an earlier build inherited, each under its own id.
-    pub(crate) fn inherit(&mut self, bookings: Vec<Booking>) {
-        for (number, booking) in (0_u64..).zip(bookings) {
+    pub(crate) fn inherit(&mut self, reservations: Vec<Booking>) {
+        for (number, reservation) in (0_u64..).zip(reservations) {
             let mut name = [0xff; 32];
             name.first_chunk_mut().into_iter().for_each(|first| *first = number.to_be_bytes());
-            self.bookings.book(name, name, booking);
-            self.bookings.settle(&name);
+            self.reservations.book(name, name, reservation);
+            self.reservations.settle(&name);
         }
         // They stay in rows of another table, and are reloaded at every start.
-        drop(self.bookings.take_closed());
+        drop(self.reservations.take_closed());
     }
 
     /// Counts windows that begin before this time as exhausted, because the store was lost.
@@ -254,25 +254,24 @@ impl Ledger {
     }
 
     /// Returns whether this node has stopped signing a request.
-    pub(crate) fn is_waived(&self, intent: &[u8; 32]) -> bool {
-        self.waived.contains_key(intent)
+    pub(crate) fn is_non_signing(&self, intent: &[u8; 32]) -> bool {
+        self.non_signing.contains_key(intent)
     }
 
-    /// Returns whether the waiver is durable, so that this node may sign the non-signing
-    /// commitment.
-    pub(crate) fn is_waiver_durable(&self, intent: &[u8; 32]) -> bool {
-        self.waived.get(intent) == Some(&true)
+    /// Returns whether that is durable, so that this node may sign the non-signing commitment.
+    pub(crate) fn is_non_signing_durable(&self, intent: &[u8; 32]) -> bool {
+        self.non_signing.get(intent) == Some(&true)
     }
 
     /// Stops signing a request. The non-signing commitment follows once that is durable.
-    pub(crate) fn begin_waiver(&mut self, intent: [u8; 32], expires_ms: u64) {
-        self.waived.entry(intent).or_insert(false);
+    pub(crate) fn begin_non_signing(&mut self, intent: [u8; 32], expires_ms: u64) {
+        self.non_signing.entry(intent).or_insert(false);
         self.by_expiry.insert((expires_ms, intent));
     }
 
-    /// Returns the number of waived requests that this node still remembers.
-    pub(crate) fn waivers(&self) -> usize {
-        self.waived.len()
+    /// Returns the number of non-signing commitments that this node still remembers.
+    pub(crate) fn non_signing_count(&self) -> usize {
+        self.non_signing.len()
     }
 
     /// The number of the next row about an intent.
@@ -286,38 +285,40 @@ impl Ledger {
         let Some(own) = self.own.get(intent) else {
             return RefundStatus::Nothing;
         };
-        match own.vouched.as_slice() {
-            [vouched] if own.packages.is_empty() => RefundStatus::Vouched(vouched.clone()),
+        match own.proof_scopes.as_slice() {
+            [proof_scope] if own.packages.is_empty() => {
+                RefundStatus::Refundable(proof_scope.clone())
+            }
             _ => RefundStatus::Stays,
         }
     }
 
     /// Returns the witnessed time of a request's last reservation, in milliseconds.
-    pub fn booked_at(&self, intent: &[u8; 32]) -> Option<u64> {
-        self.bookings.booking(intent).map(|booking| booking.at_ms)
+    pub fn reserved_at(&self, intent: &[u8; 32]) -> Option<u64> {
+        self.reservations.booking(intent).map(|reservation| reservation.at_ms)
     }
 
     /// Returns the amount reserved for a request on a limit counter.
-    pub fn part(&self, intent: &[u8; 32], meter: &Meter) -> Part {
-        let booking = self.bookings.booking(intent);
-        booking.map_or(Part::ZERO, |booking| booking.part(meter))
+    pub fn reserved(&self, intent: &[u8; 32], counter: &Meter) -> Part {
+        let reservation = self.reservations.booking(intent);
+        reservation.map_or(Part::ZERO, |reservation| reservation.part(counter))
     }
 
     /// Returns the usage of a limit counter since a witnessed time, by time step.
-    pub(crate) fn steps(&self, meter: &Meter, since_ms: u64) -> Vec<(u64, Part)> {
-        let step_ms = quorate_policy::ledger::bucket_ms(meter.window());
-        let mut steps = self.archive.steps(meter, since_ms, step_ms);
-        for (at_ms, part) in self.bookings.steps(meter, since_ms, step_ms) {
+    pub(crate) fn steps(&self, counter: &Meter, since_ms: u64) -> Vec<(u64, Part)> {
+        let step_ms = quorate_policy::ledger::bucket_ms(counter.window());
+        let mut steps = self.archive.steps(counter, since_ms, step_ms);
+        for (at_ms, quota_share) in self.reservations.steps(counter, since_ms, step_ms) {
             let sum = steps.entry(at_ms).or_default();
-            *sum = sum.saturating_add(part);
+            *sum = sum.saturating_add(quota_share);
         }
         steps.into_iter().collect()
     }
 
     /// Returns the total usage of a limit counter since a witnessed time.
-    pub fn used(&self, meter: &Meter, since_ms: u64) -> Part {
-        let archived = self.archive.used(meter, since_ms);
-        archived.saturating_add(self.bookings.used(meter, since_ms))
+    pub fn used(&self, counter: &Meter, since_ms: u64) -> Part {
+        let archived = self.archive.used(counter, since_ms);
+        archived.saturating_add(self.reservations.used(counter, since_ms))
     }
 
     /// Drops the entries of long-expired intents, and reservations that are outside every window.
@@ -327,27 +328,27 @@ impl Ledger {
             self.by_expiry.first().copied().filter(|(at, _)| old(*at))
         {
             self.by_expiry.remove(&(expires_ms, intent));
-            self.waived.remove(&intent);
+            self.non_signing.remove(&intent);
             self.rows.remove(&intent);
             let removals = self.removals(&intent);
             let packages = self.own.get(&intent).map_or(0, |own| own.packages.len());
             let shares = u64::try_from(packages).unwrap_or(u64::MAX);
-            if let Some(version) = self.bookings.version(&intent) {
+            if let Some(version) = self.reservations.version(&intent) {
                 let waiting = self.waiting.entry(*version).or_default();
                 waiting.removals.extend(removals);
                 waiting.shares = waiting.shares.saturating_add(shares);
             } else {
-                self.finished.push_back(FinishedRequests { booking: None, removals, shares });
+                self.finished.push_back(FinishedRequests { reservation: None, removals, shares });
             }
             self.forget(&intent, Bookings::settle);
         }
-        for (version, booking) in self.bookings.take_closed() {
+        for (version, reservation) in self.reservations.take_closed() {
             let waited = self.waiting.remove(&version).unwrap_or_default();
-            self.finished.push_back(FinishedRequests { booking: Some(booking), ..waited });
+            self.finished.push_back(FinishedRequests { reservation: Some(reservation), ..waited });
         }
         if witnessed_ms >= self.forgot_ms.saturating_add(PRUNE_INTERVAL_MS) {
             self.forgot_ms = witnessed_ms;
-            self.bookings.forget_before(witnessed_ms.saturating_sub(MAX_WINDOW_MS));
+            self.reservations.forget_before(witnessed_ms.saturating_sub(MAX_WINDOW_MS));
         }
     }
 
@@ -373,8 +374,8 @@ impl Ledger {
     pub(crate) fn move_to_archive(&mut self, count: usize, changed: BTreeMap<String, Totals>) {
         let gone: Vec<FinishedRequests> =
             self.finished.drain(..count.min(self.finished.len())).collect();
-        let bookings = gone.iter().filter_map(|finished| finished.booking.as_ref());
-        self.bookings.hand_over(bookings);
+        let reservations = gone.iter().filter_map(|finished| finished.reservation.as_ref());
+        self.reservations.hand_over(reservations);
         let shares = gone.iter().map(|finished| finished.shares);
         let shares = shares.fold(0, u64::saturating_add);
         self.shares = self.shares.saturating_sub(shares);

@@ -23,7 +23,7 @@ const BAD: Malformed = Malformed("totals");
 #[derive(Debug, Default)]
 pub(crate) struct LegacyLimits {
     /// The inherited spending, as one reservation for each point in time.
-    pub(crate) bookings: Vec<Booking>,
+    pub(crate) reservations: Vec<Booking>,
     /// The witnessed time in milliseconds before which spending was not reported, or not by
     /// destination; zero if all was.
     pub(crate) unknown_before_ms: u64,
@@ -46,13 +46,13 @@ impl LegacyLimits {
         for row in contents.rows(Table::Sharings) {
             let bad = damaged_row(Table::Sharings, row);
             match SharingRecord::decode(&row.body).map_err(&bad)? {
-                SharingRecord::Joined { key, place, before_ms } => {
-                    joined.insert((key, place), (before_ms, None));
+                SharingRecord::Joined { key, position, before_ms } => {
+                    joined.insert((key, position), (before_ms, None));
                 }
-                SharingRecord::Inherited { key, place, totals } => {
-                    let told = decode(&totals, threshold(&key)).map_err(&bad)?;
-                    if let Some((_, bookings)) = joined.get_mut(&(key, place)) {
-                        *bookings = told;
+                SharingRecord::Inherited { key, position, totals } => {
+                    let reported = decode(&totals, threshold(&key)).map_err(&bad)?;
+                    if let Some((_, reservations)) = joined.get_mut(&(key, position)) {
+                        *reservations = reported;
                     }
                 }
                 _ => {}
@@ -61,10 +61,10 @@ impl LegacyLimits {
         let mut all = Self::default();
         // A key's last inheritance covers all earlier spending.
         let latest: BTreeMap<[u8; 32], _> =
-            joined.into_iter().map(|((key, _), part)| (key, part)).collect();
-        for (before_ms, bookings) in latest.into_values() {
-            match bookings {
-                Some(bookings) => all.bookings.extend(bookings),
+            joined.into_iter().map(|((key, _), quota_share)| (key, quota_share)).collect();
+        for (before_ms, reservations) in latest.into_values() {
+            match reservations {
+                Some(reservations) => all.reservations.extend(reservations),
                 None => all.unknown_before_ms = all.unknown_before_ms.max(before_ms),
             }
         }
@@ -76,7 +76,7 @@ impl LegacyLimits {
 /// `None` if there was spending but none is listed by destination.
 fn decode(bytes: &[u8], threshold: u16) -> Result<Option<Vec<Booking>>, Malformed> {
     let mut reader = Reader::new("totals", bytes);
-    let mut bookings: BTreeMap<u64, Booking> = BTreeMap::new();
+    let mut reservations: BTreeMap<u64, Booking> = BTreeMap::new();
     let (mut something, mut destinations) = (false, false);
     for bytes in reader.list()? {
         let mut reader = Reader::new("totals", bytes);
@@ -88,20 +88,20 @@ fn decode(bytes: &[u8], threshold: u16) -> Result<Option<Vec<Booking>>, Malforme
             let amount = Amount::from_be_bytes(reader.array()?);
             let count = Amount::from_u64(reader.u64()?);
             reader.finish()?;
-            let booking = bookings.entry(at_ms).or_default();
-            booking.at_ms = at_ms;
+            let reservation = reservations.entry(at_ms).or_default();
+            reservation.at_ms = at_ms;
             let share = Share {
                 amounts: Part::of(amount, threshold),
                 requests: Part::of(count, threshold),
             };
-            booking.shares.insert(scope.to_string(), share);
+            reservation.shares.insert(scope.to_string(), share);
             something = true;
         }
         reader.finish()?;
     }
     reader.finish()?;
     let coarse = something && !destinations;
-    Ok((!coarse).then(|| bookings.into_values().collect()))
+    Ok((!coarse).then(|| reservations.into_values().collect()))
 }
 
 /// `u8 kind | wallet or chain | destination | asset`, empty where there is none.

@@ -20,11 +20,11 @@ pub(crate) fn load_ledger<S>(
     let lowest = keyring.iter().map(|(key, _)| of_key(key)).min();
     let lowest = lowest.unwrap_or(MIN_THRESHOLD);
     for row in contents.rows(Table::Ledger) {
-        let booked = LedgerRow::decode_stored(&row.key, &row.body, lowest);
-        let booked = booked.map_err(damaged_row(Table::Ledger, row))?;
-        ledger.load(row.key.clone(), &booked);
+        let decoded = LedgerRow::decode_stored(&row.key, &row.body, lowest);
+        let decoded = decoded.map_err(damaged_row(Table::Ledger, row))?;
+        ledger.load(row.key.clone(), &decoded);
     }
-    ledger.inherit(inherited.bookings);
+    ledger.inherit(inherited.reservations);
     ledger.mark_unknown_before(inherited.unknown_before_ms);
     if let Some(origin) = keyring.origin() {
         ledger.mark_lost_before(origin.settled.unwrap_or(u64::MAX));

@@ -13,16 +13,16 @@ use quorate_proto::link::{self, Voucher};
 use quorate_proto::v1::{FailureCode, Kept};
 
 use super::LimitState;
-use super::ledger::row::{LedgerRow, Vouched};
+use super::ledger::row::{LedgerRow, ProofScope};
 use super::ledger::{MAX_WINDOW_MS, RefundStatus};
 use crate::effects::{Effects, PeerTimes};
 use crate::identity::IdentitySigner;
-use crate::keyring::known_key::place_of;
+use crate::keyring::known_key::position_of;
 use crate::keyring::record::SharingPosition;
 use crate::refusal::Refusal;
 
 /// Validity of a reservation proof in milliseconds, by the verifier's clock.
-const VOUCHER_MS: u64 = 300_000;
+const PROOF_VALIDITY_MS: u64 = 300_000;
 
 /// Maximum number of proofs or commitments in one call: more than one per possible node.
 pub const MAX_PROOFS: usize = 64;
@@ -38,57 +38,57 @@ pub enum Refund {
 
 impl LimitState {
     /// Signs a proof of the request's current reservation.
-    pub fn voucher(
+    pub fn sign_proof(
         &self,
         signer: &dyn IdentitySigner,
         now: Now,
         approved: &Approved,
-        place: SharingPosition,
+        position: SharingPosition,
     ) -> Voucher {
         let (local, intent) = (&self.local, *approved.digest());
-        let meters = approved.metered().iter().map(|metered| &metered.meter);
-        let mut parts: Vec<([u8; 32], Part)> = meters
-            .map(|meter| (meter.digest(), self.ledger.part(&intent, meter)))
-            .filter(|(_, part)| !part.is_zero())
+        let counters = approved.metered().iter().map(|metered| &metered.meter);
+        let mut quota_shares: Vec<([u8; 32], Part)> = counters
+            .map(|counter| (counter.digest(), self.ledger.reserved(&intent, counter)))
+            .filter(|(_, quota_share)| !quota_share.is_zero())
             .collect();
-        parts.sort_unstable_by_key(|(name, _)| *name);
-        let mut voucher = Voucher {
+        quota_shares.sort_unstable_by_key(|(name, _)| *name);
+        let mut proof = Voucher {
             intent,
             node_id: *local.node.as_bytes(),
             key_id: approved.intent().key_id,
-            sharing: place,
+            sharing: position,
             given_ms: now.wall_ms,
-            parts,
+            parts: quota_shares,
             signature: [0; 64],
         };
-        let digest = voucher.digest(local.cluster.cluster_id.as_str());
-        voucher.signature = signer.sign(&digest);
-        voucher
+        let digest = proof.digest(local.cluster.cluster_id.as_str());
+        proof.signature = signer.sign(&digest);
+        proof
     }
 
     /// Verifies other nodes' reservation proofs for a request. One invalid proof refuses the call,
     /// since the caller can omit it.
-    pub fn open_vouchers(
+    pub fn verify_proofs(
         &self,
         now: Now,
         signed: &SignedIntent,
         public: &PublicKeyPackage,
-        vouchers: &[Bytes],
+        proofs: &[Bytes],
         peer_times: &mut PeerTimes,
     ) -> Result<Vec<Voucher>, Refusal> {
-        if vouchers.len() > MAX_PROOFS {
+        if proofs.len() > MAX_PROOFS {
             return Err(Refusal::malformed("too many reservation proofs"));
         }
         let digest = signed.digest();
         let open = |bytes: &Bytes| {
-            let voucher = Voucher::decode(bytes)
+            let proof = Voucher::decode(bytes)
                 .ok_or_else(|| Refusal::malformed("malformed reservation proof"))?;
-            let number = self.check_voucher(now, &voucher, peer_times)?;
-            let about = voucher.intent == digest
-                && voucher.key_id == *public.key_id().as_bytes()
-                && voucher.sharing == place_of(public);
+            let number = self.check_proof(now, &proof, peer_times)?;
+            let about = proof.intent == digest
+                && proof.key_id == *public.key_id().as_bytes()
+                && proof.sharing == position_of(public);
             if about {
-                Ok(voucher)
+                Ok(proof)
             } else {
                 Err(Refusal::new(
                     FailureCode::Stale,
@@ -99,42 +99,42 @@ impl LimitState {
                 ))
             }
         };
-        vouchers.iter().map(open).collect()
+        proofs.iter().map(open).collect()
     }
 
     /// Checks that a reservation proof is fresh and signed by another quota holder. Returns that
     /// node's number.
-    fn check_voucher(
+    fn check_proof(
         &self,
         now: Now,
-        voucher: &Voucher,
+        proof: &Voucher,
         peer_times: &mut PeerTimes,
     ) -> Result<u16, Refusal> {
         let local = &self.local;
-        let node = NodeId::from_bytes(voucher.node_id);
-        let digest = voucher.digest(local.cluster.cluster_id.as_str());
+        let node = NodeId::from_bytes(proof.node_id);
+        let digest = proof.digest(local.cluster.cluster_id.as_str());
         let member = local.roster.get(&node).filter(|_| node != local.node);
         let number = member
-            .filter(|member| member.identity.verify(&digest, &voucher.signature))
+            .filter(|member| member.identity.verify(&digest, &proof.signature))
             .map(|member| member.index.get())
             .ok_or_else(|| Refusal::malformed("reservation proof is not signed by another node"))?;
-        let keepers = self.holders.at(now.witnessed_ms);
-        if !keepers.is_some_and(|keepers| keepers.contains(&number)) {
+        let holders = self.holders.at(now.witnessed_ms);
+        if !holders.is_some_and(|holders| holders.contains(&number)) {
             return Err(Refusal::new(
                 FailureCode::Denied,
                 format!("node {number} issued a reservation proof but is not a quota holder"),
                 "ask the nodes that the policy names",
             ));
         }
-        peer_times.push((node, voucher.given_ms));
-        let age_ms = now.wall_ms.saturating_sub(voucher.given_ms);
-        let ahead_ms = voucher.given_ms.saturating_sub(now.wall_ms);
-        if age_ms > VOUCHER_MS || ahead_ms > MAX_SKEW_MS {
+        peer_times.push((node, proof.given_ms));
+        let age_ms = now.wall_ms.saturating_sub(proof.given_ms);
+        let ahead_ms = proof.given_ms.saturating_sub(now.wall_ms);
+        if age_ms > PROOF_VALIDITY_MS || ahead_ms > MAX_SKEW_MS {
             return Err(Refusal::new(
                 FailureCode::Stale,
                 format!(
                     "the reservation proof of node {number} was issued at {}, and this node's time is {}",
-                    format_utc(voucher.given_ms),
+                    format_utc(proof.given_ms),
                     format_utc(now.wall_ms)
                 ),
                 "ask the node again; if this persists, correct the clocks of both nodes",
@@ -142,7 +142,7 @@ impl LimitState {
         }
         // Before its restore, this node may have relied on the same reservations for a share that
         // it has forgotten.
-        if voucher.given_ms <= self.unknown_until_ms(now) {
+        if proof.given_ms <= self.unknown_until_ms(now) {
             return Err(Refusal::new(
                 FailureCode::Stale,
                 format!("the reservation proof of node {number} predates this node's return"),
@@ -156,46 +156,47 @@ impl LimitState {
     pub fn refund(
         &mut self,
         intent: [u8; 32],
-        waivers: &[Bytes],
+        commitments: &[Bytes],
         now: Now,
     ) -> Result<Refund, Refusal> {
-        let vouched = match self.ledger.refund_status(&intent) {
+        let proof_scope = match self.ledger.refund_status(&intent) {
             RefundStatus::Nothing => return Ok(Refund::Unchanged(Kept::default())),
             RefundStatus::Stays => {
-                let booked_ms = self.ledger.booked_at(&intent).unwrap_or_default();
+                let reserved_ms = self.ledger.reserved_at(&intent).unwrap_or_default();
                 return Ok(Refund::Unchanged(Kept {
-                    until_ms: now.on_wall(booked_ms.saturating_add(MAX_WINDOW_MS)),
+                    until_ms: now.on_wall(reserved_ms.saturating_add(MAX_WINDOW_MS)),
                 }));
             }
-            RefundStatus::Vouched(vouched) => vouched,
+            RefundStatus::Refundable(proof_scope) => proof_scope,
         };
-        self.check_waivers(&intent, &vouched, waivers)?;
-        let row = LedgerRow::GivenBack { intent, number: self.ledger.next_number(&intent) };
+        self.check_commitments(&intent, &proof_scope, commitments)?;
+        let row = LedgerRow::Refunded { intent, number: self.ledger.next_number(&intent) };
         self.ledger.record(&row);
         Ok(Refund::Granted(vec![row.append()].into()))
     }
 
     /// Checks that every member of the sharing named in this node's proof has committed not to sign
     /// the request.
-    fn check_waivers(
+    fn check_commitments(
         &self,
         intent: &[u8; 32],
-        vouched: &Vouched,
-        waivers: &[Bytes],
+        proof_scope: &ProofScope,
+        commitments: &[Bytes],
     ) -> Result<(), Refusal> {
         let local = &self.local;
-        let mut missing = vouched.members.clone();
-        for bytes in waivers {
-            let waiver = link::Waiver::decode(bytes)
+        let mut missing = proof_scope.members.clone();
+        for bytes in commitments {
+            let commitment = link::Waiver::decode(bytes)
                 .ok_or_else(|| Refusal::malformed("malformed non-signing commitment"))?;
-            let digest = waiver.digest(local.cluster.cluster_id.as_str());
-            let member = local.roster.get(&NodeId::from_bytes(waiver.node_id));
-            if !member.is_some_and(|member| member.identity.verify(&digest, &waiver.signature)) {
+            let digest = commitment.digest(local.cluster.cluster_id.as_str());
+            let member = local.roster.get(&NodeId::from_bytes(commitment.node_id));
+            if !member.is_some_and(|member| member.identity.verify(&digest, &commitment.signature))
+            {
                 return Err(Refusal::malformed("non-signing commitment has an invalid signature"));
             }
-            let about = waiver.intent == *intent
-                && waiver.key_id == vouched.key
-                && waiver.sharing == vouched.place;
+            let about = commitment.intent == *intent
+                && commitment.key_id == proof_scope.key
+                && commitment.sharing == proof_scope.position;
             if !about {
                 return Err(Refusal::new(
                     FailureCode::Stale,
@@ -203,7 +204,7 @@ impl LimitState {
                     "ask the node for a commitment for this request",
                 ));
             }
-            missing.remove(&waiver.node_id);
+            missing.remove(&commitment.node_id);
         }
         if missing.is_empty() {
             return Ok(());

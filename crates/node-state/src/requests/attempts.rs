@@ -94,7 +94,7 @@ impl Requests {
 
     /// Returns whether this node has stopped signing a request, a transfer or a round.
     pub(crate) fn is_void(&self, limits: &LimitState, id: &[u8; 32]) -> bool {
-        self.intents.withdrawn(id) || limits.ledger().is_waived(id)
+        self.intents.withdrawn(id) || limits.ledger().is_non_signing(id)
     }
 
     /// Checks an attempt against everything that this node has recorded.
@@ -122,7 +122,7 @@ impl Requests {
                     "two transfers of the attempt have one idempotency key",
                 ));
             }
-            // A whole transfer can be waived for a day after its expiry.
+            // A whole transfer can get a non-signing commitment for a day after its expiry.
             let until_ms = transfer.intent().expires_ms.saturating_add(ENTRY_RETENTION_MS);
             let mark = |id| Binding { name: share_mark(&id), value: id, until_ms };
             facts.share_marks.extend([transfer.digest(), claim.round_id()].map(mark));
@@ -135,7 +135,7 @@ impl Requests {
         Ok(facts)
     }
 
-    /// Refuses a transfer that this node has withdrawn, waived or closed.
+    /// Refuses a transfer that this node has withdrawn, closed or committed not to sign.
     pub(super) fn check_not_stopped(
         &self,
         limits: &LimitState,

@@ -81,7 +81,7 @@ pub(crate) fn decode_binding(body: &[u8]) -> Result<([u8; 32], bool), Malformed>
 /// share was released, so this assumes that one was.
 pub fn binding_of_announcement(body: &[u8]) -> Option<([u8; 32], Vec<u8>)> {
     match IntentRecord::decode(body) {
-        Ok(IntentRecord::Announced(seen)) => Some((seen.name, encode_binding(&seen.intent, true))),
+        Ok(IntentRecord::Announced(seen)) => Some((seen.key, encode_binding(&seen.intent, true))),
         Ok(IntentRecord::Withdrawn(_) | IntentRecord::Bound(_)) | Err(_) => None,
     }
 }
@@ -90,7 +90,7 @@ pub fn binding_of_announcement(body: &[u8]) -> Option<([u8; 32], Vec<u8>)> {
 pub(super) fn bind_key(seen: &SeenIntent, signed: bool) -> Change {
     Change::Put {
         table: Table::Names,
-        key: seen.name.to_vec(),
+        key: seen.key.to_vec(),
         body: encode_binding(&seen.intent, signed),
     }
 }
@@ -104,18 +104,18 @@ pub fn sign_acknowledgement(
 ) -> Bytes {
     let local = signer.local();
     let cluster = local.cluster.cluster_id.as_str();
-    let mut receipt = Receipt {
+    let mut acknowledgement = Receipt {
         intent: seen.intent,
         node_id: *local.node.as_bytes(),
         first_seen_ms: seen.first_seen_ms,
         signature: [0; 64],
     };
     if is_key_unique {
-        receipt.signature = signer.sign(&receipt.signed_digest(cluster));
-        receipt.encode().into()
+        acknowledgement.signature = signer.sign(&acknowledgement.signed_digest(cluster));
+        acknowledgement.encode().into()
     } else {
-        receipt.signature = signer.sign(&receipt.time_digest(cluster));
-        receipt.encode_time().into()
+        acknowledgement.signature = signer.sign(&acknowledgement.time_digest(cluster));
+        acknowledgement.encode_time().into()
     }
 }
 
@@ -144,18 +144,18 @@ impl Requests {
         limits: &LimitState,
         signed: &SignedIntent,
     ) -> Result<[u8; 32], Refusal> {
-        let (name, digest) = (key_digest(signed), signed.digest());
-        self.check_incoming(&name, &digest)?;
-        let live = self.intents.conflict(&name, &digest);
+        let (key, digest) = (key_digest(signed), signed.digest());
+        self.check_incoming(&key, &digest)?;
+        let live = self.intents.conflict(&key, &digest);
         let kept = match live {
             Some(other) => Some((other, self.may_be_signed(limits, &other))),
-            None => match self.disk.lookup(Table::Names, &name)? {
+            None => match self.disk.lookup(Table::Names, &key)? {
                 Some(body) => Some(decode_binding(&body).map_err(Refusal::internal)?),
                 None => None,
             },
         };
         let Some((other, may_be_signed)) = kept.filter(|(other, _)| *other != digest) else {
-            return Ok(name);
+            return Ok(key);
         };
         Err(key_in_use(&other, may_be_signed))
     }
@@ -171,8 +171,8 @@ impl Requests {
     /// Checks that the key of a known request has not been blocked since its announcement, which
     /// happens when a peer's copy binds the key to another request.
     pub(super) fn check_key_not_blocked(&self, seen: &SeenIntent) -> Result<(), Refusal> {
-        self.check_incoming(&seen.name, &seen.intent)?;
-        let body = self.disk.lookup(Table::Names, &seen.name)?;
+        self.check_incoming(&seen.key, &seen.intent)?;
+        let body = self.disk.lookup(Table::Names, &seen.key)?;
         match body.map(|body| decode_binding(&body)).transpose().map_err(Refusal::internal)? {
             Some((other, may_be_signed)) if other != seen.intent => {
                 Err(key_in_use(&other, may_be_signed))
@@ -183,7 +183,7 @@ impl Requests {
 
     /// Returns whether the key is durably bound to this request, and no incoming page disputes it.
     pub(crate) fn is_key_bound_to(&self, seen: &SeenIntent) -> bool {
-        self.is_bound(&seen.name, &seen.intent)
+        self.is_bound(&seen.key, &seen.intent)
     }
 
     /// Like [`Self::is_key_bound_to`], for a request that need not be live.
@@ -191,16 +191,16 @@ impl Requests {
         self.is_bound(&key_digest(signed), &signed.digest())
     }
 
-    fn is_bound(&self, name: &[u8; 32], digest: &[u8; 32]) -> bool {
-        let body = self.disk.lookup(Table::Names, name).ok().flatten();
+    fn is_bound(&self, key: &[u8; 32], digest: &[u8; 32]) -> bool {
+        let body = self.disk.lookup(Table::Names, key).ok().flatten();
         let bound = body.and_then(|body| decode_binding(&body).ok());
         bound.is_some_and(|(request, _)| request == *digest)
-            && self.check_incoming(name, digest).is_ok()
+            && self.check_incoming(key, digest).is_ok()
     }
 
     /// Checks that the page being copied does not bind the key to another request.
-    fn check_incoming(&self, name: &[u8; 32], digest: &[u8; 32]) -> Result<(), Refusal> {
-        let other = self.incoming.get(name).filter(|other| *other != digest);
+    fn check_incoming(&self, key: &[u8; 32], digest: &[u8; 32]) -> Result<(), Refusal> {
+        let other = self.incoming.get(key).filter(|other| *other != digest);
         other.map_or(Ok(()), |other| Err(key_in_use(other, true)))
     }
 
@@ -222,25 +222,30 @@ impl Requests {
         let Some(since_ms) = self.informed_since(limits, now) else {
             return false;
         };
-        let told_ms = now.witnessed_ms.saturating_sub(since_ms);
+        let informed_ms = now.witnessed_ms.saturating_sub(since_ms);
         let has_copied = || {
             let copied = self.disk.lookup(Table::Names, COPIED).ok().flatten();
             let copied = copied.and_then(|row| Some(u64::from_be_bytes(row.try_into().ok()?)));
             copied.is_some_and(|copied_ms| copied_ms >= since_ms)
         };
-        since_ms == 0 || told_ms >= governance.key_retention_ms(now) || has_copied()
+        since_ms == 0 || informed_ms >= governance.key_retention_ms(now) || has_copied()
     }
 
     /// Returns the nodes that have signed one of these receipts for a request.
-    pub fn receipt_signers(&self, digest: &[u8; 32], receipts: &[Bytes]) -> BTreeSet<u16> {
+    pub fn acknowledgers(&self, digest: &[u8; 32], acknowledgements: &[Bytes]) -> BTreeSet<u16> {
         let local = &self.local;
         let cluster = local.cluster.cluster_id.as_str();
-        let signers = receipts.iter().filter_map(|bytes| {
-            let receipt = Receipt::decode(bytes).filter(|receipt| receipt.intent == *digest)?;
-            let member = local.roster.get(&NodeId::from_bytes(receipt.node_id))?;
-            let signed =
-                Receipt::digest(cluster, &receipt.intent, &receipt.node_id, receipt.first_seen_ms);
-            let is_signed = member.identity.verify(&signed, &receipt.signature);
+        let signers = acknowledgements.iter().filter_map(|bytes| {
+            let acknowledgement = Receipt::decode(bytes)
+                .filter(|acknowledgement| acknowledgement.intent == *digest)?;
+            let member = local.roster.get(&NodeId::from_bytes(acknowledgement.node_id))?;
+            let signed = Receipt::digest(
+                cluster,
+                &acknowledgement.intent,
+                &acknowledgement.node_id,
+                acknowledgement.first_seen_ms,
+            );
+            let is_signed = member.identity.verify(&signed, &acknowledgement.signature);
             is_signed.then(|| member.index.get())
         });
         signers.collect()
@@ -253,12 +258,12 @@ impl Requests {
         governance: &Governance,
         limits: &LimitState,
         now: Now,
-        receipt_signers: &BTreeSet<u16>,
+        acknowledgers: &BTreeSet<u16>,
         signers: &[NodeId],
     ) -> BTreeSet<u16> {
         let local = &self.local;
         let number = |node: &NodeId| local.roster.index(node).map(|index| index.get());
-        let mut known = receipt_signers.clone();
+        let mut known = acknowledgers.clone();
         known.extend(signers.iter().filter_map(number));
         if !self.knows_all_keys(governance, limits, now) {
             known.remove(&local.index.get());

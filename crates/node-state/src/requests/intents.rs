@@ -20,7 +20,7 @@ pub struct SeenIntent {
     /// The intent's expiry.
     pub expires_ms: u64,
     /// Hash over initiator and idempotency key.
-    pub name: [u8; 32],
+    pub key: [u8; 32],
 }
 
 /// A row of the intent log.
@@ -51,7 +51,7 @@ impl IntentRecord {
                 .u64(seen.first_seen_ms)
                 .u64(seen.witnessed_ms)
                 .u64(seen.expires_ms)
-                .fixed(&seen.name)
+                .fixed(&seen.key)
                 .finish(),
             Self::Withdrawn(intent) => Writer::new().u8(2).fixed(intent).finish(),
             Self::Bound(all) => all.iter().fold(Writer::new().u8(3), Binding::write).finish(),
@@ -66,7 +66,7 @@ impl IntentRecord {
                 first_seen_ms: reader.u64()?,
                 witnessed_ms: reader.u64()?,
                 expires_ms: reader.u64()?,
-                name: reader.array()?,
+                key: reader.array()?,
             }),
             2 => Self::Withdrawn(reader.array()?),
             3 => Self::Bound(Binding::read_all(&mut reader)?),
@@ -81,7 +81,7 @@ impl IntentRecord {
 #[derive(Clone, Debug, Default)]
 pub struct Intents {
     seen: BTreeMap<[u8; 32], SeenIntent>,
-    names: BTreeMap<[u8; 32], [u8; 32]>,
+    by_key: BTreeMap<[u8; 32], [u8; 32]>,
     by_expiry: BTreeSet<(u64, [u8; 32])>,
     withdrawn: BTreeSet<[u8; 32]>,
     /// The takeover count of each request when this node was last asked to sign it.
@@ -104,7 +104,7 @@ impl Intents {
     pub(crate) fn record(&mut self, record: IntentRecord) {
         match record {
             IntentRecord::Announced(seen) => {
-                self.names.entry(seen.name).or_insert(seen.intent);
+                self.by_key.entry(seen.key).or_insert(seen.intent);
                 self.by_expiry.insert((seen.expires_ms, seen.intent));
                 self.seen.entry(seen.intent).or_insert(seen);
             }
@@ -135,8 +135,8 @@ impl Intents {
     }
 
     /// Another intent of the same initiator under the same idempotency key.
-    pub(crate) fn conflict(&self, name: &[u8; 32], intent: &[u8; 32]) -> Option<[u8; 32]> {
-        self.names.get(name).copied().filter(|other| other != intent)
+    pub(crate) fn conflict(&self, key: &[u8; 32], intent: &[u8; 32]) -> Option<[u8; 32]> {
+        self.by_key.get(key).copied().filter(|other| other != intent)
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -148,8 +148,8 @@ impl Intents {
         self.turns.remove(intent);
         if let Some(seen) = self.seen.remove(intent) {
             self.by_expiry.remove(&(seen.expires_ms, *intent));
-            if self.names.get(&seen.name) == Some(intent) {
-                self.names.remove(&seen.name);
+            if self.by_key.get(&seen.key) == Some(intent) {
+                self.by_key.remove(&seen.key);
             }
         }
     }
@@ -182,13 +182,13 @@ pub(super) fn intent_row(record: &IntentRecord) -> Change {
 mod tests {
     use super::*;
 
-    fn seen(intent: u8, name: u8, expires_ms: u64) -> SeenIntent {
+    fn seen(intent: u8, key: u8, expires_ms: u64) -> SeenIntent {
         SeenIntent {
             intent: [intent; 32],
             first_seen_ms: 5,
             witnessed_ms: 4,
             expires_ms,
-            name: [name; 32],
+            key: [key; 32],
         }
     }
 

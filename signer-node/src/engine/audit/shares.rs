@@ -76,7 +76,7 @@ impl AuditLog {
         self.recorder().note(entry);
     }
 
-    pub(crate) fn note_vouched(&self, approved: &Approved, audit_context: AuditContext) {
+    pub(crate) fn note_reservation_proof(&self, approved: &Approved, audit_context: AuditContext) {
         let entry = self.verdict_entry((Kind::BOOKING, "vouched"), approved, audit_context);
         self.recorder().note(with_summary(entry, approved));
     }

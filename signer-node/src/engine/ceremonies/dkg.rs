@@ -104,7 +104,7 @@ impl KeyGenerator {
             state.check_not_retired(now, roster.nodes())?;
         }
         let parties = u16::try_from(roster.len()).unwrap_or(u16::MAX);
-        let room = self.sessions.wait_for_capacity(false, order.purpose.needs_pairs()).await;
+        let start_guard = self.sessions.wait_for_capacity(false, order.purpose.needs_pairs()).await;
         let pairs = if order.purpose.needs_pairs() {
             self.pairs.pair_statuses(&roster)?
         } else {
@@ -143,7 +143,7 @@ impl KeyGenerator {
             peers,
             dealer,
         })?;
-        drop(room);
+        drop(start_guard);
         let effects = match self.sessions.begin(&**self, &order, &mut session, step).await {
             Ok(effects) => effects,
             Err(refusal) => {

@@ -20,7 +20,7 @@ use quorate_core::keys::PublicKeyPackage;
 use quorate_core::known::Known;
 use quorate_core::lineage::Lineage;
 use quorate_core::reshare::{Certificate, Request, Session, Setup};
-use quorate_node_state::keyring::known_key::{KnownKey, place_of, sharing_of};
+use quorate_node_state::keyring::known_key::{KnownKey, position_of, sharing_of};
 use quorate_node_state::keyring::record::SharingPosition;
 use quorate_node_state::refusal::Refusal;
 use quorate_policy::governance::MAX_STATEMENTS;
@@ -59,7 +59,7 @@ struct ApprovedReshare {
     request: Request,
     digest: [u8; 32],
     key: [u8; 32],
-    place: SharingPosition,
+    position: SharingPosition,
     /// The failure count of each peer in the new committee at the time of approval.
     strikes: BTreeMap<NodeId, u32>,
     /// The key record to add once this node has signed; `None` if the key is already known.
@@ -75,15 +75,15 @@ fn progress(approved: &ApprovedReshare, stage: &str) -> ReshareProgress {
     ReshareProgress {
         request_id: approved.digest.to_vec().into(),
         key_id: approved.key.to_vec().into(),
-        epoch: approved.place.0,
-        attempt: approved.place.1,
+        epoch: approved.position.0,
+        attempt: approved.position.1,
         stage: stage.to_owned(),
         ..ReshareProgress::default()
     }
 }
 
 /// Returns the position of the sharing that a request creates.
-fn place_of_request(request: &Request) -> SharingPosition {
+fn position_of_request(request: &Request) -> SharingPosition {
     (request.epoch().0, request.attempt().0)
 }
 
@@ -149,7 +149,7 @@ impl Resharer {
         self.state.check_space()?;
         let needs_pairs = request.active().purpose().needs_pairs();
         let makes_pairs = needs_pairs && self.makes_pairs(&request);
-        let room = self.sessions.wait_for_capacity(true, makes_pairs).await;
+        let start_guard = self.sessions.wait_for_capacity(true, makes_pairs).await;
         let approved = self.approve(&call, &request)?;
         let me = self.local.node;
         let makes_pairs = needs_pairs && self.makes_pairs(&approved.request);
@@ -177,16 +177,16 @@ impl Resharer {
         let (mut session, step) = started.map_err(Refusal::malformed)?;
         let slot = SessionSlot {
             request: approved.digest,
-            attempt: approved.place.1,
+            attempt: approved.position.1,
             name: String::new(),
-            reshare: Some((key, approved.place)),
+            reshare: Some((key, approved.position)),
             pairs: makes_pairs,
             peers: approved.request.participants(),
             dealer: None,
         };
         let inbox = self.sessions.open_slot(slot)?;
         self.join_lockstep(&approved);
-        drop(room);
+        drop(start_guard);
         let answer = progress(&approved, "round1");
         let begun = self.sessions.begin(&**self, &approved, &mut session, step).await;
         let effects = match begun {
@@ -197,12 +197,12 @@ impl Resharer {
             }
         };
         tracing::info!(
-            key = %hex::encode(key), epoch = approved.place.0, attempt = approved.place.1, "reshare started"
+            key = %hex::encode(key), epoch = approved.position.0, attempt = approved.position.1, "reshare started"
         );
         if !approved.request.has_possession_proofs() {
             tracing::warn!(key = %hex::encode(key), "resharing without proofs of possession; upgrade every host, then refresh the key again");
         }
-        self.audit.note_key(Kind::CEREMONY, "reshare-start", &key, Some(approved.place));
+        self.audit.note_key(Kind::CEREMONY, "reshare-start", &key, Some(approved.position));
         let drive = Arc::clone(&self.sessions).drive(
             Arc::clone(self),
             session,
@@ -269,29 +269,29 @@ impl Resharer {
 
     /// Returns the progress of a reshare that is running, prepared or complete.
     fn existing_progress(&self, request: &Request) -> Option<ReshareProgress> {
-        let (key, place, digest) =
-            (*request.key_id().as_bytes(), place_of_request(request), request.digest());
+        let (key, position, digest) =
+            (*request.key_id().as_bytes(), position_of_request(request), request.digest());
         let state = self.state.lock();
         let said = |stage: &str| ReshareProgress {
             request_id: digest.to_vec().into(),
             key_id: key.to_vec().into(),
-            epoch: place.0,
-            attempt: place.1,
+            epoch: position.0,
+            attempt: position.1,
             stage: stage.to_owned(),
             ..ReshareProgress::default()
         };
         if let Some(held) = state.keyring.get(&key) {
-            if place_of(held.lineage.active()) >= place {
+            if position_of(held.lineage.active()) >= position {
                 return Some(self.active_reshare(held));
             }
-            let stored = held.prepared.get(&place);
+            let stored = held.prepared.get(&position);
             if let Some(stored) = stored.filter(|stored| stored.request == digest) {
                 return Some(ReshareProgress {
                     part: self.local.signed_vote(stored).into(),
                     holds: stored.holds,
                     sharing: Some(quorate_proto::v1::Sharing {
-                        epoch: place.0,
-                        attempt: place.1,
+                        epoch: position.0,
+                        attempt: position.1,
                         id: stored.sharing.to_vec().into(),
                     }),
                     ..said("prepared")
@@ -359,7 +359,7 @@ impl Resharer {
         Ok(ApprovedReshare {
             digest: rebuilt.digest(),
             key,
-            place: place_of_request(&rebuilt),
+            position: position_of_request(&rebuilt),
             request: rebuilt,
             strikes,
             newcomer,
@@ -371,7 +371,7 @@ impl Resharer {
     /// Refuses a request that does not start from the active sharing, and reports which side lacks
     /// certificates.
     fn check_active(&self, active: &PublicKeyPackage, request: &Request) -> Result<(), Refusal> {
-        let (own, asked) = (place_of(active), place_of(request.active()));
+        let (own, asked) = (position_of(active), position_of(request.active()));
         if asked == own {
             return Ok(());
         }
@@ -467,9 +467,9 @@ impl Resharer {
     /// Stops a running attempt. A prepared sharing is kept.
     pub(crate) fn stop_reshare(&self, call: &StopReshare) -> Result<ReshareProgress, Refusal> {
         let key: [u8; 32] = array("key id", &call.key_id).map_err(Refusal::malformed)?;
-        let place = (call.epoch, call.attempt);
+        let position = (call.epoch, call.attempt);
         let mut state = self.state.lock();
-        state.ceremonies.stop_reshare(&key, place);
+        state.ceremonies.stop_reshare(&key, position);
         let held = state.keyring.get(&key);
         let held = held.ok_or_else(|| Refusal::unknown("the key"))?;
         Ok(self.active_reshare(held))

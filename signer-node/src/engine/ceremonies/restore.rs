@@ -52,8 +52,8 @@ impl RestoreConfirmation {
             ));
         }
         let challenge = array("challenge", &call.challenge).map_err(Refusal::malformed)?;
-        let said = self.state.lock().keyring.attest(about, challenge);
-        let body = said.encode();
+        let attested = self.state.lock().keyring.attest(about, challenge);
+        let body = attested.encode();
         let digest = RestoreAttestation::digest(local.cluster.cluster_id.as_str(), &body);
         let signed = Writer::new().bytes(&body).fixed(&local.identity.sign(&digest)).finish();
         Ok(Attestation { signed: signed.into() })
@@ -71,16 +71,16 @@ impl RestoreConfirmation {
             return Ok(self.status.status());
         }
         let challenge = self.state.lock().keyring.challenge();
-        let said = call
+        let attested = call
             .attestations
             .iter()
             .map(|signed| RestoreAttestation::open(local, &challenge, signed));
         // An invalid or stale attestation does not invalidate the others.
-        let (said, bad): (Vec<_>, Vec<_>) = said.partition(Result::is_ok);
-        let mut said: Vec<RestoreAttestation> = said.into_iter().flatten().collect();
+        let (attested, bad): (Vec<_>, Vec<_>) = attested.partition(Result::is_ok);
+        let mut attested: Vec<RestoreAttestation> = attested.into_iter().flatten().collect();
         let mut bad = bad.into_iter().filter_map(Result::err);
         match bad.next() {
-            Some(refusal) if said.is_empty() => return Err(refusal),
+            Some(refusal) if attested.is_empty() => return Err(refusal),
             Some(refusal) => tracing::warn!(%refusal, "ignoring an invalid attestation"),
             None => {}
         }
@@ -90,9 +90,9 @@ impl RestoreConfirmation {
             // The coordinator relays attestations, so closing a retired node's tunnel does not
             // stop them.
             let retired = state.retired_nodes(now);
-            said.retain(|attestation| !retired.contains(&attestation.signer()));
-            let (outcome, effects) = state.keyring.evaluate_attestations(&said, &retired, now);
-            state.keyring.note_attestations(said);
+            attested.retain(|attestation| !retired.contains(&attestation.signer()));
+            let (outcome, effects) = state.keyring.evaluate_attestations(&attested, &retired, now);
+            state.keyring.note_attestations(attested);
             let pending = (!effects.is_empty()).then(|| self.state.commit(&state, effects));
             (outcome, now.witnessed_ms, pending)
         };

@@ -61,7 +61,7 @@ pub(super) struct Confirmations {
     /// answer after the interval.
     postponed: BTreeSet<NodeId>,
     /// Each peer's own nonce reset count.
-    losses: BTreeMap<NodeId, u64>,
+    nonce_resets: BTreeMap<NodeId, u64>,
 }
 
 impl Confirmations {
@@ -116,7 +116,7 @@ impl Confirmations {
 /// A marker that some of the optional peers did not answer in time.
 pub(crate) struct Unanswered {
     answered: watch::Receiver<AnsweringPeers>,
-    heard: AnsweringPeers,
+    responders: AnsweringPeers,
 }
 
 impl PendingConfirmation {
@@ -134,16 +134,16 @@ impl PendingConfirmation {
         if matches!(tokio::time::timeout(patience, enough).await, Ok(Ok(_))) {
             return Ok(None);
         }
-        let heard = answered.borrow().clone();
+        let responders = answered.borrow().clone();
         match awaited {
             AwaitedPeers::AnyOf(needed) => Err(Refusal::unavailable(
                 format!(
                     "{} of {needed} other nodes have confirmed that this node is no copy",
-                    heard.len()
+                    responders.len()
                 ),
                 "start or upgrade the other nodes; see [snapshots] in this node's node.toml",
             )),
-            AwaitedPeers::IfTheyAnswer(_) => Ok(Some(Unanswered { answered, heard })),
+            AwaitedPeers::IfTheyAnswer(_) => Ok(Some(Unanswered { answered, responders })),
         }
     }
 }
@@ -188,9 +188,9 @@ impl CloneDetector {
     }
 
     /// Stops waiting for the peers that did not answer, until they answer again.
-    pub(crate) fn forget_silent_peers(&mut self, Unanswered { answered, heard }: Unanswered) {
+    pub(crate) fn forget_silent_peers(&mut self, Unanswered { answered, responders }: Unanswered) {
         let tracker = &mut self.detector.tracker;
-        tracker.answering.retain(|peer| heard.contains(peer));
+        tracker.answering.retain(|peer| responders.contains(peer));
         tracker.after_pause.take_if(|last| last.same_channel(&answered));
     }
 
@@ -219,8 +219,8 @@ impl CloneDetector {
     fn send_marker(&self, peer: &NodeId, marker: LivenessMarker) {
         // Builds that announce their versions ignore unknown messages.
         if self.peers.peer_version(peer).is_some_and(|version| version > GREETING) {
-            let losses = self.detector.losses;
-            self.peers.send_to_peer(peer, &MarkerMessage::Store { marker, losses }.encode());
+            let nonce_resets = self.detector.nonce_resets;
+            self.peers.send_to_peer(peer, &MarkerMessage::Store { marker, nonce_resets }.encode());
         }
     }
 
@@ -245,14 +245,16 @@ impl CloneDetector {
         message: MarkerMessage,
     ) {
         match message {
-            MarkerMessage::Store { marker, losses } => self.store_peer_marker(from, marker, losses),
+            MarkerMessage::Store { marker, nonce_resets } => {
+                self.store_peer_marker(from, marker, nonce_resets)
+            }
             MarkerMessage::Stored(page) => self.read_marker_page(keyring, from, &page),
         }
     }
 
-    fn store_peer_marker(&mut self, from: NodeId, marker: LivenessMarker, losses: u64) {
+    fn store_peer_marker(&mut self, from: NodeId, marker: LivenessMarker, nonce_resets: u64) {
         let detector = &mut self.detector;
-        if detector.tracker.losses.insert(from, losses).unwrap_or(0) != losses {
+        if detector.tracker.nonce_resets.insert(from, nonce_resets).unwrap_or(0) != nonce_resets {
             self.pools.lock().forget_entries_with(&from);
         }
         let page = detector.markers.keep(from, marker, self.local.boot);

@@ -90,11 +90,11 @@ fn open_log(path: &Path) -> io::Result<File> {
 /// Reads new kernel log records. Overwritten records, and records beyond the limit, count as a
 /// possible fork.
 fn may_indicate_fork(log: &mut impl Read) -> io::Result<bool> {
-    let mut room = [0; RECORD_BYTES];
+    let mut buffer = [0; RECORD_BYTES];
     for _ in 0..MAX_RECORDS {
-        let record = match log.read(&mut room) {
+        let record = match log.read(&mut buffer) {
             Ok(0) => return Ok(false),
-            Ok(length) => room.get(..length).unwrap_or_default(),
+            Ok(length) => buffer.get(..length).unwrap_or_default(),
             Err(error) => match error.kind() {
                 ErrorKind::WouldBlock => return Ok(false),
                 ErrorKind::BrokenPipe => return Ok(true),

@@ -37,7 +37,7 @@ pub(crate) enum MarkerMessage {
     /// A marker to store, with the sender's nonce reset count.
     Store {
         marker: LivenessMarker,
-        losses: u64,
+        nonce_resets: u64,
     },
     Stored(MarkerPage),
 }
@@ -46,7 +46,7 @@ impl MarkerMessage {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let out = Writer::new().u8(MARKERS);
         let out = match self {
-            Self::Store { marker, losses } => out.u8(STORE).fixed(marker).u64(*losses),
+            Self::Store { marker, nonce_resets } => out.u8(STORE).fixed(marker).u64(*nonce_resets),
             Self::Stored(page) => {
                 out.u8(STORED).fixed(&page.boot).u64(page.count).fixed(page.last.as_flattened())
             }
@@ -57,7 +57,9 @@ impl MarkerMessage {
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new("note", bytes);
         let said = match reader.array()? {
-            [MARKERS, STORE] => Self::Store { marker: reader.array()?, losses: reader.u64()? },
+            [MARKERS, STORE] => {
+                Self::Store { marker: reader.array()?, nonce_resets: reader.u64()? }
+            }
             [MARKERS, STORED] => {
                 let (boot, count) = (reader.array()?, reader.u64()?);
                 let last = (0..count).take(PAGE).map(|_| reader.array());

@@ -7,7 +7,7 @@
 //! The address book takes several rounds: first the attestation pages, then the records in them.
 //!
 //! ```text
-//! 4 | 1 | hash 32 | u64 time ms       the sender's records, as one hash, and its clock, if it believes it
+//! 4 | 1 | hash 32 | u64 time ms       the sender's records, as one hash, and its clock, if trusted
 //! 4 | 2 | RecordsQuery                asks for those that the sender does not have
 //! 4 | 3 | Records                     records and attestations
 //! ```
@@ -76,7 +76,7 @@ impl Replication {
         self.records_within(query, MAX_ANSWER_BYTES)
     }
 
-    fn records_within(&self, query: &RecordsQuery, room: usize) -> Result<Records, Refusal> {
+    fn records_within(&self, query: &RecordsQuery, max_bytes: usize) -> Result<Records, Refusal> {
         let have = record_names(query).map_err(Refusal::malformed)?;
         let have: BTreeSet<RecordId> = have.into_iter().collect();
         let mut state = self.state.lock();
@@ -87,7 +87,7 @@ impl Replication {
         }
         let offer = state.governance.offer(now);
         drop(state);
-        Ok(offer.response(&*self.local, &have, room))
+        Ok(offer.response(&*self.local, &have, max_bytes))
     }
 
     /// Accepts the records that enough nodes attest. Returns those that it refused.
@@ -100,14 +100,14 @@ impl Replication {
     }
 
     async fn replicate(&self, call: &Records, role: Role) -> Result<Unaccepted, Refusal> {
-        let (shown, said) = decode_batch(&self.local, call);
+        let (shown, attested) = decode_batch(&self.local, call);
         let attestations: Vec<Arc<Testimony>> = {
             let mut state = self.state.lock();
             let now = state.now()?;
             if role == Role::Operator {
                 state.governance.check_caught_up()?;
             }
-            state.governance.merge_attestations(said, role, now)
+            state.governance.merge_attestations(attested, role, now)
         };
         let evaluate =
             move |book: &Book, now| Ok(evaluate_batch(book, &shown, &attestations, role, now));
@@ -139,8 +139,8 @@ impl Replication {
     /// Handles a peer's replication message.
     pub(crate) fn on_records(self: &Arc<Self>, from: NodeId, message: &[u8]) {
         let answer = match message {
-            [_, SUMMARY, said @ ..] => {
-                let Some((summary, clock)) = said.split_first_chunk::<32>() else {
+            [_, SUMMARY, attested @ ..] => {
+                let Some((summary, clock)) = attested.split_first_chunk::<32>() else {
                     return;
                 };
                 if let Ok(said_ms) = clock.try_into() {

@@ -7,7 +7,7 @@ use quorate_core::known::Known;
 use quorate_core::lineage::Lineage;
 use quorate_node_state::codec::Malformed;
 use quorate_node_state::keyring::known_key::{
-    BackupOrigin, DisableReason, KnownKey, PreparedSharing, Sharings, place_in_order, place_of,
+    BackupOrigin, DisableReason, KnownKey, PreparedSharing, Sharings, position_of, sharing_position,
 };
 use quorate_node_state::keyring::record::{SharingPosition, SharingRecord};
 
@@ -46,17 +46,17 @@ struct KeyHistory {
 impl KeyHistory {
     /// Applies a row that activates a sharing; `sealed` is all zeros if this node has no share of
     /// it.
-    fn activate(&mut self, place: SharingPosition, sealed: [u8; 32], at_ms: u64) {
+    fn activate(&mut self, position: SharingPosition, sealed: [u8; 32], at_ms: u64) {
         // A prepared share at or below this position may be retained. The lineage decides that in
         // `settle`.
-        self.prepared.retain(|other, (stored, _)| *other > place || stored.holds);
+        self.prepared.retain(|other, (stored, _)| *other > position || stored.holds);
         self.since_ms = at_ms;
         if sealed != [0; 32] {
-            self.prepared.remove(&place);
-            self.since_ms = *self.activated_ms.entry(place).or_insert(at_ms);
+            self.prepared.remove(&position);
+            self.since_ms = *self.activated_ms.entry(position).or_insert(at_ms);
         }
-        self.active = Some((place, sealed));
-        self.activations.push((place, at_ms));
+        self.active = Some((position, sealed));
+        self.activations.push((position, at_ms));
     }
 }
 
@@ -152,7 +152,16 @@ fn apply_record(
             };
             history.insert(key, fresh);
         }
-        SharingRecord::Prepared { key, place, sharing, request, holds, part, sealed, lineage } => {
+        SharingRecord::Prepared {
+            key,
+            position,
+            sharing,
+            request,
+            holds,
+            part,
+            sealed,
+            lineage,
+        } => {
             let history = history.get_mut(&key).ok_or_else(unknown)?;
             let stored = PreparedSharing {
                 sharing,
@@ -162,17 +171,17 @@ fn apply_record(
                 package: None,
                 sealed: Vec::new(),
             };
-            history.prepared.insert(place, (stored, sealed));
+            history.prepared.insert(position, (stored, sealed));
             (history.lineage, history.row) = (lineage, row.number);
         }
-        SharingRecord::Active { key, place, at_ms, sealed, lineage } => {
+        SharingRecord::Active { key, position, at_ms, sealed, lineage } => {
             let history = history.get_mut(&key).ok_or_else(unknown)?;
-            history.activate(place, sealed, at_ms);
+            history.activate(position, sealed, at_ms);
             (history.lineage, history.row) = (lineage, row.number);
         }
-        SharingRecord::Resumed { key, place, at_ms, sealed, lineage } => {
+        SharingRecord::Resumed { key, position, at_ms, sealed, lineage } => {
             let history = history.get_mut(&key).ok_or_else(unknown)?;
-            history.activate(place, sealed, at_ms);
+            history.activate(position, sealed, at_ms);
             history.has_conflict = false;
             history.resumptions = history.resumptions.saturating_add(1);
             (history.lineage, history.row) = (lineage, row.number);
@@ -201,8 +210,8 @@ fn apply_record(
         SharingRecord::Conflict { key, .. } => {
             history.get_mut(&key).ok_or_else(unknown)?.has_conflict = true;
         }
-        SharingRecord::Restored { key, place, .. } => {
-            history.get_mut(&key).ok_or_else(unknown)?.unconfirmed = Some(place);
+        SharingRecord::Restored { key, position, .. } => {
+            history.get_mut(&key).ok_or_else(unknown)?.unconfirmed = Some(position);
         }
         SharingRecord::Confirmed { key, .. } => {
             history.get_mut(&key).ok_or_else(unknown)?.unconfirmed = None;
@@ -225,8 +234,8 @@ fn open_key(
     // Earlier builds erased a share that was prepared for the active position under another id, but
     // left it in the lineage.
     for sharing in lineage.retained() {
-        let place = place_in_order(&sharing);
-        let labels = [share_label(*key, place), prepared_label(*key, place)];
+        let position = sharing_position(&sharing);
+        let labels = [share_label(*key, position), prepared_label(*key, position)];
         if labels.iter().all(|label| contents.sealed(label).is_none()) {
             lineage.lose(&sharing);
         }
@@ -236,8 +245,8 @@ fn open_key(
         return Err(damaged(row, format!("the {label} is another key's")));
     }
     let share = match history.active {
-        Some((place, sealed)) if lineage.holds_active() && place == place_of(public) => {
-            let label = share_label(*key, place);
+        Some((position, sealed)) if lineage.holds_active() && position == position_of(public) => {
+            let label = share_label(*key, position);
             let share = vault.open_share(&label, sealed_as(contents, &label, &sealed, row)?)?;
             if share.public() != public {
                 return Err(damaged(row, format!("the {label} is of another sharing")));
@@ -250,18 +259,18 @@ fn open_key(
         _ => None,
     };
     let mut prepared = BTreeMap::new();
-    for (place, (mut stored, digest)) in history.prepared {
+    for (position, (mut stored, digest)) in history.prepared {
         let is_erased =
-            stored.holds && !lineage.held().iter().any(|held| place_in_order(held) == place);
-        if place <= place_of(public) || is_erased {
+            stored.holds && !lineage.held().iter().any(|held| sharing_position(held) == position);
+        if position <= position_of(public) || is_erased {
             continue;
         }
-        let label = prepared_label(*key, place);
+        let label = prepared_label(*key, position);
         stored.sealed = sealed_as(contents, &label, &digest, row)?.to_vec();
         // A record that does not open must not stop the active share from signing.
         let opened = vault.open_prepared(&label, &stored.sealed, &Known::NOTHING.package(public));
         stored.package = opened.ok().map(|opened| opened.package().clone());
-        prepared.insert(place, stored);
+        prepared.insert(position, stored);
     }
     let mut held = KnownKey::new(
         history.name,
@@ -272,7 +281,7 @@ fn open_key(
     )
     .with_resumptions(history.resumptions);
     held.stopped = history.stopped.max(history.has_conflict.then_some(DisableReason::Conflict));
-    held.unconfirmed = history.unconfirmed == Some(place_of(held.lineage.active()));
+    held.unconfirmed = history.unconfirmed == Some(position_of(held.lineage.active()));
     held.prepared = prepared;
     held.activations = history.activations;
     Ok((held, share))

@@ -12,7 +12,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use quorate_core::keys::PublicKeyPackage;
-use quorate_node_state::keyring::known_key::place_of;
+use quorate_node_state::keyring::known_key::position_of;
 use rustix::fs::{Mode, OFlags};
 
 /// Maximum file size in bytes: enough for far more keys than a node may have.
@@ -40,15 +40,15 @@ impl BackupTimes {
         let row = |line: &str| {
             let (mut words, mut key) = (line.split(' '), [0; 32]);
             hex::decode_to_slice(words.next()?, &mut key).ok()?;
-            let place = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
-            Some((key, (place, words.next()?.parse().ok()?)))
+            let position = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+            Some((key, (position, words.next()?.parse().ok()?)))
         };
         let text = String::from_utf8_lossy(&bytes);
         Self(text.lines().filter_map(row).collect())
     }
 
-    pub(super) fn has(&self, key: &[u8; 32], place: (u32, u32)) -> bool {
-        self.0.get(key).is_some_and(|(saved, _)| *saved == place)
+    pub(super) fn has(&self, key: &[u8; 32], position: (u32, u32)) -> bool {
+        self.0.get(key).is_some_and(|(saved, _)| *saved == position)
     }
 
     pub(super) fn last_ms(&self) -> Option<u64> {
@@ -64,7 +64,7 @@ impl BackupTimes {
 pub fn note(store: &Path, sharings: &[PublicKeyPackage], at_ms: u64) -> io::Result<()> {
     let mut known = BackupTimes::read(store).0;
     for public in sharings {
-        known.insert(*public.key_id().as_bytes(), (place_of(public), at_ms));
+        known.insert(*public.key_id().as_bytes(), (position_of(public), at_ms));
     }
     let lines = known.iter().map(|(key, ((epoch, attempt), at_ms))| {
         format!("{} {epoch} {attempt} {at_ms}\n", hex::encode(key))

@@ -23,7 +23,7 @@ const REFUSED_CERTIFICATES: Figure = Figure::counter(
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum TimedCall {
     Announce,
-    Vouch,
+    Reserve,
     Prepare,
     Sign,
     EcdsaOpen,
@@ -31,9 +31,9 @@ pub(crate) enum TimedCall {
 }
 
 impl TimedCall {
-    const WORDS: [(Self, &str); 6] = [
+    const LABELS: [(Self, &str); 6] = [
         (Self::Announce, "announce"),
-        (Self::Vouch, "vouch"),
+        (Self::Reserve, "vouch"),
         (Self::Prepare, "prepare"),
         (Self::Sign, "sign"),
         (Self::EcdsaOpen, "ecdsa_open"),
@@ -45,7 +45,7 @@ impl TimedCall {
         use coordinator_frame::Body;
         let call = match body? {
             Body::Announce(call) if call.parts.is_empty() => Self::Announce,
-            Body::Announce(_) => Self::Vouch,
+            Body::Announce(_) => Self::Reserve,
             Body::Prepare(_) => Self::Prepare,
             Body::Sign(_) => Self::Sign,
             Body::EcdsaOpen(_) => Self::EcdsaOpen,
@@ -97,7 +97,7 @@ pub(crate) struct CallMetrics {
 impl Default for CallMetrics {
     fn default() -> Self {
         Self {
-            timings: TimedCall::WORDS.map(|(call, _)| (call, Timings::default())).into(),
+            timings: TimedCall::LABELS.map(|(call, _)| (call, Timings::default())).into(),
             answers: Tally::default(),
             refused_certificates: Tally::default(),
         }
@@ -130,18 +130,18 @@ impl CallMetrics {
             let count = self.refused_certificates.of(&reason);
             scrape.put(&REFUSED_CERTIFICATES, &[("reason", reason.label())], count);
         }
-        for (call, word) in TimedCall::WORDS {
+        for (call, label) in TimedCall::LABELS {
             if let Some(timings) = self.timings.get(&call) {
-                timings.report(scrape, &CALL_TIME, &[("call", word)]);
+                timings.report(scrape, &CALL_TIME, &[("call", label)]);
             }
         }
-        for (answer, word) in [(CallResult::Given, "ok"), (CallResult::Unapproved, "unapproved")] {
-            scrape.put(&SIGN_CALLS, &[("result", word)], self.answers.of(&answer));
+        for (answer, label) in [(CallResult::Given, "ok"), (CallResult::Unapproved, "unapproved")] {
+            scrape.put(&SIGN_CALLS, &[("result", label)], self.answers.of(&answer));
         }
         for code in (1..).map_while(|number| FailureCode::try_from(number).ok()) {
-            let word = code.as_str_name().trim_start_matches("FAILURE_CODE_");
+            let label = code.as_str_name().trim_start_matches("FAILURE_CODE_");
             let count = self.answers.of(&CallResult::Refused(code));
-            scrape.put(&SIGN_CALLS, &[("result", &word.to_lowercase())], count);
+            scrape.put(&SIGN_CALLS, &[("result", &label.to_lowercase())], count);
         }
     }
 }

@@ -121,7 +121,7 @@ pub(crate) struct OpenedSignature {
     pub(crate) pairs: BTreeMap<NodeId, PairId>,
     pub(crate) since_ms: u64,
     /// The nonce reset count when its entry was taken.
-    pub(crate) losses: u64,
+    pub(crate) nonce_resets: u64,
 }
 
 /// A signature that this node has answered, and can still explain.
@@ -233,7 +233,7 @@ impl PoolTable {
 
     /// Returns whether there is capacity to join a run of the node that `leads` certain sets. A
     /// node that never finishes its runs must not crowd out the others.
-    fn has_room(&self, leads: impl Fn(&BTreeSet<NodeId>) -> bool) -> bool {
+    fn has_free_run_slot(&self, leads: impl Fn(&BTreeSet<NodeId>) -> bool) -> bool {
         let its = self.runs.values().filter(|run| leads(&run.signers));
         self.runs.len() < MAX_RUNS && its.count() < RUNS_PER_LEADER
     }
@@ -241,13 +241,13 @@ impl PoolTable {
     /// Truncates `due` to the available capacity. Runs with an unreachable node last until they
     /// time out. To keep them from using all capacity, sets without a run come first, then those
     /// that have waited longest.
-    fn select_runs(&mut self, due: &mut Vec<BTreeSet<NodeId>>, room: usize) {
+    fn select_runs(&mut self, due: &mut Vec<BTreeSet<NodeId>>, free_slots: usize) {
         due.retain(|signers| self.running(signers) < RUNS_PER_SET);
         due.sort_by_cached_key(|signers| {
             let turn = self.pools.get(signers).map_or(0, |pool| pool.turn);
             (self.running(signers), turn)
         });
-        due.truncate(room);
+        due.truncate(free_slots);
         for signers in due {
             self.turns = self.turns.saturating_add(1);
             let turn = self.turns;
@@ -282,7 +282,7 @@ impl PoolTable {
 
     /// Keeps a signature until its second round.
     pub(crate) fn keep_opened(&mut self, name: SessionId, waiting: OpenedSignature) {
-        make_room(&mut self.opened, MAX_OPENED, |held| held.since_ms);
+        evict_oldest(&mut self.opened, MAX_OPENED, |held| held.since_ms);
         self.opened.insert(name, waiting);
         let [peak, _] = &mut self.peak_opened;
         *peak = self.opened.len().max(*peak);
@@ -296,7 +296,7 @@ impl PoolTable {
         pairs: BTreeMap<NodeId, PairId>,
         since_ms: u64,
     ) {
-        make_room(&mut self.answered, MAX_ANSWERED, |held| held.since_ms);
+        evict_oldest(&mut self.answered, MAX_ANSWERED, |held| held.since_ms);
         let answered = AnsweredSignature { responded, pairs, since_ms };
         self.answered.insert(name, answered);
     }
@@ -415,7 +415,7 @@ impl PoolTable {
         let (mut counts, mut disagreeing) = (BTreeMap::new(), BTreeSet::new());
         let pooled = self.pools.keys();
         all.extend(pooled.filter(|set| is_quorum(committees, set)).cloned());
-        let room = OWN_RUNS.saturating_sub(self.runs.values().filter(|run| run.own).count());
+        let free_slots = OWN_RUNS.saturating_sub(self.runs.values().filter(|run| run.own).count());
         let opened = self.peak_opened.into_iter().max().unwrap_or_default();
         for signers in all {
             let size = self.size(&signers);
@@ -435,7 +435,7 @@ impl PoolTable {
             }
         }
         let mut due = counts.keys().cloned().collect();
-        self.select_runs(&mut due, room);
+        self.select_runs(&mut due, free_slots);
         (due.iter().filter_map(|signers| counts.remove_entry(signers)).collect(), disagreeing)
     }
 
@@ -490,7 +490,7 @@ impl PoolTable {
         most: usize,
     ) -> bool {
         let starter = leader(local, signers);
-        self.has_room(|set| leader(local, set) == starter) && self.size(signers) < most
+        self.has_free_run_slot(|set| leader(local, set) == starter) && self.size(signers) < most
     }
 
     /// Passes a message to its run, or keeps it until the run starts.
@@ -565,7 +565,7 @@ pub(crate) enum Delivery {
 }
 
 /// Evicts the oldest sixteenth of a full map, so that the search for them is rare.
-fn make_room<T>(held: &mut BTreeMap<SessionId, T>, most: usize, since_ms: impl Fn(&T) -> u64) {
+fn evict_oldest<T>(held: &mut BTreeMap<SessionId, T>, most: usize, since_ms: impl Fn(&T) -> u64) {
     if held.len() >= most {
         let mut by_age: Vec<_> = held.iter().map(|(name, item)| (since_ms(item), *name)).collect();
         by_age.sort_unstable();
@@ -594,7 +594,7 @@ mod tests {
         let [hostile, honest, me] = [1, 2, 3].map(|byte| NodeId::from_bytes([byte; 32]));
         let (mut pools, (inbox, _messages)) = (PoolTable::default(), mpsc::channel(1));
         for name in 0..=u8::MAX {
-            if pools.has_room(|set| set.contains(&hostile)) {
+            if pools.has_free_run_slot(|set| set.contains(&hostile)) {
                 let run = Run {
                     signers: [hostile, me].into(),
                     header: RunHeader { id: [name; 32], signers: 5, count: 1 },
@@ -606,7 +606,7 @@ mod tests {
             }
         }
         assert!(pools.runs.len() >= OWN_RUNS);
-        assert!(pools.has_room(|set| set.contains(&honest)));
+        assert!(pools.has_free_run_slot(|set| set.contains(&honest)));
     }
 
     #[test]

@@ -149,12 +149,12 @@ pub(super) fn answer_query(query: &Query, book: &Book, base: Option<&Book>, now:
         Query::Records(ids) => ids,
     };
     let (mut answered, mut records) = (0_u16, v1::Records::default());
-    let mut room = MAX_MESSAGE - 64;
+    let mut free_bytes = MAX_MESSAGE - 64;
     for id in ids.iter().take(MAX_WANTED) {
         if let Some(record) = book.accepted(id).map(|(record, _)| v1::Record::from(record)) {
-            match room.checked_sub(record.encoded_len().saturating_add(8)) {
+            match free_bytes.checked_sub(record.encoded_len().saturating_add(8)) {
                 Some(left) => {
-                    room = left;
+                    free_bytes = left;
                     records.records.push(record);
                 }
                 // It fits no message, and must come from a coordinator or in a file.

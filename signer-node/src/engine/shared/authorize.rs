@@ -23,15 +23,15 @@ impl LockedState {
         &mut self,
         signed: &SignedIntent,
         evidence: &SigningEvidence<'_>,
-        vouchers: &[Bytes],
+        proofs: &[Bytes],
     ) -> Result<(Arc<ActiveShare>, Authorization), Refusal> {
         let key = self.key_for(signed, evidence)?;
         let public = key.share.public();
-        let vouchers = self.at_current_time(|state, now, peer_times| {
-            state.limits.open_vouchers(now, signed, public, vouchers, peer_times)
+        let proofs = self.at_current_time(|state, now, peer_times| {
+            state.limits.verify_proofs(now, signed, public, proofs, peer_times)
         })?;
         let authorization =
-            self.authorize_as(LimitRole::Signer(&vouchers), signed, evidence, public)?;
+            self.authorize_as(LimitRole::Signer(&proofs), signed, evidence, public)?;
         self.requests.note_turn(signed.digest(), evidence.turn);
         Ok((key, authorization))
     }
@@ -54,15 +54,15 @@ impl LockedState {
     ///
     /// # Errors
     /// `Frozen`; `Denied` if the request has expired; `Stale` if another policy is in force,
-    /// another sharing is active, or the nonce reset count exceeds `losses`. The debit stays.
+    /// another sharing is active, or the nonce reset count exceeds `nonce_resets`. The debit stays.
     pub(crate) fn still_allowed(
         &mut self,
         approved: &Approved,
         key: &Arc<ActiveShare>,
-        losses: u64,
+        nonce_resets: u64,
     ) -> Result<(), Refusal> {
         let now = self.now()?;
-        if self.clones.losses() != losses {
+        if self.clones.nonce_resets() != nonce_resets {
             return Err(Refusal::stale(
                 "all nonces were dropped meanwhile, in case this node is a copy",
             ));

@@ -104,13 +104,13 @@ impl EcdsaSigner {
             signed: SignedIntent::decode(&first.signed_intent).map_err(Refusal::malformed)?,
             evidence: SigningEvidence {
                 approvals: &first.approvals,
-                receipts: &first.receipts,
+                acknowledgements: &first.receipts,
                 epoch: first.epoch,
                 sharing: first.sharing.as_ref(),
                 replaced: &first.replaced,
                 turn: first.turn,
             },
-            vouchers: &first.vouchers,
+            proofs: &first.vouchers,
             space,
         };
         let calls = [first].into_iter().chain(others).map(|call| {
@@ -173,11 +173,11 @@ impl EcdsaSigner {
                 return Err(pair_changed());
             }
             let (opened, envelope) = spend.release(receipt)?;
-            let Verdict { approved, key, losses } = verdict.clone();
+            let Verdict { approved, key, nonce_resets } = verdict.clone();
             let (entry, envelope) = (name.as_bytes().to_vec().into(), envelope.into());
             let answer = Answer::EcdsaRound1(EcdsaRound1 { entry, envelope }).into();
             let answer = RoundAnswer { answer, pairs: pairs.clone() };
-            let waiting = OpenedSignature { opened, approved, key, pairs, since_ms, losses };
+            let waiting = OpenedSignature { opened, approved, key, pairs, since_ms, nonce_resets };
             self.pools.lock().keep_opened(name, waiting);
             drop(guard);
             Ok(answer)
@@ -205,8 +205,8 @@ impl EcdsaSigner {
     /// its pair when this returns, so no later call of the batch makes another.
     pub(super) async fn respond(&self, round: SecondRound) -> Result<HeldResponse, Refusal> {
         let SecondRound { name, waiting, openings } = round;
-        let OpenedSignature { opened, approved, key, pairs, since_ms, losses } = waiting;
-        let verdict = Verdict { approved, key, losses };
+        let OpenedSignature { opened, approved, key, pairs, since_ms, nonce_resets } = waiting;
+        let verdict = Verdict { approved, key, nonce_resets };
         verdict.recheck(&mut self.state.lock())?;
         if !self.pairs.read().are_live(&pairs) {
             return Err(pair_changed());

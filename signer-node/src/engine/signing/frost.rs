@@ -106,13 +106,13 @@ impl FrostSigner {
             signed: SignedIntent::decode(&first.signed_intent).map_err(Refusal::malformed)?,
             evidence: SigningEvidence {
                 approvals: &first.approvals,
-                receipts: &first.receipts,
+                acknowledgements: &first.receipts,
                 epoch: first.epoch,
                 sharing: first.sharing.as_ref(),
                 replaced: &first.replaced,
                 turn: first.turn,
             },
-            vouchers: &first.vouchers,
+            proofs: &first.vouchers,
             space,
         };
         // Commitments are verified outside the lock. The policy's refusal still takes precedence.
@@ -148,11 +148,11 @@ impl FrostSigner {
         }
         let signers: Vec<NodeId> = package.signers().values().copied().collect();
         request.check_signers(&signers)?;
-        let (boot_ms, losses) = (self.time.boot_ms()?, request.state.clones.losses());
+        let (boot_ms, nonce_resets) = (self.time.boot_ms()?, request.state.clones.nonce_resets());
         // From here on these nonces are spent, whatever happens.
         let own = package
             .commitment(key.share.index())
-            .and_then(|commitment| key.take(&commitment, boot_ms, losses));
+            .and_then(|commitment| key.take(&commitment, boot_ms, nonce_resets));
         let nonces = own.ok_or_else(|| {
             Refusal::stale("this node no longer has the nonces of its commitment")
         })?;
@@ -261,7 +261,7 @@ impl FrostSigner {
     fn commitments(&self, key: &ActiveShare, count: usize) -> Result<Vec<Vec<u8>>, Refusal> {
         let mut state = self.state.lock();
         let boot_ms = state.read_clocks()?.boot_ms;
-        let rng = (state.clones.randomness(&[b"frost"])?, state.clones.losses());
+        let rng = (state.clones.randomness(&[b"frost"])?, state.clones.nonce_resets());
         drop(state);
         let (local, amount) = (&self.local, (count, self.nonce_limit()));
         key.commitments(&local.identity, &local.boot, boot_ms, amount, rng, self.form(count))

@@ -27,7 +27,7 @@ pub(super) struct PresentedRequest<'a> {
     pub(super) scheme: &'static str,
     pub(super) signed: SignedIntent,
     pub(super) evidence: SigningEvidence<'a>,
-    pub(super) vouchers: &'a [Bytes],
+    pub(super) proofs: &'a [Bytes],
     /// Whether the store has space, checked once for the batch.
     pub(super) space: &'a Result<(), Refusal>,
 }
@@ -39,7 +39,7 @@ pub(super) struct AuthorizedRequest<'a> {
     authorization: &'a Authorization,
     space: &'a Result<(), Refusal>,
     /// The nodes whose receipts came with the request, verified once for all its calls.
-    receipt_signers: BTreeSet<u16>,
+    acknowledgers: BTreeSet<u16>,
     /// The signer sets that have passed [`Self::check_signers`].
     checked: Vec<Vec<NodeId>>,
 }
@@ -52,8 +52,12 @@ impl<'a> AuthorizedRequest<'a> {
     /// Makes the last checks before a nonce is spent on a share with these signers.
     pub(super) fn check_signers(&mut self, signers: &[NodeId]) -> Result<(), Refusal> {
         if !self.checked.iter().any(|checked| checked == signers) {
-            let receipts = &self.receipt_signers;
-            self.state.check_acknowledged(self.authorization, receipts, signers.iter().copied())?;
+            let acknowledgements = &self.acknowledgers;
+            self.state.check_acknowledged(
+                self.authorization,
+                acknowledgements,
+                signers.iter().copied(),
+            )?;
             self.checked.push(signers.to_vec());
         }
         self.space.clone()
@@ -77,13 +81,13 @@ pub(super) struct Verdict {
     pub(super) approved: Arc<Approved>,
     pub(super) key: Arc<ActiveShare>,
     /// The nonce reset count when the nonces were spent.
-    pub(super) losses: u64,
+    pub(super) nonce_resets: u64,
 }
 
 impl Verdict {
     /// Checks that the verdict still holds. Nothing may be awaited between this and the release.
     pub(super) fn recheck(&self, state: &mut LockedState) -> Result<(), Refusal> {
-        state.still_allowed(&self.approved, &self.key, self.losses)?;
+        state.still_allowed(&self.approved, &self.key, self.nonce_resets)?;
         if state.requests.intents().withdrawn(self.approved.digest()) {
             return Err(Refusal::denied("the request was withdrawn"));
         }
@@ -135,17 +139,17 @@ impl<T> PendingShares<T> {
     ) -> Self {
         let mut state = shared.lock();
         let (key, authorization) =
-            match state.authorize_signer(&request.signed, &request.evidence, request.vouchers) {
+            match state.authorize_signer(&request.signed, &request.evidence, request.proofs) {
                 Ok(authorized) => authorized,
                 Err(refusal) => {
                     let refuse = |call: Result<C, _>| call.err().unwrap_or_else(|| refusal.clone());
                     return Self::without_debit(calls.into_iter().map(refuse));
                 }
             };
-        let losses = state.clones.losses();
+        let nonce_resets = state.clones.nonce_resets();
         let digest = authorization.approved().digest();
         let mut authorized = AuthorizedRequest {
-            receipt_signers: state.requests.receipt_signers(digest, request.evidence.receipts),
+            acknowledgers: state.requests.acknowledgers(digest, request.evidence.acknowledgements),
             state: &mut state,
             key: &key,
             authorization: &authorization,
@@ -177,7 +181,7 @@ impl<T> PendingShares<T> {
             let entry = entries.next().ok_or_else(|| Refusal::internal("no audit entry"))?;
             Ok(PendingShare { secret, entry, confirmation })
         });
-        let verdict = Verdict { approved: approved.into(), key, losses };
+        let verdict = Verdict { approved: approved.into(), key, nonce_resets };
         Self { debit: Some((verdict, pending)), entries: names, calls: calls.collect() }
     }
 

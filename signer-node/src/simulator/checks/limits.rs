@@ -11,19 +11,19 @@ use quorate_proto::link::Voucher;
 
 use super::{Checks, Violation};
 use crate::simulator::disk::DiskImage;
-use crate::simulator::treasury::{LIFETIME, LIMIT, WINDOW, meter};
+use crate::simulator::treasury::{LIFETIME, LIMIT, WINDOW, limit_counter};
 use crate::simulator::wire::short;
 use crate::store::Table;
 
 /// Denominator of the minimum fraction of a payment that honest nodes reserve. Every threshold
 /// divides it.
-const PARTS: u64 = 6;
+const DENOMINATOR: u64 = 6;
 
 /// Observed reservations and signatures.
 #[derive(Default)]
 pub(super) struct Limits {
     /// Reservations behind a released share or proof, by honest node and request: time and amount.
-    booked: BTreeMap<usize, BTreeMap<[u8; 32], (u64, Part)>>,
+    reserved: BTreeMap<usize, BTreeMap<[u8; 32], (u64, Part)>>,
     /// Requests that may have a signature: time, amount, and the minimum fraction that honest nodes
     /// have reserved.
     signable: BTreeMap<[u8; 32], (u64, u64, u64)>,
@@ -50,33 +50,33 @@ pub(super) fn ledger_rows(disk: &DiskImage) -> impl Iterator<Item = LedgerRow> {
 }
 
 /// Returns a request's reservation as stored on a disk.
-fn booked(disk: &DiskImage, digest: &[u8; 32]) -> Part {
+fn reserved(disk: &DiskImage, digest: &[u8; 32]) -> Part {
     match ledger_rows(disk).filter(|row| row.intent() == digest).last() {
-        Some(LedgerRow::Booked(reservation)) => reservation.booking().part(&meter()),
+        Some(LedgerRow::Reserved(reservation)) => reservation.booking().part(&limit_counter()),
         _ => Part::ZERO,
     }
 }
 
 impl Checks {
     /// Checks a reservation proof against the sender's disk.
-    pub(super) fn on_voucher(
+    pub(super) fn on_proof(
         &mut self,
         from: usize,
         digest: &[u8; 32],
-        voucher: &[u8],
+        proof: &[u8],
         (disk, now_ms): (&DiskImage, u64),
     ) -> Result<(), Violation> {
-        self.counters.vouchers += 1;
-        let voucher = Voucher::decode(voucher).expect("an honest node's proof decodes");
-        if voucher.part(&meter().digest()) > booked(disk, digest) {
+        self.counters.proofs += 1;
+        let proof = Voucher::decode(proof).expect("an honest node's proof decodes");
+        if proof.part(&limit_counter().digest()) > reserved(disk, digest) {
             return Err(format!("node {from} proved a larger reservation than its disk holds"));
         }
-        self.on_booked(from, digest, disk, now_ms)
+        self.on_reserved(from, digest, disk, now_ms)
     }
 
     /// Checks the reservation behind a released share or proof. The node's total must stay within
     /// its quota share, and it may reserve nothing for one window after losing its disk.
-    pub(super) fn on_booked(
+    pub(super) fn on_reserved(
         &mut self,
         from: usize,
         digest: &[u8; 32],
@@ -84,18 +84,18 @@ impl Checks {
         now_ms: u64,
     ) -> Result<(), Violation> {
         self.counters.checks += 1;
-        let part = booked(disk, digest);
+        let quota_share = reserved(disk, digest);
         let lost = self.limits.lost.get(&from);
-        if !part.is_zero() && lost.is_some_and(|lost_ms| now_ms < lost_ms + WINDOW) {
+        if !quota_share.is_zero() && lost.is_some_and(|lost_ms| now_ms < lost_ms + WINDOW) {
             return Err(format!(
                 "node {from} reserved for {} while its quota counts as exhausted",
                 short(digest)
             ));
         }
-        let all = self.limits.booked.entry(from).or_default();
-        all.insert(*digest, (now_ms, part));
+        let all = self.limits.reserved.entry(from).or_default();
+        all.insert(*digest, (now_ms, quota_share));
         let recent = all.values().filter(|(at_ms, _)| is_recent(*at_ms, now_ms));
-        let sum = recent.fold(Part::ZERO, |sum, (_, part)| sum.saturating_add(*part));
+        let sum = recent.fold(Part::ZERO, |sum, (_, quota_share)| sum.saturating_add(*quota_share));
         let nodes = self.cluster.nodes.len() as u16;
         if sum.times(nodes) > Part::of(Amount::from_u64(LIMIT), 1) {
             return Err(format!(
@@ -114,10 +114,12 @@ impl Checks {
         now_ms: u64,
     ) -> Result<(), Violation> {
         let least = self.least(threshold);
-        let booked = self.limits.booked.values();
-        let parts = booked.filter_map(|all| all.get(digest));
-        let sum = parts.fold(Part::ZERO, |sum, (_, part)| sum.saturating_add(*part));
-        if sum.times(PARTS as u16) < Part::of(Amount::from_u64(amount), 1).times(least as u16) {
+        let reserved = self.limits.reserved.values();
+        let quota_shares = reserved.filter_map(|all| all.get(digest));
+        let sum =
+            quota_shares.fold(Part::ZERO, |sum, (_, quota_share)| sum.saturating_add(*quota_share));
+        if sum.times(DENOMINATOR as u16) < Part::of(Amount::from_u64(amount), 1).times(least as u16)
+        {
             return Err(format!(
                 "{sum} is reserved of {amount} for {}, which may be signed",
                 short(digest)
@@ -128,7 +130,7 @@ impl Checks {
         let recent = signable.values().filter(|(at_ms, ..)| is_recent(*at_ms, now_ms));
         let sum: u64 = recent.map(|(_, amount, least)| amount * least).sum();
         let nodes = self.cluster.nodes.len() as u64;
-        if sum * nodes > PARTS * LIMIT * (nodes - self.malicious.len() as u64) {
+        if sum * nodes > DENOMINATOR * LIMIT * (nodes - self.malicious.len() as u64) {
             return Err(format!(
                 "{sum} sixths were signed within the window, with a limit of {LIMIT}"
             ));
@@ -136,14 +138,14 @@ impl Checks {
         Ok(())
     }
 
-    /// Returns the minimum fraction of a payment that honest nodes have reserved, out of [`PARTS`].
+    /// Returns the minimum fraction of a payment that honest nodes have reserved, out of [`DENOMINATOR`].
     /// A signer that relies on proofs credits each malicious node with `1 / h` of it, where `h` is
-    /// the higher threshold. Without proofs, each honest signer has reserved its own part.
+    /// the higher threshold. Without proofs, each honest signer has reserved its own quota share.
     fn least(&self, threshold: u64) -> u64 {
         let liars = self.malicious.len() as u64;
         let highest = threshold.max(self.threshold);
-        let shown = PARTS / highest * (highest - liars);
-        let own = PARTS / threshold * (threshold - liars.min(threshold - 1));
+        let shown = DENOMINATOR / highest * (highest - liars);
+        let own = DENOMINATOR / threshold * (threshold - liars.min(threshold - 1));
         shown.min(own)
     }
 }

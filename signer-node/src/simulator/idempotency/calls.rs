@@ -23,14 +23,14 @@ const PAGE_ROWS: usize = 2;
 pub(super) fn sign(
     node: &mut StateNode,
     (signed, public): (&SignedIntent, &PublicKeyPackage),
-    receipts: &[Bytes],
+    acknowledgements: &[Bytes],
     signers: &[NodeId],
     attempt: u64,
     now: Now,
 ) -> Result<(), Refusal> {
     let evidence = &SigningEvidence {
         approvals: &[],
-        receipts,
+        acknowledgements,
         epoch: 0,
         sharing: None,
         replaced: &[],
@@ -39,8 +39,9 @@ pub(super) fn sign(
     let role = LimitRole::Signer(&[]);
     let candidate = Candidate { signed, approvals: &[], evidence, public, role };
     let authorization = node.state.authorize(candidate, now, &mut Vec::new())?;
-    let receipts = node.state.requests.receipt_signers(authorization.approved().digest(), receipts);
-    node.state.check_acknowledged(&authorization, &receipts, signers.iter().copied())?;
+    let acknowledgements =
+        node.state.requests.acknowledgers(authorization.approved().digest(), acknowledgements);
+    node.state.check_acknowledged(&authorization, &acknowledgements, signers.iter().copied())?;
     let mut package = [0; 32];
     package[..8].copy_from_slice(&attempt.to_be_bytes());
     let (_, effects) = node.state.reserve(authorization, &[package], None, Vec::new());

@@ -16,7 +16,7 @@ use quorate_policy::solana::{Version, build};
 
 use super::{DAY_MS, HOUR_MS, RETENTION_MS, START_MS};
 use crate::engine::identity::NodeIdentity;
-use crate::simulator::records::governors::{self, CLUSTER, GOVERNORS, PEOPLE};
+use crate::simulator::records::governors::{self, APPROVERS, CLUSTER, GOVERNORS};
 use crate::simulator::row_store::Rows;
 use crate::simulator::state_node::{StateNode, correct_reading, identities};
 
@@ -124,7 +124,7 @@ unfreeze = {{ quorum = [{{ group = "security", min = 2 }}], delay = "4h" }}
 [ledger]
 nodes = {holders:?}
 names = "{retention_days}d"
-{people}
+{approvers}
 [[machine]]
 id = "{INITIATOR}"
 groups = []
@@ -143,7 +143,7 @@ match = {{ wallet = "hot", to = "any", initiator = ["{INITIATOR}"] }}
             loosen_hours = LOOSEN_MS / HOUR_MS,
             holders = Vec::from_iter(holders),
             retention_days = RETENTION_MS / DAY_MS,
-            people = *PEOPLE,
+            approvers = *APPROVERS,
             initiator_key = hex::encode(governors::key(INITIATOR).verifying_key().to_bytes()),
             key_id = hex::encode(self.public.key_id().as_bytes()),
         );

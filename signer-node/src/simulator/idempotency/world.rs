@@ -154,7 +154,7 @@ impl World {
             first_seen_ms: created_ms,
             witnessed_ms: created_ms,
             expires_ms: created_ms + life_ms,
-            name: [0; 32],
+            key: [0; 32],
         };
         let acknowledgements = self.hostile.iter().map(|node| {
             let local = &self.fixture.identities[usize::from(*node) - 1];
@@ -185,7 +185,8 @@ impl World {
         self.attempts += 1;
         let (fixture, open, attempt) = (self.fixture, &self.open[index], self.attempts);
         let (request, signed) = (open.request, open.signed.clone());
-        let (by, receipts): (Vec<u16>, Vec<Bytes>) = open.acknowledgements.iter().cloned().unzip();
+        let (by, acknowledgements): (Vec<u16>, Vec<Bytes>) =
+            open.acknowledgements.iter().cloned().unzip();
         let signers = self.dice.some(&self.everybody(), fixture.setting.threshold.into());
         let id = |node: &u16| fixture.identities[usize::from(*node) - 1].node;
         let ids: Vec<NodeId> = signers.iter().map(id).collect();
@@ -195,7 +196,7 @@ impl World {
             }
             let (node, now) = self.node(*signer);
             if let Err(refusal) =
-                calls::sign(node, (&signed, &fixture.public), &receipts, &ids, attempt, now)
+                calls::sign(node, (&signed, &fixture.public), &acknowledgements, &ids, attempt, now)
             {
                 self.say(&format!("{signer} refuses {request:?}: {refusal}"));
                 return Ok(());

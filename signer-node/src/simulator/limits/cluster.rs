@@ -9,7 +9,7 @@ use std::sync::Arc;
 use quorate_core::frost::Commitment;
 use quorate_core::lineage::Lineage;
 use quorate_node_state::governance::decision::Decision;
-use quorate_node_state::keyring::known_key::{place_of, sharing_of};
+use quorate_node_state::keyring::known_key::{position_of, sharing_of};
 use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
 use quorate_node_state::limits::ledger::check::LimitRole;
 use quorate_node_state::limits::proofs::Refund;
@@ -22,7 +22,7 @@ use quorate_proto::link::{Voucher, Waiver};
 use rand_chacha::ChaCha20Rng;
 use tonic::codegen::Bytes;
 
-use super::policy::{Limit, METERS, Request, UNIT};
+use super::policy::{LIMIT_COUNTERS, Limit, Request, UNIT};
 use crate::clock::{Now, Reading};
 use crate::engine::active_share::EnvelopeForm;
 use crate::engine::backup;
@@ -70,7 +70,7 @@ pub(super) struct Cluster {
     /// The sharings of each key, by epoch.
     pub(super) sharings: Vec<Vec<Rc<DealtSharing>>>,
     nodes: Vec<Node>,
-    meters: [Meter; METERS],
+    limit_counters: [Meter; LIMIT_COUNTERS],
     /// The source of nonces.
     rng: ChaCha20Rng,
     /// The number of signature shares released, which identifies their packages.
@@ -98,7 +98,7 @@ impl Cluster {
             limit,
             sharings: vec![Vec::new(); keys.len()],
             nodes: identities.iter().zip(clock_offsets).map(node).collect(),
-            meters: limit.meters(),
+            limit_counters: limit.limit_counters(),
             rng,
             released: 0,
         };
@@ -181,9 +181,9 @@ impl Cluster {
         let shares: Vec<_> = shares.collect();
         // A dealt share has no certificate, so the engine would refuse a backup of it.
         for share in &shares {
-            let (key, place) = (*share.public().key_id().as_bytes(), place_of(share.public()));
+            let (key, place) = (*share.public().key_id().as_bytes(), position_of(share.public()));
             let mut changes = key_rows(KEY_NAME, share, reading.wall_ms);
-            let restored = SharingRecord::Restored { key, place, at_ms: reading.wall_ms };
+            let restored = SharingRecord::Restored { key, position: place, at_ms: reading.wall_ms };
             changes.push(append_sharing_record(&restored));
             rows.commit(changes, None).unwrap();
         }
@@ -209,10 +209,15 @@ impl Cluster {
     }
 
     /// Returns a node's remaining quota for a request on each limit counter.
-    pub(super) fn remaining_quota(&mut self, node: usize, request: &Request) -> [Part; METERS] {
-        let (meters, limit) = (self.meters.clone(), self.limit.amount * UNIT);
+    pub(super) fn remaining_quota(
+        &mut self,
+        node: usize,
+        request: &Request,
+    ) -> [Part; LIMIT_COUNTERS] {
+        let (limit_counters, limit) = (self.limit_counters.clone(), self.limit.amount * UNIT);
         let (real, now) = self.node(node);
-        meters.map(|meter| real.remaining_quota(&request.digest, &meter, limit, now))
+        limit_counters
+            .map(|limit_counter| real.remaining_quota(&request.digest, &limit_counter, limit, now))
     }
 
     /// Asks a node to reserve these amounts and prove it. A node that does not know the key takes
@@ -222,12 +227,13 @@ impl Cluster {
         node: usize,
         request: &Request,
         shown: &DealtSharing,
-        parts: [Part; METERS],
+        quota_shares: [Part; LIMIT_COUNTERS],
     ) -> Option<Bytes> {
-        let parts = self.meters.iter().cloned().zip(parts).collect();
+        let quota_shares = self.limit_counters.iter().cloned().zip(quota_shares).collect();
         let (real, now) = self.node(node);
         let call = call_for(request, shown);
-        let (proof, effects) = real.reserve_for_signers(&call, &shown.record, &parts, now).ok()?;
+        let (proof, effects) =
+            real.reserve_for_signers(&call, &shown.record, &quota_shares, now).ok()?;
         real.commit(effects);
         Some(proof.encode().into())
     }
@@ -235,15 +241,18 @@ impl Cluster {
     /// Returns a hostile node's proof that it has reserved an unlimited amount.
     pub(super) fn false_proof(&self, node: usize, request: &Request) -> Bytes {
         let (local, sharing) = (&self.nodes[node].real.local, self.active(request.payment.key));
-        let mut parts = self.meters.each_ref().map(|meter| (meter.digest(), Part::ENDLESS));
-        parts.sort_unstable();
+        let mut quota_shares = self
+            .limit_counters
+            .each_ref()
+            .map(|limit_counter| (limit_counter.digest(), Part::ENDLESS));
+        quota_shares.sort_unstable();
         let mut proof = Voucher {
             intent: request.digest,
             node_id: *local.node.as_bytes(),
             key_id: request.intent.intent().key_id,
-            sharing: place_of(&sharing.public),
+            sharing: position_of(&sharing.public),
             given_ms: self.now_ms,
-            parts: parts.to_vec(),
+            parts: quota_shares.to_vec(),
             signature: [0; 64],
         };
         proof.signature = local.identity.sign(&proof.digest(CLUSTER));
@@ -297,32 +306,42 @@ impl Cluster {
     }
 
     /// Asks a node to commit not to sign a request, and returns whether it does.
-    pub(super) fn waive(&mut self, node: usize, request: &Request) -> bool {
+    pub(super) fn commit_not_to_sign(&mut self, node: usize, request: &Request) -> bool {
         let sharing = sharing_of(&self.active(request.payment.key).public);
         let (real, now) = self.node(node);
-        real.waive(&WaiverSubject { signed: request.intent.clone(), round: None }, &sharing, now)
-            .is_ok()
+        real.commit_not_to_sign(
+            &WaiverSubject { signed: request.intent.clone(), round: None },
+            &sharing,
+            now,
+        )
+        .is_ok()
     }
 
-    /// Returns the non-signing commitment of a node that has waived the request, or is hostile. A
+    /// Returns the non-signing commitment of a node that has given one, or is hostile. A
     /// node signs it for any sharing that the caller names.
-    pub(super) fn waiver(&self, node: usize, request: &Request, epoch: u32) -> Bytes {
+    pub(super) fn non_signing_commitment(
+        &self,
+        node: usize,
+        request: &Request,
+        epoch: u32,
+    ) -> Bytes {
         let local = &self.nodes[node].real.local;
-        let mut waiver = Waiver {
+        let mut commitment = Waiver {
             intent: request.digest,
             node_id: *local.node.as_bytes(),
             key_id: request.intent.intent().key_id,
             sharing: (epoch, 0),
             signature: [0; 64],
         };
-        waiver.signature = local.identity.sign(&waiver.digest(CLUSTER));
-        waiver.encode().into()
+        commitment.signature = local.identity.sign(&commitment.digest(CLUSTER));
+        commitment.encode().into()
     }
 
     /// Asks a node for a refund, and returns whether it grants one.
-    pub(super) fn refund(&mut self, node: usize, request: &Request, waivers: &[Bytes]) -> bool {
+    pub(super) fn refund(&mut self, node: usize, request: &Request, commitments: &[Bytes]) -> bool {
         let (real, now) = self.node(node);
-        let Ok(Refund::Granted(effects)) = real.state.limits.refund(request.digest, waivers, now)
+        let Ok(Refund::Granted(effects)) =
+            real.state.limits.refund(request.digest, commitments, now)
         else {
             return false;
         };

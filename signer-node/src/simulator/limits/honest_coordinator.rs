@@ -10,12 +10,12 @@ use quorate_policy::part::Part;
 
 use super::WINDOW_MS;
 use super::cluster::Cluster;
-use super::policy::{Limit, METERS, Payment, Request, UNIT};
+use super::policy::{LIMIT_COUNTERS, Limit, Payment, Request, UNIT};
 
 pub(super) struct HonestCoordinator {
     cluster: Cluster,
     /// The time and amounts of each payment.
-    paid: Vec<(u64, [u64; METERS])>,
+    paid: Vec<(u64, [u64; LIMIT_COUNTERS])>,
 }
 
 impl HonestCoordinator {
@@ -32,40 +32,53 @@ impl HonestCoordinator {
     }
 
     /// Returns the remainder of each limit, computed from the list of payments.
-    pub(super) fn left(&self) -> [u64; METERS] {
+    pub(super) fn left(&self) -> [u64; LIMIT_COUNTERS] {
         let is_recent = |at_ms: u64| at_ms + WINDOW_MS >= self.cluster.now_ms;
         let recent = self.paid.iter().filter(|(at_ms, _)| is_recent(*at_ms));
-        let limits = [self.cluster.limit.amount; METERS];
+        let limits = [self.cluster.limit.amount; LIMIT_COUNTERS];
         recent.fold(limits, |left, (_, paid)| [left[0] - paid[0], left[1] - paid[1]])
     }
 
     /// Signs a payment with only the nodes in `up`. Returns whether prior reservations were needed,
     /// or `None` if the payment does not pass.
-    pub(super) fn pay(&mut self, key: usize, amounts: [u64; METERS], up: &[usize]) -> Option<bool> {
+    pub(super) fn pay(
+        &mut self,
+        key: usize,
+        amounts: [u64; LIMIT_COUNTERS],
+        up: &[usize],
+    ) -> Option<bool> {
         let (cluster, number) = (&mut self.cluster, self.paid.len() as u64);
         let (sharing, now_ms) = (cluster.active(key), cluster.now_ms);
         let payment = Payment { number, input: number, key, amounts };
         let request = Request::new(payment, &sharing.public, (now_ms, now_ms + WINDOW_MS));
-        let mut rooms = amounts
+        let mut quotas = amounts
             .map(|asked| Rooms { asked: Amount::from_u64(asked * UNIT), rooms: BTreeMap::new() });
         for node in up {
-            for (meter, room) in rooms.iter_mut().zip(cluster.remaining_quota(*node, &request)) {
-                meter.rooms.insert(*node as u16, room);
+            for (limit_counter, remaining) in
+                quotas.iter_mut().zip(cluster.remaining_quota(*node, &request))
+            {
+                limit_counter.rooms.insert(*node as u16, remaining);
             }
         }
         let threshold = sharing.threshold();
-        let fits = |meter: &Rooms| meter.asked <= passes(meter.rooms.values().copied(), threshold);
+        let fits = |limit_counter: &Rooms| {
+            limit_counter.asked <= passes(limit_counter.rooms.values().copied(), threshold)
+        };
         let members = sharing.members.iter().filter(|node| up.contains(node));
         let members = members.map(|node| *node as u16).collect();
-        let division = divide(&Quorum { members, threshold, highest: threshold }, &rooms);
-        assert_eq!(division.is_some(), rooms.iter().all(fits), "`passes` and `divide` must agree");
+        let division = divide(&Quorum { members, threshold, highest: threshold }, &quotas);
+        assert_eq!(division.is_some(), quotas.iter().all(fits), "`passes` and `divide` must agree");
         let division = division?;
         let mut proofs = Vec::new();
-        if let Some(parts) = &division.parts {
+        if let Some(quota_shares) = &division.parts {
             for node in up {
-                let part = |meter: usize| parts[meter].get(&(*node as u16)).copied();
-                let parts = core::array::from_fn(|meter| part(meter).unwrap_or(Part::ZERO));
-                let proof = cluster.reserve(*node, &request, &sharing, parts);
+                let quota_share = |limit_counter: usize| {
+                    quota_shares[limit_counter].get(&(*node as u16)).copied()
+                };
+                let quota_shares = core::array::from_fn(|limit_counter| {
+                    quota_share(limit_counter).unwrap_or(Part::ZERO)
+                });
+                let proof = cluster.reserve(*node, &request, &sharing, quota_shares);
                 proofs.push(proof.expect("a node can reserve the quota that it reported"));
             }
         }

@@ -17,7 +17,7 @@ const CHAIN: Chain = Chain::Bitcoin(Network::Regtest);
 /// The number of wallets, each with its own key.
 const WALLETS: usize = 2;
 /// The number of limit counters.
-pub(super) const METERS: usize = 2;
+pub(super) const LIMIT_COUNTERS: usize = 2;
 /// Satoshi per unit of the model's amounts, so that no output is dust.
 pub(super) const UNIT: u64 = 1_000;
 
@@ -29,7 +29,7 @@ pub(super) struct Limit {
 }
 
 impl Limit {
-    pub(super) fn meters(self) -> [Meter; METERS] {
+    pub(super) fn limit_counters(self) -> [Meter; LIMIT_COUNTERS] {
         core::array::from_fn(|number| {
             let (to, asset) = (bitcoin_address(number as u8), Some(Asset::Native));
             let scope = ScopeKey::Destination { chain: CHAIN, to, asset };
@@ -73,7 +73,7 @@ pub(super) struct Payment {
     pub(super) input: u64,
     pub(super) key: usize,
     /// The amount on each limit counter. At least one is positive.
-    pub(super) amounts: [u64; METERS],
+    pub(super) amounts: [u64; LIMIT_COUNTERS],
 }
 
 /// A signed request.

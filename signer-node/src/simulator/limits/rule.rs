@@ -16,8 +16,8 @@ pub(crate) enum Rule {
     OnePartEach,
     /// `h` is the higher threshold of key and cluster.
     HigherThreshold,
-    /// A signer reserves less than its own part only with proof that others have reserved all the
-    /// rest.
+    /// A signer reserves less than its own quota share only with proof that others have reserved
+    /// all the rest.
     RemainderProved,
     /// Every signature share and every proof renews the time of the reservation.
     ReservationRenewed,

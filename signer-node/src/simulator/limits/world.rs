@@ -11,7 +11,7 @@ use tonic::codegen::Bytes;
 
 use self::attack::Attack;
 use super::cluster::Cluster;
-use super::policy::{Limit, METERS, Payment, Request};
+use super::policy::{LIMIT_COUNTERS, Limit, Payment, Request};
 use super::rule::Rule;
 use super::{LIMIT, LONG_WINDOW_MS, MINUTE_MS, NONCE_MS, PROOF_MS, SKEW_MS, SLACK_MS, WINDOW_MS};
 use crate::simulator::counters::LimitCounters;
@@ -25,7 +25,7 @@ const MOVES: usize = 60;
 const KEPT: usize = 6;
 /// Denominator of the fraction of a payment that honest nodes reserve. Every threshold and node
 /// count divides it.
-const PARTS: u64 = 12;
+const DENOMINATOR: u64 = 12;
 
 /// The cluster configuration of a run.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ pub(super) struct Setting {
     pub(super) threshold: u16,
     /// The members and threshold of each key.
     pub(super) keys: &'static [(&'static [usize], u16)],
-    pub(super) meters: usize,
+    pub(super) limit_counters: usize,
     /// Number of nodes that collude with the coordinator.
     pub(super) hostile: usize,
     /// The policy occasionally changes the quota holders.
@@ -46,7 +46,7 @@ const ONE_KEY: Setting = Setting {
     nodes: 3,
     threshold: 2,
     keys: &[(&[0, 1, 2], 2)],
-    meters: 1,
+    limit_counters: 1,
     hostile: 0,
     renames: false,
 };
@@ -59,10 +59,10 @@ pub(super) static SETTINGS: [Setting; 8] = [
         nodes: 4,
         threshold: 3,
         keys: &[(&[0, 1, 2], 2), (&[0, 1, 2, 3], 3)],
-        meters: 2,
+        limit_counters: 2,
         ..ONE_KEY
     },
-    Setting { meters: 2, hostile: 1, ..ONE_KEY },
+    Setting { limit_counters: 2, hostile: 1, ..ONE_KEY },
     Setting { nodes: 4, threshold: 3, keys: &[(&[0, 1, 2, 3], 3)], hostile: 2, ..ONE_KEY },
     Setting { nodes: 4, threshold: 3, hostile: 2, ..ONE_KEY },
     Setting { nodes: 4, keys: &[(&[0, 1, 2, 3], 2), (&[0, 1, 2], 3)], hostile: 1, ..ONE_KEY },
@@ -74,8 +74,8 @@ pub(super) static SETTINGS: [Setting; 8] = [
 pub(super) enum Move {
     /// Submit a new request.
     Ask,
-    /// Ask one node to reserve a part.
-    Vouch,
+    /// Ask one node to reserve a quota share.
+    Reserve,
     /// Assemble a package of commitments.
     Commit,
     /// Ask one signer for its share.
@@ -97,7 +97,7 @@ pub(super) enum Move {
 /// The default weight of each move.
 const USUAL: [(Move, u64); 19] = [
     (Move::Ask, 30),
-    (Move::Vouch, 60),
+    (Move::Reserve, 60),
     (Move::Commit, 30),
     (Move::Sign, 60),
     (Move::Push, 40),
@@ -142,7 +142,7 @@ pub(super) struct World {
     proofs: BTreeMap<[u8; 32], Vec<Bytes>>,
     packages: Vec<Package>,
     /// The nodes that have ever committed not to sign each request.
-    waived: BTreeMap<[u8; 32], BTreeSet<usize>>,
+    committed_nodes: BTreeMap<[u8; 32], BTreeSet<usize>>,
     /// The time and the contents of each signature.
     signed: Vec<(u64, Payment)>,
     counters: LimitCounters,
@@ -196,7 +196,7 @@ impl World {
             made: 0,
             proofs: BTreeMap::new(),
             packages: Vec::new(),
-            waived: BTreeMap::new(),
+            committed_nodes: BTreeMap::new(),
             signed: Vec::new(),
             counters: LimitCounters::default(),
             dice,
@@ -243,9 +243,9 @@ impl World {
         let window_ms = self.cluster.limit.window_ms;
         match next {
             Move::Ask => {}
-            Move::Vouch => {
+            Move::Reserve => {
                 let node = self.pick_honest();
-                self.vouch(node, &request);
+                self.request_proof(node, &request);
             }
             Move::Commit => {
                 self.commit(&request, &[]);
@@ -271,7 +271,7 @@ impl World {
                 ];
                 self.cluster.wait(*self.dice.pick(&times));
             }
-            Move::Refund => self.give_back(&request),
+            Move::Refund => self.request_refunds(&request),
             Move::Restart => {
                 let node = self.pick_honest();
                 self.cluster.restart(node);
@@ -287,7 +287,7 @@ impl World {
                 }
                 self.reshare(request.payment.key);
                 if self.dice.chance(600) {
-                    self.give_back(&request);
+                    self.request_refunds(&request);
                 }
                 if self.dice.chance(600) {
                     self.push(&request)?;
@@ -314,9 +314,9 @@ impl World {
         let is_version = !self.requests.is_empty() && self.dice.chance(200);
         let old = is_version.then(|| self.dice.pick(&self.requests).payment);
         let key = self.dice.place(self.setting.keys.len());
-        let mut amounts = [0; METERS];
-        while amounts == [0; METERS] {
-            for amount in &mut amounts[..self.setting.meters] {
+        let mut amounts = [0; LIMIT_COUNTERS];
+        while amounts == [0; LIMIT_COUNTERS] {
+            for amount in &mut amounts[..self.setting.limit_counters] {
                 let sizes = [LIMIT, LIMIT * 2 / 3, LIMIT / 2, self.dice.between(1, LIMIT), 0];
                 *amount = *self.dice.pick(&sizes);
             }
@@ -331,7 +331,7 @@ impl World {
     fn submit(
         &mut self,
         (input, key): (Option<u64>, usize),
-        amounts: [u64; METERS],
+        amounts: [u64; LIMIT_COUNTERS],
         lifetime_ms: u64,
     ) -> Rc<Request> {
         self.made += 1;
@@ -347,18 +347,21 @@ impl World {
 
     /// Has a node reserve all or a fraction of its remaining quota, sometimes after asking for more
     /// than that.
-    fn vouch(&mut self, node: usize, request: &Request) {
+    fn request_proof(&mut self, node: usize, request: &Request) {
         let asks_too_much = self.dice.chance(300);
         let part_of = if self.dice.chance(700) { 1 } else { self.dice.between(2, 3) as u16 };
-        let parts = self.cluster.remaining_quota(node, request).map(|room| room.divided(part_of));
-        let attempts = [[Part::ENDLESS; METERS], parts];
+        let quota_shares =
+            self.cluster.remaining_quota(node, request).map(|remaining| remaining.divided(part_of));
+        let attempts = [[Part::ENDLESS; LIMIT_COUNTERS], quota_shares];
         self.reserve(node, request, &attempts[usize::from(!asks_too_much)..]);
     }
 
     /// Asks a node to reserve each of these amounts in turn, until it issues a proof.
-    fn reserve(&mut self, node: usize, request: &Request, attempts: &[[Part; METERS]]) {
+    fn reserve(&mut self, node: usize, request: &Request, attempts: &[[Part; LIMIT_COUNTERS]]) {
         let shown = self.record_to_show(node, request.payment.key);
-        let reserve = |parts: &[Part; METERS]| self.cluster.reserve(node, request, &shown, *parts);
+        let reserve = |quota_shares: &[Part; LIMIT_COUNTERS]| {
+            self.cluster.reserve(node, request, &shown, *quota_shares)
+        };
         if let Some(proof) = attempts.iter().find_map(reserve) {
             self.proofs.entry(request.digest).or_default().push(proof);
             self.counters.proofs += 1;
@@ -420,14 +423,14 @@ impl World {
 
     fn push(&mut self, request: &Rc<Request>) -> Result<(), String> {
         if self.dice.chance(600) {
-            self.vouch_all(request);
+            self.request_all_proofs(request);
         }
         self.sign_all(request)
     }
 
-    fn vouch_all(&mut self, request: &Request) {
+    fn request_all_proofs(&mut self, request: &Request) {
         for node in self.honest() {
-            self.vouch(node, request);
+            self.request_proof(node, request);
         }
     }
 
@@ -441,25 +444,26 @@ impl World {
 
     /// Requests a non-signing commitment. A hostile node always gives one, and a commitment can be
     /// replayed forever.
-    fn ask_to_waive(&mut self, node: usize, request: &Request) {
-        if self.hostile.contains(&node) || self.cluster.waive(node, request) {
-            self.waived.entry(request.digest).or_default().insert(node);
+    fn ask_not_to_sign(&mut self, node: usize, request: &Request) {
+        if self.hostile.contains(&node) || self.cluster.commit_not_to_sign(node, request) {
+            self.committed_nodes.entry(request.digest).or_default().insert(node);
         }
     }
 
     /// Shows all non-signing commitments for a request and sharing to every honest node.
     fn spread(&mut self, request: &Request, epoch: u32) {
-        let waived = self.waived.get(&request.digest).into_iter().flatten();
-        let waivers: Vec<Bytes> =
-            waived.map(|node| self.cluster.waiver(*node, request, epoch)).collect();
+        let committed_nodes = self.committed_nodes.get(&request.digest).into_iter().flatten();
+        let commitments: Vec<Bytes> = committed_nodes
+            .map(|node| self.cluster.non_signing_commitment(*node, request, epoch))
+            .collect();
         for node in self.honest() {
-            self.counters.refunds += u64::from(self.cluster.refund(node, request, &waivers));
+            self.counters.refunds += u64::from(self.cluster.refund(node, request, &commitments));
         }
     }
 
     /// Requests non-signing commitments from the members of some sharing, from the other nodes or
     /// from all, then refunds.
-    fn give_back(&mut self, request: &Request) {
+    fn request_refunds(&mut self, request: &Request) {
         let sharing = Rc::clone(self.dice.pick(&self.cluster.sharings[request.payment.key]));
         let asked = match self.dice.below(5) {
             0 | 1 => sharing.members.clone(),
@@ -468,7 +472,7 @@ impl World {
         };
         for node in asked {
             if self.dice.chance(900) {
-                self.ask_to_waive(node, request);
+                self.ask_not_to_sign(node, request);
             }
         }
         self.spread(request, sharing.epoch());
@@ -495,16 +499,16 @@ impl World {
     fn check(&self) -> Result<(), String> {
         let (nodes, hostile) = (self.setting.nodes as u64, self.hostile.len() as u64);
         let since_ms = self.cluster.now_ms - (self.cluster.limit.window_ms - SLACK_MS);
-        for meter in 0..METERS {
+        for limit_counter in 0..LIMIT_COUNTERS {
             let mut largest: BTreeMap<u64, (u64, usize)> = BTreeMap::new();
             for (_, payment) in self.signed.iter().filter(|(at_ms, _)| *at_ms > since_ms) {
                 let known = largest.entry(payment.input).or_default();
-                *known = (*known).max((payment.amounts[meter], payment.key));
+                *known = (*known).max((payment.amounts[limit_counter], payment.key));
             }
-            let booked = largest.values().map(|(asked, key)| asked * self.least(*key));
+            let reserved = largest.values().map(|(asked, key)| asked * self.least(*key));
             // Without hostile nodes the quota holders have reserved all of it, whatever their
             // number.
-            if booked.sum::<u64>() * nodes > PARTS * LIMIT * (nodes - hostile) {
+            if reserved.sum::<u64>() * nodes > DENOMINATOR * LIMIT * (nodes - hostile) {
                 let signed: u64 = largest.values().map(|(asked, _)| asked).sum();
                 return Err(format!("{signed} of {LIMIT} signed with {hostile} hostile nodes"));
             }
@@ -513,13 +517,13 @@ impl World {
     }
 
     /// Returns the minimum fraction of each payment of a key that honest nodes have reserved, out
-    /// of [`PARTS`]. A signer that relies on proofs credits each hostile node with `1 / h`. Without
-    /// proofs, each honest signer has reserved its own part.
+    /// of [`DENOMINATOR`]. A signer that relies on proofs credits each hostile node with `1 / h`. Without
+    /// proofs, each honest signer has reserved its own quota share.
     fn least(&self, key: usize) -> u64 {
         let threshold = u64::from(self.setting.keys[key].1);
         let highest = threshold.max(self.setting.threshold.into());
-        let shown = PARTS / highest * (highest - self.hostile.len() as u64);
-        let own = PARTS / threshold * (threshold - self.worst[key]);
+        let shown = DENOMINATOR / highest * (highest - self.hostile.len() as u64);
+        let own = DENOMINATOR / threshold * (threshold - self.worst[key]);
         shown.min(own)
     }
 }

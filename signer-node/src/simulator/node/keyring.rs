@@ -4,7 +4,7 @@ use quorate_core::id::KeyId;
 use quorate_core::keys::KeyShare;
 use quorate_core::lineage::Lineage;
 use quorate_node_state::effects::Effects;
-use quorate_node_state::keyring::known_key::place_of;
+use quorate_node_state::keyring::known_key::position_of;
 
 use super::Node;
 use super::reshare::active_share;
@@ -45,8 +45,8 @@ impl Node {
         let lineage = &memory.keys.get(&key)?.lineage;
         let known = memory.real.state.keyring.get(key.as_bytes());
         let queued = memory.key_changes.values().filter_map(|change| change.activates(&key));
-        let highest = queued.chain(known.map(|known| place_of(known.lineage.active()))).max();
-        if highest.is_some_and(|highest| highest >= place_of(lineage.active())) {
+        let highest = queued.chain(known.map(|known| position_of(known.lineage.active()))).max();
+        if highest.is_some_and(|highest| highest >= position_of(lineage.active())) {
             return None;
         }
         let share = active_share(self.disk.synced(), lineage).filter(|_| lineage.holds_active());

@@ -28,7 +28,7 @@ use crate::simulator::bug::Bug;
 use crate::simulator::calls::PaymentCall;
 use crate::simulator::cluster::Cluster;
 use crate::simulator::state_node::UNLIMITED;
-use crate::simulator::treasury::{LIMIT, meter};
+use crate::simulator::treasury::{LIMIT, limit_counter};
 use crate::simulator::wire::{Body, ReserveCall, SignCall};
 
 /// An authorised and debited signature share whose rows are being written.
@@ -75,18 +75,22 @@ impl Node {
     /// Reports the remaining quota for a request.
     pub(super) fn on_quota_query(&mut self, digest: [u8; 32], context: &mut Context<'_>) {
         let (real, now) = self.real();
-        let room = real.remaining_quota(&digest, &meter(), LIMIT, now);
-        context.tell(Body::Room { digest, room });
+        let remaining = real.remaining_quota(&digest, &limit_counter(), LIMIT, now);
+        context.tell(Body::RemainingQuota { digest, remaining });
     }
 
-    pub(super) fn on_vouch(&mut self, call: &ReserveCall, context: &mut Context<'_>) {
+    pub(super) fn on_reserve(&mut self, call: &ReserveCall, context: &mut Context<'_>) {
         let (digest, sharing) = (call.intent.digest(), wire_sharing(call.sharing));
         let payment = PaymentCall { intent: &call.intent, approvals: &call.approvals, sharing };
         let (real, now) = self.real();
-        match real.reserve_for_signers(&payment, &call.record, &[(meter(), call.part)].into(), now)
-        {
+        match real.reserve_for_signers(
+            &payment,
+            &call.record,
+            &[(limit_counter(), call.quota_share)].into(),
+            now,
+        ) {
             Ok((proof, rows)) => {
-                let body = Body::Voucher { digest, voucher: proof.encode() };
+                let body = Body::Proof { digest, proof: proof.encode() };
                 if self.bug == Bug::ProvesBeforeSync {
                     context.tell(body);
                     self.commit(rows, AfterSync::Nothing);
@@ -127,7 +131,7 @@ impl Node {
         let (real, now) = self.real();
         let key = real.share_for(&payment)?;
         let public = key.share.public();
-        let proofs: Vec<Bytes> = call.vouchers.iter().cloned().map(Bytes::from).collect();
+        let proofs: Vec<Bytes> = call.proofs.iter().cloned().map(Bytes::from).collect();
         let proofs = real.open_proofs(&payment, public, &proofs, now)?;
         let authorization = real.authorize(&payment, public, LimitRole::Signer(&proofs), now)?;
         let package = open_package(&cluster, public, authorization.approved(), &call.commitments)?;

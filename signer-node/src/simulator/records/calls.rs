@@ -58,9 +58,9 @@ impl StateNode {
         call: &Records,
         now: Now,
     ) -> Result<Unaccepted, Refusal> {
-        let (shown, said) = decode_batch(&self.local, call);
+        let (shown, attested) = decode_batch(&self.local, call);
         let governance = &mut self.state.governance;
-        let attestations = governance.merge_attestations(said, Role::Node, now);
+        let attestations = governance.merge_attestations(attested, Role::Node, now);
         let (decision, (unaccepted, _)) =
             evaluate_batch(governance.book(), &shown, &attestations, Role::Node, now.into());
         self.apply_decision(&decision);

@@ -20,14 +20,14 @@ impl World {
         }
         self.older.clear();
         self.check_clocks_trusted()?;
-        let told = self.required_actions();
+        let required = self.required_actions();
         self.exchange()?;
         for node in self.honest() {
             let book = self.host(node).book();
             if book.newest().is_none() {
                 return Err(format!("node {node} never receives a policy"));
             }
-            if let Some(missing) = told.iter().find(|id| !book.contains(id)) {
+            if let Some(missing) = required.iter().find(|id| !book.contains(id)) {
                 return Err(format!("node {node} never receives {missing}"));
             }
         }
@@ -62,7 +62,7 @@ impl World {
     fn required_actions(&self) -> Vec<RecordId> {
         let suspended = self.facts.suspended();
         let honest = self.honest();
-        let told = self.facts.0.iter().filter(|(id, fact)| {
+        let required = self.facts.0.iter().filter(|(id, fact)| {
             let knows = |node: &&u16| self.hosts[usize::from(**node) - 1].book().follows(id);
             let count = honest.iter().filter(knows).count();
             let stops = fact.record.only_stops();
@@ -75,7 +75,7 @@ impl World {
             let is_order = !matches!(fact.what, RecordContent::Policy(..));
             is_order && enough
         });
-        told.map(|(id, _)| *id).collect()
+        required.map(|(id, _)| *id).collect()
     }
 
     /// Replicates between all nodes until all delays have passed.

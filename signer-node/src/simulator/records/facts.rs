@@ -53,7 +53,7 @@ impl Facts {
     }
 
     /// Records that an honest node has evaluated a directly submitted record.
-    pub(super) fn judged(&mut self, id: &RecordId, at_ms: u64) {
+    pub(super) fn note_evaluated(&mut self, id: &RecordId, at_ms: u64) {
         let fact = self.0.get_mut(id).expect("the record was published");
         fact.evaluated_ms = Some(fact.evaluated_ms.map_or(at_ms, |first| first.min(at_ms)));
     }

@@ -34,7 +34,7 @@ pub(super) const LOOSEN_MS: u64 = 48 * HOUR_MS;
 pub(super) const RESUME_MS: u64 = 4 * HOUR_MS;
 
 /// The policy's entries for the governors and the approver.
-pub(crate) static PEOPLE: LazyLock<String> = LazyLock::new(|| {
+pub(crate) static APPROVERS: LazyLock<String> = LazyLock::new(|| {
     let entry = |(name, group): (&str, &str)| {
         format!(
             "[[person]]\nid = \"{name}\"\ngroups = [\"{group}\"]\n[[person.credential]]\nid = \"laptop\"\nkind = \"ed25519\"\nkey = \"{}\"\n",
@@ -97,7 +97,7 @@ impl Draft {
             self.version,
             reinstates.join(", ")
         );
-        text.push_str(&PEOPLE);
+        text.push_str(&APPROVERS);
         text.push_str(&format!(
             "[[wallet]]\nid = \"hot\"\nkey_id = \"{}\"\nchain = \"solana:devnet\"\nkinds = [\"transfer\"]\nmax_fee = \"5000\"\n\
              [[rule]]\nid = \"pay\"\neffect = \"allow\"\nmatch = {{ wallet = \"hot\" }}\nlimits = [{{ scope = \"tx\", asset = \"native\", max = \"{}\" }}]\nrequire = [{{ group = \"treasury\", min = 1 }}]\n",

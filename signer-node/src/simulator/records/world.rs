@@ -298,7 +298,7 @@ impl World {
         let book = self.host(node).book();
         let at_ms = book.records().find(|(one, ..)| **one == id).map(|(.., at)| at.wall_ms);
         if let Some(at_ms) = at_ms.filter(|_| !self.hostile.contains(&node)) {
-            self.facts.judged(&id, at_ms.min(now_ms));
+            self.facts.note_evaluated(&id, at_ms.min(now_ms));
         }
         self.say(&format!("node {node} evaluates {id}"));
     }

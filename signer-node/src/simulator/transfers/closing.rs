@@ -127,7 +127,7 @@ fn an_acknowledged_round_prevents_closing() {
 #[test]
 fn a_later_round_prevents_closing_at_a_node_that_never_bound_the_first() {
     assert_needed(Rule::BoundRoundsEnded, THREE_NODES, |run| {
-        run.waive_round(&[0, 1, 2]);
+        run.end_round_unsigned(&[0, 1, 2]);
         run.pay(1, &[0, 1])?;
         run.close(&[1, 2])
     });
@@ -161,10 +161,10 @@ fn a_retry_closes_nothing() {
 }
 
 #[test]
-fn incomplete_waivers_close_nothing() {
-    assert_needed(Rule::AllMembersWaive, Setting::strict(2, 3), |run| {
+fn incomplete_non_signing_commitments_close_nothing() {
+    assert_needed(Rule::CommitmentsOfAllMembers, Setting::strict(2, 3), |run| {
         run.pay(1, &[0, 1, 2])?;
-        run.waive_round(&[0, 1, 2]);
+        run.end_round_unsigned(&[0, 1, 2]);
         run.close(&[0, 1, 2])
     });
 }
@@ -250,7 +250,7 @@ fn ended_rounds_close_months_after_a_change_of_quota_holders() {
     run.cluster.wait(100 * DAY_MS);
     let refusal = run.cluster.close(1, &run.transfer).unwrap_err();
     assert_eq!(refusal.cause(), Cause::RoundOpen { round: 1 });
-    run.waive_round(&[0, 1, 2, 3]);
+    run.end_round_unsigned(&[0, 1, 2, 3]);
     run.close(&[1, 2]).unwrap();
     assert!(run.is_closed() && run.refusals.is_empty(), "{:#?}", run.refusals);
 }

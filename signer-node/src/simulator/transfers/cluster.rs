@@ -10,7 +10,7 @@ use quorate_core::lineage::Lineage;
 use quorate_node_state::authorize::{Authorization, Candidate, SigningEvidence};
 use quorate_node_state::effects::Effects;
 use quorate_node_state::governance::decision::Decision;
-use quorate_node_state::keyring::known_key::{PreparedSharing, place_of, sharing_of};
+use quorate_node_state::keyring::known_key::{PreparedSharing, position_of, sharing_of};
 use quorate_node_state::limits::ledger::check::LimitRole;
 use quorate_node_state::refusal::Refusal;
 use quorate_node_state::requests::idempotency::sign_acknowledgement;
@@ -55,7 +55,7 @@ fn genesis(setting: Setting) -> Genesis {
 pub(super) struct SignCall<'a> {
     pub(super) request: &'a Request,
     pub(super) signers: &'a [usize],
-    pub(super) receipts: &'a [Bytes],
+    pub(super) acknowledgements: &'a [Bytes],
 }
 
 pub(super) struct Cluster {
@@ -251,7 +251,7 @@ impl Cluster {
             sealed: Vec::new(),
         };
         let lineage = keyring.get(&key).expect("a member").lineage.clone();
-        keyring.add_prepared(key, None, lineage, place_of(public), prepared);
+        keyring.add_prepared(key, None, lineage, position_of(public), prepared);
     }
 
     /// Announces a request to a node, and returns its acknowledgement.
@@ -260,8 +260,7 @@ impl Cluster {
         if self.is_hostile(node) {
             let (intent, now_ms) = (request.signed.digest(), self.now_ms);
             let (first_seen_ms, witnessed_ms, expires_ms) = (now_ms, now_ms, u64::MAX);
-            let seen =
-                SeenIntent { intent, first_seen_ms, witnessed_ms, expires_ms, name: [0; 32] };
+            let seen = SeenIntent { intent, first_seen_ms, witnessed_ms, expires_ms, key: [0; 32] };
             return Ok(sign_acknowledgement(&*self.nodes[node].local, &seen, true));
         }
         let (real, now) = self.node(node);
@@ -277,7 +276,7 @@ impl Cluster {
         let signers: Vec<_> = call.signers.iter().map(|it| self.nodes[*it].local.node).collect();
         let evidence = &SigningEvidence {
             approvals: &[],
-            receipts: call.receipts,
+            acknowledgements: call.acknowledgements,
             epoch: self.sharing.epoch(),
             sharing: None,
             replaced: &[],
@@ -291,9 +290,9 @@ impl Cluster {
         let authorization = real.state.authorize(candidate, now, &mut peer_times);
         self.verified_times += peer_times.len();
         let (authorization, state) = (authorization?, &self.nodes[node].state);
-        let receipts =
-            state.requests.receipt_signers(authorization.approved().digest(), call.receipts);
-        state.check_acknowledged(&authorization, &receipts, signers.into_iter())?;
+        let acknowledgements =
+            state.requests.acknowledgers(authorization.approved().digest(), call.acknowledgements);
+        state.check_acknowledged(&authorization, &acknowledgements, signers.into_iter())?;
         state.check_unchanged(authorization.approved(), &key, now)?;
         Ok(authorization)
     }
@@ -320,7 +319,7 @@ impl Cluster {
     }
 
     /// Asks a node for a non-signing commitment, under the sharing that it takes to be active.
-    pub(super) fn waive(
+    pub(super) fn commit_not_to_sign(
         &mut self,
         node: usize,
         subject: &WaiverSubject,
@@ -332,18 +331,18 @@ impl Cluster {
             if let Some(key) = real.state.keyring.get(&subject.signed.intent().key_id) {
                 public.clone_from(key.lineage.active());
             }
-            real.waive(subject, &sharing_of(&public), now)?;
+            real.commit_not_to_sign(subject, &sharing_of(&public), now)?;
         }
         let local = &self.nodes[node].local;
-        let mut waiver = Waiver {
+        let mut commitment = Waiver {
             intent: subject.id(),
             node_id: *local.node.as_bytes(),
             key_id: subject.signed.intent().key_id,
-            sharing: place_of(&public),
+            sharing: position_of(&public),
             signature: [0; 64],
         };
-        waiver.signature = local.identity.sign(&waiver.digest(CLUSTER));
-        Ok(waiver.encode())
+        commitment.signature = local.identity.sign(&commitment.digest(CLUSTER));
+        Ok(commitment.encode())
     }
 
     /// Starts a closing at a node, and returns the rows that it has yet to write.

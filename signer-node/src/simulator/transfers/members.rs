@@ -9,20 +9,20 @@ use super::setting::Setting;
 const ALL: [usize; 5] = [0, 1, 2, 3, 4];
 
 /// Nodes 2 to 4 reshare among themselves. Nodes 0 and 1 never learn of it, and sign round 0. Then
-/// every node is asked to waive that round.
+/// every node is asked not to sign that round.
 fn sign_with_removed_members(run: &mut ScriptedRun) -> Result<(), String> {
     let old = run.cluster.reshare(&[2, 3, 4], &[2, 3, 4]);
     run.renew_transfer();
     let new = core::mem::replace(&mut run.cluster.sharing, old);
     run.pay(1, &ALL)?;
     run.cluster.sharing = new;
-    run.waive_round(&ALL);
+    run.end_round_unsigned(&ALL);
     Ok(())
 }
 
 #[test]
 fn a_removed_member_gets_no_transfer_paid_twice_under_a_strict_rule() {
-    assert_needed(Rule::FormerMembersWaive, Setting::strict(2, 5), |run| {
+    assert_needed(Rule::CommitmentsOfFormerMembers, Setting::strict(2, 5), |run| {
         sign_with_removed_members(run)?;
         run.pay(2, &[2, 3, 4, 0])
     });
@@ -31,7 +31,7 @@ fn a_removed_member_gets_no_transfer_paid_twice_under_a_strict_rule() {
 #[test]
 fn a_round_that_removed_members_have_signed_prevents_closing() {
     for setting in [Setting::strict(2, 5), Setting::of(2, 5)] {
-        assert_needed(Rule::FormerMembersWaive, setting, |run| {
+        assert_needed(Rule::CommitmentsOfFormerMembers, setting, |run| {
             sign_with_removed_members(run)?;
             run.close(&ALL)
         });
@@ -43,7 +43,7 @@ fn a_round_that_removed_members_have_signed_prevents_closing() {
 #[test]
 fn a_superseded_reshare_gets_no_transfer_paid_twice_under_a_strict_rule() {
     let setting = Setting { members: 3, ..Setting::strict(2, 5) };
-    assert_needed(Rule::FormerMembersWaive, setting, |run| {
+    assert_needed(Rule::CommitmentsOfFormerMembers, setting, |run| {
         run.cluster.reshare(&[3, 4], &[3, 4]);
         run.cluster.prepare_sharing(2);
         let superseded = run.cluster.reshare(&[0, 1, 2], &[0, 1, 2]);
@@ -51,7 +51,7 @@ fn a_superseded_reshare_gets_no_transfer_paid_twice_under_a_strict_rule() {
         let refreshed = core::mem::replace(&mut run.cluster.sharing, superseded);
         run.pay(1, &[3, 4, 0, 1])?;
         run.cluster.sharing = refreshed;
-        run.waive_round(&ALL);
+        run.end_round_unsigned(&ALL);
         run.pay(2, &ALL)
     });
 }
@@ -62,20 +62,20 @@ fn nodes_without_a_share_help_to_end_an_unsigned_round_under_a_strict_rule() {
     run.cluster.reshare(&[1, 2, 3], &[1, 2, 3]);
     run.renew_transfer();
     run.announce(1, &ALL);
-    run.waive_round(&ALL);
+    run.end_round_unsigned(&ALL);
     run.pay(2, &[1, 2, 3, 4]).unwrap();
     assert!(run.refusals.is_empty(), "{:#?}", run.refusals);
 }
 
 /// The last two nodes join the key's committee and sign round 0. Nodes 0 and 1 have left it, but
-/// never get the certificate. They waive that round and sign the next one.
+/// never get the certificate. They commit not to sign that round, and sign the next one.
 #[test]
 fn a_withheld_reshare_does_not_end_a_signed_round() {
     let honest = Setting { members: 3, ..Setting::of(2, 5) };
     // Node 2 is the honest dealer. In the second cluster it stays a member and knows the new sharing.
     for (setting, dealer, members, rule) in [
-        (honest, 2, &ALL[3..], Rule::NoWaiverDuringReshare),
-        (Setting { hostile: 1, ..honest }, 0, &ALL[2..], Rule::KnownSharingWaives),
+        (honest, 2, &ALL[3..], Rule::NoCommitmentDuringReshare),
+        (Setting { hostile: 1, ..honest }, 0, &ALL[2..], Rule::CommitmentForKnownSharing),
     ] {
         assert_needed(rule, setting, |run| {
             let old = run.cluster.reshare(members, members);
@@ -83,18 +83,18 @@ fn a_withheld_reshare_does_not_end_a_signed_round() {
             run.renew_transfer();
             run.pay(1, &[3, 4, 2])?;
             run.cluster.sharing = old;
-            run.waive_round(&[0, 1, 2]);
+            run.end_round_unsigned(&[0, 1, 2]);
             run.pay(2, &ALL)
         });
     }
 }
 
 #[test]
-fn a_pending_refresh_does_not_prevent_waivers() {
+fn a_pending_refresh_does_not_prevent_non_signing_commitments() {
     let ScriptedRun { mut cluster, transfer, .. } = ScriptedRun::new(Setting::of(2, 3));
     cluster.reshare(&[0, 1, 2], &[]);
     cluster.prepare_sharing(0);
-    cluster.waive(0, &WaiverSubject { signed: transfer.signed, round: None }).unwrap();
+    cluster.commit_not_to_sign(0, &WaiverSubject { signed: transfer.signed, round: None }).unwrap();
 }
 
 #[test]

@@ -19,24 +19,26 @@ pub(crate) enum Rule {
     NothingAfterLoss,
     /// A node acknowledges and closes nothing for a transfer that is dated in the future.
     NotForwardDated,
-    /// A node signs nothing for a transfer that it has waived.
+    /// A node signs nothing for a transfer that it has committed not to sign.
     VoidTransferUnsigned,
-    /// A node signs nothing in a round that it has waived.
-    WaivedRoundUnsigned,
-    /// A node waives no transfer or round for which it has released a share.
-    NoWaiverAfterShare,
-    /// Waivers end a round only if every member has given one.
-    AllMembersWaive,
-    /// Waivers count only if the key has had the same members since the transfer was made.
+    /// A node signs nothing in a round that it has committed not to sign.
+    RoundCommitmentKept,
+    /// A node gives no commitment for a transfer or round for which it has released a share.
+    NoCommitmentAfterShare,
+    /// Non-signing commitments end a round only if every member has given one.
+    CommitmentsOfAllMembers,
+    /// Non-signing commitments count only if the key has had the same members since the transfer
+    /// was made.
     SameCommittee,
     /// A new member signs nothing for earlier transfers.
     NewMembersAbstain,
-    /// A node waives no transfer or round while it has voted for other members.
-    NoWaiverDuringReshare,
-    /// A waiver counts only if the signer knows the sharing that it names.
-    KnownSharingWaives,
-    /// Under a strict rule, and for closing, every node that is not retired must waive a round.
-    FormerMembersWaive,
+    /// A node gives no commitment for a transfer or round while it has voted for other members.
+    NoCommitmentDuringReshare,
+    /// A non-signing commitment counts only if the signer knows the sharing that it names.
+    CommitmentForKnownSharing,
+    /// Under a strict rule, and for closing, every node that is not retired must commit not to sign
+    /// a round.
+    CommitmentsOfFormerMembers,
     /// A node acknowledges and signs nothing for a transfer that it has closed.
     ClosedTransferUnsigned,
     /// It remembers its closing commitment after a restart.
@@ -76,12 +78,12 @@ impl Rule {
         (Self::StrictQuorum, 4),
         (Self::NothingAfterLoss, 172),
         (Self::VoidTransferUnsigned, 2),
-        (Self::WaivedRoundUnsigned, 94),
-        (Self::NoWaiverAfterShare, 1),
-        (Self::AllMembersWaive, 39),
+        (Self::RoundCommitmentKept, 94),
+        (Self::NoCommitmentAfterShare, 1),
+        (Self::CommitmentsOfAllMembers, 39),
         (Self::SameCommittee, 6),
         (Self::NewMembersAbstain, 96),
-        (Self::FormerMembersWaive, 107),
+        (Self::CommitmentsOfFormerMembers, 107),
         (Self::ClosedTransferUnsigned, 4),
         (Self::DurableClosing, 14),
         (Self::ClosingNeedsStore, 1),

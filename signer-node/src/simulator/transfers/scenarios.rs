@@ -32,9 +32,9 @@ fn sign(
 ) -> Result<(), Refusal> {
     let request = &attempt(cluster, transfer, coin);
     let nodes = 0..cluster.setting.nodes;
-    let receipts: Vec<Bytes> =
+    let acknowledgements: Vec<Bytes> =
         nodes.filter_map(|node| cluster.announce(node, request).ok()).collect();
-    cluster.sign(&SignCall { request, signers, receipts: &receipts })
+    cluster.sign(&SignCall { request, signers, acknowledgements: &acknowledgements })
 }
 
 /// Each honest node acknowledges one conflict key early, loses its store, and signs the other.
@@ -46,14 +46,17 @@ fn a_forward_dated_transfer_does_not_outlast_lost_stores() {
         let transfer = Transfer::new(1, NOW + HOUR_MS);
         let early = [1, 2].map(|node| {
             let request = attempt(&mut cluster, &transfer, node as u64);
-            let receipts: Vec<Bytes> = cluster.announce(node, &request).into_iter().collect();
+            let acknowledgements: Vec<Bytes> =
+                cluster.announce(node, &request).into_iter().collect();
             cluster.lose_store(node);
-            (request, receipts, 3 - node)
+            (request, acknowledgements, 3 - node)
         });
         cluster.wait(HOUR_MS);
-        early.map(|(request, receipts, signer)| {
+        early.map(|(request, acknowledgements, signer)| {
             let signers = &[0, signer];
-            cluster.sign(&SignCall { request: &request, signers, receipts: &receipts }).is_ok()
+            cluster
+                .sign(&SignCall { request: &request, signers, acknowledgements: &acknowledgements })
+                .is_ok()
         })
     };
     assert_eq!(signed_with(None), [false, false]);
@@ -63,25 +66,31 @@ fn a_forward_dated_transfer_does_not_outlast_lost_stores() {
 }
 
 #[test]
-fn a_share_prevents_waivers_for_as_long_as_they_can_be_given() {
+fn a_share_prevents_non_signing_commitments_for_as_long_as_they_can_be_given() {
     let mut cluster = Cluster::new(Setting::of(2, 3));
     let transfer = Transfer::new(1, NOW);
     let request = &attempt(&mut cluster, &transfer, 1);
-    cluster.sign(&SignCall { request, signers: &[0, 1], receipts: &[] }).unwrap();
+    cluster.sign(&SignCall { request, signers: &[0, 1], acknowledgements: &[] }).unwrap();
     // The attempt has left the ledger, and the transfer expired 23 hours ago.
     cluster.wait(2 * DAY_MS - HOUR_MS);
     cluster.restart(0);
     let subject = |round| WaiverSubject { signed: transfer.signed.clone(), round };
     for (node, round) in [(0, None), (0, Some(0)), (1, None), (1, Some(0))] {
-        assert_eq!(cluster.waive(node, &subject(round)).unwrap_err().cause(), Cause::MayBeSigned);
+        assert_eq!(
+            cluster.commit_not_to_sign(node, &subject(round)).unwrap_err().cause(),
+            Cause::MayBeSigned
+        );
     }
-    cluster.waive(0, &subject(Some(1))).unwrap();
-    cluster.waive(2, &subject(None)).unwrap();
-    // Rounds can be waived for as long as idempotency keys are kept.
+    cluster.commit_not_to_sign(0, &subject(Some(1))).unwrap();
+    cluster.commit_not_to_sign(2, &subject(None)).unwrap();
+    // Rounds can get non-signing commitments for as long as idempotency keys are kept.
     cluster.wait(300 * DAY_MS);
     cluster.restart(0);
-    assert_eq!(cluster.waive(0, &subject(Some(0))).unwrap_err().cause(), Cause::MayBeSigned);
-    cluster.waive(2, &subject(Some(0))).unwrap();
+    assert_eq!(
+        cluster.commit_not_to_sign(0, &subject(Some(0))).unwrap_err().cause(),
+        Cause::MayBeSigned
+    );
+    cluster.commit_not_to_sign(2, &subject(Some(0))).unwrap();
 }
 
 #[test]
@@ -112,10 +121,11 @@ fn a_back_dated_transfer_needs_the_present_quota_holders_too() {
     cluster.wait(20 * MINUTE_MS);
     let request = &attempt(&mut cluster, &Transfer::new(1, NOW - HOUR_MS), 1);
     for signers in [&[0, 1], &[2, 3]] {
-        let refusal = cluster.sign(&SignCall { request, signers, receipts: &[] }).unwrap_err();
+        let refusal =
+            cluster.sign(&SignCall { request, signers, acknowledgements: &[] }).unwrap_err();
         assert_eq!(refusal.code(), FailureCode::NotYet, "{signers:?}");
     }
-    cluster.sign(&SignCall { request, signers: &[1, 2], receipts: &[] }).unwrap();
+    cluster.sign(&SignCall { request, signers: &[1, 2], acknowledgements: &[] }).unwrap();
 }
 
 /// A backend repeats its call after the coordinator has lost its store.
@@ -127,9 +137,10 @@ fn a_repeated_transfer_is_told_which_request_has_its_key_and_is_not_void() {
     let repeated = Transfer::new(1, NOW - 1);
     let request = attempt(&mut cluster, &repeated, 2);
     let subject = WaiverSubject { signed: repeated.signed, round: None };
-    for refusal in
-        [cluster.announce(0, &request).unwrap_err(), cluster.waive(0, &subject).unwrap_err()]
-    {
+    for refusal in [
+        cluster.announce(0, &request).unwrap_err(),
+        cluster.commit_not_to_sign(0, &subject).unwrap_err(),
+    ] {
         assert_eq!(refusal.code(), FailureCode::Conflict);
         assert_eq!(refusal.cause(), Cause::KeyTaken { holder: Some(first.signed.digest()) });
     }
@@ -166,11 +177,13 @@ fn an_attempt_binds_no_transfer_of_another_wallet() {
 fn repeating_a_transfer_does_not_repeat_the_verification_of_its_acknowledgements() {
     let mut cluster = Cluster::new(Setting::of(2, 3));
     let transfer = Transfer::new(1, NOW);
-    let receipts = [1, 2].map(|node| {
+    let acknowledgements = [1, 2].map(|node| {
         let (real, now) = cluster.node(node);
         real.announce(&transfer.signed, now).unwrap()
     });
     let request = &cluster.builder(HOUR_MS).attempt(&[(&transfer, 1); 20], &[1]);
-    cluster.share(0, &SignCall { request, signers: &[0, 1], receipts: &receipts }).unwrap_err();
-    assert_eq!(cluster.verified_times, receipts.len());
+    cluster
+        .share(0, &SignCall { request, signers: &[0, 1], acknowledgements: &acknowledgements })
+        .unwrap_err();
+    assert_eq!(cluster.verified_times, acknowledgements.len());
 }

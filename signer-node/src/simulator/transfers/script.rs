@@ -56,27 +56,28 @@ impl ScriptedRun {
     /// Announces an attempt that spends a coin, and returns it with its acknowledgements.
     pub(super) fn announce(&mut self, coin: u64, nodes: &[usize]) -> (Request, Vec<Bytes>) {
         let request = self.cluster.builder(HOUR_MS).attempt(&[(&self.transfer, coin)], &[coin]);
-        let receipts = self.ask(nodes, |cluster, node| cluster.announce(node, &request));
-        (request, receipts)
+        let acknowledgements = self.ask(nodes, |cluster, node| cluster.announce(node, &request));
+        (request, acknowledgements)
     }
 
     /// Asks the first nodes to sign an attempt, and those beyond the threshold to acknowledge it.
     pub(super) fn pay(&mut self, coin: u64, nodes: &[usize]) -> Result<(), String> {
         let (signers, others) = nodes.split_at(self.cluster.setting.threshold.into());
-        let (request, receipts) = &self.announce(coin, others);
-        if let Err(refusal) = self.cluster.sign(&SignCall { request, signers, receipts }) {
+        let (request, acknowledgements) = &self.announce(coin, others);
+        if let Err(refusal) = self.cluster.sign(&SignCall { request, signers, acknowledgements }) {
             self.refusals.push(refusal);
             return Ok(());
         }
         self.chain.submit(&request.transaction, signers)
     }
 
-    /// Ends the current round with the waivers that these nodes give.
-    pub(super) fn waive_round(&mut self, nodes: &[usize]) {
+    /// Ends the current round with the non-signing commitments that these nodes give.
+    pub(super) fn end_round_unsigned(&mut self, nodes: &[usize]) {
         let round = Some(self.transfer.ended.len() as u8);
         let subject = WaiverSubject { signed: self.transfer.signed.clone(), round };
-        let waivers = self.ask(nodes, |cluster, node| cluster.waive(node, &subject));
-        self.transfer.ended.push(RoundEnd::Waived(waivers));
+        let commitments =
+            self.ask(nodes, |cluster, node| cluster.commit_not_to_sign(node, &subject));
+        self.transfer.ended.push(RoundEnd::Waived(commitments));
     }
 
     /// Spends a coin elsewhere, and ends the current round with the observation of that.

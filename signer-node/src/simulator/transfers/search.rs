@@ -46,11 +46,11 @@ enum Call {
     Announce {
         attempt: usize,
     },
-    /// Presents the acknowledgements of the nodes in `receipts`.
+    /// Presents the acknowledgements of the nodes in `acknowledgements`.
     Sign {
         attempt: usize,
         signers: NodeSet,
-        receipts: NodeSet,
+        acknowledgements: NodeSet,
     },
 }
 
@@ -67,7 +67,7 @@ struct Search {
     cluster: Cluster,
     attempts: [Request; 2],
     /// The acknowledgement of each node for each attempt.
-    receipts: [Vec<Bytes>; 2],
+    acknowledgements: [Vec<Bytes>; 2],
     /// Each node in every state that it has reached.
     nodes: BTreeMap<(usize, Answers), StateNode>,
     accepted: BTreeMap<(usize, Answers, Call), bool>,
@@ -80,13 +80,19 @@ impl Search {
             [1, 2].map(|coin| cluster.builder(HOUR_MS).attempt(&[(&transfer, coin)], &[coin]));
         // An honest node signs the same bytes as a hostile one, which `accepts` checks.
         cluster.setting.hostile = setting.nodes;
-        let receipts = attempts.each_ref().map(|attempt| {
+        let acknowledgements = attempts.each_ref().map(|attempt| {
             (0..setting.nodes).map(|node| cluster.announce(node, attempt).unwrap()).collect()
         });
         cluster.setting.hostile = 0;
         let nodes =
             cluster.nodes.iter().enumerate().map(|(node, real)| ((node, 0), restarted(real)));
-        Self { nodes: nodes.collect(), cluster, attempts, receipts, accepted: BTreeMap::new() }
+        Self {
+            nodes: nodes.collect(),
+            cluster,
+            attempts,
+            acknowledgements,
+            accepted: BTreeMap::new(),
+        }
     }
 
     /// Makes a call to the cluster's node. A signing call records nothing unless `is_recorded`.
@@ -94,13 +100,14 @@ impl Search {
         match call {
             Call::Announce { attempt } => {
                 let receipt = self.cluster.announce(node, &self.attempts[attempt]);
-                receipt.inspect(|it| assert_eq!(*it, self.receipts[attempt][node])).is_ok()
+                receipt.inspect(|it| assert_eq!(*it, self.acknowledgements[attempt][node])).is_ok()
             }
-            Call::Sign { attempt, signers, receipts } => {
-                let receipts = members(receipts).map(|by| self.receipts[attempt][by].clone());
-                let (signers, receipts) =
-                    (&Vec::from_iter(members(signers)), &Vec::from_iter(receipts));
-                let call = SignCall { request: &self.attempts[attempt], signers, receipts };
+            Call::Sign { attempt, signers, acknowledgements } => {
+                let acknowledgements =
+                    members(acknowledgements).map(|by| self.acknowledgements[attempt][by].clone());
+                let (signers, acknowledgements) =
+                    (&Vec::from_iter(members(signers)), &Vec::from_iter(acknowledgements));
+                let call = SignCall { request: &self.attempts[attempt], signers, acknowledgements };
                 if is_recorded {
                     self.cluster.share(node, &call).is_ok()
                 } else {
@@ -158,9 +165,9 @@ impl Search {
             most = most.max((0..2).filter(is_signed).count());
             for (attempt, signers) in signers.into_iter().enumerate() {
                 // Signers count without an acknowledgement, and more of those never hurt.
-                let receipts = answered(acknowledged(attempt)) & !signers;
+                let acknowledgements = answered(acknowledged(attempt)) & !signers;
                 let announce = members(honest).map(|node| (node, Call::Announce { attempt }));
-                let sign = Call::Sign { attempt, signers, receipts };
+                let sign = Call::Sign { attempt, signers, acknowledgements };
                 for (node, call) in
                     announce.chain(members(honest & signers).map(|node| (node, sign)))
                 {

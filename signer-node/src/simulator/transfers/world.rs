@@ -25,7 +25,7 @@ use crate::simulator::counters::TransferCounters;
 use crate::simulator::dealer::DealtSharing;
 use crate::simulator::mutant::MutantGuard;
 use crate::simulator::seeded_rng::SeededRng;
-use crate::simulator::treasury::{NOW, meter};
+use crate::simulator::treasury::{NOW, limit_counter};
 
 /// Steps per run.
 const MOVES: usize = 60;
@@ -50,7 +50,7 @@ struct OpenTransfer {
 /// A request that the coordinator holds, with the latest acknowledgement of each node.
 struct OpenRequest {
     request: Request,
-    receipts: BTreeMap<usize, Bytes>,
+    acknowledgements: BTreeMap<usize, Bytes>,
 }
 
 pub(super) struct World {
@@ -115,8 +115,8 @@ impl World {
             (12..46, _) | (_, None) => return self.attempt(transfer),
             (46..60, Some(request)) => return self.sign(request),
             (60..62, _) => return self.raw_request(transfer),
-            (62..69, _) => self.waive_round(transfer),
-            (69..74, _) => return self.waive_transfer(transfer),
+            (62..69, _) => self.end_round_unsigned(transfer),
+            (69..74, _) => return self.void_transfer(transfer),
             (74..77, _) => self.observe(transfer),
             (77..79, _) => self.retry(transfer),
             (79..82, _) => return self.confirm().map(drop),
@@ -138,12 +138,12 @@ impl World {
         let request = self.cluster.builder(HOUR_MS).attempt(&[(&transfer, coin)], &[coin]);
         let holders = self.cluster.holders();
         let announce = |node: &usize| self.cluster.announce(*node, &request).ok();
-        let receipts: Vec<Bytes> = holders.iter().filter_map(announce).collect();
+        let acknowledgements: Vec<Bytes> = holders.iter().filter_map(announce).collect();
         let signers = self.signers();
         let signed = self.cluster.sign(&SignCall {
             request: &request,
             signers: &signers,
-            receipts: &receipts,
+            acknowledgements: &acknowledgements,
         });
         assert!(signed.is_ok(), "a new transfer is refused: {signed:?}: {:#?}", self.trace);
         self.assert_denied_transfer_closes();
@@ -202,14 +202,15 @@ impl World {
 
     /// Announces a request to some nodes, and usually tries to sign it.
     fn submit(&mut self, request: Request) -> Result<(), String> {
-        let mut receipts = BTreeMap::new();
+        let mut acknowledgements = BTreeMap::new();
         let per_mille = *self.dice.pick(&[0, 600, 1_000]);
         for node in self.everybody() {
             if self.cluster.is_hostile(node) || self.dice.chance(per_mille) {
-                receipts.extend(self.cluster.announce(node, &request).ok().map(|it| (node, it)));
+                acknowledgements
+                    .extend(self.cluster.announce(node, &request).ok().map(|it| (node, it)));
             }
         }
-        self.requests.push(OpenRequest { request, receipts });
+        self.requests.push(OpenRequest { request, acknowledgements });
         if self.requests.len() > KEPT_REQUESTS {
             self.requests.remove(0);
         }
@@ -226,10 +227,14 @@ impl World {
             self.cluster.sharing = stale;
         }
         let signers = self.signers();
-        let OpenRequest { request, receipts } = &self.requests[index];
-        let (by, receipts): (Vec<usize>, Vec<Bytes>) = receipts.clone().into_iter().unzip();
-        let outcome =
-            self.cluster.sign(&SignCall { request, signers: &signers, receipts: &receipts });
+        let OpenRequest { request, acknowledgements } = &self.requests[index];
+        let (by, acknowledgements): (Vec<usize>, Vec<Bytes>) =
+            acknowledgements.clone().into_iter().unzip();
+        let outcome = self.cluster.sign(&SignCall {
+            request,
+            signers: &signers,
+            acknowledgements: &acknowledgements,
+        });
         self.cluster.sharing = current;
         let transaction = request.transaction.clone();
         let rounds: Vec<_> =
@@ -262,33 +267,34 @@ impl World {
         open.coin = coin;
     }
 
-    /// Asks every node to waive a round, or the members to waive a transfer, leaving one out at
-    /// times. Also returns whether all did.
-    fn collect_waivers(&mut self, index: usize, round: Option<u8>) -> (Vec<Vec<u8>>, bool) {
+    /// Asks every node not to sign a round, or the members not to sign a transfer, leaving one out
+    /// at times. Also returns whether all did.
+    fn collect_commitments(&mut self, index: usize, round: Option<u8>) -> (Vec<Vec<u8>>, bool) {
         let Transfer { signed, key, .. } = self.transfers[index].transfer.clone();
         let subject = WaiverSubject { signed, round };
         let nodes =
             if round.is_some() { self.everybody() } else { self.cluster.sharing.members.clone() };
         let count = nodes.len() - usize::from(self.dice.chance(200));
         let asked = self.dice.some(&nodes, count).into_iter();
-        let given = asked.filter_map(|node| Some((node, self.cluster.waive(node, &subject).ok()?)));
-        let (by, waivers): (Vec<usize>, Vec<Vec<u8>>) = given.unzip();
-        self.say(&format!("{by:?} waive payout {key}, round {round:?}"));
-        (waivers, by.len() == nodes.len())
+        let given = asked
+            .filter_map(|node| Some((node, self.cluster.commit_not_to_sign(node, &subject).ok()?)));
+        let (by, commitments): (Vec<usize>, Vec<Vec<u8>>) = given.unzip();
+        self.say(&format!("{by:?} commit not to sign payout {key}, round {round:?}"));
+        (commitments, by.len() == nodes.len())
     }
 
-    fn waive_round(&mut self, index: usize) {
+    fn end_round_unsigned(&mut self, index: usize) {
         let round = self.round_to_end(index);
-        let (waivers, is_complete) = self.collect_waivers(index, Some(round));
-        self.counters.waived_rounds += u64::from(is_complete);
+        let (commitments, is_complete) = self.collect_commitments(index, Some(round));
+        self.counters.unsigned_rounds += u64::from(is_complete);
         if is_complete || self.dice.chance(700) {
-            self.end_round(index, round, RoundEnd::Waived(waivers));
+            self.end_round(index, round, RoundEnd::Waived(commitments));
         }
     }
 
-    fn waive_transfer(&mut self, index: usize) -> Result<(), String> {
-        // These waivers say nothing about the members of another sharing.
-        if !self.collect_waivers(index, None).1 || self.stale_sharing.is_some() {
+    fn void_transfer(&mut self, index: usize) -> Result<(), String> {
+        // These commitments say nothing about the members of another sharing.
+        if !self.collect_commitments(index, None).1 || self.stale_sharing.is_some() {
             return Ok(());
         }
         self.counters.void_transfers += 1;
@@ -339,7 +345,7 @@ impl World {
         }
         for node in (setting.hostile..setting.nodes).filter(|node| !self.lost.contains(node)) {
             let outflow = Amount::from_u64(self.chain.outflow_signed_by(node));
-            let reserved = self.cluster.nodes[node].state.limits.ledger().used(&meter(), 0);
+            let reserved = self.cluster.nodes[node].state.limits.ledger().used(&limit_counter(), 0);
             if reserved < Part::of(outflow, setting.threshold) {
                 return Err(format!(
                     "{outflow} is paid, of which node {node} has reserved {reserved}"

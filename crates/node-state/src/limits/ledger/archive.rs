@@ -87,17 +87,17 @@ impl Archive {
     }
 
     /// Returns the total usage of a limit counter since a witnessed time.
-    pub(super) fn used(&self, meter: &Meter, since_ms: u64) -> Part {
-        let totals = self.cached_totals(meter.scope());
-        totals.map_or(Part::ENDLESS, |totals| totals.used(meter, since_ms))
+    pub(super) fn used(&self, counter: &Meter, since_ms: u64) -> Part {
+        let totals = self.cached_totals(counter.scope());
+        totals.map_or(Part::ENDLESS, |totals| totals.used(counter, since_ms))
     }
 
     /// Returns the usage of a limit counter since a witnessed time, by time step.
-    pub(super) fn steps(&self, meter: &Meter, since_ms: u64, step_ms: u64) -> Steps {
-        let totals = self.cached_totals(meter.scope());
+    pub(super) fn steps(&self, counter: &Meter, since_ms: u64, step_ms: u64) -> Steps {
+        let totals = self.cached_totals(counter.scope());
         totals.map_or_else(
             || Steps::from([(u64::MAX, Part::ENDLESS)]),
-            |totals| totals.steps(meter, since_ms, step_ms),
+            |totals| totals.steps(counter, since_ms, step_ms),
         )
     }
 
@@ -108,14 +108,14 @@ impl Archive {
         now_ms: u64,
     ) -> Result<BTreeMap<String, Totals>, RowError> {
         let mut changed: BTreeMap<String, Totals> = BTreeMap::new();
-        for booking in finished.iter().filter_map(|finished| finished.booking.as_ref()) {
-            for scope in booking.scopes() {
+        for reservation in finished.iter().filter_map(|finished| finished.reservation.as_ref()) {
+            for scope in reservation.scopes() {
                 if !changed.contains_key(scope) {
                     let before = self.find(scope)?;
                     changed.insert(scope.to_owned(), Totals::clone(&before));
                 }
                 if let Some(totals) = changed.get_mut(scope) {
-                    totals.add(scope, booking);
+                    totals.add(scope, reservation);
                 }
             }
         }

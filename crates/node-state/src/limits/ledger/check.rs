@@ -25,14 +25,14 @@ pub enum LimitRole<'a> {
     /// A signer, given the reservation proofs of other nodes.
     Signer(&'a [Voucher]),
     /// The issuer of a reservation proof for these amounts.
-    Voucher(&'a BTreeMap<Meter, Part>),
+    ProofIssuer(&'a BTreeMap<Meter, Part>),
 }
 
 /// A view of the ledger for one request at one moment, excluding the request's own reservations.
 #[derive(Clone, Debug)]
 pub(crate) struct LimitCheck<'a> {
     pub(crate) ledger: &'a Ledger,
-    pub(crate) keepers: &'a Keepers,
+    pub(crate) holders: &'a Keepers,
     /// This node's number.
     pub(crate) me: u16,
     pub(crate) intent: [u8; 32],
@@ -61,19 +61,19 @@ impl LimitCheck<'_> {
     }
 
     /// Returns whether this node is a quota holder.
-    pub(crate) fn is_keeper(&self) -> bool {
-        let since = self.keepers.since(self.me, self.now.witnessed_ms);
+    pub(crate) fn is_quota_holder(&self) -> bool {
+        let since = self.holders.since(self.me, self.now.witnessed_ms);
         since.is_some()
     }
 
     /// Returns the amount that other nodes have reserved, as far as it is trusted: the largest
     /// proven amount of each.
-    fn reserved_by_others(&self, asked: &Metered, vouchers: &[Voucher]) -> Part {
-        let (meter, most) = (asked.meter.digest(), most_believed(asked.asked, self.highest));
+    fn reserved_by_others(&self, asked: &Metered, proofs: &[Voucher]) -> Part {
+        let (counter, most) = (asked.meter.digest(), most_believed(asked.asked, self.highest));
         let mut reserved_by_others: BTreeMap<&[u8; 32], Part> = BTreeMap::new();
-        for voucher in vouchers {
-            let part = reserved_by_others.entry(&voucher.node_id).or_default();
-            *part = voucher.part(&meter).min(most).max(*part);
+        for proof in proofs {
+            let quota_share = reserved_by_others.entry(&proof.node_id).or_default();
+            *quota_share = proof.part(&counter).min(most).max(*quota_share);
         }
         reserved_by_others.into_values().fold(Part::ZERO, Part::saturating_add)
     }
@@ -81,48 +81,53 @@ impl LimitCheck<'_> {
     /// Returns the amount that this node must reserve.
     fn needed(&self, asked: &Metered) -> Part {
         match self.role {
-            LimitRole::Signer(vouchers) => {
-                let others = self.reserved_by_others(asked, vouchers);
+            LimitRole::Signer(proofs) => {
+                let others = self.reserved_by_others(asked, proofs);
                 own_part(asked.asked, self.threshold, others)
             }
-            LimitRole::Voucher(parts) => {
-                let part = parts.get(&asked.meter).copied().unwrap_or(Part::ZERO);
-                part.min(most_believed(asked.asked, self.highest))
+            LimitRole::ProofIssuer(quota_shares) => {
+                let quota_share = quota_shares.get(&asked.meter).copied().unwrap_or(Part::ZERO);
+                quota_share.min(most_believed(asked.asked, self.highest))
             }
         }
     }
 
     /// Returns the amount that this node reserves on a limit counter: the required amount or the
     /// request's earlier reservation, whichever is larger.
-    pub(crate) fn part(&self, asked: &Metered) -> Part {
-        let before = self.ledger.bookings.booking(&self.intent);
-        let before = before.map_or(Part::ZERO, |booking| booking.part(&asked.meter));
+    pub(crate) fn quota_share(&self, asked: &Metered) -> Part {
+        let before = self.ledger.reservations.booking(&self.intent);
+        let before = before.map_or(Part::ZERO, |reservation| reservation.part(&asked.meter));
         self.needed(asked).max(before)
     }
 
     /// Returns the amounts to store explicitly beside a signer's share (one of `threshold`, or
     /// none): those of scopes in which an amount differs from that share, and earlier reservations
     /// on counters that the policy no longer limits.
-    pub(crate) fn parts(&self, metered: &[Metered], threshold: u16) -> BTreeMap<Meter, Part> {
-        let before = self.ledger.bookings.booking(&self.intent);
-        let mut parts = before.map_or_else(BTreeMap::new, |booking| booking.parts.clone());
-        let all = metered.iter().map(|asked| (asked, self.part(asked)));
+    pub(crate) fn quota_shares(
+        &self,
+        metered: &[Metered],
+        threshold: u16,
+    ) -> BTreeMap<Meter, Part> {
+        let before = self.ledger.reservations.booking(&self.intent);
+        let mut quota_shares =
+            before.map_or_else(BTreeMap::new, |reservation| reservation.parts.clone());
+        let all = metered.iter().map(|asked| (asked, self.quota_share(asked)));
         let all: Vec<(&Metered, Part)> = all.collect();
-        let differs = |(asked, part): &&(&Metered, Part)| match threshold {
-            0 => !part.is_zero(),
-            threshold => *part != Part::of(asked.asked, threshold),
+        let differs = |(asked, quota_share): &&(&Metered, Part)| match threshold {
+            0 => !quota_share.is_zero(),
+            threshold => *quota_share != Part::of(asked.asked, threshold),
         };
         let of = |asked: &Metered| (asked.meter.scope().to_owned(), asked.meter.counted());
         let named = all.iter().filter(differs).map(|(asked, _)| of(asked));
         let named: BTreeSet<(String, Counted)> = named.collect();
-        for (asked, part) in all {
+        for (asked, quota_share) in all {
             if named.contains(&of(asked)) {
-                parts.insert(asked.meter.clone(), part);
+                quota_shares.insert(asked.meter.clone(), quota_share);
             } else {
-                parts.remove(&asked.meter);
+                quota_shares.remove(&asked.meter);
             }
         }
-        parts
+        quota_shares
     }
 
     /// Checks that an amount fits in a window that begins at a witnessed time. The error is this
@@ -130,21 +135,26 @@ impl LimitCheck<'_> {
     fn fits(
         &self,
         asked: &Metered,
-        part: Part,
+        quota_share: Part,
         version: &[u8; 32],
         since_ms: u64,
     ) -> Result<(), Part> {
         let now_ms = self.now.witnessed_ms;
-        let kept_ms = self.keepers.since(self.me, now_ms).unwrap_or(u64::MAX);
-        if since_ms < kept_ms.max(self.ledger.unknown_before_ms()) {
+        let holder_since_ms = self.holders.since(self.me, now_ms).unwrap_or(u64::MAX);
+        if since_ms < holder_since_ms.max(self.ledger.unknown_before_ms()) {
             return Err(Part::ZERO);
         }
-        let bookings = &self.ledger.bookings;
-        let (used, versions) = bookings.used_beside(&asked.meter, &self.intent, version, since_ms);
+        let reservations = &self.ledger.reservations;
+        let (used, versions) =
+            reservations.used_beside(&asked.meter, &self.intent, version, since_ms);
         let used = used.saturating_add(self.ledger.archive.used(&asked.meter, since_ms));
-        let holders = self.keepers.most(since_ms, now_ms);
+        let holders = self.holders.most(since_ms, now_ms);
         let limit = Part::of(asked.limit, holders);
-        if part.max(versions).fits(used, limit) { Ok(()) } else { Err(limit.saturating_sub(used)) }
+        if quota_share.max(versions).fits(used, limit) {
+            Ok(())
+        } else {
+            Err(limit.saturating_sub(used))
+        }
     }
 }
 
@@ -198,29 +208,29 @@ impl LedgerView for LimitCheck<'_> {
     }
 
     fn weigh(&self, asked: &Metered, uses: &[ConflictKey]) -> Option<Weighed> {
-        let part = self.part(asked);
-        if part.is_zero() {
+        let quota_share = self.quota_share(asked);
+        if quota_share.is_zero() {
             return Some(Weighed::Fits);
         }
         let (name, window) = (&asked.name, asked.meter.window());
-        if !self.is_keeper() {
+        if !self.is_quota_holder() {
             return Some(Weighed::Exceeds {
                 message: format!(
-                    "{name}: this node is not a quota holder, and no other nodes have reserved {part} of it"
+                    "{name}: this node is not a quota holder, and no other nodes have reserved {quota_share} of it"
                 ),
                 remedy: Some("ask the quota holders to reserve the rest".to_owned()),
             });
         }
         let version = self.version(uses);
         let start = window_start(self.now.wall_ms, window);
-        let fits = |since_ms| self.fits(asked, part, &version, self.now.witnessed(since_ms));
+        let fits = |since_ms| self.fits(asked, quota_share, &version, self.now.witnessed(since_ms));
         let Err(left) = fits(start) else {
             return Some(Weighed::Fits);
         };
         let later = unlocks(start, window, |since_ms| fits(since_ms).is_ok());
         Some(Weighed::Exceeds {
             message: format!(
-                "{name}: this node has {left} left of its quota share, and {part} would be needed"
+                "{name}: this node has {left} left of its quota share, and {quota_share} would be needed"
             ),
             remedy: later.map(|at_ms| {
                 format!(

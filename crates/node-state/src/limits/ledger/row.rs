@@ -21,16 +21,16 @@ const LEGACY_KEY_LEN: usize = 64;
 
 /// A row of the ledger.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(clippy::large_enum_variant, reason = "nearly all rows are bookings, and none is kept")]
+#[expect(clippy::large_enum_variant, reason = "nearly all rows are reservations; none is kept")]
 #[expect(missing_docs, reason = "the fields are those of `Reservation`")]
 pub enum LedgerRow {
     /// Quota was reserved for a request.
-    Booked(Reservation),
+    Reserved(Reservation),
     /// This node has committed not to sign a request, which expires at `expires_ms` (Unix
     /// milliseconds).
-    Waived { intent: [u8; 32], expires_ms: u64 },
+    NonSigning { intent: [u8; 32], expires_ms: u64 },
     /// A request's reservation was refunded.
-    GivenBack { intent: [u8; 32], number: u32 },
+    Refunded { intent: [u8; 32], number: u32 },
 }
 
 /// A request's reservation. It replaces any earlier one.
@@ -57,18 +57,18 @@ pub struct Reservation {
     /// The number of signers; zero if this node reserved no signer's share.
     pub(crate) threshold: u16,
     /// Limit counters on which it reserved an amount other than a signer's share.
-    pub(crate) parts: BTreeMap<Meter, Part>,
+    pub(crate) quota_shares: BTreeMap<Meter, Part>,
     /// The sharing for which it issued a reservation proof, if any.
-    pub(crate) vouched: Option<Vouched>,
+    pub(crate) proof_scope: Option<ProofScope>,
 }
 
 /// The sharing that a reservation proof names, and its possible signers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Vouched {
+pub struct ProofScope {
     /// The key's id.
     pub key: [u8; 32],
     /// The sharing's position.
-    pub place: SharingPosition,
+    pub position: SharingPosition,
     /// The ids of the nodes whose non-signing commitments a refund requires.
     pub members: BTreeSet<[u8; 32]>,
 }
@@ -89,20 +89,20 @@ impl LedgerRow {
     /// The digest of the row's request.
     pub const fn intent(&self) -> &[u8; 32] {
         match self {
-            Self::Booked(entry) => &entry.intent,
-            Self::Waived { intent, .. } | Self::GivenBack { intent, .. } => intent,
+            Self::Reserved(entry) => &entry.intent,
+            Self::NonSigning { intent, .. } | Self::Refunded { intent, .. } => intent,
         }
     }
 
     /// The row's key.
     pub fn key(&self) -> Vec<u8> {
         match self {
-            Self::Booked(entry) => match &entry.package {
+            Self::Reserved(entry) => match &entry.package {
                 Some(package) => share_key(&entry.intent, package),
                 None => numbered(2, &entry.intent, entry.number),
             },
-            Self::Waived { intent, .. } => Writer::new().u8(3).fixed(intent).finish(),
-            Self::GivenBack { intent, number } => numbered(4, intent, *number),
+            Self::NonSigning { intent, .. } => Writer::new().u8(3).fixed(intent).finish(),
+            Self::Refunded { intent, number } => numbered(4, intent, *number),
         }
     }
 
@@ -114,11 +114,11 @@ impl LedgerRow {
     /// Encodes the body of the row.
     pub fn encode(&self) -> Vec<u8> {
         match self {
-            Self::Booked(entry) => entry.encode(),
-            Self::Waived { intent, expires_ms } => {
+            Self::Reserved(entry) => entry.encode(),
+            Self::NonSigning { intent, expires_ms } => {
                 Writer::new().u8(2).fixed(intent).u64(*expires_ms).finish()
             }
-            Self::GivenBack { intent, number } => {
+            Self::Refunded { intent, number } => {
                 Writer::new().u8(3).fixed(intent).u32(*number).finish()
             }
         }
@@ -128,9 +128,9 @@ impl LedgerRow {
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new("ledger row", bytes);
         let row = match reader.u8()? {
-            1 => Self::Booked(Reservation::read(&mut reader)?),
-            2 => Self::Waived { intent: reader.array()?, expires_ms: reader.u64()? },
-            3 => Self::GivenBack { intent: reader.array()?, number: reader.u32()? },
+            1 => Self::Reserved(Reservation::read(&mut reader)?),
+            2 => Self::NonSigning { intent: reader.array()?, expires_ms: reader.u64()? },
+            3 => Self::Refunded { intent: reader.array()?, number: reader.u32()? },
             _ => return Err(BAD),
         };
         reader.finish()?;
@@ -148,7 +148,7 @@ impl LedgerRow {
             return Self::decode(body);
         }
         let whole = LegacyRow::decode(body)?;
-        Ok(Self::Booked(Reservation {
+        Ok(Self::Reserved(Reservation {
             threshold,
             intent: whole.intent,
             number: 0,
@@ -159,8 +159,8 @@ impl LedgerRow {
             conflicts: whole.conflicts,
             version: whole.intent,
             debits: whole.debits,
-            parts: BTreeMap::new(),
-            vouched: None,
+            quota_shares: BTreeMap::new(),
+            proof_scope: None,
         }))
     }
 }
@@ -182,14 +182,14 @@ impl Reservation {
     /// The rows between omit both, or a transaction's rows would grow with the square of its inputs.
     pub(crate) fn into_rows(self, packages: &[[u8; 32]]) -> Vec<LedgerRow> {
         let Some((last, others)) = packages.split_last() else {
-            return vec![LedgerRow::Booked(self)];
+            return vec![LedgerRow::Reserved(self)];
         };
         let brief = |package: &[u8; 32]| Self {
             package: Some(*package),
             conflicts: Vec::new(),
             debits: Vec::new(),
-            parts: BTreeMap::new(),
-            vouched: None,
+            quota_shares: BTreeMap::new(),
+            proof_scope: None,
             ..self
         };
         let mut rows: Vec<Self> = others.iter().map(brief).collect();
@@ -202,7 +202,7 @@ impl Reservation {
             number: first_number.saturating_add(offset),
             ..row
         });
-        numbered.map(LedgerRow::Booked).collect()
+        numbered.map(LedgerRow::Reserved).collect()
     }
 
     /// Returns the reservation as it counts towards limits.
@@ -211,18 +211,18 @@ impl Reservation {
             0 => Booking::default(),
             threshold => Booking::of_signer(self.at_ms, &self.debits, threshold),
         };
-        Booking { at_ms: self.at_ms, parts: self.parts.clone(), ..shares }
+        Booking { at_ms: self.at_ms, parts: self.quota_shares.clone(), ..shares }
     }
 
     fn encode(&self) -> Vec<u8> {
         let debits: Vec<Vec<u8>> = self.debits.iter().map(encode_debit).collect();
-        let parts: Vec<Vec<u8>> = self.parts.iter().map(encode_part).collect();
-        let vouched = self.vouched.as_ref().map(|vouched| {
-            let members: Vec<&[u8; 32]> = vouched.members.iter().collect();
+        let quota_shares: Vec<Vec<u8>> = self.quota_shares.iter().map(encode_quota_share).collect();
+        let proof_scope = self.proof_scope.as_ref().map(|proof_scope| {
+            let members: Vec<&[u8; 32]> = proof_scope.members.iter().collect();
             Writer::new()
-                .fixed(&vouched.key)
-                .u32(vouched.place.0)
-                .u32(vouched.place.1)
+                .fixed(&proof_scope.key)
+                .u32(proof_scope.position.0)
+                .u32(proof_scope.position.1)
                 .list(&members)
                 .finish()
         });
@@ -238,8 +238,8 @@ impl Reservation {
             .fixed(&self.version)
             .list(&debits)
             .u16(self.threshold)
-            .list(&parts)
-            .bytes(&vouched.unwrap_or_default())
+            .list(&quota_shares)
+            .bytes(&proof_scope.unwrap_or_default())
             .finish()
     }
 
@@ -254,27 +254,27 @@ impl Reservation {
             at_ms: reader.u64()?,
             expires_ms: reader.u64()?,
             raw: reader.array()?,
-            conflicts: names(reader)?,
+            conflicts: digests(reader)?,
             version: reader.array()?,
             debits: debits(reader)?,
             threshold: reader.u16()?,
-            parts: parts(reader)?,
-            vouched: match reader.bytes()? {
+            quota_shares: quota_shares(reader)?,
+            proof_scope: match reader.bytes()? {
                 [] => None,
-                bytes => Some(Vouched::decode(bytes)?),
+                bytes => Some(ProofScope::decode(bytes)?),
             },
         })
     }
 }
 
-impl Vouched {
+impl ProofScope {
     fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new("ledger row", bytes);
-        let (key, place) = (reader.array()?, (reader.u32()?, reader.u32()?));
-        let listed = names(&mut reader)?;
+        let (key, position) = (reader.array()?, (reader.u32()?, reader.u32()?));
+        let listed = digests(&mut reader)?;
         reader.finish()?;
         let ascending = listed.is_sorted_by(|one, next| one < next);
-        ascending.then(|| Self { key, place, members: listed.into_iter().collect() }).ok_or(BAD)
+        ascending.then(|| Self { key, position, members: listed.into_iter().collect() }).ok_or(BAD)
     }
 }
 
@@ -287,7 +287,7 @@ impl LegacyRow {
             at_ms: reader.u64()?,
             expires_ms: reader.u64()?,
             raw: reader.array()?,
-            conflicts: names(&mut reader)?,
+            conflicts: digests(&mut reader)?,
             debits: debits(&mut reader)?,
         };
         reader.finish()?;
@@ -295,32 +295,32 @@ impl LegacyRow {
     }
 }
 
-fn names(reader: &mut Reader<'_>) -> Result<Vec<[u8; 32]>, Malformed> {
+fn digests(reader: &mut Reader<'_>) -> Result<Vec<[u8; 32]>, Malformed> {
     let listed = reader.list()?.into_iter();
-    listed.map(|name| name.try_into().map_err(|_| BAD)).collect()
+    listed.map(|digest| digest.try_into().map_err(|_| BAD)).collect()
 }
 
 fn debits(reader: &mut Reader<'_>) -> Result<Vec<Debit>, Malformed> {
     reader.list()?.into_iter().map(decode_debit).collect()
 }
 
-fn parts(reader: &mut Reader<'_>) -> Result<BTreeMap<Meter, Part>, Malformed> {
-    let listed = reader.list()?.into_iter().map(decode_part);
+fn quota_shares(reader: &mut Reader<'_>) -> Result<BTreeMap<Meter, Part>, Malformed> {
+    let listed = reader.list()?.into_iter().map(decode_quota_share);
     let listed: Vec<(Meter, Part)> = listed.collect::<Result<_, _>>()?;
     let ascending = listed.is_sorted_by(|(one, _), (next, _)| one < next);
     ascending.then(|| listed.into_iter().collect()).ok_or(BAD)
 }
 
-fn encode_part((meter, part): (&Meter, &Part)) -> Vec<u8> {
+fn encode_quota_share((counter, quota_share): (&Meter, &Part)) -> Vec<u8> {
     Writer::new()
-        .bytes(meter.scope().as_bytes())
-        .u64(meter.window().as_ms())
-        .u8(u8::from(meter.counted() == Counted::Requests))
-        .fixed(&part.to_be_bytes())
+        .bytes(counter.scope().as_bytes())
+        .u64(counter.window().as_ms())
+        .u8(u8::from(counter.counted() == Counted::Requests))
+        .fixed(&quota_share.to_be_bytes())
         .finish()
 }
 
-fn decode_part(bytes: &[u8]) -> Result<(Meter, Part), Malformed> {
+fn decode_quota_share(bytes: &[u8]) -> Result<(Meter, Part), Malformed> {
     let mut reader = Reader::new("ledger row", bytes);
     let (scope, window) = (reader.text()?, Period::from_ms(reader.u64()?));
     let counted = match reader.u8()? {
@@ -328,10 +328,10 @@ fn decode_part(bytes: &[u8]) -> Result<(Meter, Part), Malformed> {
         1 => Counted::Requests,
         _ => return Err(BAD),
     };
-    let part = Part::from_be_bytes(reader.array()?);
+    let quota_share = Part::from_be_bytes(reader.array()?);
     reader.finish()?;
-    let meter = Meter::named(&scope, window, counted).ok_or(BAD)?;
-    Ok((meter, part))
+    let counter = Meter::named(&scope, window, counted).ok_or(BAD)?;
+    Ok((counter, quota_share))
 }
 
 fn encode_debit(debit: &Debit) -> Vec<u8> {

@@ -14,7 +14,7 @@ use quorate_proto::clock::Now;
 use quorate_proto::link::Voucher;
 
 use super::check::{LimitCheck, LimitRole};
-use super::row::{LedgerRow, LegacyRow, Reservation, Vouched};
+use super::row::{LedgerRow, LegacyRow, ProofScope, Reservation};
 use super::{ENTRY_RETENTION_MS, Ledger, RefundStatus};
 use crate::codec::Writer;
 
@@ -61,19 +61,19 @@ fn signed(intent: u8, package: u8, at_ms: u64, amount: u64) -> Reservation {
         version: [intent; 32],
         debits: vec![debit(amount)],
         threshold: 2,
-        parts: BTreeMap::new(),
-        vouched: None,
+        quota_shares: BTreeMap::new(),
+        proof_scope: None,
     }
 }
 
-fn vouched(intent: u8, at_ms: u64, amount: u64) -> Reservation {
+fn proof_scope(intent: u8, at_ms: u64, amount: u64) -> Reservation {
     Reservation {
         package: None,
         threshold: 0,
-        parts: BTreeMap::from([(metered(0, 0).meter, units(amount))]),
-        vouched: Some(Vouched {
+        quota_shares: BTreeMap::from([(metered(0, 0).meter, units(amount))]),
+        proof_scope: Some(ProofScope {
             key: [7; 32],
-            place: (0, 0),
+            position: (0, 0),
             members: BTreeSet::from([[1; 32], [2; 32]]),
         }),
         ..signed(intent, 0, at_ms, amount)
@@ -85,34 +85,34 @@ fn now(wall_ms: u64, witnessed_ms: u64) -> Now {
 }
 
 fn three() -> Keepers {
-    let mut keepers = Keepers::default();
-    keepers.change(0, BTreeSet::from([1, 2, 3]));
-    keepers
+    let mut holders = Keepers::default();
+    holders.change(0, BTreeSet::from([1, 2, 3]));
+    holders
 }
 
 fn limit_check<'a>(
     ledger: &'a Ledger,
-    keepers: &'a Keepers,
+    holders: &'a Keepers,
     intent: u8,
     now: Now,
-    vouchers: &'a [Voucher],
+    proofs: &'a [Voucher],
 ) -> LimitCheck<'a> {
     LimitCheck {
         ledger,
-        keepers,
+        holders,
         me: 1,
         intent: [intent; 32],
         now,
         threshold: 2,
         highest: 2,
-        role: LimitRole::Signer(vouchers),
+        role: LimitRole::Signer(proofs),
         is_member: true,
         earlier: None,
         reached_ms: now.wall_ms,
     }
 }
 
-fn voucher(node: u8, amount: Part) -> Voucher {
+fn proof(node: u8, amount: Part) -> Voucher {
     Voucher {
         intent: [1; 32],
         node_id: [node; 32],
@@ -130,14 +130,14 @@ fn fits(limit_check: &LimitCheck<'_>, asked: u64, limit: u64) -> bool {
 
 #[test]
 fn every_row_has_one_encoding() {
-    let mut both = vouched(1, 5, 9);
+    let mut both = proof_scope(1, 5, 9);
     both.package = Some([3; 32]);
     let rows = [
-        LedgerRow::Booked(signed(1, 2, 3, 4)),
-        LedgerRow::Booked(vouched(1, 3, 4)),
-        LedgerRow::Booked(both),
-        LedgerRow::Waived { intent: [1; 32], expires_ms: 5 },
-        LedgerRow::GivenBack { intent: [1; 32], number: 6 },
+        LedgerRow::Reserved(signed(1, 2, 3, 4)),
+        LedgerRow::Reserved(proof_scope(1, 3, 4)),
+        LedgerRow::Reserved(both),
+        LedgerRow::NonSigning { intent: [1; 32], expires_ms: 5 },
+        LedgerRow::Refunded { intent: [1; 32], number: 6 },
     ];
     let mut keys = BTreeSet::new();
     for row in rows {
@@ -179,88 +179,89 @@ fn a_row_of_an_earlier_build_counts_as_the_share_of_one_signer() {
     ledger.record(&row);
     assert!(ledger.released(&[1; 32], &[2; 32]));
     let steps = ledger.steps(&metered(0, 0).meter, START_MS);
-    let all = steps.iter().fold(Part::ZERO, |all, (_, part)| all.saturating_add(*part));
+    let all =
+        steps.iter().fold(Part::ZERO, |all, (_, quota_share)| all.saturating_add(*quota_share));
     assert_eq!(all, units(30));
 }
 
 #[test]
 fn a89_a_second_share_of_one_intent_moves_its_reservation_without_a_refund() {
-    let (mut ledger, keepers) = (Ledger::default(), three());
-    ledger.record(&LedgerRow::Booked(signed(1, 1, START_MS, 40)));
-    ledger.record(&LedgerRow::Booked(signed(1, 2, START_MS + DAY_MS / 2, 40)));
+    let (mut ledger, holders) = (Ledger::default(), three());
+    ledger.record(&LedgerRow::Reserved(signed(1, 1, START_MS, 40)));
+    ledger.record(&LedgerRow::Reserved(signed(1, 2, START_MS + DAY_MS / 2, 40)));
     let later = now(START_MS + DAY_MS + DAY_MS / 4, START_MS + DAY_MS + DAY_MS / 4);
     // 20 of this node's 30 are reserved, and count from the second share on.
-    let other = limit_check(&ledger, &keepers, 2, later, &[]);
+    let other = limit_check(&ledger, &holders, 2, later, &[]);
     assert!(fits(&other, 20, 90) && !fits(&other, 21, 90));
     // The request itself may go on.
-    assert!(fits(&limit_check(&ledger, &keepers, 1, later, &[]), 40, 90));
+    assert!(fits(&limit_check(&ledger, &holders, 1, later, &[]), 40, 90));
     assert!(ledger.released(&[1; 32], &[2; 32]) && !ledger.released(&[1; 32], &[3; 32]));
     assert_eq!(ledger.refund_status(&[1; 32]), RefundStatus::Stays);
     ledger.compact(u64::MAX, later.witnessed_ms);
-    assert!(!fits(&limit_check(&ledger, &keepers, 2, later, &[]), 21, 90));
+    assert!(!fits(&limit_check(&ledger, &holders, 2, later, &[]), 21, 90));
 }
 
 #[test]
 fn signing_again_with_more_signers_reserves_no_less_on_future_limits() {
     let mut ledger = Ledger::default();
     assert_eq!(ledger.effective_threshold(&[1; 32], 3), 3);
-    ledger.record(&LedgerRow::Booked(signed(1, 1, START_MS, 60)));
+    ledger.record(&LedgerRow::Reserved(signed(1, 1, START_MS, 60)));
     let threshold = ledger.effective_threshold(&[1; 32], 3);
-    ledger.record(&LedgerRow::Booked(Reservation { threshold, ..signed(1, 2, START_MS, 60) }));
-    assert_eq!(ledger.part(&[1; 32], &metered(0, 0).meter), units(30));
+    ledger.record(&LedgerRow::Reserved(Reservation { threshold, ..signed(1, 2, START_MS, 60) }));
+    assert_eq!(ledger.reserved(&[1; 32], &metered(0, 0).meter), units(30));
     // A node that has since left the committee still counts what it signed.
     assert_eq!(ledger.effective_threshold(&[1; 32], 0), 2);
 }
 
 #[test]
 fn a_reservation_proof_counts_only_for_its_quota_share() {
-    let (ledger, keepers, at) = (Ledger::default(), three(), now(START_MS, START_MS));
+    let (ledger, holders, at) = (Ledger::default(), three(), now(START_MS, START_MS));
     // Each quota holder has 30 of a limit of 90, so a single payment of 90 needs all three.
-    let part = |vouchers: &[Voucher]| {
-        limit_check(&ledger, &keepers, 1, at, vouchers).part(&metered(90, 90))
+    let quota_share = |proofs: &[Voucher]| {
+        limit_check(&ledger, &holders, 1, at, proofs).quota_share(&metered(90, 90))
     };
-    assert_eq!(part(&[]), units(45));
-    assert_eq!(part(&[voucher(2, units(30))]), units(45));
-    assert_eq!(part(&[voucher(2, units(30)), voucher(3, units(30))]), units(30));
+    assert_eq!(quota_share(&[]), units(45));
+    assert_eq!(quota_share(&[proof(2, units(30))]), units(45));
+    assert_eq!(quota_share(&[proof(2, units(30)), proof(3, units(30))]), units(30));
     // One node counts once, and for half of the request at most.
-    assert_eq!(part(&[voucher(2, units(30)), voucher(2, units(30))]), units(45));
-    assert_eq!(part(&[voucher(2, units(90)), voucher(3, units(30))]), units(15));
-    let both = [voucher(2, units(30)), voucher(3, units(30))];
-    assert!(!fits(&limit_check(&ledger, &keepers, 1, at, &[]), 90, 90));
-    assert!(fits(&limit_check(&ledger, &keepers, 1, at, &both), 90, 90));
-    assert!(!fits(&limit_check(&ledger, &keepers, 1, at, &both), 91, 90));
+    assert_eq!(quota_share(&[proof(2, units(30)), proof(2, units(30))]), units(45));
+    assert_eq!(quota_share(&[proof(2, units(90)), proof(3, units(30))]), units(15));
+    let both = [proof(2, units(30)), proof(3, units(30))];
+    assert!(!fits(&limit_check(&ledger, &holders, 1, at, &[]), 90, 90));
+    assert!(fits(&limit_check(&ledger, &holders, 1, at, &both), 90, 90));
+    assert!(!fits(&limit_check(&ledger, &holders, 1, at, &both), 91, 90));
 }
 
 #[test]
 fn a_node_without_quota_signs_only_what_others_have_reserved() {
-    let (ledger, keepers, at) = (Ledger::default(), three(), now(START_MS, START_MS));
-    let stranger = |vouchers: &[Voucher]| {
-        let mut limit_check = limit_check(&ledger, &keepers, 1, at, &[]);
+    let (ledger, holders, at) = (Ledger::default(), three(), now(START_MS, START_MS));
+    let stranger = |proofs: &[Voucher]| {
+        let mut limit_check = limit_check(&ledger, &holders, 1, at, &[]);
         limit_check.me = 4;
-        limit_check.role = LimitRole::Signer(vouchers);
+        limit_check.role = LimitRole::Signer(proofs);
         fits(&limit_check, 40, 90)
     };
-    assert!(!stranger(&[]) && !stranger(&[voucher(2, units(20))]));
-    assert!(stranger(&[voucher(2, units(20)), voucher(3, units(20))]));
+    assert!(!stranger(&[]) && !stranger(&[proof(2, units(20))]));
+    assert!(stranger(&[proof(2, units(20)), proof(3, units(20))]));
 }
 
 #[test]
 fn a_reservation_without_a_share_can_be_refunded() {
-    let (mut ledger, keepers, at) = (Ledger::default(), three(), now(START_MS, START_MS));
-    ledger.record(&LedgerRow::Booked(vouched(1, START_MS, 30)));
-    assert!(matches!(ledger.refund_status(&[1; 32]), RefundStatus::Vouched(_)));
-    assert!(!fits(&limit_check(&ledger, &keepers, 2, at, &[]), 1, 90));
-    assert!(limit_check(&ledger, &keepers, 2, at, &[]).conflict(&[1; 32]).is_some());
-    ledger.record(&LedgerRow::GivenBack { intent: [1; 32], number: 1 });
+    let (mut ledger, holders, at) = (Ledger::default(), three(), now(START_MS, START_MS));
+    ledger.record(&LedgerRow::Reserved(proof_scope(1, START_MS, 30)));
+    assert!(matches!(ledger.refund_status(&[1; 32]), RefundStatus::Refundable(_)));
+    assert!(!fits(&limit_check(&ledger, &holders, 2, at, &[]), 1, 90));
+    assert!(limit_check(&ledger, &holders, 2, at, &[]).conflict(&[1; 32]).is_some());
+    ledger.record(&LedgerRow::Refunded { intent: [1; 32], number: 1 });
     assert_eq!(ledger.refund_status(&[1; 32]), RefundStatus::Nothing);
-    let other = limit_check(&ledger, &keepers, 2, at, &[]);
+    let other = limit_check(&ledger, &holders, 2, at, &[]);
     assert!(fits(&other, 60, 90) && other.conflict(&[1; 32]).is_none());
     assert_eq!(other.holder(&[0xee; 32], START_MS), None);
     // Not with two sharings: the members of one cannot commit for the other.
-    let mut second = vouched(1, START_MS, 30);
-    second.vouched.as_mut().unwrap().place = (1, 0);
-    ledger.record(&LedgerRow::Booked(vouched(1, START_MS, 30)));
-    ledger.record(&LedgerRow::Booked(second));
+    let mut second = proof_scope(1, START_MS, 30);
+    second.proof_scope.as_mut().unwrap().position = (1, 0);
+    ledger.record(&LedgerRow::Reserved(proof_scope(1, START_MS, 30)));
+    ledger.record(&LedgerRow::Reserved(second));
     assert_eq!(ledger.refund_status(&[1; 32]), RefundStatus::Stays);
 }
 
@@ -270,12 +271,12 @@ fn row_keys_stay_unique_after_a_refund() {
     let mut names = BTreeSet::new();
     for _ in 0..3 {
         let number = ledger.next_number(&[1; 32]);
-        let booked = LedgerRow::Booked(Reservation { number, ..vouched(1, START_MS, 30) });
-        ledger.record(&booked);
-        let given_back =
-            LedgerRow::GivenBack { intent: [1; 32], number: ledger.next_number(&[1; 32]) };
-        ledger.record(&given_back);
-        assert!(names.insert(booked.key()) && names.insert(given_back.key()));
+        let reserved = LedgerRow::Reserved(Reservation { number, ..proof_scope(1, START_MS, 30) });
+        ledger.record(&reserved);
+        let refunded =
+            LedgerRow::Refunded { intent: [1; 32], number: ledger.next_number(&[1; 32]) };
+        ledger.record(&refunded);
+        assert!(names.insert(reserved.key()) && names.insert(refunded.key()));
     }
     ledger.compact(u64::MAX, START_MS);
     assert!(ledger.rows.is_empty());
@@ -283,17 +284,17 @@ fn row_keys_stay_unique_after_a_refund() {
 
 #[test]
 fn a96_a_request_holds_its_conflict_keys_until_it_expires() {
-    let (mut ledger, keepers) = (Ledger::default(), three());
-    ledger.record(&LedgerRow::Booked(signed(1, 7, 1_000, 1)));
+    let (mut ledger, holders) = (Ledger::default(), three());
+    ledger.record(&LedgerRow::Reserved(signed(1, 7, 1_000, 1)));
     let end = 1_010 + quorate_policy::conflict::MARGIN_MS;
     let holder = |ledger: &Ledger, intent: u8, now_ms: u64| {
-        limit_check(ledger, &keepers, intent, now(0, 0), &[]).holder(&[7; 32], now_ms)
+        limit_check(ledger, &holders, intent, now(0, 0), &[]).holder(&[7; 32], now_ms)
     };
     assert_eq!(holder(&ledger, 2, end - 1), Some([1; 32]));
     assert_eq!(holder(&ledger, 1, end - 1), None);
     assert_eq!(holder(&ledger, 2, end), None);
     // The next request holds it, even after the first is forgotten.
-    ledger.record(&LedgerRow::Booked(signed(2, 7, end, 1)));
+    ledger.record(&LedgerRow::Reserved(signed(2, 7, end, 1)));
     ledger.compact(1_010 + ENTRY_RETENTION_MS, 0);
     assert_eq!(holder(&ledger, 3, end + 1), Some([2; 32]));
     ledger.compact(end + 10 + ENTRY_RETENTION_MS, 0);
@@ -302,40 +303,40 @@ fn a96_a_request_holds_its_conflict_keys_until_it_expires() {
 
 #[test]
 fn a90_a_wall_clock_set_ahead_frees_no_quota() {
-    let (mut ledger, keepers) = (Ledger::default(), three());
-    ledger.record(&LedgerRow::Booked(signed(1, 1, START_MS, 60)));
+    let (mut ledger, holders) = (Ledger::default(), three());
+    ledger.record(&LedgerRow::Reserved(signed(1, 1, START_MS, 60)));
     // The wall says that two days passed, the boot clock says one second.
     let ahead = now(START_MS + 2 * DAY_MS, START_MS + 1_000);
-    assert!(!fits(&limit_check(&ledger, &keepers, 2, ahead, &[]), 1, 90));
+    assert!(!fits(&limit_check(&ledger, &holders, 2, ahead, &[]), 1, 90));
     let later = now(START_MS + 2 * DAY_MS, START_MS + 2 * DAY_MS);
-    assert!(fits(&limit_check(&ledger, &keepers, 2, later, &[]), 60, 90));
+    assert!(fits(&limit_check(&ledger, &holders, 2, later, &[]), 60, 90));
 }
 
 #[test]
 fn a_new_or_restored_node_has_no_quota_for_one_window() {
-    let (mut ledger, mut keepers) = (Ledger::default(), three());
-    let one_more = |ledger: &Ledger, keepers: &Keepers, at_ms: u64| {
-        fits(&limit_check(ledger, keepers, 2, now(at_ms, at_ms), &[]), 1, 90)
+    let (mut ledger, mut holders) = (Ledger::default(), three());
+    let one_more = |ledger: &Ledger, holders: &Keepers, at_ms: u64| {
+        fits(&limit_check(ledger, holders, 2, now(at_ms, at_ms), &[]), 1, 90)
     };
-    assert!(one_more(&ledger, &keepers, START_MS));
+    assert!(one_more(&ledger, &holders, START_MS));
     ledger.mark_lost_before(START_MS);
     // The step in which a window begins counts in full.
     let after = START_MS + DAY_MS + DAY_MS / 60;
-    assert!(!one_more(&ledger, &keepers, START_MS + DAY_MS - 1));
-    assert!(one_more(&ledger, &keepers, after));
-    keepers.change(after, BTreeSet::from([2, 3]));
-    keepers.change(after + 1, BTreeSet::from([1, 2, 3]));
-    assert!(!one_more(&ledger, &keepers, after + DAY_MS));
-    assert!(one_more(&ledger, &keepers, after + 1 + DAY_MS + DAY_MS / 60));
+    assert!(!one_more(&ledger, &holders, START_MS + DAY_MS - 1));
+    assert!(one_more(&ledger, &holders, after));
+    holders.change(after, BTreeSet::from([2, 3]));
+    holders.change(after + 1, BTreeSet::from([1, 2, 3]));
+    assert!(!one_more(&ledger, &holders, after + DAY_MS));
+    assert!(one_more(&ledger, &holders, after + 1 + DAY_MS + DAY_MS / 60));
 }
 
 #[test]
 fn an_overflowing_amount_exhausts_the_limit() {
-    let (mut ledger, keepers, at) = (Ledger::default(), three(), now(START_MS, START_MS));
+    let (mut ledger, holders, at) = (Ledger::default(), three(), now(START_MS, START_MS));
     let mut entry = signed(1, 1, START_MS, 0);
     entry.debits[0].amount = Amount::MAX;
-    ledger.record(&LedgerRow::Booked(entry));
-    let other = limit_check(&ledger, &keepers, 2, at, &[]);
+    ledger.record(&LedgerRow::Reserved(entry));
+    let other = limit_check(&ledger, &holders, 2, at, &[]);
     let mut endless = metered(1, 0);
     endless.limit = Amount::MAX;
     assert!(matches!(other.weigh(&endless, &[]), Some(Weighed::Exceeds { .. })));
@@ -343,7 +344,7 @@ fn an_overflowing_amount_exhausts_the_limit() {
 
 #[test]
 fn equal_bytes_are_duplicates_only_for_the_same_sender() {
-    let (mut ledger, keepers, at) = (Ledger::default(), three(), now(START_MS, START_MS));
+    let (mut ledger, holders, at) = (Ledger::default(), three(), now(START_MS, START_MS));
     let nonce = |sender: u8| quorate_policy::conflict::ConflictKey::Nonce {
         chain: Chain::Ethereum(1),
         account: Address::Ethereum([sender; 20]),
@@ -352,25 +353,25 @@ fn equal_bytes_are_duplicates_only_for_the_same_sender() {
     let rows =
         [(1, 7, vec![nonce(1).digest()]), (2, 7, vec![nonce(2).digest()]), (3, 8, Vec::new())];
     for (intent, raw, conflicts) in rows {
-        ledger.record(&LedgerRow::Booked(Reservation {
+        ledger.record(&LedgerRow::Reserved(Reservation {
             raw: [raw; 32],
             conflicts,
             ..signed(intent, intent, START_MS, 1)
         }));
     }
-    let view = limit_check(&ledger, &keepers, 9, at, &[]);
+    let view = limit_check(&ledger, &holders, 9, at, &[]);
     let duplicate = |raw: u8, sender: u8| view.duplicate(&[raw; 32], &[nonce(sender)]);
     assert_eq!(duplicate(7, 1), Some([1; 32]));
     assert_eq!(duplicate(7, 2), Some([2; 32]));
     assert_eq!(duplicate(7, 3), None);
     assert_eq!(duplicate(8, 3), Some([3; 32]), "the sender is unknown");
     assert!(view.conflict(&[7; 32]).is_some(), "a lookup without a nonce matches every sender");
-    let own = limit_check(&ledger, &keepers, 1, at, &[]);
+    let own = limit_check(&ledger, &holders, 1, at, &[]);
     assert_eq!(own.duplicate(&[7; 32], &[nonce(1)]), None);
     assert_eq!(own.conflict(&[7; 32]), Some([2; 32]));
 
-    ledger.record(&LedgerRow::GivenBack { intent: [1; 32], number: 1 });
-    let view = limit_check(&ledger, &keepers, 9, at, &[]);
+    ledger.record(&LedgerRow::Refunded { intent: [1; 32], number: 1 });
+    let view = limit_check(&ledger, &holders, 9, at, &[]);
     assert_eq!(view.duplicate(&[7; 32], &[nonce(1)]), None);
     assert_eq!(view.duplicate(&[7; 32], &[nonce(2)]), Some([2; 32]));
 }

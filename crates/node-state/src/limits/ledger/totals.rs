@@ -15,12 +15,12 @@ const BAD: Malformed = Malformed(WHAT);
 fn encode_steps(steps: &Steps) -> Vec<u8> {
     steps
         .iter()
-        .fold(Writer::new(), |writer, (at_ms, part)| {
-            let bytes = part.to_be_bytes();
+        .fold(Writer::new(), |writer, (at_ms, quota_share)| {
+            let bytes = quota_share.to_be_bytes();
             let zeros = bytes.iter().take_while(|byte| **byte == 0).count();
-            let part = bytes.get(zeros..).unwrap_or_default();
-            let length = u8::try_from(part.len()).unwrap_or(u8::MAX);
-            writer.u64(*at_ms).u8(length).fixed(part)
+            let quota_share = bytes.get(zeros..).unwrap_or_default();
+            let length = u8::try_from(quota_share.len()).unwrap_or(u8::MAX);
+            writer.u64(*at_ms).u8(length).fixed(quota_share)
         })
         .finish()
 }
@@ -30,12 +30,12 @@ fn decode_steps(bytes: &[u8]) -> Result<Steps, Malformed> {
     let mut steps = Steps::new();
     while !reader.is_empty() {
         let at_ms = reader.u64()?;
-        let part = reader.short()?;
+        let quota_share = reader.short()?;
         let mut whole = [0; 32];
-        let zeros = whole.len().checked_sub(part.len()).ok_or(BAD)?;
-        whole.get_mut(zeros..).ok_or(BAD)?.copy_from_slice(part);
+        let zeros = whole.len().checked_sub(quota_share.len()).ok_or(BAD)?;
+        whole.get_mut(zeros..).ok_or(BAD)?.copy_from_slice(quota_share);
         let ascending = steps.last_key_value().is_none_or(|(last, _)| *last < at_ms);
-        if !ascending || part.first().is_none_or(|first| *first == 0) {
+        if !ascending || quota_share.first().is_none_or(|first| *first == 0) {
             return Err(BAD);
         }
         steps.insert(at_ms, Part::from_be_bytes(whole));
@@ -47,10 +47,10 @@ pub(crate) fn encode_totals(totals: &Totals) -> Vec<u8> {
     let named: Vec<Vec<u8>> = totals
         .named
         .iter()
-        .map(|(meter, steps)| {
+        .map(|(counter, steps)| {
             Writer::new()
-                .u64(meter.window().as_ms())
-                .u8(u8::from(meter.counted() == Counted::Requests))
+                .u64(counter.window().as_ms())
+                .u8(u8::from(counter.counted() == Counted::Requests))
                 .bytes(&encode_steps(steps))
                 .finish()
         })
@@ -73,14 +73,14 @@ pub(crate) fn decode_totals(scope: &str, bytes: &[u8]) -> Result<Totals, Malform
             1 => Counted::Requests,
             _ => return Err(BAD),
         };
-        let meter = Meter::named(scope, window, counted).ok_or(BAD)?;
+        let counter = Meter::named(scope, window, counted).ok_or(BAD)?;
         let steps = decode_steps(reader.bytes()?)?;
         reader.finish()?;
-        let ascending = totals.named.last_key_value().is_none_or(|(last, _)| *last < meter);
+        let ascending = totals.named.last_key_value().is_none_or(|(last, _)| *last < counter);
         if !ascending {
             return Err(BAD);
         }
-        totals.named.insert(meter, steps);
+        totals.named.insert(counter, steps);
     }
     reader.finish()?;
     Ok(totals)
@@ -104,17 +104,17 @@ mod tests {
     #[test]
     fn totals_have_one_encoding() {
         let scope = "wallet/hot/native";
-        let meter = |ms| Meter::named(scope, Period::from_ms(ms), Counted::Requests).unwrap();
-        let part = |last: u8| {
+        let counter = |ms| Meter::named(scope, Period::from_ms(ms), Counted::Requests).unwrap();
+        let quota_share = |last: u8| {
             let mut bytes = [0; 32];
             bytes[31] = last;
             Part::from_be_bytes(bytes)
         };
         let totals = Totals {
-            unnamed: [Steps::from([(5, part(7)), (9, Part::ENDLESS)]), Steps::default()],
+            unnamed: [Steps::from([(5, quota_share(7)), (9, Part::ENDLESS)]), Steps::default()],
             named: [
-                (meter(60_000), Steps::from([(5, part(1))])),
-                (meter(61_000), Steps::default()),
+                (counter(60_000), Steps::from([(5, quota_share(1))])),
+                (counter(61_000), Steps::default()),
             ]
             .into(),
         };

@@ -4,7 +4,7 @@ use quorate_core::dkg::{DkgCertificate, DkgOutput, Session as DkgSession};
 use quorate_core::lineage::Lineage;
 use quorate_core::pair::PairRecord;
 use quorate_core::session::{Effects, Write, WriteKind};
-use quorate_node_state::keyring::known_key::{KnownKey, place_of};
+use quorate_node_state::keyring::known_key::{KnownKey, position_of};
 use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
 use quorate_node_state::refusal::Refusal;
 use quorate_proto::v1::{DkgProgress, FailureCode, node_frame};
@@ -145,9 +145,9 @@ impl KeyGenerator {
     async fn activate(&self, order: &DkgRequest, made: DkgOutput) -> Result<DkgProgress, Refusal> {
         let DkgOutput { share, certificate, pairs } = made;
         let _one_at_a_time = self.sessions.lock_activation().await;
-        let (key_id, place) = (*share.public().key_id().as_bytes(), place_of(share.public()));
+        let (key_id, position) = (*share.public().key_id().as_bytes(), position_of(share.public()));
         let vault = &self.vault;
-        let label = share_label(key_id, place);
+        let label = share_label(key_id, position);
         let sealed = vault.seal_share(&label, &share).map_err(StoreError::from)?;
         let parts: Vec<Vec<u8>> = certificate.parts().values().cloned().collect();
         let part = certificate.parts().get(&self.local.node).cloned().unwrap_or_default();
@@ -161,7 +161,7 @@ impl KeyGenerator {
         let row = DkgRecord::Active(certified, sealed_digest(&sealed));
         let active = SharingRecord::Active {
             key: key_id,
-            place,
+            position,
             at_ms,
             sealed: sealed_digest(&sealed),
             lineage: lineage_digest,

@@ -8,7 +8,7 @@ use quorate_core::lineage::{Activation, Learned, Lineage, Sharing};
 use quorate_core::pair::PairRecord;
 use quorate_core::reshare::{Certificate, Prepared};
 use quorate_node_state::keyring::known_key::{
-    DisableReason, FORK_HINT, KnownKey, place_in_order, place_of, sharing_of,
+    DisableReason, FORK_HINT, KnownKey, position_of, sharing_of, sharing_position,
 };
 use quorate_node_state::keyring::record::{SharingPosition, SharingRecord, append_sharing_record};
 use quorate_node_state::refusal::Refusal;
@@ -116,7 +116,7 @@ impl Resharer {
             let state = self.state.lock();
             let held = state.keyring.get(key);
             let held = held.ok_or_else(|| Refusal::unknown("the key"))?;
-            if place_of(held.lineage.active()) >= at {
+            if position_of(held.lineage.active()) >= at {
                 return Ok(None);
             }
             let stored = held.prepared.get(&at);
@@ -186,7 +186,7 @@ impl Resharer {
             let state = self.state.lock();
             let held = state.keyring.get(key);
             let held = held.ok_or_else(|| Refusal::unknown("the key"))?;
-            let at = place_in_order(&certificate.sharing());
+            let at = sharing_position(&certificate.sharing());
             let stored = held.prepared.get(&at);
             (
                 held.lineage.clone(),
@@ -221,7 +221,7 @@ impl Resharer {
                 .roster(&self.local.roster)
                 .package(certificate.request().active())
                 .package(lineage.active());
-            let prepared = self.open_prepared(key, place_in_order(&now), &sealed, &known)?;
+            let prepared = self.open_prepared(key, sharing_position(&now), &sealed, &known)?;
             let made = prepared.activate(certificate).map_err(Refusal::internal)?;
             let share = made.share.ok_or_else(|| {
                 Refusal::internal("the prepared record of that sharing has no share")
@@ -254,7 +254,7 @@ impl Resharer {
         };
         tracing::error!(key = %hex::encode(key), sharing = %shown, %refusal, "alert: reshare certificate refused; follow docs/runbooks/key-fork.md");
         self.metrics.count_refused_certificate(reason);
-        self.audit.note_certificate_refused(key, place_in_order(shown), reason.label());
+        self.audit.note_certificate_refused(key, sharing_position(shown), reason.label());
     }
 
     /// Handles two sharings certified for the same position: one certificate is forged, or its
@@ -316,7 +316,7 @@ impl Resharer {
         let (seal, digest) = seal_lineage(&self.vault, &lineage).map_err(StoreError::from)?;
         let row = SharingRecord::Noted {
             key: *key,
-            place: place_in_order(&certificate.sharing()),
+            position: sharing_position(&certificate.sharing()),
             lineage: digest,
         };
         self.state.commit_now(vec![seal, append_sharing_record(&row)]).await?;
@@ -333,7 +333,7 @@ impl Resharer {
         made_by: Option<&ApprovedReshare>,
     ) -> Result<ReshareProgress, Refusal> {
         let SharingChange { lineage, now, erase, lost, gained } = change;
-        let at = place_in_order(&now);
+        let at = sharing_position(&now);
         let vault = &self.vault;
         let mut changes = Vec::new();
         let mut sealed = [0; 32];
@@ -350,13 +350,14 @@ impl Resharer {
         }
         let retained = lineage.retained();
         changes.extend(self.obsolete_prepared(key, at, &retained));
-        for old in erase.iter().filter(|old| place_in_order(old) != at) {
-            changes.extend(erasures(*key, place_in_order(old)));
+        for old in erase.iter().filter(|old| sharing_position(old) != at) {
+            changes.extend(erasures(*key, sharing_position(old)));
         }
         let (seal, digest) = seal_lineage(vault, &lineage).map_err(StoreError::from)?;
         let at_ms = self.state.lock().mark().wall_ms;
         changes.push(seal);
-        let active = SharingRecord::Active { key: *key, place: at, at_ms, sealed, lineage: digest };
+        let active =
+            SharingRecord::Active { key: *key, position: at, at_ms, sealed, lineage: digest };
         changes.push(self.recurring_row(key, &active)?);
         let settles = {
             let mut state = self.state.lock();
@@ -379,8 +380,8 @@ impl Resharer {
         peers.iter().for_each(|peer| self.pairs.greet(peer));
         for old in &erase {
             tracing::info!(key = %hex::encode(key), epoch = old.epoch.0, attempt = old.attempt.0, "old share erased");
-            let place = Some((old.epoch.0, old.attempt.0));
-            self.audit.note_key(Kind::CEREMONY, "share-erased", &key[..], place);
+            let position = Some((old.epoch.0, old.attempt.0));
+            self.audit.note_key(Kind::CEREMONY, "share-erased", &key[..], position);
         }
         for kept in &retained {
             tracing::error!(key = %hex::encode(key), sharing = %kept, active = %now, "alert: share retained, because the active sharing does not descend from it; follow docs/runbooks/key-fork.md");
@@ -388,7 +389,7 @@ impl Resharer {
                 Kind::EVIDENCE,
                 "share-retained",
                 &key[..],
-                Some(place_in_order(kept)),
+                Some(sharing_position(kept)),
             );
         }
         if lost {
@@ -412,9 +413,9 @@ impl Resharer {
         let places = held.flat_map(|held| held.prepared.keys()).copied();
         places
             .filter(|prepared| {
-                *prepared <= at && retained.iter().all(|kept| place_in_order(kept) != *prepared)
+                *prepared <= at && retained.iter().all(|kept| sharing_position(kept) != *prepared)
             })
-            .map(|place| Change::Erase { label: prepared_label(*key, place) })
+            .map(|position| Change::Erase { label: prepared_label(*key, position) })
             .collect()
     }
 

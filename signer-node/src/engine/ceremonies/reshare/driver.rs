@@ -67,7 +67,7 @@ impl Ceremony for ApprovedReshare {
         let part = {
             let state = resharer.state.lock();
             let held = state.keyring.get(&self.key);
-            let stored = held.and_then(|held| held.prepared.get(&self.place));
+            let stored = held.and_then(|held| held.prepared.get(&self.position));
             let own = stored.filter(|stored| stored.request == self.digest);
             own.map(|stored| stored.part.clone())
         };
@@ -98,9 +98,9 @@ impl Ceremony for ApprovedReshare {
     fn report(&self, resharer: &Resharer, end: CeremonyError) {
         let (failure, evidence) = resharer.sessions.explain_end(end);
         tracing::error!(
-            key = %hex::encode(self.key), epoch = self.place.0, attempt = self.place.1, reason = %failure, "reshare aborted"
+            key = %hex::encode(self.key), epoch = self.position.0, attempt = self.position.1, reason = %failure, "reshare aborted"
         );
-        resharer.audit.note_reshare_failed(&self.key, self.place, &failure);
+        resharer.audit.note_reshare_failed(&self.key, self.position, &failure);
         let update = ReshareProgress {
             evidence: evidence.into(),
             failure: Some(failure.into()),
@@ -119,8 +119,8 @@ impl Resharer {
         candidate: Option<&PublicKeyPackage>,
         bytes: &[u8],
     ) -> Result<(), Refusal> {
-        let (key, place) = (approved.key, approved.place);
-        let label = prepared_label(key, place);
+        let (key, position) = (approved.key, approved.position);
+        let label = prepared_label(key, position);
         let known = Known::NOTHING.roster(&self.local.roster).package(approved.request.active());
         let known = candidate.into_iter().fold(known, Known::package);
         let opened =
@@ -136,7 +136,7 @@ impl Resharer {
             package: Some(opened.package().clone()),
             sealed: sealed.clone(),
         };
-        let rows = prepared_pair_records(&approved.digest, place.1, opened.pairs());
+        let rows = prepared_pair_records(&approved.digest, position.1, opened.pairs());
         self.pass_gate(approved, Gate::Prepare, Vec::new()).await;
         let turn = self.state.key_lock(&key);
         let _turn = turn.lock().await;
@@ -150,7 +150,7 @@ impl Resharer {
         }
         changes.push(append_sharing_record(&SharingRecord::Prepared {
             key,
-            place,
+            position,
             sharing: stored.sharing,
             request: stored.request,
             holds,
@@ -169,7 +169,7 @@ impl Resharer {
             key,
             approved.newcomer.as_ref(),
             lineage,
-            place,
+            position,
             stored,
         );
         Ok(())

@@ -31,7 +31,7 @@ impl Resharer {
     ) -> Vec<Outbound> {
         let (passed, mut sent) = oneshot::channel();
         let waiting =
-            GateWaiter { name: approved.digest, attempt: approved.place.1, gate, send, passed };
+            GateWaiter { name: approved.digest, attempt: approved.position.1, gate, send, passed };
         let open = self.state.lock().ceremonies.lockstep().arrive(waiting);
         self.sessions.release_waiters(open);
         let patience = Duration::from_millis(approved.timeout_ms / GATE_TIMEOUT_DIVISOR);

@@ -67,7 +67,7 @@ struct PreprocessingTask {
     /// The labels of the stored checks.
     checks: Vec<Label>,
     /// Running hash of all received messages.
-    heard: Sha256,
+    received_hash: Sha256,
 }
 
 impl Preprocessor {
@@ -109,7 +109,7 @@ impl Preprocessor {
             unchecked: BTreeMap::new(),
             checked: BTreeSet::new(),
             checks: Vec::new(),
-            heard: Sha256::new(),
+            received_hash: Sha256::new(),
         };
         let setup = |pool| Setup {
             roster: local.roster.clone(),
@@ -274,7 +274,7 @@ impl Preprocessor {
         if place.from != from || to.is_some_and(|to| !of_session || place.to != to) {
             return Ok(());
         }
-        task.heard.update(envelope.digest());
+        task.received_hash.update(envelope.digest());
         match place.kind {
             Message::EcdsaCommit => {
                 task.commits.entry((from, number)).or_insert_with(|| envelope.as_bytes().to_vec());
@@ -376,8 +376,8 @@ impl Preprocessor {
         task: &mut PreprocessingTask,
         number: u8,
     ) -> Result<(), Refusal> {
-        let heard = task.heard.clone().finalize();
-        let about = [b"heard".as_slice(), &task.run.id, &[number], &heard];
+        let received_hash = task.received_hash.clone().finalize();
+        let about = [b"heard".as_slice(), &task.run.id, &[number], &received_hash];
         let (mut rng, confirmation) = {
             let mut state = self.state.lock();
             state.read_clocks()?;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use quorate_policy::part::Part;
 
 use super::World;
-use crate::simulator::limits::policy::{METERS, Request};
+use crate::simulator::limits::policy::{LIMIT_COUNTERS, Request};
 use crate::simulator::limits::{LIMIT, SKEW_MS};
 
 /// An attack of the coordinator. Each ends with a payment that tries to use the quota gained.
@@ -70,7 +70,7 @@ impl World {
                 let restored = self.dice.some(&honest, count);
                 self.restore_and_wait(&restored);
             }
-            Attack::RestoreAfterCommitment => self.sign_waived_requests()?,
+            Attack::RestoreAfterCommitment => self.sign_despite_commitments()?,
             Attack::RotateHolders => {
                 self.change_holders();
                 self.wait_out_window();
@@ -104,17 +104,17 @@ impl World {
             self.reserve_everywhere(request);
         }
         for node in &before.members {
-            self.ask_to_waive(*node, request);
+            self.ask_not_to_sign(*node, request);
         }
         self.spread(request, before.epoch());
         self.collect_shares(request, &[])
     }
 
-    fn sign_waived_requests(&mut self) -> Result<(), String> {
+    fn sign_despite_commitments(&mut self) -> Result<(), String> {
         let requests = [LIMIT * 2 / 3; 3].map(|amount| self.submit_amount(amount));
         let node = self.pick_honest();
         for request in &requests {
-            self.ask_to_waive(node, request);
+            self.ask_not_to_sign(node, request);
         }
         self.restore_and_wait(&[node]);
         let signers: Vec<usize> = self.hostile.iter().copied().chain([node]).collect();
@@ -156,7 +156,7 @@ impl World {
     fn reserve_everywhere(&mut self, request: &Request) {
         for node in self.honest() {
             let remaining = self.cluster.remaining_quota(node, request);
-            self.reserve(node, request, &[[Part::ENDLESS; METERS], remaining]);
+            self.reserve(node, request, &[[Part::ENDLESS; LIMIT_COUNTERS], remaining]);
         }
     }
 
@@ -170,7 +170,7 @@ impl World {
     /// Asks every node for a non-signing commitment, then for a refund.
     fn refund_everywhere(&mut self, request: &Request) {
         for node in self.everybody() {
-            self.ask_to_waive(node, request);
+            self.ask_not_to_sign(node, request);
         }
         self.spread(request, self.cluster.active(request.payment.key).epoch());
     }

@@ -11,7 +11,7 @@ impl World {
     pub(super) fn close(&mut self, index: usize) -> Result<(), String> {
         match self.dice.below(8) {
             0..3 => self.observe(index),
-            3 => self.waive_round(index),
+            3 => self.end_round_unsigned(index),
             4 => self.retry(index),
             _ => {}
         }

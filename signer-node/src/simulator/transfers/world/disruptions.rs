@@ -83,7 +83,8 @@ impl World {
         self.say(&format!("the quota holders are now {holders:?}"));
     }
 
-    /// Chooses members that mostly know nothing of the earlier ones' shares and waivers.
+    /// Chooses members that mostly know nothing of the earlier ones' shares and non-signing
+    /// commitments.
     fn next_members(&mut self) -> Vec<usize> {
         let mut candidates = self.everybody();
         if self.dice.chance(750) {
@@ -92,19 +93,19 @@ impl World {
         self.dice.some(&candidates, self.cluster.setting.members)
     }
 
-    /// Moves the key, and asks for shares and waivers around the change.
+    /// Moves the key, and asks for shares and non-signing commitments around the change.
     fn reshare(&mut self) -> Result<(), String> {
         let newest = self.transfers.len() - 1;
         self.attempt(newest)?;
         if self.dice.chance(500) {
-            self.waive_transfer(newest)?;
+            self.void_transfer(newest)?;
         }
         let members = self.next_members();
         self.cluster.reshare(&members, &self.everybody());
         self.counters.reshares += 1;
         self.say(&format!("the members are now {members:?}"));
         self.sign(self.requests.len() - 1)?;
-        self.waive_transfer(newest)?;
+        self.void_transfer(newest)?;
         self.cluster.wait(11 * MINUTE_MS);
         self.create();
         Ok(())
@@ -121,7 +122,7 @@ impl World {
         self.create();
         let newest = self.transfers.len() - 1;
         self.attempt(newest)?;
-        self.waive_round(newest);
+        self.end_round_unsigned(newest);
         self.attempt(newest)
     }
 }

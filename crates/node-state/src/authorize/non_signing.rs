@@ -21,7 +21,7 @@ use quorate_proto::v1::{self, FailureCode};
 use super::transfers::earliest_use_ms;
 use crate::State;
 use crate::effects::{Capacity, Effects};
-use crate::keyring::known_key::{KnownKey, place_of};
+use crate::keyring::known_key::{KnownKey, position_of};
 use crate::limits::ledger::ENTRY_RETENTION_MS;
 use crate::limits::ledger::row::LedgerRow;
 use crate::refusal::Refusal;
@@ -30,7 +30,7 @@ use crate::requests::Requests;
 impl<S> State<S> {
     /// Stops signing a request, a transfer or a round, unless this node may have signed it. Returns
     /// the row to record once the effects are durable; `None` if it is already durable.
-    pub fn begin_waiver(
+    pub fn begin_non_signing(
         &mut self,
         subject: &WaiverSubject,
         sharing: &v1::Sharing,
@@ -48,8 +48,8 @@ impl<S> State<S> {
             self.public_key_of(now, signed, Some(sharing), None)?;
             members_since(key, intent)?;
         }
-        self.check_waived_key(subject)?;
-        if self.limits.ledger().is_waiver_durable(&digest) {
+        self.check_non_signing_key(subject)?;
+        if self.limits.ledger().is_non_signing_durable(&digest) {
             return Ok(None);
         }
         self.check_unsigned(subject, now)?;
@@ -65,7 +65,7 @@ impl<S> State<S> {
             let message = "the request's creation time is ahead of this node's clock";
             return Err(Refusal::new(FailureCode::NotYet, message, "ask again later"));
         }
-        if u64::try_from(self.limits.ledger().waivers()).unwrap_or(u64::MAX)
+        if u64::try_from(self.limits.ledger().non_signing_count()).unwrap_or(u64::MAX)
             >= capacity.live_intents
         {
             return Err(Refusal::unavailable(
@@ -74,8 +74,8 @@ impl<S> State<S> {
             ));
         }
         (capacity.check_space)()?;
-        self.limits.begin_waiver(digest, intent.expires_ms);
-        let row = LedgerRow::Waived { intent: digest, expires_ms: intent.expires_ms };
+        self.limits.begin_non_signing(digest, intent.expires_ms);
+        let row = LedgerRow::NonSigning { intent: digest, expires_ms: intent.expires_ms };
         let mut rows = vec![row.append()];
         rows.extend(is_whole_transfer(subject).then(|| Requests::key_row(signed, false)));
         Ok(Some((row, rows.into())))
@@ -100,10 +100,10 @@ impl<S> State<S> {
         Err(Refusal::new(FailureCode::Conflict, MAY_BE_SIGNED, hint).with_cause(cause))
     }
 
-    /// Refuses to waive a whole transfer whose idempotency key belongs to another request. A void
-    /// transfer may be sent again under a new key, so its own key must never pay. Repeat the check
-    /// after the write, during which another request can take the key.
-    pub fn check_waived_key(&self, subject: &WaiverSubject) -> Result<(), Refusal> {
+    /// Refuses a commitment for a whole transfer whose idempotency key belongs to another request.
+    /// A void transfer may be sent again under a new key, so its own key must never pay. Repeat the
+    /// check after the write, during which another request can take the key.
+    pub fn check_non_signing_key(&self, subject: &WaiverSubject) -> Result<(), Refusal> {
         if is_whole_transfer(subject) {
             self.requests.unused_key(&self.limits, &subject.signed)?;
         }
@@ -111,7 +111,7 @@ impl<S> State<S> {
     }
 
     /// Checks that every possible signer has committed not to sign in a round.
-    pub(super) fn check_waived_round(
+    pub(super) fn check_round_unsigned(
         &self,
         now: Now,
         round: &WaivedRound,
@@ -125,14 +125,15 @@ impl<S> State<S> {
             missing.extend(local.roster.nodes().filter(|node| !retired.contains(node)));
         }
         // A later sharing may have members that this node does not know.
-        let active = key.map_or((u32::MAX, u32::MAX), |key| place_of(key.lineage.active()));
+        let active = key.map_or((u32::MAX, u32::MAX), |key| position_of(key.lineage.active()));
         let is_known =
             |bytes: &&Vec<u8>| Waiver::decode(bytes).is_some_and(|it| it.sharing <= active);
         let cluster = local.cluster.cluster_id.as_str();
         let identity_of =
             |node: &[u8; 32]| Some(&local.roster.get(&NodeId::from_bytes(*node))?.identity);
-        for waiver in round.waivers.iter().filter(is_known) {
-            let signer = signer_of(waiver, cluster, &round.round_id, &transfer.key_id, identity_of);
+        for commitment in round.waivers.iter().filter(is_known) {
+            let signer =
+                signer_of(commitment, cluster, &round.round_id, &transfer.key_id, identity_of);
             let signer = signer.map(NodeId::from_bytes);
             if let Some(signer) = signer.filter(|node| !retired.contains(node)) {
                 missing.remove(&signer);

@@ -18,26 +18,26 @@ use crate::simulator::wire::{Body, ReserveCall};
 const QUOTA_QUERY_MS: u64 = 500;
 
 /// The reservation state of one request. Nodes are identified by number.
-pub(super) struct Booking {
+pub(super) struct QuotaReservation {
     since_ms: u64,
     asked_ms: u64,
-    rooms: BTreeMap<usize, Part>,
+    quotas: BTreeMap<usize, Part>,
     division: Option<Division>,
 }
 
-/// The part that each node is to reserve.
+/// The quota share that each node is to reserve.
 struct Division {
     at_ms: u64,
     /// The chosen signers.
     signers: Vec<usize>,
-    parts: BTreeMap<usize, Part>,
-    vouchers: BTreeMap<usize, Vec<u8>>,
+    quota_shares: BTreeMap<usize, Part>,
+    proofs: BTreeMap<usize, Vec<u8>>,
 }
 
-impl Booking {
+impl QuotaReservation {
     fn is_done(&self) -> bool {
         let division = self.division.as_ref();
-        division.is_some_and(|division| division.vouchers.len() == division.parts.len())
+        division.is_some_and(|division| division.proofs.len() == division.quota_shares.len())
     }
 
     /// Returns the signers, if they have been chosen.
@@ -46,10 +46,10 @@ impl Booking {
     }
 
     /// Returns the reservation proofs of all other nodes.
-    pub(super) fn vouchers_for(&self, node: usize) -> Vec<Vec<u8>> {
-        let all = self.division.iter().flat_map(|division| &division.vouchers);
+    pub(super) fn proofs_for(&self, node: usize) -> Vec<Vec<u8>> {
+        let all = self.division.iter().flat_map(|division| &division.proofs);
         let others = all.filter(|(other, _)| **other != node);
-        others.map(|(_, voucher)| voucher.clone()).collect()
+        others.map(|(_, proof)| proof.clone()).collect()
     }
 }
 
@@ -57,13 +57,13 @@ impl Coordinator {
     /// Starts a reservation after a signer has reported insufficient quota.
     pub(super) fn book(&mut self, digest: [u8; 32], context: &mut Context<'_>) {
         self.signings.remove(&digest);
-        let booking = Booking {
+        let reservation = QuotaReservation {
             since_ms: context.now_ms,
             asked_ms: context.now_ms,
-            rooms: BTreeMap::new(),
+            quotas: BTreeMap::new(),
             division: None,
         };
-        self.bookings.insert(digest, booking);
+        self.reservations.insert(digest, reservation);
         self.query_quotas(digest, context);
     }
 
@@ -74,20 +74,20 @@ impl Coordinator {
     }
 
     /// Returns whether a request's reservation allows signing; if not, advances the reservation.
-    pub(super) fn is_booked(&mut self, digest: [u8; 32], context: &mut Context<'_>) -> bool {
-        let Some(booking) = self.bookings.get_mut(&digest) else {
+    pub(super) fn is_reserved(&mut self, digest: [u8; 32], context: &mut Context<'_>) -> bool {
+        let Some(reservation) = self.reservations.get_mut(&digest) else {
             return true;
         };
-        if booking.is_done() {
+        if reservation.is_done() {
             return true;
         }
         let now_ms = context.now_ms;
-        let division = booking.division.as_ref();
+        let division = reservation.division.as_ref();
         if division.is_some_and(|division| now_ms < division.at_ms + PATIENCE_MS) {
             return false;
         }
-        let has_all = booking.rooms.len() == self.cluster.nodes.len();
-        if division.is_none() && (has_all || booking.asked_ms + QUOTA_QUERY_MS <= now_ms) {
+        let has_all = reservation.quotas.len() == self.cluster.nodes.len();
+        if division.is_none() && (has_all || reservation.asked_ms + QUOTA_QUERY_MS <= now_ms) {
             let is_divided = self.choose(digest, context);
             if is_divided {
                 return false;
@@ -97,81 +97,86 @@ impl Coordinator {
                 return false;
             }
         }
-        let Some(booking) = self.bookings.get_mut(&digest) else {
+        let Some(reservation) = self.reservations.get_mut(&digest) else {
             return false;
         };
-        if booking.since_ms + SIGN_PATIENCE_MS <= now_ms {
+        if reservation.since_ms + SIGN_PATIENCE_MS <= now_ms {
             self.end(digest, Outcome::Failed("reservation timed out".to_owned()));
             return false;
         }
         // A node did not answer, or its remaining quota has decreased.
-        if booking.division.take().is_some() || booking.asked_ms + QUOTA_QUERY_MS <= now_ms {
-            booking.asked_ms = now_ms;
-            booking.rooms.clear();
+        if reservation.division.take().is_some() || reservation.asked_ms + QUOTA_QUERY_MS <= now_ms
+        {
+            reservation.asked_ms = now_ms;
+            reservation.quotas.clear();
         }
         self.query_quotas(digest, context);
         false
     }
 
-    /// Asks nodes to reserve parts, if those that answered have enough quota for the request.
+    /// Asks nodes to reserve quota shares, if those that answered have enough quota for the
+    /// request.
     fn choose(&mut self, digest: [u8; 32], context: &mut Context<'_>) -> bool {
         let (Some(package), Some(request)) = (&self.key, self.wanted.get(&digest)) else {
             return false;
         };
-        let Some(booking) = self.bookings.get_mut(&digest) else {
+        let Some(reservation) = self.reservations.get_mut(&digest) else {
             return false;
         };
         let threshold = package.params().threshold();
         let members = self.cluster.members_of(package);
-        let there = members.iter().filter(|node| booking.rooms.contains_key(node));
+        let there = members.iter().filter(|node| reservation.quotas.contains_key(node));
         let quorum = Quorum {
             members: there.map(|node| *node as u16).collect(),
             threshold,
             highest: threshold.max(self.cluster.threshold),
         };
-        let rooms = booking.rooms.iter();
-        let rooms = Rooms {
+        let quotas = reservation.quotas.iter();
+        let quotas = Rooms {
             asked: Amount::from_u64(request.amount),
-            rooms: rooms.map(|(node, room)| (*node as u16, *room)).collect(),
+            rooms: quotas.map(|(node, remaining)| (*node as u16, *remaining)).collect(),
         };
-        let Some(division) = divide(&quorum, &[rooms]) else {
+        let Some(division) = divide(&quorum, &[quotas]) else {
             return false;
         };
-        let parts = division.parts.into_iter().flatten().flatten();
-        let parts: BTreeMap<usize, Part> = parts.map(|(node, part)| (node.into(), part)).collect();
+        let quota_shares = division.parts.into_iter().flatten().flatten();
+        let quota_shares: BTreeMap<usize, Part> =
+            quota_shares.map(|(node, quota_share)| (node.into(), quota_share)).collect();
         let signers = division.signers.into_iter().map(usize::from);
         let confirming = members.iter().map(|node| Arc::clone(&self.cluster.locals[*node]));
         let record = key_record(package, &Vec::from_iter(confirming.take(threshold.into())));
-        for (node, part) in &parts {
+        for (node, quota_share) in &quota_shares {
             let call = ReserveCall {
                 record: record.clone(),
                 sharing: Sharing::of(package),
                 intent: request.intent.clone(),
                 approvals: request.approvals.clone(),
-                part: *part,
+                quota_share: *quota_share,
             };
-            context.send(*node, Body::Vouch(Box::new(call)));
+            context.send(*node, Body::Reserve(Box::new(call)));
         }
-        booking.division = Some(Division {
+        reservation.division = Some(Division {
             at_ms: context.now_ms,
             signers: signers.take(threshold.into()).collect(),
-            parts,
-            vouchers: BTreeMap::new(),
+            quota_shares,
+            proofs: BTreeMap::new(),
         });
         true
     }
 
-    pub(super) fn on_room(&mut self, from: usize, digest: [u8; 32], room: Part) {
-        if let Some(booking) = self.bookings.get_mut(&digest) {
-            booking.rooms.insert(from, room);
+    pub(super) fn on_remaining_quota(&mut self, from: usize, digest: [u8; 32], remaining: Part) {
+        if let Some(reservation) = self.reservations.get_mut(&digest) {
+            reservation.quotas.insert(from, remaining);
         }
     }
 
-    pub(super) fn on_voucher(&mut self, from: usize, digest: [u8; 32], voucher: Vec<u8>) {
-        let booking = self.bookings.get_mut(&digest);
-        let division = booking.and_then(|booking| booking.division.as_mut());
-        if let Some(division) = division.filter(|division| division.parts.contains_key(&from)) {
-            division.vouchers.insert(from, voucher);
+    pub(super) fn on_proof(&mut self, from: usize, digest: [u8; 32], proof: Vec<u8>) {
+        let reservation = self.reservations.get_mut(&digest);
+        let division = reservation.and_then(|reservation| reservation.division.as_mut());
+        if let Some(division) =
+            division.filter(|division| division.quota_shares.contains_key(&from))
+        {
+            division.proofs.insert(from, proof);
         }
     }
 }
