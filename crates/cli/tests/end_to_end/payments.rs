@@ -3,7 +3,7 @@
 use std::{
     io::{Read as _, Write as _},
     net::{SocketAddr, TcpStream},
-    time::{SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
 use cli::{
@@ -24,11 +24,12 @@ use serde_json::{Value, json};
 
 use crate::end_to_end::{
     console::Browser,
-    world::{WAIT_TIMEOUT, start_cluster_with},
+    world::{POOL_ENTRIES, WAIT_TIMEOUT, start_cluster_with},
 };
 
 /// Keeps a loaded machine from changing the choice of signers.
-const LONG_TIMEOUTS: &str = "[signing]\nanswer_timeout = '20s'\nlate_after = '20s'";
+const LONG_TIMEOUTS: &str =
+    "[signing]\nanswer_timeout = '20s'\nlate_after = '20s'\n[links]\nheartbeat_timeout = '60s'";
 const HOST: &str = "pay.example.com";
 const PAYEE: [u8; 20] = [0xee; 20];
 const OTHER_PAYEE: [u8; 20] = [0xdd; 20];
@@ -98,6 +99,20 @@ impl Treasury {
             http,
             browser,
             _dir: dir,
+        }
+    }
+
+    /// Waits until each of the three nodes has filled its ECDSA pool with both peers.
+    async fn until_pools_are_full(&self) {
+        let begun = Instant::now();
+        loop {
+            let nodes = self.client.cluster_info().await.expect("the cluster").nodes;
+            let pools = nodes.iter().filter_map(|it| it.status.as_ref()).flat_map(|it| &it.pools);
+            if pools.filter(|pool| pool.entries >= POOL_ENTRIES).count() == 6 {
+                return;
+            }
+            assert!(begun.elapsed() < WAIT_TIMEOUT, "the pools were not filled: {nodes:?}");
+            tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }
 
@@ -228,6 +243,9 @@ async fn signers_of_two_wallets_find_their_own_requests_for_equal_bytes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn versions_count_once_in_the_first_window_of_a_limit() {
     let treasury = Treasury::new().await;
+    // The coordinator passes over the planned signers if only others have a pool entry ready. A
+    // full pool lasts for all seven signatures.
+    treasury.until_pools_are_full().await;
     let tenth = DAILY / 10;
     let first = treasury.pay("hot", "first", transfer(0, 2, PAYEE, tenth), &[]).await;
     // This payment changes which nodes have the most quota left.

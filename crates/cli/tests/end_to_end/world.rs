@@ -16,6 +16,8 @@ pub(crate) const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
 pub(crate) const WALLET: &str = "hot";
 pub(crate) const PAYEE: [u8; 32] = [0xee; 32];
 pub(crate) const WAIT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
+/// The size of the ECDSA pools. Filling pools of the default size costs more than most tests sign.
+pub(crate) const POOL_ENTRIES: u32 = 8;
 
 pub(crate) struct TestCluster {
     pub(crate) cluster: LocalCluster,
@@ -44,6 +46,8 @@ pub(crate) async fn start_cluster_with(tables: &str) -> (LocalCluster, tempfile:
     let mut cluster =
         LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false).expect("a cluster");
     cluster.configure_coordinator(tables).expect("the configuration");
+    let limits = format!("[limits]\npool_entries = {POOL_ENTRIES}\n");
+    cluster.configure_nodes(&limits).expect("the configuration");
     cluster.start().await.expect("all services come up");
     (cluster, dir)
 }
