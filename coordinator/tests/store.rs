@@ -130,6 +130,7 @@ macro_rules! suite {
 
 use quorate_testkit::files::until_released;
 use quorate_testkit::postgres::database;
+use quorate_testkit::size::quick_or_full;
 use sign_counts::a_sign_counter_only_rises;
 use transfers::{
     a_raw_request_is_found_by_its_hash, a_relayer_causes_a_bounded_number_of_events,
@@ -715,7 +716,7 @@ async fn a96_acknowledged_steps_survive_a_crash_at_every_step() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: quick_or_full(8, 24), ..ProptestConfig::default() })]
 
     /// The stored ledger matches the in-memory model for any history and any window.
     #[test]

@@ -10,6 +10,7 @@ use quorate_core::id::Purpose;
 use quorate_core::keys::{KeyShare, PublicKeyPackage};
 use quorate_core::testing::{Committee, Simulator, rng};
 use quorate_core::transcript::{self, Tag};
+use quorate_testkit::size::quick_or_full;
 
 fn point<G: Group>(bytes: &[u8]) -> Option<Problem> {
     Point::<G>::decode("point", bytes).err().map(|error| {
@@ -234,7 +235,7 @@ fn digest(tag: Tag, parts: &[Part]) -> [u8; 32] {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(400))]
+    #![proptest_config(ProptestConfig::with_cases(quick_or_full(100, 400)))]
 
     #[test]
     fn a59_different_inputs_under_one_tag_hash_differently((a, b) in inputs()) {

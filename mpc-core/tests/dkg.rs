@@ -14,6 +14,7 @@ use quorate_core::session::WriteKind;
 use quorate_core::testing::{Committee, Flight, Simulator};
 use quorate_core::transcript::ciphersuite::bip340_tagged;
 use quorate_core::{Error, Rejection};
+use quorate_testkit::size::quick_or_full;
 
 fn subsets(size: usize, of: u16) -> Vec<BTreeSet<PartyIndex>> {
     (0_u32..1 << of)
@@ -183,7 +184,7 @@ fn a76_every_order_of_the_messages_gives_the_same_key() {
         simulator.run();
         simulator.output(1).share.public().clone()
     };
-    for order in 0_u64..300 {
+    for order in 0_u64..quick_or_full(40, 300) {
         let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 6);
         let mut state = order.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
         let mut delivered: Vec<Flight> = Vec::new();

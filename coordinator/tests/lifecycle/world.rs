@@ -168,7 +168,7 @@ impl World {
         for index in 1..=nodes {
             issue(&authority, &base, &format!("tls-{index}"), Role::Node(index), &[]);
             let config = format!(
-                "schema = 1\nindex = {index}\ncluster = \"cluster.toml\"\nstore = \"node-{index}.db\"\n[unlock]\nkind = \"key-file\"\npath = \"store.key\"\n{tls}\ncert = \"tls-{index}.pem\"\nkey = \"tls-{index}.key\"\n[link]\nheartbeat = \"{heartbeat}\"\n"
+                "schema = 1\nindex = {index}\ncluster = \"cluster.toml\"\nstore = \"node-{index}.db\"\n[unlock]\nkind = \"key-file\"\npath = \"store.key\"\n{tls}\ncert = \"tls-{index}.pem\"\nkey = \"tls-{index}.key\"\n[limits]\npool_entries = 2\n[link]\nheartbeat = \"{heartbeat}\"\n"
             );
             write(&base.join(format!("node-{index}.toml")), &config);
         }

@@ -13,6 +13,7 @@ use quorate_policy::{
     part::Part,
     time::Period,
 };
+use quorate_testkit::size::quick_or_full;
 
 use super::*;
 
@@ -293,7 +294,7 @@ async fn a_released_store_opens_with_all_that_was_spent() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 16, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: quick_or_full(6, 16), ..ProptestConfig::default() })]
 
     /// After any sequence of reservations and refunds, the ledger matches the remaining requests.
     #[test]

@@ -12,6 +12,7 @@ use quorate_core::id::{NodeId, PoolId, Purpose};
 use quorate_core::session::{Inbound, Session as _};
 use quorate_core::testing::{Letter, Signers, rng};
 use quorate_core::{Error, Fault, Strength, evidence};
+use quorate_testkit::size::quick_or_full;
 use rand_core::Rng as _;
 
 const MALFORMED: u8 = 8;
@@ -65,7 +66,7 @@ fn subsets(nodes: &[NodeId]) -> impl Iterator<Item = BTreeSet<NodeId>> {
 
 #[test]
 fn no_forged_context_blames_an_honest_signer() {
-    for threshold in [2, 3, 4] {
+    for threshold in 2..=quick_or_full(3, 4) {
         let signers = Signers::deal(Purpose::Ecdsa, threshold, 4, 70);
         let all: Vec<u16> = (1..=threshold).collect();
         let set = signers.set(&all);

@@ -7,6 +7,7 @@ use quorate_core::hd::{ChildKey, DerivationPath};
 use quorate_core::id::Purpose;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_core::testing::Signers;
+use quorate_testkit::size::quick_or_full;
 
 fn elsewhere(package: &PublicKeyPackage, path: &[u32]) -> ChildKey {
     let root = Xpub {
@@ -44,7 +45,7 @@ fn a56_boundary_indices_match_another_library() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
+    #![proptest_config(ProptestConfig::with_cases(quick_or_full(16, 64)))]
     #[test]
     fn a56_children_are_those_of_another_library(
         seed in 0_u64..16,

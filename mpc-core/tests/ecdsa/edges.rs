@@ -9,6 +9,7 @@ use quorate_core::id::{NodeId, Purpose, RequestId};
 use quorate_core::session::WriteKind;
 use quorate_core::testing::{Signers, bytes, rng};
 use quorate_core::{Error, Misuse};
+use quorate_testkit::size;
 
 use super::signing::verify;
 
@@ -55,21 +56,21 @@ fn a37_two_thousand_signatures_over_edge_messages_verify_elsewhere() {
         *recoveries.entry(recovery).or_default() += 1;
         count += 1;
     };
-    let mut single_bits = (0..256).map(|bit| {
+    let single_bits = (0..256).map(|bit| {
         let mut digest = [0; 32];
         digest[bit / 8] = 1 << (bit % 8);
         digest
     });
     let mut digests = vec![[0; 32], [0xFF; 32], [0x80; 32], [0x7F; 32]];
     digests.extend((-3..=3).map(near_order));
-    digests.extend(single_bits.by_ref());
+    digests.extend(size::sample(single_bits, 64));
     for (seed, digest) in (0_u64..).zip(&digests) {
         let set = raw.set(&[[1, 2], [1, 3], [2, 3]][usize::try_from(seed % 3).unwrap()]);
         note(sign(&raw, &set, &Payload::RawDigest(*digest), seed));
     }
     // Lengths around the blocks of both hash functions (64 and 136 bytes), and a long one.
-    let lengths = (0_u64..300).chain([1000, 4096, 65_536, 1 << 20]);
-    for length in lengths {
+    let lengths = size::quick_or_full(vec![0, 1, 55, 56, 64, 135, 136], Vec::from_iter(0_u64..300));
+    for length in lengths.into_iter().chain([1000, 4096, 65_536, 1 << 20]) {
         let set = funds.set(&[[1, 2], [1, 3], [2, 3]][usize::try_from(length % 3).unwrap()]);
         let message = match length % 4 {
             0 => vec![0; usize::try_from(length).unwrap()],
@@ -83,6 +84,11 @@ fn a37_two_thousand_signatures_over_edge_messages_verify_elsewhere() {
         ] {
             note(sign(&funds, &set, &payload, length));
         }
+    }
+    // Only the full run has enough signatures for statistics.
+    if !size::is_full() {
+        assert_eq!(recoveries.len(), 2, "{recoveries:?}");
+        return;
     }
     let mut seed = 10_000;
     while count_of(&recoveries) < 2000 {

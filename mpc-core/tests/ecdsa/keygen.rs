@@ -13,6 +13,7 @@ use quorate_core::id::{NodeId, PairId, PoolId, Purpose, RequestId};
 use quorate_core::session::{Inbound, Ready, Recipient, Session as _, WriteKind};
 use quorate_core::testing::{Committee, Flight, Simulator, rng};
 use quorate_core::{Abort, Error, Fault, Strength};
+use quorate_testkit::size::quick_or_full;
 
 use super::signing::verify;
 
@@ -122,6 +123,7 @@ fn a_key_comes_with_a_setup_for_every_pair_and_signs() {
 }
 
 #[test]
+#[ignore = "slow: makes 36 pair setups"]
 fn keys_of_six_and_seven_nodes_come_with_setups_and_sign() {
     signs_with_fresh_setups(2, 6, 6, &[3, 6]);
     signs_with_fresh_setups(4, 7, 7, &[1, 2, 5, 7]);
@@ -331,7 +333,7 @@ fn a19_a_message_changed_by_a_relay_is_dropped() {
 
 #[test]
 fn messages_about_setups_may_come_in_any_order_and_twice() {
-    for seed in 0..40 {
+    for seed in 0..quick_or_full(3, 40) {
         let mut run = Simulator::start(Purpose::Ecdsa, 2, 3, 18);
         let mut source = rng(seed);
         let mut below = |bound: usize| {

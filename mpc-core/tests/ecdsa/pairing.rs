@@ -19,6 +19,7 @@ use quorate_core::session::WriteKind;
 use quorate_core::testing::{Committee, Flight, Simulator, rng};
 use quorate_core::transcript::{self, Tag};
 use quorate_core::{Abort, Error, Fault, Rejection, Strength};
+use quorate_testkit::size::quick_or_full;
 
 /// A change to a message body.
 type Change<'a> = &'a dyn Fn(&mut Vec<u8>);
@@ -379,7 +380,7 @@ fn different_pair_ids_abort_without_a_certificate() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(6))]
+    #![proptest_config(ProptestConfig::with_cases(quick_or_full(2, 6)))]
 
     /// Any mix of live, lost and never made setups, at any threshold, in any order of messages.
     #[test]

@@ -10,6 +10,7 @@ use quorate_core::hd::DerivationPath;
 use quorate_core::id::{NodeId, Purpose};
 use quorate_core::testing::{Signers, rng};
 use quorate_core::{Error, Rejection};
+use quorate_testkit::size::quick_or_full;
 
 /// Verifies with k256 and libsecp256k1, and recovers the key.
 pub(crate) fn verify(request: &SigningRequest, signature: &EcdsaSignature) {
@@ -42,7 +43,8 @@ fn sign(signers: &Signers, set: &BTreeSet<NodeId>, path: &DerivationPath, seed: 
 #[test]
 fn every_quorum_of_every_committee_up_to_seven_signs() {
     let mut seed = 0;
-    for parties in 2..=7 {
+    let (largest, quorums) = quick_or_full((4, 16), (7, 219));
+    for parties in 2..=largest {
         for threshold in 2..=parties {
             let signers = Signers::deal(Purpose::Ecdsa, threshold, parties, u64::from(parties));
             for subset in subsets(parties, threshold) {
@@ -53,7 +55,7 @@ fn every_quorum_of_every_committee_up_to_seven_signs() {
             }
         }
     }
-    assert_eq!(seed, 219, "all quorums were tried");
+    assert_eq!(seed, quorums, "all quorums were tried");
 }
 
 /// A bad envelope signature is ignored if the result verifies, and blames nobody if it does not.

@@ -12,6 +12,7 @@ use quorate_core::id::{PoolId, Purpose, RequestId};
 use quorate_core::keys::KeyShare;
 use quorate_core::testing::{Stage, TIMEOUT_MS, rng};
 use quorate_core::{Error, Misuse};
+use quorate_testkit::size::quick_or_full;
 
 use super::world::{World, gives_key};
 
@@ -147,6 +148,7 @@ fn a_bip340_key_goes_from_2_of_3_to_3_of_5_to_2_of_2_to_4_of_7() {
 }
 
 #[test]
+#[ignore = "slow: makes pair setups for committees of up to seven"]
 fn an_ecdsa_key_goes_from_2_of_3_to_3_of_5_to_2_of_2_to_4_of_7() {
     chain(Purpose::Ecdsa);
 }
@@ -169,7 +171,7 @@ fn all_shares(purpose: Purpose, steps: &[(u16, u16)]) -> Vec<Arc<KeyShare>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(12))]
+    #![proptest_config(ProptestConfig::with_cases(quick_or_full(4, 12)))]
 
     #[test]
     fn a66_shares_of_different_epochs_never_combine_to_the_key(

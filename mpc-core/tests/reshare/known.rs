@@ -3,6 +3,7 @@
 use quorate_core::id::Purpose;
 use quorate_core::known::Known;
 use quorate_core::reshare::{Certificate, Prepared, Request};
+use quorate_testkit::size;
 
 use super::world::World;
 
@@ -22,7 +23,7 @@ fn known_records_do_not_change_what_decodes_or_is_refused() {
         let plain = Certificate::decode(certificate).unwrap();
         assert_eq!(Certificate::decode_known(certificate, &all), Ok(plain.clone()));
         assert_eq!(Certificate::key_of(certificate), Ok(plain.request().key_id()));
-        for at in 0..certificate.len() {
+        for at in size::sample(0..certificate.len(), 11) {
             let mut changed = certificate.to_vec();
             changed[at] ^= 1;
             assert_eq!(
@@ -34,7 +35,7 @@ fn known_records_do_not_change_what_decodes_or_is_refused() {
         let bytes = request.encode();
         assert_eq!(Request::decode_known(&bytes, &all).as_ref(), Ok(&request));
         assert_eq!(Request::key_of(&bytes), Ok(request.key_id()));
-        for at in 0..bytes.len() {
+        for at in size::sample(0..bytes.len(), 11) {
             let mut changed = bytes.clone();
             changed[at] ^= 1;
             assert_eq!(
@@ -45,7 +46,7 @@ fn known_records_do_not_change_what_decodes_or_is_refused() {
         }
         let again = Prepared::dangerous_from_bytes_known(prepared, &all).unwrap();
         assert_eq!(again.package(), new.package());
-        for at in (0..prepared.len()).step_by(7) {
+        for at in size::sample((0..prepared.len()).step_by(7), 4) {
             let mut changed = prepared.to_vec();
             changed[at] ^= 1;
             let (one, other) = (

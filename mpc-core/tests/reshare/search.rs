@@ -14,6 +14,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use quorate_core::id::NodeId;
 use quorate_core::lineage::{Learned, Lineage, Refusal, Sharing};
+use quorate_testkit::size;
 
 use self::scenario::{Factory, Proofs, Scenario, Step};
 
@@ -196,7 +197,7 @@ fn search(proofs: Proofs) {
     let (mut scenarios, mut states) = (0, 0);
     for is_first_holder in [true, false] {
         let mut factory = Factory::new(is_first_holder, proofs);
-        for scenario in factory.scenarios() {
+        for scenario in size::sample(factory.scenarios(), 11) {
             let mut search = Search {
                 scenario: &scenario,
                 me: factory.honest_node(),

@@ -14,6 +14,7 @@ use cli::{
     fail::Exit,
     local::{LocalCluster, free_addresses, postgres::Server},
 };
+use quorate_testkit::size::quick_or_full;
 use quorate_testkit::skip;
 
 use crate::end_to_end::crashes::{SeenNonces, record};
@@ -207,7 +208,7 @@ async fn payments(server: &Server) {
     let mut seen = SeenNonces::new();
     let (mut kills, mut payments) = (0_usize, 0_usize);
     for moment in [KillPoint::BeforeCommit, KillPoint::BeforeAcknowledgement] {
-        for step in 1..=MAX_STEPS {
+        for step in 1..=quick_or_full(2, MAX_STEPS) {
             // The coordinator that receives the request is killed.
             let (victim, other) = if step % 2 == 0 { (1, 2) } else { (2, 1) };
             let what = format!("coordinator {victim}, {moment:?}, commit {step}");

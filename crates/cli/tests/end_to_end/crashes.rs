@@ -11,6 +11,7 @@ use cli::{
 };
 use quorate_client::{Client, Released, State};
 use quorate_proto::v1::FailureCode;
+use quorate_testkit::size::quick_or_full;
 use tokio::{sync::mpsc, task::JoinSet};
 
 use crate::end_to_end::world::{TestCluster, WAIT_TIMEOUT, start_cluster_with};
@@ -197,12 +198,12 @@ async fn a96_a_crash_while_signing_changes_no_answer_and_reuses_no_nonce() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_crash_under_load_loses_no_payment_and_reuses_no_nonce() {
-    const IN_FLIGHT: usize = 48;
+    let in_flight: usize = quick_or_full(16, 48);
     let mut world = TestCluster::new(1_000_000_000, 1_000_000_000).await;
     let mut seen = SeenNonces::new();
     for victim in ALL_SERVICES {
         let mut payments = Vec::new();
-        for number in 0..IN_FLIGHT {
+        for number in 0..in_flight {
             payments.push(world.order(&format!("{victim:?} {number}"), 1000).await);
         }
         let mut submissions = JoinSet::new();
@@ -227,7 +228,7 @@ async fn a_crash_under_load_loses_no_payment_and_reuses_no_nonce() {
             record(&mut seen, &end);
         }
     }
-    assert_eq!(seen.len(), ALL_SERVICES.len() * IN_FLIGHT, "one signature for each payment");
+    assert_eq!(seen.len(), ALL_SERVICES.len() * in_flight, "one signature for each payment");
 }
 
 #[tokio::test(flavor = "multi_thread")]

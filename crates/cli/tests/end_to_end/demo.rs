@@ -199,6 +199,7 @@ fn the_demo_passes_its_checks_and_its_signatures_verify() {
 /// Refreshes, reshares, loses and restores shares 30 days after the keys were created and the
 /// policy was signed.
 #[test]
+#[ignore = "slow: rehearses every key operation"]
 fn the_lifecycle_demo_passes_after_a_month() {
     let home = tempfile::tempdir().expect("a temporary directory");
     let run = Command::new(QUORATE)

@@ -29,6 +29,7 @@ use quorate_policy::{
     },
     statement::{PolicyConsent, Statement},
 };
+use quorate_testkit::size;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -120,7 +121,8 @@ async fn sweep_equal_amounts(client: &Client, initiator: &SigningKey) {
     let workers = (0..WORKERS).map(|worker| {
         let (client, initiator, deposits) = (client.clone(), initiator.clone(), deposits.clone());
         async move {
-            for index in (0..SWEEPS).filter(|n| n % WORKERS == worker).map(|n| n * STRIDE) {
+            let own = (0..SWEEPS).filter(|n| n % WORKERS == worker).map(|n| n * STRIDE);
+            for index in size::sample(own, 12) {
                 let child = deposits.address(index).expect("a child");
                 let child = Address::read(&child).expect("an address");
                 let transfer = [Instruction::transfer(child, main, SOL)];

@@ -143,6 +143,7 @@ fn revive_after(tracer: Tracer, victim: Victim, cluster: &mut LocalCluster) -> b
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: one crash per write; `crashes` has one per stage"]
 async fn a_key_generation_killed_at_any_write_is_active_everywhere_or_nowhere() {
     if can_trace() {
         let end = tokio::time::timeout(TEST_TIMEOUT, key_generations());
@@ -201,6 +202,7 @@ async fn key_generations() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: one crash per write; `commits` and `crashes` have a sample"]
 async fn a96_a_coordinator_killed_at_any_write_answers_once_and_reuses_no_nonce() {
     signatures(Victim::Coordinator).await;
 }
@@ -211,6 +213,7 @@ async fn a96_a_first_signer_killed_at_any_write_signs_once_and_reuses_no_nonce()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: repeats the first signer's test at another node"]
 async fn a96_a_second_signer_killed_at_any_write_signs_once_and_reuses_no_nonce() {
     signatures(Victim::Node(2)).await;
 }

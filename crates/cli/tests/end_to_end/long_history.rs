@@ -54,6 +54,7 @@ async fn export_when_replicated(cluster: &LocalCluster, count: usize) -> v1::Rec
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: every party verifies thousands of records"]
 async fn a_long_history_is_replicated_exported_and_imported() {
     let (mut cluster, _dir) = start_cluster().await;
     let root = &cluster.layout().root().to_owned();

@@ -15,6 +15,7 @@ use std::{
 };
 
 use cli::local::free_addresses;
+use quorate_testkit::size::quick_or_full;
 use quorate_testkit::skip;
 use serde_json::Value;
 
@@ -131,8 +132,8 @@ fn a_seal_change_killed_at_any_write_is_atomic() {
     ] {
         let store = fs::read(rig.path("c/node-1/node.db")).expect("a store");
         let mut ends = Vec::new();
-        for calls in ["pwrite64", "fsync,fdatasync"] {
-            for step in 1.. {
+        for (calls, stride) in [("pwrite64", quick_or_full(8, 1)), ("fsync,fdatasync", 1)] {
+            for step in (1..).step_by(stride) {
                 rig.write("c/node-1/node.db", &store);
                 let inject = format!("inject={calls}:signal=SIGKILL:when={step}");
                 let traced = Command::new("strace")

@@ -7,6 +7,7 @@ use proptest::prelude::*;
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, BitcoinAddress, BitcoinScript, Network};
 use quorate_policy::transaction::{AssembleError, Scheme, assemble, decode};
+use quorate_testkit::size::quick_or_full;
 
 use crate::chains::psbt::{CHAIN, Case, Input, Output, script, stranger};
 
@@ -225,7 +226,7 @@ fn cases() -> impl Strategy<Value = Case> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(ProptestConfig::with_cases(quick_or_full(16, 48)))]
 
     #[test]
     fn built_transactions_round_trip(case in cases(), version in prop::sample::select(&[0_u32, 2])) {

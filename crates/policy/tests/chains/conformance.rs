@@ -19,6 +19,7 @@ use quorate_policy::internal::{
 use quorate_policy::message;
 use quorate_policy::transaction::{AssembleError, Refusal, Scheme, WalletKeys, assemble, decode};
 use quorate_policy::transaction_hash::transaction_hash;
+use quorate_testkit::size::{self, quick_or_full};
 
 use self::samples::{Sample, Signer, samples};
 
@@ -184,7 +185,7 @@ fn truncated_or_extended_transactions_are_refused() {
 fn a100_a_different_effect_needs_different_signatures() {
     for sample in samples() {
         let original = sample.decode(&sample.raw);
-        for index in 0..sample.raw.len() {
+        for index in size::sample(0..sample.raw.len(), 3) {
             let mut raw = sample.raw.clone();
             raw[index] ^= 1;
             if check_decoded(sample, &raw) {
@@ -252,7 +253,7 @@ fn a_late_blockhash_changes_no_transfer() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
+    #![proptest_config(ProptestConfig::with_cases(quick_or_full(16, 64)))]
 
     /// Ledger rows and block lists parse addresses without a chain.
     #[test]

@@ -14,6 +14,7 @@ use quorate_policy::internal::dry_run::outflow_of;
 use quorate_policy::message::from_text;
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_policy::transaction::{Scheme, WalletKeys as _};
+use quorate_testkit::size::quick_or_full;
 
 use crate::chains::keys::Local;
 use crate::decisions::block_lists::list;
@@ -123,7 +124,7 @@ fn one_rule_sweeps_equal_amounts_from_children_across_the_range() {
     let policy = installed(&exchange(LISTED));
     let (mut case, keys) = (Case::new(&policy), keys());
     let raw = tokens(main_address(), 730);
-    for index in (0..100_000).step_by(499).chain([99_999]) {
+    for index in (0..quick_or_full(5_000, 100_000)).step_by(499).chain([99_999]) {
         let sweep = request(&format!("deposits/{index}"), raw.clone());
         let approved = approved(case.decide_with(&keys, &sweep, &[]));
         assert!(counts_only_the_fee(&approved));

@@ -15,6 +15,7 @@ use quorate_policy::governance::{Change, Installed, classify};
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::ledger::{Debit, Entry, Ledger};
 use quorate_policy::statement::{SignedStatement, Statement};
+use quorate_testkit::size::quick_or_full;
 
 use crate::decisions::support::*;
 
@@ -374,7 +375,7 @@ static LARGE: LazyLock<Installed> = LazyLock::new(|| {
 });
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 192, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: quick_or_full(32, 192), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn another_approval_never_hurts(scenario in scenario(), extra in select(VOTERS.to_vec()), at in any::<Index>()) {
@@ -451,7 +452,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 384, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: quick_or_full(96, 384), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn a94_a_tighter_document_approves_nothing_that_the_old_one_did_not(

@@ -17,6 +17,7 @@ use quorate_policy::records::{
 use quorate_policy::statement::{
     Common, PolicyConsent, SignedStatement, Statement, Suspend, Unfreeze,
 };
+use quorate_testkit::size::quick_or_full;
 
 use crate::decisions::support::*;
 
@@ -397,7 +398,7 @@ fn measure() -> impl Strategy<Value = String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(ProptestConfig::with_cases(quick_or_full(12, 48)))]
 
     #[test]
     fn restrictions_never_allow_anything_new(

@@ -197,7 +197,7 @@ fn one_addition() -> Scenario {
     list_scenario(|first| vec![first.add(BOTH, None)])
 }
 
-/// Visits all states of a scenario. Run with `--nocapture` to see the state counts.
+/// Searches a scenario. Run with `--nocapture` to see the state counts.
 #[expect(
     clippy::print_stdout,
     reason = "prints the state counts quoted in docs/internals/simulator.md"

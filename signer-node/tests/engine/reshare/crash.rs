@@ -1,6 +1,7 @@
 //! Crashes at every durable step of a reshare, at every node, just before the write and just after
 //! it; full disks.
 
+use quorate_testkit::size::quick_or_full;
 use quorate_testkit::skip;
 
 use super::*;
@@ -170,7 +171,8 @@ async fn crash(cluster: &mut Cluster, victim: usize, step: Step, before: bool) {
 #[tokio::test]
 async fn a68_a_crash_at_any_durable_step_of_any_node_loses_no_share() {
     let (mut cluster, _) = ready(3).await;
-    for victim in 0..3 {
+    let (victims, crashes) = quick_or_full((1, 6), (3, 18));
+    for victim in 0..victims {
         for step in STEPS {
             for before in [true, false] {
                 crash(&mut cluster, victim, step, before).await;
@@ -178,7 +180,7 @@ async fn a68_a_crash_at_any_durable_step_of_any_node_loses_no_share() {
         }
     }
     let end = cluster.keys["hot"].epoch().0;
-    assert_eq!(end, 18, "every crash was followed by a new sharing");
+    assert_eq!(end, crashes, "every crash was followed by a new sharing");
 }
 
 #[tokio::test]

@@ -16,6 +16,7 @@ use quorate_policy::{
     document::PolicyHash,
     transaction::assemble,
 };
+use quorate_testkit::size::quick_or_full;
 use serde_json::{Value, json};
 
 use super::{
@@ -31,8 +32,11 @@ use crate::end_to_end::{
 const CHAIN_ID: u64 = 31_337;
 const THIEF: [u8; 20] = [0x66; 20];
 const PAYEE: [u8; 20] = [0xee; 20];
-const ADDRESSES: u32 = 100_000;
-const TRANSFERS: usize = 1_000;
+
+/// Returns the number of deposit addresses that are watched.
+fn lookahead() -> u32 {
+    quick_or_full(1_000, 100_000)
+}
 
 fn text(address: [u8; 20]) -> String {
     Address::Ethereum(address).to_string()
@@ -97,8 +101,9 @@ impl Fixture {
 
         let proxy = Proxy::start(chain.anvil.url()).await;
         let tables = format!(
-            "lookahead = {ADDRESSES}\n[chain.local]\nid = \"ethereum:{CHAIN_ID}\"\npoll_interval = \"100ms\"\nconfirmations = 8\n\
+            "lookahead = {}\n[chain.local]\nid = \"ethereum:{CHAIN_ID}\"\npoll_interval = \"100ms\"\nconfirmations = 8\n\
              [endpoint.anvil]\nchain = \"local\"\nurl = \"{}\"\n[endpoint.proxy]\nchain = \"local\"\nurl = \"{}\"\n",
+            lookahead(),
             chain.anvil.url(),
             proxy.url
         );
@@ -153,13 +158,13 @@ impl Fixture {
     }
 
     async fn ordinary_transfers_and_a_reorg_raise_nothing(&mut self) {
-        let mut ids = Vec::new();
-        for number in 0..TRANSFERS {
+        let (mut ids, count) = (Vec::new(), quick_or_full(20, 1_000));
+        for number in 0..count {
             let transfer = ChainCluster::withdrawal("1 USDC", 1, &format!("wd-{number}"));
             ids.push(self.chain.send(&transfer).await.expect("a transfer"));
         }
         // Each transfer has its own timeout, so that only a stall fails, not a slow machine.
-        for id in ids.drain(..TRANSFERS / 2) {
+        for id in ids.drain(..count / 2) {
             self.chain.wait_for(id, TransferState::Final).await.expect("paid");
         }
         // Blocks are final two blocks later, and the relayer sends the dropped transactions again.
@@ -173,11 +178,11 @@ impl Fixture {
         let approval = self.unsigned(bytes(&self.chain.token), 0, erc20_approve_all(THIEF)).await;
         self.mine_raw(&self.sign_in_cluster(approval).await.expect("signed")).await;
         self.is_quiet().await;
-        assert!(self.watched.metric("addresses").await >= ADDRESSES.into());
+        assert!(self.watched.metric("addresses").await >= lookahead().into());
     }
 
     async fn deposits_are_confirmed_marked_and_reverted(&self) {
-        let last = format!("deposits/{}", ADDRESSES - 1);
+        let last = format!("deposits/{}", lookahead() - 1);
         let to = self.chain.client.wallet(&last).await.expect("a child").address;
         let hash = self.mine_from([0x11; 20], json!({"to": to, "value": "0x64"})).await;
         let seen = self.watched.event("deposit-seen", &hash).await;

@@ -11,6 +11,8 @@ use std::rc::Rc;
 
 use quorate_policy::internal::address_book::{EntryQuery, EntryState};
 use quorate_policy::records::RecordId;
+use quorate_testkit::size;
+use quorate_testkit::size::quick_or_full;
 
 use super::catalogue::{Action, Item, credential, moment};
 use super::invariants::{self, Recoveries, Violation};
@@ -18,6 +20,8 @@ use super::replica::{Delivery, Mutation, Replica};
 
 /// The first policy and up to five more records.
 const MAX_ITEMS: usize = 6;
+/// The number of evaluations of the real code after which a quick run stops.
+const QUICK_EVALUATIONS: usize = 1_000;
 
 /// A set of records, by their positions in the scenario.
 pub(super) type Items = u8;
@@ -178,7 +182,8 @@ pub(super) struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    /// Visits all states, or stops at the first violation of `wanted`.
+    /// Visits all states, or stops at the first violation of `wanted`. Without `wanted`, a quick
+    /// run visits only the states nearest to the start.
     pub(super) fn run(
         scenario: &'a Scenario,
         mutation: Option<Mutation>,
@@ -205,10 +210,15 @@ impl<'a> Search<'a> {
             first_accepted: [None; MAX_ITEMS],
         };
         search.visit(start, None);
+        let budget = quick_or_full(QUICK_EVALUATIONS, usize::MAX);
         while let Some(next) = search.queue.pop_front() {
             search.current = next;
             search.expand(&search.states[next].0.clone());
-            if wanted.is_some_and(|wanted| search.violations.contains_key(&wanted)) {
+            let is_done = match wanted {
+                Some(wanted) => search.violations.contains_key(&wanted),
+                None => search.responses.len() >= budget,
+            };
+            if is_done {
                 break;
             }
         }
