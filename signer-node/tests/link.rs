@@ -2,18 +2,13 @@
 //! reconnection.
 #![cfg(test)]
 
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use quorate_core::identity::IdentityPublic;
-use quorate_policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor, NodeEntry};
-use quorate_policy::credential::CredentialKey;
-use quorate_policy::id::{ClusterId, CredentialId, PersonId};
+use quorate_policy::cluster::{ClusterFile, NodeEntry};
+use quorate_policy::id::ClusterId;
 use quorate_proto::channel::acceptor::{self, Options};
-use quorate_proto::channel::config::Files;
 use quorate_proto::channel::identity::{Peer, Role};
-use quorate_proto::channel::pki::{Authority, Validity, make_ca};
 use quorate_proto::internal::link::node_link_server::{NodeLink, NodeLinkServer};
 use quorate_proto::internal::link::{self as wire, CoordinatorFrame, NodeFrame, transfer_call};
 use quorate_proto::limits;
@@ -21,7 +16,9 @@ use quorate_proto::link::hello_digest;
 use quorate_proto::v1::{
     self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
-use quorate_testkit::files::until_released;
+use quorate_testkit::certificates::CertificateFolder;
+use quorate_testkit::cluster::{SERVER_NAME, cluster_file};
+use quorate_testkit::files::{until_released, write_private};
 use signer_node::Config;
 use signer_node::config::Unlock;
 use signer_node::init::create_store;
@@ -77,31 +74,6 @@ struct Fixture {
     node: tokio::task::JoinHandle<Result<(), signer_node::RunError>>,
 }
 
-fn write(path: &Path, text: &str) {
-    std::fs::write(path, text).unwrap();
-    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)).unwrap();
-}
-
-fn files(
-    dir: &Path,
-    name: &str,
-    authority: &Authority,
-    role: Role,
-    names: &[&str],
-    validity: Validity,
-) -> ([u8; 32], Files) {
-    let issued = authority.issue(role, names, validity).unwrap();
-    let files = Files {
-        ca: dir.join("ca.pem"),
-        crl: dir.join("crl.pem"),
-        cert: dir.join(format!("{name}.pem")),
-        key: dir.join(format!("{name}.key")),
-    };
-    write(&files.cert, &issued.cert_pem);
-    write(&files.key, &issued.key_pem);
-    (*issued.leaf.pin.as_bytes(), files)
-}
-
 /// A listener and one node that dials it.
 async fn start(limits: &str) -> Fixture {
     start_with(limits, 1, 1).await
@@ -112,23 +84,14 @@ async fn start_with(limits: &str, count: usize, told: usize) -> Fixture {
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path().to_path_buf();
     let cluster = ClusterId::parse("c-01").unwrap();
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
-    let validity = Validity::days(now, 30);
-    let authority = make_ca(&cluster, validity).unwrap();
-    write(&root.join("ca.pem"), authority.cert_pem());
-    write(&root.join("crl.pem"), &authority.crl(&[], 1, validity).unwrap());
-    files(&root, "tls", &authority, Role::Node(1), &[], validity);
+    let certificates = CertificateFolder::new(&root, &cluster);
+    certificates.issue("tls", Role::Node(1), &[]);
     let (sender, links) = mpsc::channel(16);
     let (mut pins, mut addresses) = (Vec::new(), Vec::new());
     for at in 0..count {
-        let (pin, server) = files(
-            &root,
-            &format!("coordinator-{at}"),
-            &authority,
-            Role::Coordinator,
-            &["coordinator"],
-            validity,
-        );
+        let name = format!("coordinator-{at}");
+        let pin = certificates.issue(&name, Role::Coordinator, &[SERVER_NAME]);
+        let server = certificates.files(&name);
         let socket = TcpListener::bind("127.0.0.1:0").await.unwrap();
         pins.push(pin);
         addresses.push(socket.local_addr().unwrap().to_string());
@@ -139,7 +102,7 @@ async fn start_with(limits: &str, count: usize, told: usize) -> Fixture {
         tokio::spawn(acceptor::server().add_service(service).serve_with_incoming(incoming));
     }
 
-    write(&root.join("store.key"), &"07".repeat(32));
+    write_private(&root.join("store.key"), &"07".repeat(32));
     let unlock = Unlock::KeyFile(root.join("store.key"));
     let mut nodes = Vec::new();
     for index in 1..=2 {
@@ -149,29 +112,13 @@ async fn start_with(limits: &str, count: usize, told: usize) -> Fixture {
         nodes.push(NodeEntry { index, identity: made.identity, exchange: made.exchange });
     }
     let identity = IdentityPublic::from_bytes(&nodes[0].identity).unwrap();
-    let governor = Governor {
-        person: PersonId::parse("erin").unwrap(),
-        credential: CredentialId::parse("laptop").unwrap(),
-        key: CredentialKey::Ed25519(nodes[0].identity),
-    };
-    let file = ClusterFile {
-        cluster_id: cluster,
-        threshold: 2,
-        minority_threshold: false,
-        coordinator: CoordinatorEntry {
-            addr: addresses[..told].join(","),
-            server_name: "coordinator".to_owned(),
-            pins,
-        },
-        nodes,
-        genesis: GenesisEntry { min: 1, governors: vec![governor] },
-    };
-    write(&root.join("cluster.toml"), &file.render());
+    let file = cluster_file(cluster, &addresses[..told].join(","), pins, nodes, &["erin"]);
+    write_private(&root.join("cluster.toml"), &file.render());
     let text = format!(
         "schema = 1\nindex = 1\ncluster = \"cluster.toml\"\nstore = \"node-1.db\"\n[unlock]\nkind = \"key-file\"\npath = \"store.key\"\n\
          [tls]\nca = \"ca.pem\"\ncrl = \"crl.pem\"\ncert = \"tls.pem\"\nkey = \"tls.key\"\n[link]\nheartbeat = \"300ms\"\n{limits}"
     );
-    write(&root.join("node.toml"), &text);
+    write_private(&root.join("node.toml"), &text);
     let config = Config::load(&root.join("node.toml")).unwrap();
     let (stop, stopped) = oneshot::channel();
     let node = tokio::spawn(signer_node::run(config, async {
@@ -509,7 +456,7 @@ async fn a_node_keeps_a_link_to_each_coordinator_also_to_one_that_is_added() {
     // The third coordinator replaces the first in the cluster file.
     let now = format!("{},{}", fixture.addresses[2], fixture.addresses[1]);
     fixture.file.coordinator.addr = now;
-    write(&fixture.dir.path().join("cluster.toml"), &fixture.file.render());
+    write_private(&fixture.dir.path().join("cluster.toml"), &fixture.file.render());
     let mut third = fixture.next().await;
     assert_eq!(third.at, 2);
     third.greet(&identity).await;

@@ -21,9 +21,10 @@ use quorate_proto::{
         transfers_client::TransfersClient,
     },
 };
+use quorate_testkit::people::{common, person_key};
 use tonic::transport::Channel;
 
-use super::world::{self, PATIENCE, World, common, person_key};
+use super::world::{self, PATIENCE, World};
 
 /// More than the policy's limit.
 const TOO_MUCH: u64 = 3_000_000_000;

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use quorate_policy::governance::Matter;
 use quorate_proto::v1;
+use quorate_testkit::cluster::now_ms;
 
-use crate::lifecycle::world::{World, now_ms};
+use crate::lifecycle::world::World;
 
 /// Returns node 1's status of its pair with node 2.
 async fn pair(world: &World) -> v1::PairState {

@@ -5,8 +5,9 @@ use quorate_proto::internal::members::{
     FormerMembers, FormerMembersQuery, members_client::MembersClient,
 };
 use quorate_proto::v1::{CreateKeyRequest, RequestState};
+use quorate_testkit::people::person_key;
 
-use crate::lifecycle::world::{World, person_key};
+use crate::lifecycle::world::World;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_retired_node_is_disconnected_and_left_out_of_new_keys() {

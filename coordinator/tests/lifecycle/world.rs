@@ -1,34 +1,21 @@
 //! The test cluster. Every service has its own runtime, so that it can be killed like a process.
 
-use std::{
-    collections::BTreeMap,
-    future::Future,
-    os::unix::fs::PermissionsExt as _,
-    path::{Path, PathBuf},
-    time::{Duration, SystemTime, UNIX_EPOCH},
-};
+use std::{collections::BTreeMap, future::Future, path::PathBuf, time::Duration};
 
-use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
+use ed25519_dalek::{Signature, VerifyingKey};
 use quorate_core::identity::IdentityPublic;
 use quorate_core::roster::Roster;
 use quorate_policy::{
     chain::Address,
-    cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor, NodeEntry},
-    credential::CredentialKey,
+    cluster::{ClusterFile, NodeEntry},
     document::PolicyHash,
     governance::Matter,
-    id::{ClusterId, CredentialId, PersonId},
     intent::{Intent, SignedIntent},
     solana::{Version, build},
-    statement::{Common, Plan, PolicyConsent, SignedStatement, Statement},
+    statement::{Plan, SignedStatement},
 };
 use quorate_proto::{
-    channel::{
-        config::Files,
-        dial::{self, Target},
-        identity::{Role, SpkiPin},
-        pki::{Authority, Validity, make_ca},
-    },
+    channel::{dial, identity::Role},
     convert::reshare::{Draft, roster_of},
     keys::PublicKeyPackage,
     v1::{self, operator_client::OperatorClient, quorate_client::QuorateClient},
@@ -39,31 +26,17 @@ use quorate_signer_node::{
     seal::{Owner, Secret},
     store::{Change, Store, Table},
 };
-use quorate_testkit::files::until_released;
+use quorate_testkit::{
+    certificates::{CertificateFolder, coordinator_target},
+    cluster::{CLUSTER, SERVER_NAME, cluster_file, cluster_id, now_ms, reserve_port},
+    files::{until_released, write_private},
+    people::{common, machine_table, person_key, person_tables, signed_policy},
+};
 use tokio::{net::TcpSocket, runtime::Runtime, sync::oneshot};
 use tonic::{Status, transport::Channel};
 
-const NAME: &str = "coordinator.test";
-const CLUSTER: &str = "c-test";
-
 /// Timeout for anything in these tests.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
-
-pub(crate) fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    u64::try_from(since.expect("after 1970").as_millis()).expect("fits")
-}
-
-fn write(path: &Path, text: &str) {
-    std::fs::write(path, text).expect("writes");
-    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)).expect("mode");
-}
-
-pub(crate) fn person_key(name: &str) -> SigningKey {
-    let mut seed = [b'.'; 32];
-    seed[..name.len()].copy_from_slice(name.as_bytes());
-    SigningKey::from_bytes(&seed)
-}
 
 /// A service in a runtime of its own.
 struct Service {
@@ -100,7 +73,7 @@ impl Drop for Service {
 
 pub(crate) struct World {
     folder: tempfile::TempDir,
-    authority: Authority,
+    certificates: CertificateFolder,
     file: ClusterFile,
     coordinator: Option<Service>,
     nodes: BTreeMap<u16, Service>,
@@ -122,13 +95,9 @@ impl World {
     pub(crate) async fn with_heartbeat(nodes: u16, heartbeat: &str) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let base = folder.path().to_path_buf();
-        let cluster = ClusterId::parse(CLUSTER).expect("valid");
-        let validity = Validity::days(now_ms() / 1_000, 30);
-        let authority = make_ca(&cluster, validity).expect("an authority");
-        write(&base.join("ca.pem"), authority.cert_pem());
-        let crl = authority.crl(&[], 1, validity).expect("a list");
-        write(&base.join("crl.pem"), &crl);
-        write(&base.join("store.key"), &"07".repeat(32));
+        let cluster = cluster_id();
+        let certificates = CertificateFolder::new(&base, &cluster);
+        write_private(&base.join("store.key"), &"07".repeat(32));
         let unlock = Unlock::KeyFile(base.join("store.key"));
         let entries: Vec<NodeEntry> = (1..=nodes)
             .map(|index| {
@@ -137,44 +106,26 @@ impl World {
                 NodeEntry { index, identity: made.identity, exchange: made.exchange }
             })
             .collect();
-        let port = TcpSocket::new_v4().expect("a socket");
-        port.set_reuseaddr(true).expect("is shared");
-        port.bind(([127, 0, 0, 1], 0).into()).expect("a port");
-        let addr = port.local_addr().expect("bound").to_string();
-        let pin = issue(&authority, &base, "coordinator", Role::Coordinator, &[NAME]);
-        let governors = ["erin", "frank"].map(|name| Governor {
-            person: PersonId::parse(name).expect("valid"),
-            credential: CredentialId::parse("laptop").expect("valid"),
-            key: CredentialKey::Ed25519(person_key(name).verifying_key().to_bytes()),
-        });
-        let file = ClusterFile {
-            cluster_id: cluster,
-            threshold: 2,
-            minority_threshold: true,
-            coordinator: CoordinatorEntry {
-                addr: addr.clone(),
-                server_name: NAME.into(),
-                pins: vec![*pin.as_bytes()],
-            },
-            nodes: entries,
-            genesis: GenesisEntry { min: 2, governors: governors.to_vec() },
-        };
-        write(&base.join("cluster.toml"), &file.render());
+        let (addr, port) = reserve_port();
+        let pin = certificates.issue("coordinator", Role::Coordinator, &[SERVER_NAME]);
+        let file = cluster_file(cluster, &addr.to_string(), vec![pin], entries, &["erin", "frank"]);
+        let file = ClusterFile { minority_threshold: true, ..file };
+        write_private(&base.join("cluster.toml"), &file.render());
         let tls = "[tls]\nca = \"ca.pem\"\ncrl = \"crl.pem\"";
         let config = format!(
             "schema = 1\ncluster = \"cluster.toml\"\nlisten = \"{addr}\"\n[signing]\nanswer_timeout = \"20s\"\n[links]\nheartbeat_timeout = \"60s\"\nheartbeat = \"{heartbeat}\"\ndkg_timeout = \"30s\"\n{tls}\ncert = \"coordinator.pem\"\nkey = \"coordinator.key\"\n"
         );
-        write(&base.join("coordinator.toml"), &config);
+        write_private(&base.join("coordinator.toml"), &config);
         for index in 1..=nodes {
-            issue(&authority, &base, &format!("tls-{index}"), Role::Node(index), &[]);
+            certificates.issue(&format!("tls-{index}"), Role::Node(index), &[]);
             let config = format!(
                 "schema = 1\nindex = {index}\ncluster = \"cluster.toml\"\nstore = \"node-{index}.db\"\n[unlock]\nkind = \"key-file\"\npath = \"store.key\"\n{tls}\ncert = \"tls-{index}.pem\"\nkey = \"tls-{index}.key\"\n[limits]\npool_entries = 2\n[link]\nheartbeat = \"{heartbeat}\"\n"
             );
-            write(&base.join(format!("node-{index}.toml")), &config);
+            write_private(&base.join(format!("node-{index}.toml")), &config);
         }
         let mut world = Self {
             folder,
-            authority,
+            certificates,
             file,
             coordinator: None,
             nodes: BTreeMap::new(),
@@ -235,7 +186,7 @@ impl World {
     pub(crate) async fn set_threshold(&mut self, threshold: u16) {
         self.crash_coordinator().await;
         self.file.threshold = threshold;
-        write(&self.path("cluster.toml"), &self.file.render());
+        write_private(&self.path("cluster.toml"), &self.file.render());
         self.start_coordinator().await;
     }
 
@@ -256,31 +207,9 @@ impl World {
         until_released(&self.path(&format!("node-{index}.db")));
     }
 
-    fn files(&self, role: Role) -> Files {
-        let name = role.to_string().replace('/', "-");
-        let base = self.folder.path();
-        if !base.join(format!("{name}.pem")).exists() {
-            issue(&self.authority, base, &name, role, &[]);
-        }
-        Files {
-            ca: base.join("ca.pem"),
-            crl: base.join("crl.pem"),
-            cert: base.join(format!("{name}.pem")),
-            key: base.join(format!("{name}.key")),
-        }
-    }
-
     pub(crate) async fn channel(&self, role: Role) -> Channel {
-        let pins = self.file.coordinator.pins.iter();
-        dial::connect(Target::new(
-            self.files(role),
-            self.file.cluster_id.clone(),
-            &self.file.coordinator.addr,
-            NAME,
-            pins.map(|pin| SpkiPin::from_bytes(*pin)).collect(),
-        ))
-        .await
-        .expect("connects")
+        let (files, address) = (self.certificates.of_role(role), &self.file.coordinator.addr);
+        dial::connect(coordinator_target(files, &self.file, address)).await.expect("connects")
     }
 
     pub(crate) async fn operator(&self) -> OperatorClient<Channel> {
@@ -476,38 +405,20 @@ impl World {
 
     /// Like [`Self::install_policy`], with the `top`-level keys and tables given.
     pub(crate) async fn install_policy_with(&mut self, key: &v1::KeyInfo, top: &str, more: &str) {
-        let people: String = ["erin", "frank"]
-            .map(|name| {
-                let key = hex::encode(person_key(name).verifying_key().to_bytes());
-                format!("[[person]]\nid = \"{name}\"\ngroups = [\"security\"]\n[[person.credential]]\nid = \"laptop\"\nkind = \"ed25519\"\nkey = \"{key}\"\n")
-            })
-            .concat();
-        let machine = hex::encode(person_key("svc:payout").verifying_key().to_bytes());
+        let people = person_tables(&[("erin", "security"), ("frank", "security")]);
+        let machine = machine_table("svc:payout");
         let text = format!(
             "schema = 1\npolicy_id = \"main\"\nversion = 1\ncluster_id = \"{CLUSTER}\"\nnot_before = \"2020-01-01T00:00:00Z\"\n\
              {top}[governance]\ntighten = {{ quorum = [{{ group = \"security\", min = 2 }}] }}\nloosen = {{ quorum = [{{ group = \"security\", min = 2 }}], delay = \"0s\" }}\n\
              freeze = {{ any_of = [\"security\"] }}\nunfreeze = {{ quorum = [{{ group = \"security\", min = 2 }}], delay = \"0s\" }}\n\
-             {people}[[machine]]\nid = \"svc:payout\"\ngroups = []\nkey = \"{machine}\"\n\
+             {people}{machine}\
              [[wallet]]\nid = \"hot\"\nkey_id = \"{}\"\nchain = \"solana:devnet\"\nkinds = [\"transfer\"]\nmax_fee = \"100000\"\n{more}\n\
              [[rule]]\nid = \"all\"\neffect = \"allow\"\nmatch = {{ wallet = \"hot\", kind = [\"transfer\"], to = \"any\", initiator = [\"svc:payout\"] }}\n\
              limits = [{{ scope = \"wallet\", window = \"24h\", asset = \"native\", max = \"2000000000\" }}]\n",
             hex::encode(&key.key_id)
         );
         let hash = PolicyHash::of(text.as_bytes());
-        let sign = |name: &str| {
-            let consent = Statement::Policy(PolicyConsent {
-                common: common(name),
-                policy_id: "main".into(),
-                version: 1,
-                policy: *hash.as_bytes(),
-            });
-            let signed = SignedStatement::sign(&consent, &person_key(name));
-            signed.expect("signs").encode().into()
-        };
-        let install = v1::InstallPolicy {
-            signatures: vec![sign("erin"), sign("frank")],
-            document: text.into_bytes().into(),
-        };
+        let install = signed_policy(&text, "main", 1, ["erin", "frank"].map(common));
         let info = self.operator().await.install_policy(install).await;
         assert!(info.expect("installed").into_inner().active);
         self.policies.push(hash);
@@ -594,26 +505,4 @@ pub(crate) fn transfer(key: &v1::KeyInfo, lamports: u64, number: u8) -> Intent {
         expires_ms: now_ms() + 600_000,
         note: String::new(),
     }
-}
-
-pub(crate) fn common(name: &str) -> Common {
-    let mut nonce = [0; 16];
-    getrandom::fill(&mut nonce).expect("random");
-    Common {
-        cluster: CLUSTER.into(),
-        person: name.into(),
-        credential: "laptop".into(),
-        nonce,
-        // Statements carry whole seconds.
-        issued_ms: now_ms() / 1_000 * 1_000,
-        expires_ms: now_ms() / 1_000 * 1_000 + 600_000,
-    }
-}
-
-fn issue(authority: &Authority, base: &Path, name: &str, role: Role, names: &[&str]) -> SpkiPin {
-    let validity = Validity::days(now_ms() / 1_000, 30);
-    let issued = authority.issue(role, names, validity).expect("issues");
-    write(&base.join(format!("{name}.pem")), &issued.cert_pem);
-    write(&base.join(format!("{name}.key")), &issued.key_pem);
-    issued.leaf.pin
 }

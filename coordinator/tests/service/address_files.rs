@@ -5,6 +5,7 @@ use coordinator::internal::{
 };
 use quorate_policy::{document::Document, internal::address_book::AddressList};
 use quorate_proto::v1;
+use quorate_testkit::people::person_key;
 
 /// Examples of EIP-55 and BIP 173, Solana's System program, and the mint of USDC.
 const ETHEREUM: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
@@ -13,7 +14,7 @@ const SOLANA: &str = "11111111111111111111111111111111";
 const MINT: &str = "EPjFWdd5AufqSSqeM2qN1xzybapC8G4wEGGkZwyTDt1v";
 
 fn policy() -> Document {
-    let key = hex::encode(crate::service::cluster::person_key("erin").verifying_key().to_bytes());
+    let key = hex::encode(person_key("erin").verifying_key().to_bytes());
     let text = format!(
         r#"schema = 1
 policy_id = "main"

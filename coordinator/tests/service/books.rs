@@ -18,8 +18,9 @@ use quorate_proto::{
     link::{Voucher, Waiver},
     v1::{self, Failure, FailureCode},
 };
+use quorate_testkit::cluster::now_ms;
 
-use super::cluster::{FEE, now_ms};
+use super::cluster::FEE;
 
 /// The limit of the test policy, which three nodes share.
 pub(crate) const LIMIT: u64 = 20_000_000;

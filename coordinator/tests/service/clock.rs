@@ -4,10 +4,11 @@ use quorate_proto::{
     clock::{Clock, ClockLimits, Reading},
     v1::{ClusterQuery, FailureCode, RequestState},
 };
+use quorate_testkit::cluster::now_ms;
 use quorate_testkit::process::passed_in_child;
 
 use super::{
-    cluster::{now_ms, start, start_again, submission},
+    cluster::{start, start_again, submission},
     node::{Script, connect_all},
 };
 

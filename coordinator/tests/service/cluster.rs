@@ -3,17 +3,15 @@
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
-    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     sync::Arc,
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::Duration,
 };
 
 use coordinator::{
     Config,
     store::{KeyRow, KeyStage, KeyStep, Postgres, Sqlite, Store},
 };
-use ed25519_dalek::SigningKey;
 use quorate_core::{
     id::Purpose,
     identity::IdentityKey,
@@ -23,24 +21,22 @@ use quorate_core::{
 use quorate_policy::{
     approval::{Approval, Decision},
     chain::Address,
-    cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor, NodeEntry},
-    credential::CredentialKey,
+    cluster::{ClusterFile, NodeEntry},
     document::{Document, PolicyHash},
-    id::{ClusterId, CredentialId, PersonId},
     intent::{Intent, SignedIntent},
     solana::{Version, build},
-    statement::{Cancel, Common, Freeze, PolicyConsent, SignedStatement, Statement},
+    statement::{Cancel, Freeze, SignedStatement, Statement},
 };
 use quorate_proto::{
-    channel::{
-        config::Files,
-        dial::{self, Target},
-        identity::{Role, SpkiPin},
-        pki::{Authority, Validity, make_ca},
-    },
+    channel::{config::Files, dial, identity::Role},
     v1::{self, operator_client::OperatorClient, quorate_client::QuorateClient},
 };
-use quorate_testkit::files::until_released;
+use quorate_testkit::{
+    certificates::{CertificateFolder, coordinator_target},
+    cluster::{SERVER_NAME, cluster_file, cluster_id, now_ms},
+    files::{until_released, write_private},
+    people::{common, machine_table, person_key, person_tables, signed_policy},
+};
 use tokio::{runtime::Runtime, sync::oneshot};
 use tonic::transport::Channel;
 
@@ -48,8 +44,6 @@ pub(crate) const FEE: u64 = 5_000;
 
 /// Makes the same three nodes every time.
 pub(crate) const COMMITTEE_SEED: u64 = 7;
-
-const NAME: &str = "coordinator.test";
 
 const RULES: &str = r#"
 [[rule]]
@@ -91,29 +85,10 @@ fn with_times(options: &str) -> String {
     options
 }
 
-pub(crate) fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("after 1970");
-    u64::try_from(since.as_millis()).expect("fits")
-}
-
-pub(crate) fn cluster_id() -> ClusterId {
-    ClusterId::parse("c-test").expect("valid")
-}
-
-pub(crate) fn person_key(name: &str) -> SigningKey {
-    let mut seed = [b'.'; 32];
-    seed[..name.len()].copy_from_slice(name.as_bytes());
-    SigningKey::from_bytes(&seed)
-}
-
-fn public_hex(name: &str) -> String {
-    hex::encode(person_key(name).verifying_key().to_bytes())
-}
-
 /// Everything that outlives a coordinator's process.
 pub(crate) struct Cluster {
     folder: tempfile::TempDir,
-    pub(crate) authority: Authority,
+    pub(crate) certificates: CertificateFolder,
     pub(crate) identities: Vec<Arc<IdentityKey>>,
     pub(crate) shares: Vec<Arc<KeyShare>>,
     /// The dealt ECDSA key that replaces the Ed25519 key, and its pair setups.
@@ -128,11 +103,6 @@ pub(crate) struct Running {
     runtime: Option<Runtime>,
     stop: Option<oneshot::Sender<()>>,
     ended: Option<tokio::task::JoinHandle<Result<(), coordinator::RunError>>>,
-}
-
-fn write(path: &Path, text: &str) {
-    std::fs::write(path, text).expect("writes");
-    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)).expect("mode");
 }
 
 impl Cluster {
@@ -184,39 +154,17 @@ impl Cluster {
         let nodes: Vec<NodeEntry> = nodes.collect();
         let folder = tempfile::tempdir().expect("folder");
         let base = folder.path().to_path_buf();
-        let authority =
-            make_ca(&cluster_id(), Validity::days(now_ms() / 1_000, 30)).expect("authority");
-        write(&base.join("ca.pem"), authority.cert_pem());
-        let crl = authority.crl(&[], 1, Validity::days(now_ms() / 1_000, 30)).expect("list");
-        write(&base.join("crl.pem"), &crl);
-        let pin = issue(&authority, &base, "coordinator", Role::Coordinator, &[NAME]);
-        let file = ClusterFile {
-            cluster_id: cluster_id(),
-            threshold: 2,
-            minority_threshold: false,
-            coordinator: CoordinatorEntry {
-                addr: "127.0.0.1:7443".into(),
-                server_name: NAME.into(),
-                pins: vec![*pin.as_bytes()],
-            },
-            nodes,
-            genesis: GenesisEntry {
-                min: 1,
-                governors: vec![Governor {
-                    person: PersonId::parse("erin").expect("valid"),
-                    credential: CredentialId::parse("laptop").expect("valid"),
-                    key: CredentialKey::Ed25519(person_key("erin").verifying_key().to_bytes()),
-                }],
-            },
-        };
-        write(&base.join("cluster.toml"), &file.render());
+        let certificates = CertificateFolder::new(&base, &cluster_id());
+        let pin = certificates.issue("coordinator", Role::Coordinator, &[SERVER_NAME]);
+        let file = cluster_file(cluster_id(), "127.0.0.1:7443", vec![pin], nodes, &["erin"]);
+        write_private(&base.join("cluster.toml"), &file.render());
         let config = base.join("coordinator.toml");
         let options = with_times(options);
         let text = format!(
             "schema = 1\ncluster = \"cluster.toml\"\nlisten = \"127.0.0.1:0\"\n[tls]\nca = \"ca.pem\"\ncrl = \"crl.pem\"\ncert = \"coordinator.pem\"\nkey = \"coordinator.key\"\n{options}"
         );
-        write(&config, &text);
-        let cluster = Self { folder, authority, identities, shares, signers, file, config };
+        write_private(&config, &text);
+        let cluster = Self { folder, certificates, identities, shares, signers, file, config };
         cluster.store_key(parts);
         cluster
     }
@@ -318,9 +266,7 @@ impl Cluster {
         let text = std::fs::read_to_string(&self.config).expect("reads");
         let own = format!("store = \"{name}.db\"\npostgres = \"{database}\"\n[tls]");
         let config = self.folder.path().join(format!("{name}.toml"));
-        write(&config, &text.replacen("[tls]", &own, 1));
-        let private = std::os::unix::fs::PermissionsExt::from_mode(0o600);
-        std::fs::set_permissions(&config, private).expect("private");
+        write_private(&config, &text.replacen("[tls]", &own, 1));
         Self::start_as(&config)
     }
 
@@ -345,43 +291,17 @@ impl Cluster {
         Running { address, runtime: Some(runtime), stop: Some(stop), ended: Some(ended) }
     }
 
-    /// Certificate files of a role, made at first use.
-    pub(crate) fn files(&self, role: Role) -> Files {
-        let name = role.to_string().replace('/', "-");
-        let base = self.folder.path();
-        if !base.join(format!("{name}.pem")).exists() {
-            issue(&self.authority, base, &name, role, &[]);
-        }
-        Files {
-            ca: base.join("ca.pem"),
-            crl: base.join("crl.pem"),
-            cert: base.join(format!("{name}.pem")),
-            key: base.join(format!("{name}.key")),
-        }
-    }
-
     pub(crate) async fn channel(&self, role: Role, running: &Running) -> Channel {
-        self.connect(self.files(role), running).await
+        self.connect(self.certificates.of_role(role), running).await
     }
 
     /// Connects with a client certificate that is issued to `holder`.
     pub(crate) async fn channel_of(&self, holder: &str, running: &Running) -> Channel {
-        let validity = Validity::days(now_ms() / 1_000, 30);
-        let issued = self.authority.issue_client(holder, validity).expect("issues");
-        let files = Files {
-            cert: self.folder.path().join(format!("holder-{holder}.pem")),
-            key: self.folder.path().join(format!("holder-{holder}.key")),
-            ..self.files(Role::Client)
-        };
-        write(&files.cert, &issued.cert_pem);
-        write(&files.key, &issued.key_pem);
-        self.connect(files, running).await
+        self.connect(self.certificates.issue_client(holder), running).await
     }
 
     async fn connect(&self, files: Files, running: &Running) -> Channel {
-        let pins = self.file.coordinator.pins.iter().map(|pin| SpkiPin::from_bytes(*pin)).collect();
-        let address = running.address.to_string();
-        dial::connect(Target::new(files, cluster_id(), &address, NAME, pins))
+        dial::connect(coordinator_target(files, &self.file, &running.address.to_string()))
             .await
             .expect("connects")
     }
@@ -412,18 +332,9 @@ impl Cluster {
         let document =
             Document::parse(text.as_bytes()).unwrap_or_else(|error| panic!("{error}\n{text}"));
         let hash = PolicyHash::of(text.as_bytes());
-        let consent = Statement::Policy(PolicyConsent {
-            common: common("erin"),
-            policy_id: document.policy_id().to_string(),
-            version,
-            policy: *hash.as_bytes(),
-        });
-        let signed = SignedStatement::sign(&consent, &person_key("erin")).expect("signs");
         let mut operator = OperatorClient::new(self.channel(Role::Operator, running).await);
-        let install = v1::InstallPolicy {
-            document: text.into_bytes().into(),
-            signatures: vec![signed.encode().into()],
-        };
+        let install =
+            signed_policy(&text, document.policy_id().as_str(), version, [common("erin")]);
         let proposed =
             operator.propose_policy(install.clone()).await.expect("acceptable").into_inner();
         assert_eq!((proposed.version, proposed.active), (version, false));
@@ -436,21 +347,14 @@ impl Cluster {
     pub(crate) fn policy(&self) -> String {
         let key = hex::encode(self.shares[0].public().key_id().as_bytes());
         let chain = self.chain();
-        let people: String = [("alice", "treasury"), ("erin", "security")]
-            .map(|(name, group)| {
-                format!(
-                    "[[person]]\nid = \"{name}\"\ngroups = [\"{group}\"]\n[[person.credential]]\nid = \"laptop\"\nkind = \"ed25519\"\nkey = \"{}\"\n",
-                    public_hex(name)
-                )
-            })
-            .concat();
+        let people = person_tables(&[("alice", "treasury"), ("erin", "security")]);
         format!(
             "schema = 1\npolicy_id = \"main\"\nversion = 1\ncluster_id = \"c-test\"\nnot_before = \"2020-01-01T00:00:00Z\"\n\
              [governance]\ntighten = {{ quorum = [{{ group = \"security\", min = 1 }}] }}\nloosen = {{ quorum = [{{ group = \"security\", min = 1 }}], delay = \"0s\" }}\n\
              freeze = {{ any_of = [\"security\"] }}\nunfreeze = {{ quorum = [{{ group = \"security\", min = 1 }}], delay = \"0s\" }}\n\
-             {people}[[machine]]\nid = \"svc:payout\"\ngroups = []\nkey = \"{machine}\"\n\
+             {people}{machine}\
              [[wallet]]\nid = \"hot\"\nkey_id = \"{key}\"\nchain = \"{chain}\"\nkinds = [\"transfer\"]\nmax_fee = \"100000\"\n{RULES}",
-            machine = public_hex("svc:payout")
+            machine = machine_table("svc:payout")
         )
     }
 
@@ -523,21 +427,6 @@ pub(crate) fn submission(intent: Intent) -> v1::SubmitRequest {
     v1::SubmitRequest { signed_intent: signed(intent).encode().into() }
 }
 
-pub(crate) fn common(name: &str) -> Common {
-    let credential = if name.contains(':') { "key" } else { "laptop" };
-    let mut nonce = [0; 16];
-    getrandom::fill(&mut nonce).expect("random");
-    Common {
-        cluster: "c-test".into(),
-        person: name.into(),
-        credential: credential.into(),
-        nonce,
-        // Statements carry whole seconds.
-        issued_ms: now_ms() / 1_000 * 1_000,
-        expires_ms: now_ms() / 1_000 * 1_000 + 600_000,
-    }
-}
-
 pub(crate) fn sign(statement: &Statement) -> prost::bytes::Bytes {
     let key = person_key(&statement.common().person);
     SignedStatement::sign(statement, &key).expect("signs").encode().into()
@@ -562,20 +451,6 @@ pub(crate) fn cancellation(name: &str, request: [u8; 32]) -> prost::bytes::Bytes
 
 pub(crate) fn freeze(name: &str) -> prost::bytes::Bytes {
     sign(&Statement::Freeze(Freeze { common: common(name) }))
-}
-
-pub(crate) fn issue(
-    authority: &Authority,
-    base: &Path,
-    name: &str,
-    role: Role,
-    names: &[&str],
-) -> SpkiPin {
-    let issued =
-        authority.issue(role, names, Validity::days(now_ms() / 1_000, 30)).expect("issues");
-    write(&base.join(format!("{name}.pem")), &issued.cert_pem);
-    write(&base.join(format!("{name}.key")), &issued.key_pem);
-    issued.leaf.pin
 }
 
 impl Running {

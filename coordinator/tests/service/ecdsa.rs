@@ -23,13 +23,14 @@ use quorate_proto::v1::{
     self, Failure, FailureCode, NodeFrame, RequestState, coordinator_frame::Body as Call,
     node_frame::Body as Answer,
 };
+use quorate_testkit::cluster::now_ms;
 use tokio::sync::mpsc;
 
 mod blame;
 
 use super::{
     books::{Books, LIMIT},
-    cluster::{Cluster, LOOKS, Running, now_ms, start_again, start_with, submission},
+    cluster::{Cluster, LOOKS, Running, start_again, start_with, submission},
     node::{greet, until, wait_connected},
 };
 

@@ -13,6 +13,10 @@ use std::net::SocketAddr;
 
 use ed25519_dalek::Signer as _;
 use quorate_policy::intent::Intent;
+use quorate_testkit::{
+    cluster::{now_ms, reserve_port},
+    people::person_key,
+};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tokio::{
@@ -20,10 +24,10 @@ use tokio::{
         AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _,
         BufReader,
     },
-    net::{TcpSocket, TcpStream},
+    net::TcpStream,
 };
 
-use super::cluster::{Cluster, Running, now_ms, person_key, signed, start};
+use super::cluster::{Cluster, Running, signed, start};
 
 const MACHINE: &str = "svc:payout";
 const JSON: &str = "Content-Type: application/json\r\n";
@@ -37,12 +41,7 @@ struct Served {
 
 /// `options` are further lines of `[http]`.
 fn serve(options: &str) -> Served {
-    // Bound but not listening: the coordinator can take the port, and the system assigns it to
-    // nobody else.
-    let claim = TcpSocket::new_v4().expect("a socket");
-    claim.set_reuseaddr(true).expect("an option");
-    claim.bind(([127, 0, 0, 1], 0).into()).expect("a port");
-    let address = claim.local_addr().expect("bound");
+    let (address, _claim) = reserve_port();
     let (cluster, running) = start(&format!("[http]\nlisten = \"{address}\"\n{options}\n"));
     Served { cluster, running, address }
 }

@@ -25,6 +25,7 @@ use quorate_proto::{
         node_link_client::NodeLinkClient,
     },
 };
+use quorate_testkit::cluster::now_ms;
 use rand_core::UnwrapErr;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -32,7 +33,7 @@ use tonic::Streaming;
 
 use super::{
     books::Books,
-    cluster::{Cluster, LOOKS, Running, now_ms},
+    cluster::{Cluster, LOOKS, Running},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,9 +12,10 @@ use quorate_proto::{
     channel::identity::Role,
     v1::{self, Failure, FailureCode, operator_client::OperatorClient},
 };
+use quorate_testkit::{cluster::now_ms, people::common};
 
 use super::{
-    cluster::{Cluster, Running, common, now_ms, sign, start, start_again, submission},
+    cluster::{Cluster, Running, sign, start, start_again, submission},
     node::{Script, connect_all, greet_with, hello},
     versions::connected,
 };

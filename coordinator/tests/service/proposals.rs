@@ -17,13 +17,13 @@ use quorate_proto::{
     v1::{self, Failure, FailureCode, proposals_client::ProposalsClient},
     versions::{ADMINISTRATION, CLOSING, DECODING},
 };
+use quorate_testkit::people::{common, person_key};
 use quorate_testkit::postgres::database;
 use tonic::transport::Channel;
 
 use super::{
     cluster::{
-        Cluster, LOOKS, Running, cancellation, common, freeze, person_key, sign, start,
-        start_again, submission, vote,
+        Cluster, LOOKS, Running, cancellation, freeze, sign, start, start_again, submission, vote,
     },
     node::{Script, connect_all, greet_with, hello},
     versions::connected,

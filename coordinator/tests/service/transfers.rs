@@ -25,12 +25,16 @@ use quorate_proto::{
     },
 };
 use quorate_testkit::postgres::database;
+use quorate_testkit::{
+    cluster::now_ms,
+    people::{common, person_key},
+};
 use tonic::transport::Channel;
 
 use super::{
     cluster::{
-        Cluster, LOOKS, Running, cancellation, common, freeze, now_ms, person_key, sign, signed,
-        start, start_again, submission, vote,
+        Cluster, LOOKS, Running, cancellation, freeze, sign, signed, start, start_again,
+        submission, vote,
     },
     node::{Script, connect_all, until, wait_connected},
 };

@@ -20,3 +20,10 @@ pub mod process;
 pub mod size;
 pub mod skip;
 pub mod sources;
+
+#[cfg(feature = "cluster")]
+pub mod certificates;
+#[cfg(feature = "cluster")]
+pub mod cluster;
+#[cfg(feature = "cluster")]
+pub mod people;

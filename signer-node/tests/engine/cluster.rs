@@ -2,13 +2,11 @@
 //! peer sessions, and policy documents.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use ed25519_dalek::SigningKey;
 use prost::bytes::Bytes;
 use quorate_core::frost::{self, Package, SigningRequest, Tweak, wire};
 use quorate_core::id::{Attempt, Purpose, RequestId};
@@ -17,21 +15,22 @@ use quorate_core::roster::{Member, Roster};
 use quorate_core::{id::PartyIndex, identity::IdentityPublic};
 use quorate_policy::approval::{Approval, Decision, summary_lines};
 use quorate_policy::chain::Address;
-use quorate_policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor, NodeEntry};
-use quorate_policy::credential::CredentialKey;
+use quorate_policy::cluster::NodeEntry;
 use quorate_policy::document::PolicyHash;
-use quorate_policy::id::{ClusterId, CredentialId, PersonId};
+use quorate_policy::id::ClusterId;
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::solana::build::{self, Instruction};
 use quorate_policy::solana::{self, Version};
-use quorate_policy::statement::{
-    Common, Freeze, PolicyConsent, SignedStatement, Statement, Unfreeze,
-};
+use quorate_policy::statement::{Common, Freeze, SignedStatement, Statement, Unfreeze};
 use quorate_proto::convert::reshare::{sharing_of, sharing_to_wire};
 use quorate_proto::v1::{
     self, CoordinatorFrame, Failure, FailureCode, coordinator_frame::Body as Call,
     node_frame::Body as Answer,
 };
+use quorate_testkit::cluster::cluster_file;
+use quorate_testkit::files::write_private;
+pub(crate) use quorate_testkit::people::person_key as key;
+use quorate_testkit::people::{machine_table, person_tables, signed_policy};
 use signer_node::clock::Reading;
 use signer_node::config::{Config, Unlock};
 use signer_node::engine::{Engine, FRAME_VERSION, OpenError};
@@ -121,23 +120,8 @@ struct Node {
     stop: Arc<Mutex<Option<Runtime>>>,
 }
 
-pub(crate) fn key(name: &str) -> SigningKey {
-    let mut seed = [b'.'; 32];
-    seed[..name.len()].copy_from_slice(name.as_bytes());
-    SigningKey::from_bytes(&seed)
-}
-
-fn public(name: &str) -> [u8; 32] {
-    key(name).verifying_key().to_bytes()
-}
-
 pub(crate) fn place(byte: u8) -> Address {
     Address::from_bytes([byte; 32])
-}
-
-fn write(path: &Path, text: &str) {
-    std::fs::write(path, text).unwrap();
-    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)).unwrap();
 }
 
 impl Cluster {
@@ -167,28 +151,16 @@ impl Cluster {
         for index in 1..=u16::try_from(count).unwrap() {
             let home = dir.path().join(format!("node-{index}"));
             std::fs::create_dir(&home).unwrap();
-            write(&home.join("store.key"), &format!("{}\n", format!("{index:02x}").repeat(32)));
+            write_private(
+                &home.join("store.key"),
+                &format!("{}\n", format!("{index:02x}").repeat(32)),
+            );
             let unlock = Unlock::KeyFile(home.join("store.key"));
             let made = create(&home.join("node.db"), &unlock, &cluster_id).unwrap();
             nodes.push(NodeEntry { index, identity: made.identity, exchange: made.exchange });
         }
-        let governor = |name: &str| Governor {
-            person: PersonId::parse(name).unwrap(),
-            credential: CredentialId::parse("laptop").unwrap(),
-            key: CredentialKey::Ed25519(public(name)),
-        };
-        let file = ClusterFile {
-            cluster_id,
-            threshold: 2,
-            minority_threshold: count > 3,
-            coordinator: CoordinatorEntry {
-                addr: "127.0.0.1:1".to_owned(),
-                server_name: "coordinator".to_owned(),
-                pins: vec![[0; 32]],
-            },
-            nodes,
-            genesis: GenesisEntry { min: 2, governors: vec![governor("erin"), governor("frank")] },
-        };
+        let file =
+            cluster_file(cluster_id, "127.0.0.1:1", vec![[0; 32]], nodes, &["erin", "frank"]);
         std::fs::write(dir.path().join("cluster.toml"), file.render()).unwrap();
         let members = file.nodes.iter().map(|node| Member {
             index: PartyIndex::new(node.index).unwrap(),
@@ -528,20 +500,12 @@ impl Cluster {
         prev: Option<&str>,
         parts: &[&str],
     ) -> String {
-        let person = |name: &str, group: &str| {
-            let key = hex::encode(public(name));
-            format!(
-                "[[person]]\nid = \"{name}\"\ngroups = [\"{group}\"]\n[[person.credential]]\nid = \"laptop\"\nkind = \"ed25519\"\nkey = \"{key}\"\n"
-            )
-        };
-        let people: String = [
+        let people = person_tables(&[
             ("alice", "treasury"),
             ("bob", "treasury"),
             ("erin", "security"),
             ("frank", "security"),
-        ]
-        .map(|(name, group)| person(name, group))
-        .concat();
+        ]);
         self.document_with(version, prev, &people, parts)
     }
 
@@ -567,14 +531,7 @@ impl Cluster {
                 format!("[[wallet]]\nid = \"{name}\"\nkey_id = \"{key}\"\nchain = \"{chain}\"\nkinds = [\"transfer\"]\nmax_fee = \"{fee}\"\n")
             })
             .collect();
-        let machines = ["svc:payout", "svc:other"]
-            .map(|name| {
-                format!(
-                    "[[machine]]\nid = \"{name}\"\ngroups = []\nkey = \"{}\"\n",
-                    hex::encode(public(name))
-                )
-            })
-            .concat();
+        let machines = ["svc:payout", "svc:other"].map(machine_table).concat();
         let address = format!(
             "[[address]]\nlabel = \"friend\"\nchain = \"solana:devnet\"\nto = \"{}\"\nassets = [\"native\"]\nadded = \"2026-11-01T00:00:00Z\"\nusable_after = \"2026-11-02T00:00:00Z\"\n",
             place(9)
@@ -599,19 +556,7 @@ impl Cluster {
     pub(crate) fn signed_policy(&self, text: &str, names: &[&str]) -> v1::InstallPolicy {
         let version =
             text.lines().find_map(|line| line.strip_prefix("version = ")).unwrap().parse().unwrap();
-        let sign = |name: &&str| {
-            let statement = Statement::Policy(PolicyConsent {
-                common: self.common(name, 1),
-                policy_id: "treasury".to_owned(),
-                version,
-                policy: *PolicyHash::of(text.as_bytes()).as_bytes(),
-            });
-            SignedStatement::sign(&statement, &key(name)).unwrap().encode().into()
-        };
-        v1::InstallPolicy {
-            document: text.as_bytes().to_vec().into(),
-            signatures: names.iter().map(sign).collect(),
-        }
+        signed_policy(text, "treasury", version, names.iter().map(|name| self.common(name, 1)))
     }
 
     pub(crate) async fn install(&self, text: &str, names: &[&str]) -> v1::PolicyState {

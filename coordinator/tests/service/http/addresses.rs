@@ -1,10 +1,11 @@
 //! The address book's operations.
 
 use quorate_policy::{internal::address_book::AddressRecord, statement::Statement};
+use quorate_testkit::people::common;
 use serde_json::{Value, json};
 
 use super::{MACHINE, Served, serve};
-use crate::service::cluster::{common, sign};
+use crate::service::cluster::sign;
 
 const BOOK: &str = "/v1/address-book";
 /// Two examples of EIP-55.

@@ -13,11 +13,12 @@ use quorate_proto::{
     channel::identity::Role,
     v1::{self, operator_client::OperatorClient},
 };
+use quorate_testkit::people::common;
 use serde_json::{Value, json};
 
 use super::{MACHINE, Served, anonymous, call, serve, submission};
 use crate::service::{
-    cluster::{LOOKS, cancellation, common, freeze, sign, vote},
+    cluster::{LOOKS, cancellation, freeze, sign, vote},
     node::{Script, connect_all},
 };
 

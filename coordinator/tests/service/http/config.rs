@@ -55,12 +55,12 @@ fn a_certificate_with_the_wrong_key_host_or_validity_is_refused_before_startup()
     let cluster = Cluster::new(
         "[http]\nlisten = '127.0.0.1:1'\ntls = 'files'\norigin = 'https://localhost'\ncert = 'coordinator.pem'\nkey = 'client.key'\n",
     );
-    let files = cluster.files(Role::Coordinator);
+    let files = cluster.certificates.of_role(Role::Coordinator);
     let later = UnixTime::since_unix_epoch(Duration::from_secs(now().as_secs() + 40 * 86_400));
     assert_eq!(check_certificate(&files, "coordinator.test", now()), Ok(()));
     assert!(check_certificate(&files, "coordinator.test", later).is_err());
     assert!(check_certificate(&files, "localhost", now()).is_err());
-    cluster.files(Role::Client);
+    cluster.certificates.of_role(Role::Client);
     let error = Config::load(&cluster.folder().join("coordinator.toml")).expect_err("no pair");
     assert!(error.to_string().contains("http: own key does not match"), "{error}");
 }

@@ -13,12 +13,13 @@ use quorate_policy::{
     passkey::SoftwareAuthenticator,
     token::{Call, Token},
 };
+use quorate_testkit::{cluster::now_ms, people::person_key};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 use tokio::{sync::mpsc, time::timeout};
 
 use super::{Connection, JSON, MACHINE, Served, anonymous, call, serve};
-use crate::service::cluster::{LOOKS, now_ms, person_key};
+use crate::service::cluster::LOOKS;
 
 const ORIGIN: &str = "https://localhost";
 

@@ -7,6 +7,7 @@ use quorate_proto::channel::{
     identity::Role,
     pki::Validity,
 };
+use quorate_testkit::cluster::{cluster_id, now_ms};
 use rustls::{
     ClientConfig, RootCertStore,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
@@ -19,7 +20,7 @@ use tokio::{
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use super::{Connection, JSON, MACHINE, Served, anonymous, call, serve};
-use crate::service::cluster::{LOOKS, cluster_id, issue, now_ms};
+use crate::service::cluster::LOOKS;
 
 /// Timeout for an expected event, generous enough for a busy machine.
 const AT_LAST: Duration = Duration::from_secs(120);
@@ -37,7 +38,7 @@ async fn handshake(
     let config =
         ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
     let config = config.expect("versions").with_root_certificates(roots);
-    let config = match role.map(|role| served.cluster.files(role)) {
+    let config = match role.map(|role| served.cluster.certificates.of_role(role)) {
         None => config.with_no_client_auth(),
         Some(files) => {
             let chain = vec![CertificateDer::from_pem_file(files.cert).expect("reads")];
@@ -77,13 +78,12 @@ async fn certificates_admit_by_role_until_revoked_and_the_server_certificate_rel
     let mut open = connect(Some(Role::Client)).await;
     let from_a_page = anonymous("GET", "/v1/wallets", "Origin: https://localhost\r\n", b"");
     open.ask(&from_a_page).await.refused(401, "Authorization");
-    let files = cluster.files(Role::Client);
+    let files = cluster.certificates.of_role(Role::Client);
     let serial = read_leaf(&files.cert, &cluster_id()).expect("reads").serial;
-    let list = cluster.authority.crl(&[serial], 2, Validity::days(now_ms() / 1_000, 30));
+    let list =
+        cluster.certificates.authority.crl(&[serial], 2, Validity::days(now_ms() / 1_000, 30));
     std::fs::write(files.crl, list.expect("a list")).expect("writes");
-    issue(
-        &cluster.authority,
-        cluster.folder(),
+    cluster.certificates.issue(
         "coordinator",
         Role::Coordinator,
         &["coordinator.test", "localhost"],

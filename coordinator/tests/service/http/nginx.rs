@@ -9,6 +9,7 @@ use std::{
 };
 
 use quorate_proto::channel::config::provider;
+use quorate_testkit::cluster::reserve_port;
 use quorate_testkit::skip;
 use rustls::{
     ClientConfig, RootCertStore,
@@ -38,10 +39,7 @@ struct Nginx {
 impl Nginx {
     /// Changes only the addresses, the host name and the certificate.
     async fn start(coordinator: SocketAddr) -> Self {
-        let claim = TcpSocket::new_v4().expect("a socket");
-        claim.set_reuseaddr(true).expect("an option");
-        claim.bind(([127, 0, 0, 1], 0).into()).expect("a port");
-        let address = claim.local_addr().expect("bound");
+        let (address, claim) = reserve_port();
         let folder = tempfile::tempdir().expect("a folder");
         let certify = "req -x509 -newkey ed25519 -nodes -subj /CN=localhost -keyout localhost.key -out localhost.pem \
                        -addext subjectAltName=DNS:localhost -addext basicConstraints=CA:FALSE";

@@ -1,9 +1,9 @@
 //! Bad input: each is refused with a problem document that names the field.
 
+use quorate_testkit::cluster::now_ms;
 use serde_json::json;
 
 use super::{JSON, MACHINE, Served, anonymous, call, serve, submission, token};
-use crate::service::cluster::now_ms;
 
 const SUBMIT: &str = "/v1/requests";
 

@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use quorate_testkit::cluster::reserve_port;
 use quorate_testkit::skip;
 use tokio::net::TcpSocket;
 
@@ -40,10 +41,7 @@ impl Pooler {
             (server.get_dbname().expect("a name"), server.get_user().expect("a user"));
         let password = server.get_password().map(String::from_utf8_lossy);
         let password = password.map(|it| format!("password='{it}'")).unwrap_or_default();
-        let claim = TcpSocket::new_v4().expect("a socket");
-        claim.set_reuseaddr(true).expect("an option");
-        claim.bind(([127, 0, 0, 1], 0).into()).expect("a port");
-        let address = claim.local_addr().expect("bound");
+        let (address, claim) = reserve_port();
         let config = format!(
             "[databases]\n{name} = host={host} port={} user={user} {password}\n\
              [pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {}\nunix_socket_dir =\nauth_type = any\n\

@@ -22,13 +22,14 @@ use quorate_proto::{
     v1::{self, Failure, FailureCode, RequestState, coordinator_frame, node_frame},
     versions::{CLOSING, GREETING},
 };
+use quorate_testkit::cluster::now_ms;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{Client, code, event_names, policy};
 use crate::service::{
     books::Books,
-    cluster::{Cluster, Running, now_ms, start},
+    cluster::{Cluster, Running, start},
     node::{hello, receipt, wait_connected},
 };
 

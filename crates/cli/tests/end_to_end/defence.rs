@@ -9,6 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use cli::local::free_address;
 use cli::{people, sample, verbs::request::transfer};
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_client::{Order, Prepared, State, Status};
@@ -215,8 +216,7 @@ fn restrict_over_http(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn guardian_restrictions_reach_every_node_and_approvers_can_lift_them() {
-    let free = TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr());
-    let api = free.expect("a free port");
+    let api = free_address().expect("a free port");
     let key = SigningKey::from_bytes(&[0x51; 32]);
     let public = hex::encode(key.verifying_key());
     let mut world = world_with(

@@ -2,11 +2,12 @@
 
 use std::{
     io::{Read as _, Write as _},
-    net::{SocketAddr, TcpListener, TcpStream},
+    net::{SocketAddr, TcpStream},
     process::{Child, Command},
     time::{Duration, Instant},
 };
 
+use cli::local::free_address;
 use cli::{people, sample};
 use ed25519_dalek::SigningKey;
 use quorate_client::{Prepared, State, Status};
@@ -122,8 +123,7 @@ fn call(address: SocketAddr, method: &str, headers: &str, body: &str) -> String 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_first_payment_waits_for_approval_and_the_replay_lists_it() {
-    let free = TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr());
-    let address = free.expect("a free port");
+    let address = free_address().expect("a free port");
     let mut world = cluster_with_gate(address).await;
     let gate = GateProcess::start(&world, address).await;
     let reason = format!("First payment to {}.", bs58::encode(PAYEE).into_string());

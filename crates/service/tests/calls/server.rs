@@ -2,12 +2,12 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    os::unix::fs::PermissionsExt as _,
     path::Path,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
+use quorate_testkit::files::write_private;
 use rustls::{ServerConfig, crypto::aws_lc_rs, pki_types::PrivateKeyDer};
 use tokio::{
     io::{
@@ -124,7 +124,7 @@ pub(crate) fn certify(folder: &Path, name: &str) -> TlsAcceptor {
     params.distinguished_name.push(rcgen::DnType::CommonName, name);
     let cert = params.self_signed(&key).unwrap();
     std::fs::write(folder.join(format!("{name}.pem")), cert.pem()).unwrap();
-    write_secret(&folder.join(format!("{name}.key")), &key.serialize_pem());
+    write_private(&folder.join(format!("{name}.key")), &key.serialize_pem());
     let secret = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
     let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()
@@ -132,9 +132,4 @@ pub(crate) fn certify(folder: &Path, name: &str) -> TlsAcceptor {
         .with_no_client_auth()
         .with_single_cert(vec![cert.der().clone()], secret);
     TlsAcceptor::from(Arc::new(config.unwrap()))
-}
-
-pub(crate) fn write_secret(path: &Path, text: &str) {
-    std::fs::write(path, text).unwrap();
-    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)).unwrap();
 }

@@ -8,12 +8,13 @@ use std::{
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use quorate_audit::{Entry, Kind, Log, LogKey, Options};
 use quorate_proto::settings::Reader;
+use quorate_testkit::files::write_private;
 use quorate_testkit::skip;
 use rustls::SignatureScheme;
 use serde_json::Value;
 use service::sinks::{Health, Settings, Sinks, position::Files, webhook::Key};
 
-use crate::server::{Action, Seen, Server, certify, status, write_secret};
+use crate::server::{Action, Seen, Server, certify, status};
 
 /// RFC 8032, 7.1, test 1.
 const SEED: &str = "9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60";
@@ -32,7 +33,7 @@ impl Host {
         let folder = tempfile::tempdir().unwrap();
         let seed = STANDARD.encode(hex::decode(SEED).unwrap());
         // As an editor on Windows leaves it.
-        write_secret(&folder.path().join("hook.key"), &format!("\u{feff}whsk_{seed}\r\n"));
+        write_private(&folder.path().join("hook.key"), &format!("\u{feff}whsk_{seed}\r\n"));
         let log = open(&folder.path().join("audit"));
         Self { folder, log }
     }
@@ -122,7 +123,7 @@ fn verifies(seen: &Seen, signature: &str, public: &[u8]) -> bool {
 async fn a_webhook_has_the_form_of_the_standard_and_a_signature_of_each_key() {
     let (host, server) = (Host::new(), Server::start([], None).await);
     let old = Key::from_seed(&[1; 32]);
-    write_secret(&host.path("old.key"), &old.dangerous_to_text());
+    write_private(&host.path("old.key"), &old.dangerous_to_text());
     host.append(0..4).await;
     caught_up(&host.hook(&server, "old_key = 'old.key'\nkinds = ['sign-in']")).await;
     assert_eq!(numbers(&server), [0, 2]);
@@ -155,7 +156,7 @@ for key, endpoint in zip(cases[::2], cases[1::2]):
 async fn the_reference_library_verifies_a_webhook_with_an_endpoint_id() {
     let (host, server) = (Host::new(), Server::start([], None).await);
     let (key, old) = (Key::read(&host.path("hook.key")).unwrap(), Key::from_seed(&[1; 32]));
-    write_secret(&host.path("old.key"), &old.dangerous_to_text());
+    write_private(&host.path("old.key"), &old.dangerous_to_text());
     host.append(0..1).await;
     caught_up(&host.hook(&server, "old_key = 'old.key'\nendpoint_id = 'ep_siem'")).await;
     let seen = &server.seen()[0];
@@ -187,7 +188,7 @@ fn oversized_files_and_invalid_endpoint_ids_are_refused() {
     certify(folder.path(), "small");
     for name in ["large", "out.position"] {
         let path = folder.path().join(name);
-        write_secret(&path, "");
+        write_private(&path, "");
         std::fs::File::options().write(true).open(path).unwrap().set_len(5 << 30).unwrap();
     }
     let problems = |keys: &str| {

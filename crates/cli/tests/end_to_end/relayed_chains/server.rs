@@ -4,13 +4,14 @@ use std::{
     ffi::OsStr,
     fs,
     io::{BufRead as _, BufReader, Read as _, Write as _},
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     path::Path,
     process::{Child, Command, Stdio},
     time::{Duration, Instant},
 };
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
+use cli::local::free_address;
 use serde_json::{Value, json};
 
 use super::LITECOIND;
@@ -41,7 +42,7 @@ impl Server {
     /// Starts a node without peers, wallet or transaction index.
     pub(super) async fn litecoind(dir: &Path) -> Self {
         fs::create_dir(dir).expect("a directory");
-        let free = TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr()).expect("a port");
+        let free = free_address().expect("a port");
         let (user, password) = CREDENTIALS.split_once(':').expect("credentials");
         let process = Command::new(LITECOIND)
             .args(["-regtest", "-listen=0", "-connect=0", "-dnsseed=0", "-dns=0", "-discover=0"])
