@@ -1,21 +1,26 @@
 //! Tests of quota reservations: storing, moving, replacing and refunding them, and upgrading a
 //! store that predates them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
 
+use coordinator::state::{Event, State};
+use coordinator::store::bookings::{Booked, Division, EVERYBODY, Plan};
+use coordinator::store::versions::{ConflictQuery, SignatureStatus};
 use coordinator::store::{
-    bookings::{Booked, Division, EVERYBODY, Plan},
-    versions::{ConflictQuery, SignatureStatus},
+    Case, Decision, Judge, Move, NewRequest, Reach, RequestId, Store, StoreError,
 };
-use quorate_policy::{
-    conflict::ConflictKey,
-    meter::{Counted, Meter},
-    part::Part,
-    time::Period,
-};
+use proptest::prelude::*;
+use quorate_policy::amount::Amount;
+use quorate_policy::chain::{Address, Chain};
+use quorate_policy::conflict::ConflictKey;
+use quorate_policy::meter::{Counted, Meter};
+use quorate_policy::part::Part;
+use quorate_policy::time::Period;
+use quorate_proto::v1;
 use quorate_testkit::size::quick_or_full;
 
-use super::*;
+use super::{Backend, SqliteBackend, approve, debit, id, judgement, new, release, scope, wait};
 
 const HOUR: u64 = 3_600_000;
 const NOW: u64 = 1_796_083_200_000;

@@ -1,6 +1,11 @@
 //! Tests of the limits on stored votes.
 
-use super::*;
+use std::sync::Arc;
+
+use coordinator::store::{Decision, Judge, NewApproval, Reach, StoreError};
+use quorate_proto::v1;
+
+use super::{Backend, id, judgement, new};
 
 pub(super) async fn one_approver_cannot_crowd_out_a_rejection(backend: &dyn Backend) {
     let store = backend.open();

@@ -4,19 +4,19 @@ use quorate_fuzz::batch::BatchedReshare;
 use quorate_fuzz::committee::{PURPOSES, adversary};
 use quorate_fuzz::sharings::nodes;
 
-use crate::{Seeds, reshare_session, seeds};
+use crate::{Seeds, named, reshare_session};
 
 /// The scripts of `reshare_session` with all nodes batching, and some in which one node does not or
 /// the adversary switches forms.
 pub fn session() -> Seeds {
     let all_batch = |(name, script): (String, Vec<u8>)| (name, [vec![0x40], script].concat());
-    let mut out: Seeds = reshare_session().into_iter().map(all_batch).collect();
+    let mut out: Seeds = reshare_session::seeds().into_iter().map(all_batch).collect();
     // The adversary appends nothing to the body.
     let switch = |unbatched: u8, delivered: usize, to_one: u8| {
         let lie = vec![8, 0, to_one, 0xC1, 3, 0];
         [vec![unbatched, 0], vec![0; 2 * delivered], lie].concat()
     };
-    out.extend(seeds([
+    out.extend(named([
         ("honest-node-unbatched", vec![1, 0]),
         ("liar-unbatched", vec![3, 3]),
         ("two-forms-in-round1", switch(0, 0, 1)),
@@ -31,7 +31,7 @@ pub fn certificate() -> Seeds {
     let position = nodes().roster.nodes().position(|node| node == adversary());
     let position = position.expect("a participant");
     let vote = |lie: &[u8]| [&[2], &vec![0; position][..], &[5], lie].concat();
-    let mut out = seeds([
+    let mut out = named([
         ("changed-seal", vec![1, 0, 0xFF, 0xFF, 1]),
         ("votes", vec![2]),
         ("vote-missing", vec![2, 1]),

@@ -1,0 +1,33 @@
+//! Seeds of the `voucher` target.
+
+use quorate_policy::amount::Amount;
+use quorate_policy::part::Part;
+use quorate_proto::link::{Voucher, Waiver};
+
+use crate::{Seeds, named};
+
+pub fn seeds() -> Seeds {
+    let voucher = |parts| Voucher {
+        intent: [1; 32],
+        node_id: [2; 32],
+        key_id: [3; 32],
+        sharing: (4, 5),
+        given_ms: 1_700_000_000_000,
+        parts,
+        signature: [6; 64],
+    };
+    let half = Part::of(Amount::from_u64(7), 2);
+    let two = vec![([7; 32], half), ([8; 32], Part::ENDLESS)];
+    let waiver = Waiver {
+        intent: [1; 32],
+        node_id: [2; 32],
+        key_id: [3; 32],
+        sharing: (4, 5),
+        signature: [6; 64],
+    };
+    named([
+        ("nothing", voucher(Vec::new()).encode()),
+        ("two-parts", voucher(two).encode()),
+        ("waiver", waiver.encode()),
+    ])
+}

@@ -1,0 +1,122 @@
+//! Policy documents, freezes and unfreezes.
+
+use quorate_core::id::Purpose;
+use quorate_policy::document::PolicyHash;
+use quorate_policy::statement::{Common, Freeze, SignedStatement, Statement, Unfreeze};
+use quorate_proto::v1;
+use quorate_proto::v1::coordinator_frame::Body as Call;
+use quorate_proto::v1::node_frame::Body as Answer;
+use quorate_testkit::people::{machine_table, person_tables, signed_policy};
+
+use super::{Cluster, FINNEY, HOUR, key, place};
+
+const GOVERNANCE: &str = r#"[governance]
+tighten = { quorum = [{ group = "security", min = 1 }] }
+loosen = { quorum = [{ group = "security", min = 2 }], delay = "48h" }
+freeze = { any_of = ["security", "treasury"] }
+unfreeze = { quorum = [{ group = "security", min = 2 }], delay = "0s" }
+"#;
+
+impl Cluster {
+    /// Builds version 1 of a policy document from some parts.
+    pub(crate) fn document(&self, parts: &[&str]) -> String {
+        self.document_version(1, None, parts)
+    }
+
+    pub(crate) fn document_version(
+        &self,
+        version: u64,
+        prev: Option<&str>,
+        parts: &[&str],
+    ) -> String {
+        let people = person_tables(&[
+            ("alice", "treasury"),
+            ("bob", "treasury"),
+            ("erin", "security"),
+            ("frank", "security"),
+        ]);
+        self.document_with(version, prev, &people, parts)
+    }
+
+    pub(crate) fn document_with(
+        &self,
+        version: u64,
+        prev: Option<&str>,
+        people: &str,
+        parts: &[&str],
+    ) -> String {
+        let prev = prev.map_or_else(String::new, |text| {
+            format!("prev_hash = \"{}\"\n", PolicyHash::of(text.as_bytes()))
+        });
+        let wallets: String = self
+            .keys
+            .iter()
+            .map(|(name, package)| {
+                let key = hex::encode(package.key_id().as_bytes());
+                let (chain, fee) = match package.purpose() {
+                    Purpose::Ecdsa => ("ethereum:1", 10 * FINNEY),
+                    _ => ("solana:devnet", 100_000),
+                };
+                format!("[[wallet]]\nid = \"{name}\"\nkey_id = \"{key}\"\nchain = \"{chain}\"\nkinds = [\"transfer\"]\nmax_fee = \"{fee}\"\n")
+            })
+            .collect();
+        let machines = ["svc:payout", "svc:other"].map(machine_table).concat();
+        let address = format!(
+            "[[address]]\nlabel = \"friend\"\nchain = \"solana:devnet\"\nto = \"{}\"\nassets = [\"native\"]\nadded = \"2026-11-01T00:00:00Z\"\nusable_after = \"2026-11-02T00:00:00Z\"\n",
+            place(9)
+        );
+        format!(
+            "schema = 1\npolicy_id = \"treasury\"\nversion = {version}\n{prev}cluster_id = \"c-01\"\nnot_before = \"2026-11-01T00:00:00Z\"\n{GOVERNANCE}{people}{machines}{wallets}{address}{}",
+            parts.concat()
+        )
+    }
+
+    pub(crate) fn common(&self, name: &str, nonce: u8) -> Common {
+        Common {
+            cluster: "c-01".to_owned(),
+            person: name.to_owned(),
+            credential: "laptop".to_owned(),
+            nonce: [nonce; 16],
+            issued_ms: self.now(),
+            expires_ms: self.now() + 12 * HOUR,
+        }
+    }
+
+    pub(crate) fn signed_policy(&self, text: &str, names: &[&str]) -> v1::InstallPolicy {
+        let version =
+            text.lines().find_map(|line| line.strip_prefix("version = ")).unwrap().parse().unwrap();
+        signed_policy(text, "treasury", version, names.iter().map(|name| self.common(name, 1)))
+    }
+
+    pub(crate) async fn install(&self, text: &str, names: &[&str]) -> v1::PolicyState {
+        let mut last = None;
+        for node in 0..self.clocks.len() {
+            if !self.runs(node) {
+                continue;
+            }
+            let call = Call::InstallPolicy(self.signed_policy(text, names));
+            match self.call(node, call).await {
+                Ok(Answer::PolicyState(state)) => last = Some(state),
+                other => panic!("{other:?}"),
+            }
+        }
+        last.unwrap()
+    }
+
+    pub(crate) fn freeze(&self, name: &str, nonce: u8) -> v1::Order {
+        let statement = Statement::Freeze(Freeze { common: self.common(name, nonce) });
+        v1::Order {
+            statements: vec![
+                SignedStatement::sign(&statement, &key(name)).unwrap().encode().into(),
+            ],
+        }
+    }
+
+    pub(crate) fn unfreeze(&self, names: &[&str], nonce: u8) -> v1::Order {
+        let sign = |name: &&str| {
+            let statement = Statement::Unfreeze(Unfreeze { common: self.common(name, nonce) });
+            SignedStatement::sign(&statement, &key(name)).unwrap().encode().into()
+        };
+        v1::Order { statements: names.iter().map(sign).collect() }
+    }
+}
