@@ -10,7 +10,6 @@
 
 mod address_files;
 mod approvals;
-mod books;
 mod bounds;
 mod clock;
 mod cluster;
@@ -24,8 +23,9 @@ mod node;
 mod passkeys;
 mod peers;
 mod proposals;
+mod quota;
 mod retention;
 mod stops;
-mod strangers;
 mod transfers;
+mod unauthorised;
 mod versions;

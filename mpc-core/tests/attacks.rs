@@ -260,15 +260,15 @@ fn a15_unknown_spoofed_and_misaddressed_messages_are_dropped_and_the_session_con
     let genuine =
         simulator.network.iter().find(|f| f.from == two && f.to == one).unwrap().bytes.clone();
     let header = *Envelope::open(&committee.roster, &genuine).unwrap().header();
-    let stranger = IdentityKey::generate(&mut rng(99));
+    let unknown_party = IdentityKey::generate(&mut rng(99));
     let body = vec![1; 96];
     let seal = |key: &IdentityKey, header: Header| Envelope::seal(key, &header, &body);
     let cases = [
         // First to speak for index 2, with a key that is in no roster.
-        (two, seal(&stranger, header), Rejection::BadSignature),
+        (two, seal(&unknown_party, header), Rejection::BadSignature),
         (
             two,
-            seal(&stranger, Header { from: stranger.public().node_id(), ..header }),
+            seal(&unknown_party, Header { from: unknown_party.public().node_id(), ..header }),
             Rejection::UnknownSender,
         ),
         // Party 3 with its own key as party 2.
@@ -479,9 +479,9 @@ fn an_inconsistent_setup_is_refused() {
         start(setup(one, Purpose::Ed25519, 3), committee.identity(2)),
         Error::Misuse(Misuse::IdentityMismatch)
     );
-    let stranger = Arc::new(IdentityKey::generate(&mut rng(2)));
-    let outside = setup(stranger.public().node_id(), Purpose::Ed25519, 3);
-    assert_eq!(start(outside, &stranger), Error::Misuse(Misuse::NotAMember));
+    let unknown_party = Arc::new(IdentityKey::generate(&mut rng(2)));
+    let outside = setup(unknown_party.public().node_id(), Purpose::Ed25519, 3);
+    assert_eq!(start(outside, &unknown_party), Error::Misuse(Misuse::NotAMember));
     let size = Misuse::InvalidRoster("the roster and the parameters differ in size");
     assert_eq!(start(setup(one, Purpose::Ed25519, 4), key), Error::Misuse(size));
 }

@@ -117,8 +117,8 @@ fn equivocation_requires_two_broadcasts_with_the_same_header() {
 fn evidence_is_refused_by_another_roster_and_with_any_byte_changed() {
     let mut simulator = Simulator::start(Purpose::Ed25519, 2, 3, 17);
     let bytes = cheated(&mut simulator);
-    let stranger = Committee::new(3, 18).roster;
-    assert!(evidence::verify(&stranger, &bytes).is_err());
+    let unknown_party = Committee::new(3, 18).roster;
+    assert!(evidence::verify(&unknown_party, &bytes).is_err());
     for at in 0..bytes.len() {
         let mut changed = bytes.clone();
         changed[at] ^= 1;

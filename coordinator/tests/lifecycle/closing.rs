@@ -24,7 +24,7 @@ use quorate_proto::{
 use quorate_testkit::people::{common, person_key};
 use tonic::transport::Channel;
 
-use super::world::{self, PATIENCE, World};
+use super::world::{self, WAIT_TIMEOUT, World};
 
 /// More than the policy's limit.
 const TOO_MUCH: u64 = 3_000_000_000;
@@ -86,7 +86,7 @@ impl Payouts {
         transfer: &SignedIntent,
         state: &str,
     ) -> (v1::TransferStatus, TransferClosing) {
-        let (channel, end) = (self.channel().await, tokio::time::Instant::now() + PATIENCE);
+        let (channel, end) = (self.channel().await, tokio::time::Instant::now() + WAIT_TIMEOUT);
         loop {
             let status = TransfersClient::new(channel.clone()).get_transfer(query(transfer)).await;
             let status = status.expect("answers").into_inner();

@@ -49,7 +49,7 @@ async fn nodes_without_a_share_reserve_quota_and_a_lost_store_frees_nothing() {
     world.until_connected(4).await;
     world.until("hot", "the key is known", |key| key.state == "active").await;
     world.install_policy(&key, "").await;
-    world.until_room(&key, LIMIT / 4 - FEE).await;
+    world.until_remaining_quota(&key, LIMIT / 4 - FEE).await;
     let refused = world.pay_much(&key, LIMIT / 4).await;
     assert_eq!(refused.state(), RequestState::Denied, "{refused:?}");
     let rest = world.pay_much(&key, LIMIT / 4 - FEE).await;

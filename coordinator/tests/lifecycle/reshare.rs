@@ -99,8 +99,9 @@ async fn a_key_operation_waits_only_for_its_quorum() {
         world.submit(World::signed(&matter, &["erin"])).await.expect("kept").state,
         "waiting"
     );
-    let stranger = world.submit(World::signed(&matter, &["mallory"])).await.expect_err("refused");
-    assert_eq!(failure(&stranger).code(), FailureCode::NotAuthorised);
+    let unknown_party =
+        world.submit(World::signed(&matter, &["mallory"])).await.expect_err("refused");
+    assert_eq!(failure(&unknown_party).code(), FailureCode::NotAuthorised);
     // Different content under the same id is a different operation.
     let mut twin = plan.clone();
     twin.fresh_pairs = true;

@@ -36,7 +36,7 @@ use tokio::{net::TcpSocket, runtime::Runtime, sync::oneshot};
 use tonic::{Status, transport::Channel};
 
 /// Timeout for anything in these tests.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// A service in a runtime of its own.
 struct Service {
@@ -218,7 +218,7 @@ impl World {
 
     pub(crate) async fn until_connected(&self, nodes: usize) {
         let mut client = QuorateClient::new(self.channel(Role::Client).await);
-        let end = tokio::time::Instant::now() + PATIENCE;
+        let end = tokio::time::Instant::now() + WAIT_TIMEOUT;
         loop {
             let cluster = client.get_cluster(v1::ClusterQuery {}).await;
             let infos = cluster.expect("answers").into_inner().nodes;
@@ -300,7 +300,7 @@ impl World {
         what: &str,
         wanted: impl Fn(&v1::KeyInfo) -> bool,
     ) {
-        let end = tokio::time::Instant::now() + PATIENCE;
+        let end = tokio::time::Instant::now() + WAIT_TIMEOUT;
         loop {
             let key = self.key(name).await;
             if wanted(&key) {
@@ -387,7 +387,7 @@ impl World {
             last.keys = keys.into_values().collect();
             last
         };
-        tokio::time::timeout(PATIENCE, follow).await.expect("it ends")
+        tokio::time::timeout(WAIT_TIMEOUT, follow).await.expect("it ends")
     }
 
     pub(crate) async fn done(&self, plan: Plan) -> v1::OrderStatus {
@@ -425,9 +425,9 @@ impl World {
     }
 
     /// Waits until the coordinator would allow exactly this many lamports.
-    pub(crate) async fn until_room(&self, key: &v1::KeyInfo, lamports: u64) {
+    pub(crate) async fn until_remaining_quota(&self, key: &v1::KeyInfo, lamports: u64) {
         let mut client = QuorateClient::new(self.channel(Role::Client).await);
-        let end = tokio::time::Instant::now() + PATIENCE;
+        let end = tokio::time::Instant::now() + WAIT_TIMEOUT;
         loop {
             let mut denied = Vec::new();
             for asked in [lamports, lamports + 1] {
@@ -462,7 +462,7 @@ impl World {
         let signed = SignedIntent::sign(intent, &person_key("svc:payout")).expect("signs");
         let mut client = QuorateClient::new(self.channel(Role::Client).await);
         let submit = v1::SubmitRequest { signed_intent: signed.encode().into() };
-        let end = tokio::time::Instant::now() + PATIENCE;
+        let end = tokio::time::Instant::now() + WAIT_TIMEOUT;
         loop {
             let status = client.submit(submit.clone()).await.expect("is taken").into_inner();
             match status.state() {

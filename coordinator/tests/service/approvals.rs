@@ -52,8 +52,8 @@ async fn a_large_transfer_is_announced_and_signed_after_a_vote() {
         vote("alice", &intent, &policy, Decision::Approve, &["something else".to_owned()]);
     let refused = client.approve(approve(altered)).await.expect_err("a91: other lines than shown");
     assert_eq!(code(&refused), FailureCode::Stale);
-    let stranger = vote("mallory", &intent, &policy, Decision::Approve, &status.intent_lines);
-    let refused = client.approve(approve(stranger)).await.expect_err("not enrolled");
+    let unknown_party = vote("mallory", &intent, &policy, Decision::Approve, &status.intent_lines);
+    let refused = client.approve(approve(unknown_party)).await.expect_err("not enrolled");
     assert_eq!(code(&refused), FailureCode::NotAuthorised);
 
     let good = vote("alice", &intent, &policy, Decision::Approve, &status.intent_lines);

@@ -29,9 +29,9 @@ use tokio::sync::mpsc;
 mod blame;
 
 use super::{
-    books::{Books, LIMIT},
     cluster::{Cluster, LOOKS, Running, start_again, start_with, submission},
     node::{greet, until, wait_connected},
+    quota::{LIMIT, QuotaLedger},
 };
 
 const QUICK: &str = "[limits]\nsubmit_wait = \"20s\"\n[signing]\nretry_first = \"50ms\"\n[links]\nheartbeat = \"100ms\"\n";
@@ -106,7 +106,7 @@ struct Actor {
     peers: Arc<Peers>,
     script: Arc<Mutex<Script>>,
     opened: Arc<AtomicUsize>,
-    books: Books,
+    books: QuotaLedger,
     states: BTreeMap<[u8; 32], Opened>,
     answered: BTreeMap<[u8; 32], Responded>,
     /// Evidence received from the coordinator.
@@ -149,14 +149,14 @@ impl Actor {
                 })
             }
             Call::RoomQuery(query) if script == Script::Keeps => {
-                Answer::Booked(self.books.rooms(&query))
+                Answer::Booked(self.books.quota_usage(&query))
             }
             Call::Announce(announce) if script == Script::Keeps => {
                 let signers = &self.peers.signers;
                 let identity = signers.committee.identity(self.index);
-                let voucher = self.books.vouch(identity, &signers.public, &announce);
+                let proof = self.books.reserve_quota(identity, &signers.public, &announce);
                 Answer::Receipt(v1::Receipt {
-                    voucher: voucher.expect("has room").into(),
+                    voucher: proof.expect("has room").into(),
                     ..Default::default()
                 })
             }
@@ -288,7 +288,7 @@ async fn connect(
             peers: Arc::clone(peers),
             script: Arc::clone(&script),
             opened: Arc::clone(&opened),
-            books: Books::default(),
+            books: QuotaLedger::default(),
             states: BTreeMap::new(),
             answered: BTreeMap::new(),
             shown: Arc::clone(&shown),
@@ -418,8 +418,8 @@ async fn the_last_of_a_limit_is_signed_with_reservation_proofs_of_all_nodes() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_silent_or_refusing_signer_costs_an_entry_and_another_set_signs() {
     for script in [Script::Silent, Script::SpeaksLater, Script::Refuses(FailureCode::Unavailable)] {
-        let impatient = "[signing]\nanswer_timeout = \"3s\"\nlate_after = \"400ms\"\n";
-        let options = QUICK.replace("[signing]\n", impatient);
+        let short_timeouts = "[signing]\nanswer_timeout = \"3s\"\nlate_after = \"400ms\"\n";
+        let options = QUICK.replace("[signing]\n", short_timeouts);
         let (cluster, running) = start_with(&options, Cluster::ecdsa);
         cluster.install_policy(&running).await;
         let peers = peers(&cluster);
@@ -432,8 +432,8 @@ async fn a_silent_or_refusing_signer_costs_an_entry_and_another_set_signs() {
         }
         let mut client = cluster.client(&running).await;
         let info = client.get_cluster(v1::ClusterQuery {}).await;
-        let convicted = info.expect("answers").into_inner().convicted;
-        assert!(convicted.is_empty(), "{script:?} is no fault");
+        let blamed = info.expect("answers").into_inner().convicted;
+        assert!(blamed.is_empty(), "{script:?} is no fault");
         drop((nodes, running));
     }
 }

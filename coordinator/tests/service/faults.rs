@@ -15,7 +15,7 @@ use super::{
 const QUICK: &str = "[signing]\nretry_first = \"50ms\"\n[links]\nheartbeat = \"100ms\"\n";
 
 /// Timings for tests with unresponsive nodes, which are then replaced quickly.
-const IMPATIENT: &str =
+const SHORT_TIMEOUTS: &str =
     "[signing]\nanswer_timeout = \"500ms\"\nlate_after = \"100ms\"\nretry_first = \"50ms\"\n";
 
 fn assert_released(cluster: &Cluster, status: &v1::RequestStatus, raw_tx: &[u8]) {
@@ -60,7 +60,7 @@ async fn three_honest_nodes_sign_and_the_answer_never_changes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_silent_node_delays_at_most_the_first_requests() {
-    let (cluster, running) = start(IMPATIENT);
+    let (cluster, running) = start(SHORT_TIMEOUTS);
     cluster.install_policy(&running).await;
     let nodes = connect_all(&cluster, &running, [Script::Honest; 3]).await;
     let mut client = cluster.client(&running).await;
@@ -182,7 +182,7 @@ async fn a18_one_false_alarm_is_recorded_but_cannot_veto() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a96_a_request_that_was_being_signed_at_a_crash_goes_on_and_is_debited_once() {
-    let (cluster, running) = start(&format!("{IMPATIENT}[limits]\nsubmit_wait = \"2s\"\n"));
+    let (cluster, running) = start(&format!("{SHORT_TIMEOUTS}[limits]\nsubmit_wait = \"2s\"\n"));
     cluster.install_policy(&running).await;
     let nodes = connect_all(&cluster, &running, [Script::Silent; 3]).await;
     let mut client = cluster.client(&running).await;

@@ -9,9 +9,9 @@ use quorate_proto::v1::{self, FailureCode, RequestState, quorate_client::Quorate
 use tonic::transport::Channel;
 
 use super::{
-    books::LIMIT,
     cluster::{Cluster, FEE, LOOKS, Running, start, start_again, submission, vote},
     node::{Node, Script, connect_all, wait_connected},
+    quota::LIMIT,
 };
 
 const QUICK: &str = "[limits]\nsubmit_wait = \"100ms\"\n[signing]\nretry_first = \"50ms\"\nretry_max = \"200ms\"\n[links]\nheartbeat = \"100ms\"\n";

@@ -32,8 +32,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
 use super::{
-    books::Books,
     cluster::{Cluster, LOOKS, Running},
+    quota::QuotaLedger,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,7 +94,7 @@ pub(crate) struct Node {
     /// The number of intents announced to it.
     pub(crate) announced: Arc<AtomicUsize>,
     /// Its quota reservations, which a test can carry over to a new connection.
-    pub(crate) books: Arc<Mutex<Books>>,
+    pub(crate) books: Arc<Mutex<QuotaLedger>>,
     task: tokio::task::JoinHandle<()>,
 }
 
@@ -109,7 +109,7 @@ struct Actor {
     script: Arc<Mutex<Script>>,
     asked: Arc<AtomicUsize>,
     announced: Arc<AtomicUsize>,
-    books: Arc<Mutex<Books>>,
+    books: Arc<Mutex<QuotaLedger>>,
 }
 
 impl Drop for Node {
@@ -208,7 +208,7 @@ impl Node {
         running: &Running,
         index: u16,
         script: Script,
-        (generation, books): (Arc<Mutex<Option<Generation>>>, Arc<Mutex<Books>>),
+        (generation, books): (Arc<Mutex<Option<Generation>>>, Arc<Mutex<QuotaLedger>>),
     ) -> Self {
         let position = usize::from(index) - 1;
         let mut boot_id = [0; 16];
@@ -346,12 +346,12 @@ impl Actor {
                 let mut receipt = receipt(&self.identity, &announce.signed_intent);
                 if script.keeps() && !announce.parts.is_empty() {
                     let mut books = self.books.lock().expect("lock");
-                    match books.vouch(&self.identity, self.share.public(), &announce) {
-                        Ok(mut voucher) => {
-                            if let Some(last) = voucher.last_mut() {
+                    match books.reserve_quota(&self.identity, self.share.public(), &announce) {
+                        Ok(mut proof) => {
+                            if let Some(last) = proof.last_mut() {
                                 *last ^= u8::from(script == Script::KeepsAndForges);
                             }
-                            receipt.voucher = voucher.into();
+                            receipt.voucher = proof.into();
                         }
                         Err(failure) => return Some(Answer::Failure(failure)),
                     }
@@ -365,19 +365,19 @@ impl Actor {
             Call::RoomQuery(query) => {
                 let mut books = self.books.lock().expect("lock");
                 books.has_told = true;
-                Some(Answer::Booked(books.rooms(&query)))
+                Some(Answer::Booked(books.quota_usage(&query)))
             }
             Call::Waive(waive) => {
                 let mut books = self.books.lock().expect("lock");
                 let waived = books.waive(&self.identity, self.share.public(), &waive);
                 Some(match waived {
-                    Ok(waiver) => Answer::Waiver(v1::Waiver { waiver: waiver.into() }),
+                    Ok(commitment) => Answer::Waiver(v1::Waiver { waiver: commitment.into() }),
                     Err(failure) => Answer::Failure(failure),
                 })
             }
             Call::GiveBack(call) => {
                 let mut books = self.books.lock().expect("lock");
-                Some(Answer::Kept(books.give_back(&call)))
+                Some(Answer::Kept(books.refund(&call)))
             }
             Call::Prepare(_) if script == Script::Silent => None,
             Call::Prepare(prepare) => Some(Answer::Commitments(v1::Commitments {

@@ -374,7 +374,7 @@ async fn a_transfer_is_approved_signed_and_followed_to_its_final_block() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rounds_end_by_waivers_a_retry_or_observers() {
+async fn rounds_end_by_non_signing_commitments_a_retry_or_observers() {
     let (cluster, running) = start("");
     let policy = cluster.install(&running, policy(&cluster), 1).await;
     let client = Client::new(&cluster, &running, policy).await;

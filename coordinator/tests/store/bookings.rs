@@ -25,7 +25,7 @@ use super::{Backend, SqliteBackend, approve, debit, id, judgement, new, release,
 const HOUR: u64 = 3_600_000;
 const NOW: u64 = 1_796_083_200_000;
 
-fn meter() -> Meter {
+fn counter() -> Meter {
     Meter::new(&scope(), Period::from_ms(24 * HOUR), Counted::Amounts)
 }
 
@@ -37,7 +37,7 @@ fn units(number: u64) -> Part {
 fn plan(asked: u64, parts: &[(u16, u64)]) -> Plan {
     let parts = parts.iter().map(|(node, part)| (*node, units(*part)));
     let division =
-        Division { meter: meter(), asked: Amount::from_u64(asked), parts: parts.collect() };
+        Division { meter: counter(), asked: Amount::from_u64(asked), parts: parts.collect() };
     Plan { signers: vec![1, 2], vouched: false, divisions: vec![division], version: None }
 }
 
@@ -54,7 +54,7 @@ async fn seen(store: &Arc<dyn Store>, own: RequestId, version: Option<[u8; 32]>)
     let found = Arc::new(Mutex::new(None));
     let sink = Arc::clone(&found);
     let look: Judge = Arc::new(move |case: &Case<'_>| {
-        let booked = case.books.booked(&meter(), version, NOW - 24 * HOUR);
+        let booked = case.books.booked(&counter(), version, NOW - 24 * HOUR);
         *sink.lock().expect("lock") = Some(booked);
         judgement(Decision::Deny(Vec::new()))
     });
@@ -166,7 +166,7 @@ pub(crate) async fn a_node_report_replaces_its_known_reservations(backend: &impl
     let store = backend.open();
     submit(&store, 0, approve_as(plan(6, &[(1, 3), (2, 3)]), vec![]), Reach::Sign).await;
     submit(&store, 1, approve_as(plan(2, &[(1, 1), (2, 1)]), vec![]), Reach::Reserve).await;
-    let told = vec![(meter(), vec![(NOW - HOUR, units(7)), (NOW, units(3))])];
+    let told = vec![(counter(), vec![(NOW - HOUR, units(7)), (NOW, units(3))])];
     store.learn(1, told, NOW - 30 * HOUR).await.expect("stored");
     // The node cannot know of a request that no node was asked for yet.
     let booked = seen(&store, id(9), None).await;
@@ -283,8 +283,8 @@ async fn a_released_store_opens_with_all_that_was_spent() {
     let spent = |seen: &Arc<Mutex<Spent>>| -> Judge {
         let seen = Arc::clone(seen);
         Arc::new(move |case: &Case<'_>| {
-            let booked = case.books.booked(&meter(), None, 0);
-            let spent = case.books.spent(&meter(), 0);
+            let booked = case.books.booked(&counter(), None, 0);
+            let spent = case.books.spent(&counter(), 0);
             seen.lock().expect("lock").push((spent, booked.complete_since));
             judgement(Decision::Deny(Vec::new()))
         })
@@ -403,9 +403,9 @@ async fn the_ledger_counts_the_largest_version_of_each_payment() {
         let count = Meter::new(&scope(), Period::from_ms(24 * HOUR), Counted::Requests);
         for (own, sum, payments) in [(None, 107, 2), (Some([1; 32]), 100, 1), (Some([2; 32]), 7, 1)]
         {
-            let meters = [meter(), count.clone()];
+            let counters = [counter(), count.clone()];
             let spent = read(&store, move |case| {
-                meters.each_ref().map(|meter| case.books.spent_by_payments(meter, own, 0))
+                counters.each_ref().map(|counter| case.books.spent_by_payments(counter, own, 0))
             });
             assert_eq!(spent.await, [units(sum), units(payments)], "{own:?}");
         }

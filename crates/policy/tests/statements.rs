@@ -412,8 +412,8 @@ fn a91_every_field_of_an_intent_is_in_its_digest_and_signature() {
     assert_eq!(SignedIntent::decode(&signed.encode()), Ok(signed.clone()));
     assert_eq!(Intent::decode(&intent().encode()), Ok(intent()));
     assert_eq!(signed.verify(&key().verifying_key().to_bytes()), Ok(()));
-    let stranger = SigningKey::from_bytes(&[8; 32]).verifying_key().to_bytes();
-    assert_eq!(signed.verify(&stranger), Err(IntentError::Signature));
+    let unknown_party = SigningKey::from_bytes(&[8; 32]).verifying_key().to_bytes();
+    assert_eq!(signed.verify(&unknown_party), Err(IntentError::Signature));
 
     let encoded = signed.encode();
     let message_len = encoded.len() - 64;

@@ -136,8 +136,8 @@ impl Run {
         assert_eq!(abort.culprits, [(node, Strength::Transferable)]);
         assert_eq!(abort.poisons(), None);
         let bytes = abort.evidence.as_ref().unwrap().encode();
-        let judged = evidence::verify(&self.signers.committee.roster, &bytes).unwrap();
-        assert_eq!(judged, (node, fault.clone()));
+        let verified = evidence::verify(&self.signers.committee.roster, &bytes).unwrap();
+        assert_eq!(verified, (node, fault.clone()));
     }
 }
 

@@ -158,18 +158,18 @@ fn a50_evidence_about_a_child_key_share_includes_the_path() {
         assert_eq!(convict(&right), Err(Misuse::NoFault.into()));
         let wrong = seal(&shares[&index(2)]);
         let proof = convict(&wrong).unwrap().evidence.unwrap().encode();
-        let judged = |bytes: &[u8]| evidence::verify(&committee.roster, bytes);
+        let verify_evidence = |bytes: &[u8]| evidence::verify(&committee.roster, bytes);
         let node = committee.public.node(index(1)).unwrap();
-        assert_eq!(judged(&proof), Ok((node, Fault::InvalidSignatureShare)));
+        assert_eq!(verify_evidence(&proof), Ok((node, Fault::InvalidSignatureShare)));
         // The honest share under the same statement blames nobody, and no byte of the statement can
         // be changed.
         let context_end = proof.len() - 2 - 4 - wrong.len();
         let forged = [&proof[..context_end + 6], &right].concat();
-        assert_eq!(judged(&forged), Err(EvidenceError::NotProven("the share is valid")));
+        assert_eq!(verify_evidence(&forged), Err(EvidenceError::NotProven("the share is valid")));
         for at in 0..context_end {
             let mut forged = proof.clone();
             forged[at] ^= 1;
-            assert!(judged(&forged).is_err(), "byte {at}");
+            assert!(verify_evidence(&forged).is_err(), "byte {at}");
         }
     }
 }

@@ -169,9 +169,9 @@ fn a36_shares_must_be_exactly_those_of_the_package() {
         moved.insert(index(2), shares[&index(3)]);
         assert_eq!(frost::aggregate(&package, &moved), refused);
         assert!(accepts(&package, &frost::aggregate(&package, &shares).unwrap()));
-        let stranger = frost::verify_share(&package, index(2), &shares[&index(1)]);
+        let unknown_party = frost::verify_share(&package, index(2), &shares[&index(1)]);
         assert_eq!(
-            stranger,
+            unknown_party,
             Err(Misuse::InvalidSigners("the index is not among the signers").into())
         );
     }

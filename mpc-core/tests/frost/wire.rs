@@ -420,25 +420,25 @@ fn a50_an_honest_share_blames_nobody_under_any_claim() {
         // message
         let context_end = genuine.len() - 2 - 4 - sealed.len();
         let forged = [&genuine[..context_end + 6], &sealed].concat();
-        let judged = |bytes: &[u8]| evidence::verify(&signing.committee.roster, bytes);
+        let verify_evidence = |bytes: &[u8]| evidence::verify(&signing.committee.roster, bytes);
         assert_eq!(
-            judged(&genuine),
+            verify_evidence(&genuine),
             Ok((node(&signing.committee, 1), Fault::InvalidSignatureShare))
         );
-        assert_eq!(judged(&forged), Err(EvidenceError::NotProven("the share is valid")));
+        assert_eq!(verify_evidence(&forged), Err(EvidenceError::NotProven("the share is valid")));
         for at in 6..context_end {
             let mut forged = forged.clone();
             forged[at] ^= 1;
             assert_eq!(
-                judged(&forged),
+                verify_evidence(&forged),
                 Err(EvidenceError::NotProven("the share is for another statement"))
             );
         }
         for at in 0..forged.len() {
             let mut forged = forged.clone();
             forged[at] ^= 1;
-            assert!(judged(&forged).is_err(), "byte {at}");
-            assert!(judged(&forged[..at]).is_err(), "length {at}");
+            assert!(verify_evidence(&forged).is_err(), "byte {at}");
+            assert!(verify_evidence(&forged[..at]).is_err(), "length {at}");
         }
     }
 }

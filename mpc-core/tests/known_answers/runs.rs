@@ -97,7 +97,7 @@ impl Block {
         }
     }
 
-    fn conviction(mut self, cheat: NodeId, abort: &Abort) -> String {
+    fn with_blame(mut self, cheat: NodeId, abort: &Abort) -> String {
         self.value("cheat", cheat.as_bytes());
         self.value("evidence", &abort.evidence.as_ref().unwrap().encode());
         self.text
@@ -239,7 +239,7 @@ fn cheat(place: fn(&[u8]) -> usize) -> String {
         if is_kept_back { Vec::new() } else { block.pass(flight) }
     });
     let Error::Aborted(abort) = run.error(1) else { panic!("{:?}", run.error(1)) };
-    block.conviction(cheat, abort)
+    block.with_blame(cheat, abort)
 }
 
 /// The first signer changes one bit of its response, and all explain theirs.
@@ -268,5 +268,5 @@ fn explain(count: u16) -> String {
         block.message(bytes);
     }
     let verdict = blame::blame(roster, &request, &name, &openings, &responses, &explanations);
-    block.conviction(*set.first().unwrap(), &verdict.unwrap().guilty[0])
+    block.with_blame(*set.first().unwrap(), &verdict.unwrap().guilty[0])
 }

@@ -11,7 +11,7 @@ use quorate_core::session::{Outbound, Recipient};
 
 use super::cluster::{Cluster, KEY, now};
 
-const PATIENCE_MS: u64 = 600_000;
+const WAIT_TIMEOUT_MS: u64 = 600_000;
 
 #[test]
 fn messages_arrive_in_order_and_within_bounds() {
@@ -30,7 +30,7 @@ fn messages_arrive_in_order_and_within_bounds() {
     assert_eq!(send(Recipient::One(two), MAX_FRAME), Ok(()));
     assert_eq!(send(Recipient::Everyone, 0), Ok(()));
     for length in [MAX_FRAME, 0] {
-        let message = now(receiver.receive(PATIENCE_MS)).unwrap().unwrap();
+        let message = now(receiver.receive(WAIT_TIMEOUT_MS)).unwrap().unwrap();
         assert_eq!((message.from, message.bytes.len()), (one, length));
     }
     assert_eq!(now(sender.receive(0)).unwrap(), None);
@@ -45,7 +45,7 @@ fn parties_on_their_own_threads_generate_refresh_and_sign() {
         // Moving the future to a thread shows that it is `Send`.
         let task = async move {
             let party = Party::open(keys.identity, store, transport).await?;
-            let mut party = party.with_timeout_ms(PATIENCE_MS);
+            let mut party = party.with_timeout_ms(WAIT_TIMEOUT_MS);
             party.generate(KEY, Purpose::Ecdsa, &roster, 2).await?;
             let signers: Vec<NodeId> = roster.nodes().collect();
             let (path, payload) = (Default::default(), Payload::Sha256(b"hello"));

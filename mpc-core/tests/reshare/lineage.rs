@@ -368,8 +368,8 @@ fn a67_a_new_member_checks_the_chain_back_to_key_generation() {
     assert_eq!(from_the_middle, Err(Refusal::NoOrigin));
     let gap = Lineage::adopt(source.base().clone(), source.chain()[1..].to_vec(), &me);
     assert!(matches!(gap, Err(Refusal::Gap { .. })));
-    let stranger = World::new(Purpose::Bip340, 2, 3, 5);
-    let other = Lineage::adopt(stranger.base, source.chain().to_vec(), &me);
+    let unknown_party = World::new(Purpose::Bip340, 2, 3, 5);
+    let other = Lineage::adopt(unknown_party.base, source.chain().to_vec(), &me);
     assert_eq!(other, Err(Refusal::OtherKey));
 }
 

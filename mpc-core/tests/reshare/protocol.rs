@@ -166,8 +166,8 @@ fn invalid_requests_are_refused() {
     assert!(matches!(few, Misuse::InvalidSigners(why) if why.contains("fewer")));
     let twice = with(&|proposal| proposal.dealers[1] = proposal.dealers[0]);
     assert!(matches!(twice, Misuse::InvalidSigners(why) if why.contains("twice")));
-    let stranger = with(&|proposal| proposal.dealers[1] = world.identity(4));
-    assert!(matches!(stranger, Misuse::InvalidSigners(why) if why.contains("no share")));
+    let unknown_party = with(&|proposal| proposal.dealers[1] = world.identity(4));
+    assert!(matches!(unknown_party, Misuse::InvalidSigners(why) if why.contains("no share")));
     assert!(matches!(with(&|proposal| proposal.threshold = 1), Misuse::InvalidParams { .. }));
     assert!(matches!(with(&|proposal| proposal.threshold = 4), Misuse::InvalidParams { .. }));
     let bytes = request.encode();
@@ -189,7 +189,7 @@ fn a_dealer_with_the_wrong_share_cannot_start() {
     assert!(matches!(world.enter(&request, &one), Err(Error::Misuse(Misuse::WrongKey))));
     world.nodes.get_mut(&1).unwrap().share = own;
     assert!(world.enter(&request, &one).is_ok() && world.enter(&request, &four).is_ok());
-    let stranger = world.id(3);
-    let refused = world.enter(&request, &stranger);
+    let unknown_party = world.id(3);
+    let refused = world.enter(&request, &unknown_party);
     assert!(matches!(refused, Err(Error::Misuse(Misuse::NotAMember))));
 }

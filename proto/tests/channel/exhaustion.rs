@@ -17,7 +17,7 @@ use tonic::{Code, body::Body, transport::Channel};
 use tower::{Service as _, ServiceExt as _};
 
 use super::{
-    fixture::{PATIENCE, Pki, Server, options, refusal},
+    fixture::{Pki, Server, WAIT_TIMEOUT, options, refusal},
     raw_client::{config, handshake},
 };
 
@@ -40,7 +40,7 @@ async fn a75_a_handshake_that_stalls_times_out() {
     silent.write_all(&[0x16, 0x03, 0x01, 0x02, 0x00, 0x01]).await.unwrap();
     assert_eq!(refusal(&mut events).await, Refusal::Deadline);
     let mut end = [0; 16];
-    let closed = timeout(PATIENCE, silent.read(&mut end)).await.unwrap();
+    let closed = timeout(WAIT_TIMEOUT, silent.read(&mut end)).await.unwrap();
     assert!(matches!(closed, Ok(0) | Err(_)));
     assert!(start.elapsed() >= limit);
 }
@@ -69,14 +69,14 @@ async fn a75_a_thousand_half_open_connections_are_bounded_and_members_still_get_
         if open.len() > 200 {
             let mut oldest = open.remove(0);
             let mut end = [0; 1];
-            let closed = timeout(PATIENCE, oldest.read(&mut end)).await.unwrap();
+            let closed = timeout(WAIT_TIMEOUT, oldest.read(&mut end)).await.unwrap();
             assert!(matches!(closed, Ok(0) | Err(_)));
         }
     }
     assert_eq!(evicted, 1000 - most);
     let start = Instant::now();
     assert_eq!(server.ask(pki.member("node", Role::Node(1)).0).await, Ok("node/1".to_owned()));
-    assert!(start.elapsed() < PATIENCE);
+    assert!(start.elapsed() < WAIT_TIMEOUT);
 }
 
 #[tokio::test]
@@ -110,7 +110,7 @@ async fn a75_connections_are_capped_per_key_and_in_total() {
 async fn raw_call(channel: &mut Channel, path: &str, body: Body) -> Option<Code> {
     let request = http_request(path, body);
     let service = channel.ready().await.unwrap();
-    let response = timeout(PATIENCE, service.call(request)).await.unwrap().unwrap();
+    let response = timeout(WAIT_TIMEOUT, service.call(request)).await.unwrap().unwrap();
     let status = response.headers().get("grpc-status")?.to_str().ok()?.parse().ok()?;
     Some(Code::from_i32(status))
 }
@@ -138,7 +138,7 @@ async fn a75_a_length_of_two_gigabytes_is_refused_from_its_prefix() {
         let code = raw_call(&mut channel, path, body).await;
         assert_eq!(code, Some(Code::OutOfRange), "{path}");
     }
-    assert!(start.elapsed() < PATIENCE);
+    assert!(start.elapsed() < WAIT_TIMEOUT);
     // Compressed messages are not unpacked.
     let body = Body::new("\x01\0\0\0\x01x".to_owned());
     assert_eq!(
@@ -180,7 +180,7 @@ async fn a75_one_connection_cannot_open_unlimited_streams() {
         let (send, frames) = tokio::sync::mpsc::channel::<v1::NodeFrame>(1);
         let frames = tokio_stream::wrappers::ReceiverStream::new(frames);
         // Use a short timeout for the stream that is expected not to open.
-        let patience = if opened < 64 { PATIENCE } else { Duration::from_secs(1) };
+        let patience = if opened < 64 { WAIT_TIMEOUT } else { Duration::from_secs(1) };
         let open = timeout(patience, link.link(frames)).await;
         match open {
             Ok(Ok(answers)) => {
@@ -233,7 +233,7 @@ async fn a74_a_member_that_speaks_no_http2_harms_only_itself() {
         // The server may hang up while this is still being sent.
         let _ = odd.write_all(&bytes).await;
         let mut rest = Vec::new();
-        let _ = timeout(PATIENCE, odd.read_to_end(&mut rest)).await.unwrap();
+        let _ = timeout(WAIT_TIMEOUT, odd.read_to_end(&mut rest)).await.unwrap();
         assert_eq!(super::fixture::ask(channel.clone()).await, Ok("node/1".to_owned()));
     }
 }

@@ -63,7 +63,7 @@ async fn error_lists_every_failed_address() {
     let (away, _socket) = unused_address();
     let mut target = one.target(files);
     // Neither server has the pinned key.
-    target.pins = vec![pki.member("stranger", Role::Coordinator).1.leaf.pin];
+    target.pins = vec![pki.member("unknown", Role::Coordinator).1.leaf.pin];
     target.addr = format!("{},{}", one.addr, other.addr);
     let rejected = dial::connect(target.clone()).await.unwrap_err();
     let DialError::Refused { addr, why } = &rejected else { panic!("{rejected:?}") };

@@ -27,7 +27,7 @@ use tonic::{Request, Response, Status, Streaming, transport::Channel};
 pub(crate) const SERVER_NAME: &str = "coordinator.test";
 /// The timeout for operations that take milliseconds on an idle machine. It is shorter than the
 /// keep-alive timeout.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(15);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(15);
 /// The file poll interval of both ends.
 pub(crate) const POLL: Duration = Duration::from_millis(100);
 
@@ -119,7 +119,7 @@ impl Drop for Server {
 pub(crate) fn options(files: Files) -> Options {
     let mut options = Options::coordinator(files, cluster());
     options.poll = POLL;
-    options.limits.handshake = PATIENCE;
+    options.limits.handshake = WAIT_TIMEOUT;
     options
 }
 
@@ -160,7 +160,7 @@ impl Server {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        let end = timeout(PATIENCE, wait).await;
+        let end = timeout(WAIT_TIMEOUT, wait).await;
         assert!(end.is_ok(), "connected: {:?}", self.monitor.peers());
     }
 
@@ -177,7 +177,7 @@ impl Server {
         let mut target =
             Target::new(files, cluster(), &self.addr.to_string(), SERVER_NAME, vec![self.pin]);
         target.poll = POLL;
-        target.deadline = PATIENCE;
+        target.deadline = WAIT_TIMEOUT;
         target
     }
 
@@ -191,10 +191,10 @@ impl Server {
 /// Asks which role the server sees.
 pub(crate) async fn ask(channel: Channel) -> Result<String, String> {
     let mut client = v1::quorate_client::QuorateClient::new(channel);
-    match timeout(PATIENCE, client.get_cluster(v1::ClusterQuery {})).await {
+    match timeout(WAIT_TIMEOUT, client.get_cluster(v1::ClusterQuery {})).await {
         Ok(Ok(answer)) => Ok(answer.into_inner().cluster_id),
         Ok(Err(status)) => Err(format!("{status:?}")),
-        Err(_) => Err(format!("no answer in {PATIENCE:?}")),
+        Err(_) => Err(format!("no answer in {WAIT_TIMEOUT:?}")),
     }
 }
 

@@ -71,7 +71,7 @@ pub(crate) async fn handshake_at(
 pub(crate) async fn ask_with(server: &Server, config: ClientConfig) -> Result<String, String> {
     let addr = server.addr;
     let connector = TlsConnector::from(Arc::new(config));
-    let channel = Endpoint::from_static("http://stranger").connect_with_connector_lazy(
+    let channel = Endpoint::from_static("http://unknown").connect_with_connector_lazy(
         tower::service_fn(move |_| {
             let connector = connector.clone();
             async move {

@@ -22,7 +22,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
 use super::{
-    fixture::{PATIENCE, POLL, Pki, SERVER_NAME, Server, ask, event, month, now, options, refusal},
+    fixture::{
+        POLL, Pki, SERVER_NAME, Server, WAIT_TIMEOUT, ask, event, month, now, options, refusal,
+    },
     raw_client::{ask_with, config, config_with_list, handshake_at},
 };
 
@@ -56,7 +58,7 @@ impl Link {
         if self.send.send(frame).await.is_err() {
             return false;
         }
-        let answer = timeout(PATIENCE, self.receive.message()).await.unwrap();
+        let answer = timeout(WAIT_TIMEOUT, self.receive.message()).await.unwrap();
         matches!(answer, Ok(Some(frame)) if frame.call_id == 7)
     }
 

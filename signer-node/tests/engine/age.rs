@@ -24,12 +24,12 @@ impl Cluster {
 
     /// Returns the number of time steps that a node reports for the weekly limit.
     async fn steps(&self, node: usize) -> usize {
-        let meter = v1::Meter {
+        let counter = v1::Meter {
             scope: "wallet/hot/native".to_owned(),
             window_ms: 7 * DAY,
             requests: false,
         };
-        let query = v1::RoomQuery { meters: vec![meter] };
+        let query = v1::RoomQuery { meters: vec![counter] };
         match self.call(node, Call::RoomQuery(query)).await {
             Ok(Answer::Booked(booked)) => booked.meters[0].sums.len(),
             other => panic!("{other:?}"),

@@ -192,7 +192,7 @@ async fn a_full_disk_under_the_log_stops_shares_and_no_freeze() {
     // More than fits in the last block of any file.
     cluster.grow(1_000, "ballast");
     let engine = cluster.engine(0);
-    let failing = patiently(|| engine.recorder().is_failing().then_some(())).await;
+    let failing = wait_for(|| engine.recorder().is_failing().then_some(())).await;
     assert!(failing.is_some());
     assert!(!engine.status().can_sign());
 
@@ -207,7 +207,7 @@ async fn a_full_disk_under_the_log_stops_shares_and_no_freeze() {
     assert!(engine.status().freeze.unwrap().frozen);
 
     fs::remove_file(&ballast).unwrap();
-    let writable = patiently(|| (!engine.recorder().is_failing()).then_some(())).await;
+    let writable = wait_for(|| (!engine.recorder().is_failing()).then_some(())).await;
     assert!(writable.is_some());
     assert!(engine.status().can_sign());
     cluster.advance(1_000);

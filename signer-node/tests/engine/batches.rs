@@ -201,7 +201,7 @@ async fn a_freeze_while_a_batch_is_written_withholds_all_its_shares() {
     let blocked = cluster.block_disk(0);
     let freeze = async {
         let debited = || (cluster.engine(0).status().ledger_entries == 3).then_some(());
-        patiently(debited).await.unwrap();
+        wait_for(debited).await.unwrap();
         // Ample time for a share that did not wait for the disk.
         tokio::time::sleep(Duration::from_millis(100)).await;
         cluster.call(0, Call::Order(cluster.freeze("alice", 1))).await.unwrap();

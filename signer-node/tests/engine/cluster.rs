@@ -40,11 +40,11 @@ pub(crate) const SOL: u64 = 1_000_000_000;
 pub(crate) const FINNEY: u64 = 1_000_000_000_000_000;
 
 /// Timeout for expected events. It is generous, because a busy machine is slow.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Polls until `look` returns a value; `None` on timeout.
-pub(crate) async fn patiently<T>(mut look: impl FnMut() -> Option<T>) -> Option<T> {
-    let end = tokio::time::Instant::now() + PATIENCE;
+pub(crate) async fn wait_for<T>(mut look: impl FnMut() -> Option<T>) -> Option<T> {
+    let end = tokio::time::Instant::now() + WAIT_TIMEOUT;
     loop {
         let found = look();
         if found.is_some() || tokio::time::Instant::now() > end {
@@ -367,13 +367,13 @@ impl Cluster {
             let rests = |node: &Node| node.runtime.metrics().num_alive_tasks() <= 2;
             nodes.iter().flatten().all(rests).then_some(())
         };
-        patiently(rest).await.expect("the sessions end");
+        wait_for(rest).await.expect("the sessions end");
     }
 
     /// Waits until a freeze is in force at a node, stored or not.
     pub(crate) async fn until_frozen(&self, node: usize) {
         let frozen = || self.engine(node).status().freeze.filter(|state| state.frozen);
-        patiently(frozen).await.expect("the node stops");
+        wait_for(frozen).await.expect("the node stops");
     }
 
     /// A running node.

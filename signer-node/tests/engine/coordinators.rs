@@ -122,7 +122,7 @@ async fn keys_are_made_by_nodes_with_different_links_also_while_a_coordinator_di
         let all = (0..3).flat_map(|node| [(node, "hot"), (node, "cold")]);
         all.into_iter().all(|(node, key)| second.has_heard(node, key)).then_some(())
     };
-    patiently(everybody).await.expect("each has told the second");
+    wait_for(everybody).await.expect("each has told the second");
     let told = cluster.progress.lock().unwrap();
     let told_first = |node| told.iter().any(|(from, _)| *from == node);
     assert!(told_first(1) && told_first(2) && !told_first(0));

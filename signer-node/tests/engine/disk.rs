@@ -53,7 +53,7 @@ async fn a_full_disk_refuses_forgets_nothing_and_still_stops() {
     let refused = loop {
         let again = cluster.request(&[0, 1], &signed, &approval).await;
         let refused = cluster.share(0, &again).await.unwrap_err();
-        if refused.code() != FailureCode::Unavailable || begun.elapsed() > PATIENCE / 6 {
+        if refused.code() != FailureCode::Unavailable || begun.elapsed() > WAIT_TIMEOUT / 6 {
             break refused;
         }
         tokio::time::sleep(std::time::Duration::from_millis(250)).await;

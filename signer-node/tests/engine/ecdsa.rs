@@ -179,7 +179,7 @@ impl Cluster {
                 }
             }
         };
-        let entries = tokio::time::timeout(PATIENCE, free).await;
+        let entries = tokio::time::timeout(WAIT_TIMEOUT, free).await;
         entries.expect("nodes make entries")
     }
 
@@ -196,7 +196,7 @@ impl Cluster {
     }
 
     async fn until<T>(&self, done: impl FnMut() -> Option<T>) -> T {
-        patiently(done).await.expect("it comes to that")
+        wait_for(done).await.expect("it comes to that")
     }
 
     /// Spends an entry of every quorum of some nodes.
@@ -251,7 +251,7 @@ impl Cluster {
                     self.opened.lock().unwrap().insert(call.entry.to_vec());
                     return Ok(answer.envelope.to_vec());
                 }
-                Err(failure) if self.is_about_names(&failure) => {
+                Err(failure) if self.needs_acknowledgements(&failure) => {
                     call.receipts = self.receipts(&call.signed_intent).await;
                 }
                 Err(failure) => return Err(failure),

@@ -15,21 +15,21 @@ limits = [{ scope = "tx", asset = "native", max = "2000000000" }]
 async fn a_new_quota_holder_counts_once_it_knows_earlier_idempotency_keys() {
     let mut cluster = Cluster::new().await;
     cluster.generate("hot", "ed25519").await;
-    let keepers = |nodes: &str| format!("[ledger]\nnodes = {nodes}\n");
-    let one = cluster.document(&[&keepers("[1, 2]"), RULE]);
+    let quota_holders = |nodes: &str| format!("[ledger]\nnodes = {nodes}\n");
+    let one = cluster.document(&[&quota_holders("[1, 2]"), RULE]);
     cluster.install(&one, &["erin", "frank"]).await;
     cluster.advance(HOUR);
     // One of the nodes that know the keys is down; the other alone may have missed earlier
     // requests.
     cluster.stop(0).await;
-    let two = cluster.document_version(2, Some(&one), &[&keepers("[1, 2, 3]"), RULE]);
+    let two = cluster.document_version(2, Some(&one), &[&quota_holders("[1, 2, 3]"), RULE]);
     cluster.install(&two, &["erin", "frank", "grace"]).await;
     cluster.advance(72 * HOUR);
     let signed = cluster.pay(SOL, 1);
     let request = cluster.request(&[1, 2], &signed, &[]).await;
     cluster.engine(2).tick().await.unwrap();
     let refused = cluster.call(2, Call::Sign(request)).await.unwrap_err();
-    assert!(cluster.is_about_names(&refused), "{refused:?}");
+    assert!(cluster.needs_acknowledgements(&refused), "{refused:?}");
     cluster.start(0).await.unwrap();
     cluster.sign(&[1, 2], &signed, &[]).await.unwrap();
 }
@@ -38,15 +38,15 @@ async fn a_new_quota_holder_counts_once_it_knows_earlier_idempotency_keys() {
 async fn a_new_quota_holder_requests_earlier_idempotency_keys_at_once() {
     let mut cluster = Cluster::new().await;
     cluster.generate("hot", "ed25519").await;
-    let keepers = |nodes: &str| format!("[ledger]\nnodes = {nodes}\n");
-    let one = cluster.document(&[&keepers("[1, 2]"), RULE]);
+    let quota_holders = |nodes: &str| format!("[ledger]\nnodes = {nodes}\n");
+    let one = cluster.document(&[&quota_holders("[1, 2]"), RULE]);
     cluster.install(&one, &["erin", "frank"]).await;
     cluster.advance(HOUR);
-    let two = cluster.document_version(2, Some(&one), &[&keepers("[1, 2, 3]"), RULE]);
+    let two = cluster.document_version(2, Some(&one), &[&quota_holders("[1, 2, 3]"), RULE]);
     cluster.install(&two, &["erin", "frank", "grace"]).await;
     // No heartbeat occurs before one of the nodes that know the keys is lost. There are no keys
     // yet: the only row marks them as copied.
-    let copied = patiently(|| (cluster.count(2, "names") > 0).then_some(()));
+    let copied = wait_for(|| (cluster.count(2, "names") > 0).then_some(()));
     copied.await.expect("it asks without a heartbeat");
     cluster.stop(0).await;
     let signed = cluster.pay(SOL, 1);

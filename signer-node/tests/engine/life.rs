@@ -206,7 +206,7 @@ async fn a_node_that_missed_the_certificate_finishes_later() {
             .find(|key| key.request_id == order.request_id)
             .map(|key| key.certificate_part)
     };
-    let parts = patiently(|| {
+    let parts = wait_for(|| {
         let parts = (0..3).map(|node| own(node, &cluster).filter(|part| !part.is_empty()));
         parts.collect::<Option<Vec<_>>>()
     });
@@ -252,7 +252,7 @@ async fn a_silent_node_ends_a_key_generation_without_blame() {
     }
     // Let the two running nodes exchange their messages.
     let other = cluster.id(1);
-    let heard = patiently(|| {
+    let heard = wait_for(|| {
         cluster.engine(0).peer_version(&other).filter(|it| *it > quorate_proto::versions::GREETING)
     });
     heard.await.expect("they have a session");
@@ -393,7 +393,7 @@ async fn a_node_with_another_threshold_is_named_at_once_and_not_accused() {
             let mut own = progress.iter().filter(|(from, _)| *from == node);
             own.find_map(|(_, update)| update.failure.clone())
         };
-        let failure = patiently(said).await.expect("it ends");
+        let failure = wait_for(said).await.expect("it ends");
         let expected = format!("{other} and this node were started on different terms");
         assert!(failure.message.starts_with(&expected), "{failure:?}");
         assert!(failure.culprits.is_empty());

@@ -28,7 +28,7 @@ match = { wallet = "hot", to = "allowlist" }
 limits = [{ scope = "wallet", window = "24h", asset = "native", max = "3000000000" }]
 "#;
 
-fn meter() -> v1::Meter {
+fn counter() -> v1::Meter {
     v1::Meter { scope: SCOPE.to_owned(), window_ms: 24 * HOUR, requests: false }
 }
 
@@ -53,7 +53,7 @@ impl Cluster {
     }
 
     /// Asks a node to reserve part of a payment and return a reservation proof.
-    async fn vouch(
+    async fn reserve_quota(
         &self,
         node: usize,
         signed: &SignedIntent,
@@ -62,7 +62,7 @@ impl Cluster {
         self.vouch_for(node, signed, part, &self.keys["hot"]).await
     }
 
-    /// Like [`Self::vouch`], presenting this record of the key.
+    /// Like [`Self::reserve_quota`], presenting this record of the key.
     async fn vouch_for(
         &self,
         node: usize,
@@ -79,7 +79,7 @@ impl Cluster {
             signed_intent: signed.encode().into(),
             sharing: Some(sharing_to_wire(sharing_of(key))),
             parts: vec![v1::Part {
-                meter: Some(meter()),
+                meter: Some(counter()),
                 part: part.to_be_bytes().to_vec().into(),
             }],
             key: Some(v1::KeyRecord {
@@ -96,12 +96,12 @@ impl Cluster {
     }
 
     /// Collects reservation proofs from several nodes, all of which have quota.
-    async fn vouchers(&self, nodes: &[usize], signed: &SignedIntent, part: Part) -> Vec<Vec<u8>> {
-        let mut vouchers = Vec::new();
+    async fn proofs(&self, nodes: &[usize], signed: &SignedIntent, part: Part) -> Vec<Vec<u8>> {
+        let mut proofs = Vec::new();
         for node in nodes {
-            vouchers.push(self.vouch(*node, signed, part).await.unwrap());
+            proofs.push(self.reserve_quota(*node, signed, part).await.unwrap());
         }
-        vouchers
+        proofs
     }
 
     /// Asks a node for its signature share, presenting other nodes' reservation proofs.
@@ -110,12 +110,12 @@ impl Cluster {
         node: usize,
         quorum: &[usize],
         signed: &SignedIntent,
-        vouchers: &[Vec<u8>],
+        proofs: &[Vec<u8>],
     ) -> Result<v1::Share, Failure> {
         let mut request = self.request(quorum, signed, &[]).await;
         let own = self.engine(node).node();
-        let others = vouchers.iter().filter(|bytes| {
-            Voucher::decode(bytes).is_none_or(|voucher| voucher.node_id != *own.as_bytes())
+        let others = proofs.iter().filter(|bytes| {
+            Voucher::decode(bytes).is_none_or(|proof| proof.node_id != *own.as_bytes())
         });
         request.vouchers = others.map(|bytes| bytes.clone().into()).collect();
         self.share(node, &request).await
@@ -133,15 +133,15 @@ impl Cluster {
     }
 
     /// Requests a refund, and returns the time until which a reservation stays.
-    async fn give_back(
+    async fn refund(
         &self,
         node: usize,
         signed: &SignedIntent,
-        waivers: &[Vec<u8>],
+        commitments: &[Vec<u8>],
     ) -> Result<u64, Failure> {
         let call = v1::GiveBack {
             intent_digest: signed.digest().to_vec().into(),
-            waivers: waivers.iter().map(|bytes| bytes.clone().into()).collect(),
+            waivers: commitments.iter().map(|bytes| bytes.clone().into()).collect(),
         };
         match self.call(node, Call::GiveBack(call)).await? {
             Answer::Kept(kept) => Ok(kept.until_ms),
@@ -151,7 +151,7 @@ impl Cluster {
 
     /// Returns a node's reservations of the last day.
     async fn booked(&self, node: usize) -> Part {
-        let call = v1::RoomQuery { meters: vec![meter()] };
+        let call = v1::RoomQuery { meters: vec![counter()] };
         match self.call(node, Call::RoomQuery(call)).await {
             Ok(Answer::Booked(booked)) => {
                 booked.meters[0].sums.iter().fold(Part::ZERO, |all, sum| {
@@ -169,12 +169,12 @@ async fn a_whole_limit_passes_in_one_payment_and_nothing_after_it() {
     let whole = LIMIT - FEE;
     let signed = cluster.pay(whole, 1);
     assert_eq!(code(cluster.sign(&[0, 1], &signed, &[]).await), FailureCode::Limit);
-    let vouchers = cluster.vouchers(&[0, 1, 2], &signed, share(whole, 3)).await;
+    let proofs = cluster.proofs(&[0, 1, 2], &signed, share(whole, 3)).await;
     // A node that restarts between its proof and its share keeps the reservation.
     cluster.restart(1).await;
     assert_eq!(cluster.booked(1).await, share(whole, 3));
     for node in [0, 1] {
-        cluster.share_with(node, &[0, 1], &signed, &vouchers).await.unwrap();
+        cluster.share_with(node, &[0, 1], &signed, &proofs).await.unwrap();
     }
     for node in 0..3 {
         assert_eq!(cluster.booked(node).await, share(whole, 3));
@@ -208,30 +208,30 @@ async fn invalid_reservation_proofs_are_refused_naming_the_node() {
     let cluster = Cluster::limited(3, 3).await;
     let (signed, other) = (cluster.pay(SOL / 4, 1), cluster.pay(SOL / 4, 2));
     let part = share(SOL / 4, 2);
-    let good = cluster.vouch(1, &signed, part).await.unwrap();
-    let ask = async |voucher: Vec<u8>| {
+    let good = cluster.reserve_quota(1, &signed, part).await.unwrap();
+    let ask = async |proof: Vec<u8>| {
         let mut request = cluster.request(&[0, 2], &signed, &[]).await;
-        request.vouchers = vec![voucher.into()];
+        request.vouchers = vec![proof.into()];
         cluster.share(0, &request).await
     };
     let mut forged = Voucher::decode(&good).unwrap();
     forged.parts[0].1 = part.times(2);
     assert_eq!(code(ask(forged.encode()).await), FailureCode::Malformed);
     assert_eq!(code(ask(good[1..].to_vec()).await), FailureCode::Malformed);
-    let own = cluster.vouch(0, &signed, part).await.unwrap();
+    let own = cluster.reserve_quota(0, &signed, part).await.unwrap();
     assert_eq!(code(ask(own).await), FailureCode::Malformed);
-    let elsewhere = cluster.vouch(1, &other, part).await.unwrap();
+    let elsewhere = cluster.reserve_quota(1, &other, part).await.unwrap();
     let refused = ask(elsewhere).await.expect_err("another request");
     assert_eq!(refused.code(), FailureCode::Stale);
     assert!(refused.message.contains("node 2"), "{}", refused.message);
     cluster.advance(5 * MINUTE + 1);
-    let refused = ask(good).await.expect_err("an old voucher");
+    let refused = ask(good).await.expect_err("an old reservation proof");
     assert_eq!(refused.code(), FailureCode::Stale);
     assert!(refused.message.contains("node 2"), "{}", refused.message);
     // Another clock is ahead by more than clocks may differ.
     cluster.clocks[1].wall.fetch_add(6 * MINUTE, std::sync::atomic::Ordering::SeqCst);
     cluster.clocks[1].boot.fetch_add(6 * MINUTE, std::sync::atomic::Ordering::SeqCst);
-    let ahead = cluster.vouch(1, &signed, part).await.unwrap();
+    let ahead = cluster.reserve_quota(1, &signed, part).await.unwrap();
     assert_eq!(code(ask(ahead).await), FailureCode::Stale);
 }
 
@@ -243,11 +243,11 @@ async fn a_node_without_quota_issues_no_proof_and_signs_what_others_have_reserve
     cluster.install(&policy, &["erin", "frank"]).await;
     let signed = cluster.pay(SOL, 1);
     let half = share(SOL, 2);
-    assert_eq!(code(cluster.vouch(2, &signed, half).await), FailureCode::Limit);
+    assert_eq!(code(cluster.reserve_quota(2, &signed, half).await), FailureCode::Limit);
     assert_eq!(code(cluster.sign(&[1, 2], &signed, &[]).await), FailureCode::Limit);
-    let vouchers = cluster.vouchers(&[0, 1], &signed, half).await;
+    let proofs = cluster.proofs(&[0, 1], &signed, half).await;
     for node in [1, 2] {
-        cluster.share_with(node, &[1, 2], &signed, &vouchers).await.unwrap();
+        cluster.share_with(node, &[1, 2], &signed, &proofs).await.unwrap();
     }
     assert_eq!(cluster.booked(2).await, Part::ZERO);
 }
@@ -257,9 +257,9 @@ async fn a_node_without_a_share_of_the_key_makes_up_the_rest_of_a_limit() {
     let cluster = Cluster::limited(4, 2).await;
     let whole = LIMIT - FEE;
     let signed = cluster.pay(whole, 1);
-    let vouchers = cluster.vouchers(&[0, 1, 2, 3], &signed, share(whole, 4)).await;
+    let proofs = cluster.proofs(&[0, 1, 2, 3], &signed, share(whole, 4)).await;
     for node in [0, 1] {
-        cluster.share_with(node, &[0, 1], &signed, &vouchers).await.unwrap();
+        cluster.share_with(node, &[0, 1], &signed, &proofs).await.unwrap();
     }
     assert_eq!(cluster.booked(3).await, share(whole, 4));
     // It does not trust a key record that too few members confirm.
@@ -269,7 +269,7 @@ async fn a_node_without_a_share_of_the_key_makes_up_the_rest_of_a_limit() {
         signed_intent: signed.encode().into(),
         sharing: Some(sharing_to_wire(sharing_of(key))),
         parts: vec![v1::Part {
-            meter: Some(meter()),
+            meter: Some(counter()),
             part: Part::ZERO.to_be_bytes().to_vec().into(),
         }],
         key: Some(v1::KeyRecord {
@@ -291,33 +291,33 @@ async fn an_unsigned_request_is_refunded_with_the_commitments_of_all_members() {
     let mut cluster = Cluster::limited(3, 3).await;
     let whole = LIMIT - FEE;
     let signed = cluster.pay(whole, 1);
-    let vouchers = cluster.vouchers(&[0, 1, 2], &signed, share(whole, 3)).await;
-    let mut waivers = Vec::new();
+    let proofs = cluster.proofs(&[0, 1, 2], &signed, share(whole, 3)).await;
+    let mut commitments = Vec::new();
     for node in 0..3 {
-        let missing = cluster.give_back(0, &signed, &waivers).await;
+        let missing = cluster.refund(0, &signed, &commitments).await;
         assert_eq!(code(missing), FailureCode::NotYet);
-        waivers.push(cluster.waive(node, &signed).await.unwrap());
+        commitments.push(cluster.waive(node, &signed).await.unwrap());
     }
-    let mut forged = Waiver::decode(&waivers[1]).unwrap();
+    let mut forged = Waiver::decode(&commitments[1]).unwrap();
     forged.intent = [0; 32];
-    let refused = cluster.give_back(0, &signed, &[forged.encode()]).await;
+    let refused = cluster.refund(0, &signed, &[forged.encode()]).await;
     assert_eq!(code(refused), FailureCode::Malformed);
     for node in 0..3 {
         // The commitment and its effects survive a crash.
         cluster.restart(node).await;
-        assert_eq!(cluster.give_back(node, &signed, &waivers).await, Ok(0));
+        assert_eq!(cluster.refund(node, &signed, &commitments).await, Ok(0));
         cluster.restart(node).await;
         assert_eq!(cluster.booked(node).await, Part::ZERO);
-        let refused = cluster.share_with(node, &[0, 1, 2][..], &signed, &vouchers).await;
+        let refused = cluster.share_with(node, &[0, 1, 2][..], &signed, &proofs).await;
         assert_eq!(code(refused), FailureCode::Denied);
     }
     // The same bytes under another idempotency key, for the whole limit.
     let mut intent = signed.intent().clone();
     intent.idempotency_key = "again".to_owned();
     let again = SignedIntent::sign(intent, &key("svc:payout")).unwrap();
-    let vouchers = cluster.vouchers(&[0, 1, 2], &again, share(whole, 3)).await;
+    let proofs = cluster.proofs(&[0, 1, 2], &again, share(whole, 3)).await;
     for node in [0, 2] {
-        cluster.share_with(node, &[0, 2], &again, &vouchers).await.unwrap();
+        cluster.share_with(node, &[0, 2], &again, &proofs).await.unwrap();
     }
 }
 
@@ -327,7 +327,7 @@ async fn a_share_that_may_be_released_is_never_waived_or_refunded() {
     let signed = cluster.pay(SOL, 1);
     cluster.share_with(0, &[0, 1], &signed, &[]).await.unwrap();
     assert_eq!(code(cluster.waive(0, &signed).await), FailureCode::Conflict);
-    let until_ms = cluster.give_back(0, &signed, &[]).await.unwrap();
+    let until_ms = cluster.refund(0, &signed, &[]).await.unwrap();
     assert!(until_ms > cluster.now() + 24 * HOUR);
     assert_eq!(cluster.booked(0).await, share(SOL, 2));
 }
@@ -340,7 +340,7 @@ async fn a_reshare_keeps_limits_and_invalidates_old_reservation_proofs() {
         cluster.sign(&quorum, &signed, &[]).await.unwrap();
     }
     let signed = cluster.pay(SOL / 2, 4);
-    let old = cluster.vouch(3, &signed, share(SOL / 2, 2)).await.unwrap();
+    let old = cluster.reserve_quota(3, &signed, share(SOL / 2, 2)).await.unwrap();
     let wish = Wish { members: vec![2, 3], ..Wish::refresh(&[0, 1, 2]) };
     cluster.reshare("hot", &wish).await;
     assert!(cluster.asking().is_empty());
@@ -383,16 +383,16 @@ async fn a_presented_key_record_cannot_substitute_members() {
     let package = PublicKeyPackage::decode(&package).unwrap();
     let vouched = cluster.vouch_for(3, &signed, share(SOL, 2), &package).await;
     assert!(vouched.is_ok());
-    let mut waivers = Vec::new();
+    let mut commitments = Vec::new();
     for node in [2, 3] {
-        waivers.push(cluster.waive(node, &signed).await.unwrap());
+        commitments.push(cluster.waive(node, &signed).await.unwrap());
     }
-    let refused = cluster.give_back(3, &signed, &waivers).await;
+    let refused = cluster.refund(3, &signed, &commitments).await;
     assert_eq!(code(refused), FailureCode::NotYet);
     for node in [0, 1] {
-        waivers.push(cluster.waive(node, &signed).await.unwrap());
+        commitments.push(cluster.waive(node, &signed).await.unwrap());
     }
-    assert_eq!(cluster.give_back(3, &signed, &waivers).await, Ok(0));
+    assert_eq!(cluster.refund(3, &signed, &commitments).await, Ok(0));
 }
 
 #[tokio::test]

@@ -41,7 +41,7 @@ impl Cluster {
     async fn tick_until(&self, node: usize, is_done: impl Fn() -> bool) {
         let begun = Instant::now();
         while !is_done() {
-            assert!(begun.elapsed() < PATIENCE, "{:?}", recovery_waits(&self.engine(node)));
+            assert!(begun.elapsed() < WAIT_TIMEOUT, "{:?}", recovery_waits(&self.engine(node)));
             self.tick_all().await;
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -81,7 +81,7 @@ impl Cluster {
         let begun = Instant::now();
         loop {
             let answer = self.submit_page(node, &request).await;
-            if answer.outcome != Outcome::Incomplete || begun.elapsed() > PATIENCE {
+            if answer.outcome != Outcome::Incomplete || begun.elapsed() > WAIT_TIMEOUT {
                 return answer;
             }
             (request.page, request.records) = (request.page + 1, v1::Records::default());
@@ -234,7 +234,7 @@ async fn a_running_node_without_shares_is_not_silent() {
     // The clocks stand still, so no later tick dials for the periodic comparison of records.
     cluster.tick_all().await;
     cluster.back_up(restored)(&mut cluster).await;
-    // With one member missing, peers cannot vouch.
+    // With one member missing, peers cannot reserve_quota.
     let lost = (restored + 1) % 3;
     cluster.stop(lost).await;
     cluster.recover_first(restored, &policy, &[cluster.config(lost).index]).await;

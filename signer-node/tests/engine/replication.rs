@@ -108,7 +108,7 @@ pub(crate) async fn until(cluster: &Cluster, mut done: impl FnMut(&Cluster) -> b
         for node in (0..cluster.clocks.len()).filter(|node| cluster.runs(*node)) {
             cluster.engine(node).tick().await.unwrap();
         }
-        let found = patiently(|| done(cluster).then_some(()));
+        let found = wait_for(|| done(cluster).then_some(()));
         let soon = core::time::Duration::from_millis(200);
         if tokio::time::timeout(soon, found).await.is_ok_and(|found| found.is_some()) {
             return true;

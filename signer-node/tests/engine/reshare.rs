@@ -165,7 +165,7 @@ impl Cluster {
 
     /// Waits until a node has the sharing of that epoch and attempt.
     pub(crate) async fn reached(&self, node: usize, name: &str, place: (u32, u32)) {
-        let reached = patiently(|| (self.place(node, name) == place).then_some(())).await;
+        let reached = wait_for(|| (self.place(node, name) == place).then_some(())).await;
         assert!(
             reached.is_some(),
             "node {node} has {:?}: {:?}",

@@ -3,7 +3,7 @@
 use quorate_proto::v1::FailureCode;
 use quorate_proto::v1::coordinator_frame::Body as Call;
 
-use crate::engine::cluster::{Cluster, MINUTE, SOL, WALLET_RULES, code, patiently};
+use crate::engine::cluster::{Cluster, MINUTE, SOL, WALLET_RULES, code, wait_for};
 use crate::engine::reshare::Wish;
 
 /// Returns a cluster with a key on three nodes, and its policy, which retires node 1.
@@ -59,7 +59,7 @@ async fn a_retired_node_is_refused_in_a_reshare_and_loses_its_tunnel() {
 
     let engine = cluster.engine(1);
     let has_tunnel = |peer| engine.peer_version(&cluster.id(peer)).is_some();
-    assert!(patiently(|| (has_tunnel(0) && has_tunnel(2)).then_some(())).await.is_some());
+    assert!(wait_for(|| (has_tunnel(0) && has_tunnel(2)).then_some(())).await.is_some());
     engine.tick().await.unwrap();
     assert_eq!((has_tunnel(0), has_tunnel(2)), (false, true));
     cluster.reshare("hot", &Wish::refresh(&others)).await;

@@ -20,7 +20,7 @@ use tokio::sync::mpsc;
 use crate::engine::cluster::*;
 
 /// A timeout that no answer exceeds, however busy the machine is.
-const PATIENT: &str = "patience = \"120s\"";
+const LONG_TIMEOUT: &str = "patience = \"120s\"";
 const CONFIRMED: &str = "patience = \"120s\", confirmations = 2";
 
 fn frame(body: Call) -> v1::CoordinatorFrame {
@@ -171,7 +171,7 @@ impl Hosted {
 
 #[tokio::test]
 async fn a79_after_a_pause_a_node_asks_its_peers_and_uses_no_nonce_of_its_snapshot() {
-    let hosted = Hosted::new(PATIENT).await;
+    let hosted = Hosted::new(LONG_TIMEOUT).await;
     assert_eq!(hosted.pay().await, Ok(()));
     let (first, second) = (hosted.request().await, hosted.request().await);
     hosted.cluster.advance(1_000);
@@ -193,7 +193,7 @@ async fn a79_confirmations_detect_a_snapshot_though_no_time_has_passed() {
 
 #[tokio::test]
 async fn a79_an_entry_of_a_snapshot_is_neither_opened_nor_answered() {
-    for (settings, is_opened) in [(PATIENT, false), (CONFIRMED, true)] {
+    for (settings, is_opened) in [(LONG_TIMEOUT, false), (CONFIRMED, true)] {
         let hosted = Hosted::with_keys(settings, true).await;
         let cluster = &hosted.cluster;
         let entry = cluster.filled(&[0, 1], 2).await.remove(0);
@@ -221,10 +221,10 @@ async fn a79_an_entry_of_a_snapshot_is_neither_opened_nor_answered() {
 
 #[tokio::test]
 async fn peers_drop_their_halves_of_entries_that_a_node_has_dropped() {
-    let Hosted { cluster, .. } = Hosted::with_keys(PATIENT, true).await;
+    let Hosted { cluster, .. } = Hosted::with_keys(LONG_TIMEOUT, true).await;
     let dead = cluster.filled(&[0, 1], 2).await;
     cluster.clocks[1].wall.fetch_add(MINUTE, Ordering::SeqCst);
-    let gone = patiently(|| {
+    let gone = wait_for(|| {
         let pools = cluster.pools.lock().unwrap();
         let held = &pools[&(0, vec![1, 2])];
         dead.iter().all(|name| !held.contains(name)).then_some(())
@@ -234,7 +234,7 @@ async fn peers_drop_their_halves_of_entries_that_a_node_has_dropped() {
 
 #[tokio::test]
 async fn payments_that_follow_each_other_ask_nobody() {
-    let hosted = Hosted::new(PATIENT).await;
+    let hosted = Hosted::new(LONG_TIMEOUT).await;
     assert_eq!(hosted.pay().await, Ok(()));
     let (me, sent) = (hosted.cluster.id(0), Arc::new(AtomicUsize::new(0)));
     let counted = Arc::clone(&sent);

@@ -181,17 +181,17 @@ async fn a89_waivers_end_a_round_only_while_the_key_keeps_its_members() {
     let attempt = cluster.attempt(&withdrawn, &[], 3);
     assert_eq!(code(cluster.first_share([0, 1], &attempt, &[]).await), FailureCode::Denied);
 
-    let mut waivers = Vec::new();
+    let mut commitments = Vec::new();
     for node in 0..3 {
-        waivers.push(cluster.waive_transfer(node, &transfer, Some(0)).await.unwrap());
+        commitments.push(cluster.waive_transfer(node, &transfer, Some(0)).await.unwrap());
     }
     assert_eq!(code(cluster.waive_transfer(0, &attempt, Some(0)).await), FailureCode::Malformed);
     let in_waived_round = cluster.attempt(&transfer, &[], 4);
     assert_eq!(code(cluster.announce(0, &in_waived_round).await), FailureCode::Denied);
 
-    // A waiver of another round does not replace the missing one.
+    // A commitment for another round does not replace the missing one.
     let other = cluster.waive_transfer(2, &transfer, Some(5)).await.unwrap();
-    let partial = [RoundEnd::Waived(vec![waivers[0].clone(), waivers[1].clone(), other])];
+    let partial = [RoundEnd::Waived(vec![commitments[0].clone(), commitments[1].clone(), other])];
     let attempt = cluster.attempt(&transfer, &partial, 5);
     assert_eq!(code(cluster.first_share([0, 1], &attempt, &[]).await), FailureCode::NotYet);
 
@@ -209,7 +209,7 @@ async fn a89_waivers_end_a_round_only_while_the_key_keeps_its_members() {
     cluster.activate(0, "hot", &cluster.chain(1, "hot").await.certificates[0]).await.unwrap();
     cluster.follow(0, "hot").await;
 
-    let attempt = cluster.attempt(&transfer, &[RoundEnd::Waived(waivers)], 6);
+    let attempt = cluster.attempt(&transfer, &[RoundEnd::Waived(commitments)], 6);
     cluster.restart(0).await;
     cluster.first_share([0, 1], &attempt, &[]).await.unwrap();
 
@@ -292,7 +292,7 @@ impl Cluster {
         let secret = Secret::read(&Unlock::KeyFile(self.home(node).join("store.key"))).unwrap();
         let owner = Owner::new("c-01", *self.id(node).as_bytes());
         let open = || Store::open(&self.config(node).store, &secret, owner.clone()).ok();
-        let (store, contents, _) = patiently(open).await.unwrap();
+        let (store, contents, _) = wait_for(open).await.unwrap();
         let table = Table::Sharings;
         let mut changes = vec![Change::Prune { table, through: u64::MAX }];
         let kept = contents.rows(table).iter().filter(|row| row.key != UPGRADED);
@@ -365,15 +365,15 @@ async fn a_week_after_expiry_an_unsigned_round_can_be_waived_and_a_signed_one_ca
     let open = Err(Cause::RoundOpen { round: 0 });
     assert_eq!(cluster.close(0, &signed, None).await, open);
     assert_eq!(code(cluster.waive_transfer(0, &signed, Some(0)).await), FailureCode::Conflict);
-    let mut waivers = Vec::new();
+    let mut commitments = Vec::new();
     for node in 0..3 {
         assert_eq!(
-            cluster.close(0, &unsigned, Some(&RoundEnd::Waived(waivers.clone()))).await,
+            cluster.close(0, &unsigned, Some(&RoundEnd::Waived(commitments.clone()))).await,
             open
         );
-        waivers.push(cluster.waive_transfer(node, &unsigned, Some(0)).await.unwrap());
+        commitments.push(cluster.waive_transfer(node, &unsigned, Some(0)).await.unwrap());
     }
-    cluster.close(0, &unsigned, Some(&RoundEnd::Waived(waivers))).await.unwrap();
+    cluster.close(0, &unsigned, Some(&RoundEnd::Waived(commitments))).await.unwrap();
 
     cluster.advance(366 * 24 * HOUR);
     assert_eq!(cluster.close(0, &signed, None).await, Err(Cause::HistoryLost));
@@ -431,7 +431,7 @@ async fn transfers_are_announced_beyond_the_limit_for_waiting_requests() {
     config.limits.live_intents = 1;
     let reading = cluster.clocks[0].reading();
     let open = || signer_node::Engine::open(&config, std::sync::Arc::new(move || Ok(reading))).ok();
-    let engine = patiently(open).await.unwrap();
+    let engine = wait_for(open).await.unwrap();
     for (signed, is_admitted) in [
         (cluster.transfer(1), true),
         (cluster.transfer(2), true),

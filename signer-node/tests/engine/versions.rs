@@ -121,7 +121,7 @@ async fn a62_messages_of_a_later_build_are_dropped_and_the_session_continues() {
 
     // A key generation makes the node dial.
     cluster.call(node, Call::StartDkg(order.clone())).await.unwrap();
-    let agreed = patiently(|| cluster.engine(node).peer_version(&me).filter(|it| *it == 12));
+    let agreed = wait_for(|| cluster.engine(node).peer_version(&me).filter(|it| *it == 12));
     assert_eq!(agreed.await, Some(12), "it has read the last message");
     assert_eq!(sessions.load(Ordering::SeqCst), 1, "in the first session");
     assert!(cluster.evidence.lock().unwrap().is_empty());
@@ -137,7 +137,7 @@ async fn nodes_of_this_build_agree_on_its_highest_version() {
     cluster.generate("hot", "ed25519").await;
     for (node, peer) in [(0, 1), (1, 0), (2, 1)] {
         let peer = cluster.id(peer);
-        let agreed = patiently(|| {
+        let agreed = wait_for(|| {
             let version = cluster.engine(node).peer_version(&peer);
             version.filter(|version| *version == 12)
         });

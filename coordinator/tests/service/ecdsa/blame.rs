@@ -68,8 +68,8 @@ async fn a35_a_node_that_spoils_a_signature_is_blamed_and_no_longer_asked() {
     assert_eq!(wait_shown(&nodes[2], 1).await, std::slice::from_ref(&proof));
     let roster = &peers.signers.committee.roster;
     let guilty = peers.signers.committee.node(1);
-    let judged = evidence::verify(roster, &proof).expect("it holds");
-    assert_eq!(judged, (guilty, Fault::InvalidSignatureShare));
+    let verified = evidence::verify(roster, &proof).expect("it holds");
+    assert_eq!(verified, (guilty, Fault::InvalidSignatureShare));
     drop(nodes);
     running.stop().await;
     let files = cluster.evidence_files();

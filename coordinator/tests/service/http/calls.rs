@@ -298,10 +298,10 @@ async fn the_openapi_document_matches_the_docs_and_the_access_rules() {
     for (path, methods) in document["paths"].as_object().expect("paths") {
         for (method, operation) in methods.as_object().expect("methods") {
             let (method, target) = (method.to_uppercase(), path.replace(['{', '}'], ""));
-            let stranger = served.send(&anonymous(&method, &target, "", b"")).await;
+            let unknown_party = served.send(&anonymous(&method, &target, "", b"")).await;
             let client = served.send(&call(MACHINE, &method, &target, "", b"")).await;
             let tag = text(&operation["tags"][0]);
-            assert_eq!(stranger.status == 401, tag != "anybody", "{method} {path}");
+            assert_eq!(unknown_party.status == 401, tag != "anybody", "{method} {path}");
             assert_eq!(client.status == 403, tag == "operators", "{method} {path}");
         }
     }

@@ -191,7 +191,7 @@ async fn idle_anonymous_connections_block_nobody() {
     }
     served.send(&ask).await.ok();
     known.ask(&ask).await.ok();
-    for stranger in &mut strangers[..6] {
-        assert!(timeout(AT_LAST, stranger.read()).await.expect("closed").is_none());
+    for unknown_party in &mut strangers[..6] {
+        assert!(timeout(AT_LAST, unknown_party.read()).await.expect("closed").is_none());
     }
 }

@@ -28,9 +28,9 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use super::{Client, code, event_names, policy};
 use crate::service::{
-    books::Books,
     cluster::{Cluster, Running, start},
     node::{hello, receipt, wait_connected},
+    quota::QuotaLedger,
 };
 
 /// The round that a node has acknowledged under [`Behaviour::KnowsRound`].
@@ -89,8 +89,9 @@ impl ClosingNode {
                 let signed = SignedIntent::decode(&call.signed_transfer).ok()?;
                 let subject = WaiverSubject { signed, round: call.round.try_into().ok() };
                 let call = v1::Waive { signed_intent: subject.encode().into(), sharing: None };
-                let waiver = Books::default().waive(&self.identity, self.share.public(), &call);
-                node_frame::Body::Waiver(v1::Waiver { waiver: waiver.ok()?.into() })
+                let commitment =
+                    QuotaLedger::default().waive(&self.identity, self.share.public(), &call);
+                node_frame::Body::Waiver(v1::Waiver { waiver: commitment.ok()?.into() })
             }
             _ => return Some(refuse(FailureCode::Malformed, Cause::Unspecified)),
         };

@@ -159,7 +159,7 @@ async fn disk_failure_counts_lost_entries_and_recovers_without_restart() {
 
         fs::remove_dir(&path).or_else(|_| fs::remove_file(&path)).unwrap();
         let mut published = log.published();
-        let healed = tokio::time::timeout(PATIENCE, published.wait_for(|size| *size == 6));
+        let healed = tokio::time::timeout(WAIT_TIMEOUT, published.wait_for(|size| *size == 6));
         drop(healed.await.unwrap().unwrap());
         let reader = Reader::open(dir.path()).unwrap();
         reader.verify().unwrap();
@@ -195,7 +195,7 @@ async fn many_append_while_one_reads() {
     let mut published = log.published();
     while read.len() < 900 {
         let more = published.wait_for(|size| *size > read.len() as u64);
-        drop(tokio::time::timeout(PATIENCE, more).await.unwrap().unwrap());
+        drop(tokio::time::timeout(WAIT_TIMEOUT, more).await.unwrap().unwrap());
         reader.refresh().unwrap();
         let records = reader.entries(read.len() as u64).map(Result::unwrap);
         read.extend(records.map(|record| (record.index, record.entry)));

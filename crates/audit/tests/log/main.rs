@@ -17,7 +17,7 @@ use audit::{Entry, Kind, Log, LogKey, Options, Trust};
 use ed25519_dalek::{Signer as _, SigningKey};
 use tempfile::TempDir;
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 fn identity(node: u8) -> SigningKey {
     SigningKey::from_bytes(&[node; 32])
@@ -40,7 +40,7 @@ fn trust() -> Trust {
 /// Options under which checkpoints are published only on request.
 fn options() -> Options {
     let mut options = Options::default();
-    (options.interval, options.patience) = (Duration::from_secs(3600), PATIENCE);
+    (options.interval, options.patience) = (Duration::from_secs(3600), WAIT_TIMEOUT);
     options
 }
 

@@ -77,10 +77,10 @@ impl Supervised {
 
     /// Returns the next notification that does not start with `but`.
     fn next(&self, but: &str) -> String {
-        let mut room = [0; 256];
+        let mut buffer = [0; 256];
         loop {
-            let length = self.socket.recv(&mut room).expect("a message");
-            let said = String::from_utf8_lossy(&room[..length]).into_owned();
+            let length = self.socket.recv(&mut buffer).expect("a message");
+            let said = String::from_utf8_lossy(&buffer[..length]).into_owned();
             if !said.starts_with(but) {
                 return said;
             }

@@ -29,13 +29,13 @@ impl SplitMix64 {
 /// is none.
 fn suggested_max(told: &Status) -> u64 {
     let remedies = told.reasons.iter().map(|reason| reason.remedy.as_str());
-    let figures = remedies.filter_map(|remedy| {
+    let amounts = remedies.filter_map(|remedy| {
         let (_, rest) = remedy.split_once("ask for at most ")?;
         let (number, _) = rest.split_once(" SOL").expect("an amount in SOL");
         let written = WrittenAmount::parse_in(number, "SOL").expect("an amount");
         written.in_unit("SOL", 9).expect("whole lamports").to_u64()
     });
-    figures.min().unwrap_or(0)
+    amounts.min().unwrap_or(0)
 }
 
 impl TestCluster {

@@ -144,10 +144,10 @@ async fn the_rpc_endpoint_pays_each_call_once_without_nonce_gaps() {
     }
     rpc.upstream.set(Fault::None);
 
-    let stranger = ChainCluster::customer(9);
+    let unknown_party = ChainCluster::customer(9);
     for (body, code) in [
         (rpc.payment(1, 1, Some(0)), -32003),
-        (call("eth_sign", &json!([stranger, "0x61"])), 4100),
+        (call("eth_sign", &json!([unknown_party, "0x61"])), 4100),
         (call("personal_sign", &json!(["0xff", rpc.from])), 4200),
         (call("evm_mine", &json!([])), 4200),
         (call("eth_signTypedData_v4", &json!([rpc.from, "0x02c0"])), -32602),

@@ -252,8 +252,8 @@ async fn a_payment_from_the_command_line() {
     let said = expect_exit(&resend(), 0);
     assert!(said.contains("released"), "the same bytes: {said}");
 
-    let stranger = bs58::encode([0xcd; 32]).into_string();
-    let listed = submit_to(&dir, &stranger, &blockhash);
+    let unknown_party = bs58::encode([0xcd; 32]).into_string();
+    let listed = submit_to(&dir, &unknown_party, &blockhash);
     assert_eq!(listed.status.code(), Some(4), "{listed:?}");
     let denied = json(&listed)["request_id"].clone();
     remedies_are_the_same(&dir, denied.as_str().expect("an id"), 4);

@@ -131,14 +131,15 @@ impl Watched {
         find().expect("the event")
     }
 
-    /// Waits until all blocks up to a height are judged, and checks that nothing was raised.
+    /// Waits until all blocks up to a height are evaluated, and checks that nothing was raised.
     pub(crate) async fn is_quiet_up_to(&self, height: &Value) {
         let height = height.as_f64().expect("a height");
         self.until("the blocks are read", async || self.metric("block_height").await >= height)
             .await;
         // The counts are renewed twice a second.
         tokio::time::sleep(Duration::from_secs(2)).await;
-        self.until("all is judged", async || self.metric("undecided_outflows").await == 0.0).await;
+        self.until("all is evaluated", async || self.metric("undecided_outflows").await == 0.0)
+            .await;
         assert_eq!([self.events("outflow"), self.events("endpoints")].concat(), [Value::Null; 0]);
         assert!(!self.is_frozen().await);
     }

@@ -8,7 +8,7 @@ use quorate_policy::transaction::{self, Scheme, assemble, decode};
 use crate::chains::bitcoin_rules::{ask, rule};
 use crate::chains::bitcoin_signed::accepts;
 use crate::chains::bitcoin_unsupported::refusal_text;
-use crate::chains::psbt::{CHAIN, Case, Input, Maps, Output, stranger};
+use crate::chains::psbt::{CHAIN, Case, Input, Maps, Output, unknown_party};
 
 const SCHEMES: [Scheme; 2] = [Scheme::Bip340, Scheme::Ecdsa];
 
@@ -150,7 +150,7 @@ fn a_child_follows_the_rules_of_bip_431() {
 fn version_3_is_shown_as_replaceable_whatever_its_sequences() {
     let mut case = Case::new(Scheme::Bip340);
     (case.version, case.inputs[0].sequence) = (3, u32::MAX);
-    case.outputs[0].script = stranger(2);
+    case.outputs[0].script = unknown_party(2);
     let raw = case.maps(0).write();
     let first = decode(CHAIN, &raw, &case.keys, &case.base).unwrap().rendering.join("\n");
     assert!(first.contains("bitcoin:regtest transaction") && first.contains("does not signal"));

@@ -5,7 +5,7 @@ use quorate_policy::bitcoin::Refusal;
 use quorate_policy::transaction::{self, Scheme, decode};
 
 use crate::chains::keys::Local;
-use crate::chains::psbt::{CHAIN, Case, Maps, Output, script, stranger};
+use crate::chains::psbt::{CHAIN, Case, Maps, Output, script, unknown_party};
 
 const SCHEMES: [Scheme; 2] = [Scheme::Bip340, Scheme::Ecdsa];
 
@@ -165,7 +165,7 @@ fn a_payment_to_another_wallet_that_the_psbt_knows_is_a_payment() {
     let other = Local::new(Scheme::Ecdsa, 101);
     let foreign = Case { keys: other, ..Case::new(Scheme::Ecdsa) };
     let case = Case::new(Scheme::Ecdsa);
-    assert_eq!(script(&foreign.keys, &[]), stranger(1));
+    assert_eq!(script(&foreign.keys, &[]), unknown_party(1));
     let mut maps = case.maps(0);
     maps.outputs[0].push(foreign.hint(0x02, 0x07, &[]));
     let decoded = decode(CHAIN, &maps.write(), &case.keys, &case.base).unwrap();

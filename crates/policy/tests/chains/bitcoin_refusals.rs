@@ -6,7 +6,7 @@ use quorate_policy::bitcoin::{MAX_ENDS, MAX_RATE, MAX_WEIGHT, Refusal};
 use quorate_policy::transaction::{self, Scheme, decode};
 
 use crate::chains::keys::Local;
-use crate::chains::psbt::{CHAIN, Case, Maps, Output, compact, script, stranger};
+use crate::chains::psbt::{CHAIN, Case, Maps, Output, compact, script, unknown_party};
 
 const SCHEMES: [Scheme; 2] = [Scheme::Bip340, Scheme::Ecdsa];
 
@@ -102,7 +102,7 @@ fn a101_an_input_of_somebody_else_is_refused() {
 fn a101_foreign_change_is_refused() {
     for scheme in SCHEMES {
         let mut case = Case::new(scheme);
-        case.outputs[1].script = stranger(2);
+        case.outputs[1].script = unknown_party(2);
         assert_eq!(refusal(&case, &case.maps(0).write()), Refusal::ForeignChange { output: 1 });
     }
 }
@@ -291,7 +291,7 @@ fn more_than_nodes_relay_is_refused() {
     // 31 bytes each, four units of weight a byte.
     let mut case = Case::new(Scheme::Bip340);
     let most = MAX_WEIGHT as usize / 124;
-    let payment = || Output { script: stranger(1), satoshi: 1, hint: None };
+    let payment = || Output { script: unknown_party(1), satoshi: 1, hint: None };
     case.outputs.extend((0..most).map(|_| payment()));
     let too_many = Refusal::TooMany { max: MAX_ENDS };
     for version in [0, 2] {

@@ -10,7 +10,7 @@ use quorate_policy::ledger::Ledger;
 use quorate_policy::transaction::{Scheme, WalletKeys, decode};
 
 use crate::chains::bitcoin_wallets::case;
-use crate::chains::psbt::{CHAIN, Case, Input, Output, stranger};
+use crate::chains::psbt::{CHAIN, Case, Input, Output, unknown_party};
 
 /// 2026-12-01T00:00:00Z.
 const NOW: u64 = 1_796_083_200_000;
@@ -180,7 +180,7 @@ fn hundreds_of_refused_payments_make_a_short_answer() {
 /// so that a payment signed by an earlier build can still be verified.
 fn denial(version: i32, amounts: &[u64]) -> Option<String> {
     let mut case = Case::new(Scheme::Bip340);
-    let script = stranger(1);
+    let script = unknown_party(1);
     let output = |satoshi: &u64| Output { script: script.clone(), satoshi: *satoshi, hint: None };
     (case.version, case.outputs) = (version, amounts.iter().map(output).collect());
     let raw = case.maps(2).write();
@@ -211,7 +211,7 @@ fn the_size_limit_allows_for_the_longest_ecdsa_signatures() {
     let mut case = Case::new(Scheme::Ecdsa);
     case.version = 3;
     case.inputs = (0..146).map(|_| Input { satoshi: 1_000, path: vec![3], sequence: 0 }).collect();
-    case.outputs.push(Output { script: stranger(2), satoshi: 1_000, hint: None });
+    case.outputs.push(Output { script: unknown_party(2), satoshi: 1_000, hint: None });
     let reasons = ask(&rule("", ""), &case.keys, "m/3", case.maps(0).write()).unwrap_err();
     assert!(reasons[0].contains("BIP 431"), "{reasons:?}");
     case.inputs.pop();

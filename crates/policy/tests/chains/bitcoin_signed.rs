@@ -9,7 +9,7 @@ use quorate_policy::chain::{Address, BitcoinAddress, BitcoinScript, Network};
 use quorate_policy::transaction::{AssembleError, Scheme, assemble, decode};
 use quorate_testkit::size::quick_or_full;
 
-use crate::chains::psbt::{CHAIN, Case, Input, Output, script, stranger};
+use crate::chains::psbt::{CHAIN, Case, Input, Output, script, unknown_party};
 
 const SCHEMES: [Scheme; 2] = [Scheme::Bip340, Scheme::Ecdsa];
 
@@ -162,7 +162,7 @@ fn a101_only_derived_keys_count_as_change() {
         let [payment] = decoded.transfers.as_slice() else {
             panic!("one payment: {:?}", decoded.transfers);
         };
-        let script = BitcoinScript::read(&stranger(1)).unwrap();
+        let script = BitcoinScript::read(&unknown_party(1)).unwrap();
         let to = Address::Bitcoin(BitcoinAddress::new(Network::Regtest, script));
         assert_eq!((payment.to, payment.amount), (to, Amount::from_u64(70_000)));
         assert_eq!(decoded.fee_max, Amount::from_u64(2_000));
@@ -202,11 +202,11 @@ fn cases() -> impl Strategy<Value = Case> {
                     sequence,
                 })
                 .collect();
-            let first = Output { script: stranger(pays), satoshi: amount, hint: None };
+            let first = Output { script: unknown_party(pays), satoshi: amount, hint: None };
             let rest = outputs.into_iter().map(|(satoshi, seed, own)| {
                 let path = vec![3, 1, seed.into()];
                 Output {
-                    script: if own { script(&case.keys, &path) } else { stranger(seed) },
+                    script: if own { script(&case.keys, &path) } else { unknown_party(seed) },
                     satoshi,
                     hint: own.then_some(path),
                 }

@@ -9,7 +9,7 @@ use quorate_policy::statement::MAX_BODY;
 use quorate_policy::transaction::{Scheme, Transaction, decode};
 
 use crate::chains::bitcoin_unsupported::refusal_text;
-use crate::chains::psbt::{CHAIN, Case, Input, Output, script, stranger};
+use crate::chains::psbt::{CHAIN, Case, Input, Output, script, unknown_party};
 
 /// A wallet's transaction with so many inputs and payments, each payment larger than the one
 /// before, and change.
@@ -23,7 +23,7 @@ fn many(scheme: Scheme, inputs: usize, payments: u64) -> (Case, Transaction) {
     };
     case.inputs = (0..inputs).map(input).collect();
     let payment = |number: u64| Output {
-        script: stranger((number % 40) as u8),
+        script: unknown_party((number % 40) as u8),
         satoshi: 1_000_000 + number,
         hint: None,
     };
@@ -89,7 +89,7 @@ fn sweep(scheme: Scheme, inputs: usize, padding: usize) -> (Case, Vec<u8>) {
     let mut case = Case::new(scheme);
     case.inputs.truncate(1);
     case.outputs =
-        vec![Output { script: stranger(1), satoshi: 59_000 * inputs as u64, hint: None }];
+        vec![Output { script: unknown_party(1), satoshi: 59_000 * inputs as u64, hint: None }];
     let (mut previous, mut unsigned, mut maps) = (case.previous(0), case.unsigned(), case.maps(0));
     previous.output.extend(vec![previous.output[0].clone(); padding]);
     let template = unsigned.input.remove(0);

@@ -9,7 +9,7 @@ use quorate_policy::internal::{DecodeContext, SummaryVersion, WalletRef, decode_
 use quorate_policy::transaction::{Scheme, WalletKeys as _};
 
 use crate::chains::keys::Local;
-use crate::chains::psbt::{CHAIN, Case, Maps, script, stranger};
+use crate::chains::psbt::{CHAIN, Case, Maps, script, unknown_party};
 
 /// Returns the refusal of a PSBT as a client submits it.
 pub(crate) fn refusal_text(case: &Case, raw: &[u8]) -> String {
@@ -78,7 +78,7 @@ fn multisig_is_named() {
 fn payjoin_is_told_from_a_signed_transaction() {
     let case = Case::new(Scheme::Ecdsa);
     let witness = (vec![0x08], serialize(&Witness::from_slice(&[vec![1; 71], vec![2; 33]])));
-    let mut maps = spending(&case, stranger(3));
+    let mut maps = spending(&case, unknown_party(3));
     maps.inputs[1][2] = witness.clone();
     let text = refusal_text(&case, &maps.write());
     assert!(text.starts_with("input 1 ") && text.contains("payjoin"), "{text}");

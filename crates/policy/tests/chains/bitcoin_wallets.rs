@@ -19,7 +19,7 @@ use serde::Deserialize;
 
 use crate::chains::bitcoin_signed::accepts;
 use crate::chains::keys::Local;
-use crate::chains::psbt::{CHAIN, Case as Made, stranger};
+use crate::chains::psbt::{CHAIN, Case as Made, unknown_party};
 
 #[derive(Debug, Deserialize)]
 struct Case {
@@ -204,7 +204,7 @@ fn a_watch_only_wallets_psbt_is_signed() {
                 unsigned.input[0].previous_output =
                     bitcoin::OutPoint::new(previous.compute_txid(), 0);
                 unsigned.output =
-                    vec![output(70_000, stranger(1)), output(29_000, back.script_pubkey())];
+                    vec![output(70_000, unknown_party(1)), output(29_000, back.script_pubkey())];
                 let mut psbt = Psbt::from_unsigned_tx(unsigned).unwrap();
                 psbt.inputs[0].witness_utxo = Some(previous.output[0].clone());
                 psbt.inputs[0].non_witness_utxo = Some(previous.clone());

@@ -61,7 +61,7 @@ impl Case {
         let change = vec![3, 1, 4];
         let output = |script, satoshi, hint| Output { script, satoshi, hint };
         let outputs = vec![
-            output(stranger(1), 70_000, None),
+            output(unknown_party(1), 70_000, None),
             output(script(&keys, &change), 28_000, Some(change)),
         ];
         let inputs = vec![
@@ -98,7 +98,7 @@ impl Case {
                 witness: Witness::new(),
             }],
             output: vec![
-                txout(stranger(8), 1_000),
+                txout(unknown_party(8), 1_000),
                 txout(script(&self.keys, &input.path), input.satoshi),
             ],
         }
@@ -219,6 +219,6 @@ pub(crate) fn script(keys: &Local, path: &[u32]) -> ScriptBuf {
 }
 
 /// Somebody else's output.
-pub(crate) fn stranger(seed: u8) -> ScriptBuf {
+pub(crate) fn unknown_party(seed: u8) -> ScriptBuf {
     script(&Local::new(Scheme::Ecdsa, 100 + seed), &[])
 }

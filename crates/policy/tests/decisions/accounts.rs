@@ -28,7 +28,7 @@ use crate::decisions::support::*;
 
 pub(crate) const DESK: &str = "0xdededededededededededededededededededede";
 pub(crate) const TOKEN: &str = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48";
-pub(crate) const STRANGER: &str = "0x9999999999999999999999999999999999999999";
+pub(crate) const UNKNOWN_PARTY: &str = "0x9999999999999999999999999999999999999999";
 const ZERO: &str = "0x0000000000000000000000000000000000000000";
 const SAFE: &str = "0x1111111111111111111111111111111111111111";
 const ACCOUNT: &str = "0x2222222222222222222222222222222222222222";
@@ -95,7 +95,7 @@ pub(crate) fn decide(rules: &str, intent: &SignedIntent) -> Verdict {
     Case::new(&installed(&text_with(KINDS, rules))).decide_with(&keys(), intent, &[])
 }
 
-pub(crate) fn decide_with_stranger_blocked(rules: &str, intent: &SignedIntent) -> Verdict {
+pub(crate) fn decide_with_unknown_party_blocked(rules: &str, intent: &SignedIntent) -> Verdict {
     let open = book(&(text_with(KINDS, rules) + &guardian(SIEM)));
     let closed = restrict(&open, &list(&[quorate_policy::chain::Address::Ethereum([0x99; 20])]));
     Case::new(policy(&closed)).decide_with(&keys(), intent, &[])
@@ -173,7 +173,7 @@ fn both_forms_of_a_safe_transaction_are_refused_alike() {
         multi_send([(0, TOKEN, transfer(DESK, 1)), (operation, to, "0x".to_owned())])
     };
     for (to, data, operation, gas_price, expected) in [
-        (STRANGER, "0x".to_owned(), 1, 0, "as its own"),
+        (UNKNOWN_PARTY, "0x".to_owned(), 1, 0, "as its own"),
         (DESK, "0x".to_owned(), 0, 1, "refund its gas"),
         (MULTI_SEND, second(1, DESK), 1, 0, "call 2 of the Safe batch is a delegate call"),
         (MULTI_SEND, second(0, ZERO), 1, 0, "call 2 of the Safe batch goes to the zero address"),
@@ -201,18 +201,18 @@ fn a_rule_for_exec_transaction_no_longer_hides_its_payment() {
     for rule in [by_selector, to_allow_list()] {
         assert!(is_approved(&decide(&rule, &pay(DESK, 1_000))));
         assert_eq!(denied(&decide(&rule, &pay(DESK, 1_001))), [Code::Limit]);
-        let blocked = decide_with_stranger_blocked(&rule, &pay(STRANGER, 1));
+        let blocked = decide_with_unknown_party_blocked(&rule, &pay(UNKNOWN_PARTY, 1));
         assert_eq!(denied(&blocked)[0], Code::DeniedByRule);
     }
-    assert_eq!(denied(&decide(&to_allow_list(), &pay(STRANGER, 1))), [Code::NoRule]);
+    assert_eq!(denied(&decide(&to_allow_list(), &pay(UNKNOWN_PARTY, 1))), [Code::NoRule]);
 }
 
 #[test]
 fn value_sent_with_exec_transaction_is_a_payment_to_the_contract() {
-    let intent = transaction(STRANGER, 9, &exec_transaction(DESK, 1, "0x", 0, 0));
+    let intent = transaction(UNKNOWN_PARTY, 9, &exec_transaction(DESK, 1, "0x", 0, 0));
     let transfers = decoded("", &intent).transfers;
     let paid: Vec<_> = transfers.iter().map(|it| (it.to.to_string(), it.amount)).collect();
-    assert_eq!(paid[0], (STRANGER.to_owned(), Amount::from_u64(9)));
+    assert_eq!(paid[0], (UNKNOWN_PARTY.to_owned(), Amount::from_u64(9)));
     assert_eq!(paid.len(), 2);
     assert_eq!(denied(&decide(&to_allow_list(), &intent)), [Code::NoRule]);
 }
@@ -223,9 +223,9 @@ fn exec_transaction_needs_the_kind_contract_call() {
     let decide = |intent: &SignedIntent| Case::new(&policy).decide_with(&keys(), intent, &[]);
     let [confirmation, execution] = safe_forms(DESK, 1, "0x", 0, 0);
     assert!(is_approved(&decide(&confirmation)));
-    let without_payment = exec_transaction(STRANGER, 0, "0x", 0, 0);
-    let [nested, _] = safe_forms(STRANGER, 0, &without_payment, 0, 0);
-    for intent in [execution, transaction(STRANGER, 0, &without_payment), nested] {
+    let without_payment = exec_transaction(UNKNOWN_PARTY, 0, "0x", 0, 0);
+    let [nested, _] = safe_forms(UNKNOWN_PARTY, 0, &without_payment, 0, 0);
+    for intent in [execution, transaction(UNKNOWN_PARTY, 0, &without_payment), nested] {
         assert_eq!(denied(&decide(&intent)), [Code::KindNotAllowed]);
     }
 }
@@ -248,7 +248,7 @@ fn exec_transaction_does_not_bypass_rules_for_confirmations() {
         (rule("allow", SAFE, "", limit), Some(Code::Limit)),
         (rule("deny", SAFE, "", ""), Some(Code::DeniedByRule)),
         (rule("allow", SAFE, &to(DESK), limit), Some(Code::Limit)),
-        (rule("allow", SAFE, &to(STRANGER), limit), None),
+        (rule("allow", SAFE, &to(UNKNOWN_PARTY), limit), None),
         (rule("deny", ACCOUNT, "", ""), None),
     ] {
         for intent in &forms {
@@ -384,9 +384,11 @@ fn execution_forms(to: &str, data: &str) -> Vec<String> {
 #[test]
 fn calls_of_a_named_account_follow_the_rules_in_every_form() {
     let policy = installed(&text_with(KINDS, &named()));
-    for (to, amount, expected) in
-        [(DESK, 1_000, None), (DESK, 1_001, Some(Code::Limit)), (STRANGER, 1, Some(Code::NoRule))]
-    {
+    for (to, amount, expected) in [
+        (DESK, 1_000, None),
+        (DESK, 1_001, Some(Code::Limit)),
+        (UNKNOWN_PARTY, 1, Some(Code::NoRule)),
+    ] {
         for data in execution_forms(TOKEN, &transfer(to, amount)) {
             for intent in [request(&operation(&data)), transaction(ACCOUNT, 0, &data)] {
                 let verdict = Case::new(&policy).decide_with(&keys(), &intent, &[]);
@@ -454,12 +456,12 @@ fn gas_is_the_fee_unless_a_paymaster_pays() {
     assert_eq!(denied(&decide(&(named() + limit), &operation_with("nonce", "1"))), [Code::Limit]);
 
     let paid_by = |paymaster| operation_with("paymasterAndData", &format!("{paymaster}{:064x}", 9));
-    assert_eq!(fee(paid_by(STRANGER)), Amount::ZERO);
-    let blocked = decide_with_stranger_blocked(&named(), &paid_by(STRANGER));
+    assert_eq!(fee(paid_by(UNKNOWN_PARTY)), Amount::ZERO);
+    let blocked = decide_with_unknown_party_blocked(&named(), &paid_by(UNKNOWN_PARTY));
     assert_eq!(denied(&blocked), [Code::DeniedByRule]);
     for (intent, expected) in [
         (paid_by(ZERO), AccountError::Paymaster),
-        (operation_with("paymasterAndData", STRANGER), AccountError::Paymaster),
+        (operation_with("paymasterAndData", UNKNOWN_PARTY), AccountError::Paymaster),
         (operation_with("preVerificationGas", &U256::MAX.to_string()), AccountError::GasOverflow),
     ] {
         assert_eq!(refusal(&named(), &intent).cause(), Some(&expected));
@@ -477,9 +479,9 @@ fn a_shortened_summary_still_shows_the_fee() {
 }
 
 #[test]
-fn the_gas_of_an_unnamed_account_is_not_a_payment_to_a_stranger() {
+fn the_gas_of_an_unnamed_account_is_not_a_payment_to_an_unknown_party() {
     let document = parse(&text_with(KINDS, ""));
-    for (to, strangers) in [(DESK, None), (STRANGER, Some("1 not on the allow-list"))] {
+    for (to, strangers) in [(DESK, None), (UNKNOWN_PARTY, Some("1 not on the allow-list"))] {
         let intent = request(&operation(&execute(to, 1, "0x")));
         let summary = Summary::v2(&document, intent.intent(), &keys()).unwrap();
         let headline = &summary.lines.all()[0];
@@ -525,7 +527,7 @@ fn a_bundle_cannot_carry_an_operation_of_a_named_account() {
         let error = refusal(&named(), &intent);
         assert!(matches!(error.cause(), Some(AccountError::Bundle { .. })), "{error}");
     }
-    for intent in bundles(STRANGER) {
+    for intent in bundles(UNKNOWN_PARTY) {
         assert_eq!(decoded(&named(), &intent).transfers[0].kind, Kind::ContractCall);
     }
 }
@@ -538,7 +540,7 @@ fn an_unnamed_account_needs_a_rule_for_the_type_and_is_still_counted() {
     assert_eq!(denied(&decide(&to_allow_list(), &pay(DESK, 1))), [Code::NoRule]);
     assert!(is_approved(&decide(&by_type, &pay(DESK, 1_000))));
     assert_eq!(denied(&decide(&by_type, &pay(DESK, 1_001))), [Code::Limit]);
-    let blocked = decide_with_stranger_blocked(&by_type, &pay(STRANGER, 1));
+    let blocked = decide_with_unknown_party_blocked(&by_type, &pay(UNKNOWN_PARTY, 1));
     assert_eq!(denied(&blocked), [Code::DeniedByRule]);
 
     let opaque = request(&operation("0x01020304"));

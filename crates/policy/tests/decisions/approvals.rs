@@ -319,14 +319,14 @@ fn a93_a_policy_change_invalidates_approvals() {
 #[test]
 fn statements_of_other_kinds_and_unknown_signers_do_not_count() {
     let (policy, intent) = setup();
-    let stranger = Statement::Approval(vote(
+    let unknown_party = Statement::Approval(vote(
         intent.intent(),
         policy.hash(),
         "mallory",
         "laptop",
         Decision::Approve,
     ));
-    let votes = [freeze("erin", "laptop", NOW), sign(&stranger)];
+    let votes = [freeze("erin", "laptop", NOW), sign(&unknown_party)];
     let Verdict::Needs(needs) = Case::new(&policy).decide(&intent, &votes) else { panic!() };
     let said: Vec<String> = needs.reasons.iter().skip(1).map(ToString::to_string).collect();
     assert_eq!(

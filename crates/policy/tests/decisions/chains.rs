@@ -10,7 +10,7 @@ use quorate_policy::governance::{Change, Installed, classify};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::transaction::{RootKey, Scheme};
 
-use crate::chains::psbt::{self, CHAIN, stranger};
+use crate::chains::psbt::{self, CHAIN, unknown_party};
 use crate::decisions::support::*;
 
 pub(crate) const TOKEN: [u8; 20] = [0x70; 20];
@@ -289,7 +289,7 @@ fn bitcoin(max: u64, max_fee: u64) -> String {
         "[[wallet]]\nid = \"btc\"\nkey_id = \"{}\"\npath = \"m/3\"\nchain = \"bitcoin:regtest\"\nkinds = [\"transfer\"]\nmax_fee = \"{max_fee}\"\n",
         "33".repeat(32)
     );
-    let listed = quorate_policy::chain::BitcoinScript::read(&stranger(1)).unwrap();
+    let listed = quorate_policy::chain::BitcoinScript::read(&unknown_party(1)).unwrap();
     let listed =
         quorate_policy::chain::BitcoinAddress::new(quorate_policy::chain::Network::Regtest, listed);
     let list = format!(
@@ -348,7 +348,7 @@ fn a_bitcoin_payment_counts_without_its_change_and_with_its_fee() {
 #[test]
 fn a_bitcoin_payment_to_somebody_who_is_not_listed_is_denied() {
     let mut case = psbt::Case::new(Scheme::Bip340);
-    case.outputs[0].script = stranger(2);
+    case.outputs[0].script = unknown_party(2);
     let policy = installed(&bitcoin(1_000_000, 100_000));
     let verdict = Case::new(&policy).decide_with(&case.keys, &withdraw(&case, 0), &[]);
     assert_eq!(denied(&verdict), [Code::NoRule]);

@@ -22,7 +22,7 @@ use crate::decisions::support::*;
 const WALLET: Address = Address::Ethereum(hex!("7E5F4552091A69125d5DfCb7b8C2659029395Bdf"));
 /// The entry of the allow-list.
 const DESK: Address = Address::Ethereum([0xde; 20]);
-const STRANGER: Address = Address::Ethereum([0x51; 20]);
+const UNKNOWN_PARTY: Address = Address::Ethereum([0x51; 20]);
 const BLOCKED: Address = Address::Ethereum(hex!("2E1D428A1A102b152ad9104DD679817eCbF0206A"));
 const CONTRACT: Address = Address::Ethereum([0xc0; 20]);
 const SAFE: Address = Address::Ethereum([0x5a; 20]);

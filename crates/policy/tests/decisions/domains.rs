@@ -10,8 +10,8 @@ use quorate_policy::message::from_text;
 use serde_json::{Value, json};
 
 use crate::decisions::accounts::{
-    DESK, STRANGER, TOKEN, assert_hashed_like_alloy, decide, decide_with_stranger_blocked, decode,
-    decoded, limited, refusal, request, typed_data,
+    DESK, TOKEN, UNKNOWN_PARTY, assert_hashed_like_alloy, decide,
+    decide_with_unknown_party_blocked, decode, decoded, limited, refusal, request, typed_data,
 };
 use crate::decisions::messages::{KINDS, ask, text_with, typed};
 use crate::decisions::support::*;
@@ -169,16 +169,22 @@ fn block_lists_see_addresses_in_strings_bytes_and_texts() {
         let domain = json!({"name": "snapshot"});
         request(&typed_data(&format!("Vote({kind} value)"), &domain, &json!({"value": value})))
     };
-    let digits = STRANGER.trim_start_matches("0x");
+    let digits = UNKNOWN_PARTY.trim_start_matches("0x");
     for intent in [
-        with_field("string", format!("pay {STRANGER}, please")),
+        with_field("string", format!("pay {UNKNOWN_PARTY}, please")),
         with_field("bytes", format!("0x01020304{digits:0>64}")),
         with_field("bytes32", format!("0x{digits:0>64}")),
-        with_field("uint256", STRANGER.to_owned()),
-        ask(from_text(quorate_policy::chain::Family::Ethereum, &format!("pay {STRANGER}")), "text"),
+        with_field("uint256", UNKNOWN_PARTY.to_owned()),
+        ask(
+            from_text(quorate_policy::chain::Family::Ethereum, &format!("pay {UNKNOWN_PARTY}")),
+            "text",
+        ),
     ] {
         assert!(is_approved(&decide(&rules, &intent)));
-        assert_eq!(denied(&decide_with_stranger_blocked(&rules, &intent)), [Code::DeniedByRule]);
+        assert_eq!(
+            denied(&decide_with_unknown_party_blocked(&rules, &intent)),
+            [Code::DeniedByRule]
+        );
     }
 }
 

@@ -11,7 +11,7 @@ use quorate_policy::solana::build::{self, Account, Instruction, TokenTransfer};
 use quorate_policy::transaction::{Scheme, decode};
 use serde_json::{Value, json};
 
-use crate::chains::psbt::{self, Output, stranger};
+use crate::chains::psbt::{self, Output, unknown_party};
 use crate::decisions::chains::{DESK, OTHER, TOKEN, at, call, coins, ethereum, keys, number, word};
 use crate::decisions::readings::{asset, decoded, fitting, on_solana, token};
 use crate::decisions::support::*;
@@ -113,7 +113,7 @@ fn data_for_a_recipient_is_in_the_first_headline() {
     for (payments, before) in [(1, UNLISTED), (2, "2 not on the allow-list")] {
         let mut case = psbt::Case::new(Scheme::Bip340);
         case.inputs[0].satoshi = 20_000;
-        case.outputs = (0..payments).map(|seed| output(stranger(seed), 9_000)).collect();
+        case.outputs = (0..payments).map(|seed| output(unknown_party(seed), 9_000)).collect();
         case.outputs.push(output(ScriptBuf::new_op_return(b"hi"), 0));
         let read = decode(psbt::CHAIN, &case.maps(2).write(), &case.keys, &case.base).unwrap();
         let lines = fitting(psbt::CHAIN, &read);

@@ -156,7 +156,7 @@ fn bitcoin() {
     assert_row("BTC to many at once", &paid);
 
     case.outputs.truncate(2);
-    case.outputs[0] = output(70_000, psbt::stranger(1));
+    case.outputs[0] = output(70_000, psbt::unknown_party(1));
     let memo = ScriptBuf::from_hex("6a026869").unwrap();
     case.outputs.push(output(0, memo));
     let swap = evaluate_example(&text, ("btc", "svc:swap"), &case.keys, case.maps(0).write());

@@ -18,7 +18,7 @@ use quorate_policy::statement::{Common, MAX_BODY, Statement};
 use quorate_policy::transaction::{Scheme, Transaction, Transfer, WalletKeys, decode};
 use sha2::{Digest as _, Sha256};
 
-use crate::chains::psbt::{self, Output, stranger};
+use crate::chains::psbt::{self, Output, unknown_party};
 use crate::decisions::chains::{
     DESK, OTHER, TOKEN, at, call, coins, ethereum, keys, transfer, word,
 };
@@ -255,7 +255,7 @@ fn a_batch_of_any_size_fits_a_statement() {
     for (payments, sum) in [(2, "1.01"), (60, "1.59"), (100, "1.99"), (1_500, "15.99")] {
         let mut case = psbt::Case::new(Scheme::Bip340);
         let payment = |number: u64| Output {
-            script: stranger(1),
+            script: unknown_party(1),
             satoshi: if number == payments { 100_000_000 } else { 1_000_000 },
             hint: None,
         };

@@ -316,21 +316,21 @@ fn cluster_of_nodes() -> ClusterFile {
     ClusterFile { nodes: (1..=4).map(entry).collect(), ..cluster() }
 }
 
-fn testimony(node: u16, entries: &[(RecordId, u64)]) -> Testimony {
-    let mut testimony = Testimony {
+fn attestation(node: u16, entries: &[(RecordId, u64)]) -> Testimony {
+    let mut attestation = Testimony {
         node,
         said_ms: NOW,
         entries: entries.iter().copied().collect(),
         signature: [0; 64],
     };
-    testimony.signature = node_key(node).sign(&testimony.digest("c-01")).to_bytes();
-    testimony
+    attestation.signature = node_key(node).sign(&attestation.digest("c-01")).to_bytes();
+    attestation
 }
 
 #[test]
 fn an_attestation_is_bound_to_its_node_and_cluster() {
     let (one, two) = (first().id(), second(500, &["erin"], NOW).id());
-    let said = testimony(2, &[(one, NOW), (two, NOW + 1)]);
+    let said = attestation(2, &[(one, NOW), (two, NOW + 1)]);
     let cluster = cluster_of_nodes();
     assert!(said.is_by_node_of(&cluster));
     let bytes = said.encode();
@@ -367,7 +367,7 @@ fn a_lying_node_cannot_move_a_record_outside_its_plausible_times() {
     let now = NOW + 90 * DAY;
     let about = |record: &Record, said: &[(u16, u64)]| {
         let id = record.id();
-        let all = said.iter().map(|(node, at_ms)| (*node, testimony(*node, &[(id, *at_ms)])));
+        let all = said.iter().map(|(node, at_ms)| (*node, attestation(*node, &[(id, *at_ms)])));
         moment_of(record, &id, &all.collect::<BTreeMap<_, _>>(), 2, now)
     };
     // A lying node attests the year 1970.

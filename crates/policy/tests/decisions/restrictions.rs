@@ -253,13 +253,13 @@ fn accepted_on_attestations(
     nodes: u16,
     now_ms: u64,
 ) -> Vec<Record> {
-    let testimony = |node| Testimony {
+    let attestation = |node| Testimony {
         node,
         said_ms: now_ms,
         entries: records.iter().map(|one| (one.id(), one.signed_ms())).collect(),
         signature: [0; 64],
     };
-    let said: BTreeMap<_, _> = (1..=nodes).map(|node| (node, testimony(node))).collect();
+    let said: BTreeMap<_, _> = (1..=nodes).map(|node| (node, attestation(node))).collect();
     let dated = records.iter().filter_map(|one| {
         let at_ms = moment_of(one, &one.id(), &said, 2, now_ms)?;
         Some((one.clone(), at(at_ms)))
@@ -346,9 +346,10 @@ fn invalid_or_unauthorised_restrictions_are_refused() {
         let said = said(&open, restriction(measure, SIEM));
         assert!(said.contains(why), "{measure}: {said}");
     }
-    for stranger in ["alice", "svc:payout", "svc:nobody"] {
+    for unknown_party in ["alice", "svc:payout", "svc:nobody"] {
         assert!(
-            said(&open, restriction(LIMIT, stranger)).contains("no governor of the active policy")
+            said(&open, restriction(LIMIT, unknown_party))
+                .contains("no governor of the active policy")
         );
     }
     let mut other_text = restriction(LIMIT, SIEM);

@@ -273,9 +273,9 @@ fn an_initiator_must_be_known_and_sign_with_its_own_key() {
     let intent = intent_of(message(&[(place(1), SOL)], &[], 3), "svc:payout");
     let forged = SignedIntent::sign(intent.clone(), &key("aml-1", "key")).unwrap();
     assert_eq!(denied(&case.decide(&forged, &[])), [Code::Initiator]);
-    let mut stranger = intent.clone();
-    stranger.initiator = "mallory".to_owned();
-    assert_eq!(denied(&case.decide(&submit(stranger), &[])), [Code::Initiator]);
+    let mut unknown_party = intent.clone();
+    unknown_party.initiator = "mallory".to_owned();
+    assert_eq!(denied(&case.decide(&submit(unknown_party), &[])), [Code::Initiator]);
     // A person may initiate with any of their Ed25519 keys.
     let mut person = intent;
     person.initiator = "alice".to_owned();

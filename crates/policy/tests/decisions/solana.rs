@@ -58,12 +58,12 @@ fn an_allow_listed_owner_covers_its_associated_token_accounts() {
         assert!(is_approved(&case.decide(&to(place(1)), &[])));
         let cooling = case.decide(&to(place(2)), &[]);
         assert_eq!(denied(&cooling), [Code::AddressCoolingOff]);
-        let stranger = case.decide(&to(place(3)), &[]);
-        assert_eq!(denied(&stranger), [Code::NoRule]);
+        let unknown_party = case.decide(&to(place(3)), &[]);
+        assert_eq!(denied(&unknown_party), [Code::NoRule]);
         assert!(
-            sentences(&stranger)[0].contains("or its owner were on the allow-list"),
+            sentences(&unknown_party)[0].contains("or its owner were on the allow-list"),
             "{:?}",
-            sentences(&stranger)
+            sentences(&unknown_party)
         );
     }
     // Another mint is not listed, and the account of one mint says nothing about another's.

@@ -4,7 +4,7 @@ use service::outbound::{CallError, Caller, MAX_ANSWER, Target};
 
 use crate::server::{Action, Server, certify, status};
 
-const PATIENT: Duration = Duration::from_secs(60);
+const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn caller(server: &Server, timeout: Duration) -> Caller {
     Caller::new(Target::new(&server.url(), None).unwrap(), timeout).unwrap()
@@ -21,7 +21,7 @@ async fn a_redirect_is_an_answer_and_is_not_followed() {
     let elsewhere = Server::start([], None).await;
     let location = format!("location: {}\r\nretry-after: 7\r\n", elsewhere.url());
     let server = Server::start([status(307, &location)], None).await;
-    let caller = caller(&server, PATIENT);
+    let caller = caller(&server, LONG_TIMEOUT);
     let answer = caller.post(&[("x-a", "b")], b"{}".to_vec()).await.unwrap();
     assert_eq!((answer.status, answer.body.as_slice()), (307, &b"ok"[..]));
     assert_eq!(answer.retry_after, Some(Duration::from_secs(7)));
@@ -41,7 +41,7 @@ async fn answers_are_bounded_in_time_and_size() {
         assert!(matches!(error, CallError::TimedOut(_)), "{error}");
     }
     let long = "x".repeat(MAX_ANSWER + 1);
-    let error = error_of(Action::Send(format!("HTTP/1.1 200 X\r\n\r\n{long}")), PATIENT).await;
+    let error = error_of(Action::Send(format!("HTTP/1.1 200 X\r\n\r\n{long}")), LONG_TIMEOUT).await;
     assert!(matches!(error, CallError::TooLarge), "{error}");
     for act in [
         Action::Send(format!("HTTP/1.1 200 X\r\nx: {long}{long}")),
@@ -49,7 +49,7 @@ async fn answers_are_bounded_in_time_and_size() {
         Action::HangUp(String::new()),
         Action::HangUp("HTTP/1.1 200 X\r\ncontent-length: 9\r\n\r\nhalf".to_owned()),
     ] {
-        let error = error_of(act, PATIENT).await;
+        let error = error_of(act, LONG_TIMEOUT).await;
         assert!(matches!(error, CallError::Broken(_)), "{error}");
     }
 }
@@ -57,7 +57,7 @@ async fn answers_are_bounded_in_time_and_size() {
 #[tokio::test]
 async fn dead_idle_connection_is_retried() {
     let server = Server::start([status(200, ""), Action::HangUp(String::new())], None).await;
-    let caller = caller(&server, PATIENT);
+    let caller = caller(&server, LONG_TIMEOUT);
     for _ in 0..2 {
         assert_eq!(caller.post(&[], b"{}".to_vec()).await.unwrap().status, 200);
     }
@@ -71,7 +71,7 @@ async fn only_the_configured_ca_and_host_name_are_trusted() {
     let post = async |host: &str, ca: &str| {
         let url = format!("https://{host}:{}/", server.port);
         let target = Target::new(&url, Some(&folder.path().join(ca))).unwrap();
-        let caller = Caller::new(target, PATIENT).unwrap();
+        let caller = Caller::new(target, LONG_TIMEOUT).unwrap();
         caller.post(&[], b"{}".to_vec()).await
     };
     for (host, ca) in [("localhost", "other.pem"), ("127.0.0.1", "right.pem")] {

@@ -337,7 +337,7 @@ async fn rsyslog_reads_every_field_and_refuses_an_unknown_client() {
         return;
     }
     let host = Host::new();
-    for name in ["server", "client", "stranger"] {
+    for name in ["server", "client", "unknown"] {
         certify(host.folder.path(), name);
     }
     let at = host.folder.path().display();
@@ -362,7 +362,7 @@ async fn rsyslog_reads_every_field_and_refuses_an_unknown_client() {
         host.start(&format!("kind = 'syslog'\naddress = 'localhost:{port}'\n{files}"))
     };
     host.append(0..300).await;
-    let sinks = start("stranger");
+    let sinks = start("unknown");
     until("refused", || health(&sinks).failures >= 3).await;
     assert_eq!(health(&sinks).lag, 300);
     drop(sinks);

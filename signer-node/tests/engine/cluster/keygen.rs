@@ -7,7 +7,7 @@ use quorate_proto::v1;
 use quorate_proto::v1::coordinator_frame::Body as Call;
 use quorate_proto::v1::node_frame::Body as Answer;
 
-use super::{Cluster, NOW, patiently};
+use super::{Cluster, NOW, wait_for};
 
 impl Cluster {
     /// A key generation request with the earliest timestamp.
@@ -53,14 +53,14 @@ impl Cluster {
             keys.iter().any(|key| key.state == "active" && key.request_id == order.request_id)
         };
         let all = || (0..self.committee).all(has_it).then_some(());
-        let first = patiently(|| (0..self.committee).any(has_it).then_some(())).await;
-        let soon = tokio::time::timeout(Duration::from_secs(5), patiently(all)).await;
+        let first = wait_for(|| (0..self.committee).any(has_it).then_some(())).await;
+        let soon = tokio::time::timeout(Duration::from_secs(5), wait_for(all)).await;
         if first.is_some() && soon.is_err() {
             // A finished node sends nothing more, so a node that missed the last message gets it
             // from the coordinator.
             self.hand_over(order).await;
         }
-        assert!(patiently(all).await.is_some(), "no key: {:?}", self.progress.lock().unwrap());
+        assert!(wait_for(all).await.is_some(), "no key: {:?}", self.progress.lock().unwrap());
         // A node activates its pair setups just after the key, and before it answers anything else.
         for node in 0..self.committee {
             let query = Call::StatusQuery(v1::StatusQuery {});

@@ -155,7 +155,7 @@ impl Cluster {
         loop {
             match self.call(node, Call::Sign(request.clone())).await {
                 Ok(Answer::Share(share)) => return Ok(share),
-                Err(failure) if self.is_about_names(&failure) => {
+                Err(failure) if self.needs_acknowledgements(&failure) => {
                     request.receipts = self.receipts(&request.signed_intent).await;
                 }
                 Err(failure) => return Err(failure),
@@ -165,7 +165,7 @@ impl Cluster {
     }
 
     /// Returns whether the failure says that more nodes must record the request's idempotency key.
-    pub(crate) fn is_about_names(&self, failure: &Failure) -> bool {
+    pub(crate) fn needs_acknowledgements(&self, failure: &Failure) -> bool {
         failure.code() == FailureCode::NotYet
             && failure.message.contains("recorded the request's idempotency key")
     }

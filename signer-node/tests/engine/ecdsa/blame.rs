@@ -157,8 +157,8 @@ async fn evidence_is_verified_and_stored_in_a_file() {
     let failure = failure.expect_err("another opening");
     assert_eq!((failure.code(), failure.culprits), (FailureCode::Aborted, vec![2]));
     let [proof] = &cluster.evidence_files(0)[..] else { panic!("one file") };
-    let judged = evidence::verify(&cluster.roster, proof).unwrap();
-    assert_eq!(judged, (cluster.id(1), Fault::CommitmentMismatch));
+    let verified = evidence::verify(&cluster.roster, proof).unwrap();
+    assert_eq!(verified, (cluster.id(1), Fault::CommitmentMismatch));
     assert_eq!(cluster.pair(0, 2).status, "active");
     let told = || cluster.evidence.lock().unwrap().pop();
     assert_eq!(cluster.until(told).await, (0, proof.clone()));

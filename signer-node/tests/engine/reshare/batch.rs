@@ -26,7 +26,7 @@ impl Cluster {
             let mut peers = nodes.iter().filter(|peer| *peer != node);
             peers.all(|peer| self.engine(*node).peer_version(&self.id(*peer)) >= Some(BATCHES))
         };
-        let end = tokio::time::Instant::now() + PATIENCE;
+        let end = tokio::time::Instant::now() + WAIT_TIMEOUT;
         while !nodes.iter().all(knows) {
             assert!(tokio::time::Instant::now() < end, "versions stay unknown");
             // A restarted node asks to be dialled at its heartbeat.
@@ -62,7 +62,7 @@ impl Cluster {
             let votes: Vec<_> = votes.map(|(_, said)| said.part.clone()).collect();
             (votes.len() == count).then_some(votes)
         };
-        patiently(told).await.expect("the node tells of its votes")
+        wait_for(told).await.expect("the node tells of its votes")
     }
 
     /// The vote that a node shows for a sharing without a certificate.

@@ -15,7 +15,7 @@ async fn a63_a_certificate_that_one_node_alone_has_seen_loses_nobody_a_share() {
     cluster.start_wish("hot", &first).await;
     cluster.reached(0, "hot", (1, 1)).await;
     for node in [1, 2] {
-        let prepared = patiently(|| {
+        let prepared = wait_for(|| {
             let prepared = cluster.key_state(node, "hot").prepared.pop();
             prepared.filter(|prepared| !prepared.running)
         });

@@ -27,7 +27,7 @@ fn unknown_calldata_is_searched_at_every_position() {
     };
     for offset in [0, 12, 16, 23, 31] {
         let data = |address| [vec![7; offset], bytes_of(address).to_vec(), vec![7; 3]].concat();
-        approved(with(BLOCKED, &data(STRANGER)));
+        approved(with(BLOCKED, &data(UNKNOWN_PARTY)));
         assert_denied(&with(BLOCKED, &data(BLOCKED)), "block list");
     }
     assert_denied(&with(BLOCKED, BLOCKED.to_string().as_bytes()), "block list");
@@ -49,14 +49,14 @@ fn the_other_arguments_of_a_defined_function_are_searched() {
         let arguments = format!("{a}, {b}, 0x000bb8{c}00, \"to {d}\"");
         call(CONTRACT, 0, encode("f(address,uint256,bytes,string)", &arguments))
     };
-    approved(decide(&rules, &with([STRANGER; 4])));
+    approved(decide(&rules, &with([UNKNOWN_PARTY; 4])));
     for (index, name) in ["a", "b", "c", "d"].into_iter().enumerate() {
-        let mut addresses = [STRANGER; 4];
+        let mut addresses = [UNKNOWN_PARTY; 4];
         addresses[index] = BLOCKED;
         assert_denied(&decide(&rules, &with(addresses)), &format!(" {name}: {BLOCKED} is on"));
     }
-    let denies = rules + &deny(&format!("to = '{STRANGER}'"));
-    assert_denied(&decide(&denies, &with([STRANGER; 4])), "a deny rule matches");
+    let denies = rules + &deny(&format!("to = '{UNKNOWN_PARTY}'"));
+    assert_denied(&decide(&denies, &with([UNKNOWN_PARTY; 4])), "a deny rule matches");
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn texts_and_strings_are_searched_for_every_family() {
     for intent in spellings(BLOCKED).iter().chain(&others).flat_map(|text| intents(text)) {
         assert_denied(&decide_as(KINDS, &rules, &blocked, &intent), "block list");
     }
-    for intent in spellings(STRANGER).iter().flat_map(|text| intents(text)) {
+    for intent in spellings(UNKNOWN_PARTY).iter().flat_map(|text| intents(text)) {
         approved(decide_as(KINDS, &rules, &blocked, &intent));
     }
 }

@@ -16,10 +16,10 @@ fn a_batch_is_checked_and_counted_transfer_by_transfer() {
         assert!(lines.contains(part), "{lines}");
     }
     assert_eq!(counted(&approved(pay(USDC, &[DESK; 1000], &[1; 1000]))).len(), 1000);
-    assert_denied(&pay(USDC, &[DESK, STRANGER], &[1, 1]), "were on the allow-list");
+    assert_denied(&pay(USDC, &[DESK, UNKNOWN_PARTY], &[1, 1]), "were on the allow-list");
     assert_denied(&pay(USDC, &[DESK, BLOCKED], &[1, 1]), "block list");
     assert_eq!(denied(&pay(USDC, &[DESK, DESK], &[10_000_000_000, 1])), [Code::Limit]);
-    assert_denied(&pay(STRANGER, &[DESK], &[1]), "does not allow this value of token");
+    assert_denied(&pay(UNKNOWN_PARTY, &[DESK], &[1]), "does not allow this value of token");
     assert_denied(&pay(USDC, &[DESK, DESK], &[1]), "unequal lengths, 2 and 1");
     assert_denied(&pay(USDC, &[], &[1]), "unequal lengths, 0 and 1");
     assert_denied(&pay(USDC, &[DESK; 4097], &[1; 4097]), "more than 4096 transfers");
@@ -32,7 +32,7 @@ fn a_batch_is_checked_and_counted_transfer_by_transfer() {
 fn only_a_rule_that_names_the_function_allows_it_but_all_conditions_apply() {
     let intent = |token| call(DISPERSE, 0, disperse(token, &[DESK], &[1]));
     let general = |rest| guide() + &allow("general", "to = 'any'", rest);
-    assert_eq!(denied(&decide(&general(""), &intent(STRANGER))), [Code::NoRule]);
+    assert_eq!(denied(&decide(&general(""), &intent(UNKNOWN_PARTY))), [Code::NoRule]);
     assert_eq!(needs(&decide(&general(APPROVAL), &intent(USDC))), [Code::ApprovalsMissing]);
     let denies = guide() + &deny(&format!("to = '{DESK}'"));
     assert_eq!(denied(&decide(&denies, &intent(USDC))), [Code::DeniedByRule]);
@@ -85,20 +85,20 @@ fn tuples_nested_arrays_and_constants_make_transfers() {
         ", fields = { 'orders.payouts.amount' = { max = '9' } }",
         &format!(
             "{{ to = 'orders.payouts.to', token = 'orders.token', amount = 'orders.payouts.amount' }}, \
-             {{ to = '{STRANGER}', token = '@contract', amount = '2' }}, \
+             {{ to = '{UNKNOWN_PARTY}', token = '@contract', amount = '2' }}, \
              {{ to = '@contract', asset = 'native', amount = '@value' }}"
         ),
     );
     let settle = |last: u8| {
         let orders =
-            format!("[({USDC}, [({DESK}, 1), ({STRANGER}, {last})]), ({SAFE}, [])], \"a\nb\"");
+            format!("[({USDC}, [({DESK}, 1), ({UNKNOWN_PARTY}, {last})]), ({SAFE}, [])], \"a\nb\"");
         call(CONTRACT, 3, encode("settle((address,(address,uint128)[])[],string)", &orders))
     };
     let outline = approved(decide(&rules, &settle(9)));
     let expected = [
         (DESK, USDC_ASSET, 1),
-        (STRANGER, USDC_ASSET, 9),
-        (STRANGER, Asset::Erc20(bytes_of(CONTRACT)), 2),
+        (UNKNOWN_PARTY, USDC_ASSET, 9),
+        (UNKNOWN_PARTY, Asset::Erc20(bytes_of(CONTRACT)), 2),
         (CONTRACT, Asset::Native, 3),
     ];
     assert_eq!(counted(&outline), expected);

@@ -17,8 +17,8 @@ fn a_selector_keeps_allowing_a_built_in_call_and_its_transfers_are_checked() {
         let pay = |to, amount| {
             decide_as("'contract_call'", &rules, &[BLOCKED], &safe_payment(to, amount))
         };
-        assert_eq!(counted(&approved(pay(STRANGER, 10))), [(STRANGER, USDC_ASSET, 10)]);
-        assert_eq!(denied(&pay(STRANGER, 11)), [Code::Limit]);
+        assert_eq!(counted(&approved(pay(UNKNOWN_PARTY, 10))), [(UNKNOWN_PARTY, USDC_ASSET, 10)]);
+        assert_eq!(denied(&pay(UNKNOWN_PARTY, 11)), [Code::Limit]);
         assert_denied(&pay(BLOCKED, 1), "block list");
     }
     // An ordinary rule does not widen the wallet's kinds.
@@ -30,7 +30,7 @@ fn a_selector_keeps_allowing_a_built_in_call_and_its_transfers_are_checked() {
 #[test]
 fn a_nested_call_needs_its_own_rule_and_meets_the_outer_conditions() {
     let unknown = through_safe(CONTRACT, &encode("poke(uint8)", "1"));
-    let defined = through_safe(DISPERSE, &disperse(USDC, &[STRANGER], &[1]));
+    let defined = through_safe(DISPERSE, &disperse(USDC, &[UNKNOWN_PARTY], &[1]));
     let outer = |rest| allow("safe", &by_selector(SAFE, EXEC), rest);
     let inner = allow("poke", &by_selector(CONTRACT, "poke(uint8)"), "");
     let verdict = decide(&outer(""), &unknown);

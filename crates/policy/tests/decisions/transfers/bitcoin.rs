@@ -7,7 +7,7 @@ use quorate_policy::transaction::Scheme;
 
 use super::*;
 use crate::chains::keys::Local;
-use crate::chains::psbt::{CHAIN, Case as Psbt, Output, script, stranger};
+use crate::chains::psbt::{CHAIN, Case as Psbt, Output, script, unknown_party};
 
 fn keys() -> Local {
     Local::new(Scheme::Ecdsa, 7)
@@ -34,8 +34,11 @@ fn change(path: &[u32], satoshi: u64) -> Output {
 
 /// Pays 40,000 and 30,000 satoshi, with a fee of 2,000.
 fn batch() -> Psbt {
-    let outputs =
-        vec![output(stranger(1), 40_000), output(stranger(2), 30_000), change(&[3, 1, 4], 28_000)];
+    let outputs = vec![
+        output(unknown_party(1), 40_000),
+        output(unknown_party(2), 30_000),
+        change(&[3, 1, 4], 28_000),
+    ];
     Psbt { outputs, ..Psbt::new(Scheme::Ecdsa) }
 }
 
@@ -46,7 +49,7 @@ fn attempt(party: &Party, psbt: &Psbt, transfers: &[SignedIntent]) -> SignedInte
 }
 
 fn both(party: &Party) -> [SignedIntent; 2] {
-    [transfer(party, &stranger(1), 40_000), transfer(party, &stranger(2), 30_000)]
+    [transfer(party, &unknown_party(1), 40_000), transfer(party, &unknown_party(2), 30_000)]
 }
 
 #[test]
@@ -57,8 +60,8 @@ fn a_batch_has_one_output_for_each_transfer_and_nothing_else() {
     type Edit = fn(&mut Psbt);
     let edits: [(Edit, &str); 10] = [
         (|it| it.outputs.swap(0, 1), "transfer's amount"),
-        (|it| it.outputs[1].script = stranger(3), "transfer's recipient"),
-        (|it| it.outputs[2] = output(stranger(3), 28_000), "one payment for each"),
+        (|it| it.outputs[1].script = unknown_party(3), "transfer's recipient"),
+        (|it| it.outputs[2] = output(unknown_party(3), 28_000), "one payment for each"),
         (|it| it.outputs.push(change(&[3], 1_000)), "one for change"),
         (|it| it.outputs.push(output(ScriptBuf::new_op_return([1]), 0)), "memo or data"),
         (|it| it.outputs[2] = change(&[3, 1, 20], 28_000), "its change must"),
@@ -78,12 +81,12 @@ fn a_batch_has_one_output_for_each_transfer_and_nothing_else() {
     let unspent = transfers.iter().map(|it| claim(it, [1; 32])).collect();
     let unspent = party.attempt(batch().maps(0).write(), 0, unspent);
     party.assert_denied(&unspent, Code::Undecodable, "conflict key");
-    party.assert_denied(&transfer(&party, &stranger(1), 293), Code::Undecodable, "dust");
+    party.assert_denied(&transfer(&party, &unknown_party(1), 293), Code::Undecodable, "dust");
 
     let cancellation = |outputs| attempt(&party, &Psbt { outputs, ..batch() }, &[]);
     party.approved(&cancellation(vec![change(&[3], 99_000)]), &[]);
     party.assert_denied(
-        &cancellation(vec![output(stranger(1), 99_000)]),
+        &cancellation(vec![output(unknown_party(1), 99_000)]),
         Code::Undecodable,
         "only",
     );
@@ -113,7 +116,7 @@ fn a_batch_does_not_evade_a_count_limit() {
         party(&format!("{ANYWHERE}limits = [{{ scope = 'wallet', window = '1d', count = 1 }}]"));
     let transfers = both(&party);
     party.assert_denied(&attempt(&party, &batch(), &transfers), Code::Limit, "allows no batch");
-    let outputs = vec![output(stranger(1), 40_000), change(&[3], 59_000)];
+    let outputs = vec![output(unknown_party(1), 40_000), change(&[3], 59_000)];
     party.approved(&attempt(&party, &Psbt { outputs, ..batch() }, &transfers[..1]), &[]);
 }
 
@@ -127,7 +130,7 @@ fn a_sweep_to_the_main_address_is_a_payment() {
     party.assert_denied(&attempt(&party, &psbt, &sweep), Code::KindNotAllowed, "does not belong");
     psbt.inputs[0].path = vec![3, 0, 9];
     assert_eq!(party.approved(&attempt(&party, &psbt, &sweep), &[]).debits().len(), 1);
-    psbt.outputs[1] = output(stranger(1), 9_000);
+    psbt.outputs[1] = output(unknown_party(1), 9_000);
     party.assert_denied(&attempt(&party, &psbt, &sweep), Code::Undecodable, "transfer's amount");
 }
 

@@ -108,7 +108,7 @@ fn a_round_ends_with_enough_distinct_observers_who_agree() {
 }
 
 #[test]
-fn waivers_are_left_to_the_node_and_each_round_counts_separately() {
+fn non_signing_commitments_are_left_to_the_node_and_each_round_counts_separately() {
     let party = party(ANYWHERE);
     let transfer = party.transfer(&usdc(7), "1");
     let first = party.approved(&next_round(&party, &transfer, Vec::new()), &[]);

@@ -27,7 +27,7 @@ pub(crate) const LIMIT: u64 = 20_000_000;
 
 /// One node's reservations on the test policy's only limit counter, by request.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Books {
+pub(crate) struct QuotaLedger {
     booked: BTreeMap<[u8; 32], Part>,
     pub(crate) signed: BTreeSet<[u8; 32]>,
     waived: BTreeSet<[u8; 32]>,
@@ -58,7 +58,7 @@ fn full() -> Failure {
     Failure::new(FailureCode::Limit, "no room in these books")
 }
 
-impl Books {
+impl QuotaLedger {
     /// Adds a reservation, as if made through another coordinator.
     pub(crate) fn fill(&mut self, amount: u64) {
         let part = Part::of(Amount::from_u64(amount), 1);
@@ -86,7 +86,7 @@ impl Books {
     }
 
     /// Reserves a quota share and returns the proof.
-    pub(crate) fn vouch(
+    pub(crate) fn reserve_quota(
         &mut self,
         identity: &IdentityKey,
         key: &PublicKeyPackage,
@@ -97,32 +97,32 @@ impl Books {
         let [wanted] = &announce.parts[..] else {
             panic!("the policy has one limit: {:?}", announce.parts);
         };
-        let meter = wanted.meter.as_ref().expect("a meter");
-        assert_eq!(meter.scope, "wallet/hot/native");
+        let counter = wanted.meter.as_ref().expect("a meter");
+        assert_eq!(counter.scope, "wallet/hot/native");
         let bytes = wanted.part.as_ref().try_into().expect("32 bytes");
         let part = self.book(signed.digest(), Part::from_be_bytes(bytes))?;
-        let window = quorate_policy::time::Period::from_ms(meter.window_ms);
+        let window = quorate_policy::time::Period::from_ms(counter.window_ms);
         let counted = quorate_policy::meter::Counted::Amounts;
-        let meter = quorate_policy::meter::Meter::named(&meter.scope, window, counted);
-        let mut voucher = Voucher {
+        let counter = quorate_policy::meter::Meter::named(&counter.scope, window, counted);
+        let mut proof = Voucher {
             intent: signed.digest(),
             node_id: *identity.public().node_id().as_bytes(),
             key_id: *key.key_id().as_bytes(),
             sharing: (0, 0),
             given_ms: now_ms(),
-            parts: vec![(meter.expect("valid").digest(), part)],
+            parts: vec![(counter.expect("valid").digest(), part)],
             signature: [0; 64],
         };
-        voucher.signature = identity.sign(&voucher.digest("c-test"));
-        Ok(voucher.encode())
+        proof.signature = identity.sign(&proof.digest("c-test"));
+        Ok(proof.encode())
     }
 
     /// Reserves a signer's quota share: whatever the other nodes' proofs do not cover.
     pub(crate) fn sign(&mut self, sign: &v1::Sign) -> Result<(), Failure> {
         let signed = SignedIntent::decode(&sign.signed_intent).expect("decodes");
         let told = sign.vouchers.iter().map(|bytes| {
-            let voucher = Voucher::decode(bytes).expect("decodes");
-            voucher.parts[0].1
+            let proof = Voucher::decode(bytes).expect("decodes");
+            proof.parts[0].1
         });
         let told = told.fold(Part::ZERO, Part::saturating_add);
         self.book(signed.digest(), own_part(asked(&signed), 2, told))?;
@@ -133,11 +133,11 @@ impl Books {
         Ok(())
     }
 
-    pub(crate) fn rooms(&self, query: &v1::RoomQuery) -> v1::Booked {
+    pub(crate) fn quota_usage(&self, query: &v1::RoomQuery) -> v1::Booked {
         let sum =
             v1::BookedAt { at_ms: now_ms(), part: self.total().to_be_bytes().to_vec().into() };
-        let meter = v1::MeterBooked { sums: vec![sum] };
-        v1::Booked { meters: vec![meter; query.meters.len()], since_ms: 0 }
+        let counter = v1::MeterBooked { sums: vec![sum] };
+        v1::Booked { meters: vec![counter; query.meters.len()], since_ms: 0 }
     }
 
     pub(crate) fn waive(
@@ -152,18 +152,18 @@ impl Books {
             return Err(Failure::new(FailureCode::Conflict, message));
         }
         self.waived.insert(id);
-        let mut waiver = Waiver {
+        let mut commitment = Waiver {
             intent: id,
             node_id: *identity.public().node_id().as_bytes(),
             key_id: *key.key_id().as_bytes(),
             sharing: (0, 0),
             signature: [0; 64],
         };
-        waiver.signature = identity.sign(&waiver.digest("c-test"));
-        Ok(waiver.encode())
+        commitment.signature = identity.sign(&commitment.digest("c-test"));
+        Ok(commitment.encode())
     }
 
-    pub(crate) fn give_back(&mut self, call: &v1::GiveBack) -> v1::Kept {
+    pub(crate) fn refund(&mut self, call: &v1::GiveBack) -> v1::Kept {
         assert_eq!(call.waivers.len(), 3, "all members have waived");
         let digest: [u8; 32] = call.intent_digest.as_ref().try_into().expect("32 bytes");
         self.booked.remove(&digest);
