@@ -68,10 +68,10 @@ fn filled(path: &Path) {
     }
     drop(store);
     drop(open(path).unwrap());
-    until_released(path);
+    wait_released(path);
 }
 
-fn until_released(path: &Path) {
+fn wait_released(path: &Path) {
     drop(open(path).unwrap());
     until_released(path);
 }
@@ -322,7 +322,7 @@ fn pruning_keeps_the_chain_and_the_clock_never_goes_back() {
     );
     assert_eq!(contents.mark, Some(mark(2)));
     drop(store);
-    until_released(&path);
+    wait_released(&path);
     edit(&path, "DELETE FROM pairs WHERE number = 3");
     assert_eq!(damage_at(open(&path).unwrap_err()), ("pairs", 3));
 }
@@ -389,7 +389,7 @@ fn a_killed_process_loses_no_acknowledged_commit() {
             .durable_blocking()
             .unwrap();
         drop(store);
-        until_released(&path);
+        wait_released(&path);
         let fresh = dir.path().join(format!("{round}.db"));
         new_store(&fresh);
         std::fs::rename(&fresh, &path).unwrap();

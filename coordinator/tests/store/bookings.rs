@@ -20,7 +20,10 @@ use quorate_policy::time::Period;
 use quorate_proto::v1;
 use quorate_testkit::size::quick_or_full;
 
-use super::{Backend, SqliteBackend, approve, debit, id, judgement, new, release, scope, wait};
+use super::{
+    Backend, PostgresBackend, SqliteBackend, approve, debit, id, judgement, new, release, scope,
+    wait,
+};
 
 const HOUR: u64 = 3_600_000;
 const NOW: u64 = 1_796_083_200_000;

@@ -27,7 +27,7 @@ pub(crate) use quorate_testkit::people::person_key as key;
 use signer_node::clock::Reading;
 use signer_node::config::{Config, Unlock};
 use signer_node::engine::{Engine, FRAME_VERSION, OpenError};
-use signer_node::init::{InitError, PublicIdentity};
+use signer_node::init::{InitError, PublicIdentity, create_store};
 use signer_node::store::StoreError;
 use tokio::runtime::{Handle, Runtime};
 

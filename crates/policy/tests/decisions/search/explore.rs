@@ -11,7 +11,6 @@ use std::rc::Rc;
 
 use quorate_policy::internal::address_book::{EntryQuery, EntryState};
 use quorate_policy::records::RecordId;
-use quorate_testkit::size;
 use quorate_testkit::size::quick_or_full;
 
 use super::catalogue::{Action, Item, credential, moment};
