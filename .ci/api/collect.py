@@ -16,7 +16,7 @@ FACADES = {
     "coordinator-engine": "coordinator",
 }
 # Packages whose libraries no external program uses.
-WITHOUT_API = {"all-chains", "benches", "quorate-node-cli", "quorate-testkit"}
+WITHOUT_API = {"all-chains", "benches", "quickstart", "quorate-node-cli", "quorate-testkit"}
 
 
 def ids_in(value):
