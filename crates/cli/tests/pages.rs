@@ -1,5 +1,5 @@
 //! Checks that `quorate` accepts every command in the documentation. Commands in code blocks must
-//! be complete; inline commands may be partial.
+//! be complete; inline commands may be partial. `.ci/manual.sh` has the other checks of the manual.
 #![expect(
     clippy::expect_used,
     clippy::arithmetic_side_effects,
@@ -30,6 +30,8 @@ fn pages() -> Vec<(PathBuf, String)> {
         }
     }
     paths.retain(|path| path.extension().is_some_and(|end| end == "md"));
+    // These pages are generated from the help, whose examples `help.rs` checks.
+    paths.retain(|path| !path.starts_with(root.join("docs/reference/cli")));
     let read = |path: PathBuf| {
         let text = fs::read_to_string(&path).expect("a page");
         (path, text)
@@ -150,4 +152,25 @@ fn a_wrong_command_is_found() {
         assert_eq!(problems(page).1.len(), 1, "{page}");
     }
     assert_eq!(problems("```sh\nquorate node status | grep x\n```").1.len(), 0);
+}
+
+#[test]
+fn the_readme_has_fewer_than_900_words() {
+    let readme = fs::read_to_string(repository().join("README.md")).expect("the README");
+    let count = readme.split_whitespace().count();
+    assert!(count < 900, "the README has {count} words; move details into the manual");
+}
+
+/// An operator copies these blocks during an incident. Whatever only a rehearsal needs belongs in a
+/// `practice:` comment; see `docs/runbooks/practice.sh`.
+#[test]
+fn runbook_blocks_have_no_rehearsal_code() {
+    let runbooks = repository().join("docs/runbooks");
+    for (path, page) in pages().iter().filter(|(path, _)| path.starts_with(&runbooks)) {
+        let blocks = page.split("```").filter_map(|piece| piece.strip_prefix("sh\n"));
+        for line in blocks.flat_map(str::lines) {
+            let marks = ["||", "$?", "$(", ";", "sleep ", "--yes", "practice"];
+            assert!(!marks.iter().any(|mark| line.contains(mark)), "{}: {line}", path.display());
+        }
+    }
 }

@@ -33,6 +33,7 @@ impl Channels {
     }
 }
 
+// ANCHOR: transport
 impl Transport for Channels {
     type Error = Infallible;
 
@@ -55,3 +56,4 @@ impl Transport for Channels {
         Ok(timeout(left, self.inbox.recv()).await.ok().flatten())
     }
 }
+// ANCHOR_END: transport
