@@ -1,0 +1,50 @@
+"""Checks or writes the generated pages, and the code that pages include."""
+
+import argparse
+import re
+import sys
+import textwrap
+from collections.abc import Iterator
+from pathlib import Path
+
+import alert_reference
+import cli_reference
+import config_reference
+from markup import GENERATED
+from repository import ROOT, exit_on, files, read
+
+# The comment names a file, and in it the lines between `ANCHOR: NAME` and `ANCHOR_END: NAME`.
+INCLUDE = re.compile(r"^(<!-- include: (\S+)#(\w+) -->\n```\w+\n).*?^```", re.MULTILINE | re.DOTALL)
+
+
+def include(block: re.Match[str]) -> str:
+    opening, path, anchor = block.groups()
+    code = re.search(rf"// ANCHOR: {anchor}\n(.*?) *// ANCHOR_END: {anchor}\n", read(path), re.DOTALL)
+    if not code:
+        sys.exit(f"{path} lacks the anchor {anchor}; restore it, or change the page")
+    return f"{opening}{textwrap.dedent(code[1])}```"
+
+
+def update(programs: Path, write: bool) -> Iterator[str]:
+    expected = cli_reference.pages(programs) | config_reference.pages() | alert_reference.pages()
+    current = {page: read(page) for page in files("*.md")}
+    for page in current.keys() - expected.keys():
+        expected[page] = INCLUDE.sub(include, current[page])
+        if current[page].startswith(GENERATED):
+            yield f"{page} is no longer generated; delete it"
+    for page, text in expected.items():
+        if current.get(page) == text:
+            continue
+        if write:
+            (ROOT / page).parent.mkdir(exist_ok=True)
+            (ROOT / page).write_text(text, encoding="utf-8")
+        else:
+            yield f"{page} is out of date; run .ci/manual.sh --write"
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--write", action="store_true")
+    parser.add_argument("programs", type=Path)
+    options = parser.parse_args()
+    exit_on(update(options.programs, options.write))
