@@ -7,6 +7,7 @@ mod fees;
 mod fields;
 pub(crate) mod holdings;
 mod logs;
+mod methods;
 pub(crate) mod nonce_use;
 mod nonces;
 mod plan;
@@ -16,7 +17,6 @@ mod track;
 mod transaction;
 
 use alloy_primitives::Address;
-use alloy_provider::Provider as _;
 use futures_util::future::BoxFuture;
 use quorate_policy::{
     amount::Amount,
@@ -27,6 +27,7 @@ pub use self::allowances::{Allowance, AllowanceList, Allowances, Standard};
 pub(crate) use self::blocks::EvmBlocks;
 use self::{
     chain::{AccountHead, ChainReader},
+    methods::EthClient,
     plan::Planner,
     track::Tracker,
     transaction::Sender,
@@ -72,12 +73,14 @@ impl EvmDriver {
 }
 
 fn identify(endpoint: Endpoint, chain: Chain) -> BoxFuture<'static, Result<bool, RpcError>> {
-    Box::pin(async move { Ok(Chain::Ethereum(endpoint.provider().get_chain_id().await?) == chain) })
+    Box::pin(
+        async move { Ok(Chain::Ethereum(EthClient::new(&endpoint).chain_id().await?) == chain) },
+    )
 }
 
 fn broadcast(endpoint: Endpoint, signed: Vec<u8>) -> BoxFuture<'static, Result<(), RpcError>> {
     Box::pin(async move {
-        match endpoint.provider().send_raw_transaction(&signed).await.map_err(RpcError::from) {
+        match EthClient::new(&endpoint).send_raw_transaction(&signed).await {
             Err(RpcError::Rejected { message, .. })
                 if ALREADY_SENT.iter().any(|it| message.to_lowercase().contains(it)) =>
             {

@@ -3,7 +3,6 @@
 mod endpoint;
 #[cfg(test)]
 mod tests;
-mod transport;
 
 use std::{sync::Arc, time::Duration};
 

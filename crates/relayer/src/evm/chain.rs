@@ -1,7 +1,6 @@
 //! Reads an EVM chain. No value rests on fewer endpoints than the quorum.
 
 use alloy_primitives::{Address, B256, Bytes, TxKind, U64, U128, U256, address};
-use alloy_provider::Provider as _;
 use alloy_rpc_types_eth::{BlockNumberOrTag, TransactionInput, TransactionRequest};
 use alloy_sol_types::SolCall as _;
 use quorate_policy::chain::Asset;
@@ -11,6 +10,7 @@ use serde_json::json;
 use super::{
     fees::Market,
     fields,
+    methods::EthClient,
     transaction::{Call, balanceOfCall, getL1FeeCall},
 };
 use crate::rpc::{Endpoint, Endpoints, RpcError};
@@ -129,7 +129,7 @@ pub(super) struct ChainReader {
 
 impl ChainReader {
     pub(super) async fn height(&self) -> Result<u64, RpcError> {
-        self.endpoints.ranked(|it| async move { Ok(it.provider().get_block_number().await?) }).await
+        self.endpoints.ranked(|it| async move { EthClient::new(&it).block_number().await }).await
     }
 
     pub(super) async fn head(&self) -> Result<AccountHead, RpcError> {
@@ -140,7 +140,7 @@ impl ChainReader {
     pub(super) async fn nonce(&self, block: BlockNumberOrTag) -> Result<u64, RpcError> {
         let address = self.address;
         let ask = |it: Endpoint| async move {
-            Ok(it.provider().get_transaction_count(address).block_id(block.into()).await?)
+            EthClient::new(&it).transaction_count(address, block).await
         };
         self.endpoints.ranked(ask).await
     }
@@ -162,7 +162,7 @@ impl ChainReader {
     ) -> Result<Option<U256>, RpcError> {
         let ask = |it: Endpoint| async move {
             let Asset::Erc20(token) = asset else {
-                return Ok(Some(it.provider().get_balance(owner).number(height).await?));
+                return Ok(Some(EthClient::new(&it).balance(owner, height).await?));
             };
             read_number(&it, token.into(), balanceOfCall { owner }.abi_encode(), height).await
         };
@@ -175,14 +175,14 @@ impl ChainReader {
         };
         let base_fee = self.endpoints.ranked(base_fee).await?;
         let tip = |it: Endpoint| async move {
-            let provider = it.provider();
+            let mut client = EthClient::new(&it);
             if base_fee.is_some() {
-                match provider.get_max_priority_fee_per_gas().await.map_err(RpcError::from) {
+                match client.max_priority_fee().await {
                     Err(RpcError::Rejected { .. }) => {}
                     answer => return answer,
                 }
             }
-            Ok(provider.get_gas_price().await?.saturating_sub(base_fee.unwrap_or(0)))
+            Ok(client.gas_price().await?.saturating_sub(base_fee.unwrap_or(0)))
         };
         Ok(Market { base_fee, tip: self.endpoints.ranked(tip).await?.max(min_tip) })
     }
@@ -210,15 +210,15 @@ impl ChainReader {
     pub(super) async fn simulate(&self, call: &Call, height: u64) -> Result<Simulation, RpcError> {
         let request = &request(Some(self.address), call);
         let run = |it: Endpoint| async move {
-            let provider = it.provider();
+            let mut client = EthClient::new(&it);
             if !call.input.is_empty() {
                 // Some tokens, such as USDT, return nothing.
-                let output = provider.call(request.clone()).block(height.into()).await?;
+                let output = client.call(request, height).await?;
                 if !output.is_empty() && output.iter().all(|byte| *byte == 0) {
                     return Ok(Simulation::Fails("the token returns false".to_owned()));
                 }
             }
-            Ok(Simulation::Uses(provider.estimate_gas(request.clone()).block(height.into()).await?))
+            Ok(Simulation::Uses(client.estimate_gas(request, height).await?))
         };
         let ask = |it| {
             let running = run(it);
@@ -261,9 +261,11 @@ impl ChainReader {
         let confirmations = self.confirmations;
         let ask = |it: Endpoint| async move {
             let height = match confirmations {
-                Some(depth) => {
-                    it.provider().get_block_number().await?.saturating_add(1).saturating_sub(depth)
-                }
+                Some(depth) => EthClient::new(&it)
+                    .block_number()
+                    .await?
+                    .saturating_add(1)
+                    .saturating_sub(depth),
                 None => header(&it, BlockNumberOrTag::Finalized).await?.number.to(),
             };
             Ok((it.name().to_owned(), height))
@@ -362,13 +364,7 @@ pub(super) async fn read(
     height: u64,
 ) -> Result<Option<Bytes>, RpcError> {
     let call = Call { to, value: U256::ZERO, input: input.into() };
-    match endpoint
-        .provider()
-        .call(request(None, &call))
-        .block(height.into())
-        .await
-        .map_err(RpcError::from)
-    {
+    match EthClient::new(endpoint).call(&request(None, &call), height).await {
         Ok(output) => Ok(Some(output)),
         Err(RpcError::Rejected { message, .. }) if message.contains("revert") => Ok(None),
         Err(error) => Err(error),

@@ -5,7 +5,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use alloy_provider::RootProvider;
 use quorate_policy::chain::Chain;
 use quorate_service::{
     internal::{caller_with_limit, post_below},
@@ -15,7 +14,7 @@ use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json, value::RawValue};
 use tokio::sync::Semaphore;
 
-use super::{IdentityCheck, RpcError, present, transport};
+use super::{IdentityCheck, RpcError, present};
 use crate::{
     settings::{Credentials, EndpointSettings},
     text::printable,
@@ -124,11 +123,6 @@ impl Endpoint {
         RpcError::Invalid(format!("{}: {cause}", self.0.name))
     }
 
-    /// Returns an EVM provider that calls only this endpoint.
-    pub(crate) fn provider(&self) -> RootProvider {
-        transport::provider(self.clone())
-    }
-
     /// Makes a JSON-RPC call.
     pub(crate) async fn call<T: DeserializeOwned>(
         &self,
@@ -165,7 +159,7 @@ impl Endpoint {
     }
 
     /// Sends a JSON-RPC request and returns its result.
-    pub(super) async fn json_rpc(
+    pub(crate) async fn json_rpc(
         &self,
         request: String,
         timeout: Option<Duration>,
