@@ -19,6 +19,8 @@ use tokio::sync::Semaphore;
 
 use crate::{feed::is_terminal, metrics::Metrics, settings::Config, text::printable};
 
+const LOG_TARGET: &str = "quorate_relayer::cluster";
+
 /// The pause after a failed call to the coordinator.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const SIGNING_WAIT: Duration = Duration::from_secs(30);
@@ -107,7 +109,11 @@ impl Cluster {
             match connect(config).await {
                 Err(error @ (Error::Retry(_) | Error::Fix(Fix::Unknown { .. }))) => {
                     if !std::mem::replace(&mut is_logged, true) {
-                        tracing::warn!(%error, "coordinator unavailable or without a policy; waiting");
+                        tracing::warn!(
+                            target: LOG_TARGET,
+                            %error,
+                            "coordinator unavailable or without a policy; waiting"
+                        );
                     }
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
@@ -191,7 +197,7 @@ impl Cluster {
         let call = service.report_chain_state(report);
         let ignored = internal::call(&self.client, Duration::ZERO, call).await?.ignored.len();
         if ignored > 0 {
-            tracing::debug!(ignored, "the coordinator ignored reports");
+            tracing::debug!(target: LOG_TARGET, ignored, "the coordinator ignored reports");
         }
         Ok(())
     }

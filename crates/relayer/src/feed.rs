@@ -24,6 +24,8 @@ use crate::{
     journal::SignedAttempt,
 };
 
+const LOG_TARGET: &str = "quorate_relayer::feed";
+
 const WAIT_MS: u32 = 3_000;
 /// The shortest time between polls. The relayer's own reports end a wait, so it would spin.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);
@@ -171,7 +173,11 @@ impl Feed {
                 }
                 Err(error) => {
                     if !std::mem::replace(&mut self.is_failing, true) {
-                        tracing::warn!(%error, "failed to poll the coordinator; retrying");
+                        tracing::warn!(
+                            target: LOG_TARGET,
+                            %error,
+                            "failed to poll the coordinator; retrying"
+                        );
                     }
                     self.restart();
                     tokio::time::sleep(RETRY_PAUSE).await;
@@ -219,6 +225,7 @@ impl Feed {
         if updates.len() < count {
             let count = count.saturating_sub(updates.len());
             tracing::warn!(
+                target: LOG_TARGET,
                 count,
                 "ignored transfers that are malformed or do not match the policy"
             );

@@ -19,6 +19,8 @@ use crate::{
     worker::{UNPAID, record_of},
 };
 
+const LOG_TARGET: &str = "quorate_relayer::observer";
+
 /// The age at which an unsettled round is checked although the relayer has not reported it unpaid.
 const STALE_MS: u64 = 600_000;
 const FIRST_PAUSE_MS: u64 = 2_000;
@@ -62,7 +64,7 @@ pub async fn observe(
     let (chains, metrics) = (Arc::new(Chains::new(&config)?), Arc::new(Metrics::default()));
     let watch = async {
         let cluster = Cluster::open(&config, key, Arc::clone(&metrics)).await?;
-        tracing::info!(id = config.id, "observer started");
+        tracing::info!(target: LOG_TARGET, id = config.id, "observer started");
         let (mut feed, mut candidates) = (Feed::new(&config.id, ""), BTreeMap::new());
         loop {
             for update in feed.next(&cluster).await.updates {
@@ -186,10 +188,22 @@ async fn check_if_due(cluster: &Cluster, chains: &Chains, candidate: &mut Candid
         Ok(Some(block)) if candidate.proven_at.is_none() => {
             candidate.proven_at = Some(block);
             cluster.metrics.count(Event::Observed);
-            tracing::info!(transfer, round, block, "observed a round as unpaid");
+            tracing::info!(
+                target: LOG_TARGET,
+                transfer,
+                round,
+                block,
+                "observed a round as unpaid"
+            );
         }
         Ok(_) => {}
-        Err(error) => tracing::warn!(transfer, round, error, "failed to check a round; will retry"),
+        Err(error) => tracing::warn!(
+            target: LOG_TARGET,
+            transfer,
+            round,
+            error,
+            "failed to check a round; will retry"
+        ),
     }
 }
 

@@ -26,6 +26,8 @@ use crate::{
     worker,
 };
 
+const LOG_TARGET: &str = "quorate_relayer::relayer";
+
 const PRUNE_INTERVAL: Duration = Duration::from_secs(3_600);
 /// The time allowed for the last reports at shutdown.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -82,7 +84,12 @@ pub async fn run(
             is_standby: AtomicBool::new(true),
             inboxes: Mutex::default(),
         });
-        tracing::info!(id = config.id, instance = relayer.journal.instance(), "relayer started");
+        tracing::info!(
+            target: LOG_TARGET,
+            id = config.id,
+            instance = relayer.journal.instance(),
+            "relayer started"
+        );
         // Every step is journalled before it takes effect, so workers can stop anywhere.
         tokio::select! {
             error = relayer.route() => return Err(error),
@@ -91,7 +98,10 @@ pub async fn run(
         }
         let flushed = tokio::time::timeout(FLUSH_TIMEOUT, relayer.reports.flush(&relayer.cluster));
         if !matches!(flushed.await, Ok(Ok(()))) {
-            tracing::warn!("reports not delivered; they are sent again after the next start");
+            tracing::warn!(
+                target: LOG_TARGET,
+                "reports not delivered; they are sent again after the next start"
+            );
         }
         Ok(())
     };
@@ -121,7 +131,7 @@ impl Relayer {
                 }
             };
             if self.is_standby.swap(page.is_standby, Ordering::Relaxed) != page.is_standby {
-                tracing::info!(standby = page.is_standby, "role changed");
+                tracing::info!(target: LOG_TARGET, standby = page.is_standby, "role changed");
             }
             // Main addresses always have a worker, which reports their balances.
             let policy = self.cluster.policy();

@@ -13,6 +13,8 @@ use tokio::sync::Notify;
 
 use crate::cluster::{Cluster, RETRY_PAUSE};
 
+const LOG_TARGET: &str = "quorate_relayer::reports";
+
 /// The most transfers, and the most balances, in one report.
 const MAX_BATCH: usize = 256;
 /// The pause between reports, in which a batch builds up.
@@ -46,7 +48,7 @@ impl ReportQueue {
         loop {
             self.added.notified().await;
             while let Err(error) = self.flush(cluster).await {
-                tracing::debug!(%error, "failed to report; retrying");
+                tracing::debug!(target: LOG_TARGET, %error, "failed to report; retrying");
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
             tokio::time::sleep(BATCH_PAUSE).await;
@@ -68,7 +70,11 @@ impl ReportQueue {
                 Ok(()) => {}
                 Err(error @ Error::Retry(_)) => return Err(error),
                 // The next full poll shows which reports the coordinator lacks.
-                Err(error) => tracing::warn!(%error, "the coordinator refused a report"),
+                Err(error) => tracing::warn!(
+                    target: LOG_TARGET,
+                    %error,
+                    "the coordinator refused a report"
+                ),
             }
             let mut pending = self.pending();
             for sent in transfers {

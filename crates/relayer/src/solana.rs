@@ -29,6 +29,8 @@ use crate::{
     rpc::{Endpoint, RpcError},
 };
 
+const LOG_TARGET: &str = "quorate_relayer::solana";
+
 pub(crate) const FACTORY: DriverFactory = DriverFactory {
     identify: |endpoint, chain| Box::pin(node::identify(endpoint, chain)),
     broadcast: |endpoint, signed| Box::pin(node::broadcast(endpoint, signed)),
@@ -75,7 +77,12 @@ impl Driver for SolanaDriver {
         Box::pin(async move {
             let mut plan = self.plan_attempts(work).await?;
             if let Err(error) = self.plan_reclaim(work, &mut plan).await {
-                tracing::warn!(wallet = self.account.wallet.id, %error, "failed to reclaim markers");
+                tracing::warn!(
+                    target: LOG_TARGET,
+                    wallet = self.account.wallet.id,
+                    %error,
+                    "failed to reclaim markers"
+                );
             }
             Ok(plan)
         })

@@ -41,6 +41,8 @@ use crate::{
     settings::Config,
 };
 
+const LOG_TARGET: &str = "quorate_relayer::watcher";
+
 /// Creates an incident directory. Its arguments are the path, the opener's id and the reason.
 pub type OpenIncident = fn(&Path, &str, String) -> Result<(), String>;
 
@@ -112,7 +114,12 @@ impl Watcher {
                 Err(StepError::Journal(error)) => return Err(error),
                 Err(error) => {
                     if !was_failing {
-                        tracing::warn!(task = task.name(), %error, "step failed; retrying");
+                        tracing::warn!(
+                            target: LOG_TARGET,
+                            task = task.name(),
+                            %error,
+                            "step failed; retrying"
+                        );
                     }
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
@@ -183,7 +190,12 @@ pub async fn watch(
             metrics: Arc::clone(&metrics),
             changed: watch::Sender::new(()),
         });
-        tracing::info!(id = config.id, freeze = watcher.settings.freeze, "watcher started");
+        tracing::info!(
+            target: LOG_TARGET,
+            id = config.id,
+            freeze = watcher.settings.freeze,
+            "watcher started"
+        );
         let (mut tasks, shared) = (JoinSet::new(), || Arc::clone(&watcher));
         tasks.spawn(shared().repeat(directory::Refresher::new(&chains)));
         tasks.spawn(shared().repeat(requests::Matcher::default()));

@@ -42,6 +42,8 @@ use crate::{
     service::OpenAccount,
 };
 
+const LOG_TARGET: &str = "quorate_relayer::worker";
+
 /// The shortest time between two steps, unless `poll_interval` is shorter.
 const MIN_STEP_INTERVAL: Duration = Duration::from_millis(250);
 /// The pause before an account that could not be opened is tried again.
@@ -101,7 +103,12 @@ pub(crate) async fn run(
     let open = loop {
         match relayer.chains.open(&relayer.cluster.client, &name).await {
             Ok(open) => break open,
-            Err(error) => tracing::warn!(account = name, error, "cannot send from this account"),
+            Err(error) => tracing::warn!(
+                target: LOG_TARGET,
+                account = name,
+                error,
+                "cannot send from this account"
+            ),
         }
         sleep(OPEN_PAUSE).await;
     };
@@ -205,7 +212,11 @@ impl Worker {
         let mut settled = Vec::new();
         for (job, progress) in jobs.into_iter().zip(progress) {
             if matches!((&job.progress, &progress), (Progress::Included(_), Progress::Pending)) {
-                tracing::warn!(transfer = hex::encode(job.id), "a reorg removed the transaction");
+                tracing::warn!(
+                    target: LOG_TARGET,
+                    transfer = hex::encode(job.id),
+                    "a reorg removed the transaction"
+                );
                 self.relayer.cluster.metrics.count(Event::Reorg);
                 self.rebroadcast = Timer::default();
             }
@@ -228,7 +239,15 @@ impl Worker {
             };
             self.relayer.cluster.metrics.count(event);
             let transfer = hex::encode(transfer_id);
-            tracing::info!(transfer, round, outcome, transaction_hash, problem, "round closed");
+            tracing::info!(
+                target: LOG_TARGET,
+                transfer,
+                round,
+                outcome,
+                transaction_hash,
+                problem,
+                "round closed"
+            );
         }
         let attempts = self.state.close(&outcomes);
         self.relayer.journal.close(outcomes, attempts).await
@@ -311,7 +330,12 @@ impl Worker {
     fn report_failure(&mut self, error: &RpcError) {
         self.failures = self.failures.saturating_add(1);
         if self.failures == TOLERATED_FAILURES {
-            tracing::warn!(account = self.name, %error, "cannot read the chain; retrying");
+            tracing::warn!(
+                target: LOG_TARGET,
+                account = self.name,
+                %error,
+                "cannot read the chain; retrying"
+            );
         }
         let problem = match error {
             RpcError::Disagreement(_) => Problem::RpcDisagree,
@@ -360,7 +384,13 @@ impl Worker {
                     && !problem.is_empty()
                 {
                     let transfer = hex::encode(job.id);
-                    tracing::warn!(transfer, problem, detail, "transfer blocked");
+                    tracing::warn!(
+                        target: LOG_TARGET,
+                        transfer,
+                        problem,
+                        detail,
+                        "transfer blocked"
+                    );
                 }
                 self.relayer.reports.add_transfer(transfer.reported.insert(news).clone());
             }
@@ -381,7 +411,13 @@ impl Worker {
                     block,
                     ..Default::default()
                 }),
-                Err(error) => tracing::debug!(account = self.name, %asset, %error, "no balance"),
+                Err(error) => tracing::debug!(
+                    target: LOG_TARGET,
+                    account = self.name,
+                    %asset,
+                    %error,
+                    "no balance"
+                ),
             }
         }
     }

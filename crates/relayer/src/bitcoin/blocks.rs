@@ -17,6 +17,8 @@ use crate::{
     },
 };
 
+const LOG_TARGET: &str = "quorate_relayer::bitcoin::blocks";
+
 /// The most senders or recipients that are kept of one transaction.
 const MAX_COUNTERPARTIES: usize = 256;
 
@@ -146,7 +148,12 @@ impl BitcoinBlocks {
             return Ok(());
         }
         let scripts: Vec<ScriptBuf> = new.iter().filter_map(script_of).collect();
-        tracing::info!(%chain, addresses = scripts.len(), "looking up existing coins");
+        tracing::info!(
+            target: LOG_TARGET,
+            %chain,
+            addresses = scripts.len(),
+            "looking up existing coins"
+        );
         for part in scripts.chunks(MAX_SCRIPTS) {
             let part: Vec<&Script> = part.iter().map(ScriptBuf::as_script).collect();
             let mut found = Vec::new();

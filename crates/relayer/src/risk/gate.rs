@@ -23,6 +23,8 @@ use crate::{
     text::printable,
 };
 
+const LOG_TARGET: &str = "quorate_relayer::risk::gate";
+
 /// The maximum size of a question, which holds a transaction of up to 1 MiB in hex.
 const MAX_QUESTION: usize = 4 << 20;
 
@@ -128,7 +130,7 @@ impl Responder {
             Ok(body) => loopback::response(StatusCode::OK, body),
             Err((status, message)) => {
                 let error = printable(&message);
-                tracing::warn!(error, "question not answered");
+                tracing::warn!(target: LOG_TARGET, error, "question not answered");
                 loopback::response(status, json!({ "error": error }).to_string())
             }
         }

@@ -20,6 +20,8 @@ use crate::{
     text::printable,
 };
 
+const LOG_TARGET: &str = "quorate_relayer::rpc::endpoint";
+
 /// The largest response, in bytes.
 const MAX_RESPONSE: usize = 32 << 20;
 const MAX_TIMEOUT: Duration = Duration::from_secs(15 * 60);
@@ -258,7 +260,7 @@ impl Endpoint {
         let mut health = self.health();
         // An identity check alone proves little: a slow or rate-limited endpoint passes it too.
         if health.identified.is_some() && std::mem::take(&mut health.failures) > 0 {
-            tracing::info!(endpoint = self.0.name, "RPC endpoint recovered");
+            tracing::info!(target: LOG_TARGET, endpoint = self.0.name, "RPC endpoint recovered");
         }
     }
 
@@ -278,7 +280,12 @@ impl Endpoint {
         if self.check_pause().is_ok() {
             let mut health = self.health();
             if health.failures == 0 {
-                tracing::warn!(endpoint = self.0.name, cause, "RPC endpoint unavailable");
+                tracing::warn!(
+                    target: LOG_TARGET,
+                    endpoint = self.0.name,
+                    cause,
+                    "RPC endpoint unavailable"
+                );
             }
             let pause = FIRST_PAUSE.saturating_mul(2_u32.saturating_pow(health.failures));
             let pause = pause.min(MAX_PAUSE).max(at_least.unwrap_or_default().min(MAX_RETRY_AFTER));

@@ -26,6 +26,8 @@ use super::{
 };
 use crate::{evm::nonce_use::NonceUse, rpc::RpcError};
 
+const LOG_TARGET: &str = "quorate_relayer::rpc_endpoint::account";
+
 /// The time for which an upstream node may not count a transaction that it has accepted.
 const UPSTREAM_LAG: Duration = Duration::from_secs(60);
 /// The time without progress after which a nonce that would leave a gap is refused.
@@ -116,7 +118,13 @@ impl Account {
                 (hash, nonce)
             }
         };
-        tracing::info!(wallet = self.wallet.id, nonce, %hash, "transaction sent");
+        tracing::info!(
+            target: LOG_TARGET,
+            wallet = self.wallet.id,
+            nonce,
+            %hash,
+            "transaction sent"
+        );
         handle.accept(hash, nonce, nonce == next);
         lock(&self.reservation).take_if(|it| it.nonce == nonce);
         self.next_nonce.send_replace(next.max(nonce.saturating_add(1)));

@@ -22,6 +22,8 @@ use super::{
     signing::lock,
 };
 
+const LOG_TARGET: &str = "quorate_relayer::rpc_endpoint::calls";
+
 /// The maximum number of calls that are running or whose answer nobody has received.
 pub(super) const MAX_CALLS: usize = 4096;
 /// The time for which a call is kept after its last caller has left. It starts again at a restart,
@@ -184,7 +186,7 @@ impl Calls {
             return Ok(());
         }
         journal.write(&changes).inspect_err(|error| {
-            tracing::error!(error, "journal write failed");
+            tracing::error!(target: LOG_TARGET, error, "journal write failed");
             lock(&self.table).changed.extend(changes.iter().map(|(id, _)| id));
         })
     }

@@ -22,6 +22,8 @@ use super::{
     protocol::{CallError, RESOURCE_UNAVAILABLE},
 };
 
+const LOG_TARGET: &str = "quorate_relayer::rpc_endpoint::signing";
+
 /// The number of idempotency keys that are derived from one call. A request that ends unsigned
 /// uses up its key, so the same call then takes the next.
 pub(super) const DERIVED_KEYS: usize = 8;
@@ -94,7 +96,12 @@ impl Signer {
         let on_status = |status: &Status| {
             let is_pending = status.state == State::Announced && !status.reasons.is_empty();
             if let Some(on_pending) = on_pending.take_if(|_| is_pending) {
-                tracing::info!(request = %id, reason = ?status.why(), "request is pending");
+                tracing::info!(
+                    target: LOG_TARGET,
+                    request = %id,
+                    reason = ?status.why(),
+                    "request is pending"
+                );
                 on_pending(id);
             }
         };

@@ -21,6 +21,8 @@ use crate::{
     text::printable,
 };
 
+const LOG_TARGET: &str = "quorate_relayer::watcher::allowances";
+
 /// The most allowances in a report.
 const MAX_REPORTED: usize = 500;
 /// The wait for a signature. A revocation that needs approvals is resumed in a later step.
@@ -101,7 +103,7 @@ impl WatchedWallet {
         let is_waiting =
             matches!(result, Err(ChainError::Cluster(Error::Ask(_) | Error::Retry(_))));
         let problem = result.err().map(|error| printable(&error.to_string())).unwrap_or_default();
-        tracing::info!(allowance = allowance.id(), problem, "revocation");
+        tracing::info!(target: LOG_TARGET, allowance = allowance.id(), problem, "revocation");
         let ended_at = (!is_waiting).then(Instant::now);
         self.revocations.insert(allowance.id(), Revocation { ended_at, problem });
     }
@@ -177,7 +179,12 @@ impl Task for Reporter {
                 Ok(delegated) => delegated,
                 Err(error) => {
                     if self.failing.insert(id.to_owned()) {
-                        tracing::warn!(wallet = id, %error, "failed to report allowances; retrying");
+                        tracing::warn!(
+                            target: LOG_TARGET,
+                            wallet = id,
+                            %error,
+                            "failed to report allowances; retrying"
+                        );
                     }
                     continue;
                 }

@@ -20,6 +20,8 @@ use quorate_proto::keys::DerivationPath;
 use super::{StepError, Task, Wait, Watcher, store::addresses};
 use crate::{journal::storage, service::Chains, tokens::known_tokens};
 
+const LOG_TARGET: &str = "quorate_relayer::watcher::directory";
+
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 const BLOCK_LIST_INTERVAL: Duration = Duration::from_secs(60);
 /// The number of Bitcoin change addresses that are watched beyond the last used one.
@@ -157,7 +159,13 @@ impl AddressRange {
         let (id, derived, used) = watcher.database.transact(open).await?;
         let (wanted, range) = (self.wanted(used, lookahead), Arc::new(self));
         if wanted.saturating_sub(derived) > DERIVATION_STEP {
-            tracing::info!(wallet = range.wallet.id, derived, wanted, "deriving addresses");
+            tracing::info!(
+                target: LOG_TARGET,
+                wallet = range.wallet.id,
+                derived,
+                wanted,
+                "deriving addresses"
+            );
         }
         let mut start = derived;
         while start < wanted {
@@ -188,7 +196,11 @@ async fn with_pinned_keys(
             let Some(key) = &wallet.key else { continue };
             let identity = [key.bytes().as_slice(), key.chain_code(), &wallet.key_id].concat();
             if !addresses::has_pinned_key(tx, &wallet.id, &identity, rekeyed.contains(&wallet.id))? {
-                tracing::error!(wallet = wallet.id, "the wallet has a new key; if that is intended, list it in watch.rekeyed_wallets");
+                tracing::error!(
+                    target: LOG_TARGET,
+                    wallet = wallet.id,
+                    "the wallet has a new key; if that is intended, list it in watch.rekeyed_wallets"
+                );
                 wallet.key = None;
             }
         }

@@ -14,6 +14,8 @@ use super::{
     store::{self, outflows::Outflow},
 };
 
+const LOG_TARGET: &str = "quorate_relayer::watcher::events";
+
 const RUNBOOK: &str = "follow the runbook for an unsigned outflow";
 
 /// The circumstances of a deposit.
@@ -147,7 +149,13 @@ impl Task for Publisher {
         for (_, entry) in events {
             let (event, reason) = (entry.text("event"), entry.text("reason"));
             if entry.kind == Kind::ALERT {
-                tracing::error!(event, wallet = entry.text("wallet"), reason, "alert");
+                tracing::error!(
+                    target: LOG_TARGET,
+                    event,
+                    wallet = entry.text("wallet"),
+                    reason,
+                    "alert"
+                );
             }
             promises.push(watcher.recorder.promise(entry));
         }

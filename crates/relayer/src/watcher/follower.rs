@@ -24,6 +24,8 @@ use crate::{
     solana::SolanaBlocks,
 };
 
+const LOG_TARGET: &str = "quorate_relayer::watcher::follower";
+
 /// The most heights that one step covers.
 const STEP_HEIGHTS: u64 = 64;
 /// No chain is this long, and the journal could not store every larger height.
@@ -129,7 +131,11 @@ impl Follower {
         watcher: &Watcher,
         directory: &Arc<Directory>,
     ) -> Result<Wait, StepError> {
-        tracing::info!(endpoint = self.endpoint.name(), "reorg; removing the newest block");
+        tracing::info!(
+            target: LOG_TARGET,
+            endpoint = self.endpoint.name(),
+            "reorg; removing the newest block"
+        );
         self.change(watcher, directory, None).await?;
         Ok(Wait::None)
     }

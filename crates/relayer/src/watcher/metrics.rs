@@ -21,6 +21,8 @@ use super::{
 };
 use crate::cluster::{now_ms, to_ms};
 
+const LOG_TARGET: &str = "quorate_relayer::watcher::metrics";
+
 const UNSIGNED: Figure = Figure::gauge(
     "watcher_unsigned_outflows",
     "Outflows of the last 24 hours that the cluster did not sign",
@@ -88,6 +90,7 @@ impl WatcherMetrics {
         let mut state = self.state();
         if state.unwatched != wallets && !wallets.is_empty() {
             tracing::warn!(
+                target: LOG_TARGET,
                 ?wallets,
                 "not watched; check their chains and keys, or list them in watch.ignore_wallets"
             );

@@ -20,6 +20,8 @@ use super::{
 };
 use crate::{cluster::now_ms, service::Chains};
 
+const LOG_TARGET: &str = "quorate_relayer::watcher::response";
+
 /// The time in which a freeze can be delivered, in milliseconds.
 const FREEZE_LIFETIME_MS: u64 = 86_400_000;
 
@@ -56,8 +58,16 @@ impl Responder {
         if !dir.exists() {
             let created = std::fs::create_dir_all(incidents).map_err(|error| error.to_string());
             match created.and_then(|()| (self.open_incident)(&dir, &watcher.cluster.id, reason)) {
-                Ok(()) => tracing::warn!(dir = %dir.display(), "incident opened"),
-                Err(error) => tracing::error!(error, "failed to open an incident"),
+                Ok(()) => tracing::warn!(
+                    target: LOG_TARGET,
+                    dir = %dir.display(),
+                    "incident opened"
+                ),
+                Err(error) => tracing::error!(
+                    target: LOG_TARGET,
+                    error,
+                    "failed to open an incident"
+                ),
             }
         }
         dir
@@ -94,7 +104,11 @@ impl Responder {
                 // Operators can deliver this file to the nodes if the coordinator does not.
                 let name = format!("freeze-{}.statement", statement.statement().common().issued_ms);
                 if let Err(error) = std::fs::write(incident.join(name), statement.encode()) {
-                    tracing::error!(%error, "failed to save the freeze in the incident directory");
+                    tracing::error!(
+                        target: LOG_TARGET,
+                        %error,
+                        "failed to save the freeze in the incident directory"
+                    );
                 }
                 self.undelivered.insert(statement).clone()
             }
@@ -106,7 +120,11 @@ impl Responder {
         }
         let lacking = delivered?.lacking;
         if !lacking.is_empty() {
-            tracing::warn!(?lacking, "some nodes lack the freeze, but too few to sign");
+            tracing::warn!(
+                target: LOG_TARGET,
+                ?lacking,
+                "some nodes lack the freeze, but too few to sign"
+            );
         }
         Ok(true)
     }

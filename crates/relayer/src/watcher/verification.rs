@@ -18,6 +18,8 @@ use crate::{
     driver::Digest,
 };
 
+const LOG_TARGET: &str = "quorate_relayer::watcher::verification";
+
 const CONCURRENT_PROOFS: usize = 8;
 
 /// The nodes' evidence about a request.
@@ -72,7 +74,11 @@ async fn verify(
         Ok(answer) => weigh(cluster, &request, &answer),
         Err(Error::Fix(Fix::Unknown { .. })) => Evidence::Absent,
         Err(error) => {
-            tracing::debug!(%error, "failed to fetch the nodes' logs of a request");
+            tracing::debug!(
+                target: LOG_TARGET,
+                %error,
+                "failed to fetch the nodes' logs of a request"
+            );
             Evidence::Incomplete
         }
     };

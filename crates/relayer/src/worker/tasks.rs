@@ -30,6 +30,8 @@ use crate::{
     top_up::TopUp,
 };
 
+const LOG_TARGET: &str = "quorate_relayer::worker::tasks";
+
 /// The lifetime of an attempt's request. It is short because a request holds its conflict key
 /// until it expires, even if it is never signed.
 const ATTEMPT_LIFETIME_MS: u64 = 300_000;
@@ -66,7 +68,12 @@ impl Worker {
             }
             match self.sign_request(draft).await {
                 Ok(attempt) => attempts.extend(attempt),
-                Err(error) => tracing::warn!(account = self.name, error, "cannot make an attempt"),
+                Err(error) => tracing::warn!(
+                    target: LOG_TARGET,
+                    account = self.name,
+                    error,
+                    "cannot make an attempt"
+                ),
             }
         }
         let claims = attempts.iter().flat_map(|attempt| &attempt.payload.claims);
@@ -225,14 +232,21 @@ impl Worker {
             self.relayer.cluster.metrics.count(event);
             let hash = attempt.signed().map(|signed| signed.hash.as_str());
             let (account, transfers) = (&self.name, attempt.claims.len());
-            tracing::info!(account, request = hex::encode(id), hash, transfers, "attempt signed");
+            tracing::info!(
+                target: LOG_TARGET,
+                account,
+                request = hex::encode(id),
+                hash,
+                transfers,
+                "attempt signed"
+            );
             self.broadcast(&attempt);
         }
     }
 
     fn on_refusal(&mut self, id: Digest, Refusal { kind, is_limit, message }: &Refusal) {
         let (account, request) = (&self.name, hex::encode(id));
-        tracing::warn!(account, request, reason = message, "attempt refused");
+        tracing::warn!(target: LOG_TARGET, account, request, reason = message, "attempt refused");
         self.relayer.cluster.metrics.count(Event::Refused);
         let is_conflict = *kind == RefusalKind::Conflict;
         self.state.set_state(id, AttemptState::Refused { is_conflict });
@@ -278,7 +292,12 @@ impl Worker {
                     // The nodes are reachable, so the next attempt shows whether they will ever sign.
                     round.resume_ms = 0;
                 }
-                tracing::warn!(transfer = hex::encode(id), %error, "failed to waive a round");
+                tracing::warn!(
+                    target: LOG_TARGET,
+                    transfer = hex::encode(id),
+                    %error,
+                    "failed to waive a round"
+                );
             }
         }
     }
@@ -295,7 +314,7 @@ impl Worker {
             Err(error) => Some(printable(&error.to_string())),
         };
         if let Some(reason) = failure.as_ref().filter(|_| failure != self.top_up_failure) {
-            tracing::warn!(account = self.name, reason, "gas top-up failed");
+            tracing::warn!(target: LOG_TARGET, account = self.name, reason, "gas top-up failed");
         }
         self.top_up_failure = failure;
     }

@@ -18,6 +18,8 @@ use crate::{
     rpc::RpcError,
 };
 
+const LOG_TARGET: &str = "quorate_relayer::evm::plan::cancel";
+
 impl Planner {
     /// Uses up the nonces of lasting gaps and of abandoned rounds.
     pub(super) async fn cancel(&mut self, step: &mut Step<'_>) -> Result<(), RpcError> {
@@ -113,7 +115,12 @@ impl Planner {
         }
         match priced {
             Ok(priced) => step.plan.drafts.push(self.draft(None, &priced.at(nonce))),
-            Err(Obstacle { detail, .. }) => tracing::debug!(nonce, detail, "cannot cancel a nonce"),
+            Err(Obstacle { detail, .. }) => tracing::debug!(
+                target: LOG_TARGET,
+                nonce,
+                detail,
+                "cannot cancel a nonce"
+            ),
         }
         Ok(())
     }

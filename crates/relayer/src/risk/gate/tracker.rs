@@ -21,6 +21,8 @@ use crate::{
     },
 };
 
+const LOG_TARGET: &str = "quorate_relayer::risk::gate::tracker";
+
 const SYNC_INTERVAL: Duration = Duration::from_secs(5);
 /// The time by which each listing reaches back, because requests are not stored in time order.
 const OVERLAP_MS: u64 = 30_000;
@@ -124,7 +126,14 @@ impl Tracker {
         drop(state);
         for (rule, reason) in &reasons {
             let (wallet, rule) = (&payment.wallet, rule.as_str());
-            tracing::info!(request = %id, wallet, rule, reason, "request flagged");
+            tracing::info!(
+                target: LOG_TARGET,
+                request = %id,
+                wallet,
+                rule,
+                reason,
+                "request flagged"
+            );
         }
         Ok(answer)
     }
@@ -136,8 +145,12 @@ impl Tracker {
             tokio::time::sleep(SYNC_INTERVAL).await;
             let outcome = self.sync().await;
             match &outcome {
-                Err(error) if !was_failing => tracing::warn!(%error, "sync failed; will retry"),
-                Ok(()) if was_failing => tracing::info!("sync resumed"),
+                Err(error) if !was_failing => tracing::warn!(
+                    target: LOG_TARGET,
+                    %error,
+                    "sync failed; will retry"
+                ),
+                Ok(()) if was_failing => tracing::info!(target: LOG_TARGET, "sync resumed"),
                 _ => {}
             }
             was_failing = outcome.is_err();
@@ -174,11 +187,19 @@ impl Tracker {
         let visit = |status: &Status| {
             newest_ms = newest_ms.max(status.created_ms);
             if let Err(error) = self.observe(status) {
-                tracing::debug!(request = %status.id, %error, "request left out of the history");
+                tracing::debug!(
+                    target: LOG_TARGET,
+                    request = %status.id,
+                    %error,
+                    "request left out of the history"
+                );
             }
         };
         if !scan(&self.client, from_ms, visit, progress).await? {
-            tracing::warn!("history truncated to the newest {MAX_REQUESTS} requests");
+            tracing::warn!(
+                target: LOG_TARGET,
+                "history truncated to the newest {MAX_REQUESTS} requests"
+            );
         }
         // A time in the future would hide the requests before it.
         self.state().listed_until_ms = newest_ms.min(now_ms);
