@@ -8,7 +8,7 @@ use quorate_policy::{
     internal::transfers::{Attempt, Claim, RoundEnd, TransferIntent},
 };
 
-use crate::journal::SignedAttempt;
+use crate::programs::journal::SignedAttempt;
 
 pub(crate) const EXPIRES_MS: u64 = 1_000_000;
 

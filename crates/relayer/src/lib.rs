@@ -4,39 +4,11 @@
 //! with `quorate`; this crate has no public API.
 #![forbid(unsafe_code)]
 
-mod access;
-mod agreement;
-mod bitcoin;
-mod check;
-mod cluster;
-mod driver;
-mod evm;
-mod families;
-mod feed;
+mod chains;
 #[cfg(test)]
 mod fixtures;
-mod initiator;
 #[doc(hidden)]
 pub mod internal;
-mod journal;
-mod loopback;
-mod metrics;
-mod observer;
-mod obstacle;
-mod relayer;
-mod reports;
-mod reserves;
-mod risk;
-mod rpc;
-mod rpc_endpoint;
-#[cfg(test)]
-mod scripted_chain;
-mod service;
-mod settings;
-mod solana;
+mod programs;
 mod text;
-mod tokens;
-mod top_up;
-mod tron;
-mod watcher;
-mod worker;
+mod time;

@@ -1,0 +1,23 @@
+//! Chain access: RPC endpoints, agreement among them, and each family's driver and block reader.
+//!
+//! It reads chains, builds unsigned transactions and broadcasts signed ones. It holds no signing
+//! key, stores nothing and imports no [program](crate::programs).
+
+pub(crate) mod access;
+mod agreement;
+pub(crate) mod bitcoin;
+pub(crate) mod configured;
+pub(crate) mod directory;
+pub(crate) mod driver;
+pub(crate) mod evm;
+mod families;
+pub(crate) mod holdings;
+pub(crate) mod movement;
+mod obstacle;
+pub(crate) mod rpc;
+#[cfg(test)]
+pub(crate) mod scripted_chain;
+pub(crate) mod settings;
+pub(crate) mod solana;
+pub(crate) mod tokens;
+mod tron;

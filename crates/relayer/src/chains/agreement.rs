@@ -1,0 +1,96 @@
+//! Combines the endpoints' views of many jobs. Each job is decided by itself, so endpoints that
+//! differ about a recent transaction do not delay the others.
+
+use crate::chains::{
+    driver::Progress,
+    rpc::{Endpoint, Endpoints, RpcError},
+};
+
+/// Returns the progress of `count` jobs. `view` reads all of them from one endpoint.
+pub(crate) async fn agreed_progress<F>(
+    endpoints: &Endpoints,
+    count: usize,
+    view: impl Fn(Endpoint) -> F + Sync,
+) -> Result<Vec<Progress>, RpcError>
+where
+    F: Future<Output = Result<Vec<Progress>, RpcError>> + Send,
+{
+    if count == 0 {
+        return Ok(Vec::new());
+    }
+    let (mut views, mut causes) = (Vec::new(), Vec::new());
+    for answer in endpoints.all(view).await {
+        match answer {
+            Ok(view) => views.push(view),
+            Err(error) => causes.push(error.to_string()),
+        }
+    }
+    let quorum = endpoints.quorum();
+    if views.len() < quorum {
+        let (answers, causes) = (views.len(), causes.join("; "));
+        let cause = format!("{answers} of {quorum} required endpoints answered: {causes}");
+        return Err(RpcError::Unavailable(cause));
+    }
+    let of_job = |index| views.iter().filter_map(|view| view.get(index)).collect::<Vec<_>>();
+    Ok((0..count).map(|index| combine(&of_job(index), quorum)).collect())
+}
+
+/// Returns the most advanced progress that a quorum supports.
+fn combine(views: &[&Progress], quorum: usize) -> Progress {
+    let is_supported =
+        |claim: &Progress| views.iter().filter(|view| supports(view, claim)).count() >= quorum;
+    // A payment that even one endpoint sees rules out `Unpaid`, which invites a second payment.
+    let is_paid = views.iter().any(|it| matches!(it, Progress::Included(_) | Progress::Final(_)));
+    let settled = views.iter().filter(|view| match view {
+        Progress::Final(_) => true,
+        Progress::Unpaid(..) => !is_paid,
+        _ => false,
+    });
+    let included = views.iter().filter_map(|view| match view {
+        Progress::Included(it) | Progress::Final(it) => Some(Progress::Included(it.clone())),
+        _ => None,
+    });
+    let mut claims = settled.map(|view| (*view).clone()).chain(included).chain([Progress::Used]);
+    claims.find(is_supported).unwrap_or(Progress::Pending)
+}
+
+fn supports(view: &Progress, claim: &Progress) -> bool {
+    match (view, claim) {
+        (Progress::Final(seen), Progress::Final(claimed))
+        | (Progress::Final(seen) | Progress::Included(seen), Progress::Included(claimed)) => {
+            seen == claimed
+        }
+        // An expiry has no block of its own, so each endpoint names its latest final one.
+        (Progress::Unpaid(problem, seen), Progress::Unpaid(claimed_problem, claimed)) => {
+            problem == claimed_problem && seen.hash == claimed.hash && seen.block >= claimed.block
+        }
+        (_, Progress::Used) => *view != Progress::Pending,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_policy::amount::Amount;
+
+    use super::*;
+    use crate::chains::driver::{Inclusion, Problem};
+
+    #[test]
+    fn no_single_endpoint_decides() {
+        use Progress::{Final, Included, Pending, Used};
+        let at = |block| Inclusion { hash: String::new(), block, fee: Amount::ZERO };
+        let unpaid = |block| Progress::Unpaid(Problem::Expired, at(block));
+        for (views, expected) in [
+            ([Final(at(1)), Pending, Pending], Pending),
+            ([unpaid(1), Pending, Pending], Pending),
+            ([Final(at(1)), Included(at(1)), Pending], Included(at(1))),
+            ([Final(at(1)), Final(at(2)), Pending], Used),
+            ([unpaid(1), Final(at(1)), Final(at(1))], Final(at(1))),
+            ([unpaid(9), unpaid(7), Pending], unpaid(7)),
+            ([unpaid(9), unpaid(9), Included(at(1))], Used),
+        ] {
+            assert_eq!(combine(&views.each_ref(), 2), expected, "{views:?}");
+        }
+    }
+}

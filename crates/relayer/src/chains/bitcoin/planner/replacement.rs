@@ -1,0 +1,171 @@
+//! Replaces or cancels the transaction of a batch that has started.
+
+use super::{AVOID_MS, Batch, Step, payments};
+use crate::{
+    chains::{
+        bitcoin::{
+            BitcoinDriver, may_pay,
+            node::TARGET_BLOCKS,
+            selection::{Replaced, Spending, rate_of},
+            spends::KeyState,
+        },
+        driver::{AttemptRecord, AttemptState, Job, Problem, Progress},
+        obstacle::{Obstacle, saturating_u64},
+    },
+    time::to_ms,
+};
+
+impl BitcoinDriver {
+    /// Drafts the next attempt of a batch, if one is due.
+    pub(super) async fn continue_batch(
+        &mut self,
+        batch: &Batch<'_>,
+        step: &mut Step<'_>,
+    ) -> Result<(), Obstacle> {
+        let is_busy = batch.attempts.iter().any(|(it, _)| match it.state {
+            AttemptState::Signing => true,
+            // The core paces only attempts with claims.
+            AttemptState::Refused { .. } => {
+                it.claims.is_empty() && step.work.now_ms.saturating_sub(it.created_ms) < AVOID_MS
+            }
+            AttemptState::Signed(_) => false,
+        });
+        if !self.is_unspent(batch)? || is_busy {
+            return Ok(());
+        }
+        let (Some(key_coin), Some((_, newest))) =
+            (self.coins.get(&batch.key), batch.attempts.last())
+        else {
+            return Ok(());
+        };
+        let sent = batch.attempts.iter().rfind(|(record, _)| record.signed().is_some());
+        let base = sent.map_or(newest, |(_, attempt)| attempt);
+        let others = base.inputs.iter().filter(|input| **input != batch.key);
+        let mut required = vec![key_coin];
+        required.extend(others.filter_map(|input| self.coins.get(input)));
+        let is_cancelled = batch.jobs.iter().all(|job| job.is_abandoned);
+        let mut rate = step.rates.market;
+        let mut replaces = None;
+        // If something else has spent one of its inputs, the sent attempt is invalid.
+        if let Some((record, attempt)) = sent.filter(|_| required.len() == base.inputs.len()) {
+            let starts_cancellation = is_cancelled && !record.claims.is_empty();
+            let paid = rate_of(attempt.fee, attempt.weight(&self.keys.sender));
+            let is_urgent = starts_cancellation && batch.jobs.iter().any(|job| job.is_stopped);
+            if !is_urgent
+                && !self.is_replacement_due(record, starts_cancellation || rate > paid, step)
+            {
+                return Ok(());
+            }
+            let fees = self.fees_to_outbid(batch).await?.max(attempt.fee);
+            replaces =
+                Some(Replaced { rate: paid, fees, incremental_rate: step.rates.incremental });
+            rate = rate.max(paid.saturating_add(paid / 4));
+        }
+        let (jobs, fee_cap) = match (is_cancelled, step.work.cancellation_fee_cap) {
+            (true, Some(cap)) if sent.is_some() || self.may_cancel_refused(batch, step).await? => {
+                (Vec::new(), saturating_u64(cap))
+            }
+            (true, _) => return Ok(()),
+            (false, _) => {
+                let Some(jobs) = jobs_to_pay(batch, sent.map(|(record, _)| *record))? else {
+                    return Ok(());
+                };
+                let cap = step.fee_cap(&jobs);
+                (jobs, cap)
+            }
+        };
+        let payments = payments(&jobs)?;
+        let spending = self.spending(&payments, fee_cap, step);
+        let selection = Spending { required: &required, rate, replaces, ..spending }.select()?;
+        self.draft(&jobs, &payments, (&selection, required.len()), step).await
+    }
+
+    /// Returns whether to cancel a batch whose attempts were all reported refused. If no waiver has
+    /// ended its round, a signature may exist, and only spending the conflict key ends it. A coin
+    /// that another request uses is left alone.
+    async fn may_cancel_refused(
+        &self,
+        batch: &Batch<'_>,
+        step: &Step<'_>,
+    ) -> Result<bool, Obstacle> {
+        let wait_ms = to_ms(self.account.settings.cancel_after);
+        let is_due = batch.attempts.iter().all(|(record, _)| {
+            record.state == (AttemptState::Refused { is_conflict: false })
+                && step.work.now_ms.saturating_sub(record.created_ms) >= wait_ms
+        });
+        Ok(is_due && !self.node.is_spent(batch.key, true).await?)
+    }
+
+    /// Returns whether the conflict key is unspent, or the reason that an operator must look at it.
+    fn is_unspent(&self, batch: &Batch<'_>) -> Result<bool, Obstacle> {
+        let is_unexplained = |job: &Job| job.progress == Progress::Used;
+        let detail = match self.spends.state(&batch.key) {
+            Some(KeyState::Unspent) => return Ok(true),
+            Some(KeyState::Missing(_)) => format!(
+                "coin {} is in no block after a reorg; the transfer continues if it confirms again",
+                batch.key
+            ),
+            Some(KeyState::Spent(spend))
+                if batch
+                    .jobs
+                    .iter()
+                    .any(|it| is_unexplained(it) && may_pay(&spend.transaction, it)) =>
+            {
+                format!(
+                    "transaction {} spent the coin and pays this amount to the recipient, but is no known attempt; check it, and do not pay again",
+                    spend.transaction.compute_txid()
+                )
+            }
+            _ => return Ok(false),
+        };
+        Err(Obstacle::new(Problem::ConflictKeyUsed, detail))
+    }
+
+    /// An attempt is replaced if it is outbid or blocks have passed it over. The second rule also
+    /// works without a fee estimate.
+    fn is_replacement_due(
+        &mut self,
+        sent: &AttemptRecord,
+        is_outbid: bool,
+        step: &Step<'_>,
+    ) -> bool {
+        let first_height = *self.planner.first_heights.entry(sent.id).or_insert(step.tip.height);
+        let is_passed_over = step.tip.height.saturating_sub(first_height) >= TARGET_BLOCKS;
+        let age_ms = step.work.now_ms.saturating_sub(sent.created_ms);
+        age_ms >= to_ms(self.account.settings.replace_after) && (is_outbid || is_passed_over)
+    }
+
+    /// Returns the fees that a replacement evicts. Another party's transaction is never replaced.
+    async fn fees_to_outbid(&self, batch: &Batch<'_>) -> Result<u64, Obstacle> {
+        for (_, attempt) in batch.attempts.iter().rev() {
+            if let Some(fees) = self.node.evicted_fees(attempt.txid).await? {
+                return Ok(fees);
+            }
+        }
+        if self.node.is_spent(batch.key, true).await?
+            && !self.node.is_spent(batch.key, false).await?
+        {
+            let detail = format!(
+                "an unconfirmed transaction that is no attempt spends coin {}; wait until one of them confirms",
+                batch.key
+            );
+            return Err(Obstacle::new(Problem::ConflictKeyUsed, detail));
+        }
+        Ok(0)
+    }
+}
+
+/// Returns the jobs of a batch's next attempt, or `None` if one of them allows no attempt now.
+fn jobs_to_pay<'a>(
+    batch: &Batch<'a>,
+    sent: Option<&AttemptRecord>,
+) -> Result<Option<Vec<&'a Job>>, Obstacle> {
+    let open = || batch.jobs.iter().copied().filter(|job| !job.is_abandoned);
+    let jobs: Option<Vec<&Job>> = match sent.filter(|sent| !sent.claims.is_empty()) {
+        Some(sent) => sent.claims.iter().map(|(id, _)| open().find(|it| it.id == *id)).collect(),
+        None => Some(open().collect()),
+    };
+    let detail = "a transfer of this batch has expired or is cancelled, so its fee cannot be raised; the sent transaction can still confirm, so wait";
+    let jobs = jobs.ok_or_else(|| Obstacle::new(Problem::Expired, detail))?;
+    Ok(jobs.iter().all(|job| job.may_attempt).then_some(jobs))
+}

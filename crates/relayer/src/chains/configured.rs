@@ -1,0 +1,65 @@
+//! The configured chains, each with its endpoints and its driver.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use quorate_client::Client;
+use quorate_policy::{chain::Chain, internal::deposit::wallet_id};
+
+use crate::chains::{
+    driver::{Account, Driver, DriverFactory},
+    families,
+    rpc::Endpoints,
+    settings::ChainSettings,
+};
+
+/// The configured chains.
+#[derive(Debug)]
+pub(crate) struct Chains(BTreeMap<Chain, (Arc<ChainSettings>, Endpoints, DriverFactory)>);
+
+/// An account with its driver.
+pub(crate) struct OpenAccount {
+    pub(crate) account: Account,
+    pub(crate) factory: DriverFactory,
+    pub(crate) driver: Box<dyn Driver>,
+}
+
+impl Chains {
+    pub(crate) fn of(chains: &[Arc<ChainSettings>]) -> Result<Self, String> {
+        let open = |settings: &Arc<ChainSettings>| {
+            let chain = settings.chain;
+            let factory =
+                families::factory(chain).ok_or_else(|| format!("{chain} is unsupported"))?;
+            let endpoints = Endpoints::new(chain, &settings.rpc, factory.identify)?;
+            Ok((chain, (Arc::clone(settings), endpoints, factory)))
+        };
+        chains.iter().map(open).collect::<Result<_, _>>().map(Self)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Arc<ChainSettings>, &Endpoints)> {
+        self.0.values().map(|(settings, endpoints, _)| (settings, endpoints))
+    }
+
+    pub(crate) fn get(&self, chain: Chain) -> Option<(Arc<ChainSettings>, Endpoints)> {
+        self.0.get(&chain).map(|(settings, endpoints, _)| (Arc::clone(settings), endpoints.clone()))
+    }
+
+    pub(crate) fn endpoints(&self) -> impl Iterator<Item = (Chain, &Endpoints)> {
+        self.0.iter().map(|(chain, (_, endpoints, _))| (*chain, endpoints))
+    }
+
+    /// Creates the driver for the account with this selector.
+    pub(crate) async fn open(
+        &self,
+        client: &Client,
+        selector: &str,
+    ) -> Result<OpenAccount, String> {
+        let wallet = client.wallet(selector).await.map_err(|error| error.to_string())?;
+        let chain = Chain::parse(&wallet.chain).map_err(|error| error.to_string())?;
+        let Some((settings, endpoints, factory)) = self.0.get(&chain).cloned() else {
+            return Err(format!("{chain} is not configured; add a [chain.NAME] table for it"));
+        };
+        let main = client.wallet(wallet_id(selector)).await.map_err(|error| error.to_string())?;
+        let account = Account { wallet, main, chain, endpoints, settings };
+        Ok(OpenAccount { driver: (factory.create)(account.clone())?, account, factory })
+    }
+}

@@ -1,0 +1,272 @@
+//! The interface between the relayer's core and a chain family.
+//!
+//! The core owns the journal, signing, broadcasting and reports. A driver reads the chain and
+//! builds unsigned transactions. It keeps only caches, so a restart loses nothing.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use quorate_client::admin::Wallet;
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    intent::{Intent, SignedIntent},
+    internal::transfers::TransferIntent,
+};
+
+use crate::chains::{
+    rpc::{Endpoint, Endpoints, IdentityCheck, RpcError},
+    settings::ChainSettings,
+};
+
+/// The id of a transfer or attempt, or the digest of a conflict key.
+pub(crate) type Digest = [u8; 32];
+
+/// Sends a signed transaction to one endpoint. One that the endpoint already has is a success.
+pub(crate) type Broadcast = fn(Endpoint, Vec<u8>) -> BoxFuture<'static, Result<(), RpcError>>;
+
+/// The entry points of one chain family.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DriverFactory {
+    pub(crate) identify: IdentityCheck,
+    pub(crate) broadcast: Broadcast,
+    /// Whether a transaction that is never sent expires. Otherwise it holds up a nonce or coin.
+    pub(crate) has_expiring_attempts: bool,
+    /// Creates the driver of one account. The error says why the account is unusable.
+    pub(crate) create: fn(Account) -> Result<Box<dyn Driver>, String>,
+}
+
+/// One sending address: a wallet's main address or one of its deposit addresses.
+#[derive(Clone, Debug)]
+pub(crate) struct Account {
+    /// The selector, key, path and address of the sender.
+    pub(crate) wallet: Wallet,
+    /// The wallet's main address, which differs from `wallet` for a deposit address.
+    pub(crate) main: Wallet,
+    pub(crate) chain: Chain,
+    pub(crate) endpoints: Endpoints,
+    pub(crate) settings: Arc<ChainSettings>,
+}
+
+impl Account {
+    /// Returns whether an intent is for this account's chain and key. A wallet id can come to name
+    /// others, and their chain says nothing about the intent.
+    pub(crate) fn matches(&self, intent: &Intent) -> bool {
+        intent.chain == self.wallet.chain && intent.key_id == self.wallet.key_id
+    }
+}
+
+/// Reads the chain and builds transactions for one [`Account`].
+pub(crate) trait Driver: Send {
+    /// Returns the progress of each job, in order. Every job has an attempt in its own round or in
+    /// an earlier one.
+    fn inspect<'a>(&'a mut self, jobs: &'a [Job])
+    -> BoxFuture<'a, Result<Vec<Progress>, RpcError>>;
+
+    /// Decides which attempts to sign next. It follows a successful [`Self::inspect`].
+    fn plan<'a>(&'a mut self, work: &'a Workload) -> BoxFuture<'a, Result<Plan, RpcError>>;
+
+    /// Returns the height of a final block at which the job's conflict key is used up or expired
+    /// and the transfer is unpaid, if the chain proves that.
+    ///
+    /// An observer signs the result, and a wrong one pays twice. The job's attempts come from the
+    /// coordinator, so some may be missing and their signed bytes are only hints.
+    fn observe<'a>(&'a mut self, job: &'a Job) -> BoxFuture<'a, Result<Option<u64>, RpcError>>;
+
+    /// Returns the account's balance and the height at which it was read.
+    fn balance<'a>(
+        &'a mut self,
+        asset: &'a Asset,
+    ) -> BoxFuture<'a, Result<(Amount, u64), RpcError>>;
+}
+
+/// One round of one transfer.
+#[derive(Clone, Debug)]
+pub(crate) struct Job {
+    /// The transfer id.
+    pub(crate) id: Digest,
+    pub(crate) round: u8,
+    pub(crate) transfer: Arc<SignedIntent>,
+    pub(crate) payment: Arc<TransferIntent>,
+    /// The time at which the initiator created the transfer.
+    pub(crate) created_ms: u64,
+    pub(crate) expires_ms: u64,
+    /// The highest fee of one attempt.
+    pub(crate) fee_cap: Amount,
+    /// Whether the core accepts a new attempt now: the policy allows one, none is being signed, and
+    /// the pause after a refusal has passed.
+    pub(crate) may_attempt: bool,
+    /// Whether this round will get no further attempt: the transfer has expired or is stopped, or a
+    /// later round is waiting.
+    pub(crate) is_abandoned: bool,
+    /// Whether the transfer was stopped before its expiry, so that its attempts should not pay.
+    pub(crate) is_stopped: bool,
+    /// Whether the nodes neither sign this round nor waive it.
+    pub(crate) is_unsignable: bool,
+    /// The conflict key that the first attempt has fixed.
+    pub(crate) conflict_key: Option<Digest>,
+    /// The attempts of this round, oldest first. The jobs of a batch share them.
+    pub(crate) attempts: Vec<Arc<AttemptRecord>>,
+    /// The attempts that the coordinator lists for earlier rounds, without their signatures.
+    pub(crate) earlier_attempts: Vec<Arc<AttemptRecord>>,
+    /// The result of the latest [`Driver::inspect`].
+    pub(crate) progress: Progress,
+}
+
+/// An attempt in the journal.
+#[derive(Clone, Debug)]
+pub(crate) struct AttemptRecord {
+    /// The request id.
+    pub(crate) id: Digest,
+    /// The unsigned transaction.
+    pub(crate) transaction: Vec<u8>,
+    pub(crate) number: u8,
+    /// The transfer id and conflict key of each payment, in order.
+    pub(crate) claims: Vec<(Digest, Digest)>,
+    pub(crate) created_ms: u64,
+    pub(crate) state: AttemptState,
+}
+
+/// The signing state of an attempt.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum AttemptState {
+    Signing,
+    /// The coordinator reports no signature. It may be lying, so the attempt can still be paid.
+    Refused {
+        /// Whether another request holds the conflict key.
+        is_conflict: bool,
+    },
+    Signed(SignedTransaction),
+}
+
+/// A signed transaction and its hash in the chain's notation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SignedTransaction {
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) hash: String,
+}
+
+impl AttemptRecord {
+    pub(crate) const fn signed(&self) -> Option<&SignedTransaction> {
+        match &self.state {
+            AttemptState::Signed(signed) => Some(signed),
+            AttemptState::Signing | AttemptState::Refused { .. } => None,
+        }
+    }
+}
+
+/// The state of a round on the chain.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Progress {
+    /// The conflict key is unused.
+    Pending,
+    /// The conflict key is used and no payment is known, but that is not final.
+    Used,
+    /// Paid in a block that is not final.
+    Included(Inclusion),
+    /// Paid in a final block, by agreement of the endpoints.
+    Final(Inclusion),
+    /// Unpaid with the conflict key used up or expired at a final block, by agreement of the
+    /// endpoints. The hash may be empty.
+    Unpaid(Problem, Inclusion),
+}
+
+/// A transaction in a block.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Inclusion {
+    pub(crate) hash: String,
+    pub(crate) block: u64,
+    /// The fee paid; in a batch, this transfer's share.
+    pub(crate) fee: Amount,
+}
+
+/// The reason that a transfer is blocked or unpaid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Problem {
+    NoGas,
+    NoFunds,
+    FeeAboveCap,
+    WouldRevert,
+    NonceGap,
+    RpcUnavailable,
+    RpcDisagree,
+    Reverted,
+    NoTokenTransfer,
+    ConflictKeyUsed,
+    Expired,
+    AttemptsExhausted,
+}
+
+impl Problem {
+    /// Returns the name in reports and metrics.
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::NoGas => "no_gas",
+            Self::NoFunds => "no_funds",
+            Self::FeeAboveCap => "fee_above_cap",
+            Self::WouldRevert => "would_revert",
+            Self::NonceGap => "nonce_gap",
+            Self::RpcUnavailable => "rpc_unavailable",
+            Self::RpcDisagree => "rpc_disagree",
+            Self::Reverted => "reverted",
+            Self::NoTokenTransfer => "no_token_transfer",
+            Self::ConflictKeyUsed => "conflict_key_used",
+            Self::Expired => "expired",
+            Self::AttemptsExhausted => "attempts_exhausted",
+        }
+    }
+}
+
+/// The open work of one account.
+#[derive(Debug)]
+pub(crate) struct Workload {
+    /// The jobs that have an attempt or may get one, oldest transfer first. None is final or unpaid.
+    pub(crate) jobs: Vec<Job>,
+    /// The attempts without claims, oldest first.
+    pub(crate) cancellations: Vec<Arc<AttemptRecord>>,
+    /// The highest fee of a cancellation; `None` if the policy allows none.
+    pub(crate) cancellation_fee_cap: Option<Amount>,
+    /// The wallet's highest fee for any transaction.
+    pub(crate) max_fee: Amount,
+    /// Whether one attempt may pay several transfers. Nodes refuse that under a `count` limit.
+    pub(crate) may_batch: bool,
+    /// Some of the [cleanups](Plan::cleanups) that are due, oldest first.
+    pub(crate) due_cleanups: Vec<Vec<u8>>,
+    pub(crate) now_ms: u64,
+}
+
+/// A driver's decisions for one step.
+#[derive(Debug, Default)]
+pub(crate) struct Plan {
+    pub(crate) drafts: Vec<Draft>,
+    /// The jobs that cannot proceed. The list replaces that of the previous step.
+    pub(crate) blocked: Vec<Blocked>,
+    /// The amount of the native coin that the account should receive to pay its fees.
+    pub(crate) top_up: Option<Amount>,
+    /// The ids of cancellations whose nonce is used at a final block.
+    pub(crate) finished_cancellations: Vec<Digest>,
+    /// Work that outlasts its job, such as reclaiming a deposit: the time at which it is due, and
+    /// the driver's own description. The journal keeps each once.
+    pub(crate) cleanups: Vec<(u64, Vec<u8>)>,
+    pub(crate) finished_cleanups: Vec<Vec<u8>>,
+}
+
+/// An attempt to sign.
+#[derive(Debug)]
+pub(crate) struct Draft {
+    /// The unsigned transaction, in the form of a raw request.
+    pub(crate) transaction: Vec<u8>,
+    pub(crate) number: u8,
+    /// The transfer id and conflict key of each payment, in order; empty for a cancellation. The
+    /// core drops a draft that would give a round a second conflict key.
+    pub(crate) claims: Vec<(Digest, Digest)>,
+}
+
+/// A job that cannot proceed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Blocked {
+    pub(crate) id: Digest,
+    pub(crate) problem: Problem,
+    /// The cause and the next step.
+    pub(crate) detail: String,
+}

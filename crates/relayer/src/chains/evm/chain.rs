@@ -1,0 +1,383 @@
+//! Reads an EVM chain. No value rests on fewer endpoints than the quorum.
+
+use alloy_primitives::{Address, B256, Bytes, TxKind, U64, U128, U256, address};
+use alloy_rpc_types_eth::{BlockNumberOrTag, TransactionInput, TransactionRequest};
+use alloy_sol_types::SolCall as _;
+use quorate_policy::chain::Asset;
+use serde::{Deserialize, de::DeserializeOwned};
+use serde_json::json;
+
+use super::{
+    fees::Market,
+    fields,
+    methods::EthClient,
+    transaction::{Call, balanceOfCall, getL1FeeCall},
+};
+use crate::chains::rpc::{Endpoint, Endpoints, RpcError};
+
+/// The contract that prices L1 data on OP Stack chains.
+const GAS_PRICE_ORACLE: Address = address!("0x420000000000000000000000000000000000000F");
+
+// These types hold only the fields that all EVM chains share. Alloy's refuse the transaction types
+// of rollups, and their equality would depend on fields in which honest nodes differ.
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Header {
+    pub(super) hash: B256,
+    pub(super) number: U64,
+    base_fee_per_gas: Option<U128>,
+    #[serde(default)]
+    gas_limit: U256,
+}
+
+#[derive(Deserialize)]
+struct Block {
+    transactions: Vec<MinedTransaction>,
+}
+
+/// A transaction. A field is `None` if it is missing, null or malformed.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub(super) struct MinedTransaction {
+    pub(super) hash: B256,
+    pub(super) from: Address,
+    /// System transactions of rollups may have none.
+    #[serde(default, deserialize_with = "fields::quantity")]
+    pub(super) nonce: Option<U256>,
+    #[serde(default, deserialize_with = "fields::address")]
+    to: Option<Address>,
+    #[serde(default, deserialize_with = "fields::quantity")]
+    value: Option<U256>,
+    #[serde(default, deserialize_with = "fields::data")]
+    input: Option<Bytes>,
+}
+
+impl MinedTransaction {
+    /// Returns whether it makes this call, or `None` if that depends on an unknown field.
+    pub(super) fn makes(&self, call: &Call) -> Option<bool> {
+        let matches = [
+            self.to.map(|to| to == call.to),
+            self.value.map(|value| value == call.value),
+            self.input.as_ref().map(|input| *input == call.input),
+        ];
+        if matches.contains(&Some(false)) {
+            return Some(false);
+        }
+        (!matches.contains(&None)).then_some(true)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Receipt {
+    pub(super) transaction_hash: B256,
+    pub(super) block_hash: B256,
+    pub(super) block_number: U64,
+    #[serde(deserialize_with = "fields::status")]
+    pub(super) status: U64,
+    gas_used: U256,
+    #[serde(default)]
+    effective_gas_price: U256,
+    l1_fee: Option<U256>,
+    pub(super) logs: Vec<Log>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub(super) struct Log {
+    pub(super) address: Address,
+    pub(super) topics: Vec<B256>,
+    pub(super) data: Bytes,
+}
+
+impl Receipt {
+    pub(super) fn fee(&self) -> U256 {
+        let gas_fee = self.gas_used.saturating_mul(self.effective_gas_price);
+        gas_fee.saturating_add(self.l1_fee.unwrap_or_default())
+    }
+}
+
+/// The account at the highest block that a quorum has.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct AccountHead {
+    pub(super) height: u64,
+    /// The number of mined transactions, which is the lowest unused nonce.
+    pub(super) mined: u64,
+}
+
+/// The result of simulating a call.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Simulation {
+    Fails(String),
+    Uses(u64),
+}
+
+/// The height of each endpoint's final block.
+#[derive(Debug)]
+pub(super) struct Finality {
+    heights: Vec<(String, u64)>,
+    /// The highest block that is final at a quorum.
+    pub(super) height: u64,
+}
+
+/// One account's view of the chain.
+#[derive(Debug)]
+pub(super) struct ChainReader {
+    pub(super) endpoints: Endpoints,
+    pub(super) address: Address,
+    pub(super) confirmations: Option<u64>,
+}
+
+impl ChainReader {
+    pub(super) async fn height(&self) -> Result<u64, RpcError> {
+        self.endpoints.ranked(|it| async move { EthClient::new(&it).block_number().await }).await
+    }
+
+    pub(super) async fn head(&self) -> Result<AccountHead, RpcError> {
+        let height = self.height().await?;
+        Ok(AccountHead { height, mined: self.nonce(height.into()).await? })
+    }
+
+    pub(super) async fn nonce(&self, block: BlockNumberOrTag) -> Result<u64, RpcError> {
+        let address = self.address;
+        let ask = |it: Endpoint| async move {
+            EthClient::new(&it).transaction_count(address, block).await
+        };
+        self.endpoints.ranked(ask).await
+    }
+
+    /// Returns `None` for a contract that is not a token.
+    pub(super) async fn balance(
+        &self,
+        asset: Asset,
+        height: u64,
+    ) -> Result<Option<U256>, RpcError> {
+        self.balance_of(self.address, asset, height).await
+    }
+
+    pub(super) async fn balance_of(
+        &self,
+        owner: Address,
+        asset: Asset,
+        height: u64,
+    ) -> Result<Option<U256>, RpcError> {
+        let ask = |it: Endpoint| async move {
+            let Asset::Erc20(token) = asset else {
+                return Ok(Some(EthClient::new(&it).balance(owner, height).await?));
+            };
+            read_number(&it, token.into(), balanceOfCall { owner }.abi_encode(), height).await
+        };
+        self.endpoints.ranked(ask).await
+    }
+
+    pub(super) async fn market(&self, height: u64, min_tip: u128) -> Result<Market, RpcError> {
+        let base_fee = |it: Endpoint| async move {
+            Ok(header(&it, height.into()).await?.base_fee_per_gas.map(|fee| fee.to::<u128>()))
+        };
+        let base_fee = self.endpoints.ranked(base_fee).await?;
+        let tip = |it: Endpoint| async move {
+            let mut client = EthClient::new(&it);
+            if base_fee.is_some() {
+                match client.max_priority_fee().await {
+                    Err(RpcError::Rejected { .. }) => {}
+                    answer => return answer,
+                }
+            }
+            Ok(client.gas_price().await?.saturating_sub(base_fee.unwrap_or(0)))
+        };
+        Ok(Market { base_fee, tip: self.endpoints.ranked(tip).await?.max(min_tip) })
+    }
+
+    pub(super) async fn block_gas_limit(&self, height: u64) -> Result<u64, RpcError> {
+        let ask = |it: Endpoint| async move {
+            Ok(header(&it, height.into()).await?.gas_limit.saturating_to())
+        };
+        self.endpoints.ranked(ask).await
+    }
+
+    /// Returns the L1 data fee of a transaction, or `None` on a chain that charges none beside gas.
+    pub(super) async fn data_fee(
+        &self,
+        transaction: &[u8],
+        height: u64,
+    ) -> Result<Option<U256>, RpcError> {
+        let input = &getL1FeeCall { transaction: Bytes::copy_from_slice(transaction) }.abi_encode();
+        let ask =
+            |it| async move { read_number(&it, GAS_PRICE_ORACLE, input.clone(), height).await };
+        self.endpoints.ranked(ask).await
+    }
+
+    /// Runs a call without fees, so that it also works for an account without gas.
+    pub(super) async fn simulate(&self, call: &Call, height: u64) -> Result<Simulation, RpcError> {
+        let request = &request(Some(self.address), call);
+        let run = |it: Endpoint| async move {
+            let mut client = EthClient::new(&it);
+            if !call.input.is_empty() {
+                // Some tokens, such as USDT, return nothing.
+                let output = client.call(request, height).await?;
+                if !output.is_empty() && output.iter().all(|byte| *byte == 0) {
+                    return Ok(Simulation::Fails("the token returns false".to_owned()));
+                }
+            }
+            Ok(Simulation::Uses(client.estimate_gas(request, height).await?))
+        };
+        let ask = |it| {
+            let running = run(it);
+            async move {
+                match running.await {
+                    Err(RpcError::Rejected { message, .. }) => Ok(Simulation::Fails(message)),
+                    answer => answer,
+                }
+            }
+        };
+        self.endpoints.ranked(ask).await
+    }
+
+    pub(super) async fn receipt(&self, hash: B256) -> Result<Option<Receipt>, RpcError> {
+        let receipt: Option<Receipt> = self.by_hash("eth_getTransactionReceipt", hash).await?;
+        Ok(receipt.filter(|receipt| receipt.transaction_hash == hash))
+    }
+
+    pub(super) async fn transaction(
+        &self,
+        hash: B256,
+    ) -> Result<Option<MinedTransaction>, RpcError> {
+        let found: Option<MinedTransaction> =
+            self.by_hash("eth_getTransactionByHash", hash).await?;
+        Ok(found.filter(|transaction| transaction.hash == hash))
+    }
+
+    async fn by_hash<T>(&self, method: &str, hash: B256) -> Result<Option<T>, RpcError>
+    where
+        T: DeserializeOwned + PartialEq,
+    {
+        self.endpoints.agreed(|it| async move { it.call(method, json!([hash])).await }).await
+    }
+
+    pub(super) async fn block_hash(&self, height: u64) -> Result<B256, RpcError> {
+        self.endpoints.agreed(|it| async move { Ok(header(&it, height.into()).await?.hash) }).await
+    }
+
+    pub(super) async fn finality(&self) -> Result<Finality, RpcError> {
+        let confirmations = self.confirmations;
+        let ask = |it: Endpoint| async move {
+            let height = match confirmations {
+                Some(depth) => EthClient::new(&it)
+                    .block_number()
+                    .await?
+                    .saturating_add(1)
+                    .saturating_sub(depth),
+                None => header(&it, BlockNumberOrTag::Finalized).await?.number.to(),
+            };
+            Ok((it.name().to_owned(), height))
+        };
+        let (mut heights, mut cause) = (Vec::new(), String::new());
+        for answer in self.endpoints.all(ask).await {
+            match answer {
+                Ok(height) => heights.push(height),
+                Err(error @ RpcError::Rejected { .. }) => {
+                    cause = format!("set `confirmations` if the chain has none ({error})");
+                }
+                Err(error) => cause = error.to_string(),
+            }
+        }
+        heights.sort_by_key(|(_, height)| std::cmp::Reverse(*height));
+        let height = heights.get(self.endpoints.quorum().saturating_sub(1)).map(|it| it.1);
+        let missing =
+            || RpcError::Unavailable(format!("too few endpoints give a final block: {cause}"));
+        Ok(Finality { height: height.ok_or_else(missing)?, heights })
+    }
+
+    /// Returns the hash of a block on which a quorum agrees, counting only the endpoints at which
+    /// it is final.
+    pub(super) async fn final_hash(
+        &self,
+        finality: &Finality,
+        height: u64,
+    ) -> Result<B256, RpcError> {
+        let ask = |it: Endpoint| async move {
+            if !finality.heights.iter().any(|(name, last)| name == it.name() && *last >= height) {
+                return Err(RpcError::Unavailable(format!("{}: behind", it.name())));
+            }
+            Ok(header(&it, height.into()).await?.hash)
+        };
+        self.endpoints.agreed(ask).await
+    }
+
+    /// Finds the transaction that used a nonce, which must be mined at `head`. It needs the state of
+    /// past blocks, and takes a logarithmic number of calls in their age.
+    pub(super) async fn find_by_nonce(
+        &self,
+        nonce: u64,
+        head: u64,
+    ) -> Result<Option<MinedTransaction>, RpcError> {
+        let (mut used_at, mut distance) = (head, 1_u64);
+        let mut unused_at = loop {
+            let height = used_at.saturating_sub(distance);
+            if height == 0 || self.nonce(height.into()).await? <= nonce {
+                break height;
+            }
+            (used_at, distance) = (height, distance.saturating_mul(2));
+        };
+        while used_at.saturating_sub(unused_at) > 1 {
+            let middle = unused_at.midpoint(used_at);
+            if self.nonce(middle.into()).await? > nonce {
+                used_at = middle;
+            } else {
+                unused_at = middle;
+            }
+        }
+        let (from, nonce) = (self.address, Some(U256::from(nonce)));
+        let ask = |it: Endpoint| async move {
+            let params = json!([BlockNumberOrTag::Number(used_at), true]);
+            let block: Block = it.call("eth_getBlockByNumber", params).await?;
+            Ok(block.transactions.into_iter().find(|tx| tx.from == from && tx.nonce == nonce))
+        };
+        self.endpoints.agreed(ask).await
+    }
+}
+
+pub(super) async fn header(
+    endpoint: &Endpoint,
+    block: BlockNumberOrTag,
+) -> Result<Header, RpcError> {
+    let found: Option<Header> =
+        endpoint.call("eth_getBlockByNumber", json!([block, false])).await?;
+    found.ok_or_else(|| RpcError::Unavailable(format!("{}: no block {block}", endpoint.name())))
+}
+
+/// Calls a function that returns one number. Returns `None` if it returns anything else.
+async fn read_number(
+    endpoint: &Endpoint,
+    to: Address,
+    input: Vec<u8>,
+    height: u64,
+) -> Result<Option<U256>, RpcError> {
+    let output = read(endpoint, to, input, height).await?;
+    Ok(output.and_then(|output| output.first_chunk::<32>().map(|word| U256::from_be_bytes(*word))))
+}
+
+/// Calls a function without changing state. Returns `None` if it reverts.
+pub(super) async fn read(
+    endpoint: &Endpoint,
+    to: Address,
+    input: Vec<u8>,
+    height: u64,
+) -> Result<Option<Bytes>, RpcError> {
+    let call = Call { to, value: U256::ZERO, input: input.into() };
+    match EthClient::new(endpoint).call(&request(None, &call), height).await {
+        Ok(output) => Ok(Some(output)),
+        Err(RpcError::Rejected { message, .. }) if message.contains("revert") => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+fn request(from: Option<Address>, call: &Call) -> TransactionRequest {
+    TransactionRequest {
+        from,
+        to: Some(TxKind::Call(call.to)),
+        value: Some(call.value),
+        // Older nodes read only `data`.
+        input: TransactionInput::both(call.input.clone()),
+        ..TransactionRequest::default()
+    }
+}

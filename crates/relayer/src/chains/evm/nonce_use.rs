@@ -1,0 +1,36 @@
+//! Finds out whether a mined nonce was used for a given call.
+
+use alloy_primitives::{Address, B256, Bytes, U256};
+
+use super::{chain::ChainReader, transaction::Call};
+use crate::chains::rpc::{Endpoints, RpcError};
+
+/// The mined transaction that used a nonce.
+pub(crate) enum NonceUse {
+    SameCall(B256),
+    OtherCall(B256),
+}
+
+/// Returns `None` if the nonce is not mined, or the endpoints do not show what it was used for.
+/// Unless `candidate` is the transaction's hash, this needs the state of past blocks.
+pub(crate) async fn find(
+    endpoints: Endpoints,
+    (address, nonce): (Address, u64),
+    (to, value, input): (Address, U256, Bytes),
+    candidate: Option<B256>,
+) -> Result<Option<NonceUse>, RpcError> {
+    let reader = ChainReader { endpoints, address, confirmations: None };
+    let head = reader.head().await?;
+    if nonce >= head.mined {
+        return Ok(None);
+    }
+    let found = match candidate {
+        Some(hash) if reader.receipt(hash).await?.is_some() => reader.transaction(hash).await?,
+        _ => reader.find_by_nonce(nonce, head.height).await?,
+    };
+    let found = found.filter(|it| (it.from, it.nonce) == (address, Some(U256::from(nonce))));
+    Ok(found.and_then(|it| {
+        let is_same = it.makes(&Call { to, value, input })?;
+        Some(if is_same { NonceUse::SameCall(it.hash) } else { NonceUse::OtherCall(it.hash) })
+    }))
+}

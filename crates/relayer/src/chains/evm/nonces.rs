@@ -1,0 +1,156 @@
+//! The unmined nonces of an account: who holds each, which are free, and which block others.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use alloy_primitives::U256;
+
+use super::{
+    fees::Fees,
+    transaction::{Sender, UnsignedTransaction},
+};
+use crate::chains::driver::{AttemptRecord, AttemptState, Job, Workload};
+
+/// The attempts that use one unmined nonce.
+#[derive(Debug, Default)]
+pub(super) struct Slot<'a> {
+    pub(super) job: Option<&'a Job>,
+    /// The attempts of the job and the cancellations.
+    pub(super) attempts: Vec<(&'a Arc<AttemptRecord>, UnsignedTransaction)>,
+}
+
+impl Slot<'_> {
+    fn signed(&self) -> impl Iterator<Item = (&AttemptRecord, &UnsignedTransaction)> {
+        let all = self.attempts.iter().map(|(record, transaction)| (&***record, transaction));
+        all.filter(|(record, _)| record.signed().is_some())
+    }
+
+    /// Returns the fees that a replacement must exceed.
+    pub(super) fn signed_fees(&self) -> Option<Fees> {
+        self.signed().map(|(_, transaction)| transaction.fees).reduce(Fees::highest)
+    }
+
+    pub(super) fn is_signing(&self) -> bool {
+        self.attempts.iter().any(|(record, _)| record.state == AttemptState::Signing)
+    }
+
+    pub(super) fn is_stopped(&self) -> bool {
+        self.job.is_some_and(|job| job.is_stopped)
+    }
+
+    /// Returns whether its job will get no further signature, and no other request holds the nonce.
+    pub(super) fn is_dead(&self) -> bool {
+        let conflict = AttemptState::Refused { is_conflict: true };
+        self.job.is_some_and(|job| job.is_stopped || job.is_unsignable)
+            && self.attempts.iter().all(|(record, _)| record.state != conflict)
+    }
+
+    pub(super) fn cancellations(&self) -> impl Iterator<Item = &AttemptRecord> {
+        self.attempts.iter().map(|(record, _)| &***record).filter(|it| it.claims.is_empty())
+    }
+
+    /// Returns whether a cancellation is signed or being signed.
+    pub(super) fn is_cancelled(&self) -> bool {
+        self.cancellations().any(|it| !matches!(it.state, AttemptState::Refused { .. }))
+    }
+
+    /// Returns the most of the coin that its transaction can spend.
+    pub(super) fn max_cost(&self) -> U256 {
+        let costs = self.attempts.iter().map(|(_, it)| it.max_fee().saturating_add(it.call.value));
+        costs.max().unwrap_or_default()
+    }
+}
+
+/// Returns the held nonces from `mined` on.
+pub(super) fn slots(sender: Sender, work: &Workload, mined: u64) -> BTreeMap<u64, Slot<'_>> {
+    let mut slots: BTreeMap<u64, Slot<'_>> = BTreeMap::new();
+    let jobs = work.jobs.iter().filter(|job| sender.nonce_of(job).is_some());
+    let attempts = jobs.flat_map(|job| job.attempts.iter().map(move |it| (Some(job), it)));
+    for (job, record) in attempts.chain(work.cancellations.iter().map(|it| (None, it))) {
+        let transaction = UnsignedTransaction::decode(&record.transaction);
+        if let Some(transaction) = transaction.filter(|it| it.nonce >= mined) {
+            let slot = slots.entry(transaction.nonce).or_default();
+            slot.job = slot.job.or(job);
+            slot.attempts.push((record, transaction));
+        }
+    }
+    slots
+}
+
+/// Remembers the nonces that other requests hold, and the ages of gaps and of signatures.
+#[derive(Debug, Default)]
+pub(super) struct NonceHistory {
+    /// The time at which the cluster refused each nonce because another request holds it.
+    taken: BTreeMap<u64, u64>,
+    /// The nonces that the cluster has refused for another reason.
+    refused: BTreeSet<u64>,
+    gaps: BTreeMap<u64, u64>,
+    /// The number of each nonce's signed attempts, and the time at which the last was first seen.
+    signed: BTreeMap<u64, (usize, u64)>,
+}
+
+impl NonceHistory {
+    /// Notes new signatures. An attempt's own time would include its wait for the signature.
+    pub(super) fn note_signatures(&mut self, slots: &BTreeMap<u64, Slot<'_>>, now_ms: u64) {
+        let counts = slots.iter().map(|(nonce, slot)| (*nonce, slot.signed().count()));
+        let signed = counts.filter(|(_, count)| *count > 0).map(|(nonce, count)| {
+            let known = self.signed.get(&nonce).filter(|(known, _)| *known == count);
+            (nonce, known.copied().unwrap_or((count, now_ms)))
+        });
+        self.signed = signed.collect();
+    }
+
+    /// Returns the time of a nonce's newest signature.
+    pub(super) fn signed_ms(&self, nonce: u64) -> Option<u64> {
+        self.signed.get(&nonce).map(|(_, since_ms)| *since_ms)
+    }
+
+    /// Notes new refusals, and forgets those that are older than `memory_ms`.
+    pub(super) fn note_refusals(
+        &mut self,
+        slots: &BTreeMap<u64, Slot<'_>>,
+        now_ms: u64,
+        memory_ms: u64,
+    ) {
+        self.taken.retain(|_, since_ms| now_ms.saturating_sub(*since_ms) < memory_ms);
+        let [conflict, refusal] =
+            [true, false].map(|is_conflict| AttemptState::Refused { is_conflict });
+        for (nonce, slot) in slots {
+            if slot.attempts.iter().any(|(record, _)| record.state == conflict) {
+                self.taken.entry(*nonce).or_insert(now_ms);
+                self.refused.remove(nonce);
+            } else if slot.attempts.iter().any(|(record, _)| record.state == refusal) {
+                self.refused.insert(*nonce);
+            }
+        }
+    }
+
+    /// Returns whether a nonce was left by this relayer's own round, so that no raw request is
+    /// expected to use it.
+    pub(super) fn is_released(&self, slots: &BTreeMap<u64, Slot<'_>>, nonce: u64) -> bool {
+        self.refused.contains(&nonce) && slots.get(&nonce).is_none_or(|slot| slot.job.is_none())
+    }
+
+    /// Returns the free nonces in a range, lowest first.
+    pub(super) fn free(
+        &self,
+        slots: &BTreeMap<u64, Slot<'_>>,
+        range: std::ops::Range<u64>,
+    ) -> Vec<u64> {
+        range.filter(|it| !slots.contains_key(it) && !self.taken.contains_key(it)).collect()
+    }
+
+    /// Returns the nonces in a range that have no signed transaction although a higher one in it has,
+    /// each with the time since which that is so.
+    pub(super) fn gaps(&mut self, range: std::ops::Range<u64>, now_ms: u64) -> &BTreeMap<u64, u64> {
+        self.refused = self.refused.split_off(&range.start);
+        let highest = self.signed.range(..range.end).next_back().map_or(0, |(nonce, _)| *nonce);
+        let gaps = (range.start..highest)
+            .filter(|nonce| !self.signed.contains_key(nonce))
+            .map(|nonce| (nonce, self.gaps.get(&nonce).copied().unwrap_or(now_ms)));
+        self.gaps = gaps.collect();
+        &self.gaps
+    }
+}

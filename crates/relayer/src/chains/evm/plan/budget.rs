@@ -1,0 +1,199 @@
+//! The funds that an account has left after its unmined transactions, and the prices it can offer.
+
+use std::collections::BTreeMap;
+
+use alloy_primitives::U256;
+use quorate_policy::{amount::Amount, chain::Asset, internal::transfers::TransferIntent};
+
+use super::Slots;
+use crate::chains::{
+    driver::Problem,
+    evm::{
+        chain::ChainReader,
+        fees::{Fees, Market},
+        transaction::{Call, UnsignedTransaction, to_amount, to_u256},
+    },
+    rpc::RpcError,
+};
+
+/// The size of a token transfer with the largest fields, in bytes.
+const SAMPLE_SIZE: u8 = 160;
+
+/// The reason that an attempt cannot be made now.
+#[derive(Clone, Debug)]
+pub(super) struct Obstacle {
+    pub(super) problem: Problem,
+    pub(super) detail: String,
+    /// The amount of the coin that would remove it.
+    pub(super) top_up: Option<Amount>,
+}
+
+impl Obstacle {
+    pub(super) const fn new(problem: Problem, detail: String) -> Self {
+        Self { problem, detail, top_up: None }
+    }
+
+    fn no_gas(missing: U256) -> Self {
+        let detail = format!("the account lacks {missing} wei for gas; fund it");
+        Self { problem: Problem::NoGas, detail, top_up: Some(to_amount(missing)) }
+    }
+}
+
+/// A transaction that lacks only its nonce.
+#[derive(Debug)]
+pub(super) struct PricedCall {
+    call: Call,
+    gas: u64,
+    fees: Fees,
+}
+
+impl PricedCall {
+    pub(super) fn at(self, nonce: u64) -> UnsignedTransaction {
+        UnsignedTransaction { nonce, gas: self.gas, fees: self.fees, call: self.call }
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Budget {
+    pub(super) market: Market,
+    /// The allowance for one transaction's L1 data fee, which is charged beside gas.
+    data_fee: Option<U256>,
+    /// `None` for a contract that is not a token.
+    balances: BTreeMap<Asset, Option<U256>>,
+    reserved: BTreeMap<Asset, U256>,
+}
+
+impl Budget {
+    /// Reads the prices and the coin balance at the block at which the slots are unmined.
+    pub(super) async fn read(
+        reader: &ChainReader,
+        height: u64,
+        min_tip: u128,
+        may_have_data_fee: bool,
+        slots: &Slots<'_>,
+    ) -> Result<Self, RpcError> {
+        let (market, coins) = tokio::try_join!(
+            reader.market(height, min_tip),
+            reader.balance(Asset::Native, height)
+        )?;
+        let mut data_fee = None;
+        if may_have_data_fee {
+            // The oracle compresses the bytes, so the sample has no repetition. The fee is set only
+            // when the transaction is mined, hence the margin.
+            let sample: Vec<u8> = (1..=SAMPLE_SIZE).collect();
+            let fee = reader.data_fee(&sample, height).await?;
+            data_fee = fee.map(|fee| fee.saturating_add(fee));
+        }
+        let balances = BTreeMap::from([(Asset::Native, coins)]);
+        let mut budget = Self { market, data_fee, balances, reserved: BTreeMap::new() };
+        for slot in slots.values() {
+            budget.reserve(
+                Asset::Native,
+                slot.max_cost().saturating_add(data_fee.unwrap_or_default()),
+            );
+            if let Some(job) = slot.job.filter(|job| job.payment.asset != Asset::Native) {
+                budget.reserve(job.payment.asset, to_u256(job.payment.amount));
+            }
+        }
+        Ok(budget)
+    }
+
+    pub(super) const fn has_data_fee(&self) -> bool {
+        self.data_fee.is_some()
+    }
+
+    pub(super) async fn read_token(
+        &mut self,
+        reader: &ChainReader,
+        token: Asset,
+        height: u64,
+    ) -> Result<(), RpcError> {
+        if let std::collections::btree_map::Entry::Vacant(entry) = self.balances.entry(token) {
+            entry.insert(reader.balance(token, height).await?);
+        }
+        Ok(())
+    }
+
+    fn reserve(&mut self, asset: Asset, amount: U256) {
+        let reserved = self.reserved.entry(asset).or_default();
+        *reserved = reserved.saturating_add(amount);
+    }
+
+    fn available(&self, asset: Asset) -> Option<U256> {
+        let reserved = self.reserved.get(&asset).copied().unwrap_or_default();
+        Some((*self.balances.get(&asset)?)?.saturating_sub(reserved))
+    }
+
+    pub(super) fn check_funds(&self, payment: &TransferIntent) -> Result<(), Obstacle> {
+        let (asset, amount) = (payment.asset, to_u256(payment.amount));
+        match self.available(asset) {
+            Some(available) if available >= amount => Ok(()),
+            Some(available) => Err(Obstacle::new(
+                Problem::NoFunds,
+                format!("the account has {available} base units left and needs {amount}; fund it"),
+            )),
+            None => Err(Obstacle::new(
+                Problem::WouldRevert,
+                format!("{asset} is not an ERC-20 token on this chain"),
+            )),
+        }
+    }
+
+    /// Checks that the account can still pay for the next transaction, which costs up to `cost`.
+    pub(super) fn check_gas(&self, cost: U256) -> Result<(), Obstacle> {
+        let balance = self.balances.get(&Asset::Native).copied().flatten().unwrap_or_default();
+        if balance < cost { Err(Obstacle::no_gas(cost.saturating_sub(balance))) } else { Ok(()) }
+    }
+
+    /// Prices the first attempt of a payment, and reserves its funds.
+    pub(super) fn start(
+        &mut self,
+        payment: &TransferIntent,
+        call: Call,
+        gas: u64,
+        cap: U256,
+    ) -> Result<PricedCall, Obstacle> {
+        self.check_funds(payment)?;
+        let priced = self.price(call, gas, cap, None, U256::ZERO)?;
+        if payment.asset != Asset::Native {
+            self.reserve(payment.asset, to_u256(payment.amount));
+        }
+        Ok(priced)
+    }
+
+    /// Prices a call within a fee cap and the account's coins, and reserves what it costs beyond
+    /// `reserved`, the cost of the attempts with the same nonce.
+    pub(super) fn price(
+        &mut self,
+        call: Call,
+        gas: u64,
+        cap: U256,
+        replaced: Option<Fees>,
+        reserved: U256,
+    ) -> Result<PricedCall, Obstacle> {
+        let data_fee = self.data_fee.unwrap_or_default();
+        let per_gas = |total: U256| {
+            total.checked_div(U256::from(gas)).map_or(0, |price| price.saturating_to::<u128>())
+        };
+        let total = |price: u128| U256::from(price).saturating_mul(U256::from(gas));
+        let cap_per_gas = per_gas(cap.saturating_sub(data_fee));
+        let Some(wanted) = self.market.offer(replaced, cap_per_gas) else {
+            let fee = total(self.market.price()).saturating_add(data_fee);
+            let detail = format!(
+                "the fee is now about {fee} wei and the cap is {cap}; waiting for lower fees"
+            );
+            return Err(Obstacle::new(Problem::FeeAboveCap, detail));
+        };
+        // The data fee of a replacement is reserved already.
+        let fixed =
+            if reserved.is_zero() { call.value.saturating_add(data_fee) } else { call.value };
+        let funds = self.available(Asset::Native).unwrap_or_default().saturating_add(reserved);
+        let affordable = per_gas(funds.saturating_sub(fixed)).min(cap_per_gas);
+        let Some(fees) = self.market.offer(replaced, affordable).filter(|_| funds >= fixed) else {
+            let missing = total(wanted.max).saturating_add(fixed).saturating_sub(funds);
+            return Err(Obstacle::no_gas(missing));
+        };
+        self.reserve(Asset::Native, total(fees.max).saturating_add(fixed).saturating_sub(reserved));
+        Ok(PricedCall { call, gas, fees })
+    }
+}

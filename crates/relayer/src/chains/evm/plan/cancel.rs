@@ -1,0 +1,156 @@
+//! Fills nonce gaps and ends abandoned rounds with transactions that pay nothing.
+
+use std::collections::{BTreeSet, HashMap};
+
+use alloy_primitives::U256;
+use alloy_rpc_types_eth::BlockNumberOrTag;
+use quorate_policy::internal::transfers::MIN_COIN_GAS;
+
+use super::{Planner, Step, budget::Obstacle, gas_limit};
+use crate::{
+    chains::{
+        driver::{AttemptState, Blocked, Problem},
+        evm::{
+            chain::Simulation,
+            nonces::Slot,
+            transaction::{Call, UnsignedTransaction, to_u256},
+        },
+        rpc::RpcError,
+    },
+    time::to_ms,
+};
+
+const LOG_TARGET: &str = "quorate_relayer::evm::plan::cancel";
+
+impl Planner {
+    /// Uses up the nonces of lasting gaps and of abandoned rounds.
+    pub(super) async fn cancel(&mut self, step: &mut Step<'_>) -> Result<(), RpcError> {
+        let drafts = step.plan.drafts.iter();
+        let drafts = drafts.filter_map(|draft| UnsignedTransaction::decode(&draft.transaction));
+        let taken: BTreeSet<u64> = drafts.map(|transaction| transaction.nonce).collect();
+        let (now_ms, wait_ms) = (step.work.now_ms, to_ms(self.settings.cancel_after));
+        let has_waited = |since_ms: u64| now_ms.saturating_sub(since_ms) >= wait_ms;
+        let range = step.head.mined..self.window_end(step.head);
+        let window_end = range.end;
+        let gaps = self.history.gaps(range, now_ms).clone().into_iter();
+        let gaps = gaps.filter(|(nonce, since_ms)| {
+            let is_released = self.history.is_released(&step.slots, *nonce)
+                && now_ms.saturating_sub(*since_ms) >= to_ms(self.settings.replace_after);
+            let is_dead = step.slots.get(nonce).is_some_and(Slot::is_dead);
+            (is_dead || is_released || has_waited(*since_ms)) && !taken.contains(nonce)
+        });
+        let mut nonces: Vec<u64> = gaps.map(|(nonce, _)| nonce).collect();
+        if !nonces.is_empty() {
+            let pending = step.reader.nonce(BlockNumberOrTag::Pending).await?;
+            nonces.retain(|nonce| *nonce >= pending);
+        }
+        let first_gap = nonces.first().copied();
+        for (nonce, slot) in &step.slots {
+            let newest_ms = slot.job.and_then(|job| job.attempts.last()).map(|it| it.created_ms);
+            let is_abandoned = slot.job.is_some_and(|job| job.is_abandoned);
+            // Waivers end an unsigned round without a fee, so they get some time.
+            let is_old = |ms| now_ms.saturating_sub(ms) >= to_ms(self.settings.replace_after);
+            let is_due =
+                slot.signed_fees().is_some() || (slot.is_dead() && newest_ms.is_some_and(is_old));
+            if slot.is_cancelled()
+                || (slot.is_stopped() && is_due)
+                || (is_abandoned && newest_ms.is_some_and(has_waited))
+            {
+                nonces.push(*nonce);
+            }
+        }
+        nonces.sort_unstable();
+        nonces.dedup();
+        for nonce in nonces {
+            self.cancel_nonce(step, nonce).await?;
+        }
+        // The attempt of a stopped transfer is not sent again, so a refused cancellation leaves a gap.
+        let uncancelled = step.slots.iter().find(|(_, slot)| {
+            slot.is_stopped() && !slot.is_cancelled() && slot.cancellations().next().is_some()
+        });
+        let first_gap = first_gap.into_iter().chain(uncancelled.map(|(nonce, _)| *nonce)).min();
+        // A nonce beyond the window comes from an earlier or hostile instance.
+        let gap = first_gap.unwrap_or(window_end);
+        for (nonce, slot) in step.slots.range(gap..) {
+            let Some(job) = slot.job else { continue };
+            let detail = match first_gap {
+                Some(gap) => format!("nonce {gap} is unused; it must be sent or cancelled"),
+                None => {
+                    format!("its nonce is {nonce}, and the account's next is {}", step.head.mined)
+                }
+            };
+            step.plan.blocked.push(Blocked { id: job.id, problem: Problem::NonceGap, detail });
+        }
+        Ok(())
+    }
+
+    async fn cancel_nonce(&mut self, step: &mut Step<'_>, nonce: u64) -> Result<(), RpcError> {
+        let Some(cap) = step.work.cancellation_fee_cap else { return Ok(()) };
+        let (slot, now_ms) = (step.slots.get(&nonce), step.work.now_ms);
+        // A cancellation would displace an attempt that is only slow to be signed. A refused one is
+        // tried again once `finish_cancellations` has dropped it.
+        if slot.is_some_and(|slot| {
+            slot.is_signing()
+                || slot.cancellations().any(|it| it.signed().is_none())
+                || (slot.is_cancelled() && !self.is_overdue(nonce, now_ms))
+        }) {
+            return Ok(());
+        }
+        let (signed, is_cancelled) =
+            (slot.and_then(Slot::signed_fees), slot.is_some_and(Slot::is_cancelled));
+        let reserved = slot.map_or(U256::ZERO, Slot::max_cost);
+        let is_withheld = slot.is_some_and(Slot::is_stopped) && !is_cancelled;
+        let call = Call::cancelling(self.sender.address);
+        let gas = match step.reader.simulate(&call, step.head.height).await? {
+            Simulation::Uses(gas) => gas_limit(gas, false),
+            Simulation::Fails(_) => MIN_COIN_GAS,
+        };
+        let is_first = nonce == step.head.mined;
+        let budget = self.budget(step).await?;
+        if is_cancelled && !is_first && signed.is_some_and(|it| !budget.market.is_underpriced(it)) {
+            return Ok(());
+        }
+        let mut priced = budget.price(call.clone(), gas, to_u256(cap), signed, reserved);
+        if priced.is_err() && is_withheld {
+            // The attempt cannot be outbid. This takes its place if the mempools drop it.
+            priced = budget.price(call, gas, to_u256(cap), None, reserved);
+        }
+        match priced {
+            Ok(priced) => step.plan.drafts.push(self.draft(None, &priced.at(nonce))),
+            Err(Obstacle { detail, .. }) => tracing::debug!(
+                target: LOG_TARGET,
+                nonce,
+                detail,
+                "cannot cancel a nonce"
+            ),
+        }
+        Ok(())
+    }
+
+    /// Lists the cancellations that are final, or that were refused a while ago.
+    pub(super) async fn finish_cancellations(
+        &mut self,
+        step: &mut Step<'_>,
+    ) -> Result<(), RpcError> {
+        let mut mined = HashMap::new();
+        for record in &step.work.cancellations {
+            let nonce = UnsignedTransaction::decode(&record.transaction).map(|it| it.nonce);
+            let age_ms = step.work.now_ms.saturating_sub(record.created_ms);
+            if nonce.is_none_or(|nonce| nonce < step.head.mined) {
+                let seen_at = self.mined_cancellations.get(&record.id).copied();
+                mined.insert(record.id, seen_at.unwrap_or(step.head.height));
+            } else if matches!(record.state, AttemptState::Refused { .. })
+                && age_ms >= to_ms(self.settings.replace_after)
+            {
+                step.plan.finished_cancellations.push(record.id);
+            }
+        }
+        self.mined_cancellations = mined;
+        if !self.mined_cancellations.is_empty() {
+            let height = step.reader.finality().await?.height;
+            let finished = self.mined_cancellations.iter().filter(|(_, at)| **at <= height);
+            step.plan.finished_cancellations.extend(finished.map(|(id, _)| *id));
+        }
+        Ok(())
+    }
+}

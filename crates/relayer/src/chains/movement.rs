@@ -1,0 +1,118 @@
+//! Blocks as the watcher sees them: the deposits to and the outflows from watched addresses.
+
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, Chain},
+};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use crate::chains::driver::Digest;
+
+/// The newest block of an endpoint.
+#[derive(Clone, Debug)]
+pub(crate) struct Head {
+    pub(crate) height: u64,
+    /// `None` on a chain where it takes a download of the block.
+    pub(crate) hash: Option<String>,
+    /// The height of the last final block; zero if the endpoint does not tell.
+    pub(crate) final_height: u64,
+}
+
+/// A block with the movements that concern watched addresses.
+#[derive(Clone, Debug)]
+pub(crate) struct Block {
+    pub(crate) height: u64,
+    pub(crate) hash: String,
+    pub(crate) parent: String,
+    pub(crate) parent_height: u64,
+    pub(crate) movements: Vec<Movement>,
+}
+
+/// The way in which an address gained or lost funds, or its control.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum MovementKind {
+    Deposit,
+    /// The address's key signed a transaction.
+    Transaction,
+    /// Another account's transaction took tokens.
+    Allowance,
+    /// The address's key signed an EIP-7702 authorisation.
+    Delegation,
+    /// A transaction from the address has no signature that can be compared with a request.
+    Opaque,
+}
+
+/// A deposit or an outflow. It names no block, so that it stays the same in a reorg.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Movement {
+    pub(crate) kind: MovementKind,
+    pub(crate) address: String,
+    pub(crate) transaction: String,
+    /// Distinguishes equal movements of one transaction.
+    pub(crate) position: usize,
+    pub(crate) asset: String,
+    pub(crate) amount: String,
+    /// The known senders of a deposit, or the recipients of an outflow.
+    pub(crate) counterparties: Vec<String>,
+    /// The signers of the transaction, for an allowance.
+    pub(crate) callers: Vec<String>,
+    /// The fingerprint of a request for exactly this transaction.
+    pub(crate) exact: Option<Digest>,
+    /// The fingerprint of a request that leaves a part of it open. Such a request explains one
+    /// movement only.
+    pub(crate) partial: Option<Digest>,
+}
+
+impl Movement {
+    pub(crate) fn new(
+        kind: MovementKind,
+        address: Address,
+        transaction: &str,
+        (asset, amount): (Asset, Amount),
+        counterparties: impl IntoIterator<Item = Address>,
+    ) -> Self {
+        Self {
+            kind,
+            address: address.to_string(),
+            transaction: transaction.to_owned(),
+            position: 0,
+            asset: asset.to_string(),
+            amount: amount.to_string(),
+            counterparties: counterparties.into_iter().map(|it| it.to_string()).collect(),
+            callers: Vec::new(),
+            exact: None,
+            partial: None,
+        }
+    }
+
+    /// Returns its id. Endpoints that differ in any detail report different movements.
+    pub(crate) fn id(&self, chain: Chain) -> Digest {
+        fingerprint(chain, &serde_json::to_vec(self).unwrap_or_default())
+    }
+}
+
+/// Numbers the movements that are otherwise equal.
+pub(crate) fn number_repeats(chain: Chain, movements: &mut [Movement]) {
+    let mut counts = std::collections::HashMap::<Digest, usize>::new();
+    for movement in movements {
+        let count = counts.entry(movement.id(chain)).or_default();
+        movement.position = *count;
+        *count = count.saturating_add(1);
+    }
+}
+
+/// Returns the value by which a transaction on the chain and its request find each other.
+pub(crate) fn fingerprint(chain: Chain, content: &[u8]) -> Digest {
+    Sha256::new_with_prefix(format!("{chain}\n")).chain_update(content).finalize().into()
+}
+
+/// Returns the fingerprint of a token transfer that a signed message authorises (ERC-3009).
+pub(crate) fn transfer_fingerprint(
+    chain: Chain,
+    (asset, amount): (Asset, Amount),
+    (from, to): (Address, Address),
+) -> Digest {
+    fingerprint(chain, format!("transfer {amount} {asset} {from} {to}").as_bytes())
+}

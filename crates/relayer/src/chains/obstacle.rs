@@ -1,0 +1,46 @@
+//! The reason that a driver cannot build an attempt.
+
+use quorate_policy::amount::Amount;
+
+use crate::chains::{
+    driver::{Blocked, Job, Plan, Problem},
+    rpc::RpcError,
+};
+
+/// A problem that blocks one or more jobs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Obstacle {
+    pub(crate) problem: Problem,
+    /// The cause and the next step.
+    pub(crate) detail: String,
+}
+
+impl Obstacle {
+    pub(crate) fn new(problem: Problem, detail: impl Into<String>) -> Self {
+        Self { problem, detail: detail.into() }
+    }
+
+    /// Lists the job as blocked.
+    pub(crate) fn report(&self, job: &Job, plan: &mut Plan) {
+        plan.blocked.push(Blocked {
+            id: job.id,
+            problem: self.problem,
+            detail: self.detail.clone(),
+        });
+    }
+}
+
+impl From<RpcError> for Obstacle {
+    fn from(error: RpcError) -> Self {
+        let problem = match error {
+            RpcError::Disagreement(_) => Problem::RpcDisagree,
+            _ => Problem::RpcUnavailable,
+        };
+        Self::new(problem, format!("check the relayer's RPC endpoints: {error}"))
+    }
+}
+
+/// Converts an amount for a chain with 64-bit balances. No account can afford a larger one.
+pub(crate) fn saturating_u64(amount: Amount) -> u64 {
+    amount.to_u64().unwrap_or(u64::MAX)
+}

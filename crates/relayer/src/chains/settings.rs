@@ -1,0 +1,194 @@
+//! The tables `[chain.NAME]` and `[endpoint.NAME]` of a configuration file.
+
+mod endpoint;
+
+use std::{collections::BTreeSet, path::Path, sync::Arc, time::Duration};
+
+use quorate_policy::{chain::Chain, internal::transfers::MAX_CLAIMS};
+use quorate_proto::settings::Reader;
+
+pub(crate) use self::endpoint::{Credentials, EndpointSettings};
+use crate::chains::families;
+
+const MAX_CHAINS: usize = 64;
+const MAX_ENDPOINTS: usize = 256;
+const MAX_ENDPOINTS_PER_CHAIN: usize = 16;
+const DEFAULT_TIMEOUT_MS: u64 = 10_000;
+const DEFAULT_CANCEL_MS: u64 = 600_000;
+const DEFAULT_IN_FLIGHT: u8 = 64;
+const MAX_BLOCK: u64 = 1 << 53;
+const MINUTE_MS: u64 = 60_000;
+const DAY_MS: u64 = 86_400_000;
+
+/// The settings of one chain.
+#[derive(Debug)]
+pub(crate) struct ChainSettings {
+    pub(crate) chain: Chain,
+    pub(crate) rpc: RpcSettings,
+    pub(crate) poll_interval: Duration,
+    /// The wait before an attempt is replaced with a higher fee.
+    pub(crate) replace_after: Duration,
+    /// The wait before a nonce that blocks others is cancelled.
+    pub(crate) cancel_after: Duration,
+    pub(crate) max_in_flight: usize,
+    /// The depth at which a block is final, counting the block itself; `None` for the chain's own
+    /// finality.
+    pub(crate) confirmations: Option<u64>,
+    pub(crate) min_fee_rate: u64,
+    pub(crate) max_batch: usize,
+    pub(crate) batch_wait: Duration,
+    /// The first block that a new watcher reads; `None` for the newest.
+    pub(crate) start_block: Option<u64>,
+    /// The first block that is searched for allowances.
+    pub(crate) allowances_from_block: u64,
+}
+
+impl ChainSettings {
+    pub(crate) fn with_defaults(chain: Chain, rpc: RpcSettings) -> Self {
+        let (poll_ms, replace_ms) = families::default_intervals_ms(chain);
+        Self {
+            chain,
+            rpc,
+            poll_interval: Duration::from_millis(poll_ms),
+            replace_after: Duration::from_millis(replace_ms),
+            cancel_after: Duration::from_millis(DEFAULT_CANCEL_MS),
+            max_in_flight: DEFAULT_IN_FLIGHT.into(),
+            confirmations: None,
+            min_fee_rate: 0,
+            max_batch: MAX_CLAIMS.into(),
+            batch_wait: Duration::ZERO,
+            start_block: None,
+            allowances_from_block: 0,
+        }
+    }
+}
+
+/// The endpoints of one chain.
+#[derive(Debug)]
+pub(crate) struct RpcSettings {
+    pub(crate) endpoints: Vec<EndpointSettings>,
+    /// The number that must agree.
+    pub(crate) quorum: usize,
+    pub(crate) timeout: Duration,
+}
+
+impl RpcSettings {
+    /// Returns the default settings for these URLs.
+    pub(crate) fn from_urls(urls: &[String]) -> Result<Self, String> {
+        let named = (1_u32..).zip(urls);
+        let endpoints = named.map(|(n, url)| EndpointSettings::from_url(format!("rpc-{n}"), url));
+        Ok(Self {
+            endpoints: endpoints.collect::<Result<_, _>>()?,
+            quorum: majority(urls.len()),
+            timeout: Duration::from_millis(DEFAULT_TIMEOUT_MS),
+        })
+    }
+}
+
+pub(crate) fn read_chains(reader: &mut Reader<'_>, base: &Path) -> Vec<Arc<ChainSettings>> {
+    let names = reader.tables_below("chain", MAX_CHAINS);
+    if names.is_empty() {
+        reader.complain("", "chain", "no chain is configured; add a [chain.NAME] table");
+    }
+    let mut endpoints = Vec::new();
+    for name in reader.tables_below("endpoint", MAX_ENDPOINTS) {
+        let table = format!("endpoint.{name}");
+        let chain = reader.text(&table, "chain", None);
+        if chain.as_ref().is_some_and(|chain| !names.contains(chain)) {
+            let message = format!("{table}.chain must be the NAME of a [chain.NAME] table");
+            reader.complain(&table, "chain", message);
+        }
+        endpoints.extend(chain.map(|chain| (chain, EndpointSettings::read(reader, name, base))));
+    }
+    let (mut chains, mut seen) = (Vec::new(), BTreeSet::new());
+    for name in names {
+        let own = endpoints.extract_if(.., |(chain, _)| *chain == name);
+        let own = own.map(|(_, endpoint)| endpoint).collect();
+        let table = format!("chain.{name}");
+        let Some(settings) = read_chain(reader, &table, own) else { continue };
+        if !seen.insert(settings.chain) {
+            reader.complain(&table, "id", format!("{} is configured twice", settings.chain));
+        }
+        chains.push(Arc::new(settings));
+    }
+    chains
+}
+
+fn read_chain(
+    reader: &mut Reader<'_>,
+    table: &str,
+    endpoints: Vec<Option<EndpointSettings>>,
+) -> Option<ChainSettings> {
+    let chain = reader.text(table, "id", None).and_then(|id| {
+        let chain = Chain::parse(&id).ok().filter(|chain| families::factory(*chain).is_some());
+        if chain.is_none() {
+            let message = format!("{table}.id must be a supported chain, such as \"ethereum:1\"");
+            reader.complain(table, "id", message);
+        }
+        chain
+    });
+    let rpc = read_rpc(reader, table, endpoints);
+    let (poll_ms, replace_ms) = chain.map(families::default_intervals_ms).unwrap_or_default();
+    let mut duration = |key, default: u64, min, max| {
+        reader.duration(table, key, default.max(min), min, max).map(Duration::from_millis)
+    };
+    let poll_interval = duration("poll_interval", poll_ms, 10, MINUTE_MS);
+    let replace_after = duration("replace_after", replace_ms, 100, DAY_MS);
+    let cancel_after = duration("cancel_after", DEFAULT_CANCEL_MS, 100, DAY_MS);
+    let batch_wait = duration("batch_wait", 0, 0, DAY_MS);
+    let mut integer = |key, default, min, max| reader.integer(table, key, Some(default), min, max);
+    let max_in_flight = integer("max_in_flight", DEFAULT_IN_FLIGHT.into(), 1, 1024);
+    let max_batch = integer("max_batch", MAX_CLAIMS.into(), 1, MAX_CLAIMS.into());
+    let confirmations = integer("confirmations", 0, 1, 100_000);
+    let min_fee_rate = integer("min_fee_rate", 0, 0, 1_000_000_000_000_000);
+    let start_block = integer("start_block", 0, 1, MAX_BLOCK);
+    let allowances_from_block = integer("allowances_from_block", 0, 0, MAX_BLOCK);
+    Some(ChainSettings {
+        chain: chain?,
+        rpc: rpc?,
+        poll_interval: poll_interval?,
+        replace_after: replace_after?,
+        cancel_after: cancel_after?,
+        max_in_flight: usize::try_from(max_in_flight?).ok()?,
+        confirmations: Some(confirmations?).filter(|depth| *depth > 0),
+        min_fee_rate: min_fee_rate?,
+        max_batch: usize::try_from(max_batch?).ok()?,
+        batch_wait: batch_wait?,
+        start_block: Some(start_block?).filter(|block| *block > 0),
+        allowances_from_block: allowances_from_block?,
+    })
+}
+
+fn read_rpc(
+    reader: &mut Reader<'_>,
+    table: &str,
+    endpoints: Vec<Option<EndpointSettings>>,
+) -> Option<RpcSettings> {
+    let count = endpoints.len();
+    if !(1..=MAX_ENDPOINTS_PER_CHAIN).contains(&count) {
+        let message = format!(
+            "[{table}] needs 1 to {MAX_ENDPOINTS_PER_CHAIN} [endpoint.NAME] tables that name it"
+        );
+        reader.complain(table, "id", message);
+    }
+    let [default, most] = [majority(count), count.max(1)].map(|it| u64::try_from(it).unwrap_or(1));
+    let quorum = reader.integer(table, "quorum", Some(default), 1, most);
+    let timeout = reader.duration(table, "timeout", DEFAULT_TIMEOUT_MS, 100, 300_000);
+    let endpoints: Vec<EndpointSettings> = endpoints.into_iter().collect::<Option<_>>()?;
+    for (index, endpoint) in endpoints.iter().enumerate() {
+        if let Some(twin) = endpoints.iter().take(index).find(|it| it.target == endpoint.target) {
+            let (name, twin) = (&endpoint.name, &twin.name);
+            let message = format!("endpoints {twin} and {name} have the same URL; remove one");
+            reader.complain(&format!("endpoint.{name}"), "url", message);
+        }
+    }
+    Some(RpcSettings {
+        endpoints,
+        quorum: usize::try_from(quorum?).ok()?,
+        timeout: Duration::from_millis(timeout?),
+    })
+}
+
+const fn majority(count: usize) -> usize {
+    (count / 2).saturating_add(1)
+}

@@ -1,0 +1,322 @@
+//! Builds the next attempt of each round.
+
+use std::collections::{BTreeMap, btree_map::Entry};
+
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset},
+    internal::transfers::{
+        MARKER_LAMPORTS, MIN_COMPUTE_UNITS, SolanaOptions, SolanaToken, round_id, solana_attempt,
+    },
+    solana::{LAMPORTS_PER_SIGNATURE, TokenProgram, associated_token_account},
+};
+
+use super::{
+    MIN_BALANCE, SolanaDriver, marker_of,
+    message::{AttemptTerms, fee, max_unit_price},
+    node::{Mint, Simulation},
+    progress::next_number,
+};
+use crate::chains::{
+    driver::{Draft, Job, Plan, Problem, Progress, Workload},
+    obstacle::{Obstacle, saturating_u64},
+    rpc::RpcError,
+};
+
+/// The most drafts of one step. All must be signed and sent before their blockhash expires.
+const MAX_DRAFTS: usize = 32;
+/// The compute unit limit of a simulation.
+const SIMULATED_UNITS: u32 = 400_000;
+/// The unit price from which later attempts double, in micro-lamports.
+const MIN_RETRY_PRICE: u64 = 1_000;
+/// The lamports that a top-up adds, so that the deposit address can pay to reclaim its marker.
+const RECLAIM_FEE: u64 = 4 * LAMPORTS_PER_SIGNATURE;
+
+/// The funds that earlier attempts leave for the next one.
+#[derive(Default)]
+struct Budget {
+    lamports: u64,
+    /// The mints read in this step, with the sender's balances.
+    tokens: BTreeMap<Asset, (Mint, u64)>,
+    /// The tokens that attempts in flight will spend, by mint.
+    reserved_tokens: BTreeMap<Asset, u64>,
+    /// The lamports that token transfers lack.
+    shortfall: u64,
+}
+
+/// An attempt that lacks only its blockhash.
+struct Checked<'a> {
+    job: &'a Job,
+    number: u8,
+    token: Option<SolanaToken>,
+    unit_limit: u32,
+    unit_price: u64,
+}
+
+/// Returns the most rent that a new token account needs.
+const fn token_account_rent(program: TokenProgram) -> u64 {
+    match program {
+        // 165 bytes.
+        TokenProgram::Token => 2_039_280,
+        // 256 bytes, which covers the extensions that a mint can require.
+        TokenProgram::Token2022 => 2_672_640,
+    }
+}
+
+impl Budget {
+    fn reserve(&mut self, job: &Job, lamports: u64) {
+        let amount = saturating_u64(job.payment.amount);
+        self.lamports = self.lamports.saturating_sub(lamports);
+        if job.payment.asset == Asset::Native {
+            self.lamports = self.lamports.saturating_sub(amount);
+        } else {
+            let reserved = self.reserved_tokens.entry(job.payment.asset).or_default();
+            *reserved = reserved.saturating_add(amount);
+        }
+    }
+
+    /// Checks that the sender can pay a job and `costs` in lamports.
+    fn check(&mut self, job: &Job, costs: u64) -> Result<(), Obstacle> {
+        let (balance, is_native) = (self.lamports, job.payment.asset == Asset::Native);
+        let amount = if is_native { saturating_u64(job.payment.amount) } else { 0 };
+        let spent = amount.saturating_add(costs);
+        let needed = spent.saturating_add(MIN_BALANCE);
+        if balance == spent || balance >= needed {
+            return Ok(());
+        }
+        if !is_native {
+            self.shortfall = self.shortfall.saturating_add(needed.saturating_sub(balance));
+        }
+        let problem = if amount > balance { Problem::NoFunds } else { Problem::NoGas };
+        let detail = format!(
+            "the sender has {balance} lamports and needs {needed}, including the marker, fee, rent and its own minimum balance; fund it"
+        );
+        Err(Obstacle::new(problem, detail))
+    }
+}
+
+impl SolanaDriver {
+    pub(super) async fn plan_attempts(&self, work: &Workload) -> Result<Plan, RpcError> {
+        let mut plan = Plan::default();
+        let (mut due, in_flight) = self.due_jobs(work, &mut plan).await?;
+        if due.is_empty() {
+            return Ok(plan);
+        }
+        let (lamports, _) = self.node.lamports(self.sender).await?;
+        let mut budget = Budget { lamports, ..Budget::default() };
+        for (job, fee) in &in_flight {
+            budget.reserve(job, fee.saturating_add(MARKER_LAMPORTS));
+        }
+        let price = self.market_price().await?;
+        let capacity = self.account.settings.max_in_flight.saturating_sub(in_flight.len());
+        // Rounds that have started come first.
+        due.sort_by_key(|(_, number)| *number == 0);
+        let mut checked = Vec::new();
+        for (job, number) in due {
+            if checked.len() >= capacity.min(MAX_DRAFTS) {
+                break;
+            }
+            match self.check(job, number, price, &mut budget).await {
+                Ok(attempt) => checked.push(attempt),
+                Err(obstacle) => obstacle.report(job, &mut plan),
+            }
+        }
+        let top_up = Amount::from_u64(budget.shortfall.saturating_add(RECLAIM_FEE));
+        plan.top_up = (budget.shortfall > 0).then_some(top_up);
+        if checked.is_empty() {
+            return Ok(plan);
+        }
+        let blockhash = self.node.blockhash().await?;
+        for Checked { job, number, token, unit_limit, unit_price } in checked {
+            match self.message(job, token, SolanaOptions { blockhash, unit_limit, unit_price }) {
+                Ok(transaction) => {
+                    let (marker, key) = (marker_of(job), round_id(&job.id, job.round));
+                    plan.cleanups.push((marker.reclaimable_from_ms(), marker.seed().into()));
+                    plan.drafts.push(Draft { transaction, number, claims: vec![(job.id, key)] });
+                }
+                Err(obstacle) => obstacle.report(job, &mut plan),
+            }
+        }
+        Ok(plan)
+    }
+
+    pub(super) async fn market_price(&self) -> Result<u64, RpcError> {
+        Ok(self.node.unit_price(self.sender).await?.max(self.account.settings.min_fee_rate))
+    }
+
+    /// Returns the jobs that need an attempt with its number, and those in flight with their fee.
+    async fn due_jobs<'a>(
+        &self,
+        work: &'a Workload,
+        plan: &mut Plan,
+    ) -> Result<(Vec<(&'a Job, u8)>, Vec<(&'a Job, u64)>), RpcError> {
+        let (mut due, mut in_flight, mut validity) = (Vec::new(), Vec::new(), BTreeMap::new());
+        for job in &work.jobs {
+            let is_signed = job.attempts.iter().any(|it| it.signed().is_some());
+            if job.progress == Progress::Used && (is_signed || job.attempts.is_empty()) {
+                let marker = marker_of(job).address(self.sender).unwrap_or(self.sender);
+                let detail = if is_signed {
+                    format!(
+                        "the transfer may be paid, but the endpoints do not show which transaction created marker {marker}; use endpoints with full history, and do not pay again"
+                    )
+                } else {
+                    format!(
+                        "marker {marker} exists, so no further attempt can pay; look up the transaction that created it, which may have paid the transfer"
+                    )
+                };
+                Obstacle::new(Problem::ConflictKeyUsed, detail).report(job, plan);
+            }
+            if job.progress != Progress::Pending {
+                continue;
+            }
+            let newest = job.attempts.last().filter(|it| it.signed().is_some() || !job.may_attempt);
+            if let Some(terms) = newest.and_then(|it| AttemptTerms::parse(&it.transaction)) {
+                let is_valid = match validity.get(&terms.blockhash) {
+                    Some(known) => *known,
+                    None => self.node.is_valid(terms.blockhash).await?,
+                };
+                validity.insert(terms.blockhash, is_valid);
+                if is_valid {
+                    in_flight.push((job, terms.fee));
+                    continue;
+                }
+            }
+            due.extend(next_number(job).filter(|_| job.may_attempt).map(|number| (job, number)));
+        }
+        Ok((due, in_flight))
+    }
+
+    /// Checks the recipient, the funds and the fee of an attempt, and reserves the funds.
+    async fn check<'a>(
+        &self,
+        job: &'a Job,
+        number: u8,
+        market_price: u64,
+        budget: &mut Budget,
+    ) -> Result<Checked<'a>, Obstacle> {
+        let (token, rent) = match job.payment.asset {
+            Asset::SplMint(mint) => {
+                let (mint, rent) = self.check_token(job, Address::from_bytes(mint), budget).await?;
+                (Some(SolanaToken { program: mint.program, decimals: mint.decimals }), rent)
+            }
+            _ => (None, 0),
+        };
+        let (cap, deposits) = (saturating_u64(job.fee_cap), rent.saturating_add(MARKER_LAMPORTS));
+        let price = |unit_limit| unit_price(unit_limit, number, market_price, cap);
+        // A failed simulation would not say which funds are missing.
+        budget.check(
+            job,
+            deposits.saturating_add(fee(MIN_COMPUTE_UNITS, price(MIN_COMPUTE_UNITS)?)),
+        )?;
+        if self.node.is_owned_by_token_program(job.payment.recipient).await? {
+            let detail = "the recipient is a token account or a mint, and funds sent to it would be lost; cancel the transfer and pay the owner's address";
+            return Err(Obstacle::new(Problem::WouldRevert, detail));
+        }
+        let options =
+            SolanaOptions { blockhash: [1; 32], unit_limit: SIMULATED_UNITS, unit_price: 0 };
+        let units = match self.node.simulate(&self.message(job, token, options)?).await? {
+            Simulation::Succeeded { units } => units,
+            Simulation::Failed(error) => {
+                let detail = format!(
+                    "the simulation failed; check for a frozen token account, a transfer hook, or a new recipient that gets less than {MIN_BALANCE} lamports: {error}"
+                );
+                return Err(Obstacle::new(Problem::WouldRevert, detail));
+            }
+        };
+        let unit_limit = units.saturating_add(units / 4).clamp(MIN_COMPUTE_UNITS, SIMULATED_UNITS);
+        let unit_price = price(unit_limit)?;
+        let costs = deposits.saturating_add(fee(unit_limit, unit_price));
+        budget.check(job, costs)?;
+        budget.reserve(job, costs);
+        Ok(Checked { job, number, token, unit_limit, unit_price })
+    }
+
+    /// Checks the token balance. Returns the mint, and the rent if the recipient has no account.
+    async fn check_token(
+        &self,
+        job: &Job,
+        address: Address,
+        budget: &mut Budget,
+    ) -> Result<(Mint, u64), Obstacle> {
+        let (mint, balance) = match budget.tokens.entry(job.payment.asset) {
+            Entry::Occupied(known) => *known.get(),
+            Entry::Vacant(entry) => {
+                let mint = self.node.mint(address).await?.ok_or_else(|| {
+                    let detail = format!("{address} is not a mint on this cluster; cancel the transfer and check the policy's asset");
+                    Obstacle::new(Problem::WouldRevert, detail)
+                })?;
+                *entry.insert((mint, self.node.tokens(self.sender, mint).await?.0))
+            }
+        };
+        let reserved = budget.reserved_tokens.get(&job.payment.asset).copied().unwrap_or(0);
+        let balance = balance.saturating_sub(reserved);
+        let amount = job.payment.amount;
+        if Amount::from_u64(balance) < amount {
+            let detail = format!(
+                "the sender's token account has {balance} base units and needs {amount}; fund it"
+            );
+            return Err(Obstacle::new(Problem::NoFunds, detail));
+        }
+        let has_account =
+            match associated_token_account(&job.payment.recipient, &address, mint.program) {
+                Some(account) => self.node.lamports(account).await?.0 > 0,
+                None => false,
+            };
+        Ok((mint, if has_account { 0 } else { token_account_rent(mint.program) }))
+    }
+
+    fn message(
+        &self,
+        job: &Job,
+        token: Option<SolanaToken>,
+        options: SolanaOptions,
+    ) -> Result<Vec<u8>, Obstacle> {
+        solana_attempt(self.sender, &marker_of(job), &job.payment, token, options).ok_or_else(
+            || {
+                let detail =
+                    "no Solana transaction can pay this amount of this asset; cancel the transfer";
+                Obstacle::new(Problem::WouldRevert, detail)
+            },
+        )
+    }
+}
+
+/// Returns the market price, doubled for each earlier attempt as far as the cap allows. If the cap
+/// is below the market, the job waits, because it has few attempts.
+fn unit_price(unit_limit: u32, number: u8, market: u64, fee_cap: u64) -> Result<u64, Obstacle> {
+    let max =
+        max_unit_price(unit_limit, fee_cap).filter(|max| *max >= market).ok_or_else(|| {
+            let next_step = if fee_cap < LAMPORTS_PER_SIGNATURE {
+                "cancel the transfer, and choose a higher cap"
+            } else {
+                "the relayer continues when fees fall"
+            };
+            let fee = fee(unit_limit, market);
+            let detail =
+                format!("the fee of {fee} lamports is above the cap of {fee_cap}; {next_step}");
+            Obstacle::new(Problem::FeeAboveCap, detail)
+        })?;
+    let raised = market.max(MIN_RETRY_PRICE).saturating_mul(2_u64.saturating_pow(number.into()));
+    Ok(if number == 0 { market } else { raised.min(max) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_fee_rises_with_each_attempt_and_stays_within_the_cap() {
+        let fees =
+            (0..8).map(|number| fee(60_001, unit_price(60_001, number, 10_000, 9_000).unwrap()));
+        assert_eq!(
+            fees.collect::<Vec<_>>(),
+            [5_601, 6_201, 7_401, 9_000, 9_000, 9_000, 9_000, 9_000]
+        );
+        for (market, cap) in [(10_000, 5_600), (0, 4_999), (u64::MAX, 9_000)] {
+            assert_eq!(
+                unit_price(60_001, 0, market, cap).unwrap_err().problem,
+                Problem::FeeAboveCap
+            );
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! Reads the progress of rounds from signature statuses and markers.
+
+use std::collections::BTreeMap;
+
+use quorate_policy::{amount::Amount, chain::Address, internal::transfers::MAX_NUMBERED_ATTEMPTS};
+use serde::{Deserialize, de::IgnoredAny};
+use serde_json::json;
+
+use super::{
+    history::MarkerHistory,
+    legacy_marker, marker_of,
+    message::AttemptTerms,
+    node::{
+        AtSlot, CONFIRMED, Clock, FINALIZED, accounts, check_count, final_clock, is_blockhash_valid,
+    },
+};
+use crate::{
+    chains::{
+        driver::{AttemptRecord, Inclusion, Job, Problem, Progress},
+        rpc::{Endpoint, RpcError},
+    },
+    time::now_ms,
+};
+
+/// The most signatures in one `getSignatureStatuses`.
+const MAX_SIGNATURES: usize = 256;
+/// The time by which the chain's clock may be ahead of the relayer's.
+const CLOCK_MARGIN_MS: u64 = 5 * 60 * 1000;
+/// The time by which the signer nodes' clocks may be ahead of the relayer's.
+const RECLAIM_MARGIN_MS: u64 = 24 * 60 * 60 * 1000;
+
+/// A transaction in a block.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Status {
+    slot: u64,
+    #[serde(deserialize_with = "Option::deserialize")]
+    err: Option<IgnoredAny>,
+    confirmation_status: Option<String>,
+}
+
+impl Status {
+    fn is(&self, commitment: &str) -> bool {
+        self.confirmation_status.as_deref() == Some(commitment)
+    }
+}
+
+/// Returns the number of the round's next attempt, unless it gets no more.
+pub(super) fn next_number(job: &Job) -> Option<u8> {
+    let next = job.attempts.iter().map(|it| it.number.saturating_add(1)).max().unwrap_or(0);
+    (next < MAX_NUMBERED_ATTEMPTS && legacy_marker(job).is_none()).then_some(next)
+}
+
+fn inclusion(hash: &str, slot: u64, attempt: Option<&AttemptRecord>) -> Inclusion {
+    let terms = attempt.and_then(|it| AttemptTerms::parse(&it.transaction));
+    Inclusion {
+        hash: hash.to_owned(),
+        block: slot,
+        fee: Amount::from_u64(terms.map_or(0, |it| it.fee)),
+    }
+}
+
+/// Reads the progress from one endpoint. A load balancer may send each call to another node, so the
+/// slots of the answers are compared.
+pub(super) async fn view(
+    endpoint: &Endpoint,
+    sender: Address,
+    jobs: &[Job],
+) -> Result<Vec<Progress>, RpcError> {
+    let expiries = expiry_slots(endpoint, jobs).await?;
+    let address = |job| marker_of(job).address(sender).unwrap_or(sender);
+    let markers: Vec<Address> = jobs.iter().map(address).collect();
+    let (found, final_slot) = accounts(endpoint, &markers, FINALIZED).await?;
+    let statuses = statuses(endpoint, jobs).await?;
+    let mut all = Vec::new();
+    for (((job, expiry), marker), account) in jobs.iter().zip(expiries).zip(markers).zip(found) {
+        let landed = job.attempts.iter().filter_map(|attempt| {
+            let hash = &attempt.signed()?.hash;
+            let status = statuses.get(hash)?;
+            Some((status, inclusion(hash, status.slot, Some(attempt))))
+        });
+        let (mut paid, mut failed): (Vec<_>, Vec<_>) = landed.partition(|(it, _)| it.err.is_none());
+        all.push(match paid.pop() {
+            Some((status, inclusion)) if status.is(FINALIZED) => Progress::Final(inclusion),
+            Some((status, inclusion)) if status.is(CONFIRMED) => Progress::Included(inclusion),
+            Some(_) => Progress::Pending,
+            None if account.is_some() || may_be_reclaimed(job) => {
+                match progress_from_history(endpoint, job, sender, marker).await {
+                    // A third party's transaction must not stop the account's other transfers.
+                    Err(RpcError::Rejected { .. }) => Progress::Used,
+                    other => other?,
+                }
+            }
+            None if expiry.is_none_or(|slot| slot > final_slot) => Progress::Pending,
+            None => match failed.pop() {
+                Some((_, inclusion)) => Progress::Unpaid(Problem::Reverted, inclusion),
+                None => {
+                    let problem = if job.is_abandoned {
+                        Problem::Expired
+                    } else {
+                        Problem::AttemptsExhausted
+                    };
+                    Progress::Unpaid(problem, inclusion("", final_slot, None))
+                }
+            },
+        });
+    }
+    Ok(all)
+}
+
+/// Returns whether the marker may have been emptied. From then on, neither its absence nor its
+/// funding by somebody else shows that the transfer is unpaid.
+fn may_be_reclaimed(job: &Job) -> bool {
+    now_ms().saturating_add(RECLAIM_MARGIN_MS) >= marker_of(job).reclaimable_from_ms()
+}
+
+/// Returns for each round that gets no more attempts a finalized slot after which none can land.
+async fn expiry_slots(endpoint: &Endpoint, jobs: &[Job]) -> Result<Vec<Option<u64>>, RpcError> {
+    let is_over = |job: &Job| job.is_abandoned || next_number(job).is_none();
+    if !jobs.iter().any(is_over) {
+        return Ok(vec![None; jobs.len()]);
+    }
+    let clock = final_clock(endpoint).await?;
+    let mut all = Vec::new();
+    for job in jobs {
+        all.push(if is_over(job) { expiry_slot(endpoint, clock, job).await? } else { None });
+    }
+    Ok(all)
+}
+
+async fn expiry_slot(
+    endpoint: &Endpoint,
+    clock: Clock,
+    job: &Job,
+) -> Result<Option<u64>, RpcError> {
+    let mut latest = clock.slot;
+    for attempt in job.earlier_attempts.iter().chain(&job.attempts).rev() {
+        // A node that is behind also rejects a blockhash that it has not seen yet.
+        let has_seen = clock.time_ms >= attempt.created_ms.saturating_add(CLOCK_MARGIN_MS);
+        let Some(terms) = AttemptTerms::parse(&attempt.transaction).filter(|_| has_seen) else {
+            return Ok(None);
+        };
+        let valid = is_blockhash_valid(endpoint, terms.blockhash, FINALIZED).await?;
+        if valid.value || valid.context.slot < clock.slot {
+            return Ok(None);
+        }
+        latest = valid.context.slot.max(latest);
+    }
+    Ok(Some(latest))
+}
+
+/// Returns the progress of a round whose marker no known signature explains.
+async fn progress_from_history(
+    endpoint: &Endpoint,
+    job: &Job,
+    sender: Address,
+    marker: Address,
+) -> Result<Progress, RpcError> {
+    let history = MarkerHistory::read(endpoint, sender, marker).await?;
+    if let Some((entry, attempt)) = history.payment(job) {
+        return Ok(Progress::Final(inclusion(&entry.signature, entry.slot, Some(attempt))));
+    }
+    if may_be_reclaimed(job) {
+        return Ok(Progress::Used);
+    }
+    Ok(history.third_party_funding().await?.map_or(Progress::Used, |entry| {
+        Progress::Unpaid(Problem::ConflictKeyUsed, inclusion(&entry.signature, entry.slot, None))
+    }))
+}
+
+/// Returns the statuses of the signed attempts that are in a block, by signature.
+async fn statuses(endpoint: &Endpoint, jobs: &[Job]) -> Result<BTreeMap<String, Status>, RpcError> {
+    let attempts = jobs.iter().flat_map(|job| &job.attempts);
+    let signatures: Vec<String> =
+        attempts.filter_map(|it| Some(it.signed()?.hash.clone())).collect();
+    let mut all = BTreeMap::new();
+    for chunk in signatures.chunks(MAX_SIGNATURES) {
+        let params = json!([chunk, {"searchTransactionHistory": true}]);
+        let found: AtSlot<Vec<Option<Status>>> =
+            endpoint.call("getSignatureStatuses", params).await?;
+        check_count(endpoint, found.value.len(), chunk.len())?;
+        all.extend(chunk.iter().cloned().zip(found.value).filter_map(|(key, it)| Some((key, it?))));
+    }
+    Ok(all)
+}

@@ -1,0 +1,102 @@
+//! The Tron driver.
+//!
+//! Tron has no nonce, so a round has exactly one transaction, which is sent until it is in a block
+//! or has expired. It is built here; nothing that an endpoint builds is ever signed.
+
+mod node;
+mod planner;
+mod progress;
+#[cfg(test)]
+mod tests;
+mod transaction;
+
+use futures_util::future::BoxFuture;
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset},
+};
+
+use self::{node::Node, transaction::TronAddress};
+use crate::chains::{
+    agreement::agreed_progress,
+    driver::{Account, Driver, DriverFactory, Job, Plan, Problem, Progress, Workload},
+    rpc::{Endpoint, RpcError},
+};
+
+pub(crate) const FACTORY: DriverFactory = DriverFactory {
+    identify: |endpoint, chain| Box::pin(node::identify(endpoint, chain)),
+    broadcast: |endpoint, signed| Box::pin(node::broadcast(endpoint, signed)),
+    has_expiring_attempts: true,
+    create: |account| Ok(Box::new(TronDriver::new(account)?)),
+};
+
+struct TronDriver {
+    account: Account,
+    sender: TronAddress,
+    node: Node,
+    /// The `timestamp` of the last transaction. Equal transfers must not get equal bytes, because
+    /// the chain would pay only one of them.
+    last_timestamp_ms: u64,
+}
+
+impl TronDriver {
+    fn new(account: Account) -> Result<Self, String> {
+        let sender = Address::parse(&account.wallet.address).ok().and_then(TronAddress::of);
+        let sender =
+            sender.ok_or_else(|| format!("wallet {} has no active Tron key", account.wallet.id))?;
+        Ok(Self {
+            sender,
+            node: Node::new(account.endpoints.clone()),
+            last_timestamp_ms: 0,
+            account,
+        })
+    }
+
+    async fn read_progress(&self, jobs: &[Job]) -> Result<Vec<Progress>, RpcError> {
+        let sender = self.sender;
+        let view = |it: Endpoint| async move { progress::view(&it, sender, jobs).await };
+        agreed_progress(&self.account.endpoints, jobs.len(), view).await
+    }
+}
+
+impl Driver for TronDriver {
+    fn inspect<'a>(
+        &'a mut self,
+        jobs: &'a [Job],
+    ) -> BoxFuture<'a, Result<Vec<Progress>, RpcError>> {
+        Box::pin(self.read_progress(jobs))
+    }
+
+    fn plan<'a>(&'a mut self, work: &'a Workload) -> BoxFuture<'a, Result<Plan, RpcError>> {
+        Box::pin(self.plan_attempts(work))
+    }
+
+    /// The conflict key is the transaction's hash, so no other attempt can be hidden. A successful
+    /// call without a `Transfer` event proves nothing: the token may have moved anyway.
+    fn observe<'a>(&'a mut self, job: &'a Job) -> BoxFuture<'a, Result<Option<u64>, RpcError>> {
+        Box::pin(async move {
+            Ok(match self.read_progress(std::slice::from_ref(job)).await?.pop() {
+                Some(Progress::Unpaid(
+                    Problem::Expired | Problem::Reverted | Problem::NoGas,
+                    at,
+                )) => Some(at.block),
+                _ => None,
+            })
+        })
+    }
+
+    fn balance<'a>(
+        &'a mut self,
+        asset: &'a Asset,
+    ) -> BoxFuture<'a, Result<(Amount, u64), RpcError>> {
+        Box::pin(async move {
+            let amount = match TronAddress::of_token(*asset) {
+                Some(token) => self.node.token_balance(token, self.sender).await?,
+                None => {
+                    Amount::from_u64(self.node.account(self.sender).await?.unwrap_or_default().sun)
+                }
+            };
+            Ok((amount, self.node.height().await?))
+        })
+    }
+}

@@ -1,0 +1,250 @@
+//! Calls to java-tron's HTTP API. It omits fields with default values, and reports errors with HTTP
+//! status 200.
+
+use quorate_policy::{amount::Amount, chain::Chain};
+use serde::{Deserialize, de::DeserializeOwned};
+use serde_json::{Value, json};
+
+use super::transaction::{TronAddress, balance_call};
+use crate::{
+    chains::rpc::{Endpoint, Endpoints, RpcError},
+    text::printable,
+};
+
+/// The API of the latest block.
+pub(super) const LATEST: &str = "wallet";
+/// The API of the latest solidified block.
+pub(super) const SOLID: &str = "walletsolidity";
+
+const GENESIS_BLOCKS: [(&str, &str); 3] = [
+    ("tron:mainnet", "00000000000000001ebf88508a03865c71d452e25f4d51194196a1d22b6653dc"),
+    ("tron:nile", "0000000000000000d698d4192c56cb6be724a558448e2684802de4d6cd8690dc"),
+    ("tron:shasta", "0000000000000000de1aa88295e1fcf982742f773e0419c5a9c134c994a9059e"),
+];
+
+/// A block header.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Block {
+    pub(super) id: [u8; 32],
+    pub(super) number: u64,
+    pub(super) timestamp_ms: u64,
+}
+
+/// An activated account.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct AccountInfo {
+    pub(super) sun: u64,
+    pub(super) is_contract: bool,
+}
+
+/// The resources that an account can use without burning TRX.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Resources {
+    pub(super) energy: u64,
+    /// The free or the staked bandwidth, whichever is larger; a transaction cannot combine them.
+    pub(super) bandwidth: u64,
+}
+
+/// The chain's prices, in sun.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Prices {
+    pub(super) energy: u64,
+    pub(super) byte: u64,
+    pub(super) memo: u64,
+    pub(super) new_account: u64,
+}
+
+/// The result of a simulated call. A failure sorts first, so one endpoint cannot block a transfer.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Simulation {
+    Failed(String),
+    Succeeded { energy: u64, output: Vec<u8> },
+}
+
+/// The endpoints of a Tron network.
+#[derive(Clone, Debug)]
+pub(super) struct Node(Endpoints);
+
+/// Calls one endpoint.
+pub(super) async fn post<T: DeserializeOwned>(
+    endpoint: &Endpoint,
+    (api, method): (&str, &str),
+    body: Value,
+) -> Result<T, RpcError> {
+    let answer: Value = endpoint.post(&format!("{api}/{method}"), &body).await?;
+    // The text is left out, because a proxy may quote credentials in it.
+    let failed = || RpcError::Invalid(format!("{}: {api}/{method} failed", endpoint.name()));
+    if answer.get("Error").is_some() {
+        return Err(failed());
+    }
+    serde_json::from_value(answer).map_err(|_| failed())
+}
+
+/// Returns the header of the block with this number, or else of the latest one.
+pub(super) async fn block(
+    endpoint: &Endpoint,
+    api: &str,
+    number: Option<u64>,
+) -> Result<Block, RpcError> {
+    let body = match number {
+        Some(number) => json!({"id_or_num": number.to_string(), "detail": false}),
+        None => json!({"detail": false}),
+    };
+    let found: Value = post(endpoint, (api, "getblock"), body).await?;
+    let field = |name| found.pointer("/block_header/raw_data")?.get(name)?.as_u64();
+    let id = found.get("blockID").and_then(|id| hex::decode(id.as_str()?).ok()?.try_into().ok());
+    let missing = || RpcError::Invalid(format!("{}: a block is missing", endpoint.name()));
+    // Only the genesis block omits these fields, which are zero there.
+    let required = |name| field(name).or_else(|| number.filter(|it| *it == 0)).ok_or_else(missing);
+    Ok(Block {
+        id: id.ok_or_else(missing)?,
+        number: required("number")?,
+        timestamp_ms: required("timestamp")?,
+    })
+}
+
+pub(super) async fn identify(endpoint: Endpoint, chain: Chain) -> Result<bool, RpcError> {
+    let genesis = hex::encode(block(&endpoint, LATEST, Some(0)).await?.id);
+    Ok(GENESIS_BLOCKS.contains(&(chain.to_string().as_str(), genesis.as_str())))
+}
+
+pub(super) async fn broadcast(endpoint: Endpoint, signed: Vec<u8>) -> Result<(), RpcError> {
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
+    struct Answer {
+        result: bool,
+        code: String,
+        message: String,
+    }
+    let body = json!({"transaction": hex::encode(signed)});
+    let answer: Answer = post(&endpoint, (LATEST, "broadcasthex"), body).await?;
+    if answer.result || answer.code == "DUP_TRANSACTION_ERROR" {
+        return Ok(());
+    }
+    let message = printable(&format!("{}: {}", answer.code, answer.message));
+    Err(RpcError::Rejected { code: 0, message, data: None })
+}
+
+/// Returns the cause of a failed simulation, if it lies with the node and not with the contract.
+fn node_fault(message: &str) -> Option<&'static str> {
+    let faults = [
+        ("does not support constant", "simulations are off; set vm.supportConstant = true"),
+        ("OutOfTimeException", "a simulation timed out"),
+    ];
+    faults.into_iter().find_map(|(text, cause)| message.contains(text).then_some(cause))
+}
+
+fn number_in(object: &Value, name: &str) -> u64 {
+    object.get(name).and_then(Value::as_u64).unwrap_or(0)
+}
+
+impl Node {
+    pub(super) const fn new(endpoints: Endpoints) -> Self {
+        Self(endpoints)
+    }
+
+    pub(super) async fn height(&self) -> Result<u64, RpcError> {
+        self.0.ranked(|it| async move { Ok(block(&it, LATEST, None).await?.number) }).await
+    }
+
+    /// Returns the latest solidified block that a quorum has.
+    pub(super) async fn solid_block(&self) -> Result<Block, RpcError> {
+        let latest = |it: Endpoint| async move { Ok(block(&it, SOLID, None).await?.number) };
+        let number = self.0.ranked(latest).await?;
+        self.0.agreed(|it| async move { block(&it, SOLID, Some(number)).await }).await
+    }
+
+    /// Returns `None` for an address that has never received TRX.
+    pub(super) async fn account(
+        &self,
+        address: TronAddress,
+    ) -> Result<Option<AccountInfo>, RpcError> {
+        let read = |it: Endpoint| async move {
+            let body = json!({"address": address.to_hex()});
+            let found: Value = post(&it, (LATEST, "getaccount"), body).await?;
+            Ok(found.get("address").map(|_| AccountInfo {
+                sun: number_in(&found, "balance"),
+                is_contract: found.get("type").is_some_and(|it| it == "Contract"),
+            }))
+        };
+        self.0.ranked(read).await
+    }
+
+    pub(super) async fn resources(&self, address: TronAddress) -> Result<Resources, RpcError> {
+        let read = |it: Endpoint| async move {
+            let body = json!({"address": address.to_hex()});
+            let found: Value = post(&it, (LATEST, "getaccountresource"), body).await?;
+            let left =
+                |limit, used| number_in(&found, limit).saturating_sub(number_in(&found, used));
+            Ok(Resources {
+                energy: left("EnergyLimit", "EnergyUsed"),
+                bandwidth: left("freeNetLimit", "freeNetUsed").max(left("NetLimit", "NetUsed")),
+            })
+        };
+        self.0.ranked(read).await
+    }
+
+    pub(super) async fn prices(&self) -> Result<Prices, RpcError> {
+        let read = |it: Endpoint| async move {
+            let found: Value = post(&it, (LATEST, "getchainparameters"), json!({})).await?;
+            let price = |name: &str| {
+                let mut all =
+                    found.get("chainParameter").and_then(Value::as_array).into_iter().flatten();
+                let parameter = all.find(|it| it.get("key").is_some_and(|key| key == name));
+                parameter.map_or(0, |it| number_in(it, "value"))
+            };
+            let new_account = price("getCreateNewAccountFeeInSystemContract");
+            let prices = Prices {
+                energy: price("getEnergyFee"),
+                byte: price("getTransactionFee"),
+                memo: price("getMemoFee"),
+                new_account: new_account.saturating_add(price("getCreateAccountFee")),
+            };
+            let missing = || RpcError::Invalid(format!("{}: no energy price", it.name()));
+            (prices.energy > 0).then_some(prices).ok_or_else(missing)
+        };
+        self.0.agreed(read).await
+    }
+
+    pub(super) async fn simulate(
+        &self,
+        (sender, contract): (TronAddress, TronAddress),
+        data: &[u8],
+    ) -> Result<Simulation, RpcError> {
+        let body = &json!({"owner_address": sender.to_hex(), "contract_address": contract.to_hex(), "data": hex::encode(data)});
+        let read = |it: Endpoint| async move {
+            let found: Value = post(&it, (LATEST, "triggerconstantcontract"), body.clone()).await?;
+            let bytes = |path| hex::decode(found.pointer(path)?.as_str()?).ok();
+            // A reverted call also has `result: true`.
+            let has_run = found.pointer("/result/result").is_some_and(|it| *it == true);
+            let has_failed =
+                found.pointer("/transaction/ret/0/ret").is_some_and(|it| it == "FAILED");
+            let message =
+                bytes("/result/message").map(|it| printable(&String::from_utf8_lossy(&it)));
+            if let Some(cause) = message.as_deref().and_then(node_fault) {
+                return Err(RpcError::Unavailable(format!("{}: {cause}", it.name())));
+            }
+            Ok(if has_run && !has_failed && message.is_none() {
+                let output = bytes("/constant_result/0").unwrap_or_default();
+                Simulation::Succeeded { energy: number_in(&found, "energy_used"), output }
+            } else {
+                Simulation::Failed(message.unwrap_or_default())
+            })
+        };
+        self.0.ranked(read).await
+    }
+
+    /// Returns zero if the contract is not a token.
+    pub(super) async fn token_balance(
+        &self,
+        token: TronAddress,
+        owner: TronAddress,
+    ) -> Result<Amount, RpcError> {
+        Ok(match self.simulate((owner, token), &balance_call(owner)).await? {
+            Simulation::Succeeded { output, .. } => {
+                output.first_chunk().copied().map_or(Amount::ZERO, Amount::from_be_bytes)
+            }
+            Simulation::Failed(_) => Amount::ZERO,
+        })
+    }
+}

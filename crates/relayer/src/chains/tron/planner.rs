@@ -1,0 +1,261 @@
+//! Builds the transaction of each round. It cannot be replaced, so everything is checked first.
+
+use std::collections::{BTreeMap, btree_map::Entry};
+
+use quorate_policy::{amount::Amount, chain::Asset};
+
+use super::{
+    TronDriver,
+    node::{Prices, Resources, Simulation},
+    transaction::{Envelope, RoundTransaction, TronAddress, encode, id_of, transfer_call},
+};
+use crate::chains::{
+    driver::{Draft, Job, Plan, Problem, Progress, Workload},
+    obstacle::{Obstacle, saturating_u64},
+    rpc::RpcError,
+};
+
+/// The life of a transaction. It outlasts most outages, and a lost one delays a retry this long.
+const LIFETIME_MS: u64 = 6 * 60 * 60 * 1000;
+/// The shortest life that is worth a round.
+const MIN_LIFETIME_MS: u64 = 10_000;
+/// The highest age of the reference block. Blocks solidify after about a minute.
+const MAX_BLOCK_AGE_MS: u64 = 10 * 60 * 1000;
+/// The bytes that the chain charges beyond `Transaction.raw`: its field header, the signature with
+/// its header, and the result.
+const OVERHEAD_BYTES: u64 = 3 + (2 + 65) + 64;
+
+/// The funds that earlier transactions leave for the next one.
+struct Budget {
+    sun: u64,
+    resources: Resources,
+    /// The token balances read in this step.
+    tokens: BTreeMap<TronAddress, Amount>,
+    /// The tokens that transactions in flight will spend.
+    reserved_tokens: BTreeMap<Asset, Amount>,
+    /// The sun that token transfers lack.
+    shortfall: u64,
+    prices: Prices,
+}
+
+impl Budget {
+    /// Returns the most TRX that a transaction burns, and the resources that it leaves.
+    fn cost(&self, job: &Job, raw: &[u8], fee_limit: u64) -> (u64, Resources) {
+        let Self { prices, resources, .. } = self;
+        let size = u64::try_from(raw.len()).unwrap_or(u64::MAX).saturating_add(OVERHEAD_BYTES);
+        let bandwidth = resources.bandwidth.checked_sub(size);
+        let energy = fee_limit.checked_div(prices.energy).unwrap_or(0);
+        let burned = [
+            if bandwidth.is_some() { 0 } else { size.saturating_mul(prices.byte) },
+            if job.payment.memo.is_empty() { 0 } else { prices.memo },
+            energy.saturating_sub(resources.energy).saturating_mul(prices.energy),
+        ];
+        let left = Resources {
+            energy: resources.energy.saturating_sub(energy),
+            bandwidth: bandwidth.unwrap_or(resources.bandwidth),
+        };
+        (burned.into_iter().fold(0, u64::saturating_add), left)
+    }
+
+    fn reserve(&mut self, job: &Job, (fee, left): (u64, Resources)) {
+        self.resources = left;
+        self.sun = self.sun.saturating_sub(fee).saturating_sub(sun_of(job));
+        let reserved = self.reserved_tokens.entry(job.payment.asset).or_insert(Amount::ZERO);
+        *reserved = reserved.saturating_add(job.payment.amount);
+    }
+}
+
+/// Returns the TRX that a job pays.
+fn sun_of(job: &Job) -> u64 {
+    if job.payment.asset == Asset::Native { saturating_u64(job.payment.amount) } else { 0 }
+}
+
+fn draft(job: &Job, transaction: Vec<u8>) -> Draft {
+    Draft { claims: vec![(job.id, id_of(&transaction))], transaction, number: 0 }
+}
+
+fn would_revert(cause: &str) -> Obstacle {
+    Obstacle::new(Problem::WouldRevert, format!("{cause}; cancel the transfer"))
+}
+
+impl TronDriver {
+    pub(super) async fn plan_attempts(&mut self, work: &Workload) -> Result<Plan, RpcError> {
+        let mut plan = Plan::default();
+        for job in work.jobs.iter().filter(|job| job.progress == Progress::Used) {
+            // A failed transaction is also `Used` until its block has solidified.
+            let signed = job.attempts.iter().find(|it| it.signed().is_some());
+            if signed.is_some_and(|it| work.now_ms.saturating_sub(it.created_ms) > MAX_BLOCK_AGE_MS)
+            {
+                let detail = "the transaction is in a block, and its receipt proves neither a payment nor a failure; look it up, and do not pay again";
+                Obstacle::new(Problem::ConflictKeyUsed, detail).report(job, &mut plan);
+            }
+        }
+        let (mut new, mut in_flight) = (Vec::new(), Vec::new());
+        let is_alive = |until_ms: u64| until_ms >= work.now_ms.saturating_add(MIN_LIFETIME_MS);
+        for job in work.jobs.iter().filter(|job| job.progress == Progress::Pending) {
+            match RoundTransaction::of(job) {
+                Some(transaction) if transaction.expiration_ms > work.now_ms => {
+                    let is_signed = job.attempts.iter().any(|it| it.signed().is_some());
+                    if !is_signed && job.may_attempt && is_alive(transaction.expiration_ms) {
+                        plan.drafts.push(draft(job, transaction.bytes.to_vec()));
+                    }
+                    in_flight.push((job, transaction));
+                }
+                None if job.may_attempt && is_alive(job.expires_ms) => new.push(job),
+                _ => {}
+            }
+        }
+        if new.is_empty() {
+            return Ok(plan);
+        }
+        let solid = self.node.solid_block().await?;
+        if work.now_ms.saturating_sub(solid.timestamp_ms) > MAX_BLOCK_AGE_MS {
+            let cause = "the latest solidified block is more than 10 minutes old";
+            return Err(RpcError::Unavailable(cause.to_owned()));
+        }
+        let mut budget = Budget {
+            sun: self.node.account(self.sender).await?.unwrap_or_default().sun,
+            resources: self.node.resources(self.sender).await?,
+            tokens: BTreeMap::new(),
+            reserved_tokens: BTreeMap::new(),
+            shortfall: 0,
+            prices: self.node.prices().await?,
+        };
+        for (job, transaction) in &in_flight {
+            budget.reserve(job, budget.cost(job, transaction.bytes, transaction.fee_limit));
+        }
+        let mut capacity = self.account.settings.max_in_flight.saturating_sub(in_flight.len());
+        for job in new {
+            let Some(rest) = capacity.checked_sub(1) else { break };
+            self.last_timestamp_ms = work.now_ms.max(self.last_timestamp_ms.saturating_add(1));
+            let envelope = Envelope {
+                reference_block: solid.id,
+                timestamp_ms: self.last_timestamp_ms,
+                expiration_ms: job.expires_ms.min(work.now_ms.saturating_add(LIFETIME_MS)),
+                fee_limit: 0,
+            };
+            match self.build(job, envelope, &mut budget).await {
+                Ok(transaction) => {
+                    plan.drafts.push(draft(job, transaction));
+                    capacity = rest;
+                }
+                Err(obstacle) => obstacle.report(job, &mut plan),
+            }
+        }
+        plan.top_up = (budget.shortfall > 0).then(|| Amount::from_u64(budget.shortfall));
+        Ok(plan)
+    }
+
+    async fn build(
+        &self,
+        job: &Job,
+        envelope: Envelope,
+        budget: &mut Budget,
+    ) -> Result<Vec<u8>, Obstacle> {
+        let recipient = TronAddress::of(job.payment.recipient);
+        let recipient = recipient.ok_or_else(|| would_revert("the recipient is not on Tron"))?;
+        let token = TronAddress::of_token(job.payment.asset);
+        let (energy, activation) = match token {
+            Some(token) => (self.estimate_energy(job, (token, recipient), budget).await?, 0),
+            // A long queue of unfunded transfers must not cost a call each.
+            None if sun_of(job) > budget.sun => (0, 0),
+            None => (0, self.activation_fee(recipient, budget.prices).await?),
+        };
+        let fee_limit =
+            self.fee_limit(job, envelope, energy.saturating_mul(budget.prices.energy))?;
+        let transaction = self.encode(job, Envelope { fee_limit, ..envelope })?;
+        let (fee, left) = budget.cost(job, &transaction, fee_limit);
+        let fee = fee.saturating_add(activation);
+        let (balance, needed) = (budget.sun, sun_of(job).saturating_add(fee));
+        if needed > balance {
+            if token.is_some() {
+                budget.shortfall = budget.shortfall.saturating_add(needed.saturating_sub(balance));
+            }
+            let problem = if sun_of(job) > balance { Problem::NoFunds } else { Problem::NoGas };
+            let detail = format!(
+                "the sender has {balance} sun and needs {needed}, including fees of up to {fee}; fund it"
+            );
+            return Err(Obstacle::new(problem, detail));
+        }
+        budget.reserve(job, (fee, left));
+        Ok(transaction)
+    }
+
+    fn encode(&self, job: &Job, envelope: Envelope) -> Result<Vec<u8>, Obstacle> {
+        let encoded = encode(self.sender, &job.payment, envelope);
+        encoded.ok_or_else(|| would_revert("no Tron transaction can pay this amount"))
+    }
+
+    /// Returns twice the estimated cost of energy, as far as the cap allows. A token transfer costs
+    /// about that much if the recipient's balance has become zero by then.
+    fn fee_limit(&self, job: &Job, envelope: Envelope, estimate: u64) -> Result<u64, Obstacle> {
+        let (cap, wanted) = (saturating_u64(job.fee_cap), estimate.saturating_mul(2));
+        let wanted = wanted.min(cap).min(i64::MAX.unsigned_abs());
+        let trial = self.encode(job, Envelope { fee_limit: wanted, ..envelope })?;
+        let decoded =
+            self.account.wallet.decode(&trial).map_err(|it| would_revert(&it.to_string()))?;
+        // Nodes count this much for bandwidth, a memo and a new account.
+        let allowance = saturating_u64(decoded.fee_max).saturating_sub(wanted);
+        let needed = estimate.saturating_add(allowance);
+        if needed > cap {
+            let detail = format!(
+                "the fee of up to {needed} sun is above the cap of {cap}; cancel the transfer, and choose a higher cap"
+            );
+            return Err(Obstacle::new(Problem::FeeAboveCap, detail));
+        }
+        Ok(wanted.min(cap.saturating_sub(allowance)))
+    }
+
+    /// Checks the recipient of TRX, and returns the fee for creating its account.
+    async fn activation_fee(
+        &self,
+        recipient: TronAddress,
+        prices: Prices,
+    ) -> Result<u64, Obstacle> {
+        if recipient == self.sender {
+            return Err(would_revert("Tron refuses a transfer of TRX to its sender"));
+        }
+        match self.node.account(recipient).await? {
+            Some(account) if account.is_contract => Err(would_revert(
+                "the recipient is a contract, which a plain transfer of TRX would not call",
+            )),
+            Some(_) => Ok(0),
+            None => Ok(prices.new_account),
+        }
+    }
+
+    /// Checks the token balance and simulates the transfer.
+    async fn estimate_energy(
+        &self,
+        job: &Job,
+        (token, recipient): (TronAddress, TronAddress),
+        budget: &mut Budget,
+    ) -> Result<u64, Obstacle> {
+        let amount = job.payment.amount;
+        let reserved =
+            budget.reserved_tokens.get(&job.payment.asset).copied().unwrap_or(Amount::ZERO);
+        let balance = match budget.tokens.entry(token) {
+            Entry::Occupied(known) => *known.get(),
+            Entry::Vacant(it) => *it.insert(self.node.token_balance(token, self.sender).await?),
+        };
+        let balance = balance.saturating_sub(reserved);
+        if balance < amount {
+            let detail = format!(
+                "the sender has {balance} base units of the token and needs {amount}; fund it"
+            );
+            return Err(Obstacle::new(Problem::NoFunds, detail));
+        }
+        match self.node.simulate((self.sender, token), &transfer_call(recipient, amount)).await? {
+            Simulation::Succeeded { energy: 0, .. } => {
+                Err(RpcError::Invalid("the simulation reports no energy".to_owned()).into())
+            }
+            Simulation::Succeeded { energy, .. } => Ok(energy),
+            Simulation::Failed(cause) => {
+                let detail = format!(
+                    "the simulation failed; check whether the token is paused or blocks an address: {cause}"
+                );
+                Err(Obstacle::new(Problem::WouldRevert, detail))
+            }
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! Reads the progress of rounds from one endpoint's receipts.
+
+use alloy_sol_types::SolEvent as _;
+use quorate_policy::{amount::Amount, chain::Asset};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+
+use super::{
+    node::{Block, LATEST, SOLID, block, post},
+    transaction::{RoundTransaction, Transfer, TronAddress},
+};
+use crate::chains::{
+    driver::{Inclusion, Job, Problem, Progress},
+    rpc::{Endpoint, RpcError},
+};
+
+/// The time by which a solidified block must be later than an expiration. It covers a load balancer
+/// whose nodes are some minutes apart.
+const EXPIRY_MARGIN_MS: u64 = 10 * 60 * 1000;
+/// The longest time from a transaction's inclusion to its expiration.
+const MAX_LIFETIME_MS: u64 = 24 * 60 * 60 * 1000;
+const BLOCK_INTERVAL_MS: u64 = 3_000;
+
+/// `TransactionInfo`.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Receipt {
+    id: String,
+    fee: u64,
+    block_number: u64,
+    result: String,
+    receipt: Execution,
+    log: Vec<Log>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Execution {
+    /// Empty unless a contract was called.
+    result: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Log {
+    /// Without the address prefix.
+    address: String,
+    topics: Vec<String>,
+    data: String,
+}
+
+impl Log {
+    fn is_well_formed(&self) -> bool {
+        let is_hex = |text: &str, digits| {
+            text.len() == digits && text.bytes().all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'f'))
+        };
+        let is_other_event =
+            self.topics.first().is_some_and(|it| *it != hex::encode(Transfer::SIGNATURE_HASH));
+        is_hex(&self.address, 40)
+            && self.topics.iter().all(|topic| is_hex(topic, 64))
+            && (is_other_event || (self.topics.len() == 3 && is_hex(&self.data, 64)))
+    }
+}
+
+impl Receipt {
+    /// Returns whether fields that are present prove the problem. The API omits an empty list of
+    /// events, so a call without any looks like one whose events were left out.
+    fn proves(&self, problem: Problem) -> bool {
+        match problem {
+            Problem::NoTokenTransfer => {
+                !self.log.is_empty() && self.log.iter().all(Log::is_well_formed)
+            }
+            _ => self.result == "FAILED" && self.receipt.result != "SUCCESS",
+        }
+    }
+
+    /// Returns why the transaction did not pay. The call's return value is ignored, because USDT
+    /// returns `false` when it succeeds.
+    fn problem(&self, sender: TronAddress, job: &Job) -> Option<Problem> {
+        match (self.result.as_str(), self.receipt.result.as_str()) {
+            (_, "OUT_OF_ENERGY") => Some(Problem::NoGas),
+            ("FAILED", _) => Some(Problem::Reverted),
+            _ if job.payment.asset == Asset::Native || self.has_event(sender, job) => None,
+            _ => Some(Problem::NoTokenTransfer),
+        }
+    }
+
+    /// Any positive amount counts, because a token may withhold a fee.
+    fn has_event(&self, sender: TronAddress, job: &Job) -> bool {
+        let token = TronAddress::of_token(job.payment.asset);
+        token.zip(TronAddress::of(job.payment.recipient)).is_some_and(|(token, recipient)| {
+            let topics = [Transfer::SIGNATURE_HASH, sender.0.into_word(), recipient.0.into_word()];
+            let (token, topics) = (hex::encode(token.0), topics.map(hex::encode));
+            let mut logs = self.log.iter().filter(|it| it.address == token && it.topics == topics);
+            logs.any(|log| log.is_well_formed() && log.data.bytes().any(|digit| digit != b'0'))
+        })
+    }
+
+    fn inclusion(self) -> Inclusion {
+        Inclusion { hash: self.id, block: self.block_number, fee: Amount::from_u64(self.fee) }
+    }
+}
+
+pub(super) async fn view(
+    endpoint: &Endpoint,
+    sender: TronAddress,
+    jobs: &[Job],
+) -> Result<Vec<Progress>, RpcError> {
+    let solid = block(endpoint, SOLID, None).await?;
+    let mut all = Vec::new();
+    for job in jobs {
+        all.push(match RoundTransaction::of(job) {
+            Some(transaction) => progress(endpoint, solid, sender, (job, transaction)).await?,
+            None => Progress::Pending,
+        });
+    }
+    Ok(all)
+}
+
+async fn progress(
+    endpoint: &Endpoint,
+    solid: Block,
+    sender: TronAddress,
+    (job, transaction): (&Job, RoundTransaction<'_>),
+) -> Result<Progress, RpcError> {
+    let id = hex::encode(transaction.id);
+    let latest = receipt(endpoint, LATEST, &id).await?;
+    let is_expired =
+        solid.timestamp_ms > transaction.expiration_ms.saturating_add(EXPIRY_MARGIN_MS);
+    let may_be_solid = latest.as_ref().map_or(is_expired, |it| it.block_number <= solid.number);
+    if may_be_solid && let Some(receipt) = receipt(endpoint, SOLID, &id).await? {
+        return Ok(match receipt.problem(sender, job) {
+            None => Progress::Final(receipt.inclusion()),
+            Some(problem) if receipt.proves(problem) => {
+                Progress::Unpaid(problem, receipt.inclusion())
+            }
+            Some(_) => Progress::Used,
+        });
+    }
+    Ok(match latest {
+        Some(receipt) if receipt.problem(sender, job).is_none() => {
+            Progress::Included(receipt.inclusion())
+        }
+        Some(_) => Progress::Used,
+        None if is_expired => {
+            check_history(endpoint, solid, transaction).await?;
+            let at = Inclusion { hash: String::new(), block: solid.number, fee: Amount::ZERO };
+            Progress::Unpaid(Problem::Expired, at)
+        }
+        None => Progress::Pending,
+    })
+}
+
+async fn receipt(endpoint: &Endpoint, api: &str, id: &str) -> Result<Option<Receipt>, RpcError> {
+    let found: Map<String, Value> =
+        post(endpoint, (api, "gettransactioninfobyid"), json!({"value": id})).await?;
+    // Only an empty object means an unknown transaction. Proxies send errors in other forms.
+    if found.is_empty() {
+        return Ok(None);
+    }
+    let receipt = serde_json::from_value::<Receipt>(found.into())
+        .ok()
+        .filter(|it| it.id == id && it.block_number > 0);
+    let malformed = || RpcError::Invalid(format!("{}: malformed receipt", endpoint.name()));
+    receipt.map(Some).ok_or_else(malformed)
+}
+
+/// Checks that a missing receipt means a missing transaction. A node can be configured to keep no
+/// receipts, a lite node lacks older blocks, and a load balancer may switch to a node that is behind.
+async fn check_history(
+    endpoint: &Endpoint,
+    solid: Block,
+    transaction: RoundTransaction<'_>,
+) -> Result<(), RpcError> {
+    let earliest_ms = transaction.expiration_ms.saturating_sub(MAX_LIFETIME_MS);
+    let blocks = solid.timestamp_ms.saturating_sub(earliest_ms).div_ceil(BLOCK_INTERVAL_MS);
+    let has_blocks =
+        match block(endpoint, SOLID, Some(solid.number.saturating_sub(blocks).max(1))).await {
+            Err(RpcError::Invalid(_)) => false,
+            other => other.map(|_| true)?,
+        };
+    let body = json!({"value": hex::encode(transaction.id)});
+    let found: Map<String, Value> = post(endpoint, (SOLID, "gettransactionbyid"), body).await?;
+    if block(endpoint, SOLID, None).await?.timestamp_ms <= transaction.expiration_ms {
+        return Err(RpcError::Unavailable(format!("{}: the node is behind", endpoint.name())));
+    }
+    (has_blocks && found.is_empty()).then_some(()).ok_or_else(|| {
+        let name = endpoint.name();
+        RpcError::Invalid(format!("{name}: old blocks or receipts are missing; use a full node"))
+    })
+}

@@ -1,0 +1,124 @@
+//! The driver against endpoints that are behind, lack history or run no calls.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use serde_json::{Value, json};
+
+use super::{
+    transaction::{Envelope, encode, id_of},
+    *,
+};
+use crate::{
+    chains::{
+        driver::{AttemptState, Draft},
+        scripted_chain::{MINUTE_MS, abandoned, account, job},
+    },
+    time::now_ms,
+};
+
+const CHAIN: &str = "tron:nile";
+const SENDER: &str = "TXka46PPwttNPWfFDPtt3GUodbPThyufaV";
+const TOKEN: &str = "TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t";
+
+/// Returns `None` in a build without Tron.
+async fn driver(
+    script: impl Fn(&str, &Value) -> Value + Send + Sync + 'static,
+) -> Option<TronDriver> {
+    let sender = Address::parse(SENDER).ok()?;
+    Some(TronDriver::new(account(CHAIN, (sender, &[2; 33]), script).await).unwrap())
+}
+
+fn block(timestamp_ms: u64) -> Value {
+    let header = json!({"raw_data": {"number": 100_000, "timestamp": timestamp_ms}});
+    json!({"blockID": "11".repeat(32), "block_header": header})
+}
+
+/// Returns whether an observer confirms that a transaction expired this many minutes ago. The node
+/// is current and knows no transaction, unless `script` answers.
+async fn is_observed(
+    minutes: u64,
+    script: impl Fn(&str, &Value) -> Option<Value> + Send + Sync + 'static,
+) -> Option<bool> {
+    let default =
+        |path: &str| if path.ends_with("/getblock") { block(now_ms()) } else { json!({}) };
+    let mut driver =
+        driver(move |path, body| script(path, body).unwrap_or_else(|| default(path))).await?;
+    let job = expired_job(&driver, Asset::Native, minutes);
+    Some(matches!(driver.observe(&job).await, Ok(Some(_))))
+}
+
+fn expired_job(driver: &TronDriver, asset: Asset, minutes: u64) -> Job {
+    let job = job(asset, Address::parse(TOKEN).unwrap(), 0);
+    let expiration_ms = now_ms().saturating_sub(minutes.saturating_mul(MINUTE_MS));
+    let envelope =
+        Envelope { reference_block: [1; 32], timestamp_ms: 1, expiration_ms, fee_limit: 0 };
+    let transaction = encode(driver.sender, &job.payment, envelope).unwrap();
+    let draft = Draft { claims: vec![(job.id, id_of(&transaction))], transaction, number: 0 };
+    abandoned(&job, &draft, AttemptState::Signing)
+}
+
+#[tokio::test]
+async fn an_incomplete_receipt_proves_nothing() {
+    let (address, topics) = ("22".repeat(20), ["33".repeat(32)]);
+    for (receipt, is_unpaid) in [
+        (json!({"blockNumber": 9, "result": "FAILED"}), true),
+        (json!({"blockNumber": 9, "log": [{"address": address, "topics": topics}]}), true),
+        (json!({"result": "FAILED"}), false),
+        (json!({"blockNumber": 9, "result": "FAILED", "receipt": {"result": "SUCCESS"}}), false),
+        (json!({"blockNumber": 9}), false),
+        (json!({"blockNumber": 9, "log": null}), false),
+        (json!({"blockNumber": 9, "log": [{"address": address}]}), false),
+        (json!({"blockNumber": 9, "log": [{"topics": topics}]}), false),
+    ] {
+        let case = receipt.to_string();
+        let script = move |path: &str, body: &Value| {
+            let mut receipt = receipt.clone();
+            receipt["id"] = body["value"].clone();
+            if path.ends_with("/getblock") { block(now_ms()) } else { receipt }
+        };
+        let Some(mut driver) = driver(script).await else { return };
+        let job = expired_job(&driver, Asset::parse(&format!("trc20:{TOKEN}")).unwrap(), 11);
+        let progress = driver.inspect(&[job]).await;
+        assert_eq!(matches!(progress.as_deref(), Ok([Progress::Unpaid(..)])), is_unpaid, "{case}");
+    }
+}
+
+#[tokio::test]
+async fn an_expiry_needs_a_current_node_with_history() {
+    let Some(is_confirmed) = is_observed(11, |_, _| None).await else { return };
+    assert!(is_confirmed);
+    assert_eq!(is_observed(5, |_, _| None).await, Some(false));
+
+    let without_old_blocks = |_: &str, body: &Value| body.get("id_or_num").map(|_| json!({}));
+    assert_eq!(is_observed(11, without_old_blocks).await, Some(false));
+    let unnumbered = json!({"raw_data": {"timestamp": now_ms()}});
+    for (method, answer) in [
+        ("/getblock", json!({"blockID": "11".repeat(32), "block_header": unnumbered})),
+        ("/gettransactionbyid", json!({"txID": "11"})),
+        ("/gettransactioninfobyid", json!({"success": false, "error": "rate limit"})),
+    ] {
+        let script = move |path: &str, _: &Value| path.ends_with(method).then(|| answer.clone());
+        assert_eq!(is_observed(11, script).await, Some(false), "{method}");
+    }
+
+    // After the first call, a load balancer switches to a node that is an hour behind.
+    let behind_ms = AtomicU64::new(0);
+    let switching = move |path: &str, _: &Value| {
+        let time_ms = now_ms().saturating_sub(behind_ms.swap(60 * MINUTE_MS, Ordering::Relaxed));
+        path.ends_with("/getblock").then(|| block(time_ms))
+    };
+    assert_eq!(is_observed(11, switching).await, Some(false));
+}
+
+#[tokio::test]
+async fn a_node_that_runs_no_calls_reports_no_balance() {
+    let message = hex::encode("this node does not support constant");
+    let refusal = json!({"result": {"code": "CONTRACT_VALIDATE_ERROR", "message": message}});
+    let script = move |path: &str, _: &Value| {
+        if path.ends_with("/getblock") { block(now_ms()) } else { refusal.clone() }
+    };
+    let Some(mut driver) = driver(script).await else { return };
+    let error =
+        driver.balance(&Asset::parse(&format!("trc20:{TOKEN}")).unwrap()).await.unwrap_err();
+    assert!(error.to_string().contains("vm.supportConstant"), "{error}");
+}

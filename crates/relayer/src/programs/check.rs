@@ -1,0 +1,154 @@
+//! Checks a configuration against the coordinator and the chains, without changing anything.
+
+use futures_util::future::join_all;
+use quorate_client::{Client, admin::Wallet};
+use quorate_policy::{
+    chain::{Asset, Chain},
+    document::Document,
+    internal::transfers::{is_top_up_machine, observer_key, relayer_key, relayers},
+};
+
+use crate::{
+    chains::configured::Chains,
+    programs::{
+        cluster::{connect, parse_policy},
+        service::{self, RunError},
+        settings::Config,
+        watcher::{follower::is_supported, settings::WatchSettings},
+    },
+};
+
+/// The result of one check.
+#[derive(Debug, serde::Serialize)]
+pub struct Check {
+    /// The subject, such as `endpoint own`.
+    pub name: String,
+    /// Whether it passed.
+    pub ok: bool,
+    /// The finding, and the next step after a failure.
+    pub detail: String,
+}
+
+impl Check {
+    fn new(name: impl Into<String>, result: Result<String, String>) -> Self {
+        Self { name: name.into(), ok: result.is_ok(), detail: result.unwrap_or_else(|it| it) }
+    }
+}
+
+/// Checks the endpoints, the coordinator, the public keys and each wallet.
+///
+/// # Errors
+/// [`RunError::Config`] if a CA file cannot be read.
+pub async fn check(
+    config: &Config,
+    key: [u8; 32],
+    top_up_key: Option<[u8; 32]>,
+) -> Result<Vec<Check>, RunError> {
+    let chains = service::chains(config)?;
+    let mut calls = Vec::new();
+    for (chain, endpoints) in chains.endpoints() {
+        for endpoint in endpoints.iter() {
+            calls.push(async move {
+                let result = endpoint.check_identity().await.map_err(|error| error.to_string());
+                let name = format!("endpoint {}", endpoint.name());
+                Check::new(name, result.map(|()| format!("serves {chain}")))
+            });
+        }
+    }
+    let mut checks = join_all(calls).await;
+    let connected = connect(config).await;
+    match connected.and_then(|(client, text)| Ok((client, parse_policy(&text)?))) {
+        Ok((client, policy)) => {
+            let found = format!("connected; policy version {}", policy.version());
+            checks.push(Check::new("coordinator", Ok(found)));
+            if let Some(watch) = &config.watch {
+                checks.push(Check::new("key", check_guardian(&policy, &config.id, key)));
+                checks.extend(check_watched(&client, &chains, watch).await);
+                return Ok(checks);
+            }
+            checks.push(Check::new("key", check_key(&policy, &config.id, key)));
+            if let Some(((initiator, _), key)) = config.top_up.as_ref().zip(top_up_key) {
+                checks.push(Check::new("top_up", check_top_up(&policy, initiator, key)));
+            }
+            let own = relayers(&policy).find(|relayer| relayer.id.as_str() == config.id);
+            for wallet in own.map(|relayer| relayer.wallets.clone()).unwrap_or_default() {
+                let result = check_wallet(&client, &chains, wallet.as_str()).await;
+                checks.push(Check::new(format!("wallet {wallet}"), result));
+            }
+        }
+        Err(error) => checks.push(Check::new("coordinator", Err(error.to_string()))),
+    }
+    Ok(checks)
+}
+
+fn check_key(policy: &Document, id: &str, key: [u8; 32]) -> Result<String, String> {
+    match (relayer_key(policy, id), observer_key(policy, id)) {
+        (Some(known), _) if known == key => Ok(format!("the policy names relayer {id}")),
+        (_, Some(known)) if known == key => Ok(format!("the policy names observer {id}")),
+        _ => Err(format!(
+            "the policy has no active relayer or observer {id} with this key; add one with key = \"{}\"",
+            hex::encode(key)
+        )),
+    }
+}
+
+fn check_guardian(policy: &Document, id: &str, key: [u8; 32]) -> Result<String, String> {
+    if policy.guardian_key(id) == Some(key) {
+        return Ok(format!("the policy names guardian {id}"));
+    }
+    let key = hex::encode(key);
+    Err(format!(
+        "the policy has no active guardian {id} with this key; add one with key = \"{key}\""
+    ))
+}
+
+/// Lists the addresses that a watcher learns from the coordinator, for the operator to compare.
+async fn check_watched(client: &Client, chains: &Chains, settings: &WatchSettings) -> Vec<Check> {
+    let mut wallets = match client.wallets().await {
+        Ok(wallets) => wallets,
+        Err(error) => return vec![Check::new("wallets", Err(error.to_string()))],
+    };
+    wallets.retain(|wallet| !settings.ignored_wallets.contains(&wallet.id));
+    let check = |Wallet { id, chain, address, .. }| {
+        let result = match Chain::parse(&chain).ok().filter(|chain| is_supported(*chain)) {
+            Some(known) if chains.get(known).is_some() => {
+                Ok(format!("watches {address} on {chain}"))
+            }
+            Some(_) => Err(format!(
+                "{chain} is not configured; add it, or list the wallet in watch.ignore_wallets"
+            )),
+            None => {
+                Err(format!("{chain} cannot be watched; list the wallet in watch.ignore_wallets"))
+            }
+        };
+        Check::new(format!("wallet {id}"), result)
+    };
+    wallets.into_iter().map(check).collect()
+}
+
+fn check_top_up(policy: &Document, initiator: &str, key: [u8; 32]) -> Result<String, String> {
+    if policy.initiator_keys(initiator).contains(&key) {
+        return if is_top_up_machine(policy, initiator) {
+            Ok(format!("the policy names machine {initiator}, for top-ups only"))
+        } else {
+            Err(format!(
+                "machine {initiator} can initiate any request; set its top_ups_only = true"
+            ))
+        };
+    }
+    let key = hex::encode(key);
+    Err(format!(
+        "the policy has no machine {initiator} with this key; add one with key = \"{key}\""
+    ))
+}
+
+async fn check_wallet(client: &Client, chains: &Chains, wallet: &str) -> Result<String, String> {
+    let mut open = chains.open(client, wallet).await?;
+    let balance = open.driver.balance(&Asset::Native).await;
+    let (amount, block) = balance.map_err(|error| error.to_string())?;
+    let address = &open.account.wallet.address;
+    if amount.is_zero() {
+        return Err(format!("{address} cannot pay fees; send it the chain's coin"));
+    }
+    Ok(format!("{address} holds {amount} base units of the coin at block {block}"))
+}

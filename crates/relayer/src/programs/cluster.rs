@@ -1,0 +1,248 @@
+//! The connection to the coordinator, which is trusted for liveness only.
+
+use std::{
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use prost::Message as _;
+use quorate_client::{Client, Error, Fix, Options, Prepared, Stop, internal};
+use quorate_policy::{
+    document::Document, evaluate::Code, initiator::InitiatorKey, intent::SignedIntent,
+    internal::transfers::report_hash,
+};
+use quorate_proto::v1;
+use tokio::sync::Semaphore;
+
+use crate::{
+    programs::{feed::is_terminal, metrics::Metrics, settings::Config},
+    text::printable,
+    time::now_ms,
+};
+
+const LOG_TARGET: &str = "quorate_relayer::cluster";
+
+/// The pause after a failed call to the coordinator.
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const SIGNING_WAIT: Duration = Duration::from_secs(30);
+
+/// A relayer's or observer's connection, key and copy of the policy.
+pub(crate) struct Cluster {
+    pub(crate) client: Client,
+    pub(crate) id: String,
+    pub(crate) key: Box<dyn InitiatorKey>,
+    pub(crate) metrics: Arc<Metrics>,
+    policy: Mutex<(Vec<u8>, Arc<Document>)>,
+    last_report_ms: AtomicU64,
+    /// Admits attempts in order, and few at a time: a burst would make every signature time out.
+    signing: Semaphore,
+}
+
+/// A cluster's refusal to sign an attempt.
+#[derive(Debug)]
+pub(crate) struct Refusal {
+    pub(crate) kind: RefusalKind,
+    /// Whether only limits deny it.
+    pub(crate) is_limit: bool,
+    pub(crate) message: String,
+}
+
+/// The cause of a [`Refusal`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RefusalKind {
+    /// Another request holds the conflict key.
+    Conflict,
+    /// The policy does not allow it now, for example because of a limit or a freeze.
+    Denied,
+    /// Signing failed, and an equal attempt may succeed.
+    Failed,
+}
+
+impl From<&Error> for Refusal {
+    fn from(error: &Error) -> Self {
+        let kind = match error {
+            Error::Fix(Fix::Denied { reasons })
+                if reasons.iter().any(|reason| reason.code == Code::Conflict.as_str()) =>
+            {
+                RefusalKind::Conflict
+            }
+            Error::Fix(Fix::Denied { .. }) => RefusalKind::Denied,
+            _ => RefusalKind::Failed,
+        };
+        let is_limit = matches!(error, Error::Fix(Fix::Denied { reasons })
+            if !reasons.is_empty() && reasons.iter().all(|reason| reason.code == Code::Limit.as_str()));
+        Self { kind, is_limit, message: printable(&error.to_string()) }
+    }
+}
+
+/// Connects and fetches the active policy.
+pub(crate) async fn connect(config: &Config) -> Result<(Client, Vec<u8>), Error> {
+    let client = Client::connect(&Options::new(&config.cluster, config.tls.clone())).await?;
+    let policy = client.policy(0).await?.document.to_vec();
+    Ok((client, policy))
+}
+
+pub(crate) fn parse_policy(text: &[u8]) -> Result<Document, Error> {
+    Document::parse(text).map_err(|_| {
+        let message = "cannot parse the active policy; upgrade this program".to_owned();
+        Stop::WrongAnswer { message }.into()
+    })
+}
+
+impl Cluster {
+    /// Waits until the coordinator is reachable and has a policy.
+    pub(crate) async fn open(
+        config: &Config,
+        key: Box<dyn InitiatorKey>,
+        metrics: Arc<Metrics>,
+    ) -> Result<Self, Error> {
+        let mut is_logged = false;
+        let (client, text) = loop {
+            match connect(config).await {
+                Err(error @ (Error::Retry(_) | Error::Fix(Fix::Unknown { .. }))) => {
+                    if !std::mem::replace(&mut is_logged, true) {
+                        tracing::warn!(
+                            target: LOG_TARGET,
+                            %error,
+                            "coordinator unavailable or without a policy; waiting"
+                        );
+                    }
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+                connected => break connected?,
+            }
+        };
+        let document = Arc::new(parse_policy(&text)?);
+        Ok(Self {
+            client,
+            id: config.id.clone(),
+            key,
+            metrics,
+            policy: Mutex::new((text, document)),
+            last_report_ms: AtomicU64::new(0),
+            signing: Semaphore::new(config.max_concurrent_attempts),
+        })
+    }
+
+    pub(crate) fn policy(&self) -> Arc<Document> {
+        Arc::clone(&self.policy.lock().unwrap_or_else(PoisonError::into_inner).1)
+    }
+
+    /// Fetches the active policy, and returns whether it has changed.
+    pub(crate) async fn refresh_policy(&self) -> Result<bool, Error> {
+        let text = self.client.policy(0).await?.document.to_vec();
+        let mut policy = self.policy.lock().unwrap_or_else(PoisonError::into_inner);
+        if policy.0 == text {
+            return Ok(false);
+        }
+        let document = Arc::new(parse_policy(&text)?);
+        *policy = (text, document);
+        Ok(true)
+    }
+
+    pub(crate) async fn poll(
+        &self,
+        query: v1::PollTransfersQuery,
+    ) -> Result<v1::TransferWork, Error> {
+        let wait = Duration::from_millis(query.wait_ms.into());
+        let mut service = internal::transfers(&self.client);
+        internal::call(&self.client, wait, service.poll_transfers(query)).await
+    }
+
+    /// Has an attempt signed, and returns the verified transaction. Retries until it expires.
+    pub(crate) async fn sign(&self, attempt: &SignedIntent) -> Result<Vec<u8>, Refusal> {
+        let request = async || {
+            let prepared = Prepared::from_bytes(&attempt.encode())?;
+            let _turn = self.signing.acquire().await;
+            let status = self.client.submit(&prepared).await?;
+            if status.state.has_ended() {
+                self.client.accept(status).await
+            } else {
+                self.client.wait(prepared.id(), SIGNING_WAIT).await
+            }
+        };
+        loop {
+            match request().await {
+                Ok(released) => return Ok(released.signed_tx().to_vec()),
+                Err(Error::Retry(_) | Error::Ask(_)) if now_ms() < attempt.intent().expires_ms => {
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+                Err(error) => return Err(Refusal::from(&error)),
+            }
+        }
+    }
+
+    /// Returns whether the wallet's key has signed an attempt's transaction.
+    pub(crate) async fn is_signed(&self, attempt: &SignedIntent) -> bool {
+        let Ok(prepared) = Prepared::from_bytes(&attempt.encode()) else { return false };
+        let Ok(status) = self.client.status(prepared.id()).await else { return false };
+        self.client.accept(status).await.is_ok()
+    }
+
+    pub(crate) async fn report(
+        &self,
+        transfers: Vec<v1::ChainReport>,
+        balances: Vec<v1::Balance>,
+    ) -> Result<(), Error> {
+        let report = self.signed_report(transfers, balances).await?;
+        let mut service = internal::transfers(&self.client);
+        let call = service.report_chain_state(report);
+        let ignored = internal::call(&self.client, Duration::ZERO, call).await?.ignored.len();
+        if ignored > 0 {
+            tracing::debug!(target: LOG_TARGET, ignored, "the coordinator ignored reports");
+        }
+        Ok(())
+    }
+
+    /// Asks the nodes to end a round in which nothing was signed. Returns whether the round or its
+    /// transfer has ended: the coordinator ignores the call for a transfer that it is closing.
+    pub(crate) async fn waive(&self, blocked: v1::ChainReport) -> Result<bool, Error> {
+        let round = blocked.round;
+        let is_signed = |it: &v1::TransferAttempt| {
+            it.round == round && it.state() == v1::RequestState::Released
+        };
+        let request = v1::WaiveRoundRequest {
+            transfer_id: blocked.transfer_id.clone(),
+            round,
+            authorization: Some(self.signed_report(vec![blocked], Vec::new()).await?),
+        };
+        let mut service = internal::transfers(&self.client);
+        match internal::call(&self.client, Duration::ZERO, service.waive_round(request)).await {
+            Ok(status) if status.attempts.iter().any(is_signed) => {
+                Err(Fix::Conflict { message: "the round has a signed attempt".to_owned() }.into())
+            }
+            Ok(status) => Ok(status.round > round || is_terminal(&status.state)),
+            // An unknown transfer was archived, or lost in a failover.
+            Err(Error::Fix(Fix::Unknown { .. })) => Ok(true),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn signed_report(
+        &self,
+        transfers: Vec<v1::ChainReport>,
+        balances: Vec<v1::Balance>,
+    ) -> Result<v1::SignedRelayerReport, Error> {
+        // The coordinator ignores a report that is not later than the one it has.
+        let now = now_ms();
+        self.last_report_ms.fetch_max(now, Ordering::Relaxed);
+        let report = v1::RelayerReport {
+            cluster_id: self.client.cluster_id().to_owned(),
+            relayer: self.id.clone(),
+            issued_ms: self.last_report_ms.fetch_add(1, Ordering::Relaxed),
+            transfers,
+            balances,
+        }
+        .encode_to_vec();
+        let signature = self.sign_hash(report_hash(&report)).await?;
+        Ok(v1::SignedRelayerReport { report: report.into(), signature: signature.to_vec().into() })
+    }
+
+    pub(crate) async fn sign_hash(&self, hash: [u8; 32]) -> Result<[u8; 64], Error> {
+        let signed = self.key.sign_message(hash).await;
+        signed.map_err(|it| quorate_client::Retry::Unavailable { message: it.to_string() }.into())
+    }
+}

@@ -1,0 +1,235 @@
+//! Polls the coordinator for transfers, and checks what it returns.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use quorate_client::Error;
+use quorate_policy::{
+    amount::Amount,
+    document::Document,
+    evaluate::Code,
+    id::WalletId,
+    intent::SignedIntent,
+    internal::{
+        deposit::{WalletSelector, wallet_id},
+        transfers::{MAX_ROUNDS, RoundEnd, TransferIntent, authenticate, fee_cap},
+    },
+};
+use quorate_proto::v1;
+
+use crate::programs::{
+    cluster::{Cluster, RETRY_PAUSE},
+    journal::SignedAttempt,
+};
+
+const LOG_TARGET: &str = "quorate_relayer::feed";
+
+const WAIT_MS: u32 = 3_000;
+/// The shortest time between polls. The relayer's own reports end a wait, so it would spin.
+const MIN_INTERVAL: Duration = Duration::from_millis(50);
+const POLICY_INTERVAL: Duration = Duration::from_secs(10);
+/// The interval of polls for all open transfers, which repair a missed change or a lost report.
+const FULL_INTERVAL: Duration = Duration::from_secs(30);
+/// The reason code of a transfer that accepts no more attempts.
+const TRANSFER_CLOSED: &str = "transfer_closed";
+
+/// A transfer as the coordinator describes it, with the signed parts decoded.
+#[derive(Debug)]
+pub(crate) struct TransferUpdate {
+    pub(crate) transfer: SignedIntent,
+    pub(crate) payment: Arc<TransferIntent>,
+    pub(crate) fee_cap: Amount,
+    pub(crate) state: String,
+    pub(crate) may_attempt: bool,
+    /// Whether it accepts no more attempts for another reason than its expiry.
+    pub(crate) is_stopped: bool,
+    pub(crate) ended: Vec<RoundEnd>,
+    /// Oldest first.
+    pub(crate) attempts: Vec<ListedAttempt>,
+    pub(crate) report: Option<v1::ChainReport>,
+}
+
+/// An attempt that the coordinator lists for a transfer.
+#[derive(Debug)]
+pub(crate) struct ListedAttempt {
+    pub(crate) attempt: SignedAttempt,
+    /// The hash that the coordinator states, if it says that the attempt is signed.
+    pub(crate) hash: Option<String>,
+    /// Whether the policy in force has the keys of its relayer and initiators. After a change of
+    /// keys it does not, and the attempt can still be paid.
+    pub(crate) is_authentic: bool,
+}
+
+impl TransferUpdate {
+    /// Returns `None` for a status that is malformed or belongs to another cluster or key.
+    fn check(status: v1::TransferStatus, policy: &Document, cluster_id: &str) -> Option<Self> {
+        let transfer = SignedIntent::decode(&status.signed_intent).ok()?;
+        let intent = transfer.intent();
+        let payment = TransferIntent::decode(&intent.raw_tx).ok()?;
+        let wallet = policy.wallets().get(&WalletId::parse(wallet_id(&intent.wallet)).ok()?)?;
+        if status.transfer_id != transfer.digest().as_slice()
+            || intent.cluster_id != cluster_id
+            || intent.key_id != wallet.key_id
+            || intent.chain != wallet.chain.to_string()
+            || status.round_ends.len() >= usize::from(MAX_ROUNDS)
+        {
+            return None;
+        }
+        let attempts = status.attempts.into_iter().filter_map(|wire| {
+            let attempt = SignedAttempt::decode(&wire.signed_intent)?;
+            let is_own = attempt.intent.intent().wallet == intent.wallet
+                && attempt.payload.claims.iter().any(|claim| claim.transfer == transfer);
+            let hash =
+                (wire.state() == v1::RequestState::Released).then_some(wire.transaction_hash);
+            let is_authentic = is_own && authenticate(policy, &attempt.intent);
+            is_own.then_some(ListedAttempt { attempt, hash, is_authentic })
+        });
+        let ended = status.round_ends.iter().map(|end| RoundEnd::decode(end).ok());
+        let has_reason = |code: &str| status.reasons.iter().any(|reason| reason.code == code);
+        Some(Self {
+            is_stopped: has_reason(TRANSFER_CLOSED) && !has_reason(Code::Expired.as_str()),
+            attempts: attempts.collect(),
+            ended: ended.collect::<Option<_>>()?,
+            fee_cap: fee_cap(wallet, &payment).min(wallet.max_fee),
+            payment: Arc::new(payment),
+            state: status.state,
+            may_attempt: status.may_attempt && authenticate(policy, &transfer),
+            report: status.report,
+            transfer,
+        })
+    }
+
+    /// Returns whether the coordinator says that the transfer has ended.
+    pub(crate) fn is_closed(&self) -> bool {
+        is_terminal(&self.state)
+    }
+
+    /// Returns the selector of the sending address: `ID` or `ID/7`.
+    pub(crate) fn account(&self) -> String {
+        let text = &self.transfer.intent().wallet;
+        match WalletSelector::parse(text) {
+            Ok(WalletSelector { wallet, child: Some(child), .. }) => format!("{wallet}/{child}"),
+            _ => wallet_id(text).to_owned(),
+        }
+    }
+}
+
+/// Returns whether a transfer in this state has ended.
+pub(crate) fn is_terminal(state: &str) -> bool {
+    matches!(state, "final" | "void" | "failed")
+}
+
+/// The result of one poll.
+#[derive(Debug, Default)]
+pub(crate) struct Page {
+    pub(crate) updates: Vec<TransferUpdate>,
+    /// Whether another instance is active.
+    pub(crate) is_standby: bool,
+}
+
+/// The position in the coordinator's sequence of changes.
+#[derive(Debug)]
+pub(crate) struct Feed {
+    query: v1::PollTransfersQuery,
+    next_since_ms: u64,
+    polled: Instant,
+    policy_fetched: Instant,
+    full_polled: Instant,
+    is_failing: bool,
+}
+
+impl Feed {
+    /// Starts with all open transfers. An empty `instance` takes no lease.
+    pub(crate) fn new(id: &str, instance: &str) -> Self {
+        let query = v1::PollTransfersQuery {
+            relayer: id.to_owned(),
+            instance: instance.to_owned(),
+            wait_ms: WAIT_MS,
+            ..Default::default()
+        };
+        let now = Instant::now();
+        Self {
+            query,
+            next_since_ms: 0,
+            polled: now,
+            policy_fetched: now,
+            full_polled: now,
+            is_failing: false,
+        }
+    }
+
+    /// Waits for the next page, through outages of the coordinator.
+    pub(crate) async fn next(&mut self, cluster: &Cluster) -> Page {
+        loop {
+            tokio::time::sleep(MIN_INTERVAL.saturating_sub(self.polled.elapsed())).await;
+            self.polled = Instant::now();
+            match self.poll(cluster).await {
+                Ok(page) => {
+                    self.is_failing = false;
+                    cluster.metrics.polled(page.is_standby);
+                    return page;
+                }
+                Err(error) => {
+                    if !std::mem::replace(&mut self.is_failing, true) {
+                        tracing::warn!(
+                            target: LOG_TARGET,
+                            %error,
+                            "failed to poll the coordinator; retrying"
+                        );
+                    }
+                    self.restart();
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    fn restart(&mut self) {
+        self.query.changed_since_ms = 0;
+        self.query.page = Default::default();
+        self.full_polled = Instant::now();
+    }
+
+    async fn poll(&mut self, cluster: &Cluster) -> Result<Page, Error> {
+        let is_first_page = self.query.page.is_empty();
+        if is_first_page && self.policy_fetched.elapsed() > POLICY_INTERVAL {
+            self.policy_fetched = Instant::now();
+            if cluster.refresh_policy().await? {
+                self.restart();
+            }
+        }
+        let work = cluster.poll(self.query.clone()).await?;
+        if work.standby {
+            self.restart();
+            tokio::time::sleep(RETRY_PAUSE).await;
+            return Ok(Page { updates: Vec::new(), is_standby: true });
+        }
+        if is_first_page {
+            self.next_since_ms = work.as_of_ms;
+        }
+        let was_full = self.query.changed_since_ms == 0;
+        self.query.page = work.next_page;
+        if self.query.page.is_empty() {
+            self.query.changed_since_ms = self.next_since_ms.max(1);
+            if was_full {
+                self.full_polled = Instant::now();
+            } else if self.full_polled.elapsed() > FULL_INTERVAL {
+                self.restart();
+            }
+        }
+        let (policy, count) = (cluster.policy(), work.transfers.len());
+        let check = |status| TransferUpdate::check(status, &policy, cluster.client.cluster_id());
+        let updates: Vec<_> = work.transfers.into_iter().filter_map(check).collect();
+        if updates.len() < count {
+            let count = count.saturating_sub(updates.len());
+            tracing::warn!(
+                target: LOG_TARGET,
+                count,
+                "ignored transfers that are malformed or do not match the policy"
+            );
+        }
+        Ok(Page { updates, is_standby: false })
+    }
+}

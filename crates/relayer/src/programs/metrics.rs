@@ -1,0 +1,143 @@
+//! The relayer's metrics. Their labels come from the configuration and the policy.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use quorate_service::metrics::{Figure, Milliseconds, Scrape};
+
+use crate::{
+    chains::{configured::Chains, driver::Problem},
+    time::now_ms,
+};
+
+const POLLED: Figure = Figure::gauge(
+    "relayer_last_poll_time_seconds",
+    "Time of the last successful poll of the coordinator",
+);
+const STANDBY: Figure = Figure::gauge("relayer_standby", "1 while another instance is active");
+const OPEN: Figure =
+    Figure::gauge("relayer_open_transfers", "Transfers that the relayer is sending or tracking");
+const BLOCKED: Figure =
+    Figure::gauge("relayer_blocked_transfers", "Transfers that cannot be sent, by problem");
+const EVENTS: Figure =
+    Figure::counter("relayer_events", "Attempts, reorgs and outcomes of rounds, by kind");
+const UP: Figure =
+    Figure::gauge("relayer_rpc_up", "1 unless the last call to an RPC endpoint has failed");
+const QUORUM: Figure = Figure::gauge("relayer_rpc_quorum", "RPC endpoints that must agree");
+const CALLS: Figure = Figure::counter("relayer_rpc_calls", "Calls to an RPC endpoint");
+const FAILURES: Figure =
+    Figure::counter("relayer_rpc_failures", "Failures after which an RPC endpoint was paused");
+
+/// A counted event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Event {
+    Signed,
+    Refused,
+    Cancellation,
+    Waived,
+    Reorg,
+    Final,
+    Unpaid,
+    TopUp,
+    Observed,
+}
+
+const EVENT_NAMES: [(Event, &str); 9] = [
+    (Event::Signed, "signed"),
+    (Event::Refused, "refused"),
+    (Event::Cancellation, "cancellation"),
+    (Event::Waived, "waived"),
+    (Event::Reorg, "reorg"),
+    (Event::Final, "final"),
+    (Event::Unpaid, "unpaid"),
+    (Event::TopUp, "top_up"),
+    (Event::Observed, "observed"),
+];
+
+/// The open transfers of one account.
+#[derive(Debug, Default)]
+pub(crate) struct AccountLoad {
+    pub(crate) open: usize,
+    pub(crate) blocked: BTreeMap<Problem, usize>,
+}
+
+/// The state that metrics are read from.
+#[derive(Debug, Default)]
+pub(crate) struct Metrics(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    polled_ms: u64,
+    is_standby: bool,
+    events: BTreeMap<Event, u64>,
+    accounts: BTreeMap<String, AccountLoad>,
+}
+
+impl Metrics {
+    pub(crate) fn polled(&self, is_standby: bool) {
+        let mut state = self.state();
+        (state.polled_ms, state.is_standby) = (now_ms(), is_standby);
+    }
+
+    pub(crate) fn count(&self, event: Event) {
+        let mut state = self.state();
+        let count = state.events.entry(event).or_default();
+        *count = count.saturating_add(1);
+    }
+
+    /// Replaces an account's load, or removes the account.
+    pub(crate) fn set_load(&self, account: &str, load: Option<AccountLoad>) {
+        let mut state = self.state();
+        match load {
+            Some(load) => state.accounts.insert(account.to_owned(), load),
+            None => state.accounts.remove(account),
+        };
+    }
+
+    pub(crate) fn fill(&self, scrape: &mut Scrape) {
+        let state = self.state();
+        scrape.put(&POLLED, &[], Milliseconds(state.polled_ms));
+        scrape.put(&STANDBY, &[], state.is_standby);
+        for (event, name) in EVENT_NAMES {
+            scrape.put(&EVENTS, &[("event", name)], state.events.get(&event).copied().unwrap_or(0));
+        }
+        // Deposit addresses are unbounded, so they count under their wallet.
+        let mut wallets: BTreeMap<&str, AccountLoad> = BTreeMap::new();
+        for (account, load) in &state.accounts {
+            let total = wallets.entry(quorate_policy::internal::deposit::wallet_id(account));
+            let total = total.or_default();
+            total.open = total.open.saturating_add(load.open);
+            for (problem, count) in &load.blocked {
+                let blocked = total.blocked.entry(*problem).or_default();
+                *blocked = blocked.saturating_add(*count);
+            }
+        }
+        for (wallet, load) in wallets {
+            scrape.put(&OPEN, &[("wallet", wallet)], load.open);
+            for (problem, count) in load.blocked {
+                scrape.put(&BLOCKED, &[("wallet", wallet), ("problem", problem.as_str())], count);
+            }
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Reports the health of the RPC endpoints.
+pub(crate) fn report_endpoints(chains: &Chains, scrape: &mut Scrape) {
+    for (chain, endpoints) in chains.endpoints() {
+        let chain = chain.to_string();
+        scrape.put(&QUORUM, &[("chain", &chain)], endpoints.quorum());
+        for endpoint in endpoints.iter() {
+            let labels = [("chain", chain.as_str()), ("endpoint", endpoint.name())];
+            let stats = endpoint.stats();
+            scrape.put(&UP, &labels, stats.is_up);
+            scrape.put(&CALLS, &labels, stats.calls);
+            scrape.put(&FAILURES, &labels, stats.failures);
+        }
+    }
+}

@@ -1,0 +1,316 @@
+//! The observer: states, from its own RPC endpoints, that a round can no longer pay its transfer.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use quorate_client::internal;
+use quorate_policy::{
+    initiator::InitiatorKey,
+    internal::transfers::{Observation, RoundEnd, SignedObservation},
+};
+use quorate_proto::v1;
+
+use crate::{
+    chains::{
+        configured::{Chains, OpenAccount},
+        driver::{AttemptRecord, AttemptState, Digest, Job, Progress, SignedTransaction},
+    },
+    programs::{
+        cluster::Cluster,
+        feed::{Feed, ListedAttempt, TransferUpdate},
+        metrics::{Event, Metrics},
+        relayer::worker::{UNPAID, record_of},
+        service::{self, RunError},
+        settings::Config,
+    },
+    time::now_ms,
+};
+
+const LOG_TARGET: &str = "quorate_relayer::observer";
+
+/// The age at which an unsettled round is checked although the relayer has not reported it unpaid.
+const STALE_MS: u64 = 600_000;
+const FIRST_PAUSE_MS: u64 = 2_000;
+const MAX_PAUSE_MS: u64 = 300_000;
+/// The time after which a transfer that the coordinator no longer lists is forgotten.
+const UNLISTED_MS: u64 = 3_600_000;
+
+/// The likelihood that a round is unpaid. Each change restarts its checks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Suspicion {
+    None,
+    /// It gets no more attempts.
+    Abandoned,
+    /// The relayer has reported it unpaid.
+    Reported,
+}
+
+/// A round to check.
+struct Candidate {
+    account: String,
+    job: Job,
+    suspicion: Suspicion,
+    /// The block at which it is proven unpaid. The observation is repeated while the round is
+    /// listed, because a restored coordinator has lost it.
+    proven_at: Option<u64>,
+    listed_ms: u64,
+    /// The time of the next check.
+    due_ms: u64,
+    pause_ms: u64,
+}
+
+/// Runs an observer until `stop` completes.
+///
+/// # Errors
+/// [`RunError`].
+pub async fn observe(
+    config: Config,
+    key: Box<dyn InitiatorKey>,
+    stop: impl Future<Output = ()>,
+) -> Result<(), RunError> {
+    let (chains, metrics) = (Arc::new(service::chains(&config)?), Arc::new(Metrics::default()));
+    let watch = async {
+        let cluster = Cluster::open(&config, key, Arc::clone(&metrics)).await?;
+        tracing::info!(target: LOG_TARGET, id = config.id, "observer started");
+        let (mut feed, mut candidates) = (Feed::new(&config.id, ""), BTreeMap::new());
+        loop {
+            for update in feed.next(&cluster).await.updates {
+                track(&mut candidates, &update);
+            }
+            let since_ms = now_ms().saturating_sub(UNLISTED_MS);
+            candidates.retain(|_, rounds| rounds.iter().any(|it| it.listed_ms >= since_ms));
+            for candidate in candidates.values_mut().flatten() {
+                check_if_due(&cluster, &chains, candidate).await;
+            }
+        }
+    };
+    let work = async {
+        tokio::select! {
+            end = watch => end,
+            () = stop => Ok(()),
+        }
+    };
+    let reported = Arc::clone(&metrics);
+    let fill = move |scrape: &mut _| reported.fill(scrape);
+    service::supervise(&config, Arc::clone(&chains), fill, Box::pin(work)).await
+}
+
+/// Replaces a transfer's candidates: its current round, and the earlier ones that a retry ended.
+/// A transfer is `failed` only once all its signed rounds are observed.
+fn track(candidates: &mut BTreeMap<Digest, Vec<Candidate>>, update: &TransferUpdate) {
+    let id = update.transfer.digest();
+    let known = candidates.remove(&id).unwrap_or_default();
+    if update.is_closed() {
+        return;
+    }
+    let ends = update.ended.iter().map(Some).chain([None]);
+    let rounds = (0..=u8::MAX).zip(ends);
+    let rounds = rounds.filter(|(_, end)| match end {
+        None | Some(RoundEnd::Retry(_)) => true,
+        // The policy's observers may have changed since, which keeps the transfer from closing.
+        Some(RoundEnd::Observed(_)) => update.state == "unknown",
+        Some(RoundEnd::Waived(_)) => false,
+    });
+    let candidate = |(round, end): (u8, Option<&RoundEnd>)| {
+        let job = job_of(update, round)?;
+        let newest_ms = job.attempts.last().map_or(0, |attempt| attempt.created_ms);
+        let report = update.report.as_ref().filter(|it| it.round == u32::from(round));
+        let suspicion = if end.is_some() || report.is_some_and(|it| it.outcome == UNPAID) {
+            Suspicion::Reported
+        } else if update.is_stopped || update.state == "unknown" {
+            Suspicion::Abandoned
+        } else {
+            Suspicion::None
+        };
+        let known = known
+            .iter()
+            .find(|it| (it.job.round, it.job.conflict_key) == (round, job.conflict_key));
+        let is_unchanged =
+            |it: &&Candidate| (it.suspicion, it.job.is_stopped) == (suspicion, job.is_stopped);
+        let (due_ms, pause_ms) = match known.filter(is_unchanged) {
+            Some(known) if known.pause_ms > 0 => (known.due_ms, known.pause_ms),
+            _ if suspicion == Suspicion::None => (newest_ms.saturating_add(STALE_MS), 0),
+            _ => (0, 0),
+        };
+        let (account, proven_at) = (update.account(), known.and_then(|it| it.proven_at));
+        Some(Candidate {
+            account,
+            job,
+            suspicion,
+            proven_at,
+            listed_ms: now_ms(),
+            due_ms,
+            pause_ms,
+        })
+    };
+    let current: Vec<Candidate> = rounds.filter_map(candidate).collect();
+    if !current.is_empty() {
+        candidates.insert(id, current);
+    }
+}
+
+/// Returns a round that has an attempt. Attempts are only hints, so they need not be authentic: the
+/// observation names the conflict key, and nodes compare it with the round's.
+fn job_of(update: &TransferUpdate, round: u8) -> Option<Job> {
+    let id = update.transfer.digest();
+    let mut conflict_key = None;
+    let mut attempts: Vec<Arc<AttemptRecord>> = Vec::new();
+    for ListedAttempt { attempt, hash, .. } in &update.attempts {
+        let mut claims = attempt.payload.claims.iter();
+        let claim = claims.find(|claim| claim.transfer.digest() == id && claim.round() == round);
+        if claim.is_some_and(|it| *conflict_key.get_or_insert(it.conflict_key) == it.conflict_key) {
+            let signed = hash.clone().map(|hash| SignedTransaction { bytes: Vec::new(), hash });
+            let state = signed.map_or(AttemptState::Signing, AttemptState::Signed);
+            attempts.push(Arc::new(record_of(attempt, state)));
+        }
+    }
+    let intent = update.transfer.intent();
+    Some(Job {
+        id,
+        round,
+        transfer: Arc::new(update.transfer.clone()),
+        payment: Arc::clone(&update.payment),
+        created_ms: intent.created_ms,
+        expires_ms: intent.expires_ms,
+        fee_cap: update.fee_cap,
+        may_attempt: false,
+        is_abandoned: false,
+        is_stopped: update.is_stopped,
+        is_unsignable: false,
+        conflict_key: Some(conflict_key?),
+        attempts,
+        earlier_attempts: Vec::new(),
+        progress: Progress::Pending,
+    })
+}
+
+async fn check_if_due(cluster: &Cluster, chains: &Chains, candidate: &mut Candidate) {
+    if now_ms() < candidate.due_ms {
+        return;
+    }
+    candidate.pause_ms = candidate.pause_ms.saturating_mul(2).clamp(FIRST_PAUSE_MS, MAX_PAUSE_MS);
+    candidate.due_ms = now_ms().saturating_add(candidate.pause_ms);
+    let (transfer, round) = (hex::encode(candidate.job.id), candidate.job.round);
+    match check(cluster, chains, candidate).await {
+        Ok(Some(block)) if candidate.proven_at.is_none() => {
+            candidate.proven_at = Some(block);
+            cluster.metrics.count(Event::Observed);
+            tracing::info!(
+                target: LOG_TARGET,
+                transfer,
+                round,
+                block,
+                "observed a round as unpaid"
+            );
+        }
+        Ok(_) => {}
+        Err(error) => tracing::warn!(
+            target: LOG_TARGET,
+            transfer,
+            round,
+            error,
+            "failed to check a round; will retry"
+        ),
+    }
+}
+
+/// Signs and submits an observation if the chain proves it, and returns its block.
+async fn check(
+    cluster: &Cluster,
+    chains: &Chains,
+    Candidate { account, job, proven_at, .. }: &Candidate,
+) -> Result<Option<u64>, String> {
+    let block = match proven_at {
+        Some(block) => Some(*block),
+        None => prove_unpaid(chains.open(&cluster.client, account).await?, job).await?,
+    };
+    let Some((block, conflict_key)) = block.zip(job.conflict_key) else { return Ok(None) };
+    let observer = cluster.id.clone();
+    let observation =
+        Observation { observer, transfer: job.id, round: job.round, conflict_key, block };
+    let signature = cluster.sign_hash(observation.signed_hash()).await;
+    let signature = signature.map_err(|error| error.to_string())?;
+    let signed_observation = SignedObservation { observation, signature }.encode().into();
+    let mut service = internal::transfers(&cluster.client);
+    let call = service.submit_observation(v1::ObservationRequest { signed_observation });
+    let sent = internal::call(&cluster.client, Duration::ZERO, call).await;
+    sent.map(|_| Some(block)).map_err(|error| error.to_string())
+}
+
+async fn prove_unpaid(mut open: OpenAccount, job: &Job) -> Result<Option<u64>, String> {
+    if !open.account.matches(job.transfer.intent()) {
+        return Err("the wallet has another chain or key than the transfer".to_owned());
+    }
+    open.driver.observe(job).await.map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_policy::{
+        amount::Amount,
+        chain::{Address, Asset},
+    };
+    use serde_json::Value;
+
+    use super::*;
+    use crate::{
+        chains::{evm::FACTORY, scripted_chain},
+        fixtures,
+    };
+
+    fn retried() -> TransferUpdate {
+        let retry = RoundEnd::Retry(fixtures::transfer());
+        let listed = |ended, key| ListedAttempt {
+            attempt: fixtures::attempt(ended, key),
+            hash: None,
+            is_authentic: false,
+        };
+        TransferUpdate {
+            transfer: fixtures::transfer(),
+            payment: Arc::new(fixtures::payment(Asset::Native)),
+            fee_cap: Amount::ZERO,
+            state: "unknown".to_owned(),
+            may_attempt: false,
+            is_stopped: true,
+            ended: vec![retry.clone()],
+            attempts: vec![listed(Vec::new(), 1), listed(vec![retry], 2)],
+            report: None,
+        }
+    }
+
+    #[test]
+    fn a_report_restarts_the_checks_and_a_proof_holds_for_one_key() {
+        let (mut update, mut candidates) = (retried(), BTreeMap::new());
+        track(&mut candidates, &update);
+        for it in candidates.values_mut().flatten() {
+            (it.proven_at, it.due_ms, it.pause_ms) = (Some(7), 9, MAX_PAUSE_MS);
+        }
+        let mut after = |update: &TransferUpdate| {
+            track(&mut candidates, update);
+            Vec::from_iter(candidates.values().flatten().map(|it| (it.proven_at, it.due_ms)))
+        };
+        update.report =
+            Some(v1::ChainReport { round: 1, outcome: UNPAID.to_owned(), ..Default::default() });
+        assert_eq!(after(&update), [(Some(7), 9), (Some(7), 0)]);
+        update.attempts[0].attempt = fixtures::attempt(Vec::new(), 3);
+        assert_eq!(after(&update), [(None, 0), (Some(7), 0)]);
+    }
+
+    #[test]
+    fn rounds_that_a_retry_ended_are_checked_too() {
+        let mut candidates = BTreeMap::new();
+        track(&mut candidates, &retried());
+        let rounds = candidates.values().flatten().map(|it| (it.job.round, it.job.conflict_key));
+        assert_eq!(Vec::from_iter(rounds), [(0, Some([1; 32])), (1, Some([2; 32]))]);
+    }
+
+    #[tokio::test]
+    async fn a_transfer_is_not_looked_up_on_another_chain() {
+        let address = Address::Ethereum([1; 20]);
+        let account =
+            scripted_chain::account("ethereum:5", (address, &[]), |_, _| Value::Null).await;
+        let driver = (FACTORY.create)(account.clone()).expect("a driver");
+        let job = scripted_chain::job(Asset::Native, address, 0);
+        let result = prove_unpaid(OpenAccount { account, factory: FACTORY, driver }, &job).await;
+        assert!(result.is_err_and(|error| error.contains("another chain")));
+    }
+}

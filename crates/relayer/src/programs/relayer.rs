@@ -1,0 +1,214 @@
+//! The relayer: routes each transfer to the worker of its sending address.
+
+mod reports;
+mod top_up;
+pub(super) mod worker;
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    pin::pin,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use quorate_policy::{initiator::InitiatorKey, internal::transfers::relayers};
+use tokio::{sync::Notify, task::JoinSet};
+
+use self::{reports::ReportQueue, top_up::GasStation};
+use crate::{
+    chains::{configured::Chains, driver::Digest},
+    programs::{
+        cluster::Cluster,
+        feed::{Feed, TransferUpdate},
+        journal::{Journal, JournalError},
+        metrics::Metrics,
+        service::{self, RunError},
+        settings::Config,
+    },
+    time::now_ms,
+};
+
+const LOG_TARGET: &str = "quorate_relayer::relayer";
+
+const PRUNE_INTERVAL: Duration = Duration::from_secs(3_600);
+/// The time allowed for the last reports at shutdown.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The state that all workers share.
+pub(crate) struct Relayer {
+    pub(crate) cluster: Cluster,
+    pub(crate) chains: Arc<Chains>,
+    pub(crate) journal: Journal,
+    pub(crate) reports: ReportQueue,
+    pub(crate) gas_station: Option<GasStation>,
+    /// The number of attempts of all accounts that wait for a signature.
+    pub(crate) backlog: AtomicUsize,
+    is_standby: AtomicBool,
+    /// An account has an inbox exactly while its worker runs.
+    inboxes: Mutex<HashMap<String, Inbox>>,
+}
+
+#[derive(Default)]
+struct Inbox {
+    updates: BTreeMap<Digest, TransferUpdate>,
+    filled: Arc<Notify>,
+}
+
+type Workers = JoinSet<Result<(), JournalError>>;
+
+/// Runs a relayer until `stop` completes. `top_up_key` is the key of `config.top_up`.
+///
+/// # Errors
+/// [`RunError`].
+pub async fn run(
+    config: Config,
+    key: Box<dyn InitiatorKey>,
+    top_up_key: Option<Box<dyn InitiatorKey>>,
+    stop: impl Future<Output = ()>,
+) -> Result<(), RunError> {
+    let owner = format!("{} of cluster {}", config.id, service::cluster_file(&config)?.cluster_id);
+    let journal = Journal::open(&config.journal, &owner)?;
+    let (chains, metrics) = (Arc::new(service::chains(&config)?), Arc::new(Metrics::default()));
+    let gas_station = config.top_up.clone().zip(top_up_key);
+    let work = async {
+        let mut stop = pin!(stop);
+        let cluster = tokio::select! {
+            cluster = Cluster::open(&config, key, Arc::clone(&metrics)) => cluster?,
+            () = &mut stop => return Ok(()),
+        };
+        let relayer = Arc::new(Relayer {
+            cluster,
+            chains: Arc::clone(&chains),
+            journal,
+            reports: ReportQueue::default(),
+            gas_station: gas_station.map(|((initiator, _), key)| GasStation { initiator, key }),
+            backlog: AtomicUsize::new(0),
+            is_standby: AtomicBool::new(true),
+            inboxes: Mutex::default(),
+        });
+        tracing::info!(
+            target: LOG_TARGET,
+            id = config.id,
+            instance = relayer.journal.instance(),
+            "relayer started"
+        );
+        // Every step is journalled before it takes effect, so workers can stop anywhere.
+        tokio::select! {
+            error = relayer.route() => return Err(error),
+            never = relayer.reports.deliver(&relayer.cluster) => match never {},
+            () = stop => {}
+        }
+        let flushed = tokio::time::timeout(FLUSH_TIMEOUT, relayer.reports.flush(&relayer.cluster));
+        if !matches!(flushed.await, Ok(Ok(()))) {
+            tracing::warn!(
+                target: LOG_TARGET,
+                "reports not delivered; they are sent again after the next start"
+            );
+        }
+        Ok(())
+    };
+    let reported = Arc::clone(&metrics);
+    let fill = move |scrape: &mut _| reported.fill(scrape);
+    service::supervise(&config, Arc::clone(&chains), fill, Box::pin(work)).await
+}
+
+impl Relayer {
+    /// Polls and routes until a worker fails.
+    async fn route(self: &Arc<Self>) -> RunError {
+        let mut workers = Workers::new();
+        let mut feed = Feed::new(&self.cluster.id, self.journal.instance());
+        let mut pruned: Option<Instant> = None;
+        loop {
+            let page = {
+                let mut next = pin!(feed.next(&self.cluster));
+                loop {
+                    tokio::select! {
+                        page = &mut next => break page,
+                        Some(end) = workers.join_next() => match end {
+                            Ok(Ok(())) => {}
+                            Ok(Err(error)) => return error.into(),
+                            Err(error) => return RunError::Runtime(error.to_string()),
+                        },
+                    }
+                }
+            };
+            if self.is_standby.swap(page.is_standby, Ordering::Relaxed) != page.is_standby {
+                tracing::info!(target: LOG_TARGET, standby = page.is_standby, "role changed");
+            }
+            // Main addresses always have a worker, which reports their balances.
+            let policy = self.cluster.policy();
+            let own = relayers(&policy).filter(|it| it.id.as_str() == self.cluster.id);
+            for wallet in own.flat_map(|relayer| &relayer.wallets) {
+                self.deliver(wallet.to_string(), None, &mut workers);
+            }
+            for update in page.updates {
+                self.deliver(update.account(), Some(update), &mut workers);
+            }
+            if pruned.is_none_or(|at| at.elapsed() > PRUNE_INTERVAL) {
+                pruned = Some(Instant::now());
+                if let Err(error) = self.resume(&mut workers).await {
+                    return error.into();
+                }
+            }
+        }
+    }
+
+    /// Prunes the journal, and starts the workers of the accounts that have work in it.
+    async fn resume(self: &Arc<Self>, workers: &mut Workers) -> Result<(), JournalError> {
+        self.journal.prune(now_ms()).await?;
+        for account in self.journal.accounts(now_ms()).await? {
+            self.deliver(account, None, workers);
+        }
+        Ok(())
+    }
+
+    /// Starts an account's worker if it has none, and hands it an update.
+    fn deliver(
+        self: &Arc<Self>,
+        account: String,
+        update: Option<TransferUpdate>,
+        workers: &mut Workers,
+    ) {
+        let mut inboxes = self.inboxes();
+        let inbox = inboxes.entry(account).or_insert_with_key(|account| {
+            let inbox = Inbox::default();
+            workers.spawn(worker::run(
+                Arc::clone(self),
+                account.clone(),
+                Arc::clone(&inbox.filled),
+            ));
+            inbox
+        });
+        if let Some(update) = update {
+            inbox.updates.insert(update.transfer.digest(), update);
+            inbox.filled.notify_one();
+        }
+    }
+
+    pub(crate) fn take_updates(&self, account: &str) -> Vec<TransferUpdate> {
+        let updates = self.inboxes().get_mut(account).map(|it| std::mem::take(&mut it.updates));
+        updates.unwrap_or_default().into_values().collect()
+    }
+
+    /// Removes an idle worker's inbox if it is empty. The worker must then end.
+    pub(crate) fn retire(&self, account: &str) -> bool {
+        let mut inboxes = self.inboxes();
+        let is_empty = inboxes.get(account).is_none_or(|inbox| inbox.updates.is_empty());
+        if is_empty {
+            inboxes.remove(account);
+            self.cluster.metrics.set_load(account, None);
+        }
+        is_empty
+    }
+
+    pub(crate) fn is_standby(&self) -> bool {
+        self.is_standby.load(Ordering::Relaxed)
+    }
+
+    fn inboxes(&self) -> MutexGuard<'_, HashMap<String, Inbox>> {
+        self.inboxes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

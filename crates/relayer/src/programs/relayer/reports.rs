@@ -1,0 +1,94 @@
+//! Sends the latest report of each transfer and balance, in batches and until it is delivered.
+
+use std::{
+    collections::BTreeMap,
+    convert::Infallible,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use quorate_client::Error;
+use quorate_proto::v1;
+use tokio::sync::Notify;
+
+use crate::programs::cluster::{Cluster, RETRY_PAUSE};
+
+const LOG_TARGET: &str = "quorate_relayer::reports";
+
+/// The most transfers, and the most balances, in one report.
+const MAX_BATCH: usize = 256;
+/// The pause between reports, in which a batch builds up.
+const BATCH_PAUSE: Duration = Duration::from_millis(50);
+
+/// The reports that wait for delivery.
+#[derive(Debug, Default)]
+pub(crate) struct ReportQueue {
+    pending: Mutex<Pending>,
+    added: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Pending {
+    transfers: BTreeMap<Vec<u8>, v1::ChainReport>,
+    balances: BTreeMap<(String, String), v1::Balance>,
+}
+
+impl ReportQueue {
+    pub(crate) fn add_transfer(&self, report: v1::ChainReport) {
+        self.pending().transfers.insert(report.transfer_id.to_vec(), report);
+        self.added.notify_one();
+    }
+
+    pub(crate) fn add_balance(&self, balance: v1::Balance) {
+        self.pending().balances.insert((balance.wallet.clone(), balance.asset.clone()), balance);
+        self.added.notify_one();
+    }
+
+    pub(crate) async fn deliver(&self, cluster: &Cluster) -> Infallible {
+        loop {
+            self.added.notified().await;
+            while let Err(error) = self.flush(cluster).await {
+                tracing::debug!(target: LOG_TARGET, %error, "failed to report; retrying");
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            tokio::time::sleep(BATCH_PAUSE).await;
+        }
+    }
+
+    /// Sends everything that waits. It may be cancelled: a report is removed only once it is sent.
+    pub(crate) async fn flush(&self, cluster: &Cluster) -> Result<(), Error> {
+        loop {
+            let (transfers, balances): (Vec<_>, Vec<_>) = {
+                let pending = self.pending();
+                let transfers = pending.transfers.values().take(MAX_BATCH).cloned().collect();
+                (transfers, pending.balances.values().take(MAX_BATCH).cloned().collect())
+            };
+            if transfers.is_empty() && balances.is_empty() {
+                return Ok(());
+            }
+            match cluster.report(transfers.clone(), balances.clone()).await {
+                Ok(()) => {}
+                Err(error @ Error::Retry(_)) => return Err(error),
+                // The next full poll shows which reports the coordinator lacks.
+                Err(error) => tracing::warn!(
+                    target: LOG_TARGET,
+                    %error,
+                    "the coordinator refused a report"
+                ),
+            }
+            let mut pending = self.pending();
+            for sent in transfers {
+                if pending.transfers.get(sent.transfer_id.as_ref()) == Some(&sent) {
+                    pending.transfers.remove(sent.transfer_id.as_ref());
+                }
+            }
+            for sent in balances {
+                pending.balances.remove(&(sent.wallet, sent.asset));
+            }
+        }
+    }
+
+    fn pending(&self) -> MutexGuard<'_, Pending> {
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

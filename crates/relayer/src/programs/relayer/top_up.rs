@@ -1,0 +1,115 @@
+//! Sends gas from a wallet's main address to a deposit address, as an ordinary transfer.
+
+use quorate_client::{Client, Error, Fix, Transfer, TransferState};
+use quorate_policy::{amount::Amount, initiator::InitiatorKey, internal::deposit::WalletSelector};
+
+use crate::{chains::driver::Digest, time::now_ms};
+
+/// The most paid top-ups for one transfer. More than one is needed only if fees rise.
+const MAX_PAID: usize = 4;
+/// The most top-ups for one transfer, including those that ended unpaid.
+const MAX_TOP_UPS: u8 = 16;
+/// The pause after the first top-up that ended unpaid. It doubles with each.
+const FIRST_PAUSE_MS: u64 = 60_000;
+
+/// The machine that initiates top-ups. A rule of the policy limits what it can send.
+pub(crate) struct GasStation {
+    pub(crate) initiator: String,
+    pub(crate) key: Box<dyn InitiatorKey>,
+}
+
+/// The state of the top-ups for one transfer.
+#[derive(Debug)]
+pub(crate) enum TopUp {
+    Submitted,
+    Pending,
+    /// None can be made, for this reason.
+    Unavailable(String),
+}
+
+impl GasStation {
+    /// Submits a top-up for the transfer that lacks gas, unless one is still open. The idempotency
+    /// keys follow from that transfer's id, so a restart or a second instance adds none.
+    pub(crate) async fn top_up(
+        &self,
+        client: &Client,
+        account: &str,
+        transfer: Digest,
+        amount: Amount,
+    ) -> Result<TopUp, Error> {
+        let Ok(WalletSelector { wallet, child: Some(child), .. }) = WalletSelector::parse(account)
+        else {
+            return Ok(TopUp::Unavailable("only deposit addresses are topped up".to_owned()));
+        };
+        let (mut earlier, mut last) = (Vec::new(), String::new());
+        for number in 0..MAX_TOP_UPS {
+            let key = format!("gas:{}:{number}", hex::encode(transfer));
+            match client.transfer_by_key(&self.initiator, &key).await {
+                Ok(status) if is_over(status.state, &status.transaction_hash) => {
+                    earlier.push((status.state == TransferState::Final, status.updated_ms));
+                    last = status.detail;
+                }
+                Ok(status) => {
+                    let needs_help = status.problem.is_some()
+                        || matches!(status.state, TransferState::Waiting | TransferState::Unknown);
+                    return Ok(if needs_help {
+                        TopUp::Unavailable(status.detail)
+                    } else {
+                        TopUp::Pending
+                    });
+                }
+                Err(Error::Fix(Fix::Unknown { .. })) if is_due(&earlier, now_ms()) => {
+                    let selector = format!("{wallet}/to/{child}");
+                    let amount = format!("{amount} base units of native");
+                    let mut request = Transfer::new(selector, amount, "", key, &self.initiator);
+                    request.note = format!("Gas for transfer {}", hex::encode(transfer));
+                    let status = client.send_transfer(&request, &*self.key).await?;
+                    return Ok(match status.state {
+                        TransferState::Void | TransferState::Unknown => {
+                            TopUp::Unavailable(status.detail)
+                        }
+                        _ => TopUp::Submitted,
+                    });
+                }
+                Err(Error::Fix(Fix::Unknown { .. })) => break,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(TopUp::Unavailable(format!("{} were made; the last: {last}", earlier.len())))
+    }
+}
+
+/// Returns whether a top-up is no longer waited for. A denied one stays `unknown` until enough nodes
+/// have closed it. Top-ups stay within the wallet, so the next one needs no proof of that.
+fn is_over(state: TransferState, transaction_hash: &str) -> bool {
+    state.has_ended() || (state == TransferState::Unknown && transaction_hash.is_empty())
+}
+
+/// Returns whether another top-up may follow these, each given as whether it was paid and the time
+/// of its end. A limit that denies one has room again later, so unpaid ones are spread out.
+fn is_due(earlier: &[(bool, u64)], now_ms: u64) -> bool {
+    let paid = earlier.iter().filter(|(is_paid, _)| *is_paid).count();
+    let pause_ms = (paid..earlier.len()).skip(1).fold(FIRST_PAUSE_MS, |ms, _| ms.saturating_mul(2));
+    paid < MAX_PAID
+        && earlier
+            .last()
+            .is_none_or(|(is_paid, ms)| *is_paid || now_ms >= ms.saturating_add(pause_ms))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_top_up_is_waited_for_only_if_it_is_signed() {
+        assert!(is_over(TransferState::Unknown, "") && !is_over(TransferState::Unknown, "0x01"));
+        assert!(!is_over(TransferState::Waiting, ""));
+    }
+
+    #[test]
+    fn denied_top_ups_are_spread_out_and_paid_ones_are_bounded() {
+        assert!(is_due(&[], 0) && is_due(&[(true, 0); 3], 0) && !is_due(&[(true, 0); 4], u64::MAX));
+        assert!(!is_due(&[(false, 0)], 59_999) && is_due(&[(false, 0)], 60_000));
+        assert!(!is_due(&[(false, 0); 5], 15 * 60_000) && is_due(&[(false, 0); 5], 16 * 60_000));
+    }
+}

@@ -1,0 +1,113 @@
+//! Turns the state of a round into a report for the coordinator.
+
+use quorate_proto::v1;
+
+use super::state::{Delivery, MAX_ATTEMPTS};
+use crate::{
+    chains::driver::{Blocked, Digest, Inclusion, Job, Problem, Progress},
+    text::printable,
+};
+
+pub(super) const FINAL: &str = "final";
+pub(crate) const UNPAID: &str = "unpaid";
+
+fn report(id: Digest, round: u8, outcome: &str) -> v1::ChainReport {
+    v1::ChainReport {
+        transfer_id: id.to_vec().into(),
+        round: round.into(),
+        outcome: outcome.to_owned(),
+        ..Default::default()
+    }
+}
+
+fn in_block(job: &Job, outcome: &str, inclusion: &Inclusion) -> v1::ChainReport {
+    v1::ChainReport {
+        transaction_hash: inclusion.hash.clone(),
+        block: inclusion.block,
+        fee: inclusion.fee.to_string(),
+        ..report(job.id, job.round, outcome)
+    }
+}
+
+/// Returns the journal's entry for a round in which nothing was signed. It is never sent.
+pub(super) fn waived(id: Digest, round: u8) -> v1::ChainReport {
+    report(id, round, "")
+}
+
+pub(super) fn blocked(job: &Job, problem: Option<Problem>, detail: &str) -> v1::ChainReport {
+    v1::ChainReport {
+        problem: problem.map_or("", Problem::as_str).to_owned(),
+        detail: printable(detail),
+        ..report(job.id, job.round, "blocked")
+    }
+}
+
+/// Returns the last report of a round that the chain has settled.
+pub(super) fn settled(job: &Job) -> Option<v1::ChainReport> {
+    match &job.progress {
+        Progress::Final(inclusion) => Some(in_block(job, FINAL, inclusion)),
+        Progress::Unpaid(problem, inclusion) => Some(v1::ChainReport {
+            problem: problem.as_str().to_owned(),
+            ..in_block(job, UNPAID, inclusion)
+        }),
+        Progress::Pending | Progress::Used | Progress::Included(_) => None,
+    }
+}
+
+/// Returns the obstacle of an open round.
+pub(super) fn obstacle(job: &Job, delivery: &Delivery, known: Option<&Blocked>) -> Option<Blocked> {
+    let (problem, detail) = match (&job.progress, delivery) {
+        (Progress::Included(_), _) => return None,
+        _ if known.is_some() => return known.cloned(),
+        (Progress::Pending, Delivery::Failed(error)) => {
+            (Problem::RpcUnavailable, format!("no endpoint accepts the transaction: {error}"))
+        }
+        (Progress::Pending, _) if job.attempts.len() >= MAX_ATTEMPTS => {
+            (Problem::AttemptsExhausted, "this round has used all its attempts".to_owned())
+        }
+        _ => return None,
+    };
+    Some(Blocked { id: job.id, problem, detail })
+}
+
+/// Returns the report of an open round, if there is anything to say. `state` is the state
+/// that the coordinator shows.
+pub(super) fn open(
+    job: &Job,
+    delivery: &Delivery,
+    obstacle: Option<&Blocked>,
+    state: &str,
+) -> Option<v1::ChainReport> {
+    if let Progress::Included(inclusion) = &job.progress {
+        return Some(in_block(job, "included", inclusion));
+    }
+    let newest = job.attempts.iter().rev().find_map(|attempt| attempt.signed());
+    let is_sent = *delivery == Delivery::Sent || job.progress == Progress::Used;
+    let sent = newest.filter(|_| is_sent).map(|newest| v1::ChainReport {
+        transaction_hash: newest.hash.clone(),
+        ..report(job.id, job.round, "sent")
+    });
+    let Some(Blocked { problem, detail, .. }) = obstacle else { return sent };
+    // `blocked` does not change a transfer's state, so a broadcast or a reorg is reported first.
+    // Without the endpoints, nothing is known about a reorg.
+    let is_outdated = match state {
+        "signed" => true,
+        "included" => !matches!(problem, Problem::RpcUnavailable | Problem::RpcDisagree),
+        _ => false,
+    };
+    sent.filter(|_| is_outdated).or_else(|| Some(blocked(job, Some(*problem), detail)))
+}
+
+/// Returns whether two reports differ in more than their wording.
+pub(super) fn is_news(report: &v1::ChainReport, last: Option<&v1::ChainReport>) -> bool {
+    last.is_none_or(|last| {
+        (last.round, &last.outcome, &last.transaction_hash, last.block, &last.problem)
+            != (
+                report.round,
+                &report.outcome,
+                &report.transaction_hash,
+                report.block,
+                &report.problem,
+            )
+    })
+}

@@ -1,0 +1,493 @@
+//! The transfers and attempts of one account. This module has no I/O or clock.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    sync::Arc,
+};
+
+use quorate_policy::{
+    amount::Amount,
+    intent::SignedIntent,
+    internal::transfers::{Claim, MAX_ROUNDS, RoundEnd, TransferIntent},
+};
+use quorate_proto::v1;
+
+use super::report;
+use crate::{
+    chains::driver::{AttemptRecord, AttemptState, Digest, Draft, Job, Progress},
+    programs::{
+        cluster::RefusalKind,
+        feed::{ListedAttempt, TransferUpdate},
+        journal::{SignedAttempt, StoredRound},
+    },
+};
+
+/// The most attempts of one round that are kept, including refused ones.
+pub(super) const MAX_ATTEMPTS: usize = 128;
+/// The longest pause after refusals, in milliseconds.
+const MAX_PAUSE_MS: u64 = 600_000;
+/// The time for which attempts that fail to be signed are repeated in the same round.
+const REPEAT_MS: u64 = 60_000;
+
+/// The open work of one account.
+#[derive(Debug, Default)]
+pub(super) struct AccountState {
+    pub(super) transfers: HashMap<Digest, OpenTransfer>,
+    pub(super) attempts: HashMap<Digest, (SignedAttempt, Arc<AttemptRecord>)>,
+    /// The attempts without claims, oldest first.
+    pub(super) cancellations: Vec<Digest>,
+}
+
+#[derive(Debug)]
+pub(super) struct OpenTransfer {
+    signed: Arc<SignedIntent>,
+    payment: Arc<TransferIntent>,
+    fee_cap: Amount,
+    /// Whether the coordinator asks for an attempt.
+    is_allowed: bool,
+    /// Whether the coordinator says that the transfer has ended.
+    is_closed: bool,
+    is_stopped: bool,
+    /// Whether a limit has denied the account's latest cancellation since it was stopped.
+    is_cancellation_denied: bool,
+    /// The state that the coordinator shows.
+    pub(super) state: String,
+    ended: Vec<RoundEnd>,
+    /// The listed attempts of the rounds that a retry ended, each with its round.
+    retried: Vec<(u8, Arc<AttemptRecord>)>,
+    /// The progress of the current round until its first attempt.
+    unstarted: Progress,
+    pub(super) rounds: BTreeMap<u8, Round>,
+    /// The report that the coordinator has, or will get.
+    pub(super) reported: Option<v1::ChainReport>,
+}
+
+#[derive(Debug)]
+pub(super) struct Round {
+    /// The key in the journal.
+    conflict_key: Digest,
+    pub(super) outcome: Option<v1::ChainReport>,
+    pub(super) attempts: Vec<Digest>,
+    pub(super) progress: Progress,
+    pub(super) refusals: u32,
+    /// The time before which no attempt is made.
+    pub(super) resume_ms: u64,
+    pub(super) waiver: Waiver,
+    /// Whether an attempt was refused after the waiver, so that no outage explains the refusals.
+    is_refused_again: bool,
+    pub(super) delivery: Delivery,
+}
+
+/// The state of the request to end a round in which nothing was signed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Waiver {
+    /// It may be requested from this time.
+    From(u64),
+    Requested,
+    /// The coordinator says that the round or its transfer has ended.
+    Granted,
+    /// The nodes may have signed.
+    Refused,
+}
+
+/// The result of broadcasting a round's attempts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Delivery {
+    NotSent,
+    Sent,
+    Failed(String),
+}
+
+impl Round {
+    /// Pauses the round after a refusal. A transfer has few rounds, so a failure does not end one at
+    /// once.
+    pub(super) fn on_refusal(&mut self, kind: RefusalKind, now_ms: u64) {
+        self.refusals = self.refusals.saturating_add(1);
+        self.resume_ms = now_ms.saturating_add(pause_ms(self.refusals));
+        self.is_refused_again = self.waiver == Waiver::Refused;
+        if let Waiver::From(from_ms) = &mut self.waiver {
+            match kind {
+                RefusalKind::Failed if self.refusals > 1 => {}
+                RefusalKind::Failed => *from_ms = now_ms.saturating_add(REPEAT_MS),
+                RefusalKind::Conflict | RefusalKind::Denied => *from_ms = now_ms,
+            }
+        }
+    }
+
+    const fn new(conflict_key: Digest, outcome: Option<v1::ChainReport>) -> Self {
+        Self {
+            conflict_key,
+            outcome,
+            attempts: Vec::new(),
+            progress: Progress::Pending,
+            refusals: 0,
+            resume_ms: 0,
+            waiver: Waiver::From(0),
+            is_refused_again: false,
+            delivery: Delivery::NotSent,
+        }
+    }
+}
+
+impl OpenTransfer {
+    fn new(signed: SignedIntent, payment: Arc<TransferIntent>) -> Self {
+        Self {
+            signed: Arc::new(signed),
+            payment,
+            fee_cap: Amount::ZERO,
+            is_allowed: false,
+            is_closed: false,
+            is_stopped: false,
+            is_cancellation_denied: false,
+            state: String::new(),
+            ended: Vec::new(),
+            retried: Vec::new(),
+            unstarted: Progress::Pending,
+            rounds: BTreeMap::new(),
+            reported: None,
+        }
+    }
+
+    fn current_round(&self) -> u8 {
+        u8::try_from(self.ended.len()).unwrap_or(u8::MAX)
+    }
+
+    /// Returns the report of the round that paid, or else that of the current round if it is unpaid.
+    pub(super) fn outcome(&self) -> Option<&v1::ChainReport> {
+        let mut outcomes = self.rounds.values().filter_map(|round| round.outcome.as_ref());
+        outcomes.find(|it| it.outcome == report::FINAL).or_else(|| {
+            let outcome = self.rounds.get(&self.current_round())?.outcome.as_ref();
+            outcome.filter(|it| it.outcome == report::UNPAID)
+        })
+    }
+
+    /// Returns the round to work on. A later round never starts while an earlier one can still pay,
+    /// even if approvers have allowed it.
+    fn active_round(&self) -> Option<u8> {
+        let open = self.rounds.iter().find(|(_, round)| round.outcome.is_none());
+        open.map(|(number, _)| *number).or_else(|| {
+            let current = self.current_round();
+            let is_new = self.rounds.keys().all(|number| *number < current);
+            // Only the coordinator has said that a waived round is unsigned. Nodes check that
+            // against waivers or observations, but a retry would pass them unchecked.
+            let is_unchecked = self.rounds.iter().any(|(number, round)| {
+                round.outcome.as_ref().is_some_and(|it| it.outcome.is_empty())
+                    && matches!(self.ended.get(usize::from(*number)), Some(RoundEnd::Retry(_)))
+            });
+            let is_due = is_new && !is_unchecked && self.is_allowed && self.outcome().is_none();
+            is_due.then_some(current)
+        })
+    }
+}
+
+/// Returns the pause after this many refusals: one second, doubled each time.
+pub(super) fn pause_ms(refusals: u32) -> u64 {
+    500_u64.saturating_mul(2_u64.saturating_pow(refusals)).min(MAX_PAUSE_MS)
+}
+
+pub(crate) fn record_of(attempt: &SignedAttempt, state: AttemptState) -> AttemptRecord {
+    let claims = attempt.payload.claims.iter();
+    AttemptRecord {
+        id: attempt.intent.digest(),
+        transaction: attempt.payload.transaction.clone(),
+        number: attempt.payload.number,
+        claims: claims.map(|claim| (claim.transfer.digest(), claim.conflict_key)).collect(),
+        created_ms: attempt.intent.intent().created_ms,
+        state,
+    }
+}
+
+impl AccountState {
+    /// Takes over the coordinator's view of a transfer. It adopts no attempt.
+    pub(super) fn update(&mut self, update: &TransferUpdate) {
+        let new = || OpenTransfer::new(update.transfer.clone(), Arc::clone(&update.payment));
+        let transfer = self.transfers.entry(update.transfer.digest()).or_insert_with(new);
+        transfer.fee_cap = update.fee_cap;
+        transfer.is_allowed = update.may_attempt;
+        transfer.is_closed = update.is_closed();
+        transfer.is_stopped = update.is_stopped;
+        let retried = update.attempts.iter().filter_map(|ListedAttempt { attempt, .. }| {
+            let mut claims = attempt.payload.claims.iter();
+            let round = claims.find(|claim| claim.transfer == update.transfer)?.round();
+            matches!(update.ended.get(usize::from(round)), Some(RoundEnd::Retry(_)))
+                .then(|| (round, Arc::new(record_of(attempt, AttemptState::Signing))))
+        });
+        transfer.retried = retried.collect();
+        transfer.state.clone_from(&update.state);
+        transfer.ended.clone_from(&update.ended);
+        transfer.reported.clone_from(&update.report);
+    }
+
+    /// Adds rounds from the journal to their transfers. The journal's keys and outcomes prevail.
+    pub(super) fn restore_rounds(&mut self, rounds: Vec<StoredRound>) {
+        for StoredRound { transfer, round, conflict_key, outcome } in rounds {
+            if let Some(transfer) = self.transfers.get_mut(&transfer) {
+                let round = transfer.rounds.entry(round).or_insert(Round::new(conflict_key, None));
+                (round.conflict_key, round.outcome) = (conflict_key, outcome);
+            }
+        }
+    }
+
+    /// Adds an attempt that is in the journal, and any of its transfers that are not known yet.
+    pub(super) fn add_attempt(&mut self, attempt: SignedAttempt, state: AttemptState) {
+        let id = attempt.intent.digest();
+        if self.attempts.contains_key(&id) {
+            return;
+        }
+        if attempt.payload.claims.is_empty() {
+            self.cancellations.push(id);
+        }
+        for claim in &attempt.payload.claims {
+            let Ok(payment) = TransferIntent::decode(&claim.transfer.intent().raw_tx) else {
+                continue;
+            };
+            let transfer = self.transfers.entry(claim.transfer.digest()).or_insert_with(|| {
+                let transfer = OpenTransfer::new(claim.transfer.clone(), Arc::new(payment));
+                OpenTransfer { ended: claim.ended.clone(), ..transfer }
+            });
+            let round = transfer.rounds.entry(claim.round());
+            round.or_insert(Round::new(claim.conflict_key, None)).attempts.push(id);
+        }
+        let record = Arc::new(record_of(&attempt, state));
+        self.attempts.insert(id, (attempt, record));
+    }
+
+    /// Returns whether to fetch an attempt that the coordinator lists for a transfer: it is new and
+    /// belongs to an open round, or it is said to be signed after all.
+    pub(super) fn should_adopt(&self, listed: &ListedAttempt, id: Digest) -> bool {
+        let ListedAttempt { attempt, hash, is_authentic } = listed;
+        let is_signed = hash.is_some();
+        if let Some((_, known)) = self.attempts.get(&attempt.intent.digest()) {
+            return is_signed && matches!(known.state, AttemptState::Refused { .. });
+        }
+        let Some(transfer) = self.transfers.get(&id) else { return false };
+        let claim = attempt.payload.claims.iter().find(|claim| claim.transfer.digest() == id);
+        (is_signed || *is_authentic)
+            && claim.is_some_and(|claim| match transfer.rounds.get(&claim.round()) {
+                Some(round) => {
+                    round.outcome.is_none()
+                        && round.attempts.len() < MAX_ATTEMPTS
+                        && (is_signed || round.conflict_key == claim.conflict_key)
+                }
+                None => {
+                    let end = transfer.ended.get(usize::from(claim.round()));
+                    !transfer.is_closed && matches!(end, None | Some(RoundEnd::Retry(_)))
+                }
+            })
+    }
+
+    /// Returns the number of attempts that wait for a signature.
+    pub(super) fn signing(&self) -> usize {
+        self.attempts.values().filter(|(_, it)| it.state == AttemptState::Signing).count()
+    }
+
+    /// Returns whether a draft would be the first attempt of a round.
+    pub(super) fn starts_round(&self, draft: &Draft) -> bool {
+        let mut transfers = draft.claims.iter().filter_map(|(id, _)| self.transfers.get(id));
+        transfers.any(|it| !it.rounds.contains_key(&it.current_round()))
+    }
+
+    pub(super) fn set_state(&mut self, attempt: Digest, state: AttemptState) {
+        if let Some((_, record)) = self.attempts.get_mut(&attempt) {
+            Arc::make_mut(record).state = state;
+        }
+    }
+
+    pub(super) fn round_mut(&mut self, transfer: Digest, round: u8) -> Option<&mut Round> {
+        self.transfers.get_mut(&transfer)?.rounds.get_mut(&round)
+    }
+
+    /// Stores the result of an inspection, and returns the round's last report if it is settled.
+    pub(super) fn set_progress(
+        &mut self,
+        mut job: Job,
+        progress: Progress,
+    ) -> Option<v1::ChainReport> {
+        job.progress = match progress {
+            // A waiver proves more than the chain can, and needs no approver for the next round.
+            Progress::Unpaid(..) if self.is_waivable(&job) => Progress::Used,
+            other => other,
+        };
+        let transfer = self.transfers.get_mut(&job.id)?;
+        if let Some(round) = transfer.rounds.get_mut(&job.round) {
+            round.progress = job.progress.clone();
+            return report::settled(&job);
+        }
+        // A round without attempts has no outcome. A payment corrects that of the round before it.
+        transfer.unstarted =
+            if job.progress == Progress::Pending { Progress::Pending } else { Progress::Used };
+        job.round = *transfer.rounds.keys().next_back()?;
+        report::settled(&job).filter(|it| it.outcome == report::FINAL)
+    }
+
+    /// Calls `change` for each round that an attempt claims.
+    pub(super) fn change_rounds(&mut self, attempt: Digest, change: impl Fn(&mut Round)) {
+        let Some((attempt, _)) = self.attempts.get(&attempt) else { return };
+        for claim in &attempt.payload.claims {
+            let transfer = self.transfers.get_mut(&claim.transfer.digest());
+            transfer.and_then(|it| it.rounds.get_mut(&claim.round())).map(&change);
+        }
+    }
+
+    pub(super) fn records(&self, ids: &[Digest]) -> Vec<Arc<AttemptRecord>> {
+        ids.iter().filter_map(|id| self.attempts.get(id)).map(|it| Arc::clone(&it.1)).collect()
+    }
+
+    /// Returns the active round of every transfer, oldest transfer first.
+    pub(super) fn jobs(&self, now_ms: u64) -> Vec<Job> {
+        let jobs = self.transfers.iter().filter_map(|(id, it)| self.job(*id, it, now_ms));
+        let mut jobs: Vec<Job> = jobs.collect();
+        jobs.sort_by_key(|job| (job.created_ms, job.id));
+        jobs
+    }
+
+    fn job(&self, id: Digest, transfer: &OpenTransfer, now_ms: u64) -> Option<Job> {
+        let number = transfer.active_round()?;
+        let (round, intent) = (transfer.rounds.get(&number), transfer.signed.intent());
+        let mut attempts = round.map(|round| self.records(&round.attempts)).unwrap_or_default();
+        let key_of = |attempt: &AttemptRecord| {
+            attempt.claims.iter().find(|(claimed, _)| *claimed == id).map(|(_, key)| *key)
+        };
+        // If another instance got its key signed first, that key is tracked but never signed here.
+        let own_key = round.map(|round| round.conflict_key);
+        let signed = attempts.iter().find(|attempt| attempt.signed().is_some());
+        let conflict_key = signed.and_then(|attempt| key_of(attempt)).or(own_key);
+        attempts.retain(|attempt| key_of(attempt) == conflict_key);
+        let is_abandoned = now_ms >= intent.expires_ms
+            || transfer.is_closed
+            || transfer.is_stopped
+            || number < transfer.current_round();
+        let resume_ms = transfer.rounds.values().map(|round| round.resume_ms).max();
+        let may_attempt = transfer.is_allowed
+            && !is_abandoned
+            && number == transfer.current_round()
+            && conflict_key == own_key
+            && attempts.len() < MAX_ATTEMPTS
+            && attempts.iter().all(|attempt| attempt.state != AttemptState::Signing)
+            && round.is_none_or(|it| matches!(it.waiver, Waiver::From(_) | Waiver::Refused))
+            && now_ms >= resume_ms.unwrap_or(0);
+        let is_unsignable = round.is_some_and(|round| round.is_refused_again)
+            && attempts.iter().all(|attempt| attempt.signed().is_none());
+        let earlier = transfer.retried.iter().filter(|(round, _)| *round < number);
+        (may_attempt || !attempts.is_empty()).then(|| Job {
+            id,
+            round: number,
+            transfer: Arc::clone(&transfer.signed),
+            payment: Arc::clone(&transfer.payment),
+            created_ms: intent.created_ms,
+            expires_ms: intent.expires_ms,
+            fee_cap: transfer.fee_cap,
+            may_attempt,
+            is_abandoned,
+            is_stopped: transfer.is_stopped,
+            is_unsignable,
+            conflict_key,
+            attempts,
+            earlier_attempts: earlier.map(|(_, attempt)| Arc::clone(attempt)).collect(),
+            progress: round.map_or(&transfer.unstarted, |round| &round.progress).clone(),
+        })
+    }
+
+    /// Returns whether an attempt pays only transfers that are stopped.
+    pub(super) fn is_unwanted(&self, attempt: &AttemptRecord) -> bool {
+        let is_stopped = |id| self.transfers.get(id).is_some_and(|it| it.is_stopped);
+        !attempt.claims.is_empty() && attempt.claims.iter().all(|(id, _)| is_stopped(id))
+    }
+
+    pub(super) fn set_cancellation_denied(&mut self, is_denied: bool) {
+        for transfer in self.transfers.values_mut() {
+            transfer.is_cancellation_denied = is_denied && transfer.is_stopped;
+        }
+    }
+
+    pub(super) fn is_cancellation_denied(&self, attempt: &AttemptRecord) -> bool {
+        let mut transfers = attempt.claims.iter().filter_map(|(id, _)| self.transfers.get(id));
+        transfers.any(|transfer| transfer.is_cancellation_denied)
+    }
+
+    /// Returns the claims of a draft, if each of its jobs accepts it.
+    pub(super) fn claims(&self, draft: &Draft, now_ms: u64) -> Option<Vec<Claim>> {
+        let claim = |(id, conflict_key): &(Digest, Digest)| {
+            let transfer = self.transfers.get(id)?;
+            let job = self.job(*id, transfer, now_ms)?;
+            let is_valid = job.may_attempt && job.conflict_key.is_none_or(|it| it == *conflict_key);
+            is_valid.then(|| Claim {
+                transfer: SignedIntent::clone(&transfer.signed),
+                conflict_key: *conflict_key,
+                ended: transfer.ended.clone(),
+            })
+        };
+        draft.claims.iter().map(claim).collect()
+    }
+
+    /// Returns whether the nodes can be asked to end a job's round: all its attempts were refused.
+    /// The last round is kept until its transfer expires. That can leave the transfer `unknown`, so
+    /// nothing else would free the round's key.
+    pub(super) fn is_waivable(&self, job: &Job) -> bool {
+        let is_refused = |it: &Arc<AttemptRecord>| matches!(it.state, AttemptState::Refused { .. });
+        self.transfers.get(&job.id).is_some_and(|transfer| {
+            let round = transfer.rounds.get(&job.round);
+            job.round == transfer.current_round()
+                && (job.round.saturating_add(1) < MAX_ROUNDS || job.is_abandoned)
+                && round.is_some_and(|round| {
+                    round.waiver != Waiver::Refused
+                        && self.records(&round.attempts).iter().all(is_refused)
+                })
+        })
+    }
+
+    /// Returns the open rounds without a signed attempt that the coordinator says can never have one.
+    pub(super) fn waived_rounds(&self) -> Vec<v1::ChainReport> {
+        let mut waived = Vec::new();
+        for (id, transfer) in &self.transfers {
+            for (number, round) in transfer.rounds.iter().filter(|(_, it)| it.outcome.is_none()) {
+                let end = transfer.ended.get(usize::from(*number));
+                let is_refused =
+                    |it: &Arc<AttemptRecord>| matches!(it.state, AttemptState::Refused { .. });
+                // A poll can miss the end of a transfer, so the answer to a waiver counts too.
+                let has_ended = transfer.is_closed
+                    || round.waiver == Waiver::Granted
+                    || matches!(end, Some(RoundEnd::Waived(_)));
+                if has_ended && self.records(&round.attempts).iter().all(is_refused) {
+                    waived.push(report::waived(*id, *number));
+                }
+            }
+        }
+        waived
+    }
+
+    /// Closes rounds, and removes and returns the attempts that no open round claims any more.
+    pub(super) fn close(&mut self, outcomes: &[v1::ChainReport]) -> Vec<Digest> {
+        let mut candidates = BTreeSet::new();
+        for outcome in outcomes {
+            let id = Digest::try_from(outcome.transfer_id.as_ref()).ok();
+            let round = id.zip(u8::try_from(outcome.round).ok());
+            if let Some(round) = round.and_then(|(id, round)| self.round_mut(id, round)) {
+                round.outcome = Some(outcome.clone());
+                candidates.extend(std::mem::take(&mut round.attempts));
+            }
+        }
+        let is_open = |claim: &Claim| {
+            let transfer = self.transfers.get(&claim.transfer.digest());
+            let round = transfer.and_then(|it| it.rounds.get(&claim.round()));
+            round.is_some_and(|round| round.outcome.is_none())
+        };
+        candidates.retain(|id| {
+            self.attempts.get(id).is_none_or(|(it, _)| !it.payload.claims.iter().any(is_open))
+        });
+        for id in &candidates {
+            self.attempts.remove(id);
+        }
+        candidates.into_iter().collect()
+    }
+
+    /// Forgets the transfers that have no work. The next update brings them back.
+    pub(super) fn forget_idle(&mut self, now_ms: u64) {
+        self.transfers.retain(|_, transfer| {
+            let has_open_round = transfer.rounds.values().any(|round| round.outcome.is_none());
+            let is_paused = transfer.rounds.values().any(|round| now_ms < round.resume_ms);
+            let is_wanted = transfer.active_round().is_some() || is_paused;
+            has_open_round || (is_wanted && now_ms < transfer.signed.intent().expires_ms)
+        });
+    }
+}

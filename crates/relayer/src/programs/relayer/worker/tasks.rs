@@ -1,0 +1,326 @@
+//! A worker's slow calls, which run concurrently: signing, broadcasting, waivers and top-ups.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering},
+};
+
+use quorate_client::{Error, Fix};
+use quorate_policy::{
+    amount::Amount,
+    intent::{Intent, SignedIntent},
+    internal::transfers::Attempt,
+    transaction_hash::transaction_hash,
+};
+
+use super::{
+    Worker, report,
+    state::{Delivery, Waiver, pause_ms},
+};
+use crate::{
+    chains::{
+        driver::{
+            AttemptRecord, AttemptState, Blocked, Digest, Draft, Job, Problem, Progress,
+            SignedTransaction,
+        },
+        rpc::RpcError,
+    },
+    programs::{
+        cluster::{Refusal, RefusalKind},
+        journal::{JournalError, SignedAttempt},
+        metrics::Event,
+        relayer::top_up::TopUp,
+    },
+    text::printable,
+    time::now_ms,
+};
+
+const LOG_TARGET: &str = "quorate_relayer::worker::tasks";
+
+/// The lifetime of an attempt's request. It is short because a request holds its conflict key
+/// until it expires, even if it is never signed.
+const ATTEMPT_LIFETIME_MS: u64 = 300_000;
+/// The pause after a waiver that failed for a temporary reason.
+const WAIVER_PAUSE_MS: u64 = 5_000;
+/// The number of waiting attempts from which deposit addresses add none, so that none expires in the
+/// queue. A main address has `max_in_flight` instead.
+const MAX_BACKLOG: usize = 128;
+
+pub(super) enum TaskResult {
+    Signing(Digest, Result<Vec<u8>, Refusal>),
+    Broadcast(Digest, Result<(), RpcError>),
+    Waiver(Digest, u8, Result<bool, Error>),
+    TopUp(Result<TopUp, Error>),
+}
+
+impl Worker {
+    /// Signs the drafts as requests, journals them, and only then submits them. Returns the jobs
+    /// whose attempts the journal refuses.
+    pub(super) async fn submit(
+        &mut self,
+        drafts: Vec<Draft>,
+    ) -> Result<Vec<Blocked>, JournalError> {
+        let is_busy = self.relayer.backlog.load(Ordering::Relaxed) >= MAX_BACKLOG;
+        if drafts.is_empty() || (is_busy && !self.is_main_address()) {
+            return Ok(Vec::new());
+        }
+        let mut room = self.throttle.room(self.state.signing(), now_ms());
+        let mut attempts = Vec::new();
+        for draft in drafts {
+            if self.state.starts_round(&draft) {
+                let Some(left) = room.checked_sub(1) else { continue };
+                room = left;
+            }
+            match self.sign_request(draft).await {
+                Ok(attempt) => attempts.extend(attempt),
+                Err(error) => tracing::warn!(
+                    target: LOG_TARGET,
+                    account = self.name,
+                    error,
+                    "cannot make an attempt"
+                ),
+            }
+        }
+        let claims = attempts.iter().flat_map(|attempt| &attempt.payload.claims);
+        let mut refused: BTreeSet<Digest> = claims.map(|claim| claim.transfer.digest()).collect();
+        for attempt in self.relayer.journal.record(&self.name, attempts).await? {
+            for claim in &attempt.payload.claims {
+                refused.remove(&claim.transfer.digest());
+            }
+            self.start_signing(attempt);
+        }
+        let detail = "the RPC endpoints are behind: they show a used nonce or coin as free";
+        let block =
+            |id| Blocked { id, problem: Problem::RpcUnavailable, detail: detail.to_owned() };
+        Ok(refused.into_iter().map(block).collect())
+    }
+
+    async fn sign_request(&mut self, draft: Draft) -> Result<Option<SignedAttempt>, String> {
+        let created_ms = now_ms();
+        let Some(claims) = self.state.claims(&draft, created_ms) else { return Ok(None) };
+        let (cluster, wallet) = (&self.relayer.cluster, &self.open.account.wallet);
+        let expiries = claims.iter().map(|claim| claim.transfer.intent().expires_ms);
+        let expires_ms = expiries.fold(created_ms.saturating_add(ATTEMPT_LIFETIME_MS), u64::min);
+        let selector = claims.first().map_or(&self.name, |it| &it.transfer.intent().wallet).clone();
+        let payload = Attempt { transaction: draft.transaction, number: draft.number, claims };
+        let mut random = [0; 16];
+        getrandom::fill(&mut random).map_err(|error| error.to_string())?;
+        let intent = Intent {
+            cluster_id: cluster.client.cluster_id().to_owned(),
+            key_id: wallet.key_id,
+            wallet: selector,
+            chain: wallet.chain.clone(),
+            raw_tx: payload.encode(),
+            initiator: cluster.id.clone(),
+            idempotency_key: format!("attempt:{}", hex::encode(random)),
+            created_ms,
+            expires_ms,
+            note: String::new(),
+        };
+        let intent = SignedIntent::sign_with(intent, &*cluster.key).await;
+        Ok(Some(SignedAttempt { intent: intent.map_err(|error| error.to_string())?, payload }))
+    }
+
+    /// Submits an attempt that is in the journal. Submitting one again returns the same answer.
+    pub(super) fn start_signing(&mut self, attempt: SignedAttempt) {
+        let (relayer, intent) = (Arc::clone(&self.relayer), attempt.intent.clone());
+        let id = intent.digest();
+        if self.state.attempts.get(&id).is_some_and(|(_, it)| it.state == AttemptState::Signing) {
+            return;
+        }
+        self.state.add_attempt(attempt, AttemptState::Signing);
+        self.state.set_state(id, AttemptState::Signing);
+        relayer.backlog.fetch_add(1, Ordering::Relaxed);
+        self.tasks.spawn(async move {
+            let result = relayer.cluster.sign(&intent).await;
+            relayer.backlog.fetch_sub(1, Ordering::Relaxed);
+            TaskResult::Signing(id, result)
+        });
+    }
+
+    pub(super) fn signed_state(&self, bytes: Vec<u8>) -> Option<AttemptState> {
+        let hash = transaction_hash(self.open.account.chain, &bytes)?;
+        Some(AttemptState::Signed(SignedTransaction { bytes, hash }))
+    }
+
+    /// Broadcasts the newest signed attempt of each unmined job, and the cancellations.
+    pub(super) fn rebroadcast_pending(&mut self, jobs: &[Job]) {
+        let pending = jobs.iter().filter(|job| job.progress == Progress::Pending);
+        let newest =
+            pending.filter_map(|job| job.attempts.iter().rfind(|it| it.signed().is_some()));
+        let cancellations = self.state.records(&self.state.cancellations);
+        newest.chain(&cancellations).for_each(|attempt| self.broadcast(attempt));
+    }
+
+    fn broadcast(&mut self, attempt: &AttemptRecord) {
+        // Without a cancellation, only the attempt itself frees its nonce or coin.
+        let can_cancel = self.may_cancel() && !self.state.is_cancellation_denied(attempt);
+        if self.state.is_unwanted(attempt)
+            && (self.open.factory.has_expiring_attempts || can_cancel)
+        {
+            return;
+        }
+        let Some(signed) = attempt.signed().filter(|_| self.broadcasting.insert(attempt.id)) else {
+            return;
+        };
+        let (id, bytes) = (attempt.id, signed.bytes.clone());
+        let (endpoints, send) = (self.open.account.endpoints.clone(), self.open.factory.broadcast);
+        self.tasks.spawn(async move {
+            TaskResult::Broadcast(id, endpoints.any(|endpoint| send(endpoint, bytes.clone())).await)
+        });
+    }
+
+    /// Asks the nodes to end the rounds whose attempts were all refused, to free their keys.
+    pub(super) fn request_waivers(&mut self, jobs: &[Job]) {
+        for job in jobs {
+            let is_waivable = self.state.is_waivable(job);
+            let round = self.state.round_mut(job.id, job.round).filter(|_| is_waivable);
+            let is_due = |waiver| matches!(waiver, Waiver::From(from_ms) if now_ms() >= from_ms);
+            let Some(round) = round.filter(|round| is_due(round.waiver)) else { continue };
+            round.waiver = Waiver::Requested;
+            let (relayer, id, number) = (Arc::clone(&self.relayer), job.id, job.round);
+            let blocked = report::blocked(job, None, "the attempt was refused");
+            self.tasks.spawn(async move {
+                TaskResult::Waiver(id, number, relayer.cluster.waive(blocked).await)
+            });
+        }
+    }
+
+    pub(super) fn start_top_up(&mut self, transfer: Digest, amount: Amount) {
+        self.is_topping_up = true;
+        let (relayer, account) = (Arc::clone(&self.relayer), self.name.clone());
+        self.tasks.spawn(async move {
+            TaskResult::TopUp(match &relayer.gas_station {
+                Some(it) => it.top_up(&relayer.cluster.client, &account, transfer, amount).await,
+                None => Ok(TopUp::Pending),
+            })
+        });
+    }
+
+    /// Applies the results of all finished tasks. Signed transactions share one journal write.
+    pub(super) async fn finish_tasks(
+        &mut self,
+        first: Option<TaskResult>,
+    ) -> Result<(), JournalError> {
+        let rest = std::iter::from_fn(|| self.tasks.try_join_next()).flatten();
+        let mut signed = Vec::new();
+        for result in Vec::from_iter(first.into_iter().chain(rest)) {
+            match result {
+                TaskResult::Signing(id, Ok(bytes)) => signed.push((id, bytes)),
+                TaskResult::Signing(id, Err(refusal)) => self.on_refusal(id, &refusal),
+                TaskResult::Broadcast(id, result) => self.on_broadcast(id, &result),
+                TaskResult::Waiver(id, round, result) => self.on_waiver(id, round, &result),
+                TaskResult::TopUp(result) => self.on_top_up(result),
+            }
+        }
+        if !signed.is_empty() {
+            self.relayer.journal.store_signed(signed.clone()).await?;
+            signed.into_iter().for_each(|(id, bytes)| self.on_signed(id, bytes));
+        }
+        Ok(())
+    }
+
+    fn on_signed(&mut self, id: Digest, bytes: Vec<u8>) {
+        let Some(state) = self.signed_state(bytes) else {
+            let message = "the signed transaction has no hash".to_owned();
+            return self
+                .on_refusal(id, &Refusal { kind: RefusalKind::Failed, is_limit: false, message });
+        };
+        self.throttle.on_signed();
+        if self.state.cancellations.contains(&id) {
+            self.state.set_cancellation_denied(false);
+        }
+        self.state.set_state(id, state);
+        self.state.change_rounds(id, |round| (round.refusals, round.resume_ms) = (0, 0));
+        for attempt in self.state.records(&[id]) {
+            let event = if attempt.claims.is_empty() { Event::Cancellation } else { Event::Signed };
+            self.relayer.cluster.metrics.count(event);
+            let hash = attempt.signed().map(|signed| signed.hash.as_str());
+            let (account, transfers) = (&self.name, attempt.claims.len());
+            tracing::info!(
+                target: LOG_TARGET,
+                account,
+                request = hex::encode(id),
+                hash,
+                transfers,
+                "attempt signed"
+            );
+            self.broadcast(&attempt);
+        }
+    }
+
+    fn on_refusal(&mut self, id: Digest, Refusal { kind, is_limit, message }: &Refusal) {
+        let (account, request) = (&self.name, hex::encode(id));
+        tracing::warn!(target: LOG_TARGET, account, request, reason = message, "attempt refused");
+        self.relayer.cluster.metrics.count(Event::Refused);
+        let is_conflict = *kind == RefusalKind::Conflict;
+        self.state.set_state(id, AttemptState::Refused { is_conflict });
+        self.state.change_rounds(id, |round| round.on_refusal(*kind, now_ms()));
+        // A freeze or a deny rule halts the wallet, so a stopped transfer must not be sent then.
+        if *kind == RefusalKind::Denied && self.state.cancellations.contains(&id) {
+            self.state.set_cancellation_denied(*is_limit);
+        }
+        if *kind == RefusalKind::Denied && !self.state.cancellations.contains(&id) {
+            self.throttle.on_denied(now_ms());
+        }
+    }
+
+    fn on_broadcast(&mut self, id: Digest, result: &Result<(), RpcError>) {
+        self.broadcasting.remove(&id);
+        self.state.change_rounds(id, |round| match result {
+            Ok(()) => round.delivery = Delivery::Sent,
+            Err(error) if round.delivery != Delivery::Sent => {
+                round.delivery = Delivery::Failed(error.to_string());
+            }
+            Err(_) => {}
+        });
+    }
+
+    fn on_waiver(&mut self, id: Digest, number: u8, result: &Result<bool, Error>) {
+        let may_cancel = self.may_cancel();
+        let Some(round) = self.state.round_mut(id, number) else { return };
+        let retry = Waiver::From(now_ms().saturating_add(WAIVER_PAUSE_MS));
+        match result {
+            // The transfer may need observers to close, and they need the key to be used up. Without
+            // cancellations only the next transfer can do that, so the key is freed for it.
+            Ok(false) if may_cancel => round.waiver = Waiver::Refused,
+            // The next poll brings the evidence. A transfer has few rounds, so each waits longer.
+            Ok(_) => {
+                round.waiver = Waiver::Granted;
+                round.resume_ms =
+                    now_ms().saturating_add(pause_ms(u32::from(number).saturating_add(1)));
+            }
+            Err(error) => {
+                let is_signed = matches!(error, Error::Fix(Fix::Conflict { .. }));
+                round.waiver = if is_signed { Waiver::Refused } else { retry };
+                if is_signed {
+                    // The nodes are reachable, so the next attempt shows whether they will ever sign.
+                    round.resume_ms = 0;
+                }
+                tracing::warn!(
+                    target: LOG_TARGET,
+                    transfer = hex::encode(id),
+                    %error,
+                    "failed to waive a round"
+                );
+            }
+        }
+    }
+
+    fn on_top_up(&mut self, result: Result<TopUp, Error>) {
+        self.is_topping_up = false;
+        let failure = match result {
+            Ok(TopUp::Submitted) => {
+                self.relayer.cluster.metrics.count(Event::TopUp);
+                None
+            }
+            Ok(TopUp::Pending) => None,
+            Ok(TopUp::Unavailable(reason)) => Some(printable(&reason)),
+            Err(error) => Some(printable(&error.to_string())),
+        };
+        if let Some(reason) = failure.as_ref().filter(|_| failure != self.top_up_failure) {
+            tracing::warn!(target: LOG_TARGET, account = self.name, reason, "gas top-up failed");
+        }
+        self.top_up_failure = failure;
+    }
+}

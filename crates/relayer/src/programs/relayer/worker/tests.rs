@@ -1,0 +1,239 @@
+//! The worker's state against a coordinator that lies.
+
+use std::sync::Arc;
+
+use quorate_policy::{
+    amount::Amount,
+    chain::Asset,
+    internal::transfers::{MAX_ROUNDS, RoundEnd},
+};
+use quorate_proto::v1;
+
+use super::{
+    report,
+    state::{AccountState, Delivery, Waiver},
+    throttle::Throttle,
+};
+use crate::{
+    chains::driver::{
+        AttemptState, Blocked, Draft, Inclusion, Problem, Progress, SignedTransaction,
+    },
+    fixtures::{EXPIRES_MS, attempt, payment, transfer},
+    programs::{
+        cluster::RefusalKind,
+        feed::{ListedAttempt, TransferUpdate},
+    },
+};
+
+const NOW_MS: u64 = 10;
+
+fn update(state: &str, ended: Vec<RoundEnd>) -> TransferUpdate {
+    TransferUpdate {
+        transfer: transfer(),
+        payment: Arc::new(payment(Asset::Native)),
+        fee_cap: Amount::from_u64(1),
+        state: state.to_owned(),
+        may_attempt: true,
+        is_stopped: false,
+        ended,
+        attempts: Vec::new(),
+        report: None,
+    }
+}
+
+fn signed() -> AttemptState {
+    AttemptState::Signed(SignedTransaction { bytes: vec![1], hash: "0x01".to_owned() })
+}
+
+fn with_attempt(attempt_state: AttemptState) -> AccountState {
+    let mut state = AccountState::default();
+    state.update(&update("approved", Vec::new()));
+    state.add_attempt(attempt(Vec::new(), 1), attempt_state);
+    state
+}
+
+fn accepts(state: &AccountState, key: u8, now_ms: u64) -> bool {
+    let claims = vec![(transfer().digest(), [key; 32])];
+    state.claims(&Draft { transaction: vec![2], number: 0, claims }, now_ms).is_some()
+}
+
+fn listed(key: u8, is_signed: bool, is_authentic: bool) -> ListedAttempt {
+    let hash = is_signed.then(String::new);
+    ListedAttempt { attempt: attempt(Vec::new(), key), hash, is_authentic }
+}
+
+fn close(state: &mut AccountState, outcome: &str) {
+    let waived = report::waived(transfer().digest(), 0);
+    state.close(&[v1::ChainReport { outcome: outcome.to_owned(), ..waived }]);
+}
+
+#[test]
+fn a_refusal_does_not_free_the_round_for_another_key() {
+    let mut state = with_attempt(AttemptState::Refused { is_conflict: true });
+    state.update(&update("approved", Vec::new()));
+    assert!(accepts(&state, 1, NOW_MS) && !accepts(&state, 2, NOW_MS));
+    assert!(!accepts(&state, 1, EXPIRES_MS));
+}
+
+#[test]
+fn a_signed_round_is_tracked_whatever_the_coordinator_says() {
+    let waived = vec![RoundEnd::Waived(Vec::new())];
+    for lie in [update("void", Vec::new()), update("final", Vec::new()), update("approved", waived)]
+    {
+        let mut state = with_attempt(signed());
+        state.update(&lie);
+        state.forget_idle(EXPIRES_MS);
+        assert!(state.waived_rounds().is_empty() && !accepts(&state, 2, NOW_MS));
+        assert_eq!(Vec::from_iter(state.jobs(NOW_MS).iter().map(|job| job.round)), [0]);
+    }
+}
+
+#[test]
+fn the_next_round_starts_only_after_the_earlier_one_is_unpaid() {
+    for (outcome, is_started) in [(report::UNPAID, true), (report::FINAL, false)] {
+        let mut state = with_attempt(signed());
+        state.update(&update("approved", vec![RoundEnd::Observed(Vec::new())]));
+        assert!(!accepts(&state, 2, NOW_MS));
+        close(&mut state, outcome);
+        assert_eq!(accepts(&state, 2, NOW_MS), is_started, "{outcome}");
+        state.update(&update("approved", Vec::new()));
+        assert!(!accepts(&state, 1, NOW_MS), "a closed round is never reopened");
+    }
+}
+
+#[test]
+fn a_key_that_another_instance_got_signed_is_tracked_but_not_extended() {
+    let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
+    let (id, other) = (transfer().digest(), attempt(Vec::new(), 2));
+    assert!(!state.should_adopt(&listed(2, false, true), id));
+    assert!(state.should_adopt(&listed(2, true, true), id));
+    state.add_attempt(other, signed());
+    assert_eq!(state.jobs(NOW_MS).first().and_then(|job| job.conflict_key), Some([2; 32]));
+    assert!(!accepts(&state, 1, NOW_MS) && !accepts(&state, 2, NOW_MS));
+}
+
+#[test]
+fn an_attempt_by_a_replaced_key_is_taken_over_only_if_it_is_signed() {
+    let (mut state, id) = (AccountState::default(), transfer().digest());
+    state.update(&update("signed", Vec::new()));
+    assert!(state.should_adopt(&listed(1, true, false), id));
+    assert!(!state.should_adopt(&listed(1, false, false), id));
+}
+
+#[test]
+fn a_granted_waiver_frees_the_key_although_no_poll_shows_the_end() {
+    let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
+    assert!(state.waived_rounds().is_empty());
+    state.round_mut(transfer().digest(), 0).expect("a round").waiver = Waiver::Granted;
+    assert!(!accepts(&state, 1, NOW_MS));
+    assert_eq!(state.close(&state.waived_rounds()).len(), 1);
+    assert!(state.jobs(NOW_MS).is_empty());
+}
+
+#[test]
+fn a_refused_last_round_is_waived_once_its_transfer_expires() {
+    let ended = Vec::from_iter((1..MAX_ROUNDS).map(|_| RoundEnd::Waived(Vec::new())));
+    let mut state = AccountState::default();
+    state.update(&update("unknown", ended.clone()));
+    state.add_attempt(attempt(ended, 1), AttemptState::Refused { is_conflict: false });
+    for (now_ms, is_waivable) in [(NOW_MS, false), (EXPIRES_MS, true)] {
+        let job = state.jobs(now_ms).pop().expect("a job");
+        assert_eq!(state.is_waivable(&job), is_waivable, "{now_ms}");
+    }
+}
+
+#[test]
+fn a_retry_does_not_follow_a_round_that_was_said_to_be_unsigned() {
+    for (end, is_started) in
+        [(RoundEnd::Retry(transfer()), false), (RoundEnd::Waived(Vec::new()), true)]
+    {
+        let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
+        close(&mut state, "");
+        state.update(&update("approved", vec![end]));
+        assert_eq!(accepts(&state, 2, NOW_MS), is_started);
+    }
+}
+
+#[test]
+fn a_failed_signature_is_repeated_before_its_round_is_waived() {
+    for (kind, is_due) in [(RefusalKind::Failed, false), (RefusalKind::Denied, true)] {
+        let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
+        let round = state.round_mut(transfer().digest(), 0).expect("a round");
+        round.on_refusal(kind, NOW_MS);
+        assert_eq!(matches!(round.waiver, Waiver::From(ms) if ms <= round.resume_ms), is_due);
+    }
+}
+
+#[test]
+fn after_a_denial_rounds_start_one_at_a_time() {
+    let mut throttle = Throttle::default();
+    assert!(throttle.room(64, 0) > 1_024);
+    throttle.on_denied(0);
+    assert_eq!([throttle.room(0, 1), throttle.room(0, 5_000), throttle.room(1, 5_000)], [0, 1, 0]);
+    throttle.on_signed();
+    assert_eq!(throttle.room(0, 5_000), 2);
+}
+
+#[test]
+fn an_obstacle_does_not_hide_a_broadcast_or_a_reorg() {
+    let job = with_attempt(signed()).jobs(NOW_MS).pop().expect("a job");
+    for (state, problem, outcome) in [
+        ("signed", Problem::NonceGap, "sent"),
+        ("included", Problem::FeeAboveCap, "sent"),
+        ("included", Problem::RpcUnavailable, "blocked"),
+        ("sent", Problem::FeeAboveCap, "blocked"),
+    ] {
+        let obstacle = Blocked { id: job.id, problem, detail: String::new() };
+        let report = report::open(&job, &Delivery::Sent, Some(&obstacle), state);
+        assert_eq!(report.expect("a report").outcome, outcome, "{state}");
+    }
+}
+
+#[test]
+fn a_stopped_transfer_is_tracked_and_gets_no_attempt() {
+    let mut state = with_attempt(signed());
+    assert!(!state.is_unwanted(&state.jobs(NOW_MS)[0].attempts[0]));
+    state.update(&TransferUpdate { is_stopped: true, ..update("unknown", Vec::new()) });
+    state.forget_idle(EXPIRES_MS);
+    let job = state.jobs(NOW_MS).pop().expect("a job");
+    assert!(job.is_abandoned && state.is_unwanted(&job.attempts[0]) && !accepts(&state, 1, NOW_MS));
+}
+
+#[test]
+fn only_a_refusal_after_a_refused_waiver_makes_a_round_unsignable() {
+    let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
+    for is_unsignable in [false, true] {
+        let round = state.round_mut(transfer().digest(), 0).expect("a round");
+        round.on_refusal(RefusalKind::Failed, NOW_MS);
+        round.waiver = Waiver::Refused;
+        assert_eq!(state.jobs(NOW_MS)[0].is_unsignable, is_unsignable);
+    }
+}
+
+#[test]
+fn a_payment_by_an_earlier_round_ends_a_round_before_its_first_attempt() {
+    let mut state = with_attempt(signed());
+    close(&mut state, report::UNPAID);
+    let retried = update("approved", vec![RoundEnd::Retry(transfer())]);
+    state.update(&TransferUpdate { attempts: vec![listed(1, true, true)], ..retried });
+    let job = state.jobs(NOW_MS).pop().expect("a job");
+    assert_eq!((job.round, job.attempts.len(), job.earlier_attempts.len()), (1, 0, 1));
+    let at = Inclusion { hash: "0x01".to_owned(), block: 1, fee: Amount::ZERO };
+    let funded = Progress::Unpaid(Problem::ConflictKeyUsed, at.clone());
+    assert_eq!(state.set_progress(job.clone(), funded), None);
+    assert_eq!(state.jobs(NOW_MS)[0].progress, Progress::Used);
+    let paid = state.set_progress(job, Progress::Final(at)).expect("a report");
+    state.close(std::slice::from_ref(&paid));
+    assert_eq!(state.transfers[&transfer().digest()].outcome(), Some(&paid));
+    assert!(state.jobs(NOW_MS).is_empty());
+}
+
+#[test]
+fn a_denied_cancellation_counts_only_for_transfers_that_are_already_stopped() {
+    let mut state = with_attempt(signed());
+    for expected in [false, true] {
+        state.set_cancellation_denied(true);
+        state.update(&TransferUpdate { is_stopped: true, ..update("unknown", Vec::new()) });
+        assert_eq!(state.is_cancellation_denied(&state.jobs(NOW_MS)[0].attempts[0]), expected);
+    }
+}

@@ -1,0 +1,76 @@
+//! Fills a worker's state from the journal and from the coordinator's updates.
+
+use quorate_policy::intent::SignedIntent;
+
+use super::Worker;
+use crate::{programs::journal::JournalError, time::now_ms};
+
+const LOG_TARGET: &str = "quorate_relayer::worker::updates";
+
+impl Worker {
+    /// Rebuilds the open rounds from the journal alone, so that the coordinator cannot hide one.
+    pub(super) async fn restore(&mut self) -> Result<(), JournalError> {
+        let mut attempts = self.relayer.journal.attempts(&self.name).await?;
+        self.drop_mismatched(&mut attempts, |(attempt, _)| &attempt.intent);
+        for (attempt, signed_tx) in attempts {
+            match signed_tx.and_then(|bytes| self.signed_state(bytes)) {
+                Some(state) => self.state.add_attempt(attempt, state),
+                None => self.start_signing(attempt),
+            }
+        }
+        self.due_cleanups =
+            self.relayer.journal.cleanups(&self.name, Vec::new(), Vec::new(), now_ms()).await?;
+        let transfers = self.state.transfers.keys().copied().collect();
+        self.state.restore_rounds(self.relayer.journal.rounds(transfers).await?);
+        Ok(())
+    }
+
+    /// Applies the waiting updates, and takes over the attempts of other instances.
+    pub(super) async fn apply_updates(&mut self) -> Result<(), JournalError> {
+        let mut updates = self.relayer.take_updates(&self.name);
+        self.drop_mismatched(&mut updates, |update| &update.transfer);
+        let mut unknown = Vec::new();
+        for update in &updates {
+            let id = update.transfer.digest();
+            unknown.extend(Some(id).filter(|id| !self.state.transfers.contains_key(id)));
+            self.state.update(update);
+        }
+        if !unknown.is_empty() {
+            self.state.restore_rounds(self.relayer.journal.rounds(unknown).await?);
+        }
+        let mut adopted = Vec::new();
+        for update in updates {
+            let id = update.transfer.digest();
+            for listed in update.attempts {
+                // Without the relayer's signature, only the wallet's shows that an attempt is real.
+                if self.state.should_adopt(&listed, id)
+                    && (listed.is_authentic
+                        || self.relayer.cluster.is_signed(&listed.attempt.intent).await)
+                {
+                    adopted.push(listed.attempt);
+                }
+            }
+        }
+        if !adopted.is_empty() {
+            self.relayer.journal.adopt(&self.name, adopted.clone()).await?;
+            let claims = adopted.iter().flat_map(|attempt| &attempt.payload.claims);
+            let transfers = claims.map(|claim| claim.transfer.digest()).collect();
+            adopted.into_iter().for_each(|attempt| self.start_signing(attempt));
+            self.state.restore_rounds(self.relayer.journal.rounds(transfers).await?);
+        }
+        Ok(())
+    }
+
+    /// Removes the requests that are for another chain or key than the account's.
+    fn drop_mismatched<T>(&self, items: &mut Vec<T>, intent: impl Fn(&T) -> &SignedIntent) {
+        let count = items.len();
+        items.retain(|item| self.open.account.matches(intent(item).intent()));
+        if items.len() < count {
+            tracing::warn!(
+                target: LOG_TARGET,
+                account = self.name,
+                "ignored transfers for another chain or key; restart the relayer if the wallet has changed"
+            );
+        }
+    }
+}

@@ -1,0 +1,271 @@
+//! Finds the funded addresses of wallets and has them sign ownership messages under the policy.
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use quorate_client::{Ask, Client, Error, Fix, Released, RequestId, Retry, State, admin::Wallet};
+use quorate_policy::{
+    chain::{Address, Chain},
+    document::Document,
+    id::WalletId,
+    internal::deposit::children_of,
+};
+
+use super::{
+    format::{
+        MAX_ACCOUNTS, ProofAccount, ProofCoin, ProofHolding, ReserveProof, ownership_message,
+    },
+    is_provable,
+};
+use crate::{
+    chains::{
+        access::{ChainAccess, ChainError},
+        holdings::{CONCURRENCY, Holdings},
+        tokens::known_tokens,
+    },
+    programs::initiator::{Initiator, RepeatableRequest},
+};
+
+#[derive(Debug)]
+struct FundedAddress {
+    /// The wallet's id, with the child index for a deposit address.
+    selector: String,
+    chain: Chain,
+    block: u64,
+    block_hash: Option<String>,
+    holdings: Holdings,
+}
+
+/// The addresses of some wallets that hold assets.
+#[derive(Debug)]
+pub struct FundedAddresses {
+    addresses: Vec<FundedAddress>,
+    /// The wallets that were not read, each with the reason.
+    pub left_out: Vec<(String, String)>,
+    /// The wallets with deposit addresses beyond those that were read.
+    pub partly_read: Vec<String>,
+}
+
+/// A request for an ownership message that is not signed yet.
+#[derive(Debug)]
+pub struct PendingSignature {
+    /// The wallet, with the child index for a deposit address.
+    pub wallet: String,
+    /// The request.
+    pub request: RequestId,
+}
+
+/// The result of requesting the signatures of a proof.
+#[derive(Debug)]
+pub enum ProofOutcome {
+    /// Every address has signed. Has the proof, and the first of its requests.
+    Complete(ReserveProof, Option<RequestId>),
+    /// These requests are still open. A later call with the same challenge resumes them.
+    Pending(Vec<PendingSignature>),
+    /// The policy or an approver denied the message of this wallet.
+    Denied(String, Error),
+}
+
+/// The selector of each address, by chain.
+type Candidates = BTreeMap<Chain, BTreeMap<Address, String>>;
+
+/// An error of the request for one wallet.
+type RequestError = (String, Error);
+
+impl FundedAddresses {
+    /// Reads the balances of the wallets' main addresses and of their first `deposits` deposit
+    /// addresses. `on_chain` is called before a chain is read, with its number of addresses.
+    ///
+    /// # Errors
+    /// A chain or the coordinator cannot be read, or too many addresses are funded.
+    pub async fn read(
+        client: &Client,
+        policy: &Document,
+        access: &ChainAccess,
+        (wallets, deposits): (&[Wallet], usize),
+        on_chain: &(dyn Fn(Chain, usize) + Sync),
+    ) -> Result<Self, ChainError> {
+        let mut found =
+            Self { addresses: Vec::new(), left_out: Vec::new(), partly_read: Vec::new() };
+        let mut candidates = Candidates::new();
+        for wallet in wallets {
+            let chain = match readable_chain(wallet, access) {
+                Ok(chain) => chain,
+                Err(reason) => {
+                    found.left_out.push((wallet.id.clone(), reason));
+                    continue;
+                }
+            };
+            let own = candidates.entry(chain).or_default();
+            // Wallets may share an address, which must be counted once.
+            own.entry(parse_address(&wallet.address)?).or_insert_with(|| wallet.id.clone());
+            if WalletId::parse(&wallet.id).ok().and_then(|id| children_of(policy, &id)).is_none() {
+                continue;
+            }
+            let range = client.deposit_addresses(&wallet.id).await?;
+            for index in range.indices().take(deposits) {
+                let address = parse_address(&range.address(index)?)?;
+                own.entry(address).or_insert_with(|| format!("{}/{index}", wallet.id));
+            }
+            if range.indices().nth(deposits).is_some() {
+                found.partly_read.push(wallet.id.clone());
+            }
+        }
+        for (chain, mut selectors) in candidates {
+            on_chain(chain, selectors.len());
+            let addresses: Vec<Address> = selectors.keys().copied().collect();
+            let snapshot =
+                super::read(access, chain, &addresses, known_tokens(policy, chain)).await?;
+            for (address, holdings) in snapshot.accounts {
+                let Some(selector) = selectors.remove(&address) else { continue };
+                let (block, block_hash) = (snapshot.block, snapshot.block_hash.clone());
+                found.addresses.push(FundedAddress {
+                    selector,
+                    chain,
+                    block,
+                    block_hash,
+                    holdings,
+                });
+            }
+        }
+        if found.addresses.len() > MAX_ACCOUNTS {
+            return Err(ChainError::Invalid(format!(
+                "more than {MAX_ACCOUNTS} addresses are funded; select fewer wallets, or sweep first"
+            )));
+        }
+        Ok(found)
+    }
+
+    /// Returns the number of funded addresses.
+    #[must_use]
+    pub const fn count(&self) -> usize {
+        self.addresses.len()
+    }
+
+    /// Submits a message for every address, then waits up to `patience` for all signatures.
+    /// `on_step` is called twice for each address.
+    ///
+    /// # Errors
+    /// A call to the coordinator fails, or a request ends unsigned without being denied.
+    pub async fn sign(
+        &self,
+        client: &Client,
+        initiator: &Initiator,
+        (challenge, patience): (&str, Duration),
+        on_step: &(dyn Fn() + Sync),
+    ) -> Result<ProofOutcome, Error> {
+        let submit = async |address: &FundedAddress| {
+            let submitted = address.submit(client, initiator, challenge).await;
+            on_step();
+            submitted.map_err(|error| (address.selector.clone(), error))
+        };
+        let mut submissions = Vec::new();
+        for address in &self.addresses {
+            submissions.push(submit(address));
+        }
+        let submitted = stream::iter(submissions).buffered(CONCURRENCY).try_collect().await;
+        let submitted: Vec<(Wallet, RequestId)> = match submitted {
+            Ok(submitted) => submitted,
+            Err(error) => return denial(error),
+        };
+        let first = submitted.first().map(|(_, request)| *request);
+        let (mut accounts, mut pending, started) = (Vec::new(), Vec::new(), Instant::now());
+        for (address, (wallet, request)) in self.addresses.iter().zip(submitted) {
+            match signature(client, request, patience.saturating_sub(started.elapsed())).await {
+                Ok(released) => accounts.push(address.account(&wallet, challenge, &released)),
+                Err(Error::Ask(Ask::Approvals { .. }) | Error::Retry(Retry::Deadline { .. })) => {
+                    pending.push(PendingSignature { wallet: wallet.id, request });
+                }
+                Err(error) => return denial((wallet.id, error)),
+            }
+            on_step();
+        }
+        if pending.is_empty() {
+            return Ok(ProofOutcome::Complete(ReserveProof::new(challenge, accounts), first));
+        }
+        Ok(ProofOutcome::Pending(pending))
+    }
+}
+
+impl FundedAddress {
+    async fn submit(
+        &self,
+        client: &Client,
+        initiator: &Initiator,
+        challenge: &str,
+    ) -> Result<(Wallet, RequestId), Error> {
+        let wallet = client.wallet(&self.selector).await?;
+        let purpose = ownership_message(challenge, self.chain, &wallet.address);
+        let raw_tx = wallet.message(&purpose)?;
+        let request =
+            RepeatableRequest { wallet: &self.selector, raw_tx, kind: "reserves", purpose };
+        let id = initiator.submit_or_resume(client, request).await?;
+        // The first denial stops the run, so that a missing rule does not cause thousands.
+        let status = client.status(id).await?;
+        match status.obstacle().filter(|_| status.state == State::Denied) {
+            Some(error) => Err(error),
+            None => Ok((wallet, id)),
+        }
+    }
+
+    fn account(&self, wallet: &Wallet, challenge: &str, released: &Released) -> ProofAccount {
+        let holdings = self.holdings.balances.iter().map(|(asset, amount)| ProofHolding {
+            asset: asset.to_string(),
+            amount: amount.to_string(),
+        });
+        let coins = self.holdings.coins.iter().map(|coin| ProofCoin {
+            txid: coin.outpoint.txid.to_string(),
+            vout: coin.outpoint.vout,
+            amount: coin.value.to_string(),
+            height: coin.height,
+        });
+        ProofAccount {
+            chain: self.chain.to_string(),
+            address: wallet.address.clone(),
+            scheme: wallet.scheme.clone(),
+            public_key: hex::encode(&wallet.public_key),
+            message: ownership_message(challenge, self.chain, &wallet.address),
+            signature: released.message_signature().unwrap_or_default(),
+            raw_signature: hex::encode(released.signature()),
+            block: self.block,
+            block_hash: self.block_hash.clone(),
+            holdings: holdings.collect(),
+            coins: coins.collect(),
+        }
+    }
+}
+
+/// Returns a wallet's chain, or the reason to leave the wallet out.
+fn readable_chain(wallet: &Wallet, access: &ChainAccess) -> Result<Chain, String> {
+    match Chain::parse(&wallet.chain).ok().filter(|chain| is_provable(*chain)) {
+        None => Err(format!("proofs of reserves do not support {}", wallet.chain)),
+        Some(_) if wallet.address.is_empty() => Err("its key is not active".to_owned()),
+        Some(chain) if !access.has(chain) => Err(format!("no RPC endpoint for {chain}")),
+        Some(chain) => Ok(chain),
+    }
+}
+
+fn parse_address(text: &str) -> Result<Address, ChainError> {
+    Address::parse(text).map_err(|error| ChainError::Invalid(format!("address {text}: {error}")))
+}
+
+/// Waits for a signature. Afterwards, returns the request's current state as an error.
+async fn signature(client: &Client, id: RequestId, patience: Duration) -> Result<Released, Error> {
+    if !patience.is_zero() {
+        match client.wait(id, patience).await {
+            Err(Error::Retry(_)) => {}
+            result => return result,
+        }
+    }
+    client.fetch(id).await
+}
+
+fn denial((wallet, error): RequestError) -> Result<ProofOutcome, Error> {
+    match error {
+        Error::Fix(Fix::Denied { .. }) => Ok(ProofOutcome::Denied(wallet, error)),
+        other => Err(other),
+    }
+}

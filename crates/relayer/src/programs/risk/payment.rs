@@ -1,0 +1,146 @@
+//! Decodes requests into the payments that the rules compare.
+
+use std::collections::BTreeMap;
+
+use quorate_client::{Client, Error, RequestId, Status, admin::Wallet};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, Chain, Kind},
+    document::{self, Document, Effect},
+    intent::SignedIntent,
+    internal::{
+        SummaryVersion, decode_request, deposit::wallet_id, dry_run::outflow_of, format_amount,
+        kind_class, transfers::PayloadKind,
+    },
+    transaction::Transfer,
+};
+
+use super::finding::{AnomalyRule, Finding};
+use crate::{chains::tokens::covers, programs::cluster::parse_policy, text::printable};
+
+/// A request that moves value out of a wallet.
+#[derive(Clone, Debug)]
+pub(super) struct Payment {
+    pub(super) id: RequestId,
+    pub(super) wallet: String,
+    pub(super) chain: Chain,
+    /// The submission time by the coordinator's clock, which the initiator cannot choose.
+    pub(super) at_ms: u64,
+    pub(super) transfers: Vec<Outgoing>,
+}
+
+/// One transfer of a [`Payment`].
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Outgoing {
+    pub(super) recipient: Address,
+    pub(super) asset: Asset,
+    pub(super) amount: Amount,
+}
+
+impl Payment {
+    /// Returns the sum of its transfers of an asset, without the fee.
+    pub(super) fn total(&self, asset: Asset) -> Amount {
+        let own = self.transfers.iter().filter(|it| it.asset == asset);
+        own.fold(Amount::ZERO, |sum, it| sum.saturating_add(it.amount))
+    }
+
+    /// Returns the sum of each asset that it moves.
+    pub(super) fn totals(&self) -> BTreeMap<Asset, Amount> {
+        let mut totals = BTreeMap::new();
+        for transfer in self.transfers.iter().filter(|it| !it.amount.is_zero()) {
+            let total = totals.entry(transfer.asset).or_insert(Amount::ZERO);
+            *total = total.saturating_add(transfer.amount);
+        }
+        totals
+    }
+}
+
+/// The error for a request that the active policy cannot decode.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("cannot decode the request under the active policy")]
+pub(super) struct Undecodable;
+
+/// The active policy and the public keys of its wallets.
+#[derive(Debug)]
+pub(super) struct Decoder {
+    pub(super) policy: Document,
+    keys: BTreeMap<String, Wallet>,
+}
+
+impl Decoder {
+    pub(super) async fn fetch(client: &Client) -> Result<Self, Error> {
+        let policy = parse_policy(&client.policy(0).await?.document)?;
+        let keys = client.wallets().await?.into_iter().map(|it| (it.id.clone(), it)).collect();
+        Ok(Self { policy, keys })
+    }
+
+    pub(super) fn wallet(&self, id: &str) -> Option<&document::Wallet> {
+        self.policy.wallets().values().find(|wallet| wallet.id.as_str() == id)
+    }
+
+    /// Returns the payment of a request, or `None` if it has none of its own.
+    pub(super) fn decode(&self, status: &Status) -> Result<Option<Payment>, Undecodable> {
+        let signed = SignedIntent::decode(&status.signed_intent).map_err(|_| Undecodable)?;
+        if signed.digest() != *status.id.as_bytes() {
+            return Err(Undecodable);
+        }
+        let intent = signed.intent();
+        // A relayer's attempt pays transfers that are requests themselves.
+        if PayloadKind::of(&intent.raw_tx) == Some(PayloadKind::Attempt) {
+            return Ok(None);
+        }
+        let id = wallet_id(&intent.wallet);
+        let (wallet, keys) = self.wallet(id).zip(self.keys.get(id)).ok_or(Undecodable)?;
+        if intent.chain != wallet.chain.to_string() {
+            return Err(Undecodable);
+        }
+        let (transaction, sweeps) = match outflow_of(&self.policy, keys, &signed, intent.created_ms)
+        {
+            Some(outflow) => (outflow.transaction, outflow.sweeps),
+            // The initiator may have left the policy since.
+            None => {
+                let decoded =
+                    decode_request(&self.policy, wallet, intent, keys, SummaryVersion::V2);
+                (decoded.map_err(|_| Undecodable)?, Vec::new())
+            }
+        };
+        let transfers: Vec<Outgoing> = (transaction.transfers.iter().enumerate())
+            .filter(|(index, transfer)| !sweeps.contains(index) && leaves_wallet(transfer))
+            .map(|(_, it)| Outgoing { recipient: it.to, asset: it.asset, amount: it.amount })
+            .collect();
+        Ok((!transfers.is_empty()).then(|| Payment {
+            id: status.id,
+            wallet: id.to_owned(),
+            chain: wallet.chain,
+            at_ms: status.created_ms,
+            transfers,
+        }))
+    }
+
+    /// Returns the amounts above which the policy requires approvals for a wallet.
+    pub(super) fn thresholds(&self, wallet: &str) -> Vec<(Asset, Amount)> {
+        let Some(wallet) = self.wallet(wallet) else { return Vec::new() };
+        (self.policy.rules().iter())
+            .filter(|rule| rule.effect == Effect::Allow && !rule.require.is_empty())
+            .filter(|rule| covers(rule, wallet))
+            .filter_map(|rule| {
+                Some((*rule.matches.assets.as_ref()?.first()?, rule.matches.amount_over?))
+            })
+            .collect()
+    }
+
+    /// Words findings with the policy's units.
+    pub(super) fn reasons(&self, chain: Chain, findings: &[Finding]) -> Vec<(AnomalyRule, String)> {
+        let format = |asset, amount| printable(&format_amount(&self.policy, chain, asset, amount));
+        findings.iter().map(|finding| (finding.rule(), finding.sentence(format))).collect()
+    }
+}
+
+fn leaves_wallet(transfer: &Transfer) -> bool {
+    match kind_class(transfer.kind) {
+        Kind::Message | Kind::OwnAccount => false,
+        Kind::Erc20Approve => !transfer.amount.is_zero(),
+        Kind::Transfer => transfer.to != transfer.from || !transfer.amount.is_zero(),
+        _ => true,
+    }
+}

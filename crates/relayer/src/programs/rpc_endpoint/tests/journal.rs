@@ -1,0 +1,100 @@
+//! The calls that a restart finds.
+
+use std::{fs, path::Path, sync::Arc, time::Duration};
+
+use alloy_primitives::{Address, B256, U256};
+use hyper::body::Buf as _;
+
+use crate::programs::rpc_endpoint::{
+    body::ResponseBody,
+    calls::{CallHandle, Calls, MAX_CALLS},
+    journal::{CallJournal, Submission},
+};
+
+const HASH: B256 = B256::repeat_byte(7);
+
+fn open(dirs: &[&Path]) -> Result<Arc<Calls>, String> {
+    let dirs = Vec::from_iter(dirs.iter().map(|dir| dir.to_path_buf()));
+    CallJournal::open(&dirs, 1, Address::ZERO).and_then(Calls::load)
+}
+
+fn join(calls: &Arc<Calls>, nonce: Option<u64>) -> CallHandle {
+    calls.join((B256::repeat_byte(1), nonce), 0, Duration::ZERO).unwrap()
+}
+
+const fn submission(nonce: u64) -> Submission {
+    Submission { nonce, digest: [2; 32], signed: None, successor: None, is_refused: false }
+}
+
+#[tokio::test]
+async fn a_call_is_kept_until_its_whole_response_is_written() {
+    for (written, is_kept) in [(0, true), (1, true), (2, false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let calls = open(&[dir.path()]).unwrap();
+        let call = join(&calls, None);
+        call.store(Some(submission(5))).await.unwrap();
+        call.accept(HASH, 5, true);
+        let mut body = ResponseBody::new("{}".to_owned(), vec![call]);
+        assert_eq!(join(&calls, None).hash(), None, "the caller may already have the hash");
+        body.advance(written);
+        drop(body);
+        assert_eq!(join(&calls, None).hash(), is_kept.then_some(HASH));
+        drop(calls);
+        let restored = join(&open(&[dir.path()]).unwrap(), None).submission();
+        assert_eq!(restored.map(|it| it.nonce), is_kept.then_some(5));
+    }
+}
+
+#[tokio::test]
+async fn a_call_that_is_repeated_with_a_later_nonce_finds_its_first() {
+    let dir = tempfile::tempdir().unwrap();
+    join(&open(&[dir.path()]).unwrap(), Some(5)).store(Some(submission(5))).await.unwrap();
+    let calls = open(&[dir.path()]).unwrap();
+    assert!(join(&calls, Some(4)).take_over(4).is_none());
+    assert_eq!(join(&calls, Some(6)).take_over(6).map(|it| it.nonce), Some(5));
+}
+
+#[test]
+fn a_full_journal_drops_its_oldest_abandoned_unsent_call() {
+    let dir = tempfile::tempdir().unwrap();
+    let journal = CallJournal::open(&[dir.path().to_owned()], 1, Address::ZERO).unwrap();
+    let key = |id: i64| (B256::from(U256::from(id)), None);
+    let rows = (0..).take(MAX_CALLS).map(|id| (id, Some((key(id), submission(0)))));
+    journal.write(&Vec::from_iter(rows)).unwrap();
+    let calls = Calls::load(journal).unwrap();
+    let stored = |id| calls.join(key(id), 0, Duration::ZERO).unwrap();
+    let _running = stored(0);
+    drop(join(&calls, None));
+    assert_eq!([0, 1, 2].map(|id| stored(id).submission().is_some()), [true, false, true]);
+}
+
+#[test]
+fn an_existing_journal_is_never_passed_over() {
+    let root = tempfile::tempdir().unwrap();
+    let [first, second] = ["first", "second"].map(|name| root.path().join(name));
+    fs::write(&first, "no directory").unwrap();
+    assert!(open(&[&first]).is_err_and(|error| error.contains("--journal-dir")));
+    let calls = open(&[&first, &second]).unwrap();
+    fs::remove_file(&first).unwrap();
+    assert!(open(&[&first, &second]).is_err_and(|error| error.contains("in use")));
+    let path = calls.journal_path().to_owned();
+    drop(calls);
+    fs::write(path, [1; 4096]).unwrap();
+    assert!(open(&[&first, &second]).is_err_and(|error| error.contains("keep the file")));
+}
+
+#[tokio::test]
+async fn a_fee_bump_does_not_take_the_answer_of_another_equal_call() {
+    let dir = tempfile::tempdir().unwrap();
+    let calls = open(&[dir.path()]).unwrap();
+    let lost = join(&calls, None);
+    lost.store(Some(submission(1))).await.unwrap();
+    lost.accept(HASH, 1, true);
+    drop(lost);
+    let is_joined = |nonce| calls.join((B256::repeat_byte(1), nonce), 3, Duration::ZERO).is_ok();
+    assert_eq!(
+        [Some(0), Some(1), Some(2), Some(3), None].map(is_joined),
+        [false, true, false, true, true]
+    );
+    assert_eq!(join(&calls, None).hash(), Some(HASH));
+}

@@ -1,0 +1,118 @@
+//! The configuration file of a relayer, observer or watcher.
+
+#[cfg(test)]
+mod tests;
+
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use quorate_policy::id::MachineId;
+use quorate_proto::{
+    channel::config::Files,
+    settings::{Problem, Reader},
+};
+use quorate_service::metrics;
+
+use crate::{
+    chains::{
+        access::ChainAccess,
+        settings::{ChainSettings, read_chains},
+    },
+    programs::watcher::settings::WatchSettings,
+};
+
+/// The configuration of a relayer, observer or watcher.
+#[derive(Debug)]
+pub struct Config {
+    /// Its id in the policy.
+    pub id: String,
+    /// The file of its signing key.
+    pub key: PathBuf,
+    /// The cluster file.
+    pub cluster: PathBuf,
+    /// The journal. An observer has none.
+    pub journal: PathBuf,
+    /// The log filter.
+    pub log: String,
+    /// The client certificate.
+    pub tls: Files,
+    /// The machine that pays gas to deposit addresses, and the file of its key.
+    pub top_up: Option<(String, PathBuf)>,
+    /// The settings that make it a watcher.
+    pub watch: Option<WatchSettings>,
+    pub(crate) max_concurrent_attempts: usize,
+    pub(crate) metrics: metrics::Settings,
+    pub(crate) chains: Vec<Arc<ChainSettings>>,
+}
+
+impl Config {
+    /// Parses a configuration and reads its endpoints' secret files. Returns all problems.
+    #[must_use]
+    pub fn examine_text(path: &Path, text: &str) -> (Option<Self>, Vec<Problem>) {
+        let mut reader = Reader::new(text);
+        let config = Self::read(&mut reader, path.parent().unwrap_or_else(|| Path::new(".")));
+        let mut problems = reader.finish();
+        problems.extend(config.as_ref().and_then(|config| config.metrics.check_files()));
+        let watch = config.iter().flat_map(|config| &config.watch);
+        problems.extend(watch.flat_map(|watch| watch.audit.sinks.check_files()));
+        (config, problems)
+    }
+
+    fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Self> {
+        let mut path = |table, key, default| reader.text(table, key, default).map(|p| base.join(p));
+        let (key, cluster) = (path("", "key", None), path("", "cluster", None));
+        let journal = path("", "journal", Some("journal.db"));
+        let [ca, crl, cert, tls_key] = ["ca", "crl", "cert", "key"].map(|it| path("tls", it, None));
+        let id = identifier(reader, "", "id");
+        let log = reader.text("", "log", Some("info"));
+        let top_up = reader.has_table("top_up").then(|| {
+            let key = reader.text("top_up", "key", None).map(|key| base.join(key));
+            identifier(reader, "top_up", "initiator").zip(key)
+        });
+        let watch = reader
+            .has_table("watch")
+            .then(|| WatchSettings::read(reader, base, journal.as_deref().unwrap_or(base)));
+        let concurrency = reader.integer("", "max_concurrent_attempts", Some(8), 1, 256);
+        let metrics = metrics::Settings::read(reader, base);
+        let chains = read_chains(reader, base);
+        Some(Self {
+            id: id?,
+            key: key?,
+            cluster: cluster?,
+            journal: journal?,
+            log: log?,
+            tls: Files { ca: ca?, crl: crl?, cert: cert?, key: tls_key? },
+            top_up: top_up.flatten(),
+            watch: watch.flatten(),
+            max_concurrent_attempts: usize::try_from(concurrency?).ok()?,
+            metrics,
+            chains,
+        })
+    }
+}
+
+impl ChainAccess {
+    /// Reads a relayer's or watcher's configuration, or a file with only its `chain` and `endpoint`
+    /// tables. Returns all problems.
+    #[must_use]
+    pub fn examine_text(path: &Path, text: &str) -> (Option<Self>, Vec<Problem>) {
+        let mut reader = Reader::new(text);
+        if reader.has_table("tls") {
+            let (config, problems) = Config::examine_text(path, text);
+            return (config.map(|config| Self(config.chains)), problems);
+        }
+        let chains = read_chains(&mut reader, path.parent().unwrap_or_else(|| Path::new(".")));
+        (Some(Self(chains)), reader.finish())
+    }
+}
+
+pub(crate) fn identifier(reader: &mut Reader<'_>, table: &str, key: &str) -> Option<String> {
+    let text = reader.text(table, key, None)?;
+    if MachineId::parse(&text).is_err() {
+        reader.complain(table, key, format!("{key} must be 1 to 64 characters of a-z 0-9 . _ : -"));
+        return None;
+    }
+    Some(text)
+}

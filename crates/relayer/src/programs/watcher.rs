@@ -1,0 +1,227 @@
+//! The watcher: follows the wallets on their chains, and reports deposits and unsigned outflows.
+//!
+//! It holds a guardian key, so it can alert and freeze but never pay.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `directory` | the watched addresses and tokens |
+//! | `follower` | reads one endpoint's blocks, and handles reorgs |
+//! | `requests`, `verification` | finds an outflow's request, and checks the nodes' logs |
+//! | `response` | freezes and opens an incident |
+//! | `allowances` | reports allowances to the console, and revokes them |
+//! | `events`, `metrics`, `store` | output and durable state |
+
+mod allowances;
+pub(crate) mod directory;
+mod events;
+pub(crate) mod follower;
+mod metrics;
+mod requests;
+mod response;
+pub(crate) mod settings;
+pub(crate) mod store;
+mod verification;
+
+use std::{convert::Infallible, path::Path, pin::pin, sync::Arc, time::Duration};
+
+use quorate_audit::{LogKey, Trust};
+use quorate_client::Error;
+use quorate_policy::{cluster::ClusterFile, initiator::InitiatorKey};
+use quorate_service::record::{self, Recorder};
+use tokio::{sync::watch, task::JoinSet};
+
+use self::{directory::Directories, metrics::WatcherMetrics, settings::WatchSettings};
+use crate::{
+    chains::rpc::RpcError,
+    programs::{
+        cluster::{Cluster, RETRY_PAUSE},
+        initiator::Initiator,
+        journal::{Database, JournalError},
+        service::{self, RunError},
+        settings::Config,
+    },
+    time::now_ms,
+};
+
+const LOG_TARGET: &str = "quorate_relayer::watcher";
+
+/// Creates an incident directory. Its arguments are the path, the opener's id and the reason.
+pub type OpenIncident = fn(&Path, &str, String) -> Result<(), String>;
+
+/// The failure of one step. Only a failed journal stops the watcher.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum StepError {
+    #[error(transparent)]
+    Rpc(#[from] RpcError),
+    #[error(transparent)]
+    Cluster(#[from] Error),
+    #[error(transparent)]
+    Audit(#[from] quorate_audit::Error),
+    #[error(transparent)]
+    Journal(#[from] JournalError),
+}
+
+/// The state that all tasks share.
+struct Watcher {
+    cluster: Cluster,
+    settings: WatchSettings,
+    database: Database,
+    directories: Directories,
+    recorder: Recorder,
+    metrics: Arc<WatcherMetrics>,
+    /// Wakes the tasks after a change to the journal.
+    changed: watch::Sender<()>,
+}
+
+/// A step that is repeated until the watcher stops.
+trait Task: Send + 'static {
+    /// The subject of its log messages.
+    fn name(&self) -> String;
+
+    /// Does the work that is due, and returns the time to wait afterwards.
+    fn step(&mut self, watcher: &Watcher) -> impl Future<Output = Result<Wait, StepError>> + Send;
+}
+
+/// The wait between two steps of a task.
+enum Wait {
+    None,
+    For(Duration),
+    /// Until the journal changes, or for a second at most.
+    ForChange,
+}
+
+impl Watcher {
+    /// Changes the journal, and wakes the tasks that wait for a change.
+    async fn write<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&store::Tx<'_>) -> Result<T, JournalError> + Send + 'static,
+    ) -> Result<T, JournalError> {
+        let result = self.database.transact(work).await;
+        self.changed.send_replace(());
+        result
+    }
+
+    async fn repeat(self: Arc<Self>, mut task: impl Task) -> Result<Infallible, JournalError> {
+        let (mut changes, mut is_failing) = (self.changed.subscribe(), false);
+        loop {
+            changes.mark_unchanged();
+            let result = task.step(&self).await;
+            let was_failing = std::mem::replace(&mut is_failing, result.is_err());
+            match result {
+                Ok(Wait::None) => {}
+                Ok(Wait::For(pause)) => tokio::time::sleep(pause).await,
+                Ok(Wait::ForChange) => {
+                    let _timed_out = tokio::time::timeout(RETRY_PAUSE, changes.changed()).await;
+                }
+                Err(StepError::Journal(error)) => return Err(error),
+                Err(error) => {
+                    if !was_failing {
+                        tracing::warn!(
+                            target: LOG_TARGET,
+                            task = task.name(),
+                            %error,
+                            "step failed; retrying"
+                        );
+                    }
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+            }
+        }
+    }
+}
+
+fn trust(cluster: &ClusterFile) -> Trust {
+    let nodes = cluster.nodes.iter().map(|node| (node.index, node.identity));
+    Trust::new(cluster.cluster_id.as_str(), nodes)
+}
+
+/// Opens the watcher's own audit log, from which sinks deliver its events.
+fn open_log(
+    config: &Config,
+    settings: &WatchSettings,
+    cluster: &ClusterFile,
+) -> Result<Recorder, RunError> {
+    let invalid = |error: &dyn std::fmt::Display| RunError::Config(error.to_string());
+    let fill = |seed: &mut [u8; 32]| getrandom::fill(seed).map_err(std::io::Error::other);
+    let seed = record::coordinator_seed(&config.journal, fill).map_err(|it| invalid(&it))?;
+    let start = record::Start {
+        settings: &settings.audit,
+        store: &config.journal,
+        key: LogKey::watcher(&seed, cluster.cluster_id.as_str()).map_err(|it| invalid(&it))?,
+        trust: trust(cluster),
+        cluster_file: &cluster.render(),
+        configuration: &format!("{config:?}"),
+        secret: &seed,
+    };
+    Recorder::open(&start, Box::new(now_ms)).map_err(|it| invalid(&it))
+}
+
+/// Runs a watcher until `stop` completes. `key` is its guardian key.
+///
+/// # Errors
+/// [`RunError`].
+pub async fn watch(
+    config: Config,
+    key: Box<dyn InitiatorKey>,
+    revoker: Option<Initiator>,
+    open_incident: OpenIncident,
+    stop: impl Future<Output = ()>,
+) -> Result<(), RunError> {
+    let missing = || RunError::Config("a watcher needs a [watch] table; add one".to_owned());
+    let settings = config.watch.clone().ok_or_else(missing)?;
+    let file = service::cluster_file(&config)?;
+    let owner = format!("watcher {} of cluster {}", config.id, file.cluster_id);
+    let database = Database::open(&config.journal, &owner, store::SCHEMA)?;
+    let recorder = open_log(&config, &settings, &file)?;
+    let (chains, metrics) =
+        (Arc::new(service::chains(&config)?), Arc::new(WatcherMetrics::default()));
+    let followers = follower::for_endpoints(&chains, &database, &metrics).await?;
+    // A contract that stalls an endpoint must not pause it for the followers.
+    let reporter = allowances::Reporter::new(service::chains(&config)?, revoker);
+    let work = async {
+        let mut stop = pin!(stop);
+        let cluster = tokio::select! {
+            cluster = Cluster::open(&config, key, Arc::default()) => cluster?,
+            () = &mut stop => return Ok(()),
+        };
+        let watcher = Arc::new(Watcher {
+            cluster,
+            settings,
+            database,
+            directories: Directories::default(),
+            recorder: recorder.clone(),
+            metrics: Arc::clone(&metrics),
+            changed: watch::Sender::new(()),
+        });
+        tracing::info!(
+            target: LOG_TARGET,
+            id = config.id,
+            freeze = watcher.settings.freeze,
+            "watcher started"
+        );
+        let (mut tasks, shared) = (JoinSet::new(), || Arc::clone(&watcher));
+        tasks.spawn(shared().repeat(directory::Refresher::new(&chains)));
+        tasks.spawn(shared().repeat(requests::Matcher::default()));
+        tasks.spawn(shared().repeat(verification::Verifier));
+        tasks.spawn(shared().repeat(response::Responder::new(&chains, open_incident)));
+        tasks.spawn(shared().repeat(events::Publisher));
+        tasks.spawn(shared().repeat(metrics::Housekeeper::default()));
+        tasks.spawn(shared().repeat(reporter));
+        for follower in followers {
+            tasks.spawn(shared().repeat(follower));
+        }
+        // Every step is one transaction of the journal, so tasks can stop anywhere.
+        tokio::select! {
+            Some(end) = tasks.join_next() => match end {
+                Ok(Err(error)) => Err(error.into()),
+                Err(error) => Err(RunError::Runtime(error.to_string())),
+            },
+            () = stop => Ok(()),
+        }
+    };
+    let (reported, log) = (Arc::clone(&metrics), recorder.clone());
+    let fill = move |scrape: &mut _| reported.fill(&log, scrape);
+    let end = service::supervise(&config, Arc::clone(&chains), fill, Box::pin(work)).await;
+    recorder.close().await;
+    end
+}

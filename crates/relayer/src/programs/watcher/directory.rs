@@ -1,0 +1,274 @@
+//! The addresses and tokens that are watched. Once learnt they stay in the journal, so a
+//! coordinator cannot hide a wallet by omitting it later.
+
+use std::{
+    collections::{BTreeMap, HashSet},
+    ops::RangeInclusive,
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+use quorate_client::{PublicKey, admin::Wallet};
+use quorate_policy::{
+    chain::{Address, Chain},
+    document::Document,
+    id::WalletId,
+    internal::deposit::children_of,
+};
+use quorate_proto::keys::DerivationPath;
+
+use super::{StepError, Task, Wait, Watcher, store::addresses};
+use crate::{
+    chains::{configured::Chains, directory::Directory, tokens::known_tokens},
+    programs::journal::storage,
+};
+
+const LOG_TARGET: &str = "quorate_relayer::watcher::directory";
+
+const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
+const BLOCK_LIST_INTERVAL: Duration = Duration::from_secs(60);
+/// The number of Bitcoin change addresses that are watched beyond the last used one.
+const CHANGE_LOOKAHEAD: u32 = 1_000;
+/// Addresses are added in multiples of this number, because each addition reloads all of them.
+const DERIVATION_STEP: u32 = 1_000;
+/// The most addresses that are watched in one range.
+const MAX_RANGE: u32 = 4_000_000;
+
+/// The current directory of each chain.
+#[derive(Default)]
+pub(super) struct Directories(Mutex<BTreeMap<Chain, Arc<Directory>>>);
+
+impl Directories {
+    pub(super) fn get(&self, chain: Chain) -> Option<Arc<Directory>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&chain).cloned()
+    }
+
+    fn set(&self, directory: Directory) {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.insert(directory.chain, Arc::new(directory));
+    }
+}
+
+/// The purpose of a range of addresses.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RangeKind {
+    Main,
+    Deposit,
+    /// Keys below a Bitcoin wallet, which its transactions may use for change.
+    Change,
+}
+
+/// Consecutive children of a wallet's key.
+#[derive(Clone)]
+struct AddressRange {
+    kind: RangeKind,
+    wallet: Wallet,
+    key: PublicKey,
+    parent: Vec<u32>,
+    indices: RangeInclusive<u32>,
+}
+
+impl AddressRange {
+    fn all_of(policy: &Document, wallet: &Wallet, chain: Chain) -> Vec<Self> {
+        let Some(key) = &wallet.key else { return Vec::new() };
+        let path = wallet.path.indices();
+        let range = |kind, parent: &[u32], indices| Self {
+            kind,
+            wallet: wallet.clone(),
+            key: key.clone(),
+            parent: parent.to_vec(),
+            indices,
+        };
+        let mut ranges = vec![range(RangeKind::Main, path, 0..=0)];
+        let children = WalletId::parse(&wallet.id).ok().and_then(|id| children_of(policy, &id));
+        ranges.extend(children.map(|it| range(RangeKind::Deposit, it.parent(), it.indices())));
+        if matches!(chain, Chain::Bitcoin(_)) {
+            let branches: [&[u32]; 3] = [&[], &[0], &[1]];
+            let change = |branch| range(RangeKind::Change, &[path, branch].concat(), 0..=MAX_RANGE);
+            ranges.extend(branches.map(change));
+        }
+        ranges
+    }
+
+    fn name(&self) -> String {
+        let (key, first) = (hex::encode(self.key.id()), self.indices.start());
+        match self.kind {
+            RangeKind::Main => format!("main {key} {:?}", self.parent),
+            RangeKind::Deposit => format!("deposit {key} {:?} {first}", self.parent),
+            RangeKind::Change => format!("change {key} {:?}", self.parent),
+        }
+    }
+
+    /// Returns the number of addresses to watch, if the first `used` ones may have had deposits.
+    fn wanted(&self, used: u32, lookahead: u32) -> u32 {
+        let used = used.checked_next_multiple_of(DERIVATION_STEP).unwrap_or(used);
+        let size = self.indices.end().saturating_sub(*self.indices.start()).saturating_add(1);
+        used.saturating_add(lookahead).min(size).min(MAX_RANGE)
+    }
+
+    /// Returns the address and the wallet selector at a position.
+    fn derive(&self, position: u32) -> Option<(String, String)> {
+        let (id, index) = (&self.wallet.id, self.indices.start().checked_add(position)?);
+        let child = (self.kind != RangeKind::Main).then_some(index);
+        let path = DerivationPath::new([&self.parent, child.as_slice()].concat()).ok()?;
+        let account =
+            if self.kind == RangeKind::Deposit { format!("{id}/{index}") } else { id.clone() };
+        Some((self.key.address(&self.wallet.chain, &path).ok()?, account))
+    }
+
+    /// Stores the missing addresses. Returns whether there were any.
+    async fn extend(self, watcher: &Watcher, chain: Chain) -> Result<bool, StepError> {
+        let (name, key_id, is_change) =
+            (self.name(), self.wallet.key_id, self.kind == RangeKind::Change);
+        let lookahead = if is_change { CHANGE_LOOKAHEAD } else { watcher.settings.lookahead };
+        let open = move |tx: &super::store::Tx<'_>| {
+            addresses::range(tx, chain, &name, key_id, is_change, lookahead)
+        };
+        let (id, derived, used) = watcher.database.transact(open).await?;
+        let (wanted, range) = (self.wanted(used, lookahead), Arc::new(self));
+        if wanted.saturating_sub(derived) > DERIVATION_STEP {
+            tracing::info!(
+                target: LOG_TARGET,
+                wallet = range.wallet.id,
+                derived,
+                wanted,
+                "deriving addresses"
+            );
+        }
+        let mut start = derived;
+        while start < wanted {
+            let (end, range) =
+                (start.saturating_add(DERIVATION_STEP).min(wanted), Arc::clone(&range));
+            let derive =
+                move || Vec::from_iter((start..end).filter_map(|at| Some((at, range.derive(at)?))));
+            let found = tokio::task::spawn_blocking(derive).await.map_err(storage)?;
+            watcher.database.transact(move |tx| addresses::add(tx, chain, id, end, &found)).await?;
+            start = end;
+        }
+        if derived < wanted {
+            watcher.database.transact(move |tx| addresses::complete(tx, id, used)).await?;
+        }
+        Ok(derived < wanted)
+    }
+}
+
+/// Removes the key of each wallet that was first seen with another one. A coordinator could
+/// otherwise substitute its own key, and have payments to itself reported as deposits.
+async fn with_pinned_keys(
+    watcher: &Watcher,
+    mut wallets: Vec<Wallet>,
+) -> Result<Vec<Wallet>, StepError> {
+    let rekeyed = watcher.settings.rekeyed_wallets.clone();
+    let check = watcher.database.transact(move |tx| {
+        for wallet in &mut wallets {
+            let Some(key) = &wallet.key else { continue };
+            let identity = [key.bytes().as_slice(), key.chain_code(), &wallet.key_id].concat();
+            if !addresses::has_pinned_key(tx, &wallet.id, &identity, rekeyed.contains(&wallet.id))? {
+                tracing::error!(
+                    target: LOG_TARGET,
+                    wallet = wallet.id,
+                    "the wallet has a new key; if that is intended, list it in watch.rekeyed_wallets"
+                );
+                wallet.key = None;
+            }
+        }
+        Ok(wallets)
+    });
+    Ok(check.await?)
+}
+
+/// Keeps the directories up to date with the policy, the block lists and the deposits.
+pub(super) struct Refresher {
+    quorums: BTreeMap<Chain, usize>,
+    wallets: Vec<Wallet>,
+    blocked: Arc<HashSet<Address>>,
+    blocked_at: Option<Instant>,
+}
+
+impl Refresher {
+    pub(super) fn new(chains: &Chains) -> Self {
+        let chains = chains.endpoints().filter(|(chain, _)| super::follower::is_supported(*chain));
+        let quorums = chains.map(|(chain, it)| (chain, it.quorum())).collect();
+        Self { quorums, wallets: Vec::new(), blocked: Arc::default(), blocked_at: None }
+    }
+
+    async fn fetch(&mut self, watcher: &Watcher) -> Result<(), StepError> {
+        let cluster = &watcher.cluster;
+        if cluster.refresh_policy().await? {
+            self.wallets.clear();
+        }
+        if self.wallets.is_empty() || self.wallets.iter().any(|wallet| wallet.key.is_none()) {
+            let mut wallets = cluster.client.wallets().await?;
+            wallets.retain(|wallet| !watcher.settings.ignored_wallets.contains(&wallet.id));
+            // An id such as `hot/7` would pass for a deposit address of another wallet.
+            wallets.retain(|wallet| WalletId::parse(&wallet.id).is_ok());
+            self.wallets = with_pinned_keys(watcher, wallets).await?;
+        }
+        if self.blocked_at.is_none_or(|at| at.elapsed() > BLOCK_LIST_INTERVAL) {
+            let restrictions = cluster.client.restrictions().await?;
+            let lists = restrictions.iter().filter_map(|it| it.restriction.block_list());
+            self.blocked = Arc::new(lists.flat_map(|list| &list.addresses).copied().collect());
+            self.blocked_at = Some(Instant::now());
+        }
+        Ok(())
+    }
+
+    async fn refresh(
+        &self,
+        watcher: &Watcher,
+        chain: Chain,
+        quorum: usize,
+    ) -> Result<(), StepError> {
+        let (policy, name) = (watcher.cluster.policy(), chain.to_string());
+        let mut known = watcher.directories.get(chain).map(|it| Arc::clone(&it.accounts));
+        for wallet in self.wallets.iter().filter(|wallet| wallet.chain == name) {
+            for range in AddressRange::all_of(&policy, wallet, chain) {
+                if range.extend(watcher, chain).await? {
+                    known = None;
+                }
+            }
+        }
+        let (ignored, blocked) =
+            (watcher.settings.ignored_wallets.clone(), Arc::clone(&self.blocked));
+        let load = move |tx: &super::store::Tx<'_>| {
+            let accounts = match known {
+                Some(accounts) => accounts,
+                None => {
+                    addresses::add_recipients_of(tx, chain, &policy)?;
+                    Arc::new(addresses::load(tx, chain, &ignored)?)
+                }
+            };
+            let tokens = addresses::tokens(tx, chain, &known_tokens(&policy, chain))?;
+            let last_scan = addresses::last_scan(tx, chain)?;
+            Ok(Directory { chain, quorum, accounts, tokens, last_scan, policy, blocked })
+        };
+        let directory = watcher.database.transact(load).await?;
+        watcher.metrics.set_addresses(chain, directory.accounts.len());
+        watcher.directories.set(directory);
+        Ok(())
+    }
+}
+
+impl Task for Refresher {
+    fn name(&self) -> String {
+        "wallets".to_owned()
+    }
+
+    async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
+        let fetched = self.fetch(watcher).await;
+        // Without its first list of wallets, a new watcher would skip blocks.
+        if self.blocked_at.is_some() {
+            for (chain, quorum) in &self.quorums {
+                self.refresh(watcher, *chain, *quorum).await?;
+            }
+        }
+        fetched?;
+        let is_watched = |wallet: &&Wallet| {
+            wallet.key.is_some()
+                && Chain::parse(&wallet.chain).is_ok_and(|it| self.quorums.contains_key(&it))
+        };
+        let unwatched = self.wallets.iter().filter(|wallet| !is_watched(wallet));
+        watcher.metrics.set_unwatched(unwatched.map(|wallet| wallet.id.clone()).collect());
+        Ok(Wait::For(REFRESH_INTERVAL))
+    }
+}

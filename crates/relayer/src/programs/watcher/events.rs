@@ -1,0 +1,172 @@
+//! The watcher's events: entries of its audit log, which sinks deliver.
+
+use quorate_audit::{Entry, Kind};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    internal::format_amount,
+};
+
+use super::{
+    StepError, Task, Wait, Watcher,
+    store::{self, outflows::Outflow},
+};
+use crate::chains::{
+    directory::Directory,
+    movement::{Movement, MovementKind},
+};
+
+const LOG_TARGET: &str = "quorate_relayer::watcher::events";
+
+const RUNBOOK: &str = "follow the runbook for an unsigned outflow";
+
+/// The circumstances of a deposit.
+pub(super) struct DepositFacts<'a> {
+    pub(super) height: u64,
+    pub(super) block: &'a str,
+    pub(super) confirmations: u64,
+    pub(super) sender: Option<&'a str>,
+    pub(super) marks: Vec<&'static str>,
+    /// The known address that the sender imitates.
+    pub(super) resembles: Option<String>,
+}
+
+/// A change of an outflow's state that people must learn of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum OutflowEvent {
+    Unsigned,
+    Unverified,
+    Verified,
+}
+
+pub(super) fn alert(event: &str, now_ms: u64) -> Entry {
+    Entry::new(Kind::ALERT, now_ms).with("event", event)
+}
+
+fn describe(entry: Entry, directory: &Directory, movement: &Movement) -> Entry {
+    let value = Asset::parse(&movement.asset).ok().zip(Amount::parse(&movement.amount).ok());
+    let format = |(asset, amount)| format_amount(&directory.policy, directory.chain, asset, amount);
+    entry
+        .with("movement", hex::encode(movement.id(directory.chain)))
+        .with("chain", directory.chain.to_string())
+        .with("wallet", directory.account(&movement.address))
+        .with("address", movement.address.as_str())
+        .with("asset", movement.asset.as_str())
+        .with("amount", movement.amount.as_str())
+        .with("amount_text", value.map(format))
+        .with("transaction_hash", movement.transaction.as_str())
+}
+
+pub(super) fn deposit(
+    event: &str,
+    directory: &Directory,
+    movement: &Movement,
+    facts: DepositFacts<'_>,
+    now_ms: u64,
+) -> Entry {
+    describe(Entry::new(Kind::DEPOSIT, now_ms).with("event", event), directory, movement)
+        .with("block", facts.height)
+        .with("block_hash", facts.block)
+        .with("confirmations", facts.confirmations)
+        .with("sender", facts.sender)
+        .with("marks", facts.marks)
+        .with("resembles", facts.resembles)
+}
+
+/// Says in one sentence why an outflow is not the cluster's.
+pub(super) fn cause(outflow: &Outflow) -> String {
+    let Movement { address, transaction, .. } = &outflow.movement;
+    match outflow.movement.kind {
+        MovementKind::Allowance => {
+            format!("another account took tokens from {address} in transaction {transaction}")
+        }
+        MovementKind::Delegation => {
+            format!("the key of {address} delegated it to a contract in transaction {transaction}")
+        }
+        _ => format!("the key of {address} signed transaction {transaction} outside the cluster"),
+    }
+}
+
+pub(super) fn outflow(
+    event: OutflowEvent,
+    directory: &Directory,
+    outflow: &Outflow,
+    endpoints: Vec<String>,
+    now_ms: u64,
+) -> Entry {
+    let (name, reason, next_step) = match event {
+        OutflowEvent::Unsigned => ("outflow-unsigned", cause(outflow), Some(RUNBOOK)),
+        OutflowEvent::Unverified if outflow.movement.kind == MovementKind::Opaque => {
+            let reason = "the transaction has no signature that can be compared with a request";
+            ("outflow-unverified", reason.to_owned(), Some(RUNBOOK))
+        }
+        OutflowEvent::Unverified => {
+            let reason =
+                "the nodes' logs did not arrive in time, or its request is older than the watcher";
+            ("outflow-unverified", reason.to_owned(), Some(RUNBOOK))
+        }
+        OutflowEvent::Verified => {
+            ("outflow-verified", "the nodes have logged their shares".to_owned(), None)
+        }
+    };
+    describe(alert(name, now_ms), directory, &outflow.movement)
+        .with("recipient", outflow.movement.counterparties.first().map(String::as_str))
+        .with("block", outflow.height)
+        .with("endpoints", endpoints)
+        .with("matched_request", outflow.request.map(hex::encode))
+        .with("reason", reason)
+        .with("next_step", next_step)
+}
+
+pub(super) fn disagreement(
+    chain: Chain,
+    endpoints: Vec<String>,
+    height: u64,
+    finding: &str,
+    now_ms: u64,
+) -> Entry {
+    alert("endpoints-disagree", now_ms)
+        .with("chain", chain.to_string())
+        .with("endpoints", endpoints)
+        .with("block", height)
+        .with("reason", format!("the endpoints {finding}"))
+        .with(
+            "next_step",
+            "compare the block with an independent source, and replace the wrong endpoint",
+        )
+}
+
+/// Moves queued events to the audit log. After a crash, some are logged twice.
+pub(super) struct Publisher;
+
+impl Task for Publisher {
+    fn name(&self) -> String {
+        "audit log".to_owned()
+    }
+
+    async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
+        let events = watcher.database.transact(store::queued).await?;
+        let Some(&(last, _)) = events.last() else { return Ok(Wait::ForChange) };
+        let mut promises = Vec::new();
+        for (_, entry) in events {
+            let (event, reason) = (entry.text("event"), entry.text("reason"));
+            if entry.kind == Kind::ALERT {
+                tracing::error!(
+                    target: LOG_TARGET,
+                    event,
+                    wallet = entry.text("wallet"),
+                    reason,
+                    "alert"
+                );
+            }
+            promises.push(watcher.recorder.promise(entry));
+        }
+        for promise in promises {
+            promise.kept().await?;
+        }
+        watcher.database.transact(move |tx| store::dequeue(tx, last)).await?;
+        // Sinks read only published entries.
+        watcher.recorder.flush().await?;
+        Ok(Wait::None)
+    }
+}

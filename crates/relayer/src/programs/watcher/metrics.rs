@@ -1,0 +1,168 @@
+//! The watcher's metrics, and the periodic work that they depend on.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
+};
+
+use quorate_policy::chain::Chain;
+use quorate_service::{
+    metrics::{Figure, Milliseconds, Scrape},
+    record::Recorder,
+};
+
+use super::{
+    StepError, Task, Wait, Watcher, requests,
+    store::{
+        blocks,
+        outflows::{self, Finding, OutflowCounts},
+    },
+};
+use crate::time::{now_ms, to_ms};
+
+const LOG_TARGET: &str = "quorate_relayer::watcher::metrics";
+
+const UNSIGNED: Figure = Figure::gauge(
+    "watcher_unsigned_outflows",
+    "Outflows of the last 24 hours that the cluster did not sign",
+);
+const UNVERIFIED: Figure = Figure::gauge(
+    "watcher_unverified_outflows",
+    "Outflows of the last 24 hours that could not be checked in time",
+);
+const UNDECIDED: Figure =
+    Figure::gauge("watcher_undecided_outflows", "Outflows that are being checked");
+const FREEZE_PENDING: Figure =
+    Figure::gauge("watcher_freeze_pending", "1 while a freeze is due but not delivered");
+const HEIGHT: Figure =
+    Figure::gauge("watcher_block_height", "The last block read from an endpoint");
+const CAUGHT_UP: Figure = Figure::gauge(
+    "watcher_caught_up_time_seconds",
+    "Time at which an endpoint's newest block was last read",
+);
+const DISAGREED: Figure = Figure::gauge(
+    "watcher_disagreement_time_seconds",
+    "Time of the last reported disagreement between a chain's endpoints",
+);
+const ADDRESSES: Figure = Figure::gauge("watcher_addresses", "Watched addresses");
+const UNWATCHED: Figure =
+    Figure::gauge("watcher_unwatched_wallets", "Wallets whose chain or key is not watched");
+const DELEGATED: Figure =
+    Figure::gauge("watcher_delegated_wallets", "Wallets whose main address has code");
+
+const ALERT_WINDOW_MS: u64 = 86_400_000;
+const INTERVAL: Duration = Duration::from_millis(500);
+const PRUNE_INTERVAL: Duration = Duration::from_secs(3_600);
+
+/// The state that the watcher's metrics are read from.
+#[derive(Debug, Default)]
+pub(super) struct WatcherMetrics(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// The height of each chain and endpoint, and the time at which it was last the newest.
+    followers: BTreeMap<(String, String), (u64, u64)>,
+    addresses: BTreeMap<String, usize>,
+    outflows: BTreeMap<String, OutflowCounts>,
+    disagreements: Vec<(String, u64)>,
+    unwatched: Vec<String>,
+    delegated: usize,
+    is_freeze_pending: bool,
+}
+
+impl WatcherMetrics {
+    pub(super) fn add_follower(&self, chain: Chain, endpoint: &str) {
+        self.advance(chain, endpoint, 0, true);
+    }
+
+    pub(super) fn advance(&self, chain: Chain, endpoint: &str, height: u64, is_newest: bool) {
+        let mut state = self.state();
+        let known = state.followers.entry((chain.to_string(), endpoint.to_owned())).or_default();
+        *known = (height, if is_newest { now_ms() } else { known.1 });
+    }
+
+    pub(super) fn set_addresses(&self, chain: Chain, count: usize) {
+        self.state().addresses.insert(chain.to_string(), count);
+    }
+
+    pub(super) fn set_unwatched(&self, wallets: Vec<String>) {
+        let mut state = self.state();
+        if state.unwatched != wallets && !wallets.is_empty() {
+            tracing::warn!(
+                target: LOG_TARGET,
+                ?wallets,
+                "not watched; check their chains and keys, or list them in watch.ignore_wallets"
+            );
+        }
+        state.unwatched = wallets;
+    }
+
+    pub(super) fn set_delegated(&self, count: usize) {
+        self.state().delegated = count;
+    }
+
+    pub(super) fn set_freeze_pending(&self, is_pending: bool) {
+        self.state().is_freeze_pending = is_pending;
+    }
+
+    pub(super) fn fill(&self, recorder: &Recorder, scrape: &mut Scrape) {
+        let state = self.state();
+        for ((chain, endpoint), (height, caught_up_ms)) in &state.followers {
+            let labels = [("chain", chain.as_str()), ("endpoint", endpoint.as_str())];
+            scrape.put(&HEIGHT, &labels, *height);
+            scrape.put(&CAUGHT_UP, &labels, Milliseconds(*caught_up_ms));
+        }
+        for (chain, disagreed_ms) in &state.disagreements {
+            let labels = [("chain", chain.as_str())];
+            let counts = state.outflows.get(chain).copied().unwrap_or_default();
+            scrape.put(&DISAGREED, &labels, Milliseconds(*disagreed_ms));
+            scrape.put(&ADDRESSES, &labels, state.addresses.get(chain).copied().unwrap_or(0));
+            scrape.put(&UNSIGNED, &labels, u64::from(counts.unsigned));
+            scrape.put(&UNVERIFIED, &labels, u64::from(counts.unverified));
+            scrape.put(&UNDECIDED, &labels, u64::from(counts.undecided));
+        }
+        scrape.put(&UNWATCHED, &[], state.unwatched.len());
+        scrape.put(&DELEGATED, &[], state.delegated);
+        scrape.put(&FREEZE_PENDING, &[], state.is_freeze_pending);
+        if let Some(sinks) = recorder.sinks() {
+            sinks.report(scrape);
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Raises the alerts for overdue outflows, counts them, and prunes the journal. It makes no call,
+/// so a coordinator that stalls cannot delay it.
+#[derive(Default)]
+pub(super) struct Housekeeper {
+    pruned_at: Option<Instant>,
+}
+
+impl Task for Housekeeper {
+    fn name(&self) -> String {
+        "housekeeping".to_owned()
+    }
+
+    async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
+        let (database, now_ms) = (&watcher.database, now_ms());
+        let before_ms = now_ms.saturating_sub(to_ms(watcher.settings.patience));
+        for outflow in database.transact(move |tx| outflows::overdue(tx, before_ms)).await? {
+            requests::record(watcher, outflow, Finding::Overdue).await?;
+        }
+        if self.pruned_at.is_none_or(|at| at.elapsed() > PRUNE_INTERVAL) {
+            self.pruned_at = Some(Instant::now());
+            database.transact(move |tx| outflows::prune(tx, now_ms)).await?;
+        }
+        let since_ms = now_ms.saturating_sub(ALERT_WINDOW_MS);
+        let read = database
+            .transact(move |tx| Ok((outflows::counts(tx, since_ms)?, blocks::disagreements(tx)?)));
+        let (outflows, disagreements) = read.await?;
+        let mut state = watcher.metrics.state();
+        (state.outflows, state.disagreements) = (outflows, disagreements);
+        Ok(Wait::For(INTERVAL))
+    }
+}

@@ -1,0 +1,191 @@
+//! Answers an unsigned outflow that a quorum of endpoints reports: freezes signing, if so
+//! configured, and opens an incident.
+
+use std::path::PathBuf;
+
+use quorate_client::{
+    Error, Fix, Retry,
+    internal::{deliver_freeze, unfrozen_nodes},
+};
+use quorate_policy::{
+    chain::Chain,
+    statement::{Common, Freeze, MACHINE_CREDENTIAL, SignedStatement, Statement},
+    time::format_utc,
+};
+use quorate_proto::v1::ClusterInfo;
+
+use super::{
+    OpenIncident, StepError, Task, Wait, Watcher, events,
+    store::{self, outflows},
+};
+use crate::{chains::configured::Chains, time::now_ms};
+
+const LOG_TARGET: &str = "quorate_relayer::watcher::response";
+
+/// The time in which a freeze can be delivered, in milliseconds.
+const FREEZE_LIFETIME_MS: u64 = 86_400_000;
+
+pub(super) struct Responder {
+    /// Each chain with the number of endpoints that must agree.
+    quorums: Vec<(Chain, usize)>,
+    open_incident: OpenIncident,
+    /// A freeze that is signed but not delivered. Each new one would use up the guardian's quota.
+    undelivered: Option<SignedStatement>,
+}
+
+fn unavailable(error: impl std::fmt::Display) -> Error {
+    Retry::Unavailable { message: error.to_string() }.into()
+}
+
+/// A new freeze is needless only if one is in force at the coordinator and at enough nodes. The
+/// nodes' statuses alone do not show that, because they may predate an unfreeze.
+fn is_frozen(info: &ClusterInfo, threshold: usize) -> bool {
+    info.freeze.as_ref().is_some_and(|state| state.frozen && state.lifts_ms == 0)
+        && unfrozen_nodes(info).len() < threshold
+}
+
+impl Responder {
+    pub(super) fn new(chains: &Chains, open_incident: OpenIncident) -> Self {
+        let quorums = chains.endpoints().map(|(chain, it)| (chain, it.quorum())).collect();
+        Self { quorums, open_incident, undelivered: None }
+    }
+
+    /// Returns the directory of today's incident, which it opens if there is none. A full disk
+    /// must not prevent the freeze, so a failure is only logged.
+    fn incident(&self, watcher: &Watcher, reason: String) -> PathBuf {
+        let incidents = &watcher.settings.incidents;
+        let dir = incidents.join(format!("unsigned-outflow-{:.10}", format_utc(now_ms())));
+        if !dir.exists() {
+            let created = std::fs::create_dir_all(incidents).map_err(|error| error.to_string());
+            match created.and_then(|()| (self.open_incident)(&dir, &watcher.cluster.id, reason)) {
+                Ok(()) => tracing::warn!(
+                    target: LOG_TARGET,
+                    dir = %dir.display(),
+                    "incident opened"
+                ),
+                Err(error) => tracing::error!(
+                    target: LOG_TARGET,
+                    error,
+                    "failed to open an incident"
+                ),
+            }
+        }
+        dir
+    }
+
+    async fn sign_freeze(watcher: &Watcher) -> Result<SignedStatement, Error> {
+        let (cluster, issued_ms, mut nonce) = (&watcher.cluster, now_ms(), [0; 16]);
+        getrandom::fill(&mut nonce).map_err(unavailable)?;
+        let common = Common {
+            cluster: cluster.client.cluster_id().to_owned(),
+            person: cluster.id.clone(),
+            credential: MACHINE_CREDENTIAL.to_owned(),
+            nonce,
+            issued_ms,
+            expires_ms: issued_ms.saturating_add(FREEZE_LIFETIME_MS),
+        };
+        let statement = Statement::Freeze(Freeze { common });
+        SignedStatement::sign_with(&statement, &*cluster.key).await.map_err(unavailable)
+    }
+
+    /// Freezes signing. Returns false if a freeze is already in force at enough nodes.
+    async fn freeze(&mut self, watcher: &Watcher, incident: PathBuf) -> Result<bool, Error> {
+        let client = &watcher.cluster.client;
+        self.undelivered.take_if(|it| it.statement().common().expires_ms <= now_ms());
+        let statement = match &self.undelivered {
+            Some(statement) => statement.clone(),
+            None => {
+                let threshold = usize::from(client.cluster().threshold);
+                let info = client.cluster_info().await;
+                if info.is_ok_and(|info| is_frozen(&info, threshold)) {
+                    return Ok(false);
+                }
+                let statement = Self::sign_freeze(watcher).await?;
+                // Operators can deliver this file to the nodes if the coordinator does not.
+                let name = format!("freeze-{}.statement", statement.statement().common().issued_ms);
+                if let Err(error) = std::fs::write(incident.join(name), statement.encode()) {
+                    tracing::error!(
+                        target: LOG_TARGET,
+                        %error,
+                        "failed to save the freeze in the incident directory"
+                    );
+                }
+                self.undelivered.insert(statement).clone()
+            }
+        };
+        let delivered = deliver_freeze(client, &statement).await;
+        // The next step replaces a freeze that has ended, or that an older coordinator calls a replay.
+        if let Ok(_) | Err(Error::Fix(Fix::Conflict { .. } | Fix::Malformed { .. })) = delivered {
+            self.undelivered = None;
+        }
+        let lacking = delivered?.lacking;
+        if !lacking.is_empty() {
+            tracing::warn!(
+                target: LOG_TARGET,
+                ?lacking,
+                "some nodes lack the freeze, but too few to sign"
+            );
+        }
+        Ok(true)
+    }
+}
+
+impl Task for Responder {
+    fn name(&self) -> String {
+        "freeze".to_owned()
+    }
+
+    async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
+        let quorums = self.quorums.clone();
+        let read = watcher.database.transact(move |tx| {
+            let of_chain = |(chain, quorum)| outflows::unanswered(tx, chain, quorum);
+            Ok(quorums.into_iter().map(of_chain).collect::<Result<Vec<_>, _>>()?.concat())
+        });
+        let unsigned = read.await?;
+        watcher.metrics.set_freeze_pending(watcher.settings.freeze && !unsigned.is_empty());
+        let Some(reason) = unsigned.first().map(events::cause) else { return Ok(Wait::ForChange) };
+        let incident = self.incident(watcher, reason.clone());
+        let has_frozen = watcher.settings.freeze && self.freeze(watcher, incident).await?;
+        let event = events::alert("watcher-froze", now_ms())
+            .actor(watcher.cluster.id.as_str())
+            .with("reason", reason)
+            .with(
+                "next_step",
+                "move the remaining funds if the key has leaked; a quorum lifts the freeze",
+            );
+        let answer = watcher.write(move |tx| {
+            unsigned.iter().try_for_each(|it| outflows::set_state(tx, &it.id, "answered"))?;
+            if has_frozen { store::queue(tx, &event) } else { Ok(()) }
+        });
+        answer.await?;
+        Ok(Wait::None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_proto::v1::{FreezeState, NodeInfo, NodeStatus};
+
+    use super::*;
+
+    #[test]
+    fn a_freeze_counts_only_if_the_coordinator_and_enough_nodes_report_it() {
+        let running = FreezeState::default();
+        let frozen = FreezeState { frozen: true, ..FreezeState::default() };
+        let lifting = FreezeState { lifts_ms: 1, ..frozen.clone() };
+        let node = |state: &FreezeState| NodeInfo {
+            status: Some(NodeStatus { freeze: Some(state.clone()), ..NodeStatus::default() }),
+            ..NodeInfo::default()
+        };
+        for (coordinator, nodes, expected) in [
+            (&frozen, [&frozen, &frozen, &running], true),
+            (&frozen, [&frozen, &lifting, &running], false),
+            (&running, [&frozen; 3], false),
+            (&lifting, [&frozen; 3], false),
+        ] {
+            let (freeze, nodes) = (Some(coordinator.clone()), nodes.map(node).into());
+            let info = ClusterInfo { freeze, nodes, ..ClusterInfo::default() };
+            assert_eq!(is_frozen(&info, 2), expected, "{info:?}");
+        }
+    }
+}

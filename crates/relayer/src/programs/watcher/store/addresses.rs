@@ -1,0 +1,154 @@
+//! The watched addresses and tokens, and the recipients that dust may imitate.
+
+use std::collections::{BTreeSet, HashMap};
+
+use quorate_policy::{
+    chain::{Address, Asset, Chain},
+    document::Document,
+    internal::deposit::wallet_id,
+};
+use rusqlite::params;
+
+use super::{Stored, Tx, execute, row, rows, unsigned};
+use crate::{chains::driver::Digest, programs::journal::storage};
+
+/// The characters that a look-alike copies at least, after the prefix and at the end.
+const LEADING_CHARS: usize = 3;
+const TRAILING_CHARS: usize = 4;
+
+/// Finds or creates a range. Returns its id and its numbers of derived and used addresses.
+pub(crate) fn range(
+    tx: &Tx<'_>,
+    chain: Chain,
+    name: &str,
+    key_id: Digest,
+    is_change: bool,
+    lookahead: u32,
+) -> Stored<(i64, u32, u32)> {
+    let chain = chain.to_string();
+    // The addresses that a larger lookahead adds may have been paid already.
+    let upsert = "INSERT INTO address_range (chain, name, key_id, is_change, lookahead) VALUES (?1, ?2, ?3, ?4, ?5) \
+        ON CONFLICT DO UPDATE SET needs_scan = needs_scan OR ?5 > lookahead, lookahead = ?5 WHERE lookahead <> ?5";
+    execute(tx, upsert, params![chain, name, key_id, is_change, lookahead])?;
+    let select = "SELECT id, derived, used FROM address_range WHERE chain = ?1 AND name = ?2";
+    row(tx, select, params![chain, name])?.ok_or_else(|| storage("an address range is missing"))
+}
+
+/// Returns whether a wallet has the key with which it was first seen. With `may_change`, its new key
+/// takes that place.
+pub(crate) fn has_pinned_key(
+    tx: &Tx<'_>,
+    wallet: &str,
+    key: &[u8],
+    may_change: bool,
+) -> Stored<bool> {
+    let pin = "INSERT INTO wallet_key VALUES (?1, ?2) ON CONFLICT DO UPDATE SET key = ?2 WHERE ?3 AND key <> ?2";
+    execute(tx, pin, params![wallet, key, may_change])?;
+    let found = row(tx, "SELECT key = ?2 FROM wallet_key WHERE wallet = ?1", params![wallet, key])?;
+    Ok(found == Some((true,)))
+}
+
+/// Returns the highest scan number of a chain's addresses.
+pub(crate) fn last_scan(tx: &Tx<'_>, chain: Chain) -> Stored<u64> {
+    let count = row(
+        tx,
+        "SELECT coalesce(max(scan), 0) FROM address_range WHERE chain = ?1",
+        [chain.to_string()],
+    )?;
+    Ok(count.map_or(0, |(count,)| unsigned(count)))
+}
+
+/// Stores addresses with their positions and wallet selectors, and the range's new size.
+pub(crate) fn add(
+    tx: &Tx<'_>,
+    chain: Chain,
+    range: i64,
+    derived: u32,
+    addresses: &[(u32, (String, String))],
+) -> Stored<()> {
+    let next = "UPDATE address_range SET scan = (SELECT max(scan) + 1 FROM address_range) \
+        WHERE id = ?1 AND needs_scan RETURNING scan";
+    let (scan,): (i64,) = row(tx, next, [range])?.unwrap_or_default();
+    // A deposit address may also be a possible change address.
+    let insert = "INSERT INTO address VALUES (?1, ?2, ?3, ?4, ?5, ?6) ON CONFLICT DO UPDATE \
+        SET account = ?3, range_id = ?4, position = ?5 \
+        WHERE (SELECT is_change FROM address_range WHERE id = address.range_id)";
+    let name = chain.to_string();
+    for (position, (address, account)) in addresses {
+        execute(tx, insert, params![name, address, account, range, position, scan])?;
+        if *position == 0 {
+            add_recipient(tx, chain, address)?;
+        }
+    }
+    execute(tx, "UPDATE address_range SET derived = ?2 WHERE id = ?1", params![range, derived])?;
+    Ok(())
+}
+
+/// Records that a range has all the addresses that `used` calls for, so later ones need no scan.
+/// Does nothing if `used` has risen meanwhile, because an old coin may have raised it.
+pub(crate) fn complete(tx: &Tx<'_>, range: i64, used: u32) -> Stored<()> {
+    let update = "UPDATE address_range SET needs_scan = 0 WHERE id = ?1 AND used = ?2";
+    execute(tx, update, params![range, used]).map(drop)
+}
+
+/// Returns the wallet selector of each address.
+pub(crate) fn load(
+    tx: &Tx<'_>,
+    chain: Chain,
+    ignored_wallets: &BTreeSet<String>,
+) -> Stored<HashMap<Address, String>> {
+    let select = "SELECT address, account FROM address WHERE chain = ?1";
+    let all: Vec<(String, String)> = rows(tx, select, [chain.to_string()])?;
+    let watched = all.into_iter().filter(|(_, it)| !ignored_wallets.contains(wallet_id(it)));
+    watched.map(|(address, it)| Ok((Address::parse(&address).map_err(storage)?, it))).collect()
+}
+
+/// Records a deposit to an address, so that the addresses beyond it are watched too. Those beyond
+/// an old coin may have old coins as well.
+pub(super) fn mark_used(tx: &Tx<'_>, chain: Chain, address: &str, is_old: bool) -> Stored<()> {
+    let update = "UPDATE address_range SET used = max(used, position + 1), needs_scan = needs_scan OR ?3 \
+        FROM address WHERE address.chain = ?1 AND address = ?2 AND id = range_id";
+    execute(tx, update, params![chain.to_string(), address, is_old]).map(drop)
+}
+
+/// Adds tokens, and returns all that were ever added.
+pub(crate) fn tokens(tx: &Tx<'_>, chain: Chain, new: &BTreeSet<Asset>) -> Stored<BTreeSet<Asset>> {
+    let chain = chain.to_string();
+    for asset in new {
+        execute(
+            tx,
+            "INSERT OR IGNORE INTO token VALUES (?1, ?2)",
+            params![chain, asset.to_string()],
+        )?;
+    }
+    let all: Vec<(String,)> = rows(tx, "SELECT asset FROM token WHERE chain = ?1", [chain])?;
+    all.iter().map(|(asset,)| Asset::parse(asset).map_err(storage)).collect()
+}
+
+/// Returns the part of an address that people compare. The prefix that all addresses of a kind
+/// share is not counted.
+fn appearance(address: &str) -> String {
+    let lower = address.to_ascii_lowercase();
+    let prefixes = ["0x", "bc1q", "bc1p", "tb1q", "tb1p", "bcrt1q", "bcrt1p"];
+    let rest = prefixes.iter().find_map(|prefix| lower.strip_prefix(prefix)).unwrap_or(&lower);
+    rest.chars().take(LEADING_CHARS).chain(rest.chars().rev().take(TRAILING_CHARS)).collect()
+}
+
+pub(super) fn add_recipient(tx: &Tx<'_>, chain: Chain, address: &str) -> Stored<()> {
+    let values = params![chain.to_string(), appearance(address), address];
+    execute(tx, "INSERT OR IGNORE INTO recipient VALUES (?1, ?2, ?3)", values).map(drop)
+}
+
+/// Adds the recipients on the policy's allow-list.
+pub(crate) fn add_recipients_of(tx: &Tx<'_>, chain: Chain, policy: &Document) -> Stored<()> {
+    let mut entries = policy.addresses().iter().filter(|entry| entry.chain == chain);
+    entries.try_for_each(|entry| add_recipient(tx, chain, &entry.to.to_string()))
+}
+
+/// Returns a known address that an unknown one resembles.
+pub(super) fn resembled(tx: &Tx<'_>, chain: Chain, address: &str) -> Stored<Option<String>> {
+    let select = "SELECT address FROM recipient WHERE chain = ?1 AND appearance = ?2 \
+        ORDER BY address = ?3 DESC LIMIT 1";
+    let found = row(tx, select, params![chain.to_string(), appearance(address), address])?;
+    Ok(found.map(|(known,): (String,)| known).filter(|known| known != address))
+}

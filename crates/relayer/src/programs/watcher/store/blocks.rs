@@ -1,0 +1,217 @@
+//! Each endpoint's view of its chain: blocks, the movements in them, finality and reorgs.
+
+use quorate_policy::chain::Chain;
+use rusqlite::params;
+use sha2::{Digest as _, Sha256};
+
+use super::{
+    Stored, Tx, addresses, coins, deposits, execute, outflows, queue, row, rows, unsigned,
+};
+use crate::{
+    chains::{
+        directory::Directory,
+        driver::Digest,
+        movement::{Block, Head, MovementKind},
+    },
+    programs::{
+        journal::{integer, storage},
+        watcher::events,
+    },
+};
+
+/// The final blocks that are kept for comparison with slower endpoints.
+const RETAINED_FINAL: u64 = 1_024;
+/// The most blocks that are kept of an endpoint that reports no finality.
+const MAX_RETAINED: u64 = 100_000;
+/// The shortest time between two events about one endpoint's disagreement.
+const DISAGREEMENT_INTERVAL_MS: u64 = 600_000;
+
+/// One follower's change to the journal.
+#[derive(Clone, Copy)]
+pub(crate) struct View<'a> {
+    pub(crate) follower: i64,
+    pub(crate) directory: &'a Directory,
+    pub(crate) now_ms: u64,
+}
+
+/// A follower's position.
+#[derive(Debug)]
+pub(crate) struct Cursor {
+    /// The lowest height that it has not read.
+    pub(crate) next: u64,
+    /// The hash of the last block that it has read.
+    pub(crate) tip: Option<String>,
+}
+
+/// Returns the ids of these endpoints' followers, and forgets all others.
+pub(crate) fn followers(tx: &Tx<'_>, endpoints: &[(Chain, String)]) -> Stored<Vec<i64>> {
+    let (last_old,) = row(tx, "SELECT coalesce(max(id), 0) FROM follower", [])?.unwrap_or((0,));
+    let upsert = "INSERT INTO follower (chain, endpoint) VALUES (?1, ?2) \
+        ON CONFLICT DO UPDATE SET endpoint = ?2 RETURNING id";
+    let mut ids = Vec::new();
+    for (chain, endpoint) in endpoints {
+        ids.extend(row(tx, upsert, params![chain.to_string(), endpoint])?.map(|(id,): (i64,)| id));
+    }
+    // A new endpoint starts where the slowest one is, even one that it replaces.
+    let inherit = "UPDATE follower SET next = (SELECT min(next) FROM follower AS other \
+        WHERE other.chain = follower.chain) WHERE next IS NULL RETURNING id";
+    for (id,) in rows(tx, inherit, [])? {
+        coins::inherit(tx, id, last_old)?;
+    }
+    for (id,) in rows::<(i64,)>(tx, "SELECT id FROM follower", [])? {
+        if !ids.contains(&id) {
+            for table in ["block", "coin", "sighting"] {
+                execute(tx, &format!("DELETE FROM {table} WHERE follower = ?1"), [id])?;
+            }
+            execute(tx, "DELETE FROM follower WHERE id = ?1", [id])?;
+        }
+    }
+    Ok(ids)
+}
+
+/// Returns a follower's position. One without a position starts at `start`.
+pub(crate) fn cursor(tx: &Tx<'_>, follower: i64, start: u64) -> Stored<Cursor> {
+    let begin = "UPDATE follower SET next = ?2 WHERE id = ?1 AND next IS NULL";
+    execute(tx, begin, params![follower, integer(start)])?;
+    let select = "SELECT next, (SELECT hash FROM block WHERE follower = id ORDER BY height DESC LIMIT 1) \
+        FROM follower WHERE id = ?1";
+    let (next, tip) =
+        row(tx, select, [follower])?.ok_or_else(|| storage("a follower is missing"))?;
+    Ok(Cursor { next: unsigned(next), tip })
+}
+
+pub(crate) fn hash_at(tx: &Tx<'_>, follower: i64, height: u64) -> Stored<Option<String>> {
+    let select = "SELECT hash FROM block WHERE follower = ?1 AND height = ?2";
+    Ok(row(tx, select, params![follower, integer(height)])?.map(|(hash,)| hash))
+}
+
+/// Adds a block that follows the follower's tip. `head` was read before the block.
+pub(crate) fn apply(tx: &Tx<'_>, view: View<'_>, block: &Block, head: &Head) -> Stored<()> {
+    let (chain, height) = (view.directory.chain, integer(block.height));
+    let insert = "INSERT OR IGNORE INTO movement (id, chain, body, state, seen_ms, due_ms, height, block) \
+        VALUES (?1, ?2, ?3, ?4, ?5, ?5, ?6, ?7)";
+    let (mut digest, mut ids) = (Sha256::new(), Vec::new());
+    for movement in &block.movements {
+        let (id, body) = (movement.id(chain), serde_json::to_string(movement).map_err(storage)?);
+        let is_deposit = movement.kind == MovementKind::Deposit;
+        let (state, now) = (if is_deposit { "pending" } else { "new" }, integer(view.now_ms));
+        execute(tx, insert, params![id, chain.to_string(), body, state, now, height, block.hash])?;
+        outflows::reopen_if_dropped(tx, &id, view.now_ms)?;
+        let values = params![id, view.follower, height, block.hash];
+        execute(tx, "INSERT OR REPLACE INTO sighting VALUES (?1, ?2, ?3, ?4)", values)?;
+        if is_deposit {
+            addresses::mark_used(tx, chain, &movement.address, false)?;
+        }
+        digest.update(id);
+        ids.push(id);
+    }
+    let (digest, scope) = (Digest::from(digest.finalize()), view.directory.scope());
+    let values = params![view.follower, height, block.hash, scope, digest];
+    execute(tx, "INSERT INTO block VALUES (?1, ?2, ?3, ?4, ?5)", values)?;
+    let differs = "SELECT endpoint FROM follower JOIN block ON follower = id \
+        WHERE chain = ?1 AND height = ?2 AND hash = ?3 AND scope = ?4 AND digest <> ?5";
+    let others = rows(tx, differs, params![chain.to_string(), height, block.hash, scope, digest])?;
+    if !others.is_empty() {
+        disagree(tx, view, others, block.height, "report different movements in the same block")?;
+    }
+    let advance = "UPDATE follower SET next = ?2 + 1, head = max(?2, ?3) WHERE id = ?1";
+    execute(tx, advance, params![view.follower, height, integer(head.height)])?;
+    let final_height = head.final_height.min(block.height);
+    ids.extend(finalize(tx, view, final_height)?);
+    let oldest = final_height.saturating_sub(RETAINED_FINAL);
+    let oldest = integer(oldest.max(block.height.saturating_sub(MAX_RETAINED)));
+    let prune = "DELETE FROM block WHERE follower = ?1 AND height < ?2";
+    execute(tx, prune, params![view.follower, oldest])?;
+    for id in &ids {
+        count_sightings(tx, view, id, false)?;
+        deposits::settle(tx, view, id)?;
+    }
+    Ok(())
+}
+
+fn final_height(tx: &Tx<'_>, follower: i64) -> Stored<u64> {
+    let found = row(tx, "SELECT final FROM follower WHERE id = ?1", [follower])?;
+    Ok(found.map_or(0, |(height,)| unsigned(height)))
+}
+
+/// Raises a follower's final height, and returns the movements that have become final for it.
+fn finalize(tx: &Tx<'_>, view: View<'_>, height: u64) -> Stored<Vec<Digest>> {
+    let before = final_height(tx, view.follower)?;
+    if height <= before {
+        return Ok(Vec::new());
+    }
+    let values = params![view.follower, integer(height)];
+    execute(tx, "UPDATE follower SET final = ?2 WHERE id = ?1", values)?;
+    let span = params![view.follower, integer(before), integer(height)];
+    let forks = "SELECT DISTINCT endpoint FROM block AS own \
+        JOIN follower ON chain = (SELECT chain FROM follower WHERE id = ?1) AND final >= own.height \
+        JOIN block AS other ON other.follower = id AND other.height = own.height \
+        WHERE own.follower = ?1 AND own.height > ?2 AND own.height <= ?3 AND other.hash <> own.hash";
+    let others = rows(tx, forks, span)?;
+    if !others.is_empty() {
+        disagree(tx, view, others, height, "have different final blocks")?;
+    }
+    let select =
+        "SELECT movement FROM sighting WHERE follower = ?1 AND height > ?2 AND height <= ?3";
+    Ok(rows(tx, select, span)?.into_iter().map(|(id,)| id).collect())
+}
+
+/// Removes a follower's newest block after a reorg.
+pub(crate) fn roll_back(tx: &Tx<'_>, view: View<'_>) -> Stored<()> {
+    let newest = "SELECT height FROM block WHERE follower = ?1 ORDER BY height DESC LIMIT 2";
+    let heights: Vec<(i64,)> = rows(tx, newest, [view.follower])?;
+    let Some(&(height,)) = heights.first() else { return Ok(()) };
+    if unsigned(height) <= final_height(tx, view.follower)? {
+        disagree(tx, view, Vec::new(), unsigned(height), "have replaced a block that was final")?;
+    }
+    // The new branch may have blocks at heights that the old one skipped.
+    let next = heights.get(1).map_or(height, |(parent,)| parent.saturating_add(1));
+    let rewind = "UPDATE follower SET next = ?2, final = min(final, ?2 - 1) WHERE id = ?1";
+    execute(tx, rewind, params![view.follower, next])?;
+    let place = params![view.follower, height];
+    execute(tx, "DELETE FROM block WHERE follower = ?1 AND height = ?2", place)?;
+    let unsee = "DELETE FROM sighting WHERE follower = ?1 AND height = ?2 RETURNING movement";
+    for (id,) in rows(tx, unsee, place)? {
+        count_sightings(tx, view, &id, true)?;
+        deposits::settle(tx, view, &id)?;
+    }
+    Ok(())
+}
+
+/// Updates whether a quorum reports a movement, and has it in a final block. Only a rollback clears
+/// these flags, so they outlast the replacement of endpoints.
+fn count_sightings(tx: &Tx<'_>, view: View<'_>, id: &Digest, is_rollback: bool) -> Stored<()> {
+    let count = "SELECT count(*), count(*) FILTER (WHERE height <= final) \
+        FROM sighting JOIN follower ON id = follower WHERE movement = ?1";
+    let counts: (u16, u16) = row(tx, count, [id])?.unwrap_or_default();
+    let [has_quorum, is_final] =
+        <[u16; 2]>::from(counts).map(|it| usize::from(it) >= view.directory.quorum);
+    // The change can settle a contested outflow, so its next check is due at once.
+    let update = "UPDATE movement SET has_quorum = ?2, is_final = ?2 AND (is_final OR ?3), due_ms = min(due_ms, ?4) WHERE id = ?1";
+    if has_quorum || is_rollback {
+        execute(tx, update, params![id, has_quorum, is_final, integer(view.now_ms)])?;
+    }
+    Ok(())
+}
+
+fn disagree(
+    tx: &Tx<'_>,
+    view: View<'_>,
+    others: Vec<(String,)>,
+    height: u64,
+    finding: &str,
+) -> Stored<()> {
+    let mark = "UPDATE follower SET disagreed_ms = ?2 WHERE id = ?1 AND disagreed_ms < ?3 RETURNING endpoint";
+    let due = integer(view.now_ms.saturating_sub(DISAGREEMENT_INTERVAL_MS));
+    let Some(own) = row(tx, mark, params![view.follower, integer(view.now_ms), due])? else {
+        return Ok(());
+    };
+    let endpoints = [own].into_iter().chain(others).map(|(name,)| name).collect();
+    queue(tx, &events::disagreement(view.directory.chain, endpoints, height, finding, view.now_ms))
+}
+
+/// Returns the time of the last disagreement on each chain.
+pub(crate) fn disagreements(tx: &Tx<'_>) -> Stored<Vec<(String, u64)>> {
+    let all = rows(tx, "SELECT chain, max(disagreed_ms) FROM follower GROUP BY chain", [])?;
+    Ok(all.into_iter().map(|(chain, ms)| (chain, unsigned(ms))).collect())
+}

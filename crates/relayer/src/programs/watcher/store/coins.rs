@@ -1,0 +1,100 @@
+//! The Bitcoin outputs of watched addresses, as one endpoint has shown them.
+
+use std::collections::HashMap;
+
+use quorate_policy::chain::{Address, Chain};
+use rusqlite::params;
+
+use super::{Stored, Tx, addresses, execute, row, rows, unsigned};
+use crate::programs::journal::{integer, storage};
+
+/// The blocks for which a spent coin is kept, in case a reorg restores it.
+const RETAINED_BLOCKS: u64 = 1_000;
+
+/// An output of a watched address.
+#[derive(Clone, Debug)]
+pub(crate) struct WatchedCoin {
+    pub(crate) outpoint: String,
+    pub(crate) address: Address,
+    pub(crate) value: u64,
+}
+
+/// Adds coins; `is_old` if they are from before their addresses were watched.
+pub(crate) fn add(
+    tx: &Tx<'_>,
+    chain: Chain,
+    follower: i64,
+    coins: &[WatchedCoin],
+    is_old: bool,
+) -> Stored<()> {
+    for coin in coins {
+        let address = coin.address.to_string();
+        let values = params![follower, coin.outpoint, address, integer(coin.value)];
+        execute(tx, "INSERT OR IGNORE INTO coin VALUES (?1, ?2, ?3, ?4, NULL)", values)?;
+        addresses::mark_used(tx, chain, &address, is_old)?;
+    }
+    Ok(())
+}
+
+/// Gives a new follower the coins that most of the previous ones, whose ids end at `last_old`, hold
+/// at its starting height. Its own scan finds only unspent coins, and so would miss a theft since
+/// that height.
+pub(super) fn inherit(tx: &Tx<'_>, follower: i64, last_old: i64) -> Stored<()> {
+    let copy = "WITH own AS (SELECT chain, next FROM follower WHERE id = ?1), \
+        donor AS (SELECT id FROM follower JOIN own USING (chain) WHERE id <= ?2) \
+        INSERT OR IGNORE INTO coin SELECT ?1, outpoint, address, value, NULL FROM coin \
+        WHERE follower IN donor AND (spent IS NULL OR spent >= (SELECT next FROM own)) \
+        GROUP BY outpoint, address, value HAVING 2 * count(*) > (SELECT count(*) FROM donor)";
+    execute(tx, copy, [follower, last_old]).map(drop)
+}
+
+/// Marks the inputs of the block at this height as spent, and returns those that are watched.
+pub(crate) fn spend(
+    tx: &Tx<'_>,
+    follower: i64,
+    height: u64,
+    inputs: Vec<String>,
+) -> Stored<HashMap<String, WatchedCoin>> {
+    // A block is read again after a reorg, which undoes its spends and all later ones.
+    let restore = "UPDATE coin SET spent = NULL WHERE follower = ?1 AND spent >= ?2";
+    execute(tx, restore, params![follower, integer(height)])?;
+    let old = integer(height.saturating_sub(RETAINED_BLOCKS));
+    execute(tx, "DELETE FROM coin WHERE follower = ?1 AND spent < ?2", params![follower, old])?;
+    let update =
+        "UPDATE coin SET spent = ?3 WHERE follower = ?1 AND outpoint = ?2 RETURNING address, value";
+    let mut spent = HashMap::new();
+    for outpoint in inputs {
+        let found: Option<(String, i64)> =
+            row(tx, update, params![follower, outpoint, integer(height)])?;
+        if let Some((address, value)) = found {
+            let (address, value) = (Address::parse(&address).map_err(storage)?, unsigned(value));
+            spent.insert(outpoint.clone(), WatchedCoin { outpoint, address, value });
+        }
+    }
+    Ok(spent)
+}
+
+/// Returns the addresses up to scan number `last` whose existing coins a follower has not looked up.
+pub(crate) fn unscanned(
+    tx: &Tx<'_>,
+    chain: Chain,
+    follower: i64,
+    last: u64,
+) -> Stored<Vec<Address>> {
+    let scanned = row(tx, "SELECT scanned FROM follower WHERE id = ?1", [follower])?;
+    let scanned = scanned.map_or(0, |(id,)| unsigned(id));
+    if scanned >= last {
+        return Ok(Vec::new());
+    }
+    // A new follower also lacks the coins of the addresses that needed no scan when they were added.
+    let select =
+        "SELECT address FROM address WHERE chain = ?1 AND (scan > ?2 OR ?2 = 0) AND scan <= ?3";
+    let all: Vec<(String,)> =
+        rows(tx, select, params![chain.to_string(), integer(scanned), integer(last)])?;
+    all.iter().map(|(address,)| Address::parse(address).map_err(storage)).collect()
+}
+
+pub(crate) fn set_scanned(tx: &Tx<'_>, follower: i64, last: u64) -> Stored<()> {
+    let update = "UPDATE follower SET scanned = ?2 WHERE id = ?1";
+    execute(tx, update, params![follower, integer(last)]).map(drop)
+}

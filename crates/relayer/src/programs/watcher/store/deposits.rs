@@ -1,0 +1,95 @@
+//! Derives a deposit's state from the endpoints that report it. One endpoint alone cannot have a
+//! customer credited, unless the quorum is one.
+
+use quorate_policy::chain::Address;
+use rusqlite::params;
+
+use super::{Stored, Tx, addresses, blocks::View, decode, execute, queue, row, rows, unsigned};
+use crate::{
+    chains::{driver::Digest, movement::Movement},
+    programs::watcher::events::{self, DepositFacts},
+};
+
+/// The endpoints that have a deposit in one block.
+struct Support {
+    block: String,
+    height: i64,
+    endpoints: usize,
+    final_endpoints: usize,
+    /// The lowest number of confirmations among them.
+    confirmations: u64,
+}
+
+fn support(tx: &Tx<'_>, id: &Digest) -> Stored<Vec<Support>> {
+    let select = "SELECT block, height, count(*), sum(height <= final), min(head + 1 - height) \
+        FROM sighting JOIN follower ON id = follower WHERE movement = ?1 GROUP BY block, height";
+    let all: Vec<(String, i64, u16, u16, i64)> = rows(tx, select, [id])?;
+    let read =
+        |(block, height, endpoints, final_endpoints, confirmations): (_, _, u16, u16, _)| Support {
+            block,
+            height,
+            endpoints: endpoints.into(),
+            final_endpoints: final_endpoints.into(),
+            confirmations: unsigned(confirmations),
+        };
+    Ok(all.into_iter().map(read).collect())
+}
+
+/// Queues the events for a change of a deposit's sightings. Does nothing for an outflow.
+pub(super) fn settle(tx: &Tx<'_>, view: View<'_>, id: &Digest) -> Stored<()> {
+    let select = "SELECT body, state, height, block FROM movement \
+        WHERE id = ?1 AND state IN ('pending', 'seen', 'confirmed')";
+    let found: Option<(String, String, i64, String)> = row(tx, select, [id])?;
+    let Some((body, before, mut height, mut block)) = found else { return Ok(()) };
+    let (movement, all, mut state) = (decode(&body)?, support(tx, id)?, before.as_str());
+    let emit = |event, height, block: &str, confirmations| {
+        let facts = facts(tx, view, &movement, (unsigned(height), block), confirmations)?;
+        queue(tx, &events::deposit(event, view.directory, &movement, facts, view.now_ms))
+    };
+    // One lying endpoint must not undo a confirmed deposit.
+    let needed = if state == "confirmed" { 1 } else { view.directory.quorum };
+    if state != "pending" && !all.iter().any(|it| it.block == block && it.endpoints >= needed) {
+        emit("deposit-reverted", height, &block, 0)?;
+        state = "pending";
+    }
+    let is_current = |it: &&Support| state == "pending" || it.block == block;
+    if let Some(it) = all.iter().filter(is_current).find(|it| it.endpoints >= view.directory.quorum)
+    {
+        (height, block) = (it.height, it.block.clone());
+        if state == "pending" {
+            emit("deposit-seen", height, &block, it.confirmations)?;
+            state = "seen";
+        }
+        if state == "seen" && it.final_endpoints >= view.directory.quorum {
+            emit("deposit-confirmed", height, &block, it.confirmations)?;
+            state = "confirmed";
+        }
+    }
+    let update = "UPDATE movement SET state = ?2, height = ?3, block = ?4 WHERE id = ?1";
+    execute(tx, update, params![id, state, height, block]).map(drop)
+}
+
+fn facts<'a>(
+    tx: &Tx<'_>,
+    View { directory, .. }: View<'_>,
+    movement: &'a Movement,
+    (height, block): (u64, &'a str),
+    confirmations: u64,
+) -> Stored<DepositFacts<'a>> {
+    let mut sender = movement.counterparties.first().map(String::as_str);
+    let (mut is_blocked, mut is_internal, mut resembles) = (false, false, None);
+    for text in &movement.counterparties {
+        let Ok(address) = Address::parse(text) else { continue };
+        is_internal |= directory.has(address);
+        if directory.blocked.contains(&address) {
+            (is_blocked, sender) = (true, Some(text.as_str()));
+        } else if resembles.is_none() && !directory.has(address) {
+            resembles = addresses::resembled(tx, directory.chain, text)?;
+            sender = if resembles.is_some() && !is_blocked { Some(text) } else { sender };
+        }
+    }
+    let marks =
+        [(is_blocked, "block_list"), (resembles.is_some(), "lookalike"), (is_internal, "internal")];
+    let marks = marks.into_iter().filter_map(|(applies, mark)| applies.then_some(mark)).collect();
+    Ok(DepositFacts { height, block, confirmations, sender, marks, resembles })
+}

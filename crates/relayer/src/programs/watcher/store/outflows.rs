@@ -1,0 +1,325 @@
+//! The states of outflows, and the index of the requests that may explain them.
+
+use std::collections::BTreeMap;
+
+use quorate_policy::chain::Chain;
+use rusqlite::params;
+
+use super::{Stored, Tx, addresses, decode, execute, queue, row, rows, unsigned};
+use crate::{
+    chains::{directory::Directory, driver::Digest, movement::Movement},
+    programs::{
+        journal::{integer, storage},
+        watcher::events::{self, OutflowEvent},
+    },
+};
+
+/// The most outflows that a task takes at once.
+const BATCH: u32 = 128;
+/// The time for which a movement is kept: a week.
+const RETENTION_MS: u64 = 7 * 86_400_000;
+const COLUMNS: &str = "id, chain, body, seen_ms, height, request, alerted_ms NOT NULL, \
+    is_partial * (SELECT created_ms FROM request_index)";
+/// The condition that an endpoint reports a movement, or that a quorum did before it was replaced.
+const IS_REPORTED: &str =
+    "(has_quorum OR EXISTS (SELECT 1 FROM sighting WHERE movement = movement.id))";
+
+/// A stored outflow.
+#[derive(Clone, Debug)]
+pub(crate) struct Outflow {
+    pub(crate) id: Digest,
+    pub(crate) chain: Chain,
+    pub(crate) movement: Movement,
+    pub(crate) seen_ms: u64,
+    pub(crate) height: u64,
+    pub(crate) request: Option<Digest>,
+    /// Whether an alert about it was raised.
+    pub(crate) is_alerted: bool,
+    /// The earliest time at which its request may have been signed. A request with an open part
+    /// that is older than the journal may have been used unseen.
+    pub(crate) signed_after_ms: u64,
+}
+
+/// A request in the index.
+#[derive(Clone, Debug)]
+pub(crate) struct IndexedRequest {
+    pub(crate) fingerprint: Digest,
+    pub(crate) id: Digest,
+    /// Its wallet selector.
+    pub(crate) sender: String,
+    pub(crate) key_id: Digest,
+    pub(crate) created_ms: u64,
+}
+
+/// A finding about an outflow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Finding {
+    /// This request may explain it; the nodes' logs decide.
+    Matched {
+        request: Digest,
+        is_partial: bool,
+    },
+    /// Enough nodes have logged their shares.
+    Signed,
+    /// The configuration expects its spender.
+    Expected,
+    /// It cannot be compared with a request.
+    Opaque,
+    Unsigned,
+    /// It is undecided, and is checked again at this time.
+    Postponed(u64),
+    /// It is undecided for too long.
+    Overdue,
+}
+
+fn select(tx: &Tx<'_>, condition: &str, values: impl rusqlite::Params) -> Stored<Vec<Outflow>> {
+    let sql = format!("SELECT {COLUMNS} FROM movement WHERE {condition} LIMIT {BATCH}");
+    type Columns = (Digest, String, String, i64, i64, Option<Digest>, bool, i64);
+    let read = |(id, chain, body, seen_ms, height, request, is_alerted, after): Columns| {
+        let (chain, movement) = (Chain::parse(&chain).map_err(storage)?, decode(&body)?);
+        let (seen_ms, height) = (unsigned(seen_ms), unsigned(height));
+        Ok(Outflow {
+            id,
+            chain,
+            movement,
+            seen_ms,
+            height,
+            request,
+            is_alerted,
+            signed_after_ms: unsigned(after),
+        })
+    };
+    rows(tx, &sql, values)?.into_iter().map(read).collect()
+}
+
+/// Returns the outflows in a state that are due, oldest first.
+pub(crate) fn due(tx: &Tx<'_>, state: &str, now_ms: u64) -> Stored<Vec<Outflow>> {
+    select(tx, "state = ?1 AND due_ms <= ?2 ORDER BY due_ms", params![state, integer(now_ms)])
+}
+
+/// Returns undecided outflows that were seen before this time and have raised no alert.
+pub(crate) fn overdue(tx: &Tx<'_>, before_ms: u64) -> Stored<Vec<Outflow>> {
+    let condition = "state IN ('new', 'matched') AND +seen_ms < ?1 AND +alerted_ms IS NULL";
+    select(tx, condition, [integer(before_ms)])
+}
+
+/// Returns the unsigned outflows of a chain that a quorum reports and that have no incident yet.
+pub(crate) fn unanswered(tx: &Tx<'_>, chain: Chain, quorum: usize) -> Stored<Vec<Outflow>> {
+    let condition = "state = 'unsigned' AND chain = ?1 \
+        AND (SELECT count(*) FROM sighting WHERE movement = movement.id) >= ?2";
+    select(tx, condition, params![chain.to_string(), u32::try_from(quorum).unwrap_or(u32::MAX)])
+}
+
+pub(crate) fn set_state(tx: &Tx<'_>, id: &Digest, state: &str) -> Stored<()> {
+    execute(tx, "UPDATE movement SET state = ?2 WHERE id = ?1", params![id, state]).map(drop)
+}
+
+/// Stores a finding and queues its event.
+pub(crate) fn record(
+    tx: &Tx<'_>,
+    directory: &Directory,
+    outflow: &Outflow,
+    finding: Finding,
+    now_ms: u64,
+) -> Stored<()> {
+    // Another task may have raised an alert, reached a verdict or withdrawn the request since the
+    // outflow was read.
+    let open = "id = ?1 AND state IN ('new', 'matched') AND request IS ?2";
+    let Some(outflow) = select(tx, open, params![outflow.id, outflow.request])?.pop() else {
+        return Ok(());
+    };
+    let (id, now) = (&outflow.id, integer(now_ms));
+    let event = match finding {
+        Finding::Matched { request, is_partial } => {
+            if is_partial {
+                if availability(tx, &request, id, directory.quorum)? != Availability::Free {
+                    return Ok(());
+                }
+                // A movement with a quorum takes the request from one without.
+                if row(tx, "SELECT has_quorum FROM movement WHERE id = ?1", [id])? == Some((true,))
+                {
+                    reopen(tx, &format!("request = ?1 AND {IS_REPORTED}"), &request, now_ms)?;
+                }
+            }
+            let update = "UPDATE movement SET state = 'matched', request = ?2, is_partial = ?3 WHERE id = ?1";
+            return execute(tx, update, params![id, request, is_partial]).map(drop);
+        }
+        Finding::Postponed(due_ms) => {
+            let update = "UPDATE movement SET due_ms = ?2 WHERE id = ?1";
+            return execute(tx, update, params![id, integer(due_ms)]).map(drop);
+        }
+        Finding::Signed | Finding::Expected => {
+            let state = if finding == Finding::Signed { "signed" } else { "expected" };
+            let update = "UPDATE movement SET state = ?2, alerted_ms = NULL WHERE id = ?1";
+            execute(tx, update, params![id, state])?;
+            let mut recipients = outflow.movement.counterparties.iter();
+            recipients.try_for_each(|it| addresses::add_recipient(tx, outflow.chain, it))?;
+            if !outflow.is_alerted {
+                return Ok(());
+            }
+            OutflowEvent::Verified
+        }
+        Finding::Overdue if outflow.is_alerted => return Ok(()),
+        Finding::Overdue => OutflowEvent::Unverified,
+        Finding::Opaque => set_state(tx, id, "opaque").map(|()| OutflowEvent::Unverified)?,
+        Finding::Unsigned => set_state(tx, id, "unsigned").map(|()| OutflowEvent::Unsigned)?,
+    };
+    if event != OutflowEvent::Verified {
+        execute(tx, "UPDATE movement SET alerted_ms = ?2 WHERE id = ?1", params![id, now])?;
+    }
+    let names = "SELECT endpoint FROM sighting JOIN follower ON id = follower WHERE movement = ?1";
+    let endpoints = rows(tx, names, [id])?.into_iter().map(|(name,)| name).collect();
+    queue(tx, &events::outflow(event, directory, &outflow, endpoints, now_ms))
+}
+
+/// Whether a request with an open part, which explains one movement only, can explain an outflow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Availability {
+    Free,
+    /// Another movement has claimed it. A reorg or a lying endpoint may be the cause.
+    Contested,
+    /// It explains another movement on the same branch of the chain.
+    Used,
+}
+
+fn availability(
+    tx: &Tx<'_>,
+    request: &Digest,
+    own: &Digest,
+    quorum: usize,
+) -> Stored<Availability> {
+    let select = format!("SELECT has_quorum FROM movement WHERE id = ?1 AND {IS_REPORTED}");
+    // The claim of a dropped movement binds nobody, and is checked again if the movement returns.
+    let Some((has_quorum,)): Option<(bool,)> = row(tx, &select, [own])? else {
+        return Ok(Availability::Free);
+    };
+    if row::<(u8,)>(tx, "SELECT 1 FROM used_request WHERE id = ?1", [request])?.is_some() {
+        return Ok(Availability::Used);
+    }
+    let select = format!(
+        "SELECT has_quorum, is_final, (SELECT count(*) FROM sighting AS theirs JOIN sighting AS ours USING (follower) \
+        WHERE theirs.movement = movement.id AND ours.movement = ?2) \
+        FROM movement WHERE request = ?1 AND id <> ?2 AND {IS_REPORTED}"
+    );
+    let judge = |(other_has_quorum, is_final, reporters_of_both): (bool, bool, u16)| {
+        if is_final || usize::from(reporters_of_both) >= quorum {
+            Availability::Used
+        } else if has_quorum && !other_has_quorum {
+            Availability::Free
+        } else {
+            Availability::Contested
+        }
+    };
+    let claims = rows(tx, &select, [request, own])?;
+    Ok(claims.into_iter().map(judge).max().unwrap_or(Availability::Free))
+}
+
+/// Withdraws the claim of a movement that all endpoints had dropped and that one reports again.
+/// Another movement may have used its request meanwhile.
+pub(super) fn reopen_if_dropped(tx: &Tx<'_>, id: &Digest, now_ms: u64) -> Stored<()> {
+    reopen(tx, &format!("id = ?1 AND NOT {IS_REPORTED}"), id, now_ms)
+}
+
+/// Has the outflows that meet a condition on `key` matched again, if their request has an open part.
+fn reopen(tx: &Tx<'_>, condition: &str, key: &Digest, now_ms: u64) -> Stored<()> {
+    let update = format!(
+        "UPDATE movement SET state = 'new', request = NULL, is_partial = 0, seen_ms = ?2, due_ms = ?2 \
+        WHERE {condition} AND is_partial AND +state IN ('matched', 'signed')"
+    );
+    execute(tx, &update, params![key, integer(now_ms)]).map(drop)
+}
+
+/// The indexed requests for an outflow's key that may explain it.
+#[derive(Debug, Default)]
+pub(crate) struct Candidates {
+    /// Newest first.
+    pub(crate) requests: Vec<IndexedRequest>,
+    /// Whether another one is contested.
+    pub(crate) is_contested: bool,
+}
+
+pub(crate) fn candidates(tx: &Tx<'_>, outflow: &Outflow, quorum: usize) -> Stored<Candidates> {
+    let Movement { exact, partial, ref address, .. } = outflow.movement;
+    let select = "SELECT id, sender, key_id, created_ms FROM request WHERE fingerprint = ?1 AND key_id = \
+        (SELECT key_id FROM address JOIN address_range ON id = range_id WHERE address.chain = ?2 AND address = ?3) \
+        ORDER BY created_ms DESC";
+    let mut found = Candidates::default();
+    for fingerprint in exact.into_iter().chain(partial) {
+        let values = params![fingerprint, outflow.chain.to_string(), address];
+        for (id, sender, key_id, created_ms) in rows(tx, select, values)? {
+            let created_ms = unsigned(created_ms);
+            let is_partial = Some(fingerprint) != exact;
+            match is_partial.then(|| availability(tx, &id, &outflow.id, quorum)).transpose()? {
+                None | Some(Availability::Free) => found.requests.push(IndexedRequest {
+                    fingerprint,
+                    id,
+                    sender,
+                    key_id,
+                    created_ms,
+                }),
+                Some(Availability::Contested) => found.is_contested = true,
+                Some(Availability::Used) => {}
+            }
+        }
+    }
+    Ok(found)
+}
+
+pub(crate) fn index(tx: &Tx<'_>, requests: &[IndexedRequest]) -> Stored<()> {
+    let insert = "INSERT OR IGNORE INTO request VALUES (?1, ?2, ?3, ?4, ?5)";
+    let add = |it: &IndexedRequest| {
+        execute(
+            tx,
+            insert,
+            params![it.fingerprint, it.id, it.sender, it.key_id, integer(it.created_ms)],
+        )
+    };
+    requests.iter().try_for_each(|request| add(request).map(drop))
+}
+
+/// Raises the time up to which requests are indexed, and returns it.
+pub(crate) fn indexed_until(tx: &Tx<'_>, at_least_ms: u64) -> Stored<u64> {
+    let raise = "UPDATE request_index SET indexed_ms = ?1 WHERE indexed_ms < ?1";
+    execute(tx, raise, [integer(at_least_ms)])?;
+    Ok(row(tx, "SELECT indexed_ms FROM request_index", [])?.map_or(0, |(ms,)| unsigned(ms)))
+}
+
+/// The numbers of a chain's outflows that need attention.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct OutflowCounts {
+    pub(crate) unsigned: u32,
+    pub(crate) unverified: u32,
+    pub(crate) undecided: u32,
+}
+
+/// Counts the undecided outflows, and the alerts since a time, by chain.
+pub(crate) fn counts(tx: &Tx<'_>, since_ms: u64) -> Stored<BTreeMap<String, OutflowCounts>> {
+    let mut all = BTreeMap::<String, OutflowCounts>::new();
+    let alerts = "SELECT chain, sum(state IN ('unsigned', 'answered')), sum(state NOT IN ('unsigned', 'answered')) \
+        FROM movement WHERE alerted_ms > ?1 GROUP BY chain";
+    for (chain, unsigned, unverified) in rows(tx, alerts, [integer(since_ms)])? {
+        all.insert(chain, OutflowCounts { unsigned, unverified, undecided: 0 });
+    }
+    let open =
+        "SELECT chain, count(*) FROM movement WHERE state IN ('new', 'matched') GROUP BY chain";
+    for (chain, undecided) in rows(tx, open, [])? {
+        all.entry(chain).or_default().undecided = undecided;
+    }
+    Ok(all)
+}
+
+/// Deletes old movements that every follower has passed.
+pub(crate) fn prune(tx: &Tx<'_>, now_ms: u64) -> Stored<()> {
+    let delete = "DELETE FROM movement WHERE seen_ms < ?1 AND state <> 'seen' AND NOT EXISTS \
+        (SELECT 1 FROM follower WHERE follower.chain = movement.chain AND next <= height) \
+        RETURNING id, CASE WHEN is_partial AND has_quorum THEN request END";
+    let old: Vec<(Digest, Option<Digest>)> =
+        rows(tx, delete, [integer(now_ms.saturating_sub(RETENTION_MS))])?;
+    for (id, used_request) in old {
+        execute(tx, "DELETE FROM sighting WHERE movement = ?1", [id])?;
+        if let Some(request) = used_request {
+            execute(tx, "INSERT OR IGNORE INTO used_request VALUES (?1)", [request])?;
+        }
+    }
+    Ok(())
+}

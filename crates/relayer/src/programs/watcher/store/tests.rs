@@ -1,0 +1,339 @@
+use std::{collections::BTreeSet, sync::Arc};
+
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, Chain},
+    document::Document,
+};
+
+use super::{
+    blocks::View,
+    outflows::{Finding, IndexedRequest},
+    *,
+};
+use crate::chains::{
+    directory::Directory,
+    movement::{Block, Head, MovementKind},
+};
+
+const CHAIN: Chain = Chain::Ethereum(1);
+const OWN: Address = Address::Ethereum([1; 20]);
+const KEY: [u8; 32] = [2; 32];
+const FINGERPRINT: [u8; 32] = [3; 32];
+const NOW_MS: u64 = 1_800_000_000_000;
+const HONEST: i64 = 1;
+const LIAR: i64 = 2;
+
+/// A journal with one address and two endpoints, both of which must report a deposit.
+struct Journal<'a> {
+    tx: Tx<'a>,
+    directory: Directory,
+}
+
+fn with_journal(test: impl FnOnce(&Journal<'_>)) {
+    let mut connection = rusqlite::Connection::open_in_memory().unwrap();
+    let tx = connection.transaction().unwrap();
+    tx.execute_batch(SCHEMA).unwrap();
+    let endpoints = ["honest", "liar"].map(|name| (CHAIN, name.to_owned()));
+    assert_eq!(blocks::followers(&tx, &endpoints).unwrap(), [HONEST, LIAR]);
+    let (range, ..) = addresses::range(&tx, CHAIN, "main", KEY, false, 1).unwrap();
+    addresses::add(&tx, CHAIN, range, 1, &[(0, (OWN.to_string(), "hot".to_owned()))]).unwrap();
+    let policy = include_bytes!("../../../../../../examples/policies/tiers.toml");
+    let directory = Directory {
+        chain: CHAIN,
+        quorum: 2,
+        accounts: Arc::new(addresses::load(&tx, CHAIN, &BTreeSet::new()).unwrap()),
+        tokens: BTreeSet::new(),
+        last_scan: 1,
+        policy: Arc::new(Document::parse(policy).unwrap()),
+        blocked: Arc::default(),
+    };
+    test(&Journal { tx, directory });
+}
+
+fn movement(kind: MovementKind, transaction: &str) -> Movement {
+    let value = (Asset::Native, Amount::from_u64(5));
+    Movement { partial: Some(FINGERPRINT), ..Movement::new(kind, OWN, transaction, value, []) }
+}
+
+impl Journal<'_> {
+    const fn view(&self, follower: i64) -> View<'_> {
+        View { follower, directory: &self.directory, now_ms: NOW_MS }
+    }
+
+    /// Adds a block; its parent is final.
+    fn add(&self, follower: i64, height: u64, movements: &[&Movement]) {
+        let (hash, parent_height) = (height.to_string(), height.saturating_sub(1));
+        let movements = movements.iter().copied().cloned().collect();
+        let block = Block { height, hash, parent: String::new(), parent_height, movements };
+        let head = Head { height, hash: None, final_height: parent_height };
+        blocks::apply(&self.tx, self.view(follower), &block, &head).unwrap();
+    }
+
+    fn take_events(&self) -> String {
+        let events = queued(&self.tx).unwrap();
+        dequeue(&self.tx, i64::MAX).unwrap();
+        Vec::from_iter(events.iter().filter_map(|(_, entry)| entry.text("event"))).join(" ")
+    }
+
+    fn index(&self, key_id: [u8; 32]) {
+        let (id, sender) = (key_id, "hot".to_owned());
+        let request =
+            IndexedRequest { fingerprint: FINGERPRINT, id, sender, key_id, created_ms: 0 };
+        outflows::index(&self.tx, &[request]).unwrap();
+    }
+
+    /// Matches the only new outflow to a request if there is one, and returns whether there is;
+    /// `None` if that is undecided.
+    fn judge(&self) -> Option<bool> {
+        let [outflow] = &outflows::due(&self.tx, "new", NOW_MS).unwrap()[..] else {
+            panic!("not one")
+        };
+        let found = outflows::candidates(&self.tx, outflow, 2).unwrap();
+        if found.is_contested {
+            return None;
+        }
+        let matched =
+            found.requests.first().map(|it| Finding::Matched { request: it.id, is_partial: true });
+        let finding = matched.unwrap_or(Finding::Unsigned);
+        outflows::record(&self.tx, &self.directory, outflow, finding, NOW_MS).unwrap();
+        Some(matched.is_some())
+    }
+
+    fn roll_back(&self, follower: i64) {
+        blocks::roll_back(&self.tx, self.view(follower)).unwrap();
+    }
+
+    fn would_freeze(&self) -> bool {
+        !outflows::unanswered(&self.tx, CHAIN, 2).unwrap().is_empty()
+    }
+}
+
+#[test]
+fn one_endpoint_neither_confirms_nor_reverts_a_deposit() {
+    with_journal(|journal| {
+        let [real, forged] = ["real", "forged"].map(|it| movement(MovementKind::Deposit, it));
+        journal.add(LIAR, 1, &[&real, &forged]);
+        journal.add(LIAR, 2, &[]);
+        assert_eq!(journal.take_events(), "");
+        journal.add(HONEST, 1, &[&real]);
+        assert_eq!(journal.take_events(), "endpoints-disagree deposit-seen");
+        journal.add(HONEST, 2, &[]);
+        assert_eq!(journal.take_events(), "deposit-confirmed");
+        for _ in 0..2 {
+            journal.roll_back(LIAR);
+        }
+        assert_eq!(journal.take_events(), "endpoints-disagree");
+    });
+}
+
+#[test]
+fn a_request_with_an_open_part_explains_one_outflow_of_its_own_key() {
+    with_journal(|journal| {
+        let judge = |height, name| {
+            for follower in [HONEST, LIAR] {
+                journal.add(follower, height, &[&movement(MovementKind::Allowance, name)]);
+            }
+            journal.judge().unwrap()
+        };
+        journal.index([9; 32]);
+        assert!(!judge(1, "with the request of another key"));
+        journal.index(KEY);
+        assert!(judge(2, "first use") && !judge(3, "second use") && journal.would_freeze());
+        outflows::prune(&journal.tx, u64::MAX).unwrap();
+        assert!(!judge(4, "after the first use is pruned"));
+    });
+}
+
+#[test]
+fn a_lying_endpoint_cannot_use_up_a_request_and_cause_a_freeze() {
+    with_journal(|journal| {
+        let [forged, real] = ["forged", "real"].map(|it| movement(MovementKind::Allowance, it));
+        journal.index(KEY);
+        journal.add(LIAR, 1, &[&forged]);
+        assert_eq!(journal.judge(), Some(true));
+        journal.add(HONEST, 2, &[&real]);
+        assert_eq!(journal.judge(), None);
+        journal.add(LIAR, 2, &[&real]);
+        let forged_claim = outflows::due(&journal.tx, "matched", NOW_MS).unwrap().pop().unwrap();
+        assert_eq!(journal.judge(), Some(true));
+        // The verdict on the displaced claim arrives late.
+        outflows::record(&journal.tx, &journal.directory, &forged_claim, Finding::Signed, NOW_MS)
+            .unwrap();
+        assert_eq!((journal.judge(), journal.would_freeze()), (None, false));
+    });
+}
+
+#[test]
+fn a_reorg_that_replaces_the_use_of_a_request_raises_nothing() {
+    with_journal(|journal| {
+        let [old, new] = ["old", "new"].map(|it| movement(MovementKind::Allowance, it));
+        journal.index(KEY);
+        for follower in [HONEST, LIAR] {
+            journal.add(follower, 1, &[&old]);
+        }
+        assert_eq!(journal.judge(), Some(true));
+        for (follower, verdict) in [(HONEST, None), (LIAR, Some(true))] {
+            journal.roll_back(follower);
+            journal.add(follower, 1, &[&new]);
+            assert_eq!((journal.judge(), journal.would_freeze()), (verdict, false));
+        }
+    });
+}
+
+#[test]
+fn a_replay_freezes_after_the_endpoints_are_replaced() {
+    with_journal(|journal| {
+        let [first, replay] = ["first", "replay"].map(|it| movement(MovementKind::Allowance, it));
+        journal.index(KEY);
+        for follower in [HONEST, LIAR] {
+            journal.add(follower, 1, &[&first]);
+            journal.add(follower, 2, &[]);
+        }
+        assert_eq!(journal.judge(), Some(true));
+        for follower in
+            blocks::followers(&journal.tx, &["a", "b"].map(|it| (CHAIN, it.into()))).unwrap()
+        {
+            journal.add(follower, 3, &[&replay]);
+        }
+        assert_eq!((journal.judge(), journal.would_freeze()), (Some(false), true));
+    });
+}
+
+#[test]
+fn an_endpoint_that_stalls_on_the_old_branch_causes_no_freeze() {
+    with_journal(|journal| {
+        let [old, new] = ["old", "new"].map(|it| movement(MovementKind::Allowance, it));
+        let endpoints = ["honest", "liar", "stalled"].map(|it| (CHAIN, it.into()));
+        journal.index(KEY);
+        for follower in blocks::followers(&journal.tx, &endpoints).unwrap() {
+            journal.add(follower, 1, &[&old]);
+        }
+        assert_eq!(journal.judge(), Some(true));
+        for follower in [HONEST, LIAR] {
+            journal.roll_back(follower);
+            journal.add(follower, 1, &[]);
+            journal.add(follower, 2, &[&new]);
+        }
+        assert_eq!(journal.judge(), Some(true));
+        outflows::prune(&journal.tx, u64::MAX).unwrap();
+        assert!(!journal.would_freeze());
+    });
+}
+
+#[test]
+fn a_dropped_outflow_is_judged_again_when_it_returns() {
+    with_journal(|journal| {
+        let replays = ["first", "second"].map(|it| movement(MovementKind::Allowance, it));
+        journal.index(KEY);
+        for replay in &replays {
+            journal.add(LIAR, 1, &[replay]);
+            assert_eq!(journal.judge(), Some(true));
+            journal.roll_back(LIAR);
+        }
+        for (height, replay) in (1..).zip(&replays) {
+            for follower in [HONEST, LIAR] {
+                journal.add(follower, height, &[replay]);
+            }
+            assert_eq!(journal.judge(), Some(height == 1));
+        }
+        assert!(journal.would_freeze());
+    });
+}
+
+#[test]
+fn addresses_that_may_have_old_coins_are_scanned() {
+    with_journal(|journal| {
+        let tx = &journal.tx;
+        let text = |byte: u8| Address::Ethereum([byte; 20]).to_string();
+        let last_scan = || addresses::last_scan(tx, CHAIN).unwrap();
+        let unscanned =
+            |follower| coins::unscanned(tx, CHAIN, follower, last_scan()).unwrap().len();
+        // Adds an address, and returns whether it is scanned.
+        let extend = |byte: u8, lookahead, old_coin_meanwhile: Option<u8>| {
+            coins::set_scanned(tx, HONEST, last_scan()).unwrap();
+            let (range, _, used) =
+                addresses::range(tx, CHAIN, "main", KEY, false, lookahead).unwrap();
+            let added = [(byte.into(), (text(byte), "hot".into()))];
+            addresses::add(tx, CHAIN, range, byte.into(), &added).unwrap();
+            if let Some(byte) = old_coin_meanwhile {
+                addresses::mark_used(tx, CHAIN, &text(byte), true).unwrap();
+            }
+            addresses::complete(tx, range, used).unwrap();
+            unscanned(HONEST) == 1
+        };
+        assert!(extend(2, 1, None));
+        for (is_old, byte) in [(false, 3), (true, 4)] {
+            addresses::mark_used(tx, CHAIN, &OWN.to_string(), is_old).unwrap();
+            assert_eq!(extend(byte, 1, None), is_old);
+        }
+        assert!(extend(5, 2, None) && !extend(6, 2, None), "after a rise of the lookahead");
+        assert!(!extend(7, 2, Some(6)) && extend(8, 2, None), "after a coin found meanwhile");
+        assert_eq!(unscanned(LIAR), 8, "a new endpoint scans all");
+    });
+}
+
+#[test]
+fn a_new_endpoint_inherits_the_coins_that_most_old_ones_hold() {
+    with_journal(|journal| {
+        let tx = &journal.tx;
+        let coin =
+            |name: &str| coins::WatchedCoin { outpoint: name.to_owned(), address: OWN, value: 5 };
+        let spend = |follower, height, names: &[&str]| {
+            let inputs = names.iter().map(ToString::to_string).collect();
+            BTreeSet::from_iter(coins::spend(tx, follower, height, inputs).unwrap().into_keys())
+        };
+        for follower in [HONEST, LIAR] {
+            coins::add(tx, CHAIN, follower, &["spent", "unspent", "recent"].map(coin), true)
+                .unwrap();
+            spend(follower, 1, &["spent"]);
+            journal.add(follower, 1, &[]);
+        }
+        coins::add(tx, CHAIN, LIAR, &[coin("planted")], true).unwrap();
+        // The new endpoint starts at the slower one's height, and reads this block again.
+        spend(HONEST, 2, &["recent"]);
+        journal.add(HONEST, 2, &[]);
+        // The first replacement never scans.
+        blocks::followers(tx, &[(CHAIN, "mistyped".into())]).unwrap();
+        let new = blocks::followers(tx, &[(CHAIN, "new".into())]).unwrap()[0];
+        let found = spend(new, 2, &["spent", "unspent", "recent", "planted"]);
+        assert_eq!(Vec::from_iter(found), ["recent", "unspent"]);
+    });
+}
+
+#[test]
+fn the_only_endpoint_that_has_answered_cannot_plant_coins() {
+    with_journal(|journal| {
+        let (tx, outpoint) = (&journal.tx, "planted".to_owned());
+        let coin = coins::WatchedCoin { outpoint: outpoint.clone(), address: OWN, value: 5 };
+        coins::add(tx, CHAIN, LIAR, &[coin], true).unwrap();
+        journal.add(LIAR, 1, &[]);
+        blocks::followers(tx, &["honest", "liar"].map(|it| (CHAIN, it.into()))).unwrap();
+        assert!(coins::spend(tx, HONEST, 2, vec![outpoint]).unwrap().is_empty());
+    });
+}
+
+#[test]
+fn an_undecided_outflow_is_reported_once_and_then_cleared() {
+    with_journal(|journal| {
+        journal.add(HONEST, 1, &[&movement(MovementKind::Transaction, "slow")]);
+        assert!(outflows::overdue(&journal.tx, NOW_MS).unwrap().is_empty());
+        let outflow = outflows::overdue(&journal.tx, u64::MAX).unwrap().pop().unwrap();
+        for finding in [Finding::Overdue, Finding::Overdue, Finding::Signed, Finding::Unsigned] {
+            outflows::record(&journal.tx, &journal.directory, &outflow, finding, NOW_MS).unwrap();
+        }
+        assert_eq!(journal.take_events(), "outflow-unverified outflow-verified");
+        assert!(outflows::counts(&journal.tx, 0).unwrap().is_empty());
+    });
+}
+
+#[test]
+fn a_wallet_keeps_its_first_key_until_the_operator_allows_another() {
+    with_journal(|journal| {
+        let is_pinned = |key: u8, may_change| {
+            addresses::has_pinned_key(&journal.tx, "hot", &[key], may_change).unwrap()
+        };
+        assert!(is_pinned(1, false) && !is_pinned(2, false) && is_pinned(1, false));
+        assert!(is_pinned(2, true) && is_pinned(2, false) && !is_pinned(1, false));
+    });
+}
