@@ -15,5 +15,6 @@ pub(crate) mod initiator;
 pub(crate) mod journal;
 mod loopback;
 mod metrics;
+mod revocation;
 pub(crate) mod service;
 pub(crate) mod settings;

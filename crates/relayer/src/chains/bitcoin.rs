@@ -24,7 +24,7 @@ use quorate_policy::{
     chain::{Address, Asset, Chain},
 };
 
-pub(crate) use self::blocks::BitcoinBlocks;
+pub(crate) use self::blocks::{BitcoinBlocks, WatchedCoin};
 use self::{
     coins::CoinSet,
     node::{BlockId, Node},

@@ -5,21 +5,22 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `directory` | the watched addresses and tokens |
-//! | `follower` | reads one endpoint's blocks, and handles reorgs |
+//! | `follower`, `coin_tracker` | reads one endpoint's blocks, and handles reorgs |
 //! | `requests`, `verification` | finds an outflow's request, and checks the nodes' logs |
 //! | `response` | freezes and opens an incident |
 //! | `allowances` | reports allowances to the console, and revokes them |
 //! | `events`, `metrics`, `store` | output and durable state |
 
 mod allowances;
-pub(crate) mod directory;
+mod coin_tracker;
+mod directory;
 mod events;
 pub(crate) mod follower;
 mod metrics;
 mod requests;
 mod response;
 pub(crate) mod settings;
-pub(crate) mod store;
+mod store;
 mod verification;
 
 use std::{convert::Infallible, path::Path, pin::pin, sync::Arc, time::Duration};

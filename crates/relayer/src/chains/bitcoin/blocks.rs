@@ -2,29 +2,28 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use ::bitcoin::{OutPoint, PublicKey, Script, ScriptBuf, Transaction, TxIn, script::Instruction};
+use ::bitcoin::{
+    BlockHash, OutPoint, PublicKey, Script, ScriptBuf, Transaction, TxIn, script::Instruction,
+};
 use quorate_policy::chain::{Address, Asset, BitcoinAddress, BitcoinScript, Chain};
 
 use super::{DEFAULT_CONFIRMATIONS, node::Node, scan::MAX_SCRIPTS};
-use crate::{
-    chains::{
-        directory::Directory,
-        movement::{Block, Head, Movement, MovementKind, fingerprint},
-        rpc::{Endpoint, Endpoints, RpcError},
-    },
-    programs::{
-        journal::Database,
-        watcher::{
-            StepError,
-            store::coins::{self, WatchedCoin},
-        },
-    },
+use crate::chains::{
+    directory::Directory,
+    movement::{Block, Head, Movement, MovementKind, fingerprint},
+    rpc::{Endpoint, Endpoints, RpcError},
 };
-
-const LOG_TARGET: &str = "quorate_relayer::bitcoin::blocks";
 
 /// The most senders or recipients that are kept of one transaction.
 const MAX_COUNTERPARTIES: usize = 256;
+
+/// An output of a watched address.
+#[derive(Clone, Debug)]
+pub(crate) struct WatchedCoin {
+    pub(crate) outpoint: String,
+    pub(crate) address: Address,
+    pub(crate) value: u64,
+}
 
 pub(super) fn address_of(chain: Chain, script: &Script) -> Option<Address> {
     let Chain::Bitcoin(network) = chain else { return None };
@@ -122,19 +121,12 @@ fn movements_of(
 pub(crate) struct BitcoinBlocks {
     node: Node,
     confirmations: u64,
-    database: Database,
-    follower: i64,
 }
 
 impl BitcoinBlocks {
-    pub(crate) fn new(
-        endpoint: Endpoint,
-        confirmations: Option<u64>,
-        database: Database,
-        follower: i64,
-    ) -> Self {
+    pub(crate) fn new(endpoint: Endpoint, confirmations: Option<u64>) -> Self {
         let confirmations = confirmations.unwrap_or(DEFAULT_CONFIRMATIONS);
-        Self { node: Node::new(Endpoints::only(endpoint)), confirmations, database, follower }
+        Self { node: Node::new(Endpoints::only(endpoint)), confirmations }
     }
 
     pub(crate) async fn head(&self) -> Result<Head, RpcError> {
@@ -143,77 +135,94 @@ impl BitcoinBlocks {
         Ok(Head { height: tip.height, hash: Some(tip.hash.to_string()), final_height })
     }
 
-    /// Looks up the coins that the addresses had before they were watched.
-    pub(crate) async fn find_existing_coins(&self, directory: &Directory) -> Result<(), StepError> {
-        let (follower, chain, last) = (self.follower, directory.chain, directory.last_scan);
-        let new =
-            self.database.transact(move |tx| coins::unscanned(tx, chain, follower, last)).await?;
-        if new.is_empty() {
-            return Ok(());
-        }
-        let scripts: Vec<ScriptBuf> = new.iter().filter_map(script_of).collect();
-        tracing::info!(
-            target: LOG_TARGET,
-            %chain,
-            addresses = scripts.len(),
-            "looking up existing coins"
-        );
-        for part in scripts.chunks(MAX_SCRIPTS) {
-            let part: Vec<&Script> = part.iter().map(ScriptBuf::as_script).collect();
-            let mut found = Vec::new();
-            for (script, own) in self.node.scan(&part).await?.1 {
-                let Some(address) = address_of(chain, &script) else { continue };
-                found.extend(own.iter().map(|it| WatchedCoin {
-                    outpoint: it.outpoint.to_string(),
-                    address,
-                    value: it.value,
-                }));
-            }
-            self.database.transact(move |tx| coins::add(tx, chain, follower, &found, true)).await?;
-        }
-        Ok(self.database.transact(move |tx| coins::set_scanned(tx, follower, last)).await?)
+    /// Prepares to look up the unspent coins of addresses.
+    pub(crate) fn coin_scan(&self, chain: Chain, addresses: &[Address]) -> CoinScan<'_> {
+        let scripts: Vec<ScriptBuf> = addresses.iter().filter_map(script_of).collect();
+        CoinScan { node: &self.node, chain, scripts: scripts.into_iter() }
     }
 
-    /// Reads a block. Blocks must be read in order, because each adds the coins that later ones spend.
-    pub(crate) async fn block(
-        &self,
-        height: u64,
-        directory: &Directory,
-    ) -> Result<Block, StepError> {
+    pub(crate) async fn block(&self, height: u64) -> Result<BitcoinBlock, RpcError> {
         let hash = self.node.hash_at(height).await?;
-        let block = self.node.block(hash).await?;
-        let (follower, chain) = (self.follower, directory.chain);
-        let (mut created, mut inputs) = (Vec::new(), Vec::new());
-        for tx in &block.txdata {
+        Ok(BitcoinBlock { height, hash, content: self.node.block(hash).await? })
+    }
+}
+
+/// A search for the unspent coins of addresses, in batches that one call can hold.
+pub(crate) struct CoinScan<'a> {
+    node: &'a Node,
+    chain: Chain,
+    scripts: std::vec::IntoIter<ScriptBuf>,
+}
+
+impl CoinScan<'_> {
+    pub(crate) fn remaining_addresses(&self) -> usize {
+        self.scripts.len()
+    }
+
+    /// Returns the coins of the next batch of addresses, or `None` after the last.
+    pub(crate) async fn next_batch(&mut self) -> Result<Option<Vec<WatchedCoin>>, RpcError> {
+        let batch: Vec<ScriptBuf> = self.scripts.by_ref().take(MAX_SCRIPTS).collect();
+        if batch.is_empty() {
+            return Ok(None);
+        }
+        let scripts: Vec<&Script> = batch.iter().map(ScriptBuf::as_script).collect();
+        let mut found = Vec::new();
+        for (script, coins) in self.node.scan(&scripts).await?.1 {
+            let Some(address) = address_of(self.chain, &script) else { continue };
+            found.extend(coins.iter().map(|it| WatchedCoin {
+                outpoint: it.outpoint.to_string(),
+                address,
+                value: it.value,
+            }));
+        }
+        Ok(Some(found))
+    }
+}
+
+/// A downloaded block. An input names only an outpoint, so the caller must track the watched coins
+/// to learn the block's movements.
+pub(crate) struct BitcoinBlock {
+    height: u64,
+    hash: BlockHash,
+    content: ::bitcoin::Block,
+}
+
+impl BitcoinBlock {
+    /// Returns its outputs to watched addresses.
+    pub(crate) fn created_coins(&self, directory: &Directory) -> Vec<WatchedCoin> {
+        let mut created = Vec::new();
+        for tx in &self.content.txdata {
             let mut txid = None;
             for (vout, output) in (0..=u32::MAX).zip(&tx.output) {
-                if let Some(address) =
-                    address_of(chain, &output.script_pubkey).filter(|it| directory.has(*it))
-                {
-                    let outpoint =
-                        OutPoint::new(*txid.get_or_insert_with(|| tx.compute_txid()), vout);
-                    created.push(WatchedCoin {
-                        outpoint: outpoint.to_string(),
-                        address,
-                        value: output.value.to_sat(),
-                    });
-                }
+                let address = address_of(directory.chain, &output.script_pubkey);
+                let Some(address) = address.filter(|it| directory.has(*it)) else { continue };
+                let txid = *txid.get_or_insert_with(|| tx.compute_txid());
+                let outpoint = OutPoint::new(txid, vout).to_string();
+                created.push(WatchedCoin { outpoint, address, value: output.value.to_sat() });
             }
-            inputs.extend(tx.input.iter().map(|input| input.previous_output.to_string()));
         }
-        let update = self.database.transact(move |tx| {
-            coins::add(tx, chain, follower, &created, false)?;
-            coins::spend(tx, follower, height, inputs)
-        });
-        let spent = update.await?;
-        let movements =
-            block.txdata.iter().flat_map(|tx| movements_of(directory, tx, &spent)).collect();
-        Ok(Block {
-            height,
-            hash: hash.to_string(),
-            parent: block.header.prev_blockhash.to_string(),
-            parent_height: height.saturating_sub(1),
-            movements,
-        })
+        created
+    }
+
+    /// Returns the outpoints of all its inputs.
+    pub(crate) fn spent_outpoints(&self) -> Vec<String> {
+        let inputs = self.content.txdata.iter().flat_map(|tx| &tx.input);
+        inputs.map(|input| input.previous_output.to_string()).collect()
+    }
+
+    /// Finds its movements. `spent` holds the watched coins that it spends, by outpoint.
+    pub(crate) fn with_movements(
+        &self,
+        directory: &Directory,
+        spent: &HashMap<String, WatchedCoin>,
+    ) -> Block {
+        let transactions = self.content.txdata.iter();
+        Block {
+            height: self.height,
+            hash: self.hash.to_string(),
+            parent: self.content.header.prev_blockhash.to_string(),
+            parent_height: self.height.saturating_sub(1),
+            movements: transactions.flat_map(|tx| movements_of(directory, tx, spent)).collect(),
+        }
     }
 }

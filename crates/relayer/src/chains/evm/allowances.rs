@@ -4,7 +4,6 @@
 use std::{
     collections::BTreeSet,
     sync::{Mutex, PoisonError},
-    time::Duration,
 };
 
 use alloy_primitives::{
@@ -14,7 +13,7 @@ use alloy_primitives::{
 use alloy_rpc_types_eth::BlockNumberOrTag;
 use alloy_sol_types::{SolCall as _, SolEvent, sol};
 use futures_util::{StreamExt as _, future::join_all, stream};
-use quorate_client::{Client, RequestId, admin::Wallet};
+use quorate_client::admin::Wallet;
 use quorate_policy::{
     amount::Amount,
     chain::{Address as ChainAddress, Asset, Chain},
@@ -37,7 +36,6 @@ use crate::{
         rpc::{Endpoint, Endpoints, RpcError},
         tokens::known_tokens,
     },
-    programs::initiator::{Initiator, RepeatableRequest},
     time::now_ms,
 };
 
@@ -120,6 +118,14 @@ pub struct AllowanceList {
     pub allowances: Vec<Allowance>,
     /// The number of candidates of unknown tokens that were not read, at least.
     pub omitted: usize,
+}
+
+/// An unsigned transaction that revokes an allowance.
+pub(crate) struct RevocationDraft<'a> {
+    /// The selector of the sending wallet.
+    pub(crate) wallet: &'a str,
+    pub(crate) nonce: u64,
+    pub(crate) raw_tx: Vec<u8>,
 }
 
 /// A candidate: an allowance that an event has named.
@@ -353,19 +359,12 @@ impl Allowances {
         Ok(list)
     }
 
-    /// Has a revocation signed under the policy and broadcasts it. Returns its request and its
-    /// transaction hash. Repeating the call continues a request that waits for approvals.
-    ///
-    /// # Errors
-    /// The call would fail, its fee is above the wallet's, or it is not signed in time.
-    pub async fn revoke(
+    /// Builds the transaction that revokes an allowance, within the wallet's `max_fee`.
+    pub(crate) async fn draft_revocation(
         &self,
-        client: &Client,
         policy: &Document,
-        initiator: &Initiator,
         allowance: &Allowance,
-        patience: Duration,
-    ) -> Result<(RequestId, String), ChainError> {
+    ) -> Result<RevocationDraft<'_>, ChainError> {
         let (reader, call) = (&self.reader, allowance.grant.revocation());
         let height = reader.height().await?;
         let gas = match reader.simulate(&call, height).await? {
@@ -383,15 +382,13 @@ impl Allowances {
         let too_high = "the fee would exceed the wallet's max_fee; try again when fees are lower";
         let fees = fees.ok_or_else(|| ChainError::Invalid(too_high.to_owned()))?;
         let nonce = reader.nonce(BlockNumberOrTag::Pending).await?;
-        let request = RepeatableRequest {
-            wallet: &self.wallet.id,
-            raw_tx: UnsignedTransaction { nonce, gas, fees, call }.encode(self.chain_id),
-            kind: "revoke",
-            purpose: format!("{} {nonce}", allowance.id()),
-        };
-        let id = initiator.submit_or_resume(client, request).await?;
-        let signed = client.wait(id, patience).await?.signed_tx().to_vec();
-        reader.endpoints.any(|it| super::broadcast(it, signed.clone())).await?;
-        Ok((id, transaction_hash(Chain::Ethereum(self.chain_id), &signed).unwrap_or_default()))
+        let raw_tx = UnsignedTransaction { nonce, gas, fees, call }.encode(self.chain_id);
+        Ok(RevocationDraft { wallet: &self.wallet.id, nonce, raw_tx })
+    }
+
+    /// Broadcasts a signed revocation and returns its transaction hash.
+    pub(crate) async fn broadcast(&self, signed: &[u8]) -> Result<String, RpcError> {
+        self.reader.endpoints.any(|it| super::broadcast(it, signed.to_vec())).await?;
+        Ok(transaction_hash(Chain::Ethereum(self.chain_id), signed).unwrap_or_default())
     }
 }

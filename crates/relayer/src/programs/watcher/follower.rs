@@ -8,6 +8,7 @@ use quorate_policy::chain::{Chain, Family};
 
 use super::{
     StepError, Task, Wait, Watcher,
+    coin_tracker::CoinTracker,
     metrics::WatcherMetrics,
     store::blocks::{self, View},
 };
@@ -36,7 +37,7 @@ const MAX_HEIGHT: u64 = 1 << 53;
 const PREFETCH: usize = 4;
 
 enum Source {
-    Bitcoin(BitcoinBlocks),
+    Bitcoin(CoinTracker),
     Evm(EvmBlocks),
     Solana(SolanaBlocks),
 }
@@ -49,7 +50,7 @@ pub(crate) const fn is_supported(chain: Chain) -> bool {
 impl Source {
     async fn head(&self) -> Result<Head, RpcError> {
         match self {
-            Self::Bitcoin(source) => source.head().await,
+            Self::Bitcoin(source) => source.blocks.head().await,
             Self::Evm(source) => source.head().await,
             Self::Solana(source) => source.head().await,
         }
@@ -98,7 +99,8 @@ pub(super) async fn for_endpoints(
         let (own, depth) = (endpoint.clone(), settings.confirmations);
         let source = match settings.chain.family() {
             Family::Bitcoin => {
-                Source::Bitcoin(BitcoinBlocks::new(own, depth, database.clone(), id))
+                let blocks = BitcoinBlocks::new(own, depth);
+                Source::Bitcoin(CoinTracker { blocks, database: database.clone(), follower: id })
             }
             Family::Ethereum => Source::Evm(EvmBlocks::new(own, depth)),
             _ => Source::Solana(SolanaBlocks::new(own)),

@@ -6,18 +6,13 @@ use quorate_policy::chain::{Address, Chain};
 use rusqlite::params;
 
 use super::{Stored, Tx, addresses, execute, row, rows, unsigned};
-use crate::programs::journal::{integer, storage};
+use crate::{
+    chains::bitcoin::WatchedCoin,
+    programs::journal::{integer, storage},
+};
 
 /// The blocks for which a spent coin is kept, in case a reorg restores it.
 const RETAINED_BLOCKS: u64 = 1_000;
-
-/// An output of a watched address.
-#[derive(Clone, Debug)]
-pub(crate) struct WatchedCoin {
-    pub(crate) outpoint: String,
-    pub(crate) address: Address,
-    pub(crate) value: u64,
-}
 
 /// Adds coins; `is_old` if they are from before their addresses were watched.
 pub(crate) fn add(

@@ -1,0 +1,41 @@
+//! Revokes an allowance through the cluster, for `quorate allowance` and the watcher.
+
+use std::time::Duration;
+
+use quorate_client::{Client, RequestId};
+use quorate_policy::document::Document;
+
+use crate::{
+    chains::{
+        access::ChainError,
+        evm::{Allowance, Allowances},
+    },
+    programs::initiator::{Initiator, RepeatableRequest},
+};
+
+impl Allowances {
+    /// Has a revocation signed under the policy and broadcasts it. Returns its request and its
+    /// transaction hash. Repeating the call continues a request that waits for approvals.
+    ///
+    /// # Errors
+    /// The call would fail, its fee is above the wallet's, or it is not signed in time.
+    pub async fn revoke(
+        &self,
+        client: &Client,
+        policy: &Document,
+        initiator: &Initiator,
+        allowance: &Allowance,
+        patience: Duration,
+    ) -> Result<(RequestId, String), ChainError> {
+        let draft = self.draft_revocation(policy, allowance).await?;
+        let request = RepeatableRequest {
+            wallet: draft.wallet,
+            raw_tx: draft.raw_tx,
+            kind: "revoke",
+            purpose: format!("{} {}", allowance.id(), draft.nonce),
+        };
+        let id = initiator.submit_or_resume(client, request).await?;
+        let signed = client.wait(id, patience).await?;
+        Ok((id, self.broadcast(signed.signed_tx()).await?))
+    }
+}
