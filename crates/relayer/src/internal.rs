@@ -1,4 +1,7 @@
 //! Items for the `quorate` CLI. They may change in any release.
+//!
+//! Asynchronous entry points return boxed futures. The body of an `async fn` is compiled in the
+//! crate that awaits it, so the CLI would otherwise compile much of this crate a second time.
 
 pub use crate::{
     chains::{

@@ -38,7 +38,7 @@ pub(crate) async fn run(command: RelayerCommand) -> Result<Reply, Fail> {
     let revoker = revoker(&config)?;
     service::start_logging(&config.log).map_err(Fail::from_shared)?;
     let stop = service::shutdown_signal(args.stop_on_eof, service::SHUTDOWN_TIMEOUT);
-    let stop = stop.map_err(Fail::from_shared)?;
+    let stop = Box::pin(stop.map_err(Fail::from_shared)?);
     let _supervision = Supervision::begin();
     let ended = match command {
         RelayerCommand::Observe(_) => relayer::observe(config, key, stop).await,

@@ -61,7 +61,7 @@ async fn serve(context: &Context, args: RiskServeArgs) -> Result<(), Fail> {
         .map_err(Fail::from_shared)?;
     let spinner = context.output.spinner(LOADING);
     let progress = |count| spinner.message(&format!("{LOADING}: {count} requests"));
-    let gate = RiskGate::bind(client, settings, progress).await.map_err(failure)?;
+    let gate = RiskGate::bind(client, settings, &progress).await.map_err(failure)?;
     drop(spinner);
     if !gate.is_in_policy() {
         context.output.must_see(&format!(
@@ -89,7 +89,7 @@ async fn replay(context: &Context, args: RiskReplayArgs) -> Result<Reply, Fail> 
     let client = context.connect("client").await?;
     let spinner = context.output.spinner(LOADING);
     let progress = |count| spinner.message(&format!("{LOADING}: {count} requests"));
-    let replay = RiskReplay::run(&client, &rules, &query, progress).await?;
+    let replay = RiskReplay::run(&client, &rules, &query, &progress).await?;
     drop(spinner);
 
     let counts = AnomalyRule::ALL.map(|it| (it.as_str().to_owned(), json!(replay.count(it))));

@@ -4,9 +4,12 @@ mod endpoint;
 #[cfg(test)]
 mod tests;
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 
-use futures_util::{StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
+use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use quorate_policy::chain::Chain;
 use serde::{Deserialize, Deserializer};
 use tokio::time::{Instant, timeout_at};
@@ -19,6 +22,10 @@ const GRACE: Duration = Duration::from_millis(500);
 
 /// Returns whether an endpoint serves this chain.
 pub(crate) type IdentityCheck = fn(Endpoint, Chain) -> BoxFuture<'static, Result<bool, RpcError>>;
+
+/// A question to one endpoint. It is a trait object, so that the code that waits for endpoints is
+/// not compiled again for each caller.
+type Query<'a, T> = dyn Fn(Endpoint) -> BoxFuture<'a, Result<T, RpcError>> + Sync + 'a;
 
 /// A failed call. Its text holds no URL or credential.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -83,11 +90,9 @@ impl Endpoints {
     where
         F: Future<Output = Result<T, RpcError>> + Send,
     {
-        let mut order: Vec<Endpoint> = self.all.to_vec();
-        order.sort_by_cached_key(Endpoint::latency);
         let mut errors = Vec::new();
-        for endpoint in order {
-            match checked(endpoint, &ask).await {
+        for endpoint in self.by_latency() {
+            match checked(endpoint, &|it| ask(it).boxed()).await {
                 Err(error) if !matches!(error, RpcError::Rejected { .. }) => errors.push(error),
                 answer => return answer,
             }
@@ -96,20 +101,19 @@ impl Endpoints {
     }
 
     /// Asks every endpoint, and stops waiting shortly after a quorum has answered.
-    pub(crate) async fn all<T, F>(
+    pub(crate) async fn all<T: Send, F>(
         &self,
         ask: impl Fn(Endpoint) -> F + Sync,
     ) -> Vec<Result<T, RpcError>>
     where
         F: Future<Output = Result<T, RpcError>> + Send,
     {
-        let quorum = self.quorum;
-        let (values, errors) = self.collect(&ask, |values: &[T]| values.len() >= quorum).await;
+        let (values, errors) = self.collect_quorum(&|it| ask(it).boxed()).await;
         values.into_iter().map(Ok).chain(errors.into_iter().map(Err)).collect()
     }
 
     /// Returns the one answer that a quorum of endpoints gives. Fewer never suffice.
-    pub(crate) async fn agreed<T: PartialEq, F>(
+    pub(crate) async fn agreed<T: PartialEq + Send, F>(
         &self,
         ask: impl Fn(Endpoint) -> F + Sync,
     ) -> Result<T, RpcError>
@@ -120,7 +124,7 @@ impl Endpoints {
         let has_quorum =
             |values: &[T], value: &T| values.iter().filter(|it| *it == value).count() >= quorum;
         let is_enough = |values: &[T]| values.iter().any(|value| has_quorum(values, value));
-        let (mut values, errors) = self.collect(&ask, is_enough).await;
+        let (mut values, errors) = self.collect(&|it| ask(it).boxed(), &is_enough).await;
         if values.len() < quorum {
             return Err(too_few(values.len(), quorum, errors));
         }
@@ -136,7 +140,7 @@ impl Endpoints {
     }
 
     /// Returns the highest value that a quorum of endpoints reaches.
-    pub(crate) async fn ranked<T: Ord, F>(
+    pub(crate) async fn ranked<T: Ord + Send, F>(
         &self,
         ask: impl Fn(Endpoint) -> F + Sync,
     ) -> Result<T, RpcError>
@@ -144,7 +148,7 @@ impl Endpoints {
         F: Future<Output = Result<T, RpcError>> + Send,
     {
         let quorum = self.quorum;
-        let (mut values, errors) = self.collect(&ask, |values: &[T]| values.len() >= quorum).await;
+        let (mut values, errors) = self.collect_quorum(&|it| ask(it).boxed()).await;
         let count = values.len();
         values.sort();
         let value = values.into_iter().nth_back(quorum.saturating_sub(1));
@@ -152,31 +156,48 @@ impl Endpoints {
     }
 
     /// Asks every endpoint, and succeeds if one does.
-    pub(crate) async fn any<T, F>(&self, ask: impl Fn(Endpoint) -> F + Sync) -> Result<T, RpcError>
+    pub(crate) async fn any<T: Send, F>(
+        &self,
+        ask: impl Fn(Endpoint) -> F + Sync,
+    ) -> Result<T, RpcError>
     where
         F: Future<Output = Result<T, RpcError>> + Send,
     {
         // One lying endpoint must not cut the others short, so this also waits for a quorum.
-        let quorum = self.quorum;
-        let (mut values, errors) = self.collect(&ask, |values: &[T]| values.len() >= quorum).await;
+        let (mut values, errors) = self.collect_quorum(&|it| ask(it).boxed()).await;
         values.pop().ok_or_else(|| too_few(0, 1, errors))
     }
 
-    async fn collect<T, F>(
+    /// Returns the answers and the errors of all endpoints, each in the order of arrival.
+    async fn collect<T: Send>(
         &self,
-        ask: &(impl Fn(Endpoint) -> F + Sync),
-        is_enough: impl Fn(&[T]) -> bool,
-    ) -> (Vec<T>, Vec<RpcError>)
-    where
-        F: Future<Output = Result<T, RpcError>> + Send,
-    {
+        ask: &Query<'_, T>,
+        is_enough: &(dyn Fn(&[T]) -> bool + Sync),
+    ) -> (Vec<T>, Vec<RpcError>) {
+        let values = Mutex::new(Vec::new());
+        let lock = || values.lock().unwrap_or_else(PoisonError::into_inner);
+        let store = |endpoint| {
+            let answer = ask(endpoint);
+            async move { answer.await.map(|value| lock().push(value)) }.boxed()
+        };
+        let errors = self.ask_all(&store, &|| is_enough(&lock())).await;
+        (std::mem::take(&mut *lock()), errors)
+    }
+
+    /// Runs a query at every endpoint, and returns the errors. Once `is_enough` holds, endpoints
+    /// that stay silent for [`GRACE`] fail.
+    async fn ask_all(
+        &self,
+        ask: &Query<'_, ()>,
+        is_enough: &(dyn Fn() -> bool + Sync),
+    ) -> Vec<RpcError> {
         let mut pending = FuturesUnordered::new();
         let mut silent: Vec<Option<Endpoint>> = Vec::new();
         for (index, endpoint) in self.all.iter().cloned().enumerate() {
             silent.push(Some(endpoint.clone()));
             pending.push(async move { (index, checked(endpoint, ask).await) });
         }
-        let (mut values, mut errors, mut deadline) = (Vec::new(), Vec::new(), None);
+        let (mut errors, mut deadline) = (Vec::new(), None);
         loop {
             let next = match deadline {
                 Some(deadline) => timeout_at(deadline, pending.next()).await.ok().flatten(),
@@ -184,27 +205,29 @@ impl Endpoints {
             };
             let Some((index, answer)) = next else { break };
             silent.get_mut(index).map(Option::take);
-            match answer {
-                Ok(value) => values.push(value),
-                Err(error) => errors.push(error),
-            }
-            if deadline.is_none() && is_enough(&values) {
+            errors.extend(answer.err());
+            if deadline.is_none() && is_enough() {
                 deadline = Instant::now().checked_add(GRACE);
             }
         }
         let slow = silent.iter().flatten();
         errors.extend(slow.map(|endpoint| endpoint.fail("slower than the others", None)));
-        (values, errors)
+        errors
+    }
+
+    /// Like [`Self::collect`], until a quorum has answered.
+    async fn collect_quorum<T: Send>(&self, ask: &Query<'_, T>) -> (Vec<T>, Vec<RpcError>) {
+        self.collect(ask, &|values| values.len() >= self.quorum).await
+    }
+
+    fn by_latency(&self) -> Vec<Endpoint> {
+        let mut order = self.all.to_vec();
+        order.sort_by_cached_key(Endpoint::latency);
+        order
     }
 }
 
-async fn checked<T, F>(
-    endpoint: Endpoint,
-    ask: &(impl Fn(Endpoint) -> F + Sync),
-) -> Result<T, RpcError>
-where
-    F: Future<Output = Result<T, RpcError>>,
-{
+async fn checked<T>(endpoint: Endpoint, ask: &Query<'_, T>) -> Result<T, RpcError> {
     endpoint.check_identity().await?;
     ask(endpoint).await
 }

@@ -1,6 +1,6 @@
 //! Checks a configuration against the coordinator and the chains, without changing anything.
 
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use quorate_client::{Client, admin::Wallet};
 use quorate_policy::{
     chain::{Asset, Chain},
@@ -39,7 +39,15 @@ impl Check {
 ///
 /// # Errors
 /// [`RunError::Config`] if a CA file cannot be read.
-pub async fn check(
+pub fn check(
+    config: &Config,
+    key: [u8; 32],
+    top_up_key: Option<[u8; 32]>,
+) -> BoxFuture<'_, Result<Vec<Check>, RunError>> {
+    Box::pin(run_checks(config, key, top_up_key))
+}
+
+async fn run_checks(
     config: &Config,
     key: [u8; 32],
     top_up_key: Option<[u8; 32]>,

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use quorate_client::internal;
 use quorate_policy::{
     initiator::InitiatorKey,
@@ -62,10 +63,18 @@ struct Candidate {
 ///
 /// # Errors
 /// [`RunError`].
-pub async fn observe(
+pub fn observe(
     config: Config,
     key: Box<dyn InitiatorKey>,
-    stop: impl Future<Output = ()>,
+    stop: BoxFuture<'static, ()>,
+) -> BoxFuture<'static, Result<(), RunError>> {
+    Box::pin(run_observer(config, key, stop))
+}
+
+async fn run_observer(
+    config: Config,
+    key: Box<dyn InitiatorKey>,
+    stop: BoxFuture<'static, ()>,
 ) -> Result<(), RunError> {
     let (chains, metrics) = (Arc::new(service::chains(&config)?), Arc::new(Metrics::default()));
     let watch = async {
@@ -91,7 +100,7 @@ pub async fn observe(
     };
     let reported = Arc::clone(&metrics);
     let fill = move |scrape: &mut _| reported.fill(scrape);
-    service::supervise(&config, Arc::clone(&chains), fill, Box::pin(work)).await
+    service::supervise(&config, Arc::clone(&chains), Box::new(fill), Box::pin(work)).await
 }
 
 /// Replaces a transfer's candidates: its current round, and the earlier ones that a retry ended.

@@ -14,6 +14,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures_util::future::BoxFuture;
 use quorate_policy::{initiator::InitiatorKey, internal::transfers::relayers};
 use tokio::{sync::Notify, task::JoinSet};
 
@@ -63,18 +64,26 @@ type Workers = JoinSet<Result<(), JournalError>>;
 ///
 /// # Errors
 /// [`RunError`].
-pub async fn run(
+pub fn run(
     config: Config,
     key: Box<dyn InitiatorKey>,
     top_up_key: Option<Box<dyn InitiatorKey>>,
-    stop: impl Future<Output = ()>,
+    stop: BoxFuture<'static, ()>,
+) -> BoxFuture<'static, Result<(), RunError>> {
+    Box::pin(run_relayer(config, key, top_up_key, stop))
+}
+
+async fn run_relayer(
+    config: Config,
+    key: Box<dyn InitiatorKey>,
+    top_up_key: Option<Box<dyn InitiatorKey>>,
+    mut stop: BoxFuture<'static, ()>,
 ) -> Result<(), RunError> {
     let owner = format!("{} of cluster {}", config.id, service::cluster_file(&config)?.cluster_id);
     let journal = Journal::open(&config.journal, &owner)?;
     let (chains, metrics) = (Arc::new(service::chains(&config)?), Arc::new(Metrics::default()));
     let gas_station = config.top_up.clone().zip(top_up_key);
     let work = async {
-        let mut stop = pin!(stop);
         let cluster = tokio::select! {
             cluster = Cluster::open(&config, key, Arc::clone(&metrics)) => cluster?,
             () = &mut stop => return Ok(()),
@@ -112,7 +121,7 @@ pub async fn run(
     };
     let reported = Arc::clone(&metrics);
     let fill = move |scrape: &mut _| reported.fill(scrape);
-    service::supervise(&config, Arc::clone(&chains), fill, Box::pin(work)).await
+    service::supervise(&config, Arc::clone(&chains), Box::new(fill), Box::pin(work)).await
 }
 
 impl Relayer {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use quorate_client::{Client, RequestId};
 use quorate_policy::document::Document;
 
@@ -19,23 +20,25 @@ impl Allowances {
     ///
     /// # Errors
     /// The call would fail, its fee is above the wallet's, or it is not signed in time.
-    pub async fn revoke(
-        &self,
-        client: &Client,
-        policy: &Document,
-        initiator: &Initiator,
-        allowance: &Allowance,
+    pub fn revoke<'a>(
+        &'a self,
+        client: &'a Client,
+        policy: &'a Document,
+        initiator: &'a Initiator,
+        allowance: &'a Allowance,
         patience: Duration,
-    ) -> Result<(RequestId, String), ChainError> {
-        let draft = self.draft_revocation(policy, allowance).await?;
-        let request = RepeatableRequest {
-            wallet: draft.wallet,
-            raw_tx: draft.raw_tx,
-            kind: "revoke",
-            purpose: format!("{} {}", allowance.id(), draft.nonce),
-        };
-        let id = initiator.submit_or_resume(client, request).await?;
-        let signed = client.wait(id, patience).await?;
-        Ok((id, self.broadcast(signed.signed_tx()).await?))
+    ) -> BoxFuture<'a, Result<(RequestId, String), ChainError>> {
+        Box::pin(async move {
+            let draft = self.draft_revocation(policy, allowance).await?;
+            let request = RepeatableRequest {
+                wallet: draft.wallet,
+                raw_tx: draft.raw_tx,
+                kind: "revoke",
+                purpose: format!("{} {}", allowance.id(), draft.nonce),
+            };
+            let id = initiator.submit_or_resume(client, request).await?;
+            let signed = client.wait(id, patience).await?;
+            Ok((id, self.broadcast(signed.signed_tx()).await?))
+        })
     }
 }

@@ -24,6 +24,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::BoxFuture;
 use quorate_client::Client;
 use quorate_policy::{chain::Chain, initiator::InitiatorKey};
 use tokio::net::TcpListener;
@@ -101,20 +102,26 @@ impl RpcServer {
     ///
     /// # Errors
     /// [`RpcServerError`].
-    pub async fn bind(client: Client, settings: RpcServerSettings) -> Result<Self, RpcServerError> {
-        let RpcServerSettings { listen, token, .. } = settings;
-        http::check_settings(listen, &token).map_err(RpcServerError::Settings)?;
-        let (chain_id, accounts) =
-            accounts(&client, &settings.wallets, &settings.journal_dirs).await?;
-        let upstream =
-            Upstream::new(chain_id, &settings.upstreams).map_err(RpcServerError::Settings)?;
-        upstream.check().await.map_err(|error| RpcServerError::Upstream(error.to_string()))?;
-        let failed = |error| RpcServerError::Listen(listen, error);
-        let listener = TcpListener::bind(listen).await.map_err(failed)?;
-        let address = listener.local_addr().map_err(failed)?;
-        let signer = Signer::new(client, settings.initiator, settings.key, settings.lifetime);
-        let methods = Methods { chain_id, accounts, upstream, signer, patience: settings.patience };
-        Ok(Self { listener, address, token, methods })
+    pub fn bind(
+        client: Client,
+        settings: RpcServerSettings,
+    ) -> BoxFuture<'static, Result<Self, RpcServerError>> {
+        Box::pin(async move {
+            let RpcServerSettings { listen, token, .. } = settings;
+            http::check_settings(listen, &token).map_err(RpcServerError::Settings)?;
+            let (chain_id, accounts) =
+                accounts(&client, &settings.wallets, &settings.journal_dirs).await?;
+            let upstream =
+                Upstream::new(chain_id, &settings.upstreams).map_err(RpcServerError::Settings)?;
+            upstream.check().await.map_err(|error| RpcServerError::Upstream(error.to_string()))?;
+            let failed = |error| RpcServerError::Listen(listen, error);
+            let listener = TcpListener::bind(listen).await.map_err(failed)?;
+            let address = listener.local_addr().map_err(failed)?;
+            let signer = Signer::new(client, settings.initiator, settings.key, settings.lifetime);
+            let methods =
+                Methods { chain_id, accounts, upstream, signer, patience: settings.patience };
+            Ok(Self { listener, address, token, methods })
+        })
     }
 
     /// Returns the bound address.
@@ -132,13 +139,15 @@ impl RpcServer {
     }
 
     /// Answers calls until the future is dropped.
-    pub async fn serve(self) {
-        let service = Arc::new(http::Service { token: self.token, methods: self.methods });
-        let respond = move |request| {
-            let service = Arc::clone(&service);
-            async move { service.respond(request).await }
-        };
-        match crate::programs::loopback::serve(self.listener, respond).await {}
+    pub fn serve(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let service = Arc::new(http::Service { token: self.token, methods: self.methods });
+            let respond = move |request| {
+                let service = Arc::clone(&service);
+                async move { service.respond(request).await }
+            };
+            match crate::programs::loopback::serve(self.listener, respond).await {}
+        })
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use quorate_client::Error;
 use quorate_policy::cluster::ClusterFile;
 use quorate_proto::internal::bounded;
@@ -59,8 +60,8 @@ pub(crate) fn cluster_file(config: &Config) -> Result<ClusterFile, RunError> {
 pub(crate) async fn supervise(
     config: &Config,
     chains: Arc<Chains>,
-    fill: impl Fn(&mut Scrape) + Send + Sync + 'static,
-    work: impl Future<Output = Result<(), RunError>>,
+    fill: Box<dyn Fn(&mut Scrape) + Send + Sync>,
+    work: BoxFuture<'_, Result<(), RunError>>,
 ) -> Result<(), RunError> {
     let exporter = Exporter::bind(&config.metrics).await;
     let exporter = exporter.map_err(|error| RunError::Runtime(error.to_string()))?;

@@ -23,8 +23,9 @@ pub(crate) mod settings;
 mod store;
 mod verification;
 
-use std::{convert::Infallible, path::Path, pin::pin, sync::Arc, time::Duration};
+use std::{convert::Infallible, path::Path, sync::Arc, time::Duration};
 
+use futures_util::{FutureExt as _, future::BoxFuture};
 use quorate_audit::{LogKey, Trust};
 use quorate_client::Error;
 use quorate_policy::{cluster::ClusterFile, initiator::InitiatorKey};
@@ -161,12 +162,22 @@ fn open_log(
 ///
 /// # Errors
 /// [`RunError`].
-pub async fn watch(
+pub fn watch(
     config: Config,
     key: Box<dyn InitiatorKey>,
     revoker: Option<Initiator>,
     open_incident: OpenIncident,
-    stop: impl Future<Output = ()>,
+    stop: BoxFuture<'static, ()>,
+) -> BoxFuture<'static, Result<(), RunError>> {
+    Box::pin(run_watcher(config, key, revoker, open_incident, stop))
+}
+
+async fn run_watcher(
+    config: Config,
+    key: Box<dyn InitiatorKey>,
+    revoker: Option<Initiator>,
+    open_incident: OpenIncident,
+    mut stop: BoxFuture<'static, ()>,
 ) -> Result<(), RunError> {
     let missing = || RunError::Config("a watcher needs a [watch] table; add one".to_owned());
     let settings = config.watch.clone().ok_or_else(missing)?;
@@ -180,7 +191,6 @@ pub async fn watch(
     // A contract that stalls an endpoint must not pause it for the followers.
     let reporter = allowances::Reporter::new(service::chains(&config)?, revoker);
     let work = async {
-        let mut stop = pin!(stop);
         let cluster = tokio::select! {
             cluster = Cluster::open(&config, key, Arc::default()) => cluster?,
             () = &mut stop => return Ok(()),
@@ -201,15 +211,15 @@ pub async fn watch(
             "watcher started"
         );
         let (mut tasks, shared) = (JoinSet::new(), || Arc::clone(&watcher));
-        tasks.spawn(shared().repeat(directory::Refresher::new(&chains)));
-        tasks.spawn(shared().repeat(requests::Matcher::default()));
-        tasks.spawn(shared().repeat(verification::Verifier));
-        tasks.spawn(shared().repeat(response::Responder::new(&chains, open_incident)));
-        tasks.spawn(shared().repeat(events::Publisher));
-        tasks.spawn(shared().repeat(metrics::Housekeeper::default()));
-        tasks.spawn(shared().repeat(reporter));
+        tasks.spawn(shared().repeat(directory::Refresher::new(&chains)).boxed());
+        tasks.spawn(shared().repeat(requests::Matcher::default()).boxed());
+        tasks.spawn(shared().repeat(verification::Verifier).boxed());
+        tasks.spawn(shared().repeat(response::Responder::new(&chains, open_incident)).boxed());
+        tasks.spawn(shared().repeat(events::Publisher).boxed());
+        tasks.spawn(shared().repeat(metrics::Housekeeper::default()).boxed());
+        tasks.spawn(shared().repeat(reporter).boxed());
         for follower in followers {
-            tasks.spawn(shared().repeat(follower));
+            tasks.spawn(shared().repeat(follower).boxed());
         }
         // Every step is one transaction of the journal, so tasks can stop anywhere.
         tokio::select! {
@@ -222,7 +232,8 @@ pub async fn watch(
     };
     let (reported, log) = (Arc::clone(&metrics), recorder.clone());
     let fill = move |scrape: &mut _| reported.fill(&log, scrape);
-    let end = service::supervise(&config, Arc::clone(&chains), fill, Box::pin(work)).await;
+    let end =
+        service::supervise(&config, Arc::clone(&chains), Box::new(fill), Box::pin(work)).await;
     recorder.close().await;
     end
 }

@@ -12,7 +12,11 @@ use alloy_primitives::{
 };
 use alloy_rpc_types_eth::BlockNumberOrTag;
 use alloy_sol_types::{SolCall as _, SolEvent, sol};
-use futures_util::{StreamExt as _, future::join_all, stream};
+use futures_util::{
+    StreamExt as _,
+    future::{BoxFuture, join_all},
+    stream,
+};
 use quorate_client::admin::Wallet;
 use quorate_policy::{
     amount::Amount,
@@ -314,49 +318,54 @@ impl Allowances {
     ///
     /// # Errors
     /// Too few endpoints answer.
-    pub async fn list(
-        &mut self,
-        policy: &Document,
-        progress: &(dyn Fn(u64, u64) + Sync),
-    ) -> Result<AllowanceList, ChainError> {
-        let (tokens, block) =
-            (known_tokens(policy, Chain::Ethereum(self.chain_id)), self.reader.height().await?);
-        self.scan(&tokens, block, progress).await?;
-        let found = self.candidates.get_mut().unwrap_or_else(PoisonError::into_inner);
-        let grants: Vec<Grant> = found.known.union(&found.unknown).copied().collect();
-        let mut list =
-            AllowanceList { block, allowances: Vec::new(), omitted: found.has_overflowed.into() };
-        let (endpoints, owner) = (&self.reader.endpoints, self.reader.address);
-        let (known, unknown): (Vec<_>, Vec<_>) =
-            grants.into_iter().partition(|it| it.is_among(&tokens));
-        let read = |grant: Grant| async move {
-            (grant, endpoints.ranked(move |it| grant.read(it, owner, block)).await)
-        };
-        let reads: Vec<_> = known.into_iter().chain(unknown).map(read).collect();
-        let mut reads = stream::iter(reads).buffered(CONCURRENT_READS);
-        while let Some((grant, state)) = reads.next().await {
-            let is_known = grant.is_among(&tokens);
-            let (amount, expires_s) = match state {
-                Err(_) if !is_known => {
-                    list.omitted = list.omitted.saturating_add(1);
-                    continue;
-                }
-                state => state?,
+    pub fn list<'a>(
+        &'a mut self,
+        policy: &'a Document,
+        progress: &'a (dyn Fn(u64, u64) + Sync),
+    ) -> BoxFuture<'a, Result<AllowanceList, ChainError>> {
+        Box::pin(async move {
+            let (tokens, block) =
+                (known_tokens(policy, Chain::Ethereum(self.chain_id)), self.reader.height().await?);
+            self.scan(&tokens, block, progress).await?;
+            let found = self.candidates.get_mut().unwrap_or_else(PoisonError::into_inner);
+            let grants: Vec<Grant> = found.known.union(&found.unknown).copied().collect();
+            let mut list = AllowanceList {
+                block,
+                allowances: Vec::new(),
+                omitted: found.has_overflowed.into(),
             };
-            let expires_ms = expires_s.saturating_mul(1_000);
-            if !amount.is_zero() && expires_ms >= now_ms() {
-                list.allowances.push(Allowance {
-                    standard: grant.standard,
-                    token: ChainAddress::Ethereum(grant.token.into_array()),
-                    spender: ChainAddress::Ethereum(grant.spender.into_array()),
-                    amount: to_amount(amount),
-                    expires_ms: Some(expires_ms).filter(|ms| *ms <= MAX_INSTANT_MS),
-                    is_known,
-                    grant,
-                });
+            let (endpoints, owner) = (&self.reader.endpoints, self.reader.address);
+            let (known, unknown): (Vec<_>, Vec<_>) =
+                grants.into_iter().partition(|it| it.is_among(&tokens));
+            let read = |grant: Grant| async move {
+                (grant, endpoints.ranked(move |it| grant.read(it, owner, block)).await)
+            };
+            let reads: Vec<_> = known.into_iter().chain(unknown).map(read).collect();
+            let mut reads = stream::iter(reads).buffered(CONCURRENT_READS);
+            while let Some((grant, state)) = reads.next().await {
+                let is_known = grant.is_among(&tokens);
+                let (amount, expires_s) = match state {
+                    Err(_) if !is_known => {
+                        list.omitted = list.omitted.saturating_add(1);
+                        continue;
+                    }
+                    state => state?,
+                };
+                let expires_ms = expires_s.saturating_mul(1_000);
+                if !amount.is_zero() && expires_ms >= now_ms() {
+                    list.allowances.push(Allowance {
+                        standard: grant.standard,
+                        token: ChainAddress::Ethereum(grant.token.into_array()),
+                        spender: ChainAddress::Ethereum(grant.spender.into_array()),
+                        amount: to_amount(amount),
+                        expires_ms: Some(expires_ms).filter(|ms| *ms <= MAX_INSTANT_MS),
+                        is_known,
+                        grant,
+                    });
+                }
             }
-        }
-        Ok(list)
+            Ok(list)
+        })
     }
 
     /// Builds the transaction that revokes an allowance, within the wallet's `max_fee`.

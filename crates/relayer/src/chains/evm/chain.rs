@@ -248,7 +248,7 @@ impl ChainReader {
 
     async fn by_hash<T>(&self, method: &str, hash: B256) -> Result<Option<T>, RpcError>
     where
-        T: DeserializeOwned + PartialEq,
+        T: DeserializeOwned + PartialEq + Send,
     {
         self.endpoints.agreed(|it| async move { it.call(method, json!([hash])).await }).await
     }

@@ -141,8 +141,7 @@ impl Endpoint {
         method: &str,
         params: Value,
     ) -> Result<T, RpcError> {
-        let request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
-        let result = self.json_rpc(request.to_string(), Some(timeout)).await?;
+        let result = self.json_rpc(request_text(method, &params), Some(timeout)).await?;
         self.parse(result.get().as_bytes())
     }
 
@@ -218,9 +217,8 @@ impl Endpoint {
     }
 
     fn parse<T: DeserializeOwned>(&self, json: &[u8]) -> Result<T, RpcError> {
-        serde_json::from_slice(json).map_err(|error| {
-            RpcError::Invalid(format!("{}: {}", self.0.name, self.sanitize(&error.to_string())))
-        })
+        serde_json::from_slice(json)
+            .map_err(|error| self.invalid(self.sanitize(&error.to_string())))
     }
 
     /// Makes text from the server safe to log. Servers quote URLs and keys in their errors.
@@ -313,4 +311,8 @@ impl Endpoint {
     fn health(&self) -> MutexGuard<'_, Health> {
         self.0.health.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn request_text(method: &str, params: &Value) -> String {
+    json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string()
 }

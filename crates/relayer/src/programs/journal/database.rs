@@ -71,10 +71,17 @@ impl Database {
         &self,
         work: impl FnOnce(&Transaction<'_>) -> Result<T, JournalError> + Send + 'static,
     ) -> Result<T, JournalError> {
-        let database = self.clone();
-        tokio::task::spawn_blocking(move || database.transact_blocking(work))
-            .await
-            .map_err(storage)?
+        let (database, output) = (self.clone(), Arc::new(Mutex::new(None)));
+        let slot = Arc::clone(&output);
+        // With the closure's type and result hidden, tokio's task code is compiled once, not once
+        // for each query.
+        let task: Box<dyn FnOnce() + Send> = Box::new(move || {
+            let result = database.transact_blocking(work);
+            *slot.lock().unwrap_or_else(PoisonError::into_inner) = Some(result);
+        });
+        tokio::task::spawn_blocking(task).await.map_err(storage)?;
+        let result = output.lock().unwrap_or_else(PoisonError::into_inner).take();
+        result.ok_or_else(|| storage("the transaction did not run"))?
     }
 
     /// Like [`Self::transact`], on the calling thread.

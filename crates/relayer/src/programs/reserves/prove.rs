@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use futures_util::{StreamExt as _, TryStreamExt as _, future::BoxFuture, stream};
 use quorate_client::{Ask, Client, Error, Fix, Released, RequestId, Retry, State, admin::Wallet};
 use quorate_policy::{
     chain::{Address, Chain},
@@ -81,62 +81,68 @@ impl FundedAddresses {
     ///
     /// # Errors
     /// A chain or the coordinator cannot be read, or too many addresses are funded.
-    pub async fn read(
-        client: &Client,
-        policy: &Document,
-        access: &ChainAccess,
-        (wallets, deposits): (&[Wallet], usize),
-        on_chain: &(dyn Fn(Chain, usize) + Sync),
-    ) -> Result<Self, ChainError> {
-        let mut found =
-            Self { addresses: Vec::new(), left_out: Vec::new(), partly_read: Vec::new() };
-        let mut candidates = Candidates::new();
-        for wallet in wallets {
-            let chain = match readable_chain(wallet, access) {
-                Ok(chain) => chain,
-                Err(reason) => {
-                    found.left_out.push((wallet.id.clone(), reason));
+    pub fn read<'a>(
+        client: &'a Client,
+        policy: &'a Document,
+        access: &'a ChainAccess,
+        (wallets, deposits): (&'a [Wallet], usize),
+        on_chain: &'a (dyn Fn(Chain, usize) + Sync),
+    ) -> BoxFuture<'a, Result<Self, ChainError>> {
+        Box::pin(async move {
+            let mut found =
+                Self { addresses: Vec::new(), left_out: Vec::new(), partly_read: Vec::new() };
+            let mut candidates = Candidates::new();
+            for wallet in wallets {
+                let chain = match readable_chain(wallet, access) {
+                    Ok(chain) => chain,
+                    Err(reason) => {
+                        found.left_out.push((wallet.id.clone(), reason));
+                        continue;
+                    }
+                };
+                let own = candidates.entry(chain).or_default();
+                // Wallets may share an address, which must be counted once.
+                own.entry(parse_address(&wallet.address)?).or_insert_with(|| wallet.id.clone());
+                if WalletId::parse(&wallet.id)
+                    .ok()
+                    .and_then(|id| children_of(policy, &id))
+                    .is_none()
+                {
                     continue;
                 }
-            };
-            let own = candidates.entry(chain).or_default();
-            // Wallets may share an address, which must be counted once.
-            own.entry(parse_address(&wallet.address)?).or_insert_with(|| wallet.id.clone());
-            if WalletId::parse(&wallet.id).ok().and_then(|id| children_of(policy, &id)).is_none() {
-                continue;
+                let range = client.deposit_addresses(&wallet.id).await?;
+                for index in range.indices().take(deposits) {
+                    let address = parse_address(&range.address(index)?)?;
+                    own.entry(address).or_insert_with(|| format!("{}/{index}", wallet.id));
+                }
+                if range.indices().nth(deposits).is_some() {
+                    found.partly_read.push(wallet.id.clone());
+                }
             }
-            let range = client.deposit_addresses(&wallet.id).await?;
-            for index in range.indices().take(deposits) {
-                let address = parse_address(&range.address(index)?)?;
-                own.entry(address).or_insert_with(|| format!("{}/{index}", wallet.id));
+            for (chain, mut selectors) in candidates {
+                on_chain(chain, selectors.len());
+                let addresses: Vec<Address> = selectors.keys().copied().collect();
+                let snapshot =
+                    super::read(access, chain, &addresses, known_tokens(policy, chain)).await?;
+                for (address, holdings) in snapshot.accounts {
+                    let Some(selector) = selectors.remove(&address) else { continue };
+                    let (block, block_hash) = (snapshot.block, snapshot.block_hash.clone());
+                    found.addresses.push(FundedAddress {
+                        selector,
+                        chain,
+                        block,
+                        block_hash,
+                        holdings,
+                    });
+                }
             }
-            if range.indices().nth(deposits).is_some() {
-                found.partly_read.push(wallet.id.clone());
+            if found.addresses.len() > MAX_ACCOUNTS {
+                return Err(ChainError::Invalid(format!(
+                    "more than {MAX_ACCOUNTS} addresses are funded; select fewer wallets, or sweep first"
+                )));
             }
-        }
-        for (chain, mut selectors) in candidates {
-            on_chain(chain, selectors.len());
-            let addresses: Vec<Address> = selectors.keys().copied().collect();
-            let snapshot =
-                super::read(access, chain, &addresses, known_tokens(policy, chain)).await?;
-            for (address, holdings) in snapshot.accounts {
-                let Some(selector) = selectors.remove(&address) else { continue };
-                let (block, block_hash) = (snapshot.block, snapshot.block_hash.clone());
-                found.addresses.push(FundedAddress {
-                    selector,
-                    chain,
-                    block,
-                    block_hash,
-                    holdings,
-                });
-            }
-        }
-        if found.addresses.len() > MAX_ACCOUNTS {
-            return Err(ChainError::Invalid(format!(
-                "more than {MAX_ACCOUNTS} addresses are funded; select fewer wallets, or sweep first"
-            )));
-        }
-        Ok(found)
+            Ok(found)
+        })
     }
 
     /// Returns the number of funded addresses.
@@ -150,43 +156,47 @@ impl FundedAddresses {
     ///
     /// # Errors
     /// A call to the coordinator fails, or a request ends unsigned without being denied.
-    pub async fn sign(
-        &self,
-        client: &Client,
-        initiator: &Initiator,
-        (challenge, patience): (&str, Duration),
-        on_step: &(dyn Fn() + Sync),
-    ) -> Result<ProofOutcome, Error> {
-        let submit = async |address: &FundedAddress| {
-            let submitted = address.submit(client, initiator, challenge).await;
-            on_step();
-            submitted.map_err(|error| (address.selector.clone(), error))
-        };
-        let mut submissions = Vec::new();
-        for address in &self.addresses {
-            submissions.push(submit(address));
-        }
-        let submitted = stream::iter(submissions).buffered(CONCURRENCY).try_collect().await;
-        let submitted: Vec<(Wallet, RequestId)> = match submitted {
-            Ok(submitted) => submitted,
-            Err(error) => return denial(error),
-        };
-        let first = submitted.first().map(|(_, request)| *request);
-        let (mut accounts, mut pending, started) = (Vec::new(), Vec::new(), Instant::now());
-        for (address, (wallet, request)) in self.addresses.iter().zip(submitted) {
-            match signature(client, request, patience.saturating_sub(started.elapsed())).await {
-                Ok(released) => accounts.push(address.account(&wallet, challenge, &released)),
-                Err(Error::Ask(Ask::Approvals { .. }) | Error::Retry(Retry::Deadline { .. })) => {
-                    pending.push(PendingSignature { wallet: wallet.id, request });
-                }
-                Err(error) => return denial((wallet.id, error)),
+    pub fn sign<'a>(
+        &'a self,
+        client: &'a Client,
+        initiator: &'a Initiator,
+        (challenge, patience): (&'a str, Duration),
+        on_step: &'a (dyn Fn() + Sync),
+    ) -> BoxFuture<'a, Result<ProofOutcome, Error>> {
+        Box::pin(async move {
+            let submit = async |address: &FundedAddress| {
+                let submitted = address.submit(client, initiator, challenge).await;
+                on_step();
+                submitted.map_err(|error| (address.selector.clone(), error))
+            };
+            let mut submissions = Vec::new();
+            for address in &self.addresses {
+                submissions.push(submit(address));
             }
-            on_step();
-        }
-        if pending.is_empty() {
-            return Ok(ProofOutcome::Complete(ReserveProof::new(challenge, accounts), first));
-        }
-        Ok(ProofOutcome::Pending(pending))
+            let submitted = stream::iter(submissions).buffered(CONCURRENCY).try_collect().await;
+            let submitted: Vec<(Wallet, RequestId)> = match submitted {
+                Ok(submitted) => submitted,
+                Err(error) => return denial(error),
+            };
+            let first = submitted.first().map(|(_, request)| *request);
+            let (mut accounts, mut pending, started) = (Vec::new(), Vec::new(), Instant::now());
+            for (address, (wallet, request)) in self.addresses.iter().zip(submitted) {
+                match signature(client, request, patience.saturating_sub(started.elapsed())).await {
+                    Ok(released) => accounts.push(address.account(&wallet, challenge, &released)),
+                    Err(
+                        Error::Ask(Ask::Approvals { .. }) | Error::Retry(Retry::Deadline { .. }),
+                    ) => {
+                        pending.push(PendingSignature { wallet: wallet.id, request });
+                    }
+                    Err(error) => return denial((wallet.id, error)),
+                }
+                on_step();
+            }
+            if pending.is_empty() {
+                return Ok(ProofOutcome::Complete(ReserveProof::new(challenge, accounts), first));
+            }
+            Ok(ProofOutcome::Pending(pending))
+        })
     }
 }
 

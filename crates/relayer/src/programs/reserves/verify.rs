@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ::bitcoin::OutPoint;
+use futures_util::future::BoxFuture;
 use quorate_policy::{
     address,
     amount::Amount,
@@ -84,20 +85,23 @@ impl ReserveReport {
     ///
     /// # Errors
     /// A chain has no endpoint or cannot be read, so that the result is unknown.
-    pub async fn compare(
-        &mut self,
-        access: &ChainAccess,
-        on_chain: &(dyn Fn(Chain) + Sync),
-    ) -> Result<(), ChainError> {
-        // A missing endpoint is reported before the slow part.
-        self.chains.keys().try_for_each(|chain| access.open(*chain).map(drop))?;
-        for (chain, reserves) in &mut self.chains {
-            on_chain(*chain);
-            let comparison = super::compare(access, *chain, &reserves.snapshot).await?;
-            reserves.newest_block = Some(comparison.newest_block);
-            self.problems.extend(comparison.mismatches.iter().map(|it| format!("{chain}: {it}")));
-        }
-        Ok(())
+    pub fn compare<'a>(
+        &'a mut self,
+        access: &'a ChainAccess,
+        on_chain: &'a (dyn Fn(Chain) + Sync),
+    ) -> BoxFuture<'a, Result<(), ChainError>> {
+        Box::pin(async move {
+            // A missing endpoint is reported before the slow part.
+            self.chains.keys().try_for_each(|chain| access.open(*chain).map(drop))?;
+            for (chain, reserves) in &mut self.chains {
+                on_chain(*chain);
+                let comparison = super::compare(access, *chain, &reserves.snapshot).await?;
+                reserves.newest_block = Some(comparison.newest_block);
+                self.problems
+                    .extend(comparison.mismatches.iter().map(|it| format!("{chain}: {it}")));
+            }
+            Ok(())
+        })
     }
 
     fn add(&mut self, challenge: &str, account: &ProofAccount) -> Result<(), &'static str> {

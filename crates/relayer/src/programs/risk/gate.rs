@@ -9,6 +9,7 @@ mod tracker;
 use std::{io, net::SocketAddr, sync::Arc};
 
 use ed25519_dalek::{Signer as _, SigningKey};
+use futures_util::future::BoxFuture;
 use hyper::{Method, Request, StatusCode, body::Incoming, header::ORIGIN};
 use quorate_client::{Client, RequestId};
 use quorate_policy::gate::{Answer, signed_bytes};
@@ -82,18 +83,20 @@ impl RiskGate {
     ///
     /// # Errors
     /// [`RiskGateError`].
-    pub async fn bind(
+    pub fn bind(
         client: Client,
         settings: RiskGateSettings,
-        progress: impl Fn(usize),
-    ) -> Result<Self, RiskGateError> {
-        let RiskGateSettings { listen, key, rules, history_ms } = settings;
-        loopback::check_address(listen).map_err(RiskGateError::Settings)?;
-        let tracker = Tracker::load(client, rules, history_ms, progress).await?;
-        let failure = |error| RiskGateError::Listen(listen, error);
-        let listener = TcpListener::bind(listen).await.map_err(failure)?;
-        let address = listener.local_addr().map_err(failure)?;
-        Ok(Self { listener, address, responder: Arc::new(Responder { key, tracker }) })
+        progress: &(dyn Fn(usize) + Sync),
+    ) -> BoxFuture<'_, Result<Self, RiskGateError>> {
+        Box::pin(async move {
+            let RiskGateSettings { listen, key, rules, history_ms } = settings;
+            loopback::check_address(listen).map_err(RiskGateError::Settings)?;
+            let tracker = Tracker::load(client, rules, history_ms, progress).await?;
+            let failure = |error| RiskGateError::Listen(listen, error);
+            let listener = TcpListener::bind(listen).await.map_err(failure)?;
+            let address = listener.local_addr().map_err(failure)?;
+            Ok(Self { listener, address, responder: Arc::new(Responder { key, tracker }) })
+        })
     }
 
     /// Returns the address that it listens on.
@@ -111,16 +114,18 @@ impl RiskGate {
     }
 
     /// Answers questions and follows new requests until the future is dropped.
-    pub async fn serve(self) {
-        let responder = Arc::clone(&self.responder);
-        let respond = move |request| {
-            let responder = Arc::clone(&responder);
-            async move { responder.respond(request).await }
-        };
-        tokio::select! {
-            _ = loopback::serve(self.listener, respond) => {}
-            _ = self.responder.tracker.follow() => {}
-        }
+    pub fn serve(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let responder = Arc::clone(&self.responder);
+            let respond = move |request| {
+                let responder = Arc::clone(&responder);
+                async move { responder.respond(request).await }
+            };
+            tokio::select! {
+                _ = loopback::serve(self.listener, respond) => {}
+                _ = self.responder.tracker.follow() => {}
+            }
+        })
     }
 }
 

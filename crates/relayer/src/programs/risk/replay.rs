@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use futures_util::future::BoxFuture;
 use quorate_client::{Client, Error, Fix, RequestId, State, Status, TransferState};
 use quorate_policy::{
     intent::SignedIntent,
@@ -70,61 +71,67 @@ impl RiskReplay {
     ///
     /// # Errors
     /// A call to the coordinator failed, or the active policy has no such wallet.
-    pub async fn run(
-        client: &Client,
-        rules: &RiskRules,
-        query: &RiskReplayQuery,
-        progress: impl Fn(usize),
-    ) -> Result<Self, Error> {
-        let decoder = Decoder::fetch(client).await?;
-        if let Some(id) = query.wallet.as_ref().filter(|id| decoder.wallet(id).is_none()) {
-            let message = format!("the active policy has no wallet {id}");
-            return Err(Fix::Unknown { message }.into());
-        }
-        let (mut replay, mut requests) = (Self::default(), Vec::new());
-        let mut transfers = BTreeSet::new();
-        let visit = |status: &Status| match decoder.decode(status) {
-            Ok(payment) => {
-                transfers.extend(is_transfer(status).then_some(*status.id.as_bytes()));
-                requests
-                    .extend(payment.map(|it| (Arc::new(it), status.state, released_ms(status))));
+    pub fn run<'a>(
+        client: &'a Client,
+        rules: &'a RiskRules,
+        query: &'a RiskReplayQuery,
+        progress: &'a (dyn Fn(usize) + Sync),
+    ) -> BoxFuture<'a, Result<Self, Error>> {
+        Box::pin(async move {
+            let decoder = Decoder::fetch(client).await?;
+            if let Some(id) = query.wallet.as_ref().filter(|id| decoder.wallet(id).is_none()) {
+                let message = format!("the active policy has no wallet {id}");
+                return Err(Fix::Unknown { message }.into());
             }
-            Err(Undecodable) => replay.skipped = replay.skipped.saturating_add(1),
-        };
-        let from_ms = query.since_ms.saturating_sub(query.history_ms);
-        let is_complete = scan(client, from_ms, visit, progress).await?;
-        replay.is_truncated = !is_complete;
-        requests.sort_by_key(|(payment, ..)| (payment.at_ms, payment.id));
-
-        let mut history = History::default();
-        for (payment, state, released_ms) in requests {
-            let is_selected = query.wallet.as_ref().is_none_or(|id| *id == payment.wallet);
-            if is_selected && payment.at_ms >= query.since_ms {
-                replay.payments = replay.payments.saturating_add(1);
-                let findings =
-                    history.assess(rules, &decoder.thresholds(&payment.wallet), &payment);
-                let format =
-                    |(asset, total)| format_amount(&decoder.policy, payment.chain, asset, total);
-                replay.flagged.extend((!findings.is_empty()).then(|| FlaggedRequest {
-                    id: payment.id,
-                    wallet: payment.wallet.clone(),
-                    created_ms: payment.at_ms,
-                    state,
-                    transfer_state: None,
-                    amounts: payment.totals().into_iter().map(format).collect(),
-                    reasons: decoder.reasons(payment.chain, &findings),
-                }));
-            }
-            history.record(&payment, released_ms);
-        }
-        for flagged in replay.flagged.iter_mut().filter(|it| transfers.contains(it.id.as_bytes())) {
-            flagged.transfer_state = match client.transfer(flagged.id).await {
-                // It was archived during the replay.
-                Err(Error::Fix(Fix::Unknown { .. })) => None,
-                transfer => Some(transfer?.state),
+            let (mut replay, mut requests) = (Self::default(), Vec::new());
+            let mut transfers = BTreeSet::new();
+            let visit = |status: &Status| match decoder.decode(status) {
+                Ok(payment) => {
+                    transfers.extend(is_transfer(status).then_some(*status.id.as_bytes()));
+                    requests.extend(
+                        payment.map(|it| (Arc::new(it), status.state, released_ms(status))),
+                    );
+                }
+                Err(Undecodable) => replay.skipped = replay.skipped.saturating_add(1),
             };
-        }
-        Ok(replay)
+            let from_ms = query.since_ms.saturating_sub(query.history_ms);
+            let is_complete = scan(client, from_ms, visit, progress).await?;
+            replay.is_truncated = !is_complete;
+            requests.sort_by_key(|(payment, ..)| (payment.at_ms, payment.id));
+
+            let mut history = History::default();
+            for (payment, state, released_ms) in requests {
+                let is_selected = query.wallet.as_ref().is_none_or(|id| *id == payment.wallet);
+                if is_selected && payment.at_ms >= query.since_ms {
+                    replay.payments = replay.payments.saturating_add(1);
+                    let findings =
+                        history.assess(rules, &decoder.thresholds(&payment.wallet), &payment);
+                    let format = |(asset, total)| {
+                        format_amount(&decoder.policy, payment.chain, asset, total)
+                    };
+                    replay.flagged.extend((!findings.is_empty()).then(|| FlaggedRequest {
+                        id: payment.id,
+                        wallet: payment.wallet.clone(),
+                        created_ms: payment.at_ms,
+                        state,
+                        transfer_state: None,
+                        amounts: payment.totals().into_iter().map(format).collect(),
+                        reasons: decoder.reasons(payment.chain, &findings),
+                    }));
+                }
+                history.record(&payment, released_ms);
+            }
+            for flagged in
+                replay.flagged.iter_mut().filter(|it| transfers.contains(it.id.as_bytes()))
+            {
+                flagged.transfer_state = match client.transfer(flagged.id).await {
+                    // It was archived during the replay.
+                    Err(Error::Fix(Fix::Unknown { .. })) => None,
+                    transfer => Some(transfer?.state),
+                };
+            }
+            Ok(replay)
+        })
     }
 
     /// Returns the number of payments that a rule flags.

@@ -12,6 +12,7 @@ use super::{
     *,
 };
 use crate::chains::{
+    bitcoin::WatchedCoin,
     directory::Directory,
     movement::{Block, Head, MovementKind},
 };
@@ -277,8 +278,7 @@ fn addresses_that_may_have_old_coins_are_scanned() {
 fn a_new_endpoint_inherits_the_coins_that_most_old_ones_hold() {
     with_journal(|journal| {
         let tx = &journal.tx;
-        let coin =
-            |name: &str| coins::WatchedCoin { outpoint: name.to_owned(), address: OWN, value: 5 };
+        let coin = |name: &str| WatchedCoin { outpoint: name.to_owned(), address: OWN, value: 5 };
         let spend = |follower, height, names: &[&str]| {
             let inputs = names.iter().map(ToString::to_string).collect();
             BTreeSet::from_iter(coins::spend(tx, follower, height, inputs).unwrap().into_keys())
@@ -305,7 +305,7 @@ fn a_new_endpoint_inherits_the_coins_that_most_old_ones_hold() {
 fn the_only_endpoint_that_has_answered_cannot_plant_coins() {
     with_journal(|journal| {
         let (tx, outpoint) = (&journal.tx, "planted".to_owned());
-        let coin = coins::WatchedCoin { outpoint: outpoint.clone(), address: OWN, value: 5 };
+        let coin = WatchedCoin { outpoint: outpoint.clone(), address: OWN, value: 5 };
         coins::add(tx, CHAIN, LIAR, &[coin], true).unwrap();
         journal.add(LIAR, 1, &[]);
         blocks::followers(tx, &["honest", "liar"].map(|it| (CHAIN, it.into()))).unwrap();
