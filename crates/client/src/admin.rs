@@ -200,10 +200,7 @@ impl Client {
         if let Some(saved) = self.saved() {
             return saved.wallets.iter().cloned().map(Wallet::try_from).collect();
         }
-        let list = self
-            .call(|mut api| async move { api.list_wallets(v1::ListWalletsQuery {}).await })
-            .await?;
-        list.wallets.into_iter().map(Wallet::try_from).collect()
+        self.call_wallets().await?.into_iter().map(Wallet::try_from).collect()
     }
 
     /// One wallet. For a [selector](crate::deposit) such as `deposits/7`, the result has that id, and
@@ -251,7 +248,7 @@ impl Client {
         if let Some(saved) = self.saved() {
             return saved.policy_info(version);
         }
-        self.call(|mut api| async move { api.get_policy(v1::PolicyQuery { version }).await }).await
+        self.call_policy(v1::PolicyQuery { version }).await
     }
 
     /// Stops all signing: one authorised person is enough.

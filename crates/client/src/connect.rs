@@ -10,6 +10,7 @@ use std::{
     collections::BTreeMap,
     future::Future,
     path::{Path, PathBuf},
+    pin::Pin,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -48,6 +49,10 @@ pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The maximum size of a response, in bytes.
 const MAX_RESPONSE_BYTES: usize = 8 << 20;
+
+/// A call that is compiled in this crate. The body of an `async fn`, with tonic's code for its
+/// messages, is compiled again in every crate that awaits it, so the common calls are boxed.
+pub(crate) type BoxedCall<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
 /// Connection options: the cluster and the client's identity.
 #[derive(Clone, Debug)]
@@ -228,6 +233,23 @@ impl Client {
         F: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     {
         self.with_timeout(call(self.api())).await
+    }
+
+    /// Fetches the wallets, unverified.
+    pub(crate) fn call_wallets(&self) -> BoxedCall<'_, Vec<v1::WalletInfo>> {
+        let list =
+            self.call(|mut api| async move { api.list_wallets(v1::ListWalletsQuery {}).await });
+        Box::pin(async { Ok(list.await?.wallets) })
+    }
+
+    /// Fetches the status of a request, unverified.
+    pub(crate) fn call_status(&self, query: v1::RequestQuery) -> BoxedCall<'_, v1::RequestStatus> {
+        Box::pin(self.call(|mut api| async move { api.get_request(query).await }))
+    }
+
+    /// Fetches a policy version, unverified.
+    pub(crate) fn call_policy(&self, query: v1::PolicyQuery) -> BoxedCall<'_, v1::PolicyInfo> {
+        Box::pin(self.call(move |mut api| async move { api.get_policy(query).await }))
     }
 
     /// Calls the operator service, with the timeout.

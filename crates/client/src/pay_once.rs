@@ -10,7 +10,7 @@ use quorate_policy::{
 use quorate_proto::{internal::key_holder, v1};
 
 use crate::{
-    connect::Client,
+    connect::{BoxedCall, Client},
     error::{Error, Fix},
     order::Prepared,
     requests::{checked_status, deadline_after, with_retries},
@@ -36,11 +36,12 @@ impl From<KeyConflict> for Error {
 ///
 /// # Errors
 /// The other errors of [`Client::submit`].
-pub async fn submit(
-    client: &Client,
-    prepared: &Prepared,
-) -> Result<Result<Status, KeyConflict>, Error> {
-    with_retries(|| submit_once(client, prepared)).await
+#[must_use]
+pub fn submit<'a>(
+    client: &'a Client,
+    prepared: &'a Prepared,
+) -> BoxedCall<'a, Result<Status, KeyConflict>> {
+    Box::pin(with_retries(|| submit_once(client, prepared)))
 }
 
 async fn submit_once(

@@ -9,10 +9,11 @@ use quorate_policy::{
 };
 use quorate_proto::{clock::wall_ms, v1};
 use tokio::time::{Instant, sleep, timeout_at};
+use tonic::Streaming;
 
 use crate::{
     admin::Wallet,
-    connect::Client,
+    connect::{BoxedCall, Client},
     error::{Error, Fix, NOT_PROOF, Retry},
     input,
     list::Query,
@@ -97,10 +98,7 @@ impl Client {
         if let Some(saved) = self.saved() {
             return checked_status(id, saved.status(id)?);
         }
-        let answer = self
-            .call(|mut api| async move { api.get_request(query(id)).await })
-            .await
-            .map_err(unknown_request)?;
+        let answer = self.call_status(query(id)).await.map_err(unknown_request)?;
         checked_status(id, answer)
     }
 
@@ -192,14 +190,8 @@ impl Client {
         on_update: &mut impl FnMut(&Status),
         stop: &impl Fn(&Status) -> bool,
     ) -> Result<Status, Error> {
-        let mut stream = self
-            .api()
-            .watch_request(query(id))
-            .await
-            .map_err(|s| self.status_error(&s))?
-            .into_inner();
-        while let Some(answer) = stream.message().await.map_err(|s| self.status_error(&s))? {
-            let status = checked_status(id, answer)?;
+        let mut stream = self.open_status_stream(id).await?;
+        while let Some(status) = self.next_status(id, &mut stream).await? {
             on_update(&status);
             if stop(&status) {
                 return Ok(status);
@@ -207,6 +199,25 @@ impl Client {
             *last = Some(status);
         }
         Err(Error::unreachable(self.address(), "the status stream closed before the request ended"))
+    }
+
+    fn open_status_stream(&self, id: RequestId) -> BoxedCall<'_, Streaming<v1::RequestStatus>> {
+        Box::pin(async move {
+            let response = self.api().watch_request(query(id)).await;
+            Ok(response.map_err(|s| self.status_error(&s))?.into_inner())
+        })
+    }
+
+    /// Reads and checks the next status of a request. Returns `None` at the end of the stream.
+    fn next_status<'a>(
+        &'a self,
+        id: RequestId,
+        stream: &'a mut Streaming<v1::RequestStatus>,
+    ) -> BoxedCall<'a, Option<Status>> {
+        Box::pin(async move {
+            let answer = stream.message().await.map_err(|s| self.status_error(&s))?;
+            answer.map(|answer| checked_status(id, answer)).transpose()
+        })
     }
 
     /// Verifies and returns the signature in an already fetched status.

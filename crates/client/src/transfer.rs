@@ -59,7 +59,7 @@ pub use self::{
 };
 use crate::{
     admin::Wallet,
-    connect::Client,
+    connect::{BoxedCall, Client},
     error::{Error, Fix},
     order::{Order, Prepared, malformed, unsigned},
     requests::{initiator_common, now_ms, with_retries},
@@ -297,12 +297,15 @@ impl Client {
         self.with_verified_transaction(status).await
     }
 
-    async fn submit_payload(&self, prepared: &Prepared) -> Result<TransferStatus, Error> {
-        let answer = with_retries(|| {
-            let request = v1::SubmitRequest { signed_intent: prepared.as_bytes().to_vec().into() };
-            self.call_transfers(|mut api| async move { api.submit_transfer(request).await })
-        });
-        self.read_transfer(answer.await?).await
+    fn submit_payload<'a>(&'a self, prepared: &'a Prepared) -> BoxedCall<'a, TransferStatus> {
+        Box::pin(async move {
+            let answer = with_retries(|| {
+                let request =
+                    v1::SubmitRequest { signed_intent: prepared.as_bytes().to_vec().into() };
+                self.call_transfers(|mut api| async move { api.submit_transfer(request).await })
+            });
+            self.read_transfer(answer.await?).await
+        })
     }
 
     /// Stops a transfer, and succeeds if it is then [`Void`](TransferState::Void) or

@@ -122,7 +122,7 @@ impl Client {
             Err(Error::Ask(_)) if requests.is_empty() => return Ok(state),
             policy => Some(policy?),
         };
-        state.wallets = self.wallet_list().await?;
+        state.wallets = self.call_wallets().await?;
         for listed in self.restrictions().await? {
             state.restrictions.push(v1::RestrictionInfo {
                 document: listed.document.into(),
@@ -143,7 +143,7 @@ impl Client {
         recipients: &BTreeSet<String>,
     ) -> Result<ClusterState, Error> {
         let request = self.saved_request(id).await?;
-        let mut wallets = self.wallet_list().await?;
+        let mut wallets = self.call_wallets().await?;
         let sender = wallet_id(&request.status.wallet);
         wallets.retain(|wallet| wallet.id == sender || recipients.contains(&wallet.id));
         let paid = wallets.iter().filter(|wallet| recipients.contains(&wallet.id));
@@ -179,14 +179,8 @@ impl Client {
         Ok(nodes.collect())
     }
 
-    async fn wallet_list(&self) -> Result<Vec<v1::WalletInfo>, Error> {
-        let list =
-            self.call(|mut api| async move { api.list_wallets(v1::ListWalletsQuery {}).await });
-        Ok(list.await?.wallets)
-    }
-
     async fn saved_request(&self, id: RequestId) -> Result<SavedRequest, Error> {
-        let status = self.call(|mut api| async move { api.get_request(query(id)).await }).await?;
+        let status = self.call_status(query(id)).await?;
         Ok(SavedRequest {
             status,
             readings: self.call_readings(query(id), SummaryVersion::V2).await?,

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use quorate_proto::v1;
 use tokio::time::{sleep, timeout_at};
+use tonic::Streaming;
 
 use super::{TransferState, TransferStatus};
 use crate::{
-    connect::Client,
+    connect::{BoxedCall, Client},
     error::Error,
     requests::{FIRST_PAUSE, deadline_after, next_pause, unknown_request},
     status::RequestId,
@@ -91,10 +92,14 @@ impl Client {
         self.with_verified_transaction(status).await
     }
 
-    async fn get_transfer(&self, query: v1::TransferQuery) -> Result<TransferStatus, Error> {
-        let answer = self.call_transfers(|mut api| async move { api.get_transfer(query).await });
-        let answer = answer.await.map_err(|error| self.distrust_denial(unknown_request(error)))?;
-        self.read_transfer(answer).await
+    fn get_transfer(&self, query: v1::TransferQuery) -> BoxedCall<'_, TransferStatus> {
+        Box::pin(async move {
+            let answer =
+                self.call_transfers(|mut api| async move { api.get_transfer(query).await });
+            let answer =
+                answer.await.map_err(|error| self.distrust_denial(unknown_request(error)))?;
+            self.read_transfer(answer).await
+        })
     }
 
     /// Returns one page of transfers. With node pins, each void, failed or unknown one takes
@@ -175,24 +180,43 @@ impl Client {
         last: &mut Option<TransferStatus>,
         stop: &mut impl FnMut(&TransferStatus) -> bool,
     ) -> Result<TransferStatus, Error> {
-        let mut stream = self
-            .call_transfers(|mut api| async move { api.watch_transfer(by_id(id)).await })
-            .await?;
-        while let Some(wire) = stream.message().await.map_err(|s| self.status_error(&s))? {
-            let status = self.read_transfer(wire).await?;
-            let mut status = self.checked_transfer(id, status).await?;
-            status.is_transaction_verified = last.as_ref().is_some_and(|last| {
-                last.is_transaction_verified && last.transaction_hash == status.transaction_hash
-            });
-            if !status.is_transaction_verified {
-                status = self.with_verified_transaction(status).await?;
-            }
+        let mut stream = self.open_transfer_stream(id).await?;
+        while let Some(status) = self.next_transfer_status(id, &mut stream, last.as_ref()).await? {
             if stop(&status) || status.state.has_ended() {
                 return Ok(status);
             }
             *last = Some(status);
         }
         Err(Error::unreachable(self.address(), "the status stream closed early"))
+    }
+
+    fn open_transfer_stream(&self, id: RequestId) -> BoxedCall<'_, Streaming<v1::TransferStatus>> {
+        Box::pin(
+            self.call_transfers(move |mut api| async move { api.watch_transfer(by_id(id)).await }),
+        )
+    }
+
+    /// Reads and verifies the status that follows `last`. Returns `None` at the end of the stream.
+    fn next_transfer_status<'a>(
+        &'a self,
+        id: RequestId,
+        stream: &'a mut Streaming<v1::TransferStatus>,
+        last: Option<&'a TransferStatus>,
+    ) -> BoxedCall<'a, Option<TransferStatus>> {
+        Box::pin(async move {
+            let Some(wire) = stream.message().await.map_err(|s| self.status_error(&s))? else {
+                return Ok(None);
+            };
+            let status = self.read_transfer(wire).await?;
+            let mut status = self.checked_transfer(id, status).await?;
+            status.is_transaction_verified = last.is_some_and(|last| {
+                last.is_transaction_verified && last.transaction_hash == status.transaction_hash
+            });
+            if !status.is_transaction_verified {
+                status = self.with_verified_transaction(status).await?;
+            }
+            Ok(Some(status))
+        })
     }
 
     /// Returns the balances that relayers last reported: of a wallet and its deposit addresses, or
