@@ -121,26 +121,34 @@ pub fn sign(
             Ok(Signing::Written)
         }
         (None, Some(body), Some(signature)) => {
-            let pem = bounded::read_text(signature, bounded::STATEMENT_FILE)?;
-            let signed = SignedStatement::new(
-                bounded::read(body, bounded::STATEMENT_FILE)?,
-                Signature::Ssh(pem),
-            )
-            .map_err(|e| Fail::invalid(format_args!("{}: {e}", body.display())))?;
-            if signed.person() != args.person || signed.credential() != args.credential {
-                return Err(Fail::invalid(format_args!(
-                    "{} is for {} with credential {}",
-                    body.display(),
-                    signed.person(),
-                    signed.credential()
-                )));
-            }
+            let signed = read_ssh_signed(args, body, signature)?;
             check(signed.statement())?;
             Ok(Signing::Done(Box::new(signed)))
         }
         _ => Err(Fail::new(crate::fail::Exit::Usage, "no signing key given")
             .hint("run `quorate login`, or pass --signing-key FILE or --ssh-body FILE")),
     }
+}
+
+/// Reads a statement that was signed with `ssh-keygen`, and checks that it names this signer.
+fn read_ssh_signed(
+    args: &PersonArgs,
+    body: &Path,
+    signature: &Path,
+) -> Result<SignedStatement, Fail> {
+    let pem = bounded::read_text(signature, bounded::STATEMENT_FILE)?;
+    let text = bounded::read(body, bounded::STATEMENT_FILE)?;
+    let signed = SignedStatement::new(text, Signature::Ssh(pem))
+        .map_err(|e| Fail::invalid(format_args!("{}: {e}", body.display())))?;
+    if signed.person() != args.person || signed.credential() != args.credential {
+        return Err(Fail::invalid(format_args!(
+            "{} is for {} with credential {}",
+            body.display(),
+            signed.person(),
+            signed.credential()
+        )));
+    }
+    Ok(signed)
 }
 
 /// Returns the `ssh-keygen` command that signs a body.

@@ -97,8 +97,7 @@ pub async fn place(
     args: &OrderArgs,
 ) -> Result<Reply, Fail> {
     // A body signed with ssh-keygen was drafted by an earlier run, so only its request id differs.
-    let same = |signed: &Matter| sheet::equal_except_request_id(signed, matter);
-    show_and_sign(context, client, matter, args, same).await
+    show_and_sign(context, client, matter, args, sheet::equal_except_request_id).await
 }
 
 async fn show_and_sign(
@@ -106,7 +105,7 @@ async fn show_and_sign(
     client: &Client,
     matter: &Matter,
     args: &OrderArgs,
-    same: impl Fn(&Matter) -> bool,
+    same: fn(&Matter, &Matter) -> bool,
 ) -> Result<Reply, Fail> {
     let cluster = context.cluster_file()?;
     sheet::check_node_indexes(matter, &cluster)?;
@@ -128,7 +127,7 @@ async fn show_and_sign(
     // Compare before showing, so that the text shown is the requested order and exactly what is
     // signed.
     let check = |statement: &Statement| match Matter::of(statement) {
-        Some(signed) if same(&signed) => Ok(()),
+        Some(signed) if same(&signed, matter) => Ok(()),
         _ => Err(Fail::invalid("the signed body is not this order")
             .hint("write a new body with --ssh-body and sign that one")),
     };
@@ -211,7 +210,7 @@ pub fn ask(certain: bool, word: &str) -> Result<(), Fail> {
 async fn sign(context: &Context, client: &Client, args: &OrderSignArgs) -> Result<Reply, Fail> {
     let order = find(client, &args.id.id).await?;
     let matter = ceremony::matter(&order)?;
-    show_and_sign(context, client, &matter, &args.order, |signed| *signed == matter).await
+    show_and_sign(context, client, &matter, &args.order, Matter::eq).await
 }
 
 /// `quorate order sign --statement`: signs the order in another approver's statement.
@@ -231,7 +230,7 @@ pub(super) async fn sign_file(
         Fail::invalid(format_args!("{shown} is not a statement for this order and cluster"))
             .hint("pass the file that --out wrote for the order's first signer")
     })?;
-    show_and_sign(context, &client, &matter, args, |signed| *signed == matter).await
+    show_and_sign(context, &client, &matter, args, Matter::eq).await
 }
 
 async fn submit(context: &Context, client: &Client, args: &OrderSubmitArgs) -> Result<Reply, Fail> {

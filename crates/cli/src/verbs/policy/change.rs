@@ -118,7 +118,7 @@ impl Draft {
 
     /// Returns the draft with these edits, if it is still valid.
     fn edit(&self, edit: impl FnOnce(&mut Editor<'_>) -> Result<(), Fail>) -> Result<Self, Fail> {
-        Self::parse(editor::apply(&self.text, edit)?)
+        Self::parse(editor::apply(&self.text, Box::new(edit))?)
     }
 
     /// Saves `edited` to the file of `--draft`, or else shows, signs and proposes it.

@@ -167,22 +167,31 @@ fn create_party(
     args: &PartyArgs,
     make_keys: impl FnOnce() -> Result<Party, Fail>,
 ) -> Result<Reply, Fail> {
+    let out = unused_request_path(args)?;
+    private_dir(&args.dir)?;
+    write_request(args, make_keys()?, &out)
+}
+
+fn unused_request_path(args: &PartyArgs) -> Result<PathBuf, Fail> {
     let out = args.out.clone().unwrap_or_else(|| PathBuf::from(format!("{}.request", args.name)));
     // An existing file may be another party's only request.
     if out.symlink_metadata().is_ok() {
         return Err(Fail::write(&out, &ErrorKind::AlreadyExists.into()));
     }
-    private_dir(&args.dir)?;
-    let party = make_keys()?;
+    Ok(out)
+}
+
+/// Creates the party's TLS key, and writes its signed request to its directory and to `out`.
+fn write_request(args: &PartyArgs, party: Party, out: &Path) -> Result<Reply, Fail> {
     let dir = HostDir::create(&args.dir, &party)?;
     people::write_secret(&dir.key(), TlsKey::generate()?.as_bytes())?;
     let key = TlsKey::open(&dir.key())?;
     let request = Request::sign(args.cluster_id.clone(), args.name.clone(), party, &key)?;
     request.write(&dir.request())?;
-    request.write(&out).map_err(|fail| {
+    request.write(out).map_err(|fail| {
         fail.hint(format_args!("the keys were created; send {} instead", dir.request().display()))
     })?;
-    Ok(reply(args, &request, &out))
+    Ok(reply(args, &request, out))
 }
 
 fn reply(args: &PartyArgs, request: &Request, out: &Path) -> Reply {

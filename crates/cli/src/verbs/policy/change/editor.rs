@@ -131,11 +131,11 @@ pub(super) struct Editor<'t> {
     appended: Vec<String>,
 }
 
+/// A change to a policy's text.
+pub(super) type Edit<'a> = Box<dyn FnOnce(&mut Editor<'_>) -> Result<(), Fail> + 'a>;
+
 /// Returns `text` with the edits that `edit` makes.
-pub(super) fn apply(
-    text: &str,
-    edit: impl FnOnce(&mut Editor<'_>) -> Result<(), Fail>,
-) -> Result<String, Fail> {
+pub(super) fn apply(text: &str, edit: Edit<'_>) -> Result<String, Fail> {
     let document = toml_edit::Document::parse(text).map_err(|_| unsupported())?;
     let is_crlf = text.split_once('\n').is_some_and(|(first, _)| first.ends_with('\r'));
     let newline = if is_crlf { "\r\n" } else { "\n" };
