@@ -34,11 +34,11 @@ use crate::{
 /// Time after which a request counts as failed.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timing phase that is present only if other nodes had to reserve quota before signing.
-const VOUCHERS: &str = "vouchers";
+const RESERVATION_PROOFS: &str = "vouchers";
 /// The timing phases in display order, each with its description.
 const PHASES: [(&str, &str); 10] = [
     ("reserve", "from arrival until the coordinator has stored the debit"),
-    (VOUCHERS, "collecting reservation proofs from quota holders"),
+    (RESERVATION_PROOFS, "collecting reservation proofs from quota holders"),
     ("commitments", "FROST round 1: nonce commitments"),
     ("shares", "FROST round 2: signature shares"),
     ("aggregate", "combining the signature shares"),
@@ -370,12 +370,12 @@ fn summarize(args: &BenchArgs, transport: &str, mut all: Measurements, elapsed: 
             args.seconds
         ));
     }
-    let vouched = all.parts_us.get(VOUCHERS).map_or(0, |(_, count)| *count);
-    let vouched = share(vouched, signed);
+    let with_proofs = all.parts_us.get(RESERVATION_PROOFS).map_or(0, |(_, count)| *count);
+    let with_proofs = share(with_proofs, signed);
     if signed > 0 {
         human.push_str(&format!(
             "limits       {:.1} % of payments needed an extra round trip for reservation proofs\n",
-            vouched * 100.0
+            with_proofs * 100.0
         ));
     }
     if !all.parts_us.is_empty() {
@@ -397,7 +397,7 @@ fn summarize(args: &BenchArgs, transport: &str, mut all: Measurements, elapsed: 
     let json = json!({
         "scheme": args.scheme, "requests": args.requests, "concurrency": args.concurrency,
         "signed": signed, "failed": failed, "seconds": elapsed.as_secs_f64(), "per_second": per_second,
-        "latency_ms": {"p50": p50, "p90": p90, "p99": p99, "max": max}, "voucher_share": vouched,
+        "latency_ms": {"p50": p50, "p90": p90, "p99": p99, "max": max}, "voucher_share": with_proofs,
         "transport": transport, "mean_ms": parts, "errors": all.errors,
     });
     let exit = if signed == 0 || failed > 0 { Exit::CheckFailed } else { Exit::Done };

@@ -302,11 +302,11 @@ impl Client {
                 .call_operator(|mut api| async move { api.export_records(query).await })
                 .await?;
             if more.records.is_empty() {
-                let mut testimonies = more.testimonies;
-                testimonies.extend(pages.iter().map(|page| page.encode().into()));
+                let mut attestations = more.testimonies;
+                attestations.extend(pages.iter().map(|page| page.encode().into()));
                 // Records accepted during the export arrive last. Removals must precede additions.
                 records.sort_by_key(|record: &v1::Record| RecordKind::of(&record.document));
-                return Ok(v1::Records { records, testimonies });
+                return Ok(v1::Records { records, testimonies: attestations });
             }
             let attestations = more.testimonies.iter().filter_map(|it| Testimony::decode(it).ok());
             pages.extend(attestations.filter(Testimony::is_page));

@@ -126,9 +126,9 @@ fn payments(chain: &str, purpose: Purpose, transactions: transactions::Maker) ->
     cases.push(proof);
 
     // Ethereum transactions name their chain but not their sender.
-    let foreign = Holder::new(&chain.replace("ethereum:", "ethereum:1"), purpose, 2);
+    let third_party = Holder::new(&chain.replace("ethereum:", "ethereum:1"), purpose, 2);
     for (name, raw_tx) in [
-        ("a transaction of another wallet", &transactions(&foreign.wallet, 50_000)[0].1[..]),
+        ("a transaction of another wallet", &transactions(&third_party.wallet, 50_000)[0].1[..]),
         ("a bare digest", &[0x5a; 32]),
     ] {
         cases.push(case(name, &holder, &order(raw_tx), Some("raw_tx")));

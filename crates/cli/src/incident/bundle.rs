@@ -215,9 +215,9 @@ impl Bundle {
                 }
             };
             if !self.entries.add(origin, &record, &proof)? {
-                let (room, from) = (self.entries.room, format_utc(record.entry.at_ms));
+                let (capacity, from) = (self.entries.capacity, format_utc(record.entry.at_ms));
                 let why = format!(
-                    "a bundle holds at most {room} entries in {MAX_LOGS} logs per service; create another bundle with this log, starting at {from}"
+                    "a bundle holds at most {capacity} entries in {MAX_LOGS} logs per service; create another bundle with this log, starting at {from}"
                 );
                 self.miss(rest(), why);
                 break;
@@ -507,7 +507,7 @@ mod tests {
     fn no_service_can_use_up_the_entry_limit_of_another() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let mut bundle = begin(dir.path());
-        bundle.entries.room = 10;
+        bundle.entries.capacity = 10;
         for at_ms in (0..).take(MAX_LOGS + 1) {
             bundle.add_log(&log(&bundle, 1, at_ms..at_ms + 1)).expect("taken");
         }

@@ -53,7 +53,7 @@ pub(super) struct Writer {
     logs: BTreeMap<Origin, (BufWriter<File>, BTreeSet<EntryKey>)>,
     taken: BTreeMap<Party, usize>,
     /// Maximum number of entries per service.
-    pub(super) room: usize,
+    pub(super) capacity: usize,
 }
 
 impl Writer {
@@ -64,7 +64,7 @@ impl Writer {
             dir,
             logs: BTreeMap::new(),
             taken: BTreeMap::new(),
-            room: MAX_ENTRIES.checked_div(parties).unwrap_or_default(),
+            capacity: MAX_ENTRIES.checked_div(parties).unwrap_or_default(),
         })
     }
 
@@ -85,7 +85,7 @@ impl Writer {
         match self.logs.get(origin) {
             Some((_, places)) if places.contains(&place) => return Ok(true),
             None if of_party.count() >= MAX_LOGS => return Ok(false),
-            _ if *taken >= self.room => return Ok(false),
+            _ if *taken >= self.capacity => return Ok(false),
             _ => {}
         }
         let path = self.dir.join(format!("{}-{}.jsonl", origin.party(), hex::encode(origin.id())));

@@ -130,12 +130,11 @@ fn check_renewable(info: &ClusterInfo, one: u16, other: u16) -> Result<Vec<PairR
         ))
         .hint("a setup is created with an ECDSA key, or when a node joins that key's committee"));
     };
-    if let Some(convicted) =
-        info.convicted.iter().find(|node| **node == place.0 || **node == place.1)
+    if let Some(blamed) = info.convicted.iter().find(|node| **node == place.0 || **node == place.1)
     {
         return Err(Fail::new(
             Exit::Security,
-            format_args!("there is evidence that node {convicted} violated the protocol"),
+            format_args!("there is evidence that node {blamed} violated the protocol"),
         )
         .hint("replace it: quorate node replace"));
     }

@@ -343,14 +343,14 @@ fn described(status: &Status) -> Reply {
     if let Some(replaced) = &status.replaces {
         human.push_str(&format!("replaces {replaced}\n"));
     }
-    if let Some(booked) = booked(status) {
-        human.push_str(&format!("limits   {booked}\n"));
+    if let Some(reservation) = reservation(status) {
+        human.push_str(&format!("limits   {reservation}\n"));
     }
     Reply::new(human, object(status)).exit(exit_of(status.state))
 }
 
 /// Describes how a request that ended without a signature still counts against windowed limits.
-fn booked(status: &Status) -> Option<String> {
+fn reservation(status: &Status) -> Option<String> {
     let ended = matches!(status.state, State::Expired | State::Cancelled | State::Failed);
     ended.then(|| match status.booked_until_ms {
         0 => "it no longer counts against any".to_owned(),

@@ -78,24 +78,30 @@ impl NodePins {
             None => (identities(cluster), self.needed.max(cluster.threshold.into())),
         };
         verify_closing(id, &closing.commitments, &nodes, needed)
-            || self.is_waived(cluster, id, closing)
+            || self.has_all_commitments(cluster, id, closing)
     }
 
     /// Returns whether every known node has given a non-signing commitment, as older nodes do. Such
     /// a commitment covers only its own node's share, so a quorum of them proves nothing.
-    fn is_waived(&self, cluster: &ClusterFile, id: &[u8; 32], closing: &TransferClosing) -> bool {
-        let waivers = closing.waivers.iter().take(MAX_NODES).filter_map(|it| Waiver::decode(it));
-        let waivers = Vec::from_iter(waivers.filter(|waiver| waiver.intent == *id));
-        let has_waived = |key: VerifyingKey| {
-            waivers.iter().any(|waiver| {
-                let digest = waiver.digest(cluster.cluster_id.as_str());
-                key.verify_strict(&digest, &Signature::from_bytes(&waiver.signature)).is_ok()
+    fn has_all_commitments(
+        &self,
+        cluster: &ClusterFile,
+        id: &[u8; 32],
+        closing: &TransferClosing,
+    ) -> bool {
+        let commitments =
+            closing.waivers.iter().take(MAX_NODES).filter_map(|it| Waiver::decode(it));
+        let commitments = Vec::from_iter(commitments.filter(|commitment| commitment.intent == *id));
+        let has_committed = |key: VerifyingKey| {
+            commitments.iter().any(|commitment| {
+                let digest = commitment.digest(cluster.cluster_id.as_str());
+                key.verify_strict(&digest, &Signature::from_bytes(&commitment.signature)).is_ok()
             })
         };
         let mut nodes = identities(cluster);
         nodes.extend(self.identities.iter().flatten());
         nodes.len() >= self.needed
-            && nodes.iter().all(|node| VerifyingKey::from_bytes(node).is_ok_and(has_waived))
+            && nodes.iter().all(|node| VerifyingKey::from_bytes(node).is_ok_and(has_committed))
     }
 }
 

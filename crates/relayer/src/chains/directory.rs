@@ -15,7 +15,7 @@ use quorate_policy::{
 #[derive(Debug)]
 pub(crate) struct Directory {
     pub(crate) chain: Chain,
-    /// The number of endpoints that must report a movement before it is believed.
+    /// The number of endpoints that must report a movement before it is trusted.
     pub(crate) quorum: usize,
     /// The wallet selector of each address.
     pub(crate) accounts: Arc<HashMap<Address, String>>,

@@ -68,7 +68,7 @@ impl Endpoints {
         Ok(Self { all, quorum: settings.quorum.max(1) })
     }
 
-    /// Returns a set that believes this endpoint alone.
+    /// Returns a set that trusts this endpoint alone.
     pub(crate) fn only(endpoint: Endpoint) -> Self {
         Self { all: Arc::new([endpoint]), quorum: 1 }
     }

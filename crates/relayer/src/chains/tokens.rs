@@ -1,4 +1,4 @@
-//! The tokens that a policy trusts. Any contract can emit events, so no others are believed.
+//! The tokens that a policy trusts. Any contract can emit events, so no others count.
 
 use std::collections::BTreeSet;
 

@@ -199,7 +199,10 @@ impl Cluster {
 
     /// Asks the nodes to end a round in which nothing was signed. Returns whether the round or its
     /// transfer has ended: the coordinator ignores the call for a transfer that it is closing.
-    pub(crate) async fn waive(&self, blocked: v1::ChainReport) -> Result<bool, Error> {
+    pub(crate) async fn request_commitments(
+        &self,
+        blocked: v1::ChainReport,
+    ) -> Result<bool, Error> {
         let round = blocked.round;
         let is_signed = |it: &v1::TransferAttempt| {
             it.round == round && it.state() == v1::RequestState::Released

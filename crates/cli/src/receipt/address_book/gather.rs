@@ -65,8 +65,8 @@ impl AddressRecords {
             if by_policy.is_empty() {
                 return Ok(Some(records));
             }
-            let has_room = records.earlier_policies.len() < MAX_EARLIER_POLICIES;
-            let previous = document.prev_hash().filter(|_| has_room).ok_or_else(|| {
+            let is_below_limit = records.earlier_policies.len() < MAX_EARLIER_POLICIES;
+            let previous = document.prev_hash().filter(|_| is_below_limit).ok_or_else(|| {
                 refused(&invalid("an addition names no predecessor of the payment's policy"))
             })?;
             let (earlier, _) = fetch(client, previous.as_bytes().to_vec()).await?;

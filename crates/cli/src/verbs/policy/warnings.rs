@@ -16,7 +16,7 @@ use quorate_proto::v1::{ClusterInfo, Suspended};
 use super::{check, restriction::words, sign::FETCH_TIMEOUT, wallet_keys};
 use crate::context::Context;
 
-const KEEPERS: &str = "more than one quota holder (keeper) changes: if the coordinator withholds this document from some nodes, the old and the new holders can each spend the quota that they do not share; change one at a time";
+const QUOTA_HOLDERS: &str = "more than one quota holder (keeper) changes: if the coordinator withholds this document from some nodes, the old and the new holders can each spend the quota that they do not share; change one at a time";
 
 const UNCHECKED_GOVERNORS: &str =
     "cannot check the first governors' keys; pass the agreed cluster file with --cluster FILE";
@@ -40,7 +40,7 @@ pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document
         all.extend(lifts.map(|record| lifted(record, &listed)));
     }
     all.extend(super::labels::lookalikes(old, new));
-    all.extend(cautions.several_keepers_change.then(|| KEEPERS.to_owned()));
+    all.extend(cautions.several_keepers_change.then(|| QUOTA_HOLDERS.to_owned()));
     if old.is_none() && new.prev_hash().is_none() {
         all.extend(absent_nodes(cluster_info(context).await));
         all.extend(cluster.is_none().then(|| UNCHECKED_GOVERNORS.to_owned()));

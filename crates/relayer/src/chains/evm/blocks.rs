@@ -122,9 +122,9 @@ fn own_transaction(
     let recipients = sent().map(|it| it.to).chain(tx.to.map(account));
     let parsed = serde_json::from_str::<TxEnvelope>(json.get()).ok();
     // Nodes sign no other types. Rollups add transactions that carry no signature.
-    let is_foreign = !SIGNED_TYPES.contains(&tx.kind.map_or(0, |kind| kind.to()))
+    let is_unsignable_type = !SIGNED_TYPES.contains(&tx.kind.map_or(0, |kind| kind.to()))
         && tx.r.is_some_and(|r| !r.is_zero());
-    let kind = if parsed.is_some() || is_foreign {
+    let kind = if parsed.is_some() || is_unsignable_type {
         MovementKind::Transaction
     } else {
         MovementKind::Opaque

@@ -86,7 +86,7 @@ fn is_over(state: TransferState, transaction_hash: &str) -> bool {
 }
 
 /// Returns whether another top-up may follow these, each given as whether it was paid and the time
-/// of its end. A limit that denies one has room again later, so unpaid ones are spread out.
+/// of its end. A limit that denies one has quota again later, so unpaid ones are spread out.
 fn is_due(earlier: &[(bool, u64)], now_ms: u64) -> bool {
     let paid = earlier.iter().filter(|(is_paid, _)| *is_paid).count();
     let pause_ms = (paid..earlier.len()).skip(1).fold(FIRST_PAUSE_MS, |ms, _| ms.saturating_mul(2));

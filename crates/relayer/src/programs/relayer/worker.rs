@@ -1,7 +1,7 @@
 //! The task that sends and tracks the transfers of one account.
 //!
 //! Each step inspects the chain, closes settled rounds, has the driver plan new attempts, and
-//! reports. Signing, broadcasting and waivers run as [tasks](self::tasks) beside it.
+//! reports. Signing, broadcasting and commitment requests run as [tasks](self::tasks) beside it.
 
 mod report;
 mod state;
@@ -198,7 +198,7 @@ impl Worker {
         }
         // These need no agreement among the endpoints, so they also follow a failed step.
         let jobs = self.state.jobs(now_ms());
-        self.request_waivers(&jobs);
+        self.request_commitments(&jobs);
         if self.rebroadcast.fire(self.steps(SLOW_STEPS)) {
             self.rebroadcast_pending(&jobs);
         }

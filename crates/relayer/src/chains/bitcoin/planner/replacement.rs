@@ -80,9 +80,9 @@ impl BitcoinDriver {
         self.draft(&jobs, &payments, (&selection, required.len()), step).await
     }
 
-    /// Returns whether to cancel a batch whose attempts were all reported refused. If no waiver has
-    /// ended its round, a signature may exist, and only spending the conflict key ends it. A coin
-    /// that another request uses is left alone.
+    /// Returns whether to cancel a batch whose attempts were all reported refused. If no
+    /// non-signing commitments have ended its round, a signature may exist, and only spending the
+    /// conflict key ends it. A coin that another request uses is left alone.
     async fn may_cancel_refused(
         &self,
         batch: &Batch<'_>,

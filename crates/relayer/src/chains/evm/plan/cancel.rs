@@ -48,7 +48,7 @@ impl Planner {
         for (nonce, slot) in &step.slots {
             let newest_ms = slot.job.and_then(|job| job.attempts.last()).map(|it| it.created_ms);
             let is_abandoned = slot.job.is_some_and(|job| job.is_abandoned);
-            // Waivers end an unsigned round without a fee, so they get some time.
+            // Non-signing commitments end an unsigned round without a fee, so they get some time.
             let is_old = |ms| now_ms.saturating_sub(ms) >= to_ms(self.settings.replace_after);
             let is_due =
                 slot.signed_fees().is_some() || (slot.is_dead() && newest_ms.is_some_and(is_old));

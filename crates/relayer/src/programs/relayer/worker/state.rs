@@ -72,15 +72,17 @@ pub(super) struct Round {
     pub(super) refusals: u32,
     /// The time before which no attempt is made.
     pub(super) resume_ms: u64,
-    pub(super) waiver: Waiver,
-    /// Whether an attempt was refused after the waiver, so that no outage explains the refusals.
+    pub(super) commitments: CommitmentRequest,
+    /// Whether an attempt was refused after the commitments were, so that no outage explains the
+    /// refusals.
     is_refused_again: bool,
     pub(super) delivery: Delivery,
 }
 
-/// The state of the request to end a round in which nothing was signed.
+/// The state of the request for the nodes' non-signing commitments. They end a round in which
+/// nothing was signed; the API calls such a round waived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Waiver {
+pub(super) enum CommitmentRequest {
     /// It may be requested from this time.
     From(u64),
     Requested,
@@ -104,8 +106,8 @@ impl Round {
     pub(super) fn on_refusal(&mut self, kind: RefusalKind, now_ms: u64) {
         self.refusals = self.refusals.saturating_add(1);
         self.resume_ms = now_ms.saturating_add(pause_ms(self.refusals));
-        self.is_refused_again = self.waiver == Waiver::Refused;
-        if let Waiver::From(from_ms) = &mut self.waiver {
+        self.is_refused_again = self.commitments == CommitmentRequest::Refused;
+        if let CommitmentRequest::From(from_ms) = &mut self.commitments {
             match kind {
                 RefusalKind::Failed if self.refusals > 1 => {}
                 RefusalKind::Failed => *from_ms = now_ms.saturating_add(REPEAT_MS),
@@ -122,7 +124,7 @@ impl Round {
             progress: Progress::Pending,
             refusals: 0,
             resume_ms: 0,
-            waiver: Waiver::From(0),
+            commitments: CommitmentRequest::From(0),
             is_refused_again: false,
             delivery: Delivery::NotSent,
         }
@@ -169,7 +171,8 @@ impl OpenTransfer {
             let current = self.current_round();
             let is_new = self.rounds.keys().all(|number| *number < current);
             // Only the coordinator has said that a waived round is unsigned. Nodes check that
-            // against waivers or observations, but a retry would pass them unchecked.
+            // against non-signing commitments or observations, but a retry would pass them
+            // unchecked.
             let is_unchecked = self.rounds.iter().any(|(number, round)| {
                 round.outcome.as_ref().is_some_and(|it| it.outcome.is_empty())
                     && matches!(self.ended.get(usize::from(*number)), Some(RoundEnd::Retry(_)))
@@ -304,7 +307,8 @@ impl AccountState {
         progress: Progress,
     ) -> Option<v1::ChainReport> {
         job.progress = match progress {
-            // A waiver proves more than the chain can, and needs no approver for the next round.
+            // Non-signing commitments prove more than the chain can, and need no approver for the
+            // next round.
             Progress::Unpaid(..) if self.is_waivable(&job) => Progress::Used,
             other => other,
         };
@@ -364,7 +368,9 @@ impl AccountState {
             && conflict_key == own_key
             && attempts.len() < MAX_ATTEMPTS
             && attempts.iter().all(|attempt| attempt.state != AttemptState::Signing)
-            && round.is_none_or(|it| matches!(it.waiver, Waiver::From(_) | Waiver::Refused))
+            && round.is_none_or(|it| {
+                matches!(it.commitments, CommitmentRequest::From(_) | CommitmentRequest::Refused)
+            })
             && now_ms >= resume_ms.unwrap_or(0);
         let is_unsignable = round.is_some_and(|round| round.is_refused_again)
             && attempts.iter().all(|attempt| attempt.signed().is_none());
@@ -430,7 +436,7 @@ impl AccountState {
             job.round == transfer.current_round()
                 && (job.round.saturating_add(1) < MAX_ROUNDS || job.is_abandoned)
                 && round.is_some_and(|round| {
-                    round.waiver != Waiver::Refused
+                    round.commitments != CommitmentRequest::Refused
                         && self.records(&round.attempts).iter().all(is_refused)
                 })
         })
@@ -444,9 +450,9 @@ impl AccountState {
                 let end = transfer.ended.get(usize::from(*number));
                 let is_refused =
                     |it: &Arc<AttemptRecord>| matches!(it.state, AttemptState::Refused { .. });
-                // A poll can miss the end of a transfer, so the answer to a waiver counts too.
+                // A poll can miss the end of a transfer, so the answer to the request counts too.
                 let has_ended = transfer.is_closed
-                    || round.waiver == Waiver::Granted
+                    || round.commitments == CommitmentRequest::Granted
                     || matches!(end, Some(RoundEnd::Waived(_)));
                 if has_ended && self.records(&round.attempts).iter().all(is_refused) {
                     waived.push(report::waived(*id, *number));

@@ -1,4 +1,5 @@
-//! A worker's slow calls, which run concurrently: signing, broadcasting, waivers and top-ups.
+//! A worker's slow calls, which run concurrently: signing, broadcasting, commitment requests and
+//! top-ups.
 
 use std::{
     collections::BTreeSet,
@@ -15,7 +16,7 @@ use quorate_policy::{
 
 use super::{
     Worker, report,
-    state::{Delivery, Waiver, pause_ms},
+    state::{CommitmentRequest, Delivery, pause_ms},
 };
 use crate::{
     chains::{
@@ -40,8 +41,8 @@ const LOG_TARGET: &str = "quorate_relayer::worker::tasks";
 /// The lifetime of an attempt's request. It is short because a request holds its conflict key
 /// until it expires, even if it is never signed.
 const ATTEMPT_LIFETIME_MS: u64 = 300_000;
-/// The pause after a waiver that failed for a temporary reason.
-const WAIVER_PAUSE_MS: u64 = 5_000;
+/// The pause after a request for non-signing commitments that failed for a temporary reason.
+const COMMITMENT_PAUSE_MS: u64 = 5_000;
 /// The number of waiting attempts from which deposit addresses add none, so that none expires in the
 /// queue. A main address has `max_in_flight` instead.
 const MAX_BACKLOG: usize = 128;
@@ -49,7 +50,7 @@ const MAX_BACKLOG: usize = 128;
 pub(super) enum TaskResult {
     Signing(Digest, Result<Vec<u8>, Refusal>),
     Broadcast(Digest, Result<(), RpcError>),
-    Waiver(Digest, u8, Result<bool, Error>),
+    Commitments(Digest, u8, Result<bool, Error>),
     TopUp(Result<TopUp, Error>),
 }
 
@@ -64,12 +65,12 @@ impl Worker {
         if drafts.is_empty() || (is_busy && !self.is_main_address()) {
             return Ok(Vec::new());
         }
-        let mut room = self.throttle.room(self.state.signing(), now_ms());
+        let mut slots = self.throttle.free_slots(self.state.signing(), now_ms());
         let mut attempts = Vec::new();
         for draft in drafts {
             if self.state.starts_round(&draft) {
-                let Some(left) = room.checked_sub(1) else { continue };
-                room = left;
+                let Some(left) = slots.checked_sub(1) else { continue };
+                slots = left;
             }
             match self.sign_request(draft).await {
                 Ok(attempt) => attempts.extend(attempt),
@@ -171,17 +172,21 @@ impl Worker {
     }
 
     /// Asks the nodes to end the rounds whose attempts were all refused, to free their keys.
-    pub(super) fn request_waivers(&mut self, jobs: &[Job]) {
+    pub(super) fn request_commitments(&mut self, jobs: &[Job]) {
         for job in jobs {
             let is_waivable = self.state.is_waivable(job);
             let round = self.state.round_mut(job.id, job.round).filter(|_| is_waivable);
-            let is_due = |waiver| matches!(waiver, Waiver::From(from_ms) if now_ms() >= from_ms);
-            let Some(round) = round.filter(|round| is_due(round.waiver)) else { continue };
-            round.waiver = Waiver::Requested;
+            let is_due = |request| matches!(request, CommitmentRequest::From(from_ms) if now_ms() >= from_ms);
+            let Some(round) = round.filter(|round| is_due(round.commitments)) else { continue };
+            round.commitments = CommitmentRequest::Requested;
             let (relayer, id, number) = (Arc::clone(&self.relayer), job.id, job.round);
             let blocked = report::blocked(job, None, "the attempt was refused");
             self.tasks.spawn(async move {
-                TaskResult::Waiver(id, number, relayer.cluster.waive(blocked).await)
+                TaskResult::Commitments(
+                    id,
+                    number,
+                    relayer.cluster.request_commitments(blocked).await,
+                )
             });
         }
     }
@@ -209,7 +214,9 @@ impl Worker {
                 TaskResult::Signing(id, Ok(bytes)) => signed.push((id, bytes)),
                 TaskResult::Signing(id, Err(refusal)) => self.on_refusal(id, &refusal),
                 TaskResult::Broadcast(id, result) => self.on_broadcast(id, &result),
-                TaskResult::Waiver(id, round, result) => self.on_waiver(id, round, &result),
+                TaskResult::Commitments(id, round, result) => {
+                    self.on_commitments(id, round, &result)
+                }
                 TaskResult::TopUp(result) => self.on_top_up(result),
             }
         }
@@ -276,23 +283,23 @@ impl Worker {
         });
     }
 
-    fn on_waiver(&mut self, id: Digest, number: u8, result: &Result<bool, Error>) {
+    fn on_commitments(&mut self, id: Digest, number: u8, result: &Result<bool, Error>) {
         let may_cancel = self.may_cancel();
         let Some(round) = self.state.round_mut(id, number) else { return };
-        let retry = Waiver::From(now_ms().saturating_add(WAIVER_PAUSE_MS));
+        let retry = CommitmentRequest::From(now_ms().saturating_add(COMMITMENT_PAUSE_MS));
         match result {
             // The transfer may need observers to close, and they need the key to be used up. Without
             // cancellations only the next transfer can do that, so the key is freed for it.
-            Ok(false) if may_cancel => round.waiver = Waiver::Refused,
+            Ok(false) if may_cancel => round.commitments = CommitmentRequest::Refused,
             // The next poll brings the evidence. A transfer has few rounds, so each waits longer.
             Ok(_) => {
-                round.waiver = Waiver::Granted;
+                round.commitments = CommitmentRequest::Granted;
                 round.resume_ms =
                     now_ms().saturating_add(pause_ms(u32::from(number).saturating_add(1)));
             }
             Err(error) => {
                 let is_signed = matches!(error, Error::Fix(Fix::Conflict { .. }));
-                round.waiver = if is_signed { Waiver::Refused } else { retry };
+                round.commitments = if is_signed { CommitmentRequest::Refused } else { retry };
                 if is_signed {
                     // The nodes are reachable, so the next attempt shows whether they will ever sign.
                     round.resume_ms = 0;

@@ -11,7 +11,7 @@ use quorate_proto::v1;
 
 use super::{
     report,
-    state::{AccountState, Delivery, Waiver},
+    state::{AccountState, CommitmentRequest, Delivery},
     throttle::Throttle,
 };
 use crate::{
@@ -121,10 +121,11 @@ fn an_attempt_by_a_replaced_key_is_taken_over_only_if_it_is_signed() {
 }
 
 #[test]
-fn a_granted_waiver_frees_the_key_although_no_poll_shows_the_end() {
+fn granted_commitments_free_the_key_although_no_poll_shows_the_end() {
     let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
     assert!(state.waived_rounds().is_empty());
-    state.round_mut(transfer().digest(), 0).expect("a round").waiver = Waiver::Granted;
+    state.round_mut(transfer().digest(), 0).expect("a round").commitments =
+        CommitmentRequest::Granted;
     assert!(!accepts(&state, 1, NOW_MS));
     assert_eq!(state.close(&state.waived_rounds()).len(), 1);
     assert!(state.jobs(NOW_MS).is_empty());
@@ -160,18 +161,24 @@ fn a_failed_signature_is_repeated_before_its_round_is_waived() {
         let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
         let round = state.round_mut(transfer().digest(), 0).expect("a round");
         round.on_refusal(kind, NOW_MS);
-        assert_eq!(matches!(round.waiver, Waiver::From(ms) if ms <= round.resume_ms), is_due);
+        assert_eq!(
+            matches!(round.commitments, CommitmentRequest::From(ms) if ms <= round.resume_ms),
+            is_due
+        );
     }
 }
 
 #[test]
 fn after_a_denial_rounds_start_one_at_a_time() {
     let mut throttle = Throttle::default();
-    assert!(throttle.room(64, 0) > 1_024);
+    assert!(throttle.free_slots(64, 0) > 1_024);
     throttle.on_denied(0);
-    assert_eq!([throttle.room(0, 1), throttle.room(0, 5_000), throttle.room(1, 5_000)], [0, 1, 0]);
+    assert_eq!(
+        [throttle.free_slots(0, 1), throttle.free_slots(0, 5_000), throttle.free_slots(1, 5_000)],
+        [0, 1, 0]
+    );
     throttle.on_signed();
-    assert_eq!(throttle.room(0, 5_000), 2);
+    assert_eq!(throttle.free_slots(0, 5_000), 2);
 }
 
 #[test]
@@ -200,12 +207,12 @@ fn a_stopped_transfer_is_tracked_and_gets_no_attempt() {
 }
 
 #[test]
-fn only_a_refusal_after_a_refused_waiver_makes_a_round_unsignable() {
+fn only_a_refusal_after_refused_commitments_makes_a_round_unsignable() {
     let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
     for is_unsignable in [false, true] {
         let round = state.round_mut(transfer().digest(), 0).expect("a round");
         round.on_refusal(RefusalKind::Failed, NOW_MS);
-        round.waiver = Waiver::Refused;
+        round.commitments = CommitmentRequest::Refused;
         assert_eq!(state.jobs(NOW_MS)[0].is_unsignable, is_unsignable);
     }
 }

@@ -1,7 +1,7 @@
 //! Slows an account down after the policy has denied an attempt.
 //!
-//! Each denial costs a transfer one of its rounds. When a limit has room for a few of many waiting
-//! transfers, starting all of them would use up the rounds of the rest.
+//! Each denial costs a transfer one of its rounds. When a limit has quota left for a few of many
+//! waiting transfers, starting all of them would use up the rounds of the rest.
 
 /// The time in which the coordinator learns that the other transfers must wait too.
 const PAUSE_MS: u64 = 2_000;
@@ -24,7 +24,7 @@ impl Throttle {
     }
 
     /// Returns the number of attempts that may start rounds, while `signing` attempts wait.
-    pub(super) fn room(&self, signing: usize, now_ms: u64) -> usize {
+    pub(super) fn free_slots(&self, signing: usize, now_ms: u64) -> usize {
         match self.window {
             Some(_) if now_ms < self.resume_ms => 0,
             Some(window) => window.saturating_sub(signing),

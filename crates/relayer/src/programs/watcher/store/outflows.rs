@@ -201,7 +201,7 @@ fn availability(
         WHERE theirs.movement = movement.id AND ours.movement = ?2) \
         FROM movement WHERE request = ?1 AND id <> ?2 AND {IS_REPORTED}"
     );
-    let judge = |(other_has_quorum, is_final, reporters_of_both): (bool, bool, u16)| {
+    let evaluate = |(other_has_quorum, is_final, reporters_of_both): (bool, bool, u16)| {
         if is_final || usize::from(reporters_of_both) >= quorum {
             Availability::Used
         } else if has_quorum && !other_has_quorum {
@@ -211,7 +211,7 @@ fn availability(
         }
     };
     let claims = rows(tx, &select, [request, own])?;
-    Ok(claims.into_iter().map(judge).max().unwrap_or(Availability::Free))
+    Ok(claims.into_iter().map(evaluate).max().unwrap_or(Availability::Free))
 }
 
 /// Withdraws the claim of a movement that all endpoints had dropped and that one reports again.

@@ -86,7 +86,7 @@ impl Journal<'_> {
 
     /// Matches the only new outflow to a request if there is one, and returns whether there is;
     /// `None` if that is undecided.
-    fn judge(&self) -> Option<bool> {
+    fn evaluate(&self) -> Option<bool> {
         let [outflow] = &outflows::due(&self.tx, "new", NOW_MS).unwrap()[..] else {
             panic!("not one")
         };
@@ -131,18 +131,18 @@ fn one_endpoint_neither_confirms_nor_reverts_a_deposit() {
 #[test]
 fn a_request_with_an_open_part_explains_one_outflow_of_its_own_key() {
     with_journal(|journal| {
-        let judge = |height, name| {
+        let evaluate = |height, name| {
             for follower in [HONEST, LIAR] {
                 journal.add(follower, height, &[&movement(MovementKind::Allowance, name)]);
             }
-            journal.judge().unwrap()
+            journal.evaluate().unwrap()
         };
         journal.index([9; 32]);
-        assert!(!judge(1, "with the request of another key"));
+        assert!(!evaluate(1, "with the request of another key"));
         journal.index(KEY);
-        assert!(judge(2, "first use") && !judge(3, "second use") && journal.would_freeze());
+        assert!(evaluate(2, "first use") && !evaluate(3, "second use") && journal.would_freeze());
         outflows::prune(&journal.tx, u64::MAX).unwrap();
-        assert!(!judge(4, "after the first use is pruned"));
+        assert!(!evaluate(4, "after the first use is pruned"));
     });
 }
 
@@ -152,16 +152,16 @@ fn a_lying_endpoint_cannot_use_up_a_request_and_cause_a_freeze() {
         let [forged, real] = ["forged", "real"].map(|it| movement(MovementKind::Allowance, it));
         journal.index(KEY);
         journal.add(LIAR, 1, &[&forged]);
-        assert_eq!(journal.judge(), Some(true));
+        assert_eq!(journal.evaluate(), Some(true));
         journal.add(HONEST, 2, &[&real]);
-        assert_eq!(journal.judge(), None);
+        assert_eq!(journal.evaluate(), None);
         journal.add(LIAR, 2, &[&real]);
         let forged_claim = outflows::due(&journal.tx, "matched", NOW_MS).unwrap().pop().unwrap();
-        assert_eq!(journal.judge(), Some(true));
+        assert_eq!(journal.evaluate(), Some(true));
         // The verdict on the displaced claim arrives late.
         outflows::record(&journal.tx, &journal.directory, &forged_claim, Finding::Signed, NOW_MS)
             .unwrap();
-        assert_eq!((journal.judge(), journal.would_freeze()), (None, false));
+        assert_eq!((journal.evaluate(), journal.would_freeze()), (None, false));
     });
 }
 
@@ -173,11 +173,11 @@ fn a_reorg_that_replaces_the_use_of_a_request_raises_nothing() {
         for follower in [HONEST, LIAR] {
             journal.add(follower, 1, &[&old]);
         }
-        assert_eq!(journal.judge(), Some(true));
+        assert_eq!(journal.evaluate(), Some(true));
         for (follower, verdict) in [(HONEST, None), (LIAR, Some(true))] {
             journal.roll_back(follower);
             journal.add(follower, 1, &[&new]);
-            assert_eq!((journal.judge(), journal.would_freeze()), (verdict, false));
+            assert_eq!((journal.evaluate(), journal.would_freeze()), (verdict, false));
         }
     });
 }
@@ -191,13 +191,13 @@ fn a_replay_freezes_after_the_endpoints_are_replaced() {
             journal.add(follower, 1, &[&first]);
             journal.add(follower, 2, &[]);
         }
-        assert_eq!(journal.judge(), Some(true));
+        assert_eq!(journal.evaluate(), Some(true));
         for follower in
             blocks::followers(&journal.tx, &["a", "b"].map(|it| (CHAIN, it.into()))).unwrap()
         {
             journal.add(follower, 3, &[&replay]);
         }
-        assert_eq!((journal.judge(), journal.would_freeze()), (Some(false), true));
+        assert_eq!((journal.evaluate(), journal.would_freeze()), (Some(false), true));
     });
 }
 
@@ -210,33 +210,33 @@ fn an_endpoint_that_stalls_on_the_old_branch_causes_no_freeze() {
         for follower in blocks::followers(&journal.tx, &endpoints).unwrap() {
             journal.add(follower, 1, &[&old]);
         }
-        assert_eq!(journal.judge(), Some(true));
+        assert_eq!(journal.evaluate(), Some(true));
         for follower in [HONEST, LIAR] {
             journal.roll_back(follower);
             journal.add(follower, 1, &[]);
             journal.add(follower, 2, &[&new]);
         }
-        assert_eq!(journal.judge(), Some(true));
+        assert_eq!(journal.evaluate(), Some(true));
         outflows::prune(&journal.tx, u64::MAX).unwrap();
         assert!(!journal.would_freeze());
     });
 }
 
 #[test]
-fn a_dropped_outflow_is_judged_again_when_it_returns() {
+fn a_dropped_outflow_is_evaluated_again_when_it_returns() {
     with_journal(|journal| {
         let replays = ["first", "second"].map(|it| movement(MovementKind::Allowance, it));
         journal.index(KEY);
         for replay in &replays {
             journal.add(LIAR, 1, &[replay]);
-            assert_eq!(journal.judge(), Some(true));
+            assert_eq!(journal.evaluate(), Some(true));
             journal.roll_back(LIAR);
         }
         for (height, replay) in (1..).zip(&replays) {
             for follower in [HONEST, LIAR] {
                 journal.add(follower, height, &[replay]);
             }
-            assert_eq!(journal.judge(), Some(height == 1));
+            assert_eq!(journal.evaluate(), Some(height == 1));
         }
         assert!(journal.would_freeze());
     });
