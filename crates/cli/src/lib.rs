@@ -18,6 +18,22 @@
 //! The code that runs a node and opens its store is in `quorate-node-cli`, which also builds the
 //! `quorate-node` binary. The types in [`output`], [`fail`] and [`mod@backup`] wrap or mirror that
 //! crate's internal types, so that the released API stays defined here.
+//!
+//! # Where to find a rule
+//!
+//! | rule | in `src/` |
+//! |---|---|
+//! | adding a subcommand or flag | `args/tree.rs`, `verbs/dispatch.rs` |
+//! | completing a command line from a profile | `profile/apply.rs` |
+//! | founding: request files; signing a request | `enrollment/`; `verbs/cert/sign.rs` |
+//! | founding: checks before a party accepts | `verbs/setup/accept.rs` |
+//! | everyday policy changes | `verbs/policy/change/` |
+//! | showing a change before it is signed | `verbs/policy/review.rs` |
+//! | drafting rules from an ABI | `verbs/policy/change/import_abi/` |
+//! | reading block list files; reading payout files | `verbs/policy/blocklist/`; `payouts.rs` |
+//! | verifying signing receipts, with the shared `vectors/receipts` | `receipt/` |
+//! | size limits of files | `bounded.rs` |
+//! | showing a configuration without its secrets | `configuration.rs` |
 #![forbid(unsafe_code)]
 
 pub mod args;

@@ -45,6 +45,15 @@
 //! | [`admin`] | operator calls: wallets, policies, freezes |
 //! | [`ceremony`] | key operations: generate, refresh, reshare, retire, export |
 //!
+//! The checks of the coordinator's responses are in these files. The TypeScript and Python clients
+//! share the test vectors in `vectors/client`.
+//!
+//! | check | in `src/` |
+//! |---|---|
+//! | released signatures | `verify.rs` |
+//! | results of ceremonies | `ceremony.rs` |
+//! | a transfer's status; proof that it is unpaid | `transfer/verify.rs`; `transfer/pins.rs` |
+//!
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 

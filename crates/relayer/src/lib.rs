@@ -2,6 +2,41 @@
 //! broadcasts and tracks the transactions of approved transfers; the watcher reports deposits and
 //! unsigned outflows. Allowances, proofs of reserves and the anomaly rules are here too. Run them
 //! with `quorate`; this crate has no public API.
+//!
+//! The crate has two trees. `chains` reads chains and builds transactions. `programs` uses it, and
+//! holds the keys, journals and listeners. A test checks that `chains` imports no program.
+//!
+//! # Where to find a rule
+//!
+//! | rule | in `chains/` |
+//! |---|---|
+//! | agreement among RPC endpoints | `rpc.rs`, `agreement.rs` |
+//! | an endpoint's chain check and back-off; its secrets | `rpc/endpoint.rs`; `settings/endpoint.rs` |
+//! | building and tracking transactions | `driver.rs`, and one folder for each family |
+//! | deposits and outflows in a block | `movement.rs`, and each family's `blocks.rs` |
+//! | balances at one block | `holdings.rs`, and each family's `holdings.rs` |
+//! | trusted tokens; finding allowances | `tokens.rs`; `evm/allowances.rs` |
+//!
+//! | rule | in `programs/` |
+//! |---|---|
+//! | one conflict key per round; writing before sending | `journal.rs` |
+//! | checking what the coordinator returns | `feed.rs`, `cluster.rs` |
+//! | which round may get an attempt | `relayer/worker/state.rs` |
+//! | taking over from another instance | `relayer/worker/updates.rs` |
+//! | pacing after a denial | `relayer/worker/throttle.rs` |
+//! | gas for deposit addresses | `relayer/top_up.rs` |
+//! | observing that a round can no longer pay | `observer.rs` |
+//! | JSON-RPC: access checks; nonces | `rpc_endpoint/http.rs`; `rpc_endpoint/account.rs` |
+//! | JSON-RPC: repeated calls | `rpc_endpoint/calls.rs`, `rpc_endpoint/journal.rs` |
+//! | watched addresses; blocks and reorgs | `watcher/directory.rs`; `watcher/follower.rs` |
+//! | the quorum for deposits | `watcher/store/deposits.rs` |
+//! | matching an outflow to a request | `watcher/requests.rs` |
+//! | checking the nodes' logs; freezing | `watcher/verification.rs`; `watcher/response.rs` |
+//! | revoking allowances | `revocation.rs`, `watcher/allowances.rs` |
+//! | proof of reserves; anomaly rules | `reserves.rs`; `risk.rs` |
+//!
+//! Operators filter logs by target. A module that logs therefore names its `LOG_TARGET`, which
+//! stays the same when the module moves.
 #![forbid(unsafe_code)]
 
 mod chains;
@@ -12,3 +47,15 @@ pub mod internal;
 mod programs;
 mod text;
 mod time;
+
+#[cfg(test)]
+mod tests {
+    use quorate_testkit::{imports::ImportGraph, sources};
+
+    #[test]
+    fn chain_access_imports_no_program() {
+        let files = sources::read_crate(env!("CARGO_MANIFEST_DIR"));
+        let layers = ["text time", "chains", "programs", "internal"];
+        ImportGraph::of_children(&files, "").assert_layers(&layers);
+    }
+}
