@@ -102,6 +102,7 @@ impl RpcServer {
     ///
     /// # Errors
     /// [`RpcServerError`].
+    #[must_use]
     pub fn bind(
         client: Client,
         settings: RpcServerSettings,

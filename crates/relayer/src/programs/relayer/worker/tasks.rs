@@ -176,7 +176,7 @@ impl Worker {
         for job in jobs {
             let is_waivable = self.state.is_waivable(job);
             let round = self.state.round_mut(job.id, job.round).filter(|_| is_waivable);
-            let is_due = |request| matches!(request, CommitmentRequest::From(from_ms) if now_ms() >= from_ms);
+            let is_due = |request| matches!(request, CommitmentRequest::From(ms) if now_ms() >= ms);
             let Some(round) = round.filter(|round| is_due(round.commitments)) else { continue };
             round.commitments = CommitmentRequest::Requested;
             let (relayer, id, number) = (Arc::clone(&self.relayer), job.id, job.round);
@@ -215,7 +215,7 @@ impl Worker {
                 TaskResult::Signing(id, Err(refusal)) => self.on_refusal(id, &refusal),
                 TaskResult::Broadcast(id, result) => self.on_broadcast(id, &result),
                 TaskResult::Commitments(id, round, result) => {
-                    self.on_commitments(id, round, &result)
+                    self.on_commitments(id, round, &result);
                 }
                 TaskResult::TopUp(result) => self.on_top_up(result),
             }
