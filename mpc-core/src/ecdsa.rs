@@ -57,6 +57,7 @@ mod accusation;
 pub mod blame;
 mod combine;
 mod entry;
+#[cfg(not(quorate_node_only))]
 pub mod fused;
 mod hashes;
 mod openings;
@@ -69,6 +70,7 @@ mod wire;
 
 pub use combine::{EcdsaSignature, combine};
 pub use entry::PoolEntry;
+#[cfg(not(quorate_node_only))]
 pub use fused::Fused;
 pub use preprocess::{Preprocessing, Setup};
 pub use request::{Payload, SigningRequest};

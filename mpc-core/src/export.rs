@@ -15,17 +15,19 @@
     reason = "field and group operations wrap by definition"
 )]
 
-use std::collections::{BTreeMap, BTreeSet};
+#[cfg(not(quorate_node_only))]
+mod recipient;
 
 use rand_core::CryptoRng;
 
-use crate::codec::{DecodeError, Problem, Reader, Writer};
+#[cfg(not(quorate_node_only))]
+pub use self::recipient::{Opened, open};
+use crate::codec::{DecodeError, Problem, Writer};
 use crate::group::{Ed25519, Point, PointBytes, Ristretto255, Scalar, Secp256k1};
 use crate::id::{KeyId, NodeId, PartyIndex, SharingId, Suite};
-use crate::identity::{self, ExchangeKey};
-use crate::keys::{KeyGroup, KeyShare, PublicKeyPackage};
-use crate::polynomial;
-use crate::secret::{SecretBytes, SecretScalar};
+use crate::identity;
+use crate::keys::{KeyGroup, KeyShare};
+use crate::secret::SecretScalar;
 use crate::transcript::{self, Tag};
 
 const VERSION: u8 = 1;
@@ -74,15 +76,6 @@ pub enum GiftFault {
     /// It is not the share, or was made for another recipient or reason.
     #[error("is not the share, or was encrypted for another recipient or reason")]
     WrongShare,
-}
-
-/// A reconstructed key.
-#[derive(Debug)]
-pub struct Opened {
-    /// The canonical encoding of its scalar (secp256k1 big-endian, Ed25519 little-endian).
-    pub secret: SecretBytes<32>,
-    /// The encrypted shares that were rejected.
-    pub refused: Vec<RefusedGift>,
 }
 
 /// Encrypts this node's share to the recipient. `reason` binds it to the approval: the 32-byte
@@ -144,86 +137,6 @@ fn seal_on<G: KeyGroup>(
     Ok(out.finish())
 }
 
-/// Decrypts the holders' shares, reconstructs the key and checks it against the public key. Invalid
-/// shares are skipped.
-///
-/// # Errors
-/// [`ExportError::TooFew`], with the rejected shares.
-pub fn open<T: AsRef<[u8]>>(
-    gifts: impl IntoIterator<Item = T>,
-    recipient: &ExchangeKey,
-    reason: &[u8; 32],
-    package: &PublicKeyPackage,
-) -> Result<Opened, ExportError> {
-    let gifts: Vec<T> = gifts.into_iter().collect();
-    match package.purpose().suite() {
-        Suite::Ed25519 => open_on::<Ed25519, T>(&gifts, recipient, reason, package),
-        Suite::Secp256k1 => open_on::<Secp256k1, T>(&gifts, recipient, reason, package),
-    }
-}
-
-fn open_on<G: KeyGroup, T: AsRef<[u8]>>(
-    gifts: &[T],
-    recipient: &ExchangeKey,
-    reason: &[u8; 32],
-    package: &PublicKeyPackage,
-) -> Result<Opened, ExportError> {
-    let (mut shares, mut refused) = (BTreeMap::new(), Vec::new());
-    for (position, gift) in gifts.iter().enumerate() {
-        match open_one::<G>(gift.as_ref(), recipient, reason, package) {
-            Ok((index, share)) => {
-                shares.insert(index, share);
-            }
-            Err((node, why)) => refused.push(RefusedGift { position, node, why }),
-        }
-    }
-    let needed = package.params().threshold();
-    let indices: BTreeSet<PartyIndex> = shares.keys().copied().collect();
-    let weights = polynomial::lagrange_at_zero::<G>(&indices).unwrap_or_default();
-    let mut key = SecretScalar::<G>::boxed(Scalar::zero());
-    for (index, share) in &shares {
-        let weight = weights.get(index).copied().unwrap_or_else(Scalar::zero);
-        key = SecretScalar::boxed(*key.expose_secret() + weight * *share.expose_secret());
-    }
-    let enough = indices.len() >= usize::from(needed);
-    let whole = package.view::<G>().map(|points| points.group_key) == Some(key.mul_base());
-    if !(enough && whole) {
-        return Err(ExportError::TooFew { got: indices.len(), needed, refused });
-    }
-    let mut bytes = key.dangerous_to_bytes();
-    let secret = SecretBytes::take(&mut bytes);
-    Ok(Opened { secret, refused })
-}
-
-type Refused = (Option<NodeId>, GiftFault);
-
-fn open_one<G: KeyGroup>(
-    gift: &[u8],
-    recipient: &ExchangeKey,
-    reason: &[u8; 32],
-    package: &PublicKeyPackage,
-) -> Result<(PartyIndex, SecretScalar<G>), Refused> {
-    let nobody = |error: DecodeError| (None, GiftFault::Malformed(error));
-    let public = recipient.public();
-    let (context, padded) = read::<G>(gift, &public, reason).map_err(nobody)?;
-    let node = package.node(context.index);
-    let points = package.view::<G>();
-    let expected = points.and_then(|points| points.verifying_shares.get(&context.index));
-    let here = context.key == package.key_id() && context.sharing == package.sharing();
-    let Some(expected) = expected.filter(|_| here) else {
-        return Err((node, GiftFault::OtherSharing));
-    };
-    let sent = context.sent.decode("sent");
-    let sent = sent.map_err(|error| (node, GiftFault::Malformed(error)))?;
-    let agreed = sent * recipient.secret().expose_secret();
-    let share = SecretScalar::<G>::new(padded - context.pad::<G>(&agreed));
-    if share.mul_base() == *expected {
-        Ok((context.index, share))
-    } else {
-        Err((node, GiftFault::WrongShare))
-    }
-}
-
 /// The values that the pad of one encrypted share is bound to.
 struct PadContext<'a> {
     key: KeyId,
@@ -246,24 +159,4 @@ impl PadContext<'_> {
             .point(agreed)
             .scalar()
     }
-}
-
-fn read<'a, G: KeyGroup>(
-    bytes: &[u8],
-    recipient: &'a [u8; 32],
-    reason: &'a [u8; 32],
-) -> Result<(PadContext<'a>, Scalar<G>), DecodeError> {
-    let mut reader = Reader::measured("gift", bytes, 131)?;
-    if reader.u8("version")? != VERSION {
-        return Err(DecodeError::new("version", Problem::Unknown));
-    }
-    let key = KeyId::from_bytes(reader.array("key_id")?);
-    let sharing = SharingId::from_bytes(reader.array("sharing")?);
-    let index = PartyIndex::new(reader.u16("index")?)
-        .map_err(|_| DecodeError::new("index", Problem::Unknown))?;
-    let sent = PointBytes::from_slice("sent", reader.bytes("sent", 32)?)?;
-    let padded = Scalar::decode("padded", reader.bytes("padded", 32)?)?;
-    reader.finish("gift")?;
-    let context = PadContext { key, sharing, index, recipient, reason, sent };
-    Ok((context, padded))
 }

@@ -45,12 +45,14 @@
 //! # }
 //! ```
 
+#[cfg(not(quorate_node_only))]
 mod aggregate;
 mod commitment;
 mod nonces;
 mod package;
 mod pool;
 mod request;
+#[cfg(not(quorate_node_only))]
 pub mod robust;
 mod sign;
 pub mod suite;
@@ -60,6 +62,7 @@ pub mod wire;
 #[cfg(test)]
 pub(crate) mod vectors;
 
+#[cfg(not(quorate_node_only))]
 pub use aggregate::{Signature, aggregate, verify_share};
 pub use commitment::Commitment;
 pub use nonces::{Nonces, commit, commit_for_session};

@@ -27,6 +27,7 @@ mod claim;
 #[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod codec;
 pub mod dkg;
+#[cfg(not(quorate_node_only))]
 mod driver;
 pub mod ecdsa;
 mod echo;
@@ -40,14 +41,17 @@ pub mod hd;
 pub mod id;
 pub mod identity;
 pub mod import;
-#[cfg(unix)]
+#[cfg(all(unix, not(quorate_node_only)))]
 pub mod io;
 pub mod keys;
 pub mod known;
 pub mod lineage;
+#[cfg(not(quorate_node_only))]
 pub mod local;
+#[cfg(not(quorate_node_only))]
 mod os;
 pub mod pair;
+#[cfg(not(quorate_node_only))]
 pub mod party;
 #[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod polynomial;
@@ -65,8 +69,10 @@ pub mod testing;
 pub mod transcript;
 pub mod verify;
 
+#[cfg(not(quorate_node_only))]
 pub use driver::{DriveError, Store, Transport, drive};
 pub use error::{Abort, Error, Fault, Misuse, Rejection, Strength};
+#[cfg(not(quorate_node_only))]
 pub use os::os_rng;
 pub use rand_core;
 pub use zeroize::Zeroizing;

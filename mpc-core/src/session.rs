@@ -19,7 +19,7 @@
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic;
 
 use zeroize::Zeroizing;
 
@@ -94,15 +94,17 @@ pub trait Session {
 /// Marks a pair record in memory as poisoned. Shared by all sessions that use the record.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
-pub struct PoisonFlag(Arc<AtomicBool>);
+#[cfg_attr(quorate_node_only, expect(dead_code, reason = "only `drive` reads the flag"))]
+pub struct PoisonFlag(Arc<atomic::AtomicBool>);
 
+#[cfg(not(quorate_node_only))]
 impl PoisonFlag {
     pub(crate) fn set(&self) {
-        self.0.store(true, Ordering::SeqCst);
+        self.0.store(true, atomic::Ordering::SeqCst);
     }
 
     pub(crate) fn is_set(&self) -> bool {
-        self.0.load(Ordering::SeqCst)
+        self.0.load(atomic::Ordering::SeqCst)
     }
 }
 
@@ -131,11 +133,13 @@ impl<O> Step<O> {
     }
 
     /// Converts the step for an enclosing session, dropping the output.
+    #[cfg(not(quorate_node_only))]
     pub(crate) fn without_output<P>(self) -> Step<P> {
         Step { write: self.write, effects: Effects { send: self.effects.send, output: None } }
     }
 
     /// Drops the write, for a party that keeps no state.
+    #[cfg(not(quorate_node_only))]
     pub(crate) fn without_write(self) -> Self {
         Self::now(self.effects)
     }
@@ -218,6 +222,7 @@ impl Write {
         self
     }
 
+    #[cfg(not(quorate_node_only))]
     pub(crate) const fn subject(&self) -> [u8; 32] {
         self.subject
     }

@@ -12,7 +12,7 @@
 //! | [`pki`] | a small certificate authority |
 //! | [`reload`] | hot reload of certificates, keys and revocation lists |
 //! | [`web`] | the server side for browsers and HTTP clients |
-#[cfg(feature = "server")]
+#[cfg(all(feature = "server", not(quorate_node_only)))]
 pub mod acceptor;
 pub mod config;
 pub mod dial;
@@ -22,11 +22,11 @@ pub mod identity;
 pub mod key;
 #[cfg(feature = "server")]
 pub mod nested;
-#[cfg(feature = "pki")]
+#[cfg(all(feature = "pki", not(quorate_node_only)))]
 pub mod pki;
-#[cfg(feature = "server")]
+#[cfg(all(feature = "server", not(quorate_node_only)))]
 mod registry;
 pub mod reload;
 mod stream;
-#[cfg(feature = "server")]
+#[cfg(all(feature = "server", not(quorate_node_only)))]
 pub mod web;

@@ -4,11 +4,16 @@
 //! refusal is a [`Failure`], which says what happened and what to do next. Between a client and the
 //! coordinator it is carried in the details of a gRPC status; the status code is only a hint for
 //! generic tools.
+#[cfg(not(quorate_node_only))]
+mod api;
 mod health;
+#[cfg(not(quorate_node_only))]
 pub mod protocol;
 pub mod records;
 pub mod reshare;
+#[cfg(not(quorate_node_only))]
 pub mod verdict;
+#[cfg(not(quorate_node_only))]
 pub mod waiting;
 pub mod wallet_keys;
 
@@ -16,6 +21,8 @@ use prost::Message;
 use thiserror::Error;
 use tonic::{Code, Status};
 
+#[cfg(not(quorate_node_only))]
+pub use self::api::{grpc_code, holder_of_key, may_retry};
 use crate::v1::{Failure, FailureCode};
 
 /// The maximum size of an encoded [`Failure`] in a status, in bytes. It is sent in HTTP headers,
@@ -65,12 +72,6 @@ impl From<FieldError> for Failure {
     fn from(error: FieldError) -> Self {
         Self::new(FailureCode::Malformed, error.to_string())
             .hint("the message is malformed; do not send the same bytes again")
-    }
-}
-
-impl From<FieldError> for Status {
-    fn from(error: FieldError) -> Self {
-        Failure::from(error).into()
     }
 }
 
@@ -125,33 +126,6 @@ pub fn known<E: TryFrom<i32>>(field: &'static str, number: i32) -> Result<E, Fie
     if number == 0 { Err(unknown) } else { E::try_from(number).map_err(|_| unknown) }
 }
 
-/// Returns the gRPC code for a failure code.
-#[must_use]
-pub const fn grpc_code(code: FailureCode) -> Code {
-    match code {
-        FailureCode::Unspecified => Code::Unknown,
-        FailureCode::Malformed => Code::InvalidArgument,
-        FailureCode::NotAuthorised => Code::PermissionDenied,
-        FailureCode::Denied
-        | FailureCode::NotYet
-        | FailureCode::Frozen
-        | FailureCode::ShareLost
-        | FailureCode::CatchingUp => Code::FailedPrecondition,
-        FailureCode::Stale
-        | FailureCode::Aborted
-        | FailureCode::NeedCertificate
-        | FailureCode::StaleSharing => Code::Aborted,
-        FailureCode::Replayed | FailureCode::Conflict => Code::AlreadyExists,
-        FailureCode::Unknown => Code::NotFound,
-        FailureCode::Limit => Code::ResourceExhausted,
-        FailureCode::Unavailable => Code::Unavailable,
-        FailureCode::TimedOut => Code::DeadlineExceeded,
-        FailureCode::Version => Code::Unimplemented,
-        FailureCode::SecurityAbort => Code::DataLoss,
-        FailureCode::Internal => Code::Internal,
-    }
-}
-
 /// Returns the closest failure code for a status without a [`Failure`], such as one from the
 /// transport or a proxy.
 #[must_use]
@@ -173,41 +147,8 @@ pub const fn failure_code(code: Code) -> FailureCode {
     }
 }
 
-/// Returns whether the same request may be retried automatically.
-#[must_use]
-pub const fn may_retry(code: FailureCode) -> bool {
-    match code {
-        FailureCode::Stale | FailureCode::Unavailable | FailureCode::TimedOut => true,
-        FailureCode::Unspecified
-        | FailureCode::Malformed
-        | FailureCode::NotAuthorised
-        | FailureCode::Denied
-        | FailureCode::NotYet
-        | FailureCode::Replayed
-        | FailureCode::Unknown
-        | FailureCode::Frozen
-        | FailureCode::Limit
-        | FailureCode::Aborted
-        | FailureCode::Version
-        | FailureCode::SecurityAbort
-        | FailureCode::Conflict
-        | FailureCode::Internal
-        | FailureCode::NeedCertificate
-        | FailureCode::StaleSharing
-        | FailureCode::ShareLost
-        | FailureCode::CatchingUp => false,
-    }
-}
-
 /// The hint for an idempotency key that another request already uses. Older builds match its text.
 pub const KEY_TAKEN_HINT: &str = "check that request: it may have been signed whatever its state, so a payment that is submitted again may be paid twice";
-
-/// Extracts the hexadecimal id of the request that holds an idempotency key from a coordinator's
-/// conflict message. Every coordinator uses the same wording.
-#[must_use]
-pub fn holder_of_key(message: &str) -> Option<&str> {
-    crate::internal::compat::key_holder_text(message)
-}
 
 impl Failure {
     /// Creates a failure. Add a [`hint`](Self::hint) if there is a remedy.
@@ -241,15 +182,6 @@ impl Failure {
         self.culprits.truncate(64);
         while self.encoded_len() > MAX_DETAILS && self.reasons.pop().is_some() {}
         self
-    }
-}
-
-impl From<Failure> for Status {
-    fn from(failure: Failure) -> Self {
-        let failure = failure.bounded();
-        let code = grpc_code(failure.code());
-        let message = failure.message.clone();
-        Self::with_details(code, message, failure.encode_to_vec().into())
     }
 }
 

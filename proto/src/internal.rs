@@ -4,11 +4,15 @@
 pub mod batch;
 pub mod bounded;
 pub mod cause;
+#[cfg(not(quorate_node_only))]
 pub mod closings;
 pub mod compat;
+#[cfg(not(quorate_node_only))]
 pub mod key_holder;
 pub mod link;
+#[cfg(not(quorate_node_only))]
 pub mod members;
+#[cfg(not(quorate_node_only))]
 pub mod receipts;
 pub mod summary_version;
 pub mod waivers;

@@ -4,9 +4,9 @@
 //! This module has only the encodings and 32-byte digests; the holder of the identity key signs.
 //! All input is treated as untrusted.
 
-mod voucher;
+mod reservation;
 
-pub use voucher::{MAX_PARTS, Voucher, Waiver};
+pub use reservation::{MAX_PARTS, Voucher, Waiver};
 
 use quorate_core::identity::IdentityPublic;
 use quorate_core::keys::PublicKeyPackage;

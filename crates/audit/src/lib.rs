@@ -34,7 +34,9 @@ pub use keys::{LogKey, PublicKey, Trust};
 pub use log::{Log, Options, Statistics, Ticket};
 pub use offer::Offer;
 pub use origin::{Origin, Party};
-pub use proof::{MAX_PROOF, Proof, Proven};
+#[cfg(not(quorate_node_only))]
+pub use proof::Proven;
+pub use proof::{MAX_PROOF, Proof};
 pub use reader::{Query, Reader};
 pub use text::MAX_MESSAGE;
 pub use witness::{Held, Refusal, Witness};

@@ -78,6 +78,7 @@ pub(crate) fn consistency(old: u64, new: u64) -> Vec<Range<u64>> {
     ranges
 }
 
+#[cfg(not(quorate_node_only))]
 pub(crate) fn includes((size, root): (u64, &Hash), index: u64, leaf: Hash, path: &[Hash]) -> bool {
     let ranges = inclusion(index, size);
     let reached = ranges.iter().zip(path).fold(leaf, |hash, (range, other)| {

@@ -48,8 +48,10 @@ pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, DeviceError> {
 
 /// The origin of a file that was read: the part of its path that another user controls, if any.
 #[derive(Debug)]
+#[cfg_attr(quorate_node_only, expect(dead_code, reason = "only key files check their origin"))]
 pub(crate) struct Origin(Option<UntrustedPath>);
 
+#[cfg(not(quorate_node_only))]
 impl Origin {
     /// Rejects a file that another user controls. Such a user could choose the code that this
     /// process loads or the secret that it sends.

@@ -12,10 +12,14 @@ mod credential;
 mod device;
 mod error;
 mod files;
+#[cfg(not(quorate_node_only))]
 mod initiator;
+#[cfg(not(quorate_node_only))]
 mod key_file;
 mod pkcs11;
+#[cfg(not(quorate_node_only))]
 mod signing;
+#[cfg(not(quorate_node_only))]
 mod tls;
 mod transit;
 mod untrusted_path;
@@ -26,8 +30,12 @@ pub use files::{
     NO_FOLLOW, create_draft, create_private, is_same_file, open_in_place, open_or_create,
     write_private,
 };
+#[cfg(not(quorate_node_only))]
 pub use initiator::Initiator;
+#[cfg(not(quorate_node_only))]
 pub use key_file::{DeviceFile, KeyFile};
+#[cfg(not(quorate_node_only))]
 pub use signing::{Curve, PublicKey, Signer};
+#[cfg(not(quorate_node_only))]
 pub use tls::use_for_tls;
 pub use untrusted_path::UntrustedPath;

@@ -6,6 +6,7 @@
 mod module;
 mod objects;
 mod pin;
+#[cfg(not(quorate_node_only))]
 mod signing_keys;
 
 use std::{

@@ -21,9 +21,11 @@ use quorate_audit::{Entry, Kind, Log, Origin, Party, Ticket, Trust, Witness};
 use quorate_proto::{channel::identity::Serial, v1::Failure};
 use tokio::sync::Semaphore;
 
+#[cfg(not(quorate_node_only))]
+pub use self::open::{coordinator_seed, coordinator_seed_file};
 pub use self::{
     cosign::MESSAGE_BYTES,
-    open::{OpenError, Start, coordinator_seed, coordinator_seed_file},
+    open::{OpenError, Start},
     settings::Settings,
 };
 use crate::sinks::Sinks;

@@ -20,6 +20,7 @@ use super::accusation::RunContext;
 use super::entry::{PoolEntry, ZeroShare};
 use super::hashes::{first_name, nonce_commitment, session_name, zero_commitment};
 use super::request::SigningRequest;
+#[cfg(not(quorate_node_only))]
 use super::sign::PartialEntry;
 use super::verifier::verify_evidence;
 use super::wire::{Commit, Extend, Signed, header};
@@ -332,6 +333,7 @@ impl Preprocessing {
     }
 
     /// The partial entry of a two-signer run that is waiting for the peer's multiplication.
+    #[cfg(not(quorate_node_only))]
     pub(super) fn partial_entry(&self) -> Option<PartialEntry<'_>> {
         let (peer, extended) = self.extended.iter().next()?;
         match &self.phase {

@@ -6,6 +6,8 @@
 
 mod arithmetic;
 mod checks;
+#[cfg(not(quorate_node_only))]
+mod early;
 
 use core::fmt;
 use std::collections::BTreeMap;
@@ -13,18 +15,19 @@ use std::collections::BTreeMap;
 use rand_core::CryptoRng;
 use zeroize::Zeroizing;
 
-use self::arithmetic::{hide_products, key_part, mask};
+use self::arithmetic::{key_part, mask};
+#[cfg(not(quorate_node_only))]
+pub(super) use self::early::{Early, PartialEntry};
+use super::SecretScalar;
 use super::entry::{PeerProducts, PoolEntry};
 use super::openings::{openings_echo, read_openings};
 use super::request::SigningRequest;
 use super::verifier::verify_evidence;
 use super::wire::{Opening, Signed, header};
-use super::{PointBytes, SecretScalar};
 use crate::envelope::{Envelope, Kind, Recipient};
 use crate::id::{NodeId, SessionId};
 use crate::identity::IdentityKey;
 use crate::keys::KeyShare;
-use crate::pair::vole::SenderOutput;
 use crate::roster::Roster;
 use crate::secret::SecretBytes;
 use crate::secret::hedge::HedgedRng;
@@ -157,75 +160,6 @@ fn seal_opening(
     Signed { envelope, message }
 }
 
-/// The partial entry of a two-signer run, after this signer has answered the peer's extension and
-/// before the peer has answered its own.
-pub(super) struct PartialEntry<'a> {
-    pub(super) name: SessionId,
-    pub(super) me: NodeId,
-    pub(super) peer: NodeId,
-    pub(super) nonce: &'a SecretScalar,
-    pub(super) nonce_point: PointBytes,
-    pub(super) blind: [u8; 32],
-    pub(super) echo: [u8; 32],
-    pub(super) sent: &'a SenderOutput,
-    pub(super) sent_points: [PointBytes; 2],
-}
-
-/// An opening that was made before its entry was complete. With two signers it does not depend on
-/// the missing part.
-pub(super) struct Early {
-    session: SessionId,
-    request: SigningRequest,
-    key: SecretScalar,
-    own: Signed<Opening>,
-}
-
-impl Early {
-    /// Opens a partial entry. Returns the write that spends it, and the opening.
-    pub(super) fn open(
-        partial_entry: &PartialEntry<'_>,
-        share: &KeyShare,
-        request: SigningRequest,
-        identity: &IdentityKey,
-    ) -> Result<(Write, Self), Error> {
-        let key = key_part(share, &request, &partial_entry.me)?;
-        let masked =
-            hide_products(partial_entry.nonce, &key, partial_entry.sent, partial_entry.sent_points);
-        let opening = Opening {
-            request: *request.name(),
-            echo: partial_entry.echo,
-            nonce: partial_entry.nonce_point,
-            blind: partial_entry.blind,
-            masked: BTreeMap::from([(partial_entry.peer, masked)]),
-        };
-        let session = request.session(&partial_entry.name);
-        let own = seal_opening(session, partial_entry.me, identity, opening);
-        let write = spend_entry(&partial_entry.name, &request);
-        let early = Self { session, request, key, own };
-        Ok((write, early))
-    }
-
-    /// The envelope.
-    pub(super) fn bytes(&self) -> &[u8] {
-        self.own.envelope.as_bytes()
-    }
-
-    /// Converts to the regular state once the entry is complete.
-    pub(super) fn complete(self, entry: PoolEntry) -> Result<Opened, Error> {
-        let factor = only_peer(&entry).map(|peer| *peer.received.beta.expose_secret());
-        let factor =
-            factor.ok_or(Error::Unreachable("early opening with more than two signers"))?;
-        Ok(Opened {
-            session: self.session,
-            request: self.request,
-            entry,
-            key: self.key,
-            factor: SecretScalar::boxed(factor),
-            own: self.own,
-        })
-    }
-}
-
 /// The one peer of a set of two signers.
 fn only_peer(entry: &PoolEntry) -> Option<&PeerProducts> {
     let mut shared = entry.peers.values();
@@ -251,16 +185,6 @@ impl Opened {
         let envelope = self.check_and_answer(open, identity, openings).map_err(|error| {
             error.with_verified_evidence(|evidence| verify_evidence(roster, evidence))
         })?;
-        Ok(envelope.into_bytes())
-    }
-
-    /// As [`Self::respond`], for envelopes whose signatures have been verified before.
-    pub(super) fn respond_authenticated(
-        self,
-        identity: &IdentityKey,
-        openings: &[Vec<u8>],
-    ) -> Result<Vec<u8>, Error> {
-        let envelope = self.check_and_answer(Envelope::decode_unverified, identity, openings)?;
         Ok(envelope.into_bytes())
     }
 

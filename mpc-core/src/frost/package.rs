@@ -32,6 +32,7 @@ struct Signer<S: Suite> {
 
 /// The arithmetic of one signature, over any suite.
 #[derive(Clone)]
+#[cfg_attr(quorate_node_only, expect(dead_code, reason = "only an aggregator reads R"))]
 pub(crate) struct BoundCommitments<S: Suite> {
     key: OutputKey<S>,
     signers: Vec<Signer<S>>,
@@ -144,11 +145,13 @@ impl<S: Suite> BoundCommitments<S> {
     }
 
     /// Whether (R, z) is a signature: `z * G == R + challenge * Q`.
+    #[cfg(not(quorate_node_only))]
     pub(crate) fn verifies_vartime(&self, sum: &Scalar<S::Group>) -> bool {
         let key = (&self.key.point, &self.key.encoded);
         Point::key_mul_vartime(&-self.challenge, key, sum) == self.nonce
     }
 
+    #[cfg(not(quorate_node_only))]
     pub(crate) const fn nonce_encoded(&self) -> &PointBytes<S::Group> {
         &self.nonce_encoded
     }

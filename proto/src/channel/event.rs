@@ -116,7 +116,7 @@ impl Events {
         Self(broadcast::Sender::new(BACKLOG))
     }
 
-    #[cfg(feature = "server")]
+    #[cfg(all(feature = "server", not(quorate_node_only)))]
     pub(crate) fn subscribe(&self) -> broadcast::Receiver<Event> {
         self.0.subscribe()
     }

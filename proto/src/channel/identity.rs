@@ -307,7 +307,7 @@ impl Leaf {
 }
 
 /// Returns the common name of a certificate's subject; empty if it has none.
-#[cfg(feature = "server")]
+#[cfg(all(feature = "server", not(quorate_node_only)))]
 pub(super) fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
     let parsed = parse(certificate).ok()?;
     let name = parsed.subject().iter_common_name().next();

@@ -1,15 +1,12 @@
 //! Entries about the certificates of the outer channel.
 
-use std::net::SocketAddr;
+#[cfg(not(quorate_node_only))]
+mod listener;
 
 use quorate_audit::Kind;
-use quorate_proto::channel::{
-    dial::DialError,
-    event::{Closed, Event, Part, Refusal},
-    identity::Leaf,
-};
+use quorate_proto::channel::{dial::DialError, event::Refusal, identity::Leaf};
 
-use super::{Recorder, lock, truncate};
+use super::{Recorder, lock};
 
 impl Recorder {
     /// Records the service's own certificate if it differs from the last one recorded.
@@ -25,46 +22,6 @@ impl Recorder {
             .with("pin", leaf.pin.to_string())
             .with("not_after_s", leaf.not_after);
         self.note(entry);
-    }
-
-    /// Records an event of the acceptor. For a new local certificate, see
-    /// [`Self::note_certificate`].
-    pub fn note_channel(&self, event: &Event) {
-        match event {
-            Event::FilesReplaced(Part::Credential) => {}
-            Event::FilesReplaced(Part::Trust) => {
-                self.note(self.entry(Kind::CERTIFICATE, "trust-reloaded"));
-            }
-            Event::FilesKept { error, .. } => {
-                let entry = self.refused(Kind::CERTIFICATE, error);
-                self.note_folded(entry.with("code", "own-files"));
-            }
-            Event::TrustExpired { next_update } => {
-                let entry = self.entry(Kind::CERTIFICATE, "trust-expired");
-                self.note(entry.with("next_update_s", *next_update));
-            }
-            Event::Refused { addr, why } => self.note_refused_peer(*addr, why),
-            Event::ConnectionClosed { peer, why } => {
-                let reason = match why {
-                    Closed::NoLongerAdmitted(why) => about_certificate(why),
-                    Closed::OnRequest => None,
-                };
-                let entry = self
-                    .entry(Kind::CERTIFICATE, "closed")
-                    .actor(peer.role.to_string())
-                    .with("serial", peer.serial.to_string())
-                    .with("pin", peer.pin.to_string())
-                    .with("reason", reason.map(truncate));
-                self.note_folded(entry);
-            }
-        }
-    }
-
-    fn note_refused_peer(&self, from: SocketAddr, why: &Refusal) {
-        if let Some(reason) = about_certificate(why) {
-            let entry = self.refused(Kind::CERTIFICATE, reason);
-            self.note_folded(entry.with("source_ip", from.ip().to_string()));
-        }
     }
 
     /// Records a connection attempt that failed because of a certificate.

@@ -1,9 +1,9 @@
 //! Opens the audit log at startup and writes the start entry.
 
+#[cfg(not(quorate_node_only))]
+mod coordinator_seed;
+
 use std::{
-    fs,
-    io::{self, Write as _},
-    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
     thread,
@@ -11,19 +11,15 @@ use std::{
 };
 
 use quorate_audit::{Kind, Log, LogKey, Options, Party, Reader, Trust, Witness};
-use quorate_proto::{
-    settings::{check_secret_file, read_text, sync_folder_of},
-    versions::SOFTWARE,
-};
+use quorate_proto::versions::SOFTWARE;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::Semaphore;
-use zeroize::Zeroizing;
 
+#[cfg(not(quorate_node_only))]
+pub use self::coordinator_seed::{coordinator_seed, coordinator_seed_file};
 use super::{
-    Inner, Now, OpenLog, Recorder, SEARCHES, Settings,
-    cosign::WitnessState,
-    fold::RateLimiter,
-    settings::{own_folder, with_ending},
+    Inner, Now, OpenLog, Recorder, SEARCHES, Settings, cosign::WitnessState, fold::RateLimiter,
+    settings::own_folder,
 };
 use crate::sinks::{SinkError, Sinks, position};
 
@@ -178,58 +174,4 @@ impl Recorder {
             serial: Mutex::default(),
         }))
     }
-}
-
-/// Returns the file of [`coordinator_seed`]. Its name is chosen so that removing `coordinator.db*`
-/// spares it.
-#[must_use]
-pub fn coordinator_seed_file(store: &Path) -> PathBuf {
-    store.with_extension("log-key")
-}
-
-/// Loads or creates the seed of a coordinator's log key, in `coordinator.log-key` next to
-/// `coordinator.db`. It is kept outside the log's folder, which auditors receive.
-///
-/// # Errors
-/// [`OpenError::Key`].
-pub fn coordinator_seed(
-    store: &Path,
-    fill: impl FnOnce(&mut [u8; 32]) -> io::Result<()>,
-) -> Result<Zeroizing<[u8; 32]>, OpenError> {
-    let path = coordinator_seed_file(store);
-    let failed =
-        |why: &dyn core::fmt::Display| OpenError::Key(format!("{}: {why}", path.display()));
-    let mut seed = Zeroizing::new([0; 32]);
-    if path.try_exists().map_err(|error| failed(&error))? {
-        check_secret_file(&path).map_err(OpenError::Key)?;
-        let text = Zeroizing::new(read_text(&path).map_err(|problem| failed(&problem.message))?);
-        hex::decode_to_slice(text.trim(), &mut *seed).map_err(|_| {
-            failed(&"not 64 hexadecimal digits; put the file back as it was, or set it aside together with the log")
-        })?;
-    } else {
-        let written = fill(&mut seed).and_then(|()| write_seed(&path, &seed));
-        written.map_err(|error| {
-            failed(&format_args!(
-                "{error}; let `store` name a file in a folder that this user can write to and that outlasts a restart, also with \
-                 PostgreSQL; or set audit.enabled = false to start without a log"
-            ))
-        })?;
-    }
-    Ok(seed)
-}
-
-/// Writes the seed atomically and durably.
-fn write_seed(path: &Path, seed: &[u8; 32]) -> io::Result<()> {
-    let mut digits = Zeroizing::new([0; 64]);
-    hex::encode_to_slice(seed, &mut *digits).map_err(io::Error::other)?;
-    let draft = with_ending(path, ".part");
-    // A leftover file may be a link, or readable by others.
-    let _absent = fs::remove_file(&draft);
-    let mut options = fs::OpenOptions::new();
-    options.write(true).create_new(true).mode(0o600);
-    let mut file = options.open(&draft)?;
-    file.write_all(&*digits)?;
-    file.sync_all()?;
-    fs::rename(&draft, path)?;
-    sync_folder_of(path)
 }

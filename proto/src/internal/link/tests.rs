@@ -5,7 +5,7 @@ use quorate_policy::intent::{Intent, SignedIntent};
 use tonic::Status;
 
 use super::*;
-use crate::internal::key_holder;
+use crate::internal::{key_holder, waivers::WaiverSubject};
 use crate::v1::{Failure, FailureCode};
 
 const KEY_TAKEN: &str = "check that request: it may have been signed whatever its state, so a payment that is submitted again may be paid twice";

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
+use crate::dkg::KeyGeneration;
 use crate::group::{Point, Scalar};
 use crate::id::{Attempt, Params, Purpose, RequestId};
 use crate::testing::{Committee, Stage, TIMEOUT_MS, rng};

@@ -1,0 +1,97 @@
+//! The coordinator's side of the node link: builds calls and reads answers.
+
+use prost::Message as _;
+use quorate_policy::internal::OptionalFamilies;
+
+use super::{Answer, Call, CoordinatorFrame, NodeFrame, TransferCall, WaiveRound, transfer_call};
+use crate::internal::{cause::Cause, compat, waivers::WaiverSubject};
+use crate::limits::{self, FrameError};
+use crate::v1::{self, coordinator_frame, node_frame};
+use crate::versions::CLOSING;
+
+/// The size limit of a [`Closing`](super::Closing), in bytes. It fits 255 sets of 32 quota holders.
+const MAX_CLOSING: usize = 256 << 10;
+
+impl Call {
+    /// Builds the call for a non-signing commitment, in the form of a frame version.
+    #[must_use]
+    pub fn waive(version: u32, subject: &WaiverSubject, sharing: v1::Sharing) -> Self {
+        let sharing = Some(sharing);
+        match subject.round {
+            Some(round) if version >= CLOSING => {
+                let signed_transfer = subject.signed.encode().into();
+                let call = WaiveRound { signed_transfer, round: round.into(), sharing };
+                Self::Transfer(transfer_call::Kind::WaiveRound(call))
+            }
+            _ => {
+                let call = v1::Waive { signed_intent: subject.encode().into(), sharing };
+                Self::Body(coordinator_frame::Body::Waive(call))
+            }
+        }
+    }
+}
+
+impl CoordinatorFrame {
+    /// Builds a frame that continues no batch.
+    #[must_use]
+    pub fn new(version: u32, call_id: u64, call: Call) -> Self {
+        let (body, transfer_call) = match call {
+            Call::Body(body) => (Some(body), None),
+            Call::Transfer(kind) => (None, Some(TransferCall { kind: Some(kind) })),
+        };
+        Self { version, call_id, body, transfer_call, continues_batch: false }
+    }
+
+    /// Announces that another call of the same batch follows. This may change the call id.
+    pub const fn continue_batch(&mut self) {
+        if self.version >= CLOSING {
+            self.continues_batch = true;
+        } else {
+            self.call_id |= compat::CONTINUES_BATCH;
+        }
+    }
+}
+
+impl NodeFrame {
+    /// Returns the optional chain families that a node's first frame reports.
+    #[must_use]
+    pub fn families(&self) -> OptionalFamilies {
+        match (&self.chain_families, &self.body) {
+            (Some(families), _) => families.prefixes.iter().map(String::as_str).collect(),
+            (None, Some(node_frame::Body::Hello(hello))) => compat::families_of(&hello.software),
+            (None, _) => OptionalFamilies::default(),
+        }
+    }
+
+    /// Checks that the frame has exactly one answer, within the limits of its kind.
+    ///
+    /// # Errors
+    /// [`FrameError`].
+    pub fn check(&self) -> Result<(), FrameError> {
+        if let Some(cause) = &self.cause {
+            limits::check("cause", cause.encoded_len(), limits::SMALL)?;
+        }
+        if let Some(families) = &self.chain_families {
+            limits::check("chain families", families.encoded_len(), limits::SMALL)?;
+        }
+        let Some(closing) = &self.closing else {
+            return limits::node_body(self.body.as_ref());
+        };
+        limits::count("bodies beside a closing", self.body.iter().len(), 0)?;
+        limits::check("closing", closing.encoded_len(), MAX_CLOSING)
+    }
+
+    /// Returns the answer, unless this build does not know its kind.
+    #[must_use]
+    pub fn into_answer(self) -> Option<Answer> {
+        match self.body {
+            Some(node_frame::Body::Failure(failure)) => {
+                let cause =
+                    self.cause.as_ref().map_or_else(|| compat::cause_of(&failure), Cause::from);
+                Some(Answer::Refusal(Box::new(failure), cause))
+            }
+            Some(body) => Some(Answer::Body(body)),
+            None => self.closing.map(Answer::Closing),
+        }
+    }
+}
