@@ -32,21 +32,31 @@ pub fn open<T: AsRef<[u8]>>(
     package: &PublicKeyPackage,
 ) -> Result<Opened, ExportError> {
     let gifts: Vec<T> = gifts.into_iter().collect();
+    open_slices(&gifts.iter().map(T::as_ref).collect::<Vec<_>>(), recipient, reason, package)
+}
+
+/// The body of [`open`]. It is not generic, so that callers do not compile it again.
+fn open_slices(
+    gifts: &[&[u8]],
+    recipient: &ExchangeKey,
+    reason: &[u8; 32],
+    package: &PublicKeyPackage,
+) -> Result<Opened, ExportError> {
     match package.purpose().suite() {
-        Suite::Ed25519 => open_on::<Ed25519, T>(&gifts, recipient, reason, package),
-        Suite::Secp256k1 => open_on::<Secp256k1, T>(&gifts, recipient, reason, package),
+        Suite::Ed25519 => open_on::<Ed25519>(gifts, recipient, reason, package),
+        Suite::Secp256k1 => open_on::<Secp256k1>(gifts, recipient, reason, package),
     }
 }
 
-fn open_on<G: KeyGroup, T: AsRef<[u8]>>(
-    gifts: &[T],
+fn open_on<G: KeyGroup>(
+    gifts: &[&[u8]],
     recipient: &ExchangeKey,
     reason: &[u8; 32],
     package: &PublicKeyPackage,
 ) -> Result<Opened, ExportError> {
     let (mut shares, mut refused) = (BTreeMap::new(), Vec::new());
     for (position, gift) in gifts.iter().enumerate() {
-        match open_one::<G>(gift.as_ref(), recipient, reason, package) {
+        match open_one::<G>(gift, recipient, reason, package) {
             Ok((index, share)) => {
                 shares.insert(index, share);
             }
