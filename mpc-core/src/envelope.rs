@@ -556,9 +556,9 @@ mod tests {
             Envelope::open(&roster, &Envelope::seal(&keys[1], &header, b"body")),
             Err(Rejection::BadSignature)
         );
-        let stranger = Header { from: NodeId::from_bytes([0; 32]), ..header };
+        let unknown_sender = Header { from: NodeId::from_bytes([0; 32]), ..header };
         assert_eq!(
-            Envelope::open(&roster, &Envelope::seal(&keys[0], &stranger, b"")),
+            Envelope::open(&roster, &Envelope::seal(&keys[0], &unknown_sender, b"")),
             Err(Rejection::UnknownSender)
         );
     }

@@ -458,8 +458,8 @@ impl<G: Group> PointBytes<G> {
     /// `Length` unless there are exactly [`Point::BYTES`] bytes.
     pub fn from_slice(field: &'static str, slice: &[u8]) -> Result<Self, DecodeError> {
         let mut bytes = [0; MAX_POINT_LEN];
-        let room = bytes.get_mut(..G::POINT_BYTES).filter(|room| room.len() == slice.len());
-        room.ok_or_else(|| DecodeError::new(field, Problem::Length))?.copy_from_slice(slice);
+        let prefix = bytes.get_mut(..G::POINT_BYTES).filter(|prefix| prefix.len() == slice.len());
+        prefix.ok_or_else(|| DecodeError::new(field, Problem::Length))?.copy_from_slice(slice);
         Ok(Self { bytes, group: core::marker::PhantomData })
     }
 

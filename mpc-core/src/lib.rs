@@ -19,6 +19,24 @@
 //! # Timing
 //! Operations on secrets run in constant time as far as the curve libraries provide it. Functions
 //! whose name ends in `_vartime` take public values only.
+//!
+//! # Where to find a rule
+//! | rule | in `src/` |
+//! |---|---|
+//! | strict decoding of points and scalars | `group/` |
+//! | hashing; signing and attributing messages | `transcript.rs`; `envelope.rs` |
+//! | key generation and blame; resharing | `ceremony/`, `evidence.rs`; `reshare/` |
+//! | which sharing is active, and when a share may be erased | `lineage.rs` only |
+//! | import, export, backup, child keys | `import.rs`, `export.rs`, `backup.rs`, `hd.rs` |
+//! | single-use nonces, moved and never copied or encoded | `frost/nonces.rs`, `ecdsa/entry.rs` |
+//! | two-party multiplication; ECDSA signing | `pair/`; `ecdsa/` |
+//! | which failed checks poison a pair | `error.rs` (`Abort::poisons`) |
+//! | signing despite a faulty signer | `frost/robust.rs` |
+//! | writing before sending | `session.rs` |
+//! | cache of verified signatures | `identity/recurring.rs` |
+//!
+//! The packaged signer node is built with `--cfg quorate_node_only`, which leaves out the drivers,
+//! fused ECDSA, and the code of aggregators, import dealers and export recipients.
 #![forbid(unsafe_code)]
 
 pub mod backup;

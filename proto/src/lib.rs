@@ -12,6 +12,21 @@
 //! | [`settings`] | the reader for the services' configuration files |
 //! | [`versions`] | frame version negotiation |
 //! | [`v1`] | generated from `proto/quorate/v1` |
+//!
+//! # Where to find a rule
+//! | rule | in `src/` |
+//! |---|---|
+//! | admitting connections | `channel/acceptor.rs` |
+//! | tunnels between nodes | `channel/nested.rs` |
+//! | failover between coordinators | `channel/dial.rs` |
+//! | version negotiation; trusted time | `versions.rs`; `clock.rs` |
+//! | reservation proofs and non-signing commitments | `link/reservation.rs` |
+//! | typed causes of refusals | `internal/cause.rs` |
+//! | all text parsing for older peers | `internal/compat/text.rs` |
+//! | size limits of files | `internal/bounded.rs` |
+//!
+//! The packaged signer node is built with `--cfg quorate_node_only`, which leaves out listeners,
+//! the certificate authority, and the conversions of coordinators and clients.
 #![forbid(unsafe_code)]
 
 pub mod channel;

@@ -227,11 +227,11 @@ impl Entry {
         let size = |key: &str, value: &Value| json!([key, value]).to_string().len();
         let mut details: Vec<_> = self.details.iter().collect();
         details.sort_by_cached_key(|(key, value)| size(key, value));
-        let (mut room, mut dropped) = (DETAILS_BUDGET, Map::new());
+        let (mut budget, mut dropped) = (DETAILS_BUDGET, Map::new());
         for (key, value) in details {
-            let left = room.checked_sub(size(key, value));
+            let left = budget.checked_sub(size(key, value));
             if let Some(left) = left.filter(|_| is_flat(value, MAX_DEPTH)) {
-                room = left;
+                budget = left;
                 entry.details.insert(key.clone(), value.clone());
                 continue;
             }
@@ -239,9 +239,9 @@ impl Entry {
             let short = Value::from(truncate(value.as_str().unwrap_or(&whole)));
             let (name, note) = (format!("details.{key}"), note(&whole));
             if let Some(left) =
-                room.checked_sub(size(key, &short).saturating_add(size(&name, &note)))
+                budget.checked_sub(size(key, &short).saturating_add(size(&name, &note)))
             {
-                room = left;
+                budget = left;
                 entry.details.insert(key.clone(), short);
                 cut.insert(name, note);
             } else {

@@ -4,6 +4,13 @@
 //! cosigns the [`Checkpoint`]s of other logs as long as they are append-only. A [`Reader`] searches
 //! a log's folder and builds [`Proof`]s, which anyone can verify with the nodes' identity keys
 //! ([`Trust`]).
+//!
+//! # Where to find a rule
+//! | rule | in `src/` |
+//! |---|---|
+//! | signing checkpoints over durable entries only | `log/writer.rs` |
+//! | refusing forks | `witness.rs` |
+//! | verifying a proof; verifying a whole log | `proof/verify.rs`; `reader/inspect.rs` |
 #![forbid(unsafe_code)]
 
 mod checkpoint;

@@ -33,9 +33,9 @@ pub(crate) fn credentials() -> Option<PathBuf> {
 
 /// Reads into a buffer that is never reallocated, so that no copy is left behind.
 pub(crate) fn read_all(source: impl io::Read) -> io::Result<Zeroizing<Vec<u8>>> {
-    let room = MAX_BYTES.saturating_add(1);
-    let mut bytes = Zeroizing::new(Vec::with_capacity(room.saturating_add(1)));
-    let most = u64::try_from(room).unwrap_or(u64::MAX);
+    let capacity = MAX_BYTES.saturating_add(1);
+    let mut bytes = Zeroizing::new(Vec::with_capacity(capacity.saturating_add(1)));
+    let most = u64::try_from(capacity).unwrap_or(u64::MAX);
     if source.take(most).read_to_end(&mut bytes)? > MAX_BYTES {
         return Err(io::Error::other(format!("larger than {MAX_BYTES} bytes")));
     }

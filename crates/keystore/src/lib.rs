@@ -6,6 +6,15 @@
 //! signing key in a device.
 //!
 //! All calls block, for at most the device's timeout.
+//!
+//! # Where to find a rule
+//! | rule | in `src/` |
+//! |---|---|
+//! | never retrying a wrong PIN | `pkcs11/pin.rs` |
+//! | detecting a path that another user controls | `untrusted_path.rs` |
+//!
+//! The packaged signer node is built with `--cfg quorate_node_only`, which leaves out signing keys
+//! in devices.
 #![forbid(unsafe_code)]
 
 mod credential;

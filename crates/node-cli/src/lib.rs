@@ -3,6 +3,12 @@
 //! This library is internal to Quorate and may change in any release. It must not depend on the
 //! coordinator or the client. The `cli` library has released types with the names of several types
 //! here, and converts between the two.
+//!
+//! # Where to find a rule
+//! | rule | in `src/` |
+//! |---|---|
+//! | backup files and recovery keys | `backup/` |
+//! | never overwriting a file | `disk.rs` |
 #![forbid(unsafe_code)]
 
 #[doc(hidden)]

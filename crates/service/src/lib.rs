@@ -1,5 +1,13 @@
 //! Infrastructure shared by nodes and coordinators: audit recording, metrics, sinks, outbound calls
 //! and systemd integration.
+//!
+//! # Where to find a rule
+//! | rule | in `src/` |
+//! |---|---|
+//! | bounding logged refusals | `record/fold.rs` |
+//! | sinks; payment webhooks; chat notifications | `sinks/`; `sinks/payments.rs`; `sinks/chat.rs` |
+//! | outbound calls | `outbound/` |
+//! | permissions of secret files | `secrets.rs` |
 #![forbid(unsafe_code)]
 
 #[doc(hidden)]

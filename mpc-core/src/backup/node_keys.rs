@@ -157,7 +157,7 @@ mod tests {
     #[test]
     fn node_keys_decrypt_only_with_the_right_recovery_key_and_context() {
         let (node, other) = (keys(1), keys(2));
-        let (mine, foreign) =
+        let (mine, unrelated) =
             (ExchangeKey::generate(&mut rng(3)), ExchangeKey::generate(&mut rng(4)));
         let sealed = seal_node_keys(&node.0, &node.1, &mine.public(), &mut rng(5)).unwrap();
         assert_eq!(sealed.len(), NODE_KEYS_BYTES);
@@ -168,7 +168,7 @@ mod tests {
             open_node_keys(sealed, context, key).map(|_| ()).unwrap_err()
         };
         let wrong = BackupError::WrongRecoveryKey;
-        assert_eq!(refused(&sealed, &public(&node), &foreign), wrong);
+        assert_eq!(refused(&sealed, &public(&node), &unrelated), wrong);
         assert_eq!(refused(&sealed, &public(&other), &mine), wrong);
         for at in 0..sealed.len() {
             let mut changed = sealed.clone();

@@ -46,14 +46,15 @@ fn a_backup_for_another_recipient_index_or_key_is_unproven() {
         run.run();
         run
     };
-    let (mine, foreign) = (ExchangeKey::generate(&mut rng(1)), ExchangeKey::generate(&mut rng(2)));
+    let (mine, unrelated) =
+        (ExchangeKey::generate(&mut rng(1)), ExchangeKey::generate(&mut rng(2)));
     let backup = made(run.output(1), &mine, 3);
     let public = run.output(1).share.public();
     let unproven = Err(BackupError::Unproven);
-    assert_eq!(backup.verify(public, index(1), &foreign.public()), unproven);
+    assert_eq!(backup.verify(public, index(1), &unrelated.public()), unproven);
     assert_eq!(backup.verify(public, index(2), &mine.public()), unproven);
     assert_eq!(backup.verify(other.output(1).share.public(), index(1), &mine.public()), unproven);
-    assert_eq!(backup.restore(public, index(1), &foreign).unwrap_err(), BackupError::Unproven);
+    assert_eq!(backup.restore(public, index(1), &unrelated).unwrap_err(), BackupError::Unproven);
     assert_eq!(
         backup.verify(public, index(4), &mine.public()),
         Err(BackupError::Misuse(Misuse::InvalidKey("the index is not a member")))
@@ -100,7 +101,9 @@ fn a_backup_with_substituted_rows_is_unproven() {
         .iter()
         .zip(&noise.rows)
         .zip(honest.challenge.sides().zip(noise.challenge.sides()))
-        .map(|((row, foreign), (side, other))| if side == other { foreign } else { row }.clone())
+        .map(|((row, unrelated), (side, other))| {
+            if side == other { unrelated } else { row }.clone()
+        })
         .collect();
     let spliced = Backup { challenge: honest.challenge, rows };
     assert_eq!(spliced.verify(public, index(1), &recovery.public()), Err(BackupError::Unproven));
@@ -125,8 +128,8 @@ fn any_two_of_three_parts_give_the_recovery_key_and_one_does_not() {
     assert_eq!(join(&[part(1), part(1)]).unwrap_err(), too_few(1));
     assert_eq!(join(&[]).unwrap_err(), too_few(0));
     let others = split(&ExchangeKey::generate(&mut rng(3)), params, &mut rng(4));
-    let foreign = RecoveryPart::dangerous_from_bytes(&others[1].dangerous_to_bytes()).unwrap();
-    assert_eq!(join(&[part(0), foreign]).unwrap_err(), PartsError::Mixed { index: 2 });
+    let unrelated = RecoveryPart::dangerous_from_bytes(&others[1].dangerous_to_bytes()).unwrap();
+    assert_eq!(join(&[part(0), unrelated]).unwrap_err(), PartsError::Mixed { index: 2 });
 }
 
 #[test]

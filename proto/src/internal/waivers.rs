@@ -51,13 +51,16 @@ impl WaiverSubject {
 /// `None` if it is malformed, forged or for something else.
 #[must_use]
 pub fn signer_of<'a>(
-    waiver: &[u8],
+    commitment: &[u8],
     cluster_id: &str,
     id: &[u8; 32],
     key_id: &[u8; 32],
     identity_of: impl FnOnce(&[u8; 32]) -> Option<&'a IdentityPublic>,
 ) -> Option<[u8; 32]> {
-    let waiver = Waiver::decode(waiver).filter(|it| it.intent == *id && it.key_id == *key_id)?;
-    let identity = identity_of(&waiver.node_id)?;
-    identity.verify(&waiver.digest(cluster_id), &waiver.signature).then_some(waiver.node_id)
+    let commitment =
+        Waiver::decode(commitment).filter(|it| it.intent == *id && it.key_id == *key_id)?;
+    let identity = identity_of(&commitment.node_id)?;
+    identity
+        .verify(&commitment.digest(cluster_id), &commitment.signature)
+        .then_some(commitment.node_id)
 }

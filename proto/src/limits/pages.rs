@@ -23,10 +23,10 @@ pub fn record_pages(all: &v1::Records) -> Vec<v1::Records> {
         }
     }
     let fixed = empty.encoded_len();
-    let room = if fixed <= REQUEST / 2 { REQUEST } else { RECORDS }.saturating_sub(fixed);
+    let budget = if fixed <= REQUEST / 2 { REQUEST } else { RECORDS }.saturating_sub(fixed);
     let (mut pages, mut records) = (Vec::new(), all.records.iter().peekable());
     while pages.is_empty() || records.peek().is_some() {
-        let (mut page, mut batch) = (empty.clone(), AttestedBatch::new(&attestation_pages, room));
+        let (mut page, mut batch) = (empty.clone(), AttestedBatch::new(&attestation_pages, budget));
         while let Some(record) = records.next_if(|record| {
             let size = prost::encoding::message::encoded_len(1, *record);
             // The id of a governance action covers its statements, because it has no document.

@@ -41,8 +41,8 @@ impl Voucher {
 
     /// Returns the quota share reserved on a limit counter.
     #[must_use]
-    pub fn part(&self, meter: &[u8; 32]) -> Part {
-        let found = self.parts.binary_search_by(|(name, _)| name.cmp(meter));
+    pub fn part(&self, counter: &[u8; 32]) -> Part {
+        let found = self.parts.binary_search_by(|(name, _)| name.cmp(counter));
         let part = found.ok().and_then(|at| self.parts.get(at));
         part.map_or(Part::ZERO, |(_, part)| *part)
     }
@@ -66,8 +66,8 @@ impl Voucher {
         out.extend_from_slice(&self.given_ms.to_be_bytes());
         let count = u16::try_from(self.parts.len()).unwrap_or(u16::MAX);
         out.extend_from_slice(&count.to_be_bytes());
-        for (meter, part) in &self.parts {
-            out.extend_from_slice(meter);
+        for (counter, part) in &self.parts {
+            out.extend_from_slice(counter);
             out.extend_from_slice(&part.to_be_bytes());
         }
         out
@@ -89,8 +89,8 @@ impl Voucher {
             return None;
         }
         let parts = (0..count).map(|_| {
-            let meter = take(&mut rest)?;
-            Some((meter, Part::from_be_bytes(take(&mut rest)?)))
+            let counter = take(&mut rest)?;
+            Some((counter, Part::from_be_bytes(take(&mut rest)?)))
         });
         let parts: Vec<([u8; 32], Part)> = parts.collect::<Option<_>>()?;
         let signature = take(&mut rest)?;
@@ -159,14 +159,14 @@ impl Waiver {
         if take::<1>(&mut rest)? != [VERSION] {
             return None;
         }
-        let waiver = Self {
+        let commitment = Self {
             intent: take(&mut rest)?,
             node_id: take(&mut rest)?,
             key_id: take(&mut rest)?,
             sharing: (u32::from_be_bytes(take(&mut rest)?), u32::from_be_bytes(take(&mut rest)?)),
             signature: take(&mut rest)?,
         };
-        rest.is_empty().then_some(waiver)
+        rest.is_empty().then_some(commitment)
     }
 }
 
@@ -182,7 +182,7 @@ mod tests {
 
     use super::*;
 
-    fn voucher() -> Voucher {
+    fn proof() -> Voucher {
         Voucher {
             intent: [1; 32],
             node_id: [2; 32],
@@ -195,42 +195,42 @@ mod tests {
     }
 
     #[test]
-    fn voucher_encoding_is_canonical() {
-        let bytes = voucher().encode();
-        assert_eq!(Voucher::decode(&bytes), Some(voucher()));
+    fn reservation_proof_encoding_is_canonical() {
+        let bytes = proof().encode();
+        assert_eq!(Voucher::decode(&bytes), Some(proof()));
         for end in 0..bytes.len() {
             assert_eq!(Voucher::decode(&bytes[..end]), None);
         }
         assert_eq!(Voucher::decode(&[bytes.as_slice(), &[0]].concat()), None);
-        let mut twice = voucher();
+        let mut twice = proof();
         twice.parts[1].0 = [7; 32];
         assert_eq!(Voucher::decode(&twice.encode()), None);
-        assert_eq!(voucher().part(&[8; 32]), Part::ENDLESS);
-        assert_eq!(voucher().part(&[9; 32]), Part::ZERO);
+        assert_eq!(proof().part(&[8; 32]), Part::ENDLESS);
+        assert_eq!(proof().part(&[9; 32]), Part::ZERO);
     }
 
     #[test]
-    fn voucher_and_waiver_digests_cover_every_field() {
-        let one = voucher();
-        let waiver = Waiver {
+    fn proof_and_commitment_digests_cover_every_field() {
+        let one = proof();
+        let commitment = Waiver {
             intent: one.intent,
             node_id: one.node_id,
             key_id: one.key_id,
             sharing: one.sharing,
             signature: one.signature,
         };
-        let bytes = waiver.encode();
-        assert_eq!(Waiver::decode(&bytes), Some(waiver.clone()));
+        let bytes = commitment.encode();
+        assert_eq!(Waiver::decode(&bytes), Some(commitment.clone()));
         assert_eq!(Waiver::decode(&bytes[1..]), None);
         let changed = |change: fn(&mut Voucher)| {
-            let mut other = voucher();
+            let mut other = proof();
             change(&mut other);
             other.digest("c")
         };
         let digests = [
             one.digest("c"),
             one.digest("d"),
-            waiver.digest("c"),
+            commitment.digest("c"),
             changed(|one| one.intent = [0; 32]),
             changed(|one| one.node_id = [0; 32]),
             changed(|one| one.key_id = [0; 32]),

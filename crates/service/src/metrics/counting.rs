@@ -91,9 +91,9 @@ impl Timings {
     }
 
     /// Reports it as one series of a [histogram](Figure::histogram).
-    pub fn report(&self, scrape: &mut Scrape, figure: &Figure, labels: &[(&'static str, &str)]) {
+    pub fn report(&self, scrape: &mut Scrape, metric: &Figure, labels: &[(&'static str, &str)]) {
         let buckets = lock(&self.0).clone();
-        scrape.insert(figure, labels, Value::Buckets(buckets));
+        scrape.insert(metric, labels, Value::Buckets(buckets));
     }
 }
 

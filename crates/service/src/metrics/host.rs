@@ -35,7 +35,7 @@ const POLICY: Figure = Figure::gauge("policy_version", "The policy in force; 0 f
 const PENDING: Figure =
     Figure::gauge("policy_pending_version", "The policy that is waiting for its delay; 0 for none");
 const SUSPENDED: Figure = Figure::gauge("credentials_suspended", "Credentials that are suspended");
-const CONVICTED: Figure =
+const BLAMED: Figure =
     Figure::gauge("node_convicted", "1 if the node was blamed for a protocol violation");
 const DISPUTED: Figure = Figure::gauge(
     "pair_disputed",
@@ -75,9 +75,9 @@ pub fn free_bytes(path: &Path) -> Option<u64> {
 }
 
 /// Reports the host's clock and whether the service trusts it.
-pub fn clock(scrape: &mut Scrape, is_believed: bool) {
+pub fn clock(scrape: &mut Scrape, is_trusted: bool) {
     scrape.put(&TIME, &[], since_1970());
-    scrape.put(&CLOCK_TRUSTED, &[], is_believed);
+    scrape.put(&CLOCK_TRUSTED, &[], is_trusted);
 }
 
 /// Reports this service's governance state: policy versions, freeze and suspensions.
@@ -90,8 +90,8 @@ pub fn decisions(scrape: &mut Scrape, policy: &PolicyState, is_frozen: bool, sus
 }
 
 /// Reports whether a node has been blamed for a protocol violation.
-pub fn conviction(scrape: &mut Scrape, node: u16, is_convicted: bool) {
-    scrape.put(&CONVICTED, &[("node", &node.to_string())], is_convicted);
+pub fn conviction(scrape: &mut Scrape, node: u16, is_blamed: bool) {
+    scrape.put(&BLAMED, &[("node", &node.to_string())], is_blamed);
 }
 
 /// Reports a node's disputed pairs with the other nodes of the cluster file.

@@ -90,10 +90,10 @@ pub(super) fn request(identity: &ServiceIdentity, scrape: &Scrape, now: Duration
         ("service.instance.id", instance),
         ("service.version", SOFTWARE.to_owned()),
     ];
-    let metrics = scrape.0.iter().map(|(figure, series)| {
+    let metrics = scrape.0.iter().map(|(metric, series)| {
         let points = series.iter();
         let points = points.map(|(labels, value)| point(labels, value, (identity.started, now)));
-        metric(figure, &points.collect::<Vec<_>>())
+        encode_metric(metric, &points.collect::<Vec<_>>())
     });
     json!({"resourceMetrics": [{
         "resource": {"attributes": attributes(&resource)},
@@ -101,8 +101,8 @@ pub(super) fn request(identity: &ServiceIdentity, scrape: &Scrape, now: Duration
     }]})
 }
 
-fn metric(figure: &Figure, points: &[Json]) -> Json {
-    let (kind, data) = match figure.kind {
+fn encode_metric(metric: &Figure, points: &[Json]) -> Json {
+    let (kind, data) = match metric.kind {
         Kind::Counter => (
             "sum",
             json!({"dataPoints": points, "aggregationTemporality": CUMULATIVE, "isMonotonic": true}),
@@ -112,7 +112,7 @@ fn metric(figure: &Figure, points: &[Json]) -> Json {
             ("histogram", json!({"dataPoints": points, "aggregationTemporality": CUMULATIVE}))
         }
     };
-    json!({"name": format!("{PREFIX}_{}", figure.name), "description": figure.help, kind: data})
+    json!({"name": format!("{PREFIX}_{}", metric.name), "description": metric.help, kind: data})
 }
 
 fn point(labels: &Labels, value: &Value, (started, now): (Duration, Duration)) -> Json {

@@ -58,7 +58,7 @@ pub fn report(scrape: &mut Scrape, recorder: &Recorder, nodes: &[u16]) {
     put_of_log(scrape, &OWN, log.origin(), 1);
 }
 
-fn put_of_log(scrape: &mut Scrape, figure: &Figure, origin: &Origin, value: u64) {
+fn put_of_log(scrape: &mut Scrape, metric: &Figure, origin: &Origin, value: u64) {
     let (party, id) = (origin.party().to_string(), hex::encode(origin.id()));
-    scrape.put(figure, &[("party", &party), ("log", &id)], value);
+    scrape.put(metric, &[("party", &party), ("log", &id)], value);
 }

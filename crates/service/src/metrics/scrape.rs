@@ -138,18 +138,18 @@ pub struct Scrape(pub(super) BTreeMap<Figure, BTreeMap<Labels, Value>>);
 
 impl Scrape {
     /// Sets the value of a counter or gauge, replacing any with the same labels.
-    pub fn put(&mut self, figure: &Figure, labels: &[(&'static str, &str)], value: impl Number) {
-        self.insert(figure, labels, Value::Number(value.value()));
+    pub fn put(&mut self, metric: &Figure, labels: &[(&'static str, &str)], value: impl Number) {
+        self.insert(metric, labels, Value::Number(value.value()));
     }
 
     pub(super) fn insert(
         &mut self,
-        figure: &Figure,
+        metric: &Figure,
         labels: &[(&'static str, &str)],
         value: Value,
     ) {
         let labels = labels.iter().map(|(name, text)| (*name, (*text).to_owned()));
-        let series = self.0.entry(*figure).or_default();
+        let series = self.0.entry(*metric).or_default();
         series.insert(labels.collect(), value);
     }
 
@@ -165,18 +165,18 @@ impl Scrape {
 
 impl Collector for Scrape {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        for (figure, series) in &self.0 {
-            let kind = match figure.kind {
+        for (metric, series) in &self.0 {
+            let kind = match metric.kind {
                 Kind::Counter => MetricType::Counter,
                 Kind::Gauge => MetricType::Gauge,
                 Kind::Histogram => MetricType::Histogram,
             };
-            let mut family = encoder.encode_descriptor(figure.name, figure.help, None, kind)?;
+            let mut family = encoder.encode_descriptor(metric.name, metric.help, None, kind)?;
             for (labels, value) in series {
                 if labels.is_empty() {
-                    encode(&mut family, figure.kind, value)?;
+                    encode(&mut family, metric.kind, value)?;
                 } else {
-                    encode(&mut family.encode_family(labels)?, figure.kind, value)?;
+                    encode(&mut family.encode_family(labels)?, metric.kind, value)?;
                 }
             }
         }

@@ -105,8 +105,8 @@ impl Recorder {
         let offers = offers.collect();
         let id = <[u8; 32]>::try_from(call.request_id.as_ref()).ok();
         let proofs = id.and_then(|id| {
-            let room = usize::try_from(call.proof_bytes).unwrap_or(usize::MAX);
-            prove::request(&open.log, &id, room.min(MESSAGE_BYTES / 2))
+            let budget = usize::try_from(call.proof_bytes).unwrap_or(usize::MAX);
+            prove::request(&open.log, &id, budget.min(MESSAGE_BYTES / 2))
                 .inspect_err(|error| self.report_failure("no-proof", error))
                 .ok()
         });

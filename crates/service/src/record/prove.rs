@@ -6,24 +6,24 @@ use quorate_proto::v1::LogProofs;
 /// An upper bound on the wire overhead per proof, in bytes.
 const FRAMING: usize = 8;
 
-/// Returns as many proofs as fit in `room` bytes, oldest first. This blocks.
+/// Returns as many proofs as fit in `budget` bytes, oldest first. This blocks.
 pub(super) fn request(
     log: &Log,
     id: &[u8; 32],
-    room: usize,
+    budget: usize,
 ) -> Result<LogProofs, quorate_audit::Error> {
     let reader = log.reader()?;
     let mut records = reader.request(id)?;
     let found = records.len();
     // Prioritise shares and signatures, which a signing receipt needs.
     records.sort_by_key(|record| ![Kind::SHARE, Kind::SIGNATURE].contains(&record.entry.kind));
-    let (mut proofs, mut room) = (Vec::new(), room);
+    let (mut proofs, mut budget) = (Vec::new(), budget);
     for record in records {
         let proof = reader.prove(record.index)?.to_string();
-        let Some(left) = room.checked_sub(proof.len().saturating_add(FRAMING)) else {
+        let Some(left) = budget.checked_sub(proof.len().saturating_add(FRAMING)) else {
             break;
         };
-        room = left;
+        budget = left;
         proofs.push((record.index, proof));
     }
     proofs.sort_unstable();

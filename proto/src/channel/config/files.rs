@@ -112,8 +112,9 @@ fn read(file: FileKind, path: &Path) -> Result<Vec<u8>, ConfigError> {
     if size > MAX_FILE {
         return Err(ConfigError::TooLarge(file));
     }
-    let room = usize::try_from(size.saturating_add(1)).map_err(|_| ConfigError::TooLarge(file))?;
-    let mut bytes = Vec::with_capacity(room);
+    let capacity =
+        usize::try_from(size.saturating_add(1)).map_err(|_| ConfigError::TooLarge(file))?;
+    let mut bytes = Vec::with_capacity(capacity);
     let length =
         handle.take(MAX_FILE.saturating_add(1)).read_to_end(&mut bytes).map_err(unreadable)?;
     match u64::try_from(length) {

@@ -18,8 +18,8 @@ impl PlaintextBuffer {
     fn append(&mut self, bytes: &[u8], whole: usize) {
         let needed = self.0.len().saturating_add(bytes.len());
         if self.0.capacity() < needed {
-            let room = needed.saturating_mul(4).min(whole).max(needed);
-            let mut larger = Vec::with_capacity(room);
+            let capacity = needed.saturating_mul(4).min(whole).max(needed);
+            let mut larger = Vec::with_capacity(capacity);
             larger.extend_from_slice(&self.0);
             *self = Self(larger);
         }
