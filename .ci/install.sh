@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Builds the Debian package and tests it as an operator would, in a clean Debian root booted with systemd and without a network.
 #
-#   .ci/install.sh QUORATE    quorate-node must be in the same folder
+#   .ci/install.sh QUORATE [QUORATE_NODE]
 #
+# QUORATE_NODE is a node that was built by itself, as deploy/build.sh builds it. The default is the quorate-node next to QUORATE.
 # QUORATE_PYTHON names a Python that has the libraries of sbom.py.
 #
 # Needs root, mmdebstrap and systemd-container. The root uses this machine's Debian release and apt sources, and is kept in memory.
@@ -10,6 +11,8 @@
 set -euo pipefail
 umask 022
 binary=$(realpath "${1:?pass the path of quorate}")
+node=${2:+$(realpath "$2")}
+binaries=(--binary "$binary" ${node:+--node-binary "$node"})
 script=$(realpath "$0")
 cd "$(dirname "$script")/.."
 
@@ -26,7 +29,7 @@ for program in mmdebstrap systemd-nspawn; do
 done
 
 # Keep the mounts private.
-if [ "${2:-}" != --unshared ]; then exec unshare --mount bash "$script" "$binary" --unshared; fi
+if [ "${3:-}" != --unshared ]; then exec unshare --mount bash "$script" "$binary" "$node" --unshared; fi
 
 work=$(mktemp -d /var/tmp/quorate-install-XXXXXX)
 mount -t tmpfs -o mode=700 tmpfs "$work"
@@ -68,14 +71,14 @@ inside() {
 
 # Builds two package versions, and the first one twice to check reproducibility.
 pack() {
-  deploy/build.sh --fast --binary "$binary" --version 1 --out "$work/dist" >"$work/sums"
-  (umask 077 && TZ=Asia/Tokyo deploy/build.sh --fast --binary "$binary" --version 1 --out "$work/again") | cmp - "$work/sums"
+  deploy/build.sh --fast "${binaries[@]}" --version 1 --out "$work/dist" >"$work/sums"
+  (umask 077 && TZ=Asia/Tokyo deploy/build.sh --fast "${binaries[@]}" --version 1 --out "$work/again") | cmp - "$work/sums"
   if [ -n "${QUORATE_PYTHON:-}" ]; then
     "$QUORATE_PYTHON" .ci/sbom.py "$work/dist"
   else
     .ci/skips.sh report "SBOM" cyclonedx "set QUORATE_PYTHON to a Python that has cyclonedx-python-lib[json-validation]"
   fi
-  deploy/build.sh --fast --binary "$binary" --version 2 --out "$work/dist" >/dev/null
+  deploy/build.sh --fast "${binaries[@]}" --version 2 --out "$work/dist" >/dev/null
 }
 
 say "packages and root"

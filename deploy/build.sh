@@ -9,12 +9,13 @@ source=$(cd "$(dirname "$0")/.." && pwd)
 usage() {
   cat <<'END'
 usage: deploy/build.sh [OPTION]...
-  --out DIR        output directory [default: dist]
-  --arch NAME      amd64 or arm64 [default: that of --binary, or this machine's]
-  --binary FILE    package this quorate binary and the quorate-node next to it, built from these sources
-  --native FILE    a quorate binary for this machine, which generates manual pages and completions when cross-building
-  --version TEXT   [default: the binary's version and the commit time]
-  --fast           compress quickly, for tests
+  --out DIR           output directory [default: dist]
+  --arch NAME         amd64 or arm64 [default: that of --binary, or this machine's]
+  --binary FILE       package this quorate binary and the quorate-node next to it, built together from these sources
+  --node-binary FILE  with --binary: package this quorate-node instead, built by itself with --cfg quorate_node_only
+  --native FILE       a quorate binary for this machine, which generates manual pages and completions when cross-building
+  --version TEXT      [default: the binary's version and the commit time]
+  --fast              compress quickly, for tests
 Honours SOURCE_DATE_EPOCH, DEBFULLNAME and DEBEMAIL.
 END
 }
@@ -24,12 +25,13 @@ fail() {
   exit 1
 }
 
-out=dist arch='' binary='' native='' version='' deb_compression=(-Zxz -z6) gzip_level=-9
+out=dist arch='' binary='' node_binary='' native='' version='' deb_compression=(-Zxz -z6) gzip_level=-9
 while [ $# -gt 0 ]; do
   case $1 in
-  --out | --arch | --binary | --native | --version)
+  --out | --arch | --binary | --node-binary | --native | --version)
     [ -n "${2:-}" ] || fail "$1 needs a value"
-    printf -v "${1#--}" %s "$2"
+    option=${1#--}
+    printf -v "${option/-/_}" %s "$2"
     shift
     ;;
   --fast) deb_compression=(-Zgzip -z1) gzip_level=-1 ;;
@@ -58,23 +60,30 @@ arch_of() {
   esac
 }
 
-# Builds both binaries for an architecture and prints the path of quorate. Local paths are remapped.
+# Builds the binary $2 for the architecture $1 and prints its path. Local paths are remapped.
 compile() {
-  local gnu triple flags folder=${CARGO_TARGET_DIR:-$source/target} home=${CARGO_HOME:-$HOME/.cargo}
+  local gnu triple flags selection=(--bin "$2") folder=${CARGO_TARGET_DIR:-$source/target} home=${CARGO_HOME:-$HOME/.cargo}
   gnu=$(gnu_type "$1") || exit
   triple=${gnu/-/-unknown-}
   command -v "$gnu-gcc" >/dev/null || fail "$gnu-gcc is missing: install gcc-${gnu/_/-}"
   [ -d "$(rustc --print target-libdir --target "$triple")" ] || fail "Rust's library for $1 is missing: rustup target add $triple"
+  # The node has other flags, so in one folder each build would invalidate the other.
+  if [ "$2" = quorate-node ]; then folder+=/node; fi
   folder=$(realpath -m "$folder")
   flags="--remap-path-prefix=$home=/cargo"$'\x1f'"--remap-path-prefix=$folder=/target"
   # These flags replace those of .cargo/config.toml.
   if [[ $triple == x86_64-* ]]; then flags+=$'\x1f--cfg\x1fcurve25519_dalek_backend="avx512"'; fi
+  # The node is built by itself, so that it gets none of the CLI's features and no code that only other programs run.
+  if [ "$2" = quorate-node ]; then
+    selection+=(--package quorate-node-cli --all-features)
+    flags+=$'\x1f--cfg\x1fquorate_node_only'
+  fi
   cd "$source"
   CARGO_ENCODED_RUSTFLAGS=$flags \
     CFLAGS="-ffile-prefix-map=$home=/cargo -ffile-prefix-map=$folder=/target" \
-    cargo build --release --locked --bin quorate --bin quorate-node --target "$triple" --target-dir "$folder" \
+    cargo build --release --locked "${selection[@]}" --target "$triple" --target-dir "$folder" \
     --config "target.$triple.linker='$gnu-gcc'" >&2 || exit
-  echo "$folder/$triple/release/quorate"
+  echo "$folder/$triple/release/$2"
 }
 
 # Prints the library dependencies like dpkg-shlibdeps, without needing the target architecture's libraries.
@@ -107,7 +116,7 @@ copy() {
 describe_components() {
   local doc=$1/share/doc/quorate std
   python3 "$source/deploy/sbom.py" --target "${gnu/-/-unknown-}" --version "$version" --time "$SOURCE_DATE_EPOCH" --bin "$1/bin" \
-    --sbom "$doc/sbom.cdx.json" --notices "$doc/THIRD-PARTY-NOTICES"
+    --node-build "$node_build" --sbom "$doc/sbom.cdx.json" --notices "$doc/THIRD-PARTY-NOTICES"
   std=$(cd "$source" && rustc --print sysroot)/share/doc/rust/COPYRIGHT-library.html
   if [ -f "$std" ]; then
     cp "$std" "$doc/rust-std-copyright.html"
@@ -195,15 +204,20 @@ if [ -n "$binary" ]; then
   found=$(arch_of "$binary")
   [ "${arch:=$found}" = "$found" ] || fail "$binary is for $found, not for $arch"
 else
+  [ -z "$node_binary" ] || fail "--node-binary needs --binary"
   arch=${arch:-$here}
-  binary=$(compile "$arch")
+  binary=$(compile "$arch" quorate)
+  node_binary=$(compile "$arch" quorate-node)
 fi
-node_binary=$(dirname "$binary")/quorate-node
-[ -f "$node_binary" ] || fail "$node_binary is missing: cargo build --release --bin quorate --bin quorate-node"
+node_build=separate
+if [ -z "$node_binary" ]; then
+  node_build=joint node_binary=$(dirname "$binary")/quorate-node
+  [ -f "$node_binary" ] || fail "$node_binary is missing: cargo build --release --bin quorate --bin quorate-node"
+fi
 [ "$(arch_of "$node_binary")" = "$arch" ] || fail "$node_binary is not a binary for $arch"
 gnu=$(gnu_type "$arch")
 command -v "$gnu-strip" >/dev/null || fail "$gnu-strip is missing: install binutils-${gnu/_/-}"
-if [ "$arch" = "$here" ]; then native=${native:-$binary}; elif [ -z "$native" ]; then native=$(compile "$here"); fi
+if [ "$arch" = "$here" ]; then native=${native:-$binary}; elif [ -z "$native" ]; then native=$(compile "$here" quorate); fi
 native=$(realpath "$native")
 
 if [ -z "${SOURCE_DATE_EPOCH:-}" ]; then

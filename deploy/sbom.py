@@ -8,20 +8,20 @@ in the receipt page. Needs Python 3.11 and cargo. The output depends only on the
 import argparse
 import hashlib
 import json
+import os
 import re
 import subprocess
 import sys
 import tomllib
 import uuid
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
 SOURCE = Path(__file__).resolve().parent.parent
-# The binaries and their packages.
-BINARIES = {"quorate": "quorate", "quorate-node": "quorate-node-cli"}
+NODE_PACKAGE = "quorate-node-cli"
 LICENCE_FILE = re.compile(r"(licen[sc]e|unlicense|copying|copyright|notice)s?([-_.].*)?", re.IGNORECASE)
 # For components that are published without a licence file.
 STANDARD_TEXTS = {
@@ -47,8 +47,9 @@ class Component:
     depends_on: set[str] = field(default_factory=set)
 
 
-def run(*command: str) -> str:
-    return subprocess.run(command, cwd=SOURCE, check=True, stdout=subprocess.PIPE, encoding="utf-8").stdout
+def run(*command: str, rustflags: str = "") -> str:
+    env = os.environ | {"CARGO_ENCODED_RUSTFLAGS": rustflags}
+    return subprocess.run(command, cwd=SOURCE, env=env, check=True, stdout=subprocess.PIPE, encoding="utf-8").stdout
 
 
 def read(path: Path) -> str:
@@ -103,7 +104,7 @@ def bundled_library(crate: Component, folder: Path, features: list[str]) -> Comp
     return Component(name, version, purl("generic", name, version), licence, texts)
 
 
-def linked_crates(target: str) -> dict[str, Component]:
+def linked_crates(target: str, *selection: str, rustflags: str = "") -> dict[str, Component]:
     """Returns the linked crates and their C libraries by purl.
 
     The graph comes from `cargo tree`, which resolves features as the build does. That of `cargo metadata` also has
@@ -115,7 +116,7 @@ def linked_crates(target: str) -> dict[str, Component]:
     locked = tomllib.loads(read(SOURCE / "Cargo.lock"))["package"]
     checksums = {purl("cargo", it["name"], it["version"]): it.get("checksum") for it in locked}
     options = ["--locked", f"--target={target}", "--edges=normal,no-proc-macro", "--prefix=depth", "--color=never"]
-    tree = run("cargo", "tree", *options, "--format= {p} [{f}]")
+    tree = run("cargo", "tree", *options, *selection, "--format= {p} [{f}]", rustflags=rustflags)
 
     components: dict[str, Component] = {}
     parents: list[Component] = []
@@ -165,6 +166,30 @@ def reachable(components: dict[str, Component], roots: set[str]) -> list[Compone
         found |= new
         pending += new
     return [components[key] for key in sorted(found)]
+
+
+def contents(crates: dict[str, Component], package: str) -> list[Component]:
+    """Returns a package and all that it links."""
+    return reachable(crates, {key for key, crate in crates.items() if crate.name == package})
+
+
+def merge(builds: list[list[Component]]) -> list[Component]:
+    """Returns each component once, with the dependencies that it has in every build that contains it.
+
+    A binary must reach exactly its own components in the graph, but a crate's dependencies differ with its features.
+    """
+    merged: dict[str, Component] = {}
+    for build in builds:
+        for component in build:
+            common = merged.get(component.purl, component).depends_on & component.depends_on
+            merged[component.purl] = replace(component, depends_on=common)
+    return [merged[key] for key in sorted(merged)]
+
+
+def roots(build: list[Component], merged: list[Component]) -> set[str]:
+    """Returns the components of a build that none of its other components depends on in the merged graph."""
+    keys = {component.purl for component in build}
+    return keys.difference(*(component.depends_on for component in merged if component.purl in keys))
 
 
 def describe(component: Component) -> Json:
@@ -235,18 +260,22 @@ def main() -> None:
     parser.add_argument("--version", required=True, help="the package's version")
     parser.add_argument("--time", required=True, type=int, help="the build time, in Unix seconds")
     parser.add_argument("--bin", required=True, type=Path, help="the folder of the binaries")
+    parser.add_argument("--node-build", required=True, choices=["separate", "joint"], help="how the node was built")
     parser.add_argument("--sbom", required=True, type=Path, help="the SBOM to write")
     parser.add_argument("--notices", required=True, type=Path, help="the notices to write")
     options = parser.parse_args()
 
-    known = linked_crates(options.target)
-    std, page = standard_library(), receipt_page_packages()
-    binaries = {
-        name: {std.purl, *(key for key in known if known[key].name == package)} for name, package in BINARIES.items()
+    crates = node_crates = linked_crates(options.target)
+    if options.node_build == "separate":
+        selection = [f"--package={NODE_PACKAGE}", "--all-features"]
+        node_crates = linked_crates(options.target, *selection, rustflags="--cfg=quorate_node_only")
+    std = standard_library()
+    builds = {
+        "quorate": [std, *contents(crates, "quorate"), *receipt_page_packages()],
+        "quorate-node": [std, *contents(node_crates, NODE_PACKAGE)],
     }
-    binaries["quorate"] |= {package.purl for package in page}
-    known |= {component.purl: component for component in [std, *page]}
-    components = reachable(known, set().union(*binaries.values()))
+    components = merge(list(builds.values()))
+    binaries = {name: roots(build, components) for name, build in builds.items()}
     options.sbom.write_text(json.dumps(sbom(components, binaries, options), indent=2) + "\n", encoding="utf-8")
     options.notices.write_text(notices(components), encoding="utf-8")
 
