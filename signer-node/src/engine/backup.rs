@@ -7,6 +7,8 @@
 //! vouched for them.
 
 pub(crate) mod records;
+#[cfg(not(quorate_node_only))]
+mod secrets_only;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -31,6 +33,8 @@ use crate::init::{open_exchange, open_identity, seal_node};
 use crate::seal::{self, Owner, SealError, Vault};
 use crate::store::{Change, Contents, Store, StoreError};
 
+#[cfg(not(quorate_node_only))]
+pub use self::secrets_only::{export, restore, restore_at, restore_without};
 pub use crate::engine::metrics::backups::note;
 
 /// A key share and its metadata.
@@ -97,15 +101,6 @@ impl From<SealError> for RestoreError {
     }
 }
 
-/// Reads a node's secrets from its sealed store and notes this in its audit log. The store is not
-/// changed, and the node may be running.
-///
-/// # Errors
-/// [`OpenError`] if the cluster file, the unlock secret or the store is invalid.
-pub fn export(config: &Config) -> Result<Secrets, OpenError> {
-    read_secrets(config).map(|(secrets, ..)| secrets)
-}
-
 fn read_secrets(config: &Config) -> Result<(Secrets, ClusterFile, Contents), OpenError> {
     let (cluster, node) = configured_node(config)?;
     let owner = Owner::new(cluster.cluster_id.as_str(), *node.as_bytes());
@@ -141,46 +136,6 @@ pub(crate) fn configured_node(config: &Config) -> Result<(ClusterFile, NodeId), 
         reason: format!("there is no node {}", config.index),
     })?;
     Ok((cluster, node))
-}
-
-/// Calls [`restore_at`] with the system time.
-///
-/// # Errors
-/// [`RestoreError`].
-pub fn restore(config: &Config, secrets: &Secrets) -> Result<(), RestoreError> {
-    let reading = Reading::take(Reading::kernel_boot()).map_err(OpenError::from)?;
-    restore_at(config, secrets, reading.wall_ms)
-}
-
-/// Creates a store with a new data key at the configured path and writes the secrets into it. Never
-/// touches an existing store.
-///
-/// The restored node has no policy, ledger or pair setups, and takes part in nothing until its
-/// peers or its operator vouch for a policy, and its peers confirm its shares.
-///
-/// `now_ms` (Unix milliseconds) is stored with every key. The node refuses key operations ordered
-/// up to that time, because it may already have started them. Read it from the clock that is later
-/// passed to [`Engine::open`](super::Engine::open).
-///
-/// # Errors
-/// [`RestoreError`].
-pub fn restore_at(config: &Config, secrets: &Secrets, now_ms: u64) -> Result<(), RestoreError> {
-    restore_without(config, secrets, &BTreeSet::new(), now_ms)
-}
-
-/// Like [`restore_at`], for a cluster in which other nodes are permanently lost and have no backup.
-/// The restored node does not wait for their attestations. List a node only if it is certain to be
-/// stopped: while it runs, the others may have moved to newer shares.
-///
-/// # Errors
-/// [`RestoreError`].
-pub fn restore_without(
-    config: &Config,
-    secrets: &Secrets,
-    lost: &BTreeSet<u16>,
-    now_ms: u64,
-) -> Result<(), RestoreError> {
-    create_store(config, secrets, lost, Vec::new(), now_ms)
 }
 
 fn create_store(
