@@ -25,14 +25,14 @@ const COMPONENTS: &[(&str, &str)] = &[
     ("pairs", "identity state::rows key_store peers audit evidence pools shared"),
     ("status", "identity time state::keyring peers audit pools shared pairs"),
     ("metrics", "identity state::keyring peers audit evidence pools shared pairs"),
-    ("dialer", "identity state::requests peers pools shared pairs"),
+    ("dialer", "identity peers pools shared pairs"),
     ("announcements", "identity state::effects state::governance state::requests audit shared"),
     (
         "reservations",
         "identity state::effects state::keyring state::limits state::authorize audit shared \
          announcements",
     ),
-    ("idempotency", "identity state::governance state::requests peers shared dialer"),
+    ("idempotency", "identity state::requests peers shared dialer"),
     (
         "governance",
         "identity time state::governance state::keyring peers audit shared status dialer \

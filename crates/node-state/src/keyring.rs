@@ -185,7 +185,7 @@ impl<S> Keyring<S> {
     /// Returns the share to sign with, for a call that names its sharing.
     ///
     /// # Errors
-    /// `Unknown`; the errors of [`check_same_sharing`]; `Denied` if this node has left the key's
+    /// `Unknown`; the errors of `check_same_sharing`; `Denied` if this node has left the key's
     /// committee; `CatchingUp`; `ShareLost`.
     pub fn signing_share(
         &self,

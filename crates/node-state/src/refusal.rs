@@ -76,22 +76,26 @@ impl Refusal {
         )
     }
 
+    #[must_use]
     pub fn with_reasons(mut self, reasons: Vec<String>) -> Self {
         self.0.reasons = reasons;
         self
     }
 
     /// Adds the sharing that is active at this node.
+    #[must_use]
     pub fn with_sharing(mut self, sharing: Sharing) -> Self {
         self.0.sharing = Some(Box::new(sharing));
         self
     }
 
+    #[must_use]
     pub fn with_culprits(mut self, culprits: Vec<u32>) -> Self {
         self.0.culprits = culprits;
         self
     }
 
+    #[must_use]
     pub const fn with_cause(mut self, cause: Cause) -> Self {
         self.1 = cause;
         self

@@ -52,7 +52,7 @@ impl<S> State<S> {
         self.limits.update_holders(&self.governance);
     }
 
-    /// Records the announcement of a request; see [`Requests::admit`].
+    /// Records the announcement of a request; see `Requests::admit`.
     pub fn admit(
         &mut self,
         signed: &SignedIntent,

@@ -251,7 +251,7 @@ impl Components {
             Some(&MARKERS) => match MarkerMessage::decode(message) {
                 Ok(marker) => self.state.lock().on_marker(from, marker),
                 Err(error) => {
-                    tracing::debug!(target: LOG_TARGET, peer = %from, %error, "a peer's message was dropped")
+                    tracing::debug!(target: LOG_TARGET, peer = %from, %error, "a peer's message was dropped");
                 }
             },
             Some(&VERSIONS) => self.dialer.on_versions(from, message),

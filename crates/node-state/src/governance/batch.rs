@@ -49,7 +49,8 @@ impl RecordOffer {
         attestation
     }
 
-    /// Returns the attestations, and as many of the records that `have` asks for as fit into `max_bytes` bytes.
+    /// Returns the attestations, and as many of the records that `have` asks for as fit into
+    /// `max_bytes`.
     pub fn response(
         &self,
         signer: &dyn IdentitySigner,
@@ -105,13 +106,10 @@ impl RecordOffer {
         signer: &dyn IdentitySigner,
         query: &BTreeSet<RecordId>,
         response: &mut Records,
-        mut max_bytes: usize,
+        mut left: usize,
     ) {
         let mut fits = |size: usize| {
-            max_bytes
-                .checked_sub(size.saturating_add(FRAMING))
-                .map(|rest| max_bytes = rest)
-                .is_some()
+            left.checked_sub(size.saturating_add(FRAMING)).map(|rest| left = rest).is_some()
         };
         for kind in [RecordKind::Removal, RecordKind::Addition] {
             let (pages, ids) =

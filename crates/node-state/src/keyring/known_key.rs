@@ -136,6 +136,7 @@ impl KnownKey {
     }
 
     /// Sets the number of resumptions, as counted in the stored rows.
+    #[must_use]
     pub const fn with_resumptions(mut self, resumptions: u32) -> Self {
         self.resumptions = resumptions;
         self

@@ -5,7 +5,7 @@
 //!
 //! Only requests that may still change stay in memory. A day after a request expires, it is removed
 //! together with its rows, and the same transaction adds its spending to the totals of its scopes;
-//! see [`archive`].
+//! see `archive`.
 
 mod archive;
 pub mod check;
@@ -258,7 +258,7 @@ impl Ledger {
         self.non_signing.contains_key(intent)
     }
 
-    /// Returns whether that is durable, so that this node may sign the non-signing commitment.
+    /// Returns whether the row of a non-signing commitment is durable, so that it may be signed.
     pub(crate) fn is_non_signing_durable(&self, intent: &[u8; 32]) -> bool {
         self.non_signing.get(intent) == Some(&true)
     }

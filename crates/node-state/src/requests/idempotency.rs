@@ -96,7 +96,7 @@ pub(super) fn bind_key(seen: &SeenIntent, signed: bool) -> Change {
 }
 
 /// Signs the first-seen acknowledgement of a request. Unless `is_key_unique` is set, it has a form
-/// that states only the time, and does not count in [`Requests::acknowledging_nodes`].
+/// that states only the time, and does not count in `Requests::acknowledging_nodes`.
 pub fn sign_acknowledgement(
     signer: &dyn IdentitySigner,
     seen: &SeenIntent,

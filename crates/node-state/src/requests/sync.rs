@@ -7,13 +7,13 @@
 //! # Invariants
 //!
 //! 1. **No page is skipped.** A page counts only if it answers the open query to its source, for
-//!    the current cutoff, and only once it is durable ([`Requests::expects_page`]).
+//!    the current cutoff, and only once it is durable (`Requests::expects_page`).
 //! 2. **Copying never frees a key or gives it to another request.** A key on which two nodes
 //!    disagree is blocked for all requests ([`merge_keys`], [`Requests::set_incoming`]).
 //! 3. **A source's copy is *full* only if the source knew all keys when it sent each page.** A
-//!    source may itself have lost its store ([`KeySource::advance`]).
+//!    source may itself have lost its store (`KeySource::advance`).
 //! 4. **The sync completes only if it has the key of every signed request, or if every source that
-//!    is not permanently lost has finished** ([`KeySyncProgress::is_complete`]).
+//!    is not permanently lost has finished** (`KeySyncProgress::is_complete`).
 
 pub mod wire;
 
@@ -126,7 +126,7 @@ pub fn decode_bindings(entries: &[&[u8]]) -> Result<KeyBindings, Refusal> {
 }
 
 /// Returns the rows that add a source's idempotency keys to this node's (invariant 2). A key that
-/// the two bind to different requests is bound to [`NO_REQUEST`], which blocks it.
+/// the two bind to different requests is bound to `NO_REQUEST`, which blocks it.
 ///
 /// Call [`Requests::set_incoming`] first, and wait until all rows queued before it are durable.
 pub fn merge_keys(bindings: &KeyBindings, disk: &dyn Lookup) -> Result<Effects, Refusal> {

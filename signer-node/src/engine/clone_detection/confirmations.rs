@@ -246,7 +246,7 @@ impl CloneDetector {
     ) {
         match message {
             MarkerMessage::Store { marker, nonce_resets } => {
-                self.store_peer_marker(from, marker, nonce_resets)
+                self.store_peer_marker(from, marker, nonce_resets);
             }
             MarkerMessage::Stored(page) => self.read_marker_page(keyring, from, &page),
         }
