@@ -76,8 +76,8 @@ against_releases() {
   done
 }
 
-# Prints the API lines that the crates with a frozen API have gained since the release in the folder $1. Hidden methods and
-# fields serve other crates of the workspace and are not API; the snapshots still list them.
+# Prints the API lines that the crates with a frozen API have gained since the release in the folder $1. Hidden impls,
+# methods and fields serve other crates of the workspace and are not API; the snapshots still list them.
 additions() {
   local crate name api_lines=(python3 "$api/snapshot.py" --without-hidden-members)
   for crate in "$work"/now/*; do

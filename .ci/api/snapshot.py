@@ -1,7 +1,7 @@
 """Prints the public API in a file of rustdoc's JSON: every item under its public path, with its types.
 
 Types are named without their modules, and arguments not at all, so that moving or renaming what no program can name changes nothing.
-Nothing depends on the module that defines an item. --without-hidden-members treats `#[doc(hidden)]` methods and fields as private.
+Nothing depends on the module that defines an item. --without-hidden-members treats `#[doc(hidden)]` impls, methods and fields as private.
 """
 
 import json
@@ -153,10 +153,12 @@ class Crate:
     def implemented(self, ids):
         traits, members = set(), []
         for block in self.items(ids):
+            if is_omitted(block):
+                continue
             it = block["inner"]["impl"]
             if it["trait"] is None:
                 public = (item for item in self.items(it["items"]) if item["visibility"] == "public")
-                members += self.members(item["id"] for item in public if not is_omitted(block) and not is_omitted(item))
+                members += self.members(item["id"] for item in public if not is_omitted(item))
                 continue
             # No program can use an impl whose trait or types it cannot name.
             is_private = any(map(self.is_private, (it["trait"]["id"], *impl_types(it))))
