@@ -22,6 +22,7 @@ from pathlib import Path
 from mutants_weave import UNSWITCHED, UNVIABLE, Mutant, culprit, weave
 
 ROOT = Path(__file__).resolve().parent.parent
+CRATES = {"mpc-core": "mpc-core", "policy": "crates/policy"}
 CAUGHT, ENDLESS, SURVIVED = "caught", "endless", "survived"
 # They read the source, which the switches have changed.
 SKIPPED = "gates::"
@@ -189,7 +190,7 @@ class Trial:
         modules: dict[str, Counter[str]] = defaultdict(Counter)
         for mutant in mutants:
             verdict = self.found.verdicts.get(mutant.key, SURVIVED)
-            modules[Path(mutant.file).with_suffix("").parts[2]][verdict] += 1
+            modules[Path(mutant.file).relative_to(self.crate).with_suffix("").parts[1]][verdict] += 1
             if verdict == SURVIVED:
                 print(
                     f"{verdict}: {mutant.name} ({len(self.found.passed.get(mutant.key, []))} tests passed, {len(self.candidates(mutant))} untried)"
@@ -204,7 +205,7 @@ class Trial:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("crate", choices=["mpc-core", "policy"])
+    parser.add_argument("crate", choices=CRATES)
     parser.add_argument("--only", default="", metavar="REGEX", help="mutants whose file or name matches")
     parser.add_argument("--tests", default="", metavar="REGEX", help="tests whose name matches")
     parser.add_argument("--budget", type=float, default=math.inf, metavar="SECONDS", help="test time per mutant")
@@ -218,7 +219,7 @@ def main() -> None:
     if found.only != options.only:
         # Traces cover only the mutants that were compiled in.
         found.only, found.events = options.only, {}
-    trial = Trial(options.crate, options.scratch / options.crate, found, options.tests)
+    trial = Trial(CRATES[options.crate], options.scratch / options.crate, found, options.tests)
     try:
         trial.build()
         with ThreadPoolExecutor(options.jobs) as pool:
