@@ -48,6 +48,7 @@ use std::time::Instant;
 
 use bug::Bug;
 use counters::Counters;
+use mutant::Mutant;
 use world::World;
 
 /// The first seed; further schedules use consecutive seeds.
@@ -171,20 +172,17 @@ fn every_run(
     }
 }
 
-/// Asserts that breaking a rule of a smaller model violates an invariant.
-fn assert_detected(rule: &str, play: impl Fn(u64) -> Report + Sync) {
-    let seeds: Vec<u64> = (FIRST..FIRST + DETECTION_RUNS).collect();
-    let found = first_broken(&seeds, |seed| play(seed).broken);
-    let (seed, broken) = found.unwrap_or_else(|| panic!("breaking {rule} was not detected"));
-    show(&format!("simulator: {rule} is found by run {seed}: {broken}"));
-}
-
-/// Like [`assert_detected`], but searches only if the recorded seed no longer detects the rule.
-fn assert_detected_by(rule: &str, recorded: u64, play: impl Fn(u64) -> Report + Sync) {
-    if play(recorded).broken.is_none() {
+/// Asserts that breaking a rule violates an invariant. Searches for another seed only if the
+/// recorded one no longer detects it.
+fn assert_detected_by(mutant: Mutant, recorded: u64, play: impl Fn(u64) -> Report + Sync) {
+    let rule = mutant.name();
+    let found = play(recorded).broken.map(|violation| (recorded, violation)).or_else(|| {
         show(&format!("simulator: run {recorded} no longer finds {rule}; record the seed below"));
-        assert_detected(rule, play);
-    }
+        let seeds: Vec<u64> = (FIRST..FIRST + DETECTION_RUNS).collect();
+        first_broken(&seeds, |seed| play(seed).broken)
+    });
+    let (seed, violation) = found.unwrap_or_else(|| panic!("breaking {rule} was not detected"));
+    mutant.report_detection(&format!("run {seed}"), &violation);
 }
 
 #[test]
@@ -228,7 +226,7 @@ fn every_broken_rule_is_found() {
         return;
     }
     for bug in Bug::ALL {
-        assert_detected_by(&format!("{bug:?}"), bug.detecting_seed(), |seed| Report {
+        assert_detected_by(bug.into(), bug.detecting_seed(), |seed| Report {
             broken: play(seed, bug).1,
             trace: Vec::new(),
         });

@@ -32,7 +32,7 @@ fn no_idempotency_key_is_signed_twice() {
 #[expect(dead_code, reason = "a test of the woven copy")]
 fn every_broken_idempotency_rule_is_found() {
     for (rule, seed) in Rule::DETECTED_BY {
-        crate::simulator::assert_detected_by(&format!("{rule:?}"), seed, |seed| {
+        crate::simulator::assert_detected_by(rule.into(), seed, |seed| {
             World::play(seed, Some(rule))
         });
     }

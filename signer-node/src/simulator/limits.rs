@@ -64,7 +64,7 @@ fn every_broken_rule_of_limits_is_found() {
     for rule in Rule::ALL {
         // The test above runs these seeds in every setting with no rule broken.
         assert!((FIRST..FIRST + RUNS).contains(&rule.detecting_seed()), "{rule:?}");
-        assert_detected_by(&format!("{rule:?}"), rule.detecting_seed(), |seed| {
+        assert_detected_by(rule.into(), rule.detecting_seed(), |seed| {
             let (_, broken) = World::play(seed, &SETTINGS[rule.favour().0], Some(rule));
             Report { broken, trace: Vec::new() }
         });

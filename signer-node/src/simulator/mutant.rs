@@ -1,7 +1,7 @@
 //! Selects the rule that a run breaks deliberately, to test that the invariants detect it.
 //!
-//! The node's source has no switches. `.ci/node_mutants.toml` lists the change that breaks each
-//! rule, and `.ci/node_mutants.py` weaves all of them into a copy of the source, where they follow
+//! The node's source has no switches. `.ci/mutants_node.toml` lists the change that breaks each
+//! rule, and `.ci/mutants_node.py` weaves all of them into a copy of the source, where they follow
 //! this selection. Functions marked as "a test of the woven copy" get `#[test]` there.
 //!
 //! The selection is thread-local, so it affects only the run that has set it.
@@ -25,6 +25,25 @@ pub(crate) enum Mutant {
     Governance(GovernanceRule),
     Idempotency(IdempotencyRule),
     Transfers(TransferRule),
+}
+
+impl Mutant {
+    /// Returns the rule's name in the list of mutants.
+    pub(crate) fn name(self) -> String {
+        match self {
+            Self::Schedule(bug) => format!("{bug:?}"),
+            Self::Limits(rule) => format!("{rule:?}"),
+            Self::Governance(rule) => format!("{rule:?}"),
+            Self::Idempotency(rule) => format!("{rule:?}"),
+            Self::Transfers(rule) => format!("{rule:?}"),
+        }
+    }
+
+    /// Prints how the broken rule was detected. `.ci/mutants_node.py` requires such a line for
+    /// every rule.
+    pub(crate) fn report_detection(self, detector: &str, violation: &str) {
+        super::show(&format!("simulator: {} is found by {detector}: {violation}", self.name()));
+    }
 }
 
 impl From<Bug> for Mutant {
@@ -61,6 +80,12 @@ thread_local! {
     static ACTIVE: Cell<Option<Mutant>> = const { Cell::new(None) };
 }
 
+/// Selects this thread's broken rule, and returns the previous one. The woven copy also sets its
+/// switch here.
+fn select(mutant: Option<Mutant>) -> Option<Mutant> {
+    ACTIVE.replace(mutant)
+}
+
 /// Returns whether this thread breaks the rule.
 pub(crate) fn broken(rule: impl Into<Mutant>) -> bool {
     ACTIVE.get() == Some(rule.into())
@@ -74,13 +99,13 @@ pub(crate) struct MutantGuard {
 
 impl MutantGuard {
     pub(crate) fn new(rule: Option<impl Into<Mutant>>) -> Self {
-        Self { previous: ACTIVE.replace(rule.map(Into::into)) }
+        Self { previous: select(rule.map(Into::into)) }
     }
 }
 
 impl Drop for MutantGuard {
     fn drop(&mut self) {
-        ACTIVE.set(self.previous);
+        select(self.previous);
     }
 }
 

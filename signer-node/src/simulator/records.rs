@@ -39,7 +39,7 @@ fn governance_actions_hold_at_every_node() {
 #[expect(dead_code, reason = "a test of the woven copy")]
 fn every_broken_rule_of_records_is_found() {
     for (rule, seed) in Rule::DETECTED_BY {
-        crate::simulator::assert_detected_by(&format!("{rule:?}"), seed, |seed| {
+        crate::simulator::assert_detected_by(rule.into(), seed, |seed| {
             World::play(seed, Some(rule))
         });
     }

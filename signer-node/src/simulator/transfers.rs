@@ -48,6 +48,6 @@ fn no_transfer_is_paid_twice() {
 #[expect(dead_code, reason = "a test of the woven copy")]
 fn every_broken_transfer_rule_is_found() {
     for (rule, seed) in Rule::DETECTED_BY {
-        assert_detected_by(&format!("{rule:?}"), seed, |seed| World::play(seed, Some(rule)).1);
+        assert_detected_by(rule.into(), seed, |seed| World::play(seed, Some(rule)).1);
     }
 }

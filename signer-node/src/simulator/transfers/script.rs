@@ -11,7 +11,7 @@ use super::requests::{Request, Transfer};
 use super::rule::Rule;
 use super::setting::Setting;
 use super::{HOUR_MS, MINUTE_MS};
-use crate::simulator::mutant::{IS_WOVEN, MutantGuard};
+use crate::simulator::mutant::{IS_WOVEN, Mutant, MutantGuard};
 use crate::simulator::treasury::NOW;
 
 /// A scripted run. Its steps fail only if they violate an invariant, not if a node refuses.
@@ -111,16 +111,20 @@ pub(super) fn assert_needed(
     assert_eq!(script(&mut ScriptedRun::new(setting)), Ok(()), "with {rule:?} intact");
     if IS_WOVEN {
         let _mutant = MutantGuard::new(Some(rule));
-        assert_violates(setting, script);
+        Mutant::from(rule).report_detection("a scenario", &assert_violates(setting, script));
     }
 }
 
-/// Asserts that a script violates an invariant. With no rule broken, it shows a documented limit.
+/// Asserts that a script violates an invariant, and returns the violation. With no rule broken, it
+/// shows a documented limit.
 #[track_caller]
 pub(super) fn assert_violates(
     setting: Setting,
     script: impl Fn(&mut ScriptedRun) -> Result<(), String>,
-) {
+) -> String {
     let mut run = ScriptedRun::new(setting);
-    assert!(script(&mut run).is_err(), "no invariant is violated: {:#?}", run.refusals);
+    let Err(violation) = script(&mut run) else {
+        panic!("no invariant is violated: {:#?}", run.refusals)
+    };
+    violation
 }
