@@ -46,6 +46,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
+use quorate_testkit::size::quick_or_full;
+
 use bug::Bug;
 use counters::Counters;
 use mutant::Mutant;
@@ -53,8 +55,10 @@ use world::World;
 
 /// The first seed; further schedules use consecutive seeds.
 const FIRST: u64 = 1;
-/// The default number of schedules.
+/// The number of schedules at full size.
 const SCHEDULES: u64 = 100;
+/// The number of schedules unless `QUORATE_FULL_TESTS=1`.
+const QUICK_SCHEDULES: u64 = 20;
 /// Number of schedules within which every broken rule must be detected.
 const DETECTION_RUNS: u64 = 2_000;
 /// Regression seeds, one per line.
@@ -63,6 +67,15 @@ const REGRESSION_SEEDS: &str = include_str!("simulator/seeds.txt");
 fn number(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
     Some(text.parse().unwrap_or_else(|_| panic!("{name} must be a number")))
+}
+
+/// Returns the number of schedules to run. The smaller models scale with it.
+fn schedule_count() -> u64 {
+    number("QUORATE_SIM_SCHEDULES").unwrap_or_else(|| quick_or_full(QUICK_SCHEDULES, SCHEDULES))
+}
+
+fn is_full_size() -> bool {
+    schedule_count() >= SCHEDULES
 }
 
 /// Runs one schedule. Returns its counters and the violation, if any.
@@ -120,13 +133,12 @@ fn play_all(seeds: &[u64]) -> (Counters, Option<(u64, String)>) {
 }
 
 /// Returns the regression seeds in `found`, followed by `usual` consecutive seeds, scaled by
-/// `QUORATE_SIM_SCHEDULES`.
+/// [`schedule_count`].
 fn seeds(found: &str, usual: u64) -> Vec<u64> {
     let found = found.lines().filter(|line| !line.starts_with('#'));
     let found = found.map(|line| line.trim().parse().expect("a seed"));
     let first = number("QUORATE_SIM_FIRST").unwrap_or(FIRST);
-    let count = number("QUORATE_SIM_SCHEDULES").unwrap_or(SCHEDULES);
-    found.chain(first..first + (usual * count).div_ceil(SCHEDULES)).collect()
+    found.chain(first..first + (usual * schedule_count()).div_ceil(SCHEDULES)).collect()
 }
 
 /// Fails the test and prints the replay command.
@@ -150,7 +162,7 @@ struct Report {
 }
 
 /// Runs a smaller model with its usual seeds, or with `QUORATE_SIM_SEED` alone, printing the trace.
-/// The usual seeds include those that are `detecting` a broken rule, which must pass without it.
+/// At full size they include those that are `detecting` a broken rule, which must pass without it.
 fn every_run(
     test: &str,
     (found, usual): (&str, u64),
@@ -164,9 +176,11 @@ fn every_run(
         return;
     }
     let mut seeds = seeds(found, usual);
-    let further: BTreeSet<u64> =
-        detecting.iter().copied().filter(|it| !seeds.contains(it)).collect();
-    seeds.extend(further);
+    if is_full_size() {
+        let further: BTreeSet<u64> =
+            detecting.iter().copied().filter(|it| !seeds.contains(it)).collect();
+        seeds.extend(further);
+    }
     if let Some((seed, broken)) = first_broken(&seeds, |seed| play(seed).broken) {
         fail(test, seed, &broken);
     }
@@ -205,7 +219,7 @@ fn every_schedule_satisfies_the_invariants() {
         seeds.last().copied().unwrap_or_default(),
         begin.elapsed().as_secs_f64()
     ));
-    counters.assert_all_occurred();
+    counters.assert_coverage();
 }
 
 /// Schedules are deterministic, so a failing seed can be replayed event by event.

@@ -16,8 +16,12 @@ macro_rules! counters {
                 $(self.$name += other.$name;)*
             }
 
-            /// Asserts that no counter is zero.
-            pub(crate) fn assert_all_occurred(&self) {
+            /// Asserts that no counter is zero. Below full size, rare events may be missing.
+            pub(crate) fn assert_coverage(&self) {
+                if !super::is_full_size() {
+                    assert!(self.signatures > 0, "no signatures in any run: {self}");
+                    return;
+                }
                 $(assert!(self.$name > 0, "no {} in any run: {self}", stringify!($name));)*
             }
         }

@@ -16,7 +16,7 @@ use quorate_policy::part::Part;
 
 use crate::simulator::counters::LimitCounters;
 use crate::simulator::seeded_rng::SeededRng;
-use crate::simulator::{FIRST, Report, assert_detected_by, seeds, show};
+use crate::simulator::{FIRST, Report, assert_detected_by, is_full_size, seeds, show};
 use cluster::Cluster;
 use honest_coordinator::HonestCoordinator;
 use policy::{LIMIT_COUNTERS, Limit, Payment, Request};
@@ -53,16 +53,18 @@ fn no_coordinator_gets_more_than_the_limit_signed() {
             total.add(&counters);
         }
         let signatures = total.signatures - before;
-        assert!(signatures > seeds.len() as u64, "{signatures} signatures in setting {number}");
+        if is_full_size() {
+            assert!(signatures > seeds.len() as u64, "{signatures} signatures in setting {number}");
+        }
     }
     show(&format!("limits: {total}"));
-    total.assert_all_occurred();
+    total.assert_coverage();
 }
 
 #[expect(dead_code, reason = "a test of the woven copy")]
 fn every_broken_rule_of_limits_is_found() {
     for rule in Rule::ALL {
-        // The test above runs these seeds in every setting with no rule broken.
+        // At full size, the test above runs these seeds in every setting with no rule broken.
         assert!((FIRST..FIRST + RUNS).contains(&rule.detecting_seed()), "{rule:?}");
         assert_detected_by(rule.into(), rule.detecting_seed(), |seed| {
             let (_, broken) = World::play(seed, &SETTINGS[rule.favour().0], Some(rule));

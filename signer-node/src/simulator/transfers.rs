@@ -41,7 +41,7 @@ fn no_transfer_is_paid_twice() {
     let total = total.into_inner().unwrap();
     show(&format!("transfers: {total}"));
     if number("QUORATE_SIM_SEED").is_none() {
-        total.assert_all_occurred();
+        total.assert_coverage();
     }
 }
 

@@ -16,9 +16,9 @@ use super::requests::{Request, Transfer};
 use super::rule::Rule;
 use super::setting::Setting;
 use crate::simulator::mutant::{IdempotencyRule, Mutant, MutantGuard};
-use crate::simulator::show;
 use crate::simulator::state_node::{StateNode, correct_reading};
 use crate::simulator::treasury::NOW;
+use crate::simulator::{is_full_size, show};
 
 /// A set of nodes, one bit each.
 type NodeSet = u8;
@@ -214,9 +214,9 @@ fn signer_pairs(setting: Setting, hostile: NodeSet) -> Vec<[NodeSet; 2]> {
 #[test]
 fn two_conflict_keys_are_signed_exactly_if_two_quorums_need_no_honest_node_in_common() {
     // The threshold, the number of nodes, and the documented majority and strict quorums.
-    for (threshold, nodes, quorums) in
-        [(2, 3, [2, 3]), (2, 4, [3, 3]), (3, 4, [3, 4]), (2, 5, [3, 4]), (3, 5, [3, 4])]
-    {
+    let clusters = [(2, 3, [2, 3]), (2, 4, [3, 3]), (3, 4, [3, 4]), (2, 5, [3, 4]), (3, 5, [3, 4])];
+    let count = if is_full_size() { clusters.len() } else { 2 };
+    for (threshold, nodes, quorums) in clusters.into_iter().take(count) {
         for (is_strict, quorum) in [false, true].into_iter().zip(quorums) {
             let setting = Setting { is_strict, ..Setting::of(threshold, nodes) };
             let (mut search, mut states) = (Search::new(setting), 0);
