@@ -14,6 +14,7 @@ FACADES = {
     "node-state": "signer-node",
     "coordinator-store": "coordinator",
     "coordinator-engine": "coordinator",
+    "coordinator-web": "coordinator",
 }
 # Packages whose libraries no external program uses.
 WITHOUT_API = {"all-chains", "benches", "quickstart", "quorate-node-cli", "quorate-testkit"}
