@@ -273,7 +273,7 @@ impl Coordinator {
                 self.on_refusal(from, digest, attempt, is_final, context);
             }
             Body::RemainingQuota { digest, remaining } => {
-                self.on_remaining_quota(from, digest, remaining)
+                self.on_remaining_quota(from, digest, remaining);
             }
             Body::Proof { digest, proof } => self.on_proof(from, digest, proof),
             _ => {}
