@@ -3,10 +3,16 @@
 
 use core::slice;
 
-use quorate_policy::statement::SignedStatement;
+use quorate_policy::{
+    governance::{Matter, OrderError},
+    statement::SignedStatement,
+};
 use quorate_proto::v1::{Failure, FailureCode};
 
-use super::{MALFORMED_HINT, Matter, Operations, OrderError, Submission, refuse};
+use super::{
+    Operations, refuse,
+    submission::{MALFORMED_HINT, Submission},
+};
 
 /// Maximum operations of one first signer that wait, or that expired within [`EXPIRED_WINDOW_MS`].
 const MAX_UNSTARTED: usize = 32;

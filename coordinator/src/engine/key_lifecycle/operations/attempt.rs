@@ -17,7 +17,9 @@ use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame, node_fram
 use tokio::sync::mpsc::{self, error::TrySendError};
 use tokio_util::sync::CancellationToken;
 
-use super::{KeyIdBytes, Listener, NodeProgress, OperationId, refuse, reshares::ReshareAuthority};
+use super::{
+    KeyIdBytes, NodeProgress, OperationId, refuse, reshares::ReshareAuthority, table::Listener,
+};
 use crate::{
     engine::key_lifecycle::KeyLifecycle,
     keys::Key,
