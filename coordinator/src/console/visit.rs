@@ -12,6 +12,7 @@ use axum::{
     response::{IntoResponse as _, Redirect, Response},
     routing::{MethodRouter, get, post},
 };
+use futures_util::future::BoxFuture;
 use quorate_policy::{
     credential::CredentialKey, document::Document, governance::Installed, id::GroupId,
 };
@@ -39,6 +40,12 @@ const BODY: usize = 2 * quorate_policy::document::MAX_DOCUMENT + OPEN_BODY;
 pub(super) type Outcome = Result<Response, Problem>;
 type Endpoint = MethodRouter<Arc<Console>>;
 type Shared = State<Arc<Console>>;
+
+// Handlers are trait objects, so that the checks below and axum's services are compiled once and
+// not for each route.
+type PendingOutcome = BoxFuture<'static, Outcome>;
+type PageHandler = Arc<dyn Fn(Arc<Visit>) -> PendingOutcome + Send + Sync>;
+type CallHandler<C> = Arc<dyn Fn(C, Vec<u8>) -> Result<PendingOutcome, Problem> + Send + Sync>;
 
 /// The passkeys that an endpoint admits.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -192,7 +199,7 @@ pub(super) fn page<F>(show: fn(Arc<Visit>) -> F) -> Endpoint
 where
     F: Future<Output = Outcome> + Send + 'static,
 {
-    page_for(Admits::InForce, show)
+    page_for(Admits::InForce, Arc::new(move |visit| Box::pin(show(visit))))
 }
 
 /// Like [`page`], and also admits a suspended passkey that a quorum needs.
@@ -200,13 +207,10 @@ pub(super) fn governing_page<F>(show: fn(Arc<Visit>) -> F) -> Endpoint
 where
     F: Future<Output = Outcome> + Send + 'static,
 {
-    page_for(Admits::SuspendedToo, show)
+    page_for(Admits::SuspendedToo, Arc::new(move |visit| Box::pin(show(visit))))
 }
 
-fn page_for<F>(admits: Admits, show: fn(Arc<Visit>) -> F) -> Endpoint
-where
-    F: Future<Output = Outcome> + Send + 'static,
-{
+fn page_for(admits: Admits, show: PageHandler) -> Endpoint {
     get(move |State(console): Shared, request: Request| async move {
         let guest = Guest::new(console, &request);
         let next: String = form_urlencoded::byte_serialize(guest.target().as_bytes()).collect();
@@ -245,7 +249,7 @@ where
     T: DeserializeOwned + Send + 'static,
     F: Future<Output = Outcome> + Send + 'static,
 {
-    call_for(Admits::InForce, act)
+    call_for(Admits::InForce, with_json_body(act))
 }
 
 /// Like [`call`], and also admits a suspended passkey that a quorum needs.
@@ -254,14 +258,19 @@ where
     T: DeserializeOwned + Send + 'static,
     F: Future<Output = Outcome> + Send + 'static,
 {
-    call_for(Admits::SuspendedToo, act)
+    call_for(Admits::SuspendedToo, with_json_body(act))
 }
 
-fn call_for<T, F>(admits: Admits, act: fn(Visit, T) -> F) -> Endpoint
+/// Returns a handler that parses the body and passes it to `act`.
+fn with_json_body<C: 'static, T, F>(act: fn(C, T) -> F) -> CallHandler<C>
 where
-    T: DeserializeOwned + Send + 'static,
+    T: DeserializeOwned + 'static,
     F: Future<Output = Outcome> + Send + 'static,
 {
+    Arc::new(move |caller, body| Ok(Box::pin(act(caller, input::parse(&body)?))))
+}
+
+fn call_for(admits: Admits, act: CallHandler<Visit>) -> Endpoint {
     post(move |State(console): Shared, request: Request| async move {
         let refused = |field, message| {
             refuse(FailureCode::NotAuthorised, message, "load the page again").field(field)
@@ -278,7 +287,7 @@ where
         if admits == Admits::InForce {
             visit.check_not_suspended()?;
         }
-        act(visit, input::json(request, BODY).await?).await
+        act(visit, input::json_body(request, BODY).await?)?.await
     })
 }
 
@@ -288,10 +297,14 @@ where
     T: DeserializeOwned + Send + 'static,
     F: Future<Output = Outcome> + Send + 'static,
 {
+    open_call_for(with_json_body(act))
+}
+
+fn open_call_for(act: CallHandler<Guest>) -> Endpoint {
     post(move |State(console): Shared, request: Request| async move {
         let guest = Guest::new(console, &request);
         guest.check_origin()?;
-        act(guest, input::json(request, OPEN_BODY).await?).await
+        act(guest, input::json_body(request, OPEN_BODY).await?)?.await
     })
 }
 

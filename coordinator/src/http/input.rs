@@ -19,10 +19,10 @@ use super::{Problem, budget::Allowance};
 
 pub(super) const JSON: &str = "application/json";
 
-/// Reads a body of at most `most` bytes and parses it as one JSON object.
-pub(crate) async fn json<T: DeserializeOwned>(request: Request, most: usize) -> Result<T, Problem> {
+/// Reads a body of at most `most` bytes that the headers declare as JSON.
+pub(crate) async fn json_body(request: Request, most: usize) -> Result<Vec<u8>, Problem> {
     check_json(request.headers())?;
-    parse(&body(request, most).await?)
+    body(request, most).await
 }
 
 /// Checks that the headers declare uncompressed JSON in UTF-8.
@@ -96,7 +96,7 @@ pub(super) async fn body(request: Request, most: usize) -> Result<Vec<u8>, Probl
 }
 
 /// Reads one JSON object.
-pub(super) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
+pub(crate) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
     let text =
         str::from_utf8(bytes).map_err(|_| Problem::malformed("body", "the body is not UTF-8"))?;
     let mut json =

@@ -1,6 +1,7 @@
 //! Runs store steps on any database, with one writer thread and a pool of read connections.
 
 use std::{
+    any::Any,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     thread::JoinHandle,
 };
@@ -8,7 +9,7 @@ use std::{
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::{
-    StoreError,
+    Answer, StoreError,
     postgres::Peers,
     sql::{Database, Purpose},
     writer::{self, Finish, Job, WriteMonitor},
@@ -26,6 +27,27 @@ pub trait Runs: Send + Sync {
     fn peers(&self) -> Option<&Peers> {
         None
     }
+}
+
+/// A step whose closure and output types are erased, so that the channels and tasks that run steps
+/// are compiled once and not for each step.
+type ErasedStep = Box<dyn FnOnce(&dyn Database) -> Result<StepOutput, StoreError> + Send>;
+type StepOutput = Box<dyn Any + Send>;
+
+fn erase<T: Send + 'static>(
+    work: impl FnOnce(&dyn Database) -> Result<T, StoreError> + Send + 'static,
+) -> ErasedStep {
+    Box::new(move |db| Ok(Box::new(work(db)?)))
+}
+
+/// Restores the output type that [`erase`] removed.
+fn downcast<T: 'static>(output: Answer<'_, StepOutput>) -> Answer<'_, T> {
+    Box::pin(async move {
+        match output.await?.downcast() {
+            Ok(output) => Ok(*output),
+            Err(_) => Err(StoreError::Damaged("a step returned an unexpected type")),
+        }
+    })
 }
 
 type Open = dyn Fn() -> Result<Box<dyn Database>, StoreError> + Send + Sync;
@@ -86,10 +108,14 @@ impl Runner {
     }
 
     /// Runs `work` in the next group commit and returns once that is durable.
-    pub(super) async fn write<T: Send + 'static>(
+    pub(super) fn write<T: Send + 'static>(
         &self,
         work: impl FnOnce(&dyn Database) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, StoreError> {
+    ) -> Answer<'_, T> {
+        downcast(Box::pin(self.write_erased(erase(work))))
+    }
+
+    async fn write_erased(&self, work: ErasedStep) -> Result<StepOutput, StoreError> {
         let (sender, receiver) = oneshot::channel();
         let job: Job = Box::new(move |db| {
             let result = work(db);
@@ -114,10 +140,14 @@ impl Runner {
     }
 
     /// Runs `work` on a read connection, on a blocking thread.
-    pub(super) async fn read<T: Send + 'static>(
+    pub(super) fn read<T: Send + 'static>(
         &self,
         work: impl FnOnce(&dyn Database) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, StoreError> {
+    ) -> Answer<'_, T> {
+        downcast(Box::pin(self.read_erased(erase(work))))
+    }
+
+    async fn read_erased(&self, work: ErasedStep) -> Result<StepOutput, StoreError> {
         let readers = Arc::clone(&self.readers);
         // The permit is held until the caller resumes, so that results do not pile up behind a busy
         // caller. The task holds it meanwhile, because it outlives a cancelled caller.
