@@ -29,6 +29,7 @@ mod console;
 mod division;
 mod engine;
 mod error;
+mod failure;
 mod health;
 mod http;
 mod intake;

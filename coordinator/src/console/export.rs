@@ -156,7 +156,11 @@ impl Export {
             ));
         }
         let found = visit.calls.search(search.clone()).await?;
-        self.search = found.next.map(|place| Search { after: Some(place), ..search });
+        self.search = found.next.map(|place| {
+            let mut next = search;
+            next.after = Some(place);
+            next
+        });
         let ids = found.payments.iter().map(|payment| payment.id).collect();
         let rows = rows(visit, &found.payments, &visit.calls.transfers_by_id(ids).await?);
         let bytes = (self.format)(&rows, self.first).map_err(internal)?;

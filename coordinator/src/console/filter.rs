@@ -112,29 +112,25 @@ impl Filter {
             document.wallets().values().find(|wallet| wallet.id.as_str() == self.get("wallet"));
         let labelled =
             |label: &str| labelled(document, chain.or_else(|| Some(wallet?.chain)), label);
-        let search = Search {
-            text: self.0.get("text").cloned(),
-            from_ms: day("from")?,
-            until_ms: day("until")?.map(|ms| ms.saturating_add(DAY_MS)),
-            wallet: self.0.get("wallet").cloned(),
-            state: self.parsed("state", "fault.choice", State::parse)?,
-            chain,
-            recipient: self.parsed("recipient", "fault.recipient", |text| {
-                match Address::read(text) {
-                    Ok(address) | Err(Misspelt::Case(address)) => Some(address),
-                    Err(_) => labelled(text),
-                }
-            })?,
-            asset,
-            min_amount: amount("min_amount")?,
-            max_amount: amount("max_amount")?,
-            after: self.parsed("after", "fault.choice", |text| {
-                Place::from_bytes(&hex::decode(text).ok()?)
-            })?,
-            limit,
-            group_versions: true,
-            alternatives: Vec::new(),
-        };
+        let mut search = Search::default();
+        search.text = self.0.get("text").cloned();
+        search.from_ms = day("from")?;
+        search.until_ms = day("until")?.map(|ms| ms.saturating_add(DAY_MS));
+        search.wallet = self.0.get("wallet").cloned();
+        search.state = self.parsed("state", "fault.choice", State::parse)?;
+        search.chain = chain;
+        search.recipient =
+            self.parsed("recipient", "fault.recipient", |text| match Address::read(text) {
+                Ok(address) | Err(Misspelt::Case(address)) => Some(address),
+                Err(_) => labelled(text),
+            })?;
+        search.asset = asset;
+        search.min_amount = amount("min_amount")?;
+        search.max_amount = amount("max_amount")?;
+        search.after = self
+            .parsed("after", "fault.choice", |text| Place::from_bytes(&hex::decode(text).ok()?))?;
+        search.limit = limit;
+        search.group_versions = true;
         search.check().map_err(|bad| match bad.field {
             "until_ms" => FieldError::new("until", "fault.order"),
             "max_amount" => FieldError::new("max_amount", "fault.order"),

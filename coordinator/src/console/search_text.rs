@@ -26,8 +26,11 @@ pub(super) async fn widen(visit: &Visit, search: &mut Search) -> Result<bool, Pr
     let recipients = recipients(visit, &text).await?;
     let amounts = amounts(visit.document(), &text);
     let is_complete = recipients.len().max(amounts.len()) <= MAX_MATCHES;
-    let recipients =
-        recipients.into_iter().map(|to| Search { recipient: Some(to), ..Search::default() });
+    let recipients = recipients.into_iter().map(|to| {
+        let mut search = Search::default();
+        search.recipient = Some(to);
+        search
+    });
     search.alternatives =
         recipients.take(MAX_MATCHES).chain(amounts.into_iter().take(MAX_MATCHES)).collect();
     Ok(is_complete)
@@ -68,8 +71,10 @@ fn amounts(document: &Document, text: &str) -> Vec<Search> {
         } else {
             Some(WrittenAmount::parse_in(text, symbol).ok()?.in_unit(symbol, decimals).ok()?)
         };
-        let (chain, asset) = (Some(chain), Some(asset));
-        Some(Search { chain, asset, min_amount: amount, max_amount: amount, ..Search::default() })
+        let mut search = Search::default();
+        (search.chain, search.asset) = (Some(chain), Some(asset));
+        (search.min_amount, search.max_amount) = (amount, amount);
+        Some(search)
     };
     display::assets(document).into_iter().filter_map(search).collect()
 }

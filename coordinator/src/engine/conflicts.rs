@@ -20,12 +20,7 @@ pub(super) const REMEDY: &str = "do not refund or pay again until you have check
 /// Returns the warning about the conflicting request that is closest to being signed, if any is.
 pub(super) fn warning(conflicts: &[ConflictingRequest]) -> Option<v1::Reason> {
     let other = conflicts.first()?;
-    let status = match other.signature {
-        SignatureStatus::Signed => "is signed",
-        SignatureStatus::PossiblySigned => "may have been signed",
-        SignatureStatus::Pending => "may still be signed",
-        SignatureStatus::Unsigned => return None,
-    };
+    let status = other.signature.warning_phrase()?;
     Some(v1::Reason {
         code: OTHER_VERSION.to_owned(),
         rule: String::new(),

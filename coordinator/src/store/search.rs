@@ -9,10 +9,11 @@ use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Chain, Kind},
     id::WalletId,
+    intent::Intent,
     transaction::WalletKeys,
 };
 
-use super::{RequestId, lists::Place};
+use super::{Record, RequestId, lists::Place};
 use crate::state::State;
 
 pub(super) mod terms;
@@ -157,6 +158,34 @@ pub struct Payment {
 }
 
 impl Payment {
+    /// Describes the payment that a retry would repeat.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_retry(
+        record: &Record,
+        intent: &Intent,
+        asset: Asset,
+        to: Address,
+        amount: Amount,
+    ) -> Self {
+        Self {
+            id: record.id,
+            state: record.state,
+            wallet: intent.wallet.clone(),
+            chain: Chain::parse(&intent.chain).ok(),
+            initiator: intent.initiator.clone(),
+            idempotency_key: intent.idempotency_key.clone(),
+            note: intent.note.clone(),
+            created_ms: record.status.created_ms,
+            updated_ms: record.status.updated_ms,
+            expires_ms: record.expires_ms,
+            transfers: vec![Transfer { kind: Kind::Transfer, asset, to, amount }],
+            approvers: Vec::new(),
+            versions: Vec::new(),
+            conflicts_with: Vec::new(),
+        }
+    }
+
     /// Returns the entry of this request among the versions.
     #[must_use]
     pub fn own_version(&self) -> Option<&Version> {

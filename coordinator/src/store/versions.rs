@@ -18,6 +18,20 @@ pub enum SignatureStatus {
 }
 
 impl SignatureStatus {
+    /// Returns the words for this status in a warning; `None` if it needs no warning.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn warning_phrase(self) -> Option<&'static str> {
+        match self {
+            Self::Signed => Some("is signed"),
+            Self::PossiblySigned => Some("may have been signed"),
+            Self::Pending => Some("may still be signed"),
+            Self::Unsigned => None,
+        }
+    }
+}
+
+impl SignatureStatus {
     /// A failed request stays debited until the nodes have proved that no share left.
     pub(super) const fn of(state: State, is_debited: bool) -> Self {
         match state {

@@ -5,7 +5,6 @@ use std::{fmt::Display, sync::Arc};
 
 use askama::Template;
 use quorate_policy::{
-    chain::{Chain, Kind},
     intent::SignedIntent,
     internal::{passkeys::MAX_BATCH, transfers::Payload},
     reading::Labels,
@@ -23,7 +22,7 @@ use crate::{
     },
     store::{
         Record,
-        search::{MAX_LIMIT, Payment, Search, Transfer},
+        search::{MAX_LIMIT, Payment, Search},
     },
 };
 
@@ -86,23 +85,7 @@ fn retry_of(record: &Record) -> Option<(SignedIntent, Payload)> {
 fn retried_payment(record: &Record) -> Option<Payment> {
     let (signed, payload) = retry_of(record)?;
     let (intent, transfer) = (signed.intent(), transfer_in(&payload)?);
-    let (asset, to, amount) = (transfer.asset, transfer.recipient, transfer.amount);
-    Some(Payment {
-        id: record.id,
-        state: record.state,
-        wallet: intent.wallet.clone(),
-        chain: Chain::parse(&intent.chain).ok(),
-        initiator: intent.initiator.clone(),
-        idempotency_key: intent.idempotency_key.clone(),
-        note: intent.note.clone(),
-        created_ms: record.status.created_ms,
-        updated_ms: record.status.updated_ms,
-        expires_ms: record.expires_ms,
-        transfers: vec![Transfer { kind: Kind::Transfer, asset, to, amount }],
-        approvers: Vec::new(),
-        versions: Vec::new(),
-        conflicts_with: Vec::new(),
-    })
+    Some(Payment::of_retry(record, intent, transfer.asset, transfer.recipient, transfer.amount))
 }
 
 pub(super) fn addition_title(t: Text, entries: impl Display, list: &str) -> String {
@@ -267,11 +250,11 @@ impl Visit {
             return Ok(Some(payment));
         }
         let created_ms = record.status.created_ms;
-        let (from_ms, until_ms) = (Some(created_ms), created_ms.checked_add(1));
-        let found = self
-            .calls
-            .search(Search { from_ms, until_ms, limit: MAX_LIMIT, ..Search::default() })
-            .await?;
+        let mut search = Search::default();
+        search.from_ms = Some(created_ms);
+        search.until_ms = created_ms.checked_add(1);
+        search.limit = MAX_LIMIT;
+        let found = self.calls.search(search).await?;
         Ok(found.payments.into_iter().find(|payment| payment.id == record.id))
     }
 }

@@ -72,7 +72,8 @@ impl Queries {
                 Ok(Indexed::Behind) => Duration::ZERO,
                 // Backfill at half speed, to give current payments priority.
                 Ok(Indexed::Newest) => began.elapsed(),
-                Ok(Indexed::All) => INTERVAL,
+                // The index is complete.
+                Ok(_) => INTERVAL,
                 Err(error) => {
                     tracing::warn!(%error, "failed to update the payment index; will retry");
                     RETRY_DELAY

@@ -176,22 +176,20 @@ struct PaymentPage {
 
 async fn find(call: Call) -> Result<PaymentPage, Problem> {
     let query = requests::query(&call)?;
-    let search = Search {
-        alternatives: Vec::new(),
-        text: call.text(&TEXT).map(str::to_owned),
-        from_ms: Some(query.from_ms),
-        until_ms: Some(query.until_ms),
-        wallet: query.wallet,
-        state: query.state,
-        chain: call.parsed(&CHAIN, Chain::parse)?,
-        recipient: call.parsed(&RECIPIENT, Address::read)?,
-        asset: call.parsed(&ASSET, Asset::read)?,
-        min_amount: call.parsed(&MIN_AMOUNT, Amount::parse)?,
-        max_amount: call.parsed(&MAX_AMOUNT, Amount::parse)?,
-        after: query.after,
-        limit: query.limit,
-        group_versions: true,
-    };
+    let mut search = Search::default();
+    search.text = call.text(&TEXT).map(str::to_owned);
+    search.from_ms = Some(query.from_ms);
+    search.until_ms = Some(query.until_ms);
+    search.wallet = query.wallet;
+    search.state = query.state;
+    search.chain = call.parsed(&CHAIN, Chain::parse)?;
+    search.recipient = call.parsed(&RECIPIENT, Address::read)?;
+    search.asset = call.parsed(&ASSET, Asset::read)?;
+    search.min_amount = call.parsed(&MIN_AMOUNT, Amount::parse)?;
+    search.max_amount = call.parsed(&MAX_AMOUNT, Amount::parse)?;
+    search.after = query.after;
+    search.limit = query.limit;
+    search.group_versions = true;
     search.check().map_err(|bad| Problem::malformed(bad.field, bad.to_string()))?;
     let found = call.calls.search(search).await.map_err(Problem::about("asset"))?;
     Ok(PaymentPage {
