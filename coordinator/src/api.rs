@@ -45,10 +45,10 @@ pub(crate) mod lists;
 mod operator;
 mod proposals;
 mod quorate;
-mod readings;
 mod receipts;
 mod restrictions;
 mod signatures;
+mod summaries;
 mod transfers;
 
 /// Maximum bytes of a list, leaving space for the rest of the response.

@@ -2,7 +2,7 @@
 //!
 //! The rules are the same as for nodes, see [`quorate_proto::clock`]. A host has one clock, so the
 //! state is global to the process. While the clock is not trusted, timers follow the boot clock, no
-//! request is accepted and nothing is signed: see [`believed`].
+//! request is accepted and nothing is signed: see [`check_trusted`].
 
 use std::{
     ffi::OsString,
@@ -106,7 +106,7 @@ pub(crate) fn now_ms() -> u64 {
 }
 
 /// Records the time that a node reported on its own link.
-pub(crate) fn heard(node: [u8; 32], said_ms: u64) {
+pub(crate) fn record_node_time(node: [u8; 32], said_ms: u64) {
     // Without a readable clock there is nothing to compare it with.
     let _unread = with(|guard, _| {
         let boot_ms = guard.clock.mark().boot_ms;
@@ -122,7 +122,7 @@ fn waits() -> Option<Wait> {
 ///
 /// # Errors
 /// `UNAVAILABLE`, with the reason and the end of the wait.
-pub(crate) fn believed() -> Result<(), Failure> {
+pub(crate) fn check_trusted() -> Result<(), Failure> {
     let Some(wait) = waits() else {
         return Ok(());
     };
@@ -189,7 +189,7 @@ fn write(path: &Path, mark: &Mark) -> io::Result<()> {
 }
 
 /// Saves the checkpoint periodically and at shutdown.
-pub(crate) async fn keep(store: PathBuf, stopping: CancellationToken) {
+pub(crate) async fn save_periodically(store: PathBuf, stopping: CancellationToken) {
     loop {
         let last = stopping.is_cancelled();
         let path = file(&store);

@@ -37,7 +37,7 @@ use account::CounterState;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Nodes {
     /// The quota holders over time.
-    pub(crate) keepers: Arc<Keepers>,
+    pub(crate) quota_holders: Arc<Keepers>,
     /// Nodes that are reachable now.
     pub(crate) up: BTreeSet<u16>,
     /// Reachable nodes that reserve quota only while signing and issue no reservation proofs.
@@ -57,9 +57,9 @@ pub(crate) struct Nodes {
 impl Nodes {
     /// Returns a copy in which every node is reachable.
     pub(crate) fn all_up(&self, now_ms: u64) -> Self {
-        let keepers = self.keepers.at(now_ms).into_iter().flatten().copied();
+        let quota_holders = self.quota_holders.at(now_ms).into_iter().flatten().copied();
         Self {
-            up: keepers.chain(self.committee.iter().copied()).collect(),
+            up: quota_holders.chain(self.committee.iter().copied()).collect(),
             mute: BTreeSet::new(),
             signers: vec![self.committee.clone()],
             ..self.clone()
@@ -68,14 +68,14 @@ impl Nodes {
 }
 
 /// A ledger view that checks rolling limits against the nodes' remaining quota.
-pub(crate) struct Weigher<'a> {
+pub(crate) struct QuotaPlanner<'a> {
     case: &'a Case<'a>,
     nodes: &'a Nodes,
     /// Cache of the reservations read so far.
     booked: RefCell<BTreeMap<Meter, Rc<Booked>>>,
 }
 
-impl<'a> Weigher<'a> {
+impl<'a> QuotaPlanner<'a> {
     pub(crate) const fn new(case: &'a Case<'a>, nodes: &'a Nodes) -> Self {
         Self { case, nodes, booked: RefCell::new(BTreeMap::new()) }
     }
@@ -116,15 +116,16 @@ impl<'a> Weigher<'a> {
         let nodes = self.nodes;
         let accounts = metered.iter().map(|asked| self.account(asked, version));
         let accounts: Vec<CounterState<'_>> = accounts.collect();
-        let rooms = |nodes: &BTreeSet<u16>| -> Vec<Rooms> {
-            let rooms = accounts.iter().map(|account| Rooms {
+        let remaining_quotas = |nodes: &BTreeSet<u16>| -> Vec<Rooms> {
+            let remaining_quotas = accounts.iter().map(|account| Rooms {
                 asked: account.asked.asked,
-                rooms: account.rooms(nodes, account.start_ms()),
+                rooms: account.remaining_quotas(nodes, account.start_ms()),
             });
-            rooms.collect()
+            remaining_quotas.collect()
         };
-        let choose = |highest: u16, without: &BTreeSet<u16>, vouched: bool| {
-            let rooms = rooms(&nodes.up.difference(without).copied().collect());
+        let choose = |highest: u16, without: &BTreeSet<u16>, with_proofs: bool| {
+            let remaining_quotas =
+                remaining_quotas(&nodes.up.difference(without).copied().collect());
             let mut sets = nodes.signers.iter();
             sets.find_map(|members| {
                 let quorum = Quorum {
@@ -132,8 +133,8 @@ impl<'a> Weigher<'a> {
                     threshold: nodes.threshold,
                     highest,
                 };
-                division::divide(&quorum, &rooms)
-                    .filter(|division| division.parts.is_some() == vouched)
+                division::divide(&quorum, &remaining_quotas)
+                    .filter(|division| division.parts.is_some() == with_proofs)
             })
         };
         // Prefer a split without reservation proofs that keeps the remaining quotas balanced, then
@@ -161,8 +162,9 @@ fn reuse_signers(
 ) {
     let has_quota = |account: &CounterState<'_>| {
         let share = Part::of(account.asked.asked, threshold);
-        let rooms = account.rooms(earlier, account.start_ms());
-        rooms.len() == earlier.len() && rooms.values().all(|room| share <= *room)
+        let remaining_quotas = account.remaining_quotas(earlier, account.start_ms());
+        remaining_quotas.len() == earlier.len()
+            && remaining_quotas.values().all(|remaining| share <= *remaining)
     };
     if earlier.len() == usize::from(threshold)
         && earlier.iter().all(|node| chosen.signers.contains(node))
@@ -201,7 +203,7 @@ fn plan(
     }
 }
 
-impl LedgerView for Weigher<'_> {
+impl LedgerView for QuotaPlanner<'_> {
     fn sum(&self, scope: &ScopeKey, since_ms: u64) -> Amount {
         self.case.ledger.sum(scope, since_ms)
     }

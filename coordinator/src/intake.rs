@@ -28,7 +28,7 @@ use quorate_proto::{
 };
 
 use crate::{
-    division::{Nodes, Weigher},
+    division::{Nodes, QuotaPlanner},
     keys::{Key, Keys},
     store::{Case, Decision, Judge, Judgement, NewRequest, Record, RequestId},
 };
@@ -178,12 +178,12 @@ pub(crate) fn judge(
         let approvals = case.approvals.iter().chain(embedded.iter().flat_map(|it| &it.approvals));
         let approvals: Vec<_> =
             approvals.filter_map(|bytes| SignedStatement::decode(bytes).ok()).collect();
-        let weigher = Weigher::new(case, &nodes);
+        let planner = QuotaPlanner::new(case, &nodes);
         let facts = Facts {
             now_ms: case.now_ms,
             first_seen_ms: Some(case.first_seen_ms),
             frozen: freeze.is_some(),
-            ledger: &weigher,
+            ledger: &planner,
             share_of_limit: Fraction::WHOLE,
         };
         let refuse = |reasons: Vec<v1::Reason>, may_pass_later: bool| {
@@ -211,7 +211,7 @@ pub(crate) fn judge(
                 if let Some(reason) = lacking {
                     return refuse(vec![reason], true);
                 }
-                let Some(plan) = weigher.divide(approved.metered(), approved.conflicts()) else {
+                let Some(plan) = planner.divide(approved.metered(), approved.conflicts()) else {
                     return refuse(vec![no_division()], true);
                 };
                 case.books.divide(plan);
@@ -258,7 +258,7 @@ fn unfreeze_remedy(document: &Document, stage: Stage, alone: bool) -> String {
 
 /// Returns a reason if too few quota holders are connected to acknowledge an attempt.
 fn too_few_holders(nodes: &Nodes, is_strict: bool, now_ms: u64) -> Option<v1::Reason> {
-    let holders = nodes.keepers.at(now_ms)?;
+    let holders = nodes.quota_holders.at(now_ms)?;
     let needed = acknowledgement_quorum(holders.len(), nodes.highest, is_strict);
     let connected = holders.intersection(&nodes.up).count();
     (connected < needed).then(|| v1::Reason {

@@ -6,7 +6,9 @@ pub use crate::address_book::{
     import::{Import, ImportError, LineNote, read_entries, write_entries},
     table::{Row, Table, TableError},
 };
-pub use crate::store::transfers::{
-    ClosingObstacle, ClosingOutcome, NewReport, PageBounds, TransferFilter, TransferPage,
-    TransferRecord, TransferState, TransferStore, UnknownReason,
+pub use crate::{
+    store::transfers::{PageBounds, TransferFilter, TransferPage, TransferStore},
+    transfer_machine::{
+        ClosingObstacle, ClosingOutcome, NewReport, TransferRecord, TransferState, UnknownReason,
+    },
 };

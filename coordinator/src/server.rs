@@ -100,7 +100,7 @@ async fn serve(
     let store = open_store(&config)?;
     clock::begin(&config.store, cluster.threshold)?;
     let (tasks, stopping) = (TaskTracker::new(), CancellationToken::new());
-    tasks.spawn(clock::keep(config.store.clone(), stopping.clone()));
+    tasks.spawn(clock::save_periodically(config.store.clone(), stopping.clone()));
     let (links, reports) = Links::new(cluster.cluster_id.to_string(), roster, config.links.clone());
     let mut options = acceptor::Options::coordinator(files(&config), cluster.cluster_id.clone());
     options.limits.connections = config.limits.connections;

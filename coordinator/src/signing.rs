@@ -52,7 +52,7 @@ use disputes::Disputes;
 use dissent::Dissenters;
 use entries::Entries;
 use pools::Pools;
-pub(crate) use reservations::{MissingProofs, meter_to_wire};
+pub(crate) use reservations::{MissingProofs, counter_to_wire};
 
 /// Signatures of one request that are produced concurrently, unless they fill whole batches.
 const SMALL_GROUP: usize = 4;
@@ -93,7 +93,7 @@ pub(crate) struct SigningJob {
     /// Its division among the quota holders.
     pub(crate) plan: Plan,
     /// The nodes' signed reservation proofs.
-    pub(crate) vouchers: BTreeMap<u16, Bytes>,
+    pub(crate) reservation_proofs: BTreeMap<u16, Bytes>,
     /// The number of times that coordinators have taken the request over from each other.
     pub(crate) turn: u32,
     /// Whether this is the first of the coordinators that share a store.
@@ -105,8 +105,8 @@ pub(crate) struct SigningJob {
 impl SigningJob {
     /// Returns the reservation proofs to send to a signer: all but its own.
     fn proofs_for(&self, signer: u16) -> Vec<Bytes> {
-        let others = self.vouchers.iter().filter(|(node, _)| **node != signer);
-        others.map(|(_, voucher)| voucher.clone()).collect()
+        let others = self.reservation_proofs.iter().filter(|(node, _)| **node != signer);
+        others.map(|(_, proof)| proof.clone()).collect()
     }
 }
 

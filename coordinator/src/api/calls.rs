@@ -113,7 +113,7 @@ impl Calls {
         }
     }
 
-    pub(crate) async fn readings(
+    pub(crate) async fn summaries(
         &self,
         id: RequestId,
         highest: SummaryVersion,

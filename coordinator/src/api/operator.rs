@@ -85,11 +85,11 @@ impl Operator for Api {
         let calls = self.approver(request.extensions())?;
         let query = request.into_inner();
         let mut orders = calls.orders(query.ended, query.limit);
-        let mut room = LIST_BYTES;
+        let mut bytes_left = LIST_BYTES;
         orders.retain(|order| {
             let size = order.encoded_len();
-            let fits = size <= room;
-            room = if fits { room.saturating_sub(size) } else { 0 };
+            let fits = size <= bytes_left;
+            bytes_left = if fits { bytes_left.saturating_sub(size) } else { 0 };
             fits
         });
         Ok(Response::new(v1::OrderList { orders }))

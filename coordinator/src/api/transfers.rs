@@ -36,10 +36,10 @@ use crate::{
     intake,
     store::{
         RequestId,
-        transfers::{
-            PageBounds, TransferFilter, TransferRecord, TransferState, UnknownReason,
-            is_transaction_hash, payload_of,
-        },
+        transfers::{PageBounds, TransferFilter},
+    },
+    transfer_machine::{
+        TransferRecord, TransferState, UnknownReason, is_transaction_hash, payload_of,
     },
 };
 

@@ -78,10 +78,10 @@ fn warnings(visit: &Visit, new: &Document, cautions: &Cautions) -> Vec<String> {
             None => t.say("change.reinstates_unknown").to_owned(),
         }
     });
-    let keepers = cautions.several_keepers_change.then(|| t.say("change.keepers").to_owned());
+    let quota_holders = cautions.several_keepers_change.then(|| t.say("change.keepers").to_owned());
     let from_ms = new.not_before_ms();
     let late = (from_ms > clock::now_ms()).then(|| t.one("change.not_before", format_utc(from_ms)));
-    reinstated.chain(keepers).chain(late).collect()
+    reinstated.chain(quota_holders).chain(late).collect()
 }
 
 fn entry(t: Text, old: &Document, new: &Document, difference: &Difference) -> Entry {

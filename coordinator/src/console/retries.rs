@@ -21,7 +21,7 @@ use super::{
     text::Text,
     visit::{Outcome, Visit, json},
 };
-use crate::{clock, http::Problem, store::transfers::UnknownReason};
+use crate::{clock, http::Problem, transfer_machine::UnknownReason};
 
 /// A round's conflict key with the check that it needs, in the reader's language.
 pub(super) struct KeyLookup {

@@ -37,12 +37,16 @@ impl CounterState<'_> {
 
     /// Returns each node's remaining quota for a window that starts at `since_ms`. Nodes that are
     /// not quota holders are omitted.
-    pub(super) fn rooms(&self, nodes: &BTreeSet<u16>, since_ms: u64) -> BTreeMap<u16, Part> {
-        let keepers = &self.nodes.keepers;
+    pub(super) fn remaining_quotas(
+        &self,
+        nodes: &BTreeSet<u16>,
+        since_ms: u64,
+    ) -> BTreeMap<u16, Part> {
+        let quota_holders = &self.nodes.quota_holders;
         let now_ms = self.case.now_ms;
-        let limit = Part::of(self.asked.limit, keepers.most(since_ms, now_ms));
-        let room = |node: u16| {
-            let kept_ms = keepers.since(node, now_ms)?;
+        let limit = Part::of(self.asked.limit, quota_holders.most(since_ms, now_ms));
+        let remaining = |node: u16| {
+            let kept_ms = quota_holders.since(node, now_ms)?;
             let full_before = self.booked.full_before.get(&node).copied();
             let is_full = since_ms < kept_ms.max(full_before.unwrap_or_default())
                 || self.nodes.full.contains(&node);
@@ -52,8 +56,8 @@ impl CounterState<'_> {
                 limit.saturating_sub(self.booked.since(node, since_ms))
             })
         };
-        let rooms = nodes.iter().filter_map(|node| Some((*node, room(*node)?)));
-        rooms.collect()
+        let remaining_quotas = nodes.iter().filter_map(|node| Some((*node, remaining(*node)?)));
+        remaining_quotas.collect()
     }
 
     /// Returns the remainder of the whole limit, over all nodes.
@@ -70,24 +74,26 @@ impl CounterState<'_> {
         if spent == Part::ENDLESS { Amount::ZERO } else { limit.saturating_sub(spent).floor() }
     }
 
-    /// Returns the largest amount that would pass if `up` are reachable and `vouching` issue
+    /// Returns the largest amount that would pass if `up` are reachable and `provers` issue
     /// reservation proofs.
-    fn most(&self, up: &BTreeSet<u16>, vouching: &BTreeSet<u16>, since_ms: u64) -> Amount {
-        let vouched = passes(self.rooms(vouching, since_ms).into_values(), self.nodes.highest);
+    fn most(&self, up: &BTreeSet<u16>, provers: &BTreeSet<u16>, since_ms: u64) -> Amount {
+        let with_proofs =
+            passes(self.remaining_quotas(provers, since_ms).into_values(), self.nodes.highest);
         let signers = self.nodes.committee.intersection(up).copied().collect();
-        let mut alone: Vec<Part> = self.rooms(&signers, since_ms).into_values().collect();
+        let mut alone: Vec<Part> =
+            self.remaining_quotas(&signers, since_ms).into_values().collect();
         alone.sort_unstable_by(|one, other| other.cmp(one));
         let threshold = self.nodes.threshold;
         let least = alone.get(usize::from(threshold.saturating_sub(1)));
         let alone = least.map_or(Amount::ZERO, |least| least.times(threshold).floor());
-        vouched.max(alone).min(self.unspent(since_ms))
+        with_proofs.max(alone).min(self.unspent(since_ms))
     }
 
     /// Returns the largest amount that would pass now.
     pub(super) fn passes(&self, since_ms: u64) -> Amount {
         let nodes = self.nodes;
-        let vouching = nodes.up.difference(&nodes.mute).copied().collect();
-        self.most(&nodes.up, &vouching, since_ms)
+        let provers = nodes.up.difference(&nodes.mute).copied().collect();
+        self.most(&nodes.up, &provers, since_ms)
     }
 
     /// Returns the largest amount that would pass if every node were reachable.

@@ -72,10 +72,10 @@ struct Shortfall {
 impl Shortfall {
     fn of(account: &CounterState<'_>) -> Self {
         let nodes = account.nodes;
-        let keepers = nodes.keepers.at(account.now_ms()).cloned().unwrap_or_default();
+        let quota_holders = nodes.quota_holders.at(account.now_ms()).cloned().unwrap_or_default();
         Self {
-            offline: keepers.difference(&nodes.up).copied().collect(),
-            mute: keepers.intersection(&nodes.mute).copied().collect(),
+            offline: quota_holders.difference(&nodes.up).copied().collect(),
+            mute: quota_holders.intersection(&nodes.mute).copied().collect(),
         }
     }
 

@@ -52,10 +52,10 @@ fn set(nodes: &[u16]) -> BTreeSet<u16> {
 
 /// Three quota holders, all members of a key with threshold two.
 fn nodes(up: &[u16]) -> Nodes {
-    let mut keepers = Keepers::default();
-    keepers.change(0, set(&[1, 2, 3]));
+    let mut quota_holders = Keepers::default();
+    quota_holders.change(0, set(&[1, 2, 3]));
     Nodes {
-        keepers: Arc::new(keepers),
+        quota_holders: Arc::new(quota_holders),
         up: set(up),
         committee: set(&[1, 2, 3]),
         signers: vec![set(up)],
@@ -76,7 +76,7 @@ fn metered(asked: u64, limit: u64) -> Metered {
     }
 }
 
-fn with<T>(books: &FakeBooks, nodes: &Nodes, work: impl FnOnce(&Weigher<'_>) -> T) -> T {
+fn with<T>(books: &FakeBooks, nodes: &Nodes, work: impl FnOnce(&QuotaPlanner<'_>) -> T) -> T {
     let ledger = Ledger::new();
     let case = Case {
         now_ms: NOW,
@@ -85,11 +85,11 @@ fn with<T>(books: &FakeBooks, nodes: &Nodes, work: impl FnOnce(&Weigher<'_>) -> 
         ledger: &ledger.view([1; 32]),
         books,
     };
-    work(&Weigher::new(&case, nodes))
+    work(&QuotaPlanner::new(&case, nodes))
 }
 
 fn weigh(books: &FakeBooks, nodes: &Nodes, asked: &Metered) -> Weighed {
-    with(books, nodes, |weigher| weigher.weigh(asked, &[]).unwrap())
+    with(books, nodes, |planner| planner.weigh(asked, &[]).unwrap())
 }
 
 fn exceeds(message: &str, remedy: &str) -> Weighed {
@@ -148,7 +148,7 @@ fn spending_counts_even_if_nodes_report_no_reservations() {
 fn small_requests_need_no_proofs_and_large_ones_use_all_quotas() {
     let all = nodes(&[1, 2, 3]);
     let books = FakeBooks::default();
-    let divide = |asked| with(&books, &all, |weigher| weigher.divide(&[metered(asked, 30)], &[]));
+    let divide = |asked| with(&books, &all, |planner| planner.divide(&[metered(asked, 30)], &[]));
     let small = divide(2).unwrap();
     assert!(!small.vouched);
     assert_eq!(small.signers.len(), 3);
@@ -165,7 +165,7 @@ fn without_reservation_proofs_only_the_signers_quota_is_available() {
     let books = FakeBooks::default();
     let old = Nodes { mute: set(&[1, 2, 3]), ..nodes(&[1, 2, 3]) };
     assert_eq!(weigh(&books, &old, &metered(20, 30)), Weighed::Fits);
-    let plan = with(&books, &old, |weigher| weigher.divide(&[metered(20, 30)], &[]).unwrap());
+    let plan = with(&books, &old, |planner| planner.divide(&[metered(20, 30)], &[]).unwrap());
     assert!(!plan.vouched);
     assert_eq!(
         weigh(&books, &old, &metered(21, 30)),
@@ -181,7 +181,7 @@ fn near_signers_are_preferred_while_quotas_stay_balanced() {
     let books = FakeBooks { nodes: BTreeMap::from([(2, 1), (3, 1)]), ..FakeBooks::default() };
     let near = Nodes { signers: vec![set(&[2, 3]), set(&[1, 2, 3])], ..nodes(&[1, 2, 3]) };
     let signers = |asked| {
-        let plan = with(&books, &near, |weigher| weigher.divide(&[metered(asked, 30)], &[]));
+        let plan = with(&books, &near, |planner| planner.divide(&[metered(asked, 30)], &[]));
         let plan = plan.unwrap();
         let signers = plan.signers.into_iter().take(2);
         (signers.collect::<BTreeSet<u16>>(), plan.vouched)
@@ -193,10 +193,10 @@ fn near_signers_are_preferred_while_quotas_stay_balanced() {
 
 #[test]
 fn new_and_restored_nodes_have_no_quota() {
-    let mut keepers = Keepers::default();
-    keepers.change(0, set(&[1, 2]));
-    keepers.change(NOW - HOUR, set(&[1, 2, 3]));
-    let new = Nodes { keepers: Arc::new(keepers), ..nodes(&[1, 2, 3]) };
+    let mut quota_holders = Keepers::default();
+    quota_holders.change(0, set(&[1, 2]));
+    quota_holders.change(NOW - HOUR, set(&[1, 2, 3]));
+    let new = Nodes { quota_holders: Arc::new(quota_holders), ..nodes(&[1, 2, 3]) };
     // Each of the two nodes that have held quota for a day has a third.
     assert_eq!(weigh(&FakeBooks::default(), &new, &metered(20, 30)), Weighed::Fits);
     assert!(matches!(

@@ -128,7 +128,7 @@ impl Audit {
         loop {
             self.copy_events().await;
             self.recorder.tick();
-            let fault = clock::believed().err().map(|failure| failure.message);
+            let fault = clock::check_trusted().err().map(|failure| failure.message);
             if fault.is_none() != was_trusted {
                 was_trusted = fault.is_none();
                 let event = if was_trusted { "believed" } else { "fault" };

@@ -87,7 +87,7 @@ impl Governance {
 
     /// Returns the current and past quota holders.
     pub(super) fn quota_holders(&self) -> Arc<Keepers> {
-        self.policies.keepers()
+        self.policies.quota_holders()
     }
 
     pub(super) async fn on_records_stored(self: &Arc<Self>) -> Result<(), Failure> {

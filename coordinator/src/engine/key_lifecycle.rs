@@ -51,8 +51,8 @@ impl StoredKeyState {
     /// Reads the state, and excludes blamed nodes and failed signer sets from signing.
     pub(super) async fn read(resources: &Resources) -> Result<Self, StoreError> {
         let Resources { config, store, signing, .. } = resources;
-        let convictions = store.evidence().await?;
-        for row in &convictions {
+        let evidence_rows = store.evidence().await?;
+        for row in &evidence_rows {
             signing.blame(row.node);
         }
         for set in store.failed_sets().await? {
@@ -62,7 +62,7 @@ impl StoredKeyState {
             }
         }
         let files = EvidenceFiles::beside(&config.store);
-        let evidence = evidence::EvidenceIndex::load(&convictions, files);
+        let evidence = evidence::EvidenceIndex::load(&evidence_rows, files);
         let ceremonies = dkg::Ceremonies::default();
         let keys = peers::read_keys(&**store, |row| ceremonies.record(row)).await?;
         let operations =

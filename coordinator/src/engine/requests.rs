@@ -33,10 +33,8 @@ use crate::{
     links::{Link, Links, SummaryStreams},
     signing::Signing,
     state::State,
-    store::{
-        Record, RequestId, Store, StoreError,
-        transfers::{TransferStore, is_being_closed, is_ready, kind_of},
-    },
+    store::{Record, RequestId, Store, StoreError, transfers::TransferStore},
+    transfer_machine::{is_being_closed, is_ready, kind_of},
 };
 
 mod announce;

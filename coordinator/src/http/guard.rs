@@ -253,8 +253,9 @@ fn forwarded(entry: &[u8]) -> Option<IpAddr> {
 /// third-party page cannot use up its visitor's calls.
 fn check_site(headers: &HeaderMap) -> Result<(), Problem> {
     let says = |name, word: &str| headers.get(name).is_some_and(|value| value == word);
-    let is_foreign = says("sec-fetch-site", "cross-site") || says("sec-fetch-site", "same-site");
-    if !is_foreign || says("sec-fetch-dest", "document") {
+    let is_third_party =
+        says("sec-fetch-site", "cross-site") || says("sec-fetch-site", "same-site");
+    if !is_third_party || says("sec-fetch-dest", "document") {
         return Ok(());
     }
     let failure =

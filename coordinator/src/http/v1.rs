@@ -20,10 +20,10 @@ mod cluster;
 mod orders;
 mod payments;
 mod policies;
-mod readings;
 mod requests;
 mod restrictions;
 mod status;
+mod summaries;
 mod transfer_status;
 mod transfers;
 mod wallets;
@@ -33,7 +33,7 @@ pub(super) fn routes() -> Vec<Route> {
         requests::routes,
         transfers::routes,
         payments::routes,
-        readings::routes,
+        summaries::routes,
         wallets::routes,
         policies::routes,
         restrictions::routes,

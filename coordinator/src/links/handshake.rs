@@ -85,21 +85,22 @@ pub(super) async fn authenticate(
     let Some(node_frame::Body::Hello(hello)) = first.body else {
         return Err(expected("the first frame is not a hello"));
     };
-    let stranger =
+    let unknown_party =
         |message| refuse(FailureCode::NotAuthorised, message, "compare cluster.toml on both sides");
     if hello.cluster_id != links.cluster_id {
-        return Err(stranger("the hello names another cluster"));
+        return Err(unknown_party("the hello names another cluster"));
     }
     let index =
-        u16::try_from(hello.index).map_err(|_| stranger("the index is not in the roster"))?;
+        u16::try_from(hello.index).map_err(|_| unknown_party("the index is not in the roster"))?;
     if index != certificate {
-        return Err(stranger("the index does not match the certificate"));
+        return Err(unknown_party("the index does not match the certificate"));
     }
     let node = NodeId::from_bytes(array("hello.node_id", &hello.node_id)?);
     let boot_id: [u8; 16] = array("hello.boot_id", &hello.boot_id)?;
-    let party = PartyIndex::new(index).map_err(|_| stranger("the index is not in the roster"))?;
+    let party =
+        PartyIndex::new(index).map_err(|_| unknown_party("the index is not in the roster"))?;
     if links.roster.node_id(party) != Some(node) {
-        return Err(stranger("the node id does not match the roster's for this index"));
+        return Err(unknown_party("the node id does not match the roster's for this index"));
     }
     if links.is_retired(index) {
         let message = "the policy has retired this node";
@@ -124,9 +125,9 @@ pub(super) async fn authenticate(
     let signature = array("hello_proof.signature", &proof.signature)?;
     let digest = hello_digest(&links.cluster_id, node.as_bytes(), &boot_id, &nonce);
     let member =
-        links.roster.get(&node).ok_or_else(|| stranger("the node is not in the roster"))?;
+        links.roster.get(&node).ok_or_else(|| unknown_party("the node is not in the roster"))?;
     if !member.identity.verify(&digest, &signature) {
-        return Err(stranger("the proof does not verify under the roster's identity key"));
+        return Err(unknown_party("the proof does not verify under the roster's identity key"));
     }
     let software =
         hello.software.chars().filter(char::is_ascii_graphic).take(SOFTWARE_BYTES).collect();

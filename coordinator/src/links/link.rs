@@ -340,7 +340,7 @@ impl Link {
     ///
     /// # Errors
     /// Those of [`Self::call`].
-    pub(crate) async fn waive(
+    pub(crate) async fn request_non_signing_commitment(
         &self,
         subject: &WaiverSubject,
         sharing: v1::Sharing,
@@ -488,7 +488,7 @@ impl Link {
             let middle_ms = start_ms.saturating_add(took_us / 2_000);
             let offset_ms = status.clock_ms.wrapping_sub(middle_ms).cast_signed();
             self.offset_ms.store(offset_ms, Ordering::Relaxed);
-            clock::heard(*self.node.as_bytes(), status.clock_ms);
+            clock::record_node_time(*self.node.as_bytes(), status.clock_ms);
         }
         self.note_status(status);
         Ok(())

@@ -50,7 +50,7 @@ fn by_node(plan: &Plan) -> BTreeMap<u16, Vec<v1::Part>> {
     for division in &plan.divisions {
         for (node, part) in &division.parts {
             all.entry(*node).or_default().push(v1::Part {
-                meter: Some(meter_to_wire(&division.meter)),
+                meter: Some(counter_to_wire(&division.meter)),
                 part: Bytes::copy_from_slice(&part.to_be_bytes()),
             });
         }
@@ -59,7 +59,7 @@ fn by_node(plan: &Plan) -> BTreeMap<u16, Vec<v1::Part>> {
 }
 
 /// Converts a limit counter to its wire type.
-pub(crate) fn meter_to_wire(meter: &quorate_policy::meter::Meter) -> v1::Meter {
+pub(crate) fn counter_to_wire(meter: &quorate_policy::meter::Meter) -> v1::Meter {
     v1::Meter {
         scope: meter.scope().to_owned(),
         window_ms: meter.window().as_ms(),
@@ -90,11 +90,11 @@ impl Signing {
                 (node, link, answer)
             }
         });
-        let (mut vouchers, mut missing) = (BTreeMap::new(), MissingProofs::default());
+        let (mut proofs, mut missing) = (BTreeMap::new(), MissingProofs::default());
         for (node, link, answer) in join_all(asked).await {
             match answer {
-                Ok(Some(voucher)) => {
-                    vouchers.insert(node, voucher);
+                Ok(Some(proof)) => {
+                    proofs.insert(node, proof);
                 }
                 Ok(None) => {
                     missing.others.insert(node);
@@ -108,7 +108,7 @@ impl Signing {
                 }
             }
         }
-        if missing.reasons.is_empty() { Ok(vouchers) } else { Err(missing) }
+        if missing.reasons.is_empty() { Ok(proofs) } else { Err(missing) }
     }
 
     fn record_refusal(
@@ -160,17 +160,17 @@ impl Signing {
             parts,
             key: (!is_member).then(|| self.record_of(&job.key)),
         };
-        let receipt = self.announce_with_retries(link, announce).await?;
-        if receipt.voucher.is_empty() {
+        let acknowledgement = self.announce_with_retries(link, announce).await?;
+        if acknowledgement.voucher.is_empty() {
             // Older builds give no reservation proofs.
             link.mark_without_quota_reports();
             return Ok(None);
         }
-        let holds = self.is_valid_proof(job, link, &receipt.voucher);
+        let holds = self.is_valid_proof(job, link, &acknowledgement.voucher);
         if !holds {
             tracing::warn!(request = %job.id, node = link.index(), "dropped an invalid reservation proof");
         }
-        Ok(holds.then_some(receipt.voucher))
+        Ok(holds.then_some(acknowledgement.voucher))
     }
 
     /// Sends a reservation request, with retries for a node whose clock is slightly behind, so that
@@ -184,7 +184,7 @@ impl Signing {
         loop {
             let body = coordinator_frame::Body::Announce(announce.clone());
             match link.call(body, self.config.answer_timeout).await {
-                Ok(node_frame::Body::Receipt(receipt)) => return Ok(receipt),
+                Ok(node_frame::Body::Receipt(acknowledgement)) => return Ok(acknowledgement),
                 Ok(_) => return Err(CallError::WrongKind),
                 Err(error) => match pauses.next() {
                     Some(pause_ms) if is_early(&error) => {
@@ -199,23 +199,23 @@ impl Signing {
     /// Returns whether a proof is signed by this node, is for this request and sharing, and covers
     /// everything the node was asked to reserve.
     fn is_valid_proof(&self, job: &SigningJob, link: &Link, bytes: &[u8]) -> bool {
-        let Some(voucher) = Voucher::decode(bytes) else {
+        let Some(proof) = Voucher::decode(bytes) else {
             return false;
         };
         let package = &job.key.package;
         let identity = self.links.roster().get(&link.node());
         let is_signed = identity.is_some_and(|member| {
-            let digest = voucher.digest(self.links.cluster_id());
-            member.identity.verify(&digest, &voucher.signature)
+            let digest = proof.digest(self.links.cluster_id());
+            member.identity.verify(&digest, &proof.signature)
         });
         let covers = job.plan.divisions.iter().all(|division| {
             let asked = division.parts.get(&link.index()).copied();
-            asked.unwrap_or(Part::ZERO) <= voucher.part(&division.meter.digest())
+            asked.unwrap_or(Part::ZERO) <= proof.part(&division.meter.digest())
         });
-        voucher.intent == *job.id.as_bytes()
-            && voucher.node_id == *link.node().as_bytes()
-            && voucher.key_id == *package.key_id().as_bytes()
-            && voucher.sharing == job.key.place()
+        proof.intent == *job.id.as_bytes()
+            && proof.node_id == *link.node().as_bytes()
+            && proof.key_id == *package.key_id().as_bytes()
+            && proof.sharing == job.key.place()
             && covers
             && is_signed
     }

@@ -51,7 +51,7 @@ impl Signing {
         &self,
         key: &Key,
         wallet: &str,
-        keepers: Arc<Keepers>,
+        quota_holders: Arc<Keepers>,
         cluster_threshold: u16,
     ) -> Nodes {
         let now_ms = clock::now_ms();
@@ -72,7 +72,7 @@ impl Signing {
         let committee = committee.filter_map(|node| Some(roster.index(node)?.get()));
         let threshold = key.package.params().threshold();
         let nodes = Nodes {
-            keepers,
+            quota_holders,
             up: links.iter().map(number).collect(),
             mute: links.iter().filter(|link| link.lacks_quota_reports()).map(number).collect(),
             full: links
@@ -108,13 +108,13 @@ impl Signing {
             .map(|(position, link)| {
                 let place =
                     position.wrapping_add(turn).checked_rem(members.len()).unwrap_or_default();
-                let room = planned.iter().position(|node| *node == link.index());
+                let planned_rank = planned.iter().position(|node| *node == link.index());
                 let rank = (
                     self.is_blamed(link.index()),
                     self.dissenters.contains(&link),
                     link.is_deprioritised(now_ms),
                     self.is_out_of_quota(wallet, link.index(), now_ms),
-                    room.unwrap_or(planned.len()),
+                    planned_rank.unwrap_or(planned.len()),
                     link.rtt_us() > far_us,
                     link.in_flight(),
                     place,

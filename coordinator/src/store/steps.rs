@@ -25,11 +25,11 @@ use super::{
 };
 
 pub(super) mod archive;
-mod bookings;
 mod conflicts;
 mod debit_versions;
 mod duplicates;
 mod earlier;
+pub(super) mod event_table;
 mod hashes;
 mod ledger;
 pub(super) mod lifecycle;
@@ -38,10 +38,10 @@ pub(super) mod pages;
 mod proposals;
 mod refunds;
 pub(super) mod requests;
+mod reservations;
 mod rows;
 mod search;
 mod sign_counts;
-pub(super) mod trail;
 pub(super) mod transfers;
 
 /// Returns whether a query has any rows.
@@ -115,31 +115,31 @@ impl<S: Runs + fmt::Debug> Store for S {
     }
 
     fn book(&self, id: RequestId, plan: Plan, now_ms: u64) -> Answer<'_, ()> {
-        self.runner().write(move |db| bookings::book(db, id, &plan, now_ms))
+        self.runner().write(move |db| reservations::reserve(db, id, &plan, now_ms))
     }
 
     fn unbook(&self, id: RequestId, nodes: Vec<u16>) -> Answer<'_, ()> {
-        self.runner().write(move |db| bookings::unbook(db, id, Some(&nodes)))
+        self.runner().write(move |db| reservations::unreserve(db, id, Some(&nodes)))
     }
 
     fn learn(&self, node: u16, told: Vec<Told>, full_before_ms: u64) -> Answer<'_, ()> {
-        self.runner().write(move |db| bookings::learn(db, node, &told, full_before_ms))
+        self.runner().write(move |db| reservations::learn(db, node, &told, full_before_ms))
     }
 
     fn forget(&self, now_ms: u64) -> Answer<'_, ()> {
-        self.runner().write(move |db| bookings::forget(db, now_ms))
+        self.runner().write(move |db| reservations::forget(db, now_ms))
     }
 
     fn owed(&self, now_ms: u64) -> Answer<'_, Vec<RequestId>> {
-        self.runner().read(move |db| refunds::owed(db, now_ms))
+        self.runner().read(move |db| refunds::outstanding(db, now_ms))
     }
 
     fn give_back(&self, id: RequestId, kept: BTreeMap<u16, u64>, now_ms: u64) -> Answer<'_, bool> {
-        self.runner().write(move |db| refunds::give_back(db, id, &kept, now_ms))
+        self.runner().write(move |db| refunds::refund(db, id, &kept, now_ms))
     }
 
     fn keep(&self, id: RequestId, now_ms: u64) -> Answer<'_, ()> {
-        self.runner().write(move |db| refunds::keep(db, id, now_ms))
+        self.runner().write(move |db| refunds::forfeit(db, id, now_ms))
     }
 
     fn node_sets(
@@ -310,15 +310,15 @@ impl<S: Runs + fmt::Debug> Store for S {
         detail: serde_json::Value,
         now_ms: u64,
     ) -> Answer<'_, ()> {
-        self.runner().write(move |db| trail::append(db, kind, request, &detail, now_ms))
+        self.runner().write(move |db| event_table::append(db, kind, request, &detail, now_ms))
     }
 
     fn events(&self, after: u64, limit: u32) -> Answer<'_, Vec<EventRow>> {
-        self.runner().read(move |db| trail::list(db, after, limit))
+        self.runner().read(move |db| event_table::list(db, after, limit))
     }
 
     fn cut_trail(&self, last: EventRow, now_ms: u64) -> Answer<'_, ()> {
-        self.runner().write(move |db| trail::cut(db, &last, now_ms))
+        self.runner().write(move |db| event_table::cut(db, &last, now_ms))
     }
 
     fn begin(&self, now_ms: u64) -> Answer<'_, u64> {

@@ -18,14 +18,9 @@ use super::{
     },
 };
 
-pub use crate::transfer_machine::{
-    ClosingObstacle, ClosingOutcome, NewReport, TransferRecord, TransferState, UnknownReason,
+use crate::transfer_machine::{
+    ClosingOutcome, NewReport, ObserverRules, TransferEvent, TransferRecord, TransferState,
 };
-pub(crate) use crate::transfer_machine::{
-    Link, TRANSFER_CLOSED, describe_needs, is_being_closed, is_ready, is_transaction_hash, kind_of,
-    payload_of,
-};
-use crate::transfer_machine::{ObserverRules, TransferEvent};
 
 /// The filter of a list of transfers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

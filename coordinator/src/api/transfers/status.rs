@@ -10,7 +10,7 @@ use quorate_proto::v1;
 use crate::{
     api::Calls,
     intake,
-    store::transfers::{Link, TRANSFER_CLOSED, TransferRecord, UnknownReason},
+    transfer_machine::{Link, TRANSFER_CLOSED, TransferRecord, UnknownReason},
 };
 
 /// The kind of caller that a status is for.

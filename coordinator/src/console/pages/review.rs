@@ -15,7 +15,7 @@ use quorate_policy::{
 };
 use quorate_proto::v1;
 
-use super::reading::Reading;
+use super::signed_summary::SignedSummary;
 use crate::{
     clock,
     console::{
@@ -39,7 +39,7 @@ pub(super) struct Review {
     pub(super) payment: Option<Payment>,
     pub(super) payload: Option<Payload>,
     pub(super) summary: Summary,
-    pub(super) reading: Reading,
+    pub(super) reading: SignedSummary,
     /// The network and the fee, worded as at the end of a transfer's headline.
     terms: String,
     pub(super) rows: Vec<Row>,
@@ -63,16 +63,19 @@ fn quotes(line: &str, text: &str) -> bool {
     spaced(line).contains(&spaced(text))
 }
 
-async fn reading(visit: &Visit, record: &Record) -> Result<Reading, Problem> {
+async fn reading(visit: &Visit, record: &Record) -> Result<SignedSummary, Problem> {
     let (t, calls) = (visit.guest.t, &visit.calls);
-    Ok(match calls.readings(record.id, SummaryVersion::V2).await {
+    Ok(match calls.summaries(record.id, SummaryVersion::V2).await {
         Ok(readings) if version_of(readings.lines()) == SummaryVersion::V1 => {
             let lines_v2 = calls.lines_v2(record.id).await?.all().to_vec();
-            Reading { lines_v2, ..Reading::new(t, &readings) }
+            SignedSummary { lines_v2, ..SignedSummary::new(t, &readings) }
         }
-        Ok(readings) => Reading::new(t, &readings),
+        Ok(readings) => SignedSummary::new(t, &readings),
         // It does not decode, or its wallet or initiator is no longer in the policy.
-        Err(_) => Reading { details: record.status.intent_lines.clone(), ..Reading::default() },
+        Err(_) => SignedSummary {
+            details: record.status.intent_lines.clone(),
+            ..SignedSummary::default()
+        },
     })
 }
 

@@ -78,12 +78,12 @@ impl Audit {
             }
         }
         // Each party gets an equal share of the response size, so that none crowds out the others.
-        let room = limits::ANSWER.saturating_sub(limits::SMALL);
-        let room = room.saturating_sub(proof.encoded_len());
-        let room = room.checked_div(self.parties().count()).unwrap_or_default();
+        let bytes_left = limits::ANSWER.saturating_sub(limits::SMALL);
+        let bytes_left = bytes_left.saturating_sub(proof.encoded_len());
+        let bytes_left = bytes_left.checked_div(self.parties().count()).unwrap_or_default();
         let call = WitnessCall {
             request_id: Bytes::copy_from_slice(id.as_bytes()),
-            proof_bytes: u32::try_from(room).unwrap_or(u32::MAX),
+            proof_bytes: u32::try_from(bytes_left).unwrap_or(u32::MAX),
             ..WitnessCall::default()
         };
         let mut searches = Vec::new();
@@ -96,7 +96,7 @@ impl Audit {
         for number in self.parties() {
             let proofs = answers.remove(&number).and_then(|answer| answer.proofs);
             let node = number.into();
-            match proofs.filter(|proofs| proofs.encoded_len() <= room) {
+            match proofs.filter(|proofs| proofs.encoded_len() <= bytes_left) {
                 Some(proofs) => proof.logs.push(v1::LogProofs { node, ..proofs }),
                 None if number == COORDINATOR => {}
                 None => proof.silent.push(node),

@@ -61,7 +61,7 @@ struct CacheState {
     rows: Vec<PolicyRow>,
     history: History,
     /// Derived from `history`.
-    keepers: Arc<Keepers>,
+    quota_holders: Arc<Keepers>,
 }
 
 fn no_policy() -> Failure {
@@ -204,7 +204,7 @@ impl RecordCache {
                 .filter(|row| !is_address_record(row))
                 .collect(),
             history,
-            keepers: Arc::default(),
+            quota_holders: Arc::default(),
         };
         state.follow();
         Ok(Self(RwLock::new(state)))
@@ -234,8 +234,8 @@ impl RecordCache {
     }
 
     /// Returns the current and past quota holders.
-    pub(super) fn keepers(&self) -> Arc<Keepers> {
-        Arc::clone(&self.state().keepers)
+    pub(super) fn quota_holders(&self) -> Arc<Keepers> {
+        Arc::clone(&self.state().quota_holders)
     }
 
     /// Returns the policy in force.
@@ -299,7 +299,7 @@ impl CacheState {
     fn follow(&mut self) {
         self.current = None;
         self.history.follow(self.records.versions());
-        self.keepers = Arc::new(self.history.keepers());
+        self.quota_holders = Arc::new(self.history.quota_holders());
     }
 }
 

@@ -47,18 +47,18 @@ impl History {
     }
 
     /// Combines policies and cluster files into the quota holders over time.
-    pub(super) fn keepers(&self) -> Keepers {
+    pub(super) fn quota_holders(&self) -> Keepers {
         let of_nodes = self.nodes.iter().map(|(from, _)| *from);
         let of_policies = self.named.iter().map(|(from, _)| *from);
         let times: BTreeSet<u64> = of_nodes.chain(of_policies).collect();
-        let mut keepers = Keepers::default();
+        let mut quota_holders = Keepers::default();
         for time in times {
             let named = at(&self.named, time).and_then(Option::as_ref);
             if let Some(nodes) = named.or_else(|| at(&self.nodes, time)) {
-                keepers.change(time, nodes.clone());
+                quota_holders.change(time, nodes.clone());
             }
         }
-        keepers
+        quota_holders
     }
 }
 
@@ -73,15 +73,15 @@ mod tests {
     #[test]
     fn quota_holders_come_from_policies_or_else_the_cluster_file() {
         let mut history = History::new(vec![(0, nodes(&[1, 2, 3])), (500, nodes(&[1, 2, 3, 4]))]);
-        assert_eq!(history.keepers().at(100), Some(&nodes(&[1, 2, 3])));
-        assert_eq!(history.keepers().most(100, 600), 4);
+        assert_eq!(history.quota_holders().at(100), Some(&nodes(&[1, 2, 3])));
+        assert_eq!(history.quota_holders().most(100, 600), 4);
         // Nodes 1 and 2 hold quota throughout, and alone from the first policy on; later all nodes
         // do.
         history.named = vec![(200, Some(nodes(&[1, 2]))), (400, None)];
-        let keepers = history.keepers();
-        assert_eq!(keepers.since(1, 450), Some(0));
-        assert_eq!(keepers.most(100, 300), 2);
-        assert_eq!(keepers.since(3, 450), Some(400));
-        assert_eq!(keepers.since(4, 600), Some(500));
+        let quota_holders = history.quota_holders();
+        assert_eq!(quota_holders.since(1, 450), Some(0));
+        assert_eq!(quota_holders.most(100, 300), 2);
+        assert_eq!(quota_holders.since(3, 450), Some(400));
+        assert_eq!(quota_holders.since(4, 600), Some(500));
     }
 }

@@ -260,17 +260,17 @@ impl Governance {
     /// Returns as many of the records as fit, in their order, with the attestations that they need.
     fn bundle<'a>(&self, wanted: impl Iterator<Item = (RecordId, &'a Record)>) -> v1::Records {
         let said = self.attestations();
-        let mut testimonies: Vec<Bytes> = said.main().map(|said| said.encode().into()).collect();
-        let used: usize = testimonies.iter().map(Bytes::len).sum();
-        let room = MESSAGE_BYTES.saturating_sub(used).max(MESSAGE_BYTES / 2);
-        let mut batch = AttestedBatch::new(&said, room);
+        let mut attestations: Vec<Bytes> = said.main().map(|said| said.encode().into()).collect();
+        let used: usize = attestations.iter().map(Bytes::len).sum();
+        let capacity = MESSAGE_BYTES.saturating_sub(used).max(MESSAGE_BYTES / 2);
+        let mut batch = AttestedBatch::new(&said, capacity);
         let records = wanted.map_while(|(id, record)| {
             let record = v1::Record::from(record);
             batch.add(&id, record.encoded_len()).then_some(record)
         });
         let records = records.collect();
-        testimonies.extend(batch.pages().map(Bytes::from));
-        v1::Records { records, testimonies }
+        attestations.extend(batch.pages().map(Bytes::from));
+        v1::Records { records, testimonies: attestations }
     }
 
     /// Accepts the records that enough nodes attest, as of the attested times. Returns the number
@@ -328,8 +328,10 @@ impl Governance {
         }
         {
             let known = &mut self.replication().disagreements;
-            let room = MAX_DISAGREEMENTS.saturating_sub(known.len());
-            known.extend(result.disagreements.into_iter().take(room).map(|one| (one.record, one)));
+            let capacity = MAX_DISAGREEMENTS.saturating_sub(known.len());
+            known.extend(
+                result.disagreements.into_iter().take(capacity).map(|one| (one.record, one)),
+            );
         }
         if result.accepted.is_empty() {
             return Ok(0);

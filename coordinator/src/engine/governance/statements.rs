@@ -32,7 +32,7 @@ pub(in crate::engine) fn verify_statement(
     policy: &Installed,
     statement: &SignedStatement,
 ) -> Result<(), Failure> {
-    let stranger = || {
+    let unknown_party = || {
         let message =
             "the policy has no such person and credential, or the signature does not verify";
         Failure::new(FailureCode::NotAuthorised, message).hint("sign with an enrolled credential")
@@ -40,7 +40,7 @@ pub(in crate::engine) fn verify_statement(
     let (_, key) = policy
         .document()
         .credential(statement.person(), statement.credential())
-        .ok_or_else(stranger)?;
+        .ok_or_else(unknown_party)?;
     match statement.authenticate(&key) {
         Ok(_) => Ok(()),
         // The enrolled key did sign, so the reason reveals nothing to an unknown party.
@@ -48,7 +48,7 @@ pub(in crate::engine) fn verify_statement(
             Err(Failure::new(FailureCode::NotAuthorised, error.to_string())
                 .hint("sign again, on a page that the policy lists for this passkey"))
         }
-        Err(_) => Err(stranger()),
+        Err(_) => Err(unknown_party()),
     }
 }
 

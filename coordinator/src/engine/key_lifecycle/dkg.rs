@@ -128,7 +128,7 @@ impl KeyLifecycle {
         let members: Vec<Arc<Link>> =
             numbers.iter().filter_map(|index| self.links.get(*index)).collect();
         let boots = members.iter().map(|link| (link.index(), *link.boot_id())).collect();
-        let heard = self.ceremonies.open(row.request_id, boots);
+        let progress_queue = self.ceremonies.open(row.request_id, boots);
         let (out, progress) = mpsc::channel(PROGRESS_QUEUE);
         let deadline = self.config.links.dkg_timeout;
         for link in members {
@@ -136,7 +136,7 @@ impl KeyLifecycle {
         }
         self.tasks.spawn(Arc::clone(self).run_ceremony(
             Ceremony::new(row, out),
-            heard,
+            progress_queue,
             Some(deadline),
         ));
         Ok(progress)
@@ -290,7 +290,7 @@ impl KeyLifecycle {
     async fn run_ceremony(
         self: Arc<Self>,
         mut ceremony: Ceremony,
-        mut heard: mpsc::Receiver<NodeProgress>,
+        mut progress_queue: mpsc::Receiver<NodeProgress>,
         deadline: Option<Duration>,
     ) {
         let request_id = ceremony.row.request_id;
@@ -310,7 +310,7 @@ impl KeyLifecycle {
             tokio::select! {
                 () = self.stopping.cancelled() => return,
                 () = &mut end => break Err(self.timeout_failure(&ceremony)),
-                said = heard.recv() => {
+                said = progress_queue.recv() => {
                     // The key was recovered from the nodes' history in the meantime.
                     let Some((index, progress)) = said else { return };
                     if let Err(failure) = self.record_dkg_progress(&mut ceremony, index, progress).await {

@@ -76,7 +76,7 @@ impl SeenEvidence {
 fn send_to(link: &Link, evidence: &Bytes) {
     if evidence.len() <= limits::EVIDENCE {
         let evidence = evidence.clone();
-        let _unheard = link.tell(coordinator_frame::Body::Evidence(v1::Evidence { evidence }));
+        let _undelivered = link.tell(coordinator_frame::Body::Evidence(v1::Evidence { evidence }));
     }
 }
 

@@ -10,10 +10,7 @@ use std::sync::Arc;
 
 use quorate_core::id::RequestId;
 use quorate_policy::{governance::Matter, statement::SignedStatement};
-use quorate_proto::{
-    convert::reshare,
-    v1::{self, Failure, FailureCode},
-};
+use quorate_proto::v1::{self, Failure, FailureCode};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

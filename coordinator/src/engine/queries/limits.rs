@@ -20,41 +20,41 @@ use quorate_proto::{
 use super::Queries;
 use crate::{
     clock,
-    division::Weigher,
+    division::QuotaPlanner,
     error::from_store,
     store::{Case, Decision, Judgement, Record},
 };
 
 /// A ledger view that reports each limit the policy checks, with its remaining quota.
 struct RecordingLedger<'a> {
-    weigher: Weigher<'a>,
+    planner: QuotaPlanner<'a>,
     listener: &'a mpsc::Sender<(Metered, Amount)>,
 }
 
 impl LedgerView for RecordingLedger<'_> {
     fn sum(&self, scope: &ScopeKey, since_ms: u64) -> Amount {
-        self.weigher.sum(scope, since_ms)
+        self.planner.sum(scope, since_ms)
     }
 
     fn count(&self, scope: &ScopeKey, since_ms: u64) -> u64 {
-        self.weigher.count(scope, since_ms)
+        self.planner.count(scope, since_ms)
     }
 
     fn conflict(&self, raw_digest: &[u8; 32]) -> Option<[u8; 32]> {
-        self.weigher.conflict(raw_digest)
+        self.planner.conflict(raw_digest)
     }
 
     fn duplicate(&self, raw_digest: &[u8; 32], uses: &[ConflictKey]) -> Option<[u8; 32]> {
-        self.weigher.duplicate(raw_digest, uses)
+        self.planner.duplicate(raw_digest, uses)
     }
 
     fn holder(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]> {
-        self.weigher.holder(key, now_ms)
+        self.planner.holder(key, now_ms)
     }
 
     fn weigh(&self, asked: &Metered, uses: &[ConflictKey]) -> Option<Weighed> {
         // The caller may have gone away.
-        let _gone = self.listener.send((asked.clone(), self.weigher.left(asked, uses)));
+        let _gone = self.listener.send((asked.clone(), self.planner.left(asked, uses)));
         Some(Weighed::Fits)
     }
 }
@@ -73,14 +73,14 @@ impl Queries {
             return Ok(Vec::new());
         };
         let nodes = self.requests.nodes(&intake);
-        let (listener, heard) = mpsc::channel();
+        let (listener, receiver) = mpsc::channel();
         let judge = Arc::new(move |case: &Case<'_>| {
             let facts = Facts {
                 now_ms: case.now_ms,
                 first_seen_ms: Some(case.first_seen_ms),
                 frozen: false,
                 ledger: &RecordingLedger {
-                    weigher: Weigher::new(case, &nodes),
+                    planner: QuotaPlanner::new(case, &nodes),
                     listener: &listener,
                 },
                 share_of_limit: Fraction::WHOLE,
@@ -92,7 +92,7 @@ impl Queries {
         });
         self.store.weigh(record.id, judge, clock::now_ms()).await.map_err(from_store)?;
         // Several rules may have the same limit.
-        let distinct = heard.try_iter().map(|it| ((it.0.meter.clone(), it.0.limit), it));
+        let distinct = receiver.try_iter().map(|it| ((it.0.meter.clone(), it.0.limit), it));
         Ok(BTreeMap::from_iter(distinct).into_values().collect())
     }
 }

@@ -48,7 +48,7 @@ impl Queries {
     /// Runs one batch and returns whether more work may remain. Does nothing while the clock is not
     /// trusted.
     async fn archive_batch(&self, archive: &Archive) -> Result<bool, StoreError> {
-        if clock::believed().is_err()
+        if clock::check_trusted().is_err()
             || !self.store.leads()
             || !self.audit.events_are_copied().await
         {

@@ -11,8 +11,9 @@ use crate::{
     error::from_store,
     store::{
         RequestId,
-        transfers::{PageBounds, TransferFilter, TransferPage, TransferRecord, TransferStore},
+        transfers::{PageBounds, TransferFilter, TransferPage, TransferStore},
     },
+    transfer_machine::TransferRecord,
 };
 
 /// Time after a poll for which its instance keeps the relayer's lease.

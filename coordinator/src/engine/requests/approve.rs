@@ -20,7 +20,8 @@ use crate::{
     engine::governance::{decode_statement, verify_statement},
     error::from_store,
     state::{Event, State},
-    store::{Move, NewApproval, Record, RequestId, StoreError, transfers::kind_of},
+    store::{Move, NewApproval, Record, RequestId, StoreError},
+    transfer_machine::kind_of,
 };
 
 /// Maximum clock skew of a statement's signer, in milliseconds; the same as for initiators.

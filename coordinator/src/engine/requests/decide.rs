@@ -17,11 +17,8 @@ use crate::{
     intake::{self, Intake, Stage},
     keys::Key,
     state::State,
-    store::{
-        Decided, Judge, Reach, Record, RequestId, StoreError,
-        bookings::Plan,
-        transfers::{is_being_closed, kind_of},
-    },
+    store::{Decided, Judge, Reach, Record, RequestId, StoreError, bookings::Plan},
+    transfer_machine::{is_being_closed, kind_of},
 };
 
 /// The inputs for signing an approved request.

@@ -7,10 +7,8 @@ use crate::{
     clock,
     engine::deadlines::Wake,
     state::{Event, State},
-    store::{
-        Move, Record, RequestId, StoreError,
-        transfers::{is_being_closed, is_ready},
-    },
+    store::{Move, Record, RequestId, StoreError},
+    transfer_machine::{is_being_closed, is_ready},
 };
 
 /// Interval for evaluating a request that only waits for time, such as a full limit window or a

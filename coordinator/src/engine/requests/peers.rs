@@ -10,7 +10,8 @@ use crate::{
     engine::deadlines::Wake,
     error::from_store,
     state::State,
-    store::{RequestId, StoreError, transfers::is_ready},
+    store::{RequestId, StoreError},
+    transfer_machine::is_ready,
 };
 
 /// Delay before checking a request that another coordinator is signing, in milliseconds.

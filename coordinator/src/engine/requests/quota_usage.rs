@@ -15,7 +15,7 @@ use quorate_proto::v1::{self, FailureCode, coordinator_frame, node_frame};
 use super::Requests;
 use crate::{
     links::{CallError, Link},
-    signing::meter_to_wire,
+    signing::counter_to_wire,
     store::bookings::Told,
 };
 
@@ -69,7 +69,7 @@ impl Requests {
         counters: &[Meter],
     ) -> bool {
         for counters in counters.chunks(MAX_COUNTERS) {
-            let query = v1::RoomQuery { meters: counters.iter().map(meter_to_wire).collect() };
+            let query = v1::RoomQuery { meters: counters.iter().map(counter_to_wire).collect() };
             let body = coordinator_frame::Body::RoomQuery(query);
             let usage = match link.call(body, self.config.signing.answer_timeout).await {
                 Ok(node_frame::Body::Booked(booked)) => {

@@ -98,7 +98,7 @@ impl Requests {
         let id = RequestId::from_bytes(subject.id());
         let asked = links.iter().map(|link| async move {
             let sharing = sharing_to_wire(sharing_of(&key.package));
-            (link, link.waive(subject, sharing, NODE_TIMEOUT).await)
+            (link, link.request_non_signing_commitment(subject, sharing, NODE_TIMEOUT).await)
         });
         // A node without the key objects to the end of a round only if it may have signed in it.
         let objects = |link: &Link, cause| {

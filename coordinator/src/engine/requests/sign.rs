@@ -25,7 +25,8 @@ use crate::{
     intake::{Intake, Stage},
     signing::{MissingProofs, Observations, Signed, SigningFailure, SigningJob},
     state::{Event, State},
-    store::{Decision, Move, Record, RequestId, transfers::is_being_closed},
+    store::{Decision, Move, Record, RequestId},
+    transfer_machine::is_being_closed,
 };
 
 /// Maximum immediate re-divisions of a request before it backs off.
@@ -128,7 +129,7 @@ impl Requests {
         let Some(mut record) = self.peek(id) else {
             return AttemptOutcome::Ended;
         };
-        if let Err(failure) = clock::believed() {
+        if let Err(failure) = clock::check_trusted() {
             return self.retry_or_expire(&record, failure).await;
         }
         let intake = match signing_plan.as_mut().and_then(|it| it.intake.take()) {
@@ -179,7 +180,7 @@ impl Requests {
             replaced: statements.replaced,
             approved: signing_plan.approved,
             plan: signing_plan.plan,
-            vouchers: BTreeMap::new(),
+            reservation_proofs: BTreeMap::new(),
             turn,
             leads: self.store.leads(),
             is_retry: self.live().get(&id).is_some_and(|live| live.tries > 0),
@@ -268,7 +269,7 @@ impl Requests {
         avoid: &mut BTreeSet<u16>,
     ) -> Result<Signed, SignError> {
         let begun = Instant::now();
-        job.vouchers = match self.signing.collect_reservation_proofs(job).await {
+        job.reservation_proofs = match self.signing.collect_reservation_proofs(job).await {
             Ok(proofs) => proofs,
             Err(missing) => return Err(self.on_missing_proofs(job, avoid, missing).await),
         };

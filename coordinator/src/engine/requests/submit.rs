@@ -107,7 +107,7 @@ impl Requests {
                 Failure::new(v1::FailureCode::Unavailable, "the coordinator is shutting down");
             return Err(failure.hint("send the same bytes again in a moment"));
         }
-        clock::believed()
+        clock::check_trusted()
     }
 
     /// Returns the status of an earlier submission of exactly these bytes, if any.

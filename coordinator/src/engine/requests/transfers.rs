@@ -27,9 +27,8 @@ use crate::{
     error::{SubmitError, from_store},
     intake::{Intake, TOO_FEW_HOLDERS},
     state::State,
-    store::{
-        Case, Decided, Decision, Judge, Judgement, RequestId, StoreError, transfers::is_ready,
-    },
+    store::{Case, Decided, Decision, Judge, Judgement, RequestId, StoreError},
+    transfer_machine::is_ready,
 };
 
 pub(super) mod announce;

@@ -55,7 +55,7 @@ impl Supervisor {
         if let Some(files) = config.http_files() {
             host::certificate(scrape, "http", &files.cert);
         }
-        host::clock(scrape, clock::believed().is_ok());
+        host::clock(scrape, clock::check_trusted().is_ok());
         let (policy, freeze) = (self.governance.policy_state(), self.governance.freeze_state());
         host::decisions(scrape, &policy, freeze.frozen, self.governance.suspended().len());
         self.store.report(scrape);
@@ -71,13 +71,13 @@ impl Supervisor {
     fn report_nodes(&self, scrape: &mut Scrape) {
         let nodes: Vec<u16> = self.links.members().map(|index| index.get()).collect();
         record::report(scrape, self.audit.recorder(), &nodes);
-        let convicts = self.signing.blamed_nodes();
+        let blamed = self.signing.blamed_nodes();
         for &node in &nodes {
             let (number, link) = (node.to_string(), self.links.get(node));
             let labels = [("node", number.as_str())];
             scrape.put(&CONNECTED, &labels, link.is_some());
             scrape.put(&DRAINED, &labels, self.signing.is_drained(node));
-            host::conviction(scrape, node, convicts.contains(&node));
+            host::conviction(scrape, node, blamed.contains(&node));
             self.requests.report_signer_results(scrape, node);
             let Some(link) = link else { continue };
             scrape.put(&VERSION, &labels, link.version());

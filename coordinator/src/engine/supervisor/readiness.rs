@@ -133,7 +133,7 @@ impl Supervisor {
 
     /// Everything that blocks all payments.
     pub(super) fn payment_blockers(&self) -> Vec<PaymentBlocker> {
-        let trusts_clock = clock::believed().is_ok();
+        let trusts_clock = clock::check_trusted().is_ok();
         let frozen = self.governance.freeze_state().frozen;
         let is_full = self.requests.is_full();
         let checks = [

@@ -143,13 +143,13 @@ async fn list(call: Call) -> Result<OrderPage, Problem> {
     orders.retain(|order| first.is_none_or(|first| place(order)[..] <= first[..]));
     orders.sort_by_cached_key(|order| Reverse(place(order)));
     let mut page = OrderPage { items: Vec::new(), next_cursor: None };
-    let mut room = LIST_BYTES / 2;
+    let mut bytes_left = LIST_BYTES / 2;
     for order in orders {
-        if page.items.len() == length || room == 0 {
+        if page.items.len() == length || bytes_left == 0 {
             page.next_cursor = Some(hex::encode(place(&order)));
             break;
         }
-        room = room.saturating_sub(order.encoded_len());
+        bytes_left = bytes_left.saturating_sub(order.encoded_len());
         page.items.push(order.into());
     }
     Ok(page)

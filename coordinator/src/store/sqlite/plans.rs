@@ -3,7 +3,7 @@
 use rusqlite::{Connection, params_from_iter, types::Null};
 
 use super::connect;
-use crate::store::steps::{archive, lifecycle, pages, trail};
+use crate::store::steps::{archive, event_table, lifecycle, pages};
 
 fn plan(db: &Connection, sql: &str) -> Vec<String> {
     let mut statement = db.prepare(&format!("EXPLAIN QUERY PLAN {sql}")).unwrap();
@@ -30,7 +30,8 @@ fn no_list_reads_or_sorts_a_whole_table() {
     let mut statements: Vec<String> =
         ways.map(|(wallet, state)| pages::statement(wallet, state)).into();
     statements.extend(
-        [lifecycle::ORDERS, trail::ROWS, archive::ENDED, archive::FORGOTTEN].map(str::to_owned),
+        [lifecycle::ORDERS, event_table::ROWS, archive::ENDED, archive::FORGOTTEN]
+            .map(str::to_owned),
     );
     for sql in statements {
         let plan = plan(&db, &sql);

@@ -11,9 +11,9 @@ use quorate_policy::{
 use serde_json::json;
 
 use super::{
-    Database, Kind, Record, RequestId, StoreError, params,
+    Database, Kind, Record, RequestId, StoreError, event_table, params,
     requests::{delete, load, was_frozen_out},
-    to_sql, trail,
+    to_sql,
 };
 
 /// Selects finished requests, oldest first, except those awaiting a refund and open transfers.
@@ -36,14 +36,14 @@ pub(super) fn ended(
     limit: u32,
     bytes: usize,
 ) -> Result<Vec<Record>, StoreError> {
-    let (mut found, mut room) = (Vec::new(), bytes);
+    let (mut found, mut bytes_left) = (Vec::new(), bytes);
     for mut row in db.rows(ENDED, params![to_sql(before_ms)?, limit])? {
         let record = load(db, row.take(0)?)?;
         let size = record.status.encoded_len();
-        if size > room && !found.is_empty() {
+        if size > bytes_left && !found.is_empty() {
             break;
         }
-        room = room.saturating_sub(size);
+        bytes_left = bytes_left.saturating_sub(size);
         found.push(record);
     }
     Ok(found)
@@ -72,7 +72,7 @@ pub(super) fn archive(
         archived = archived.saturating_add(1);
     }
     if archived > 0 {
-        trail::append(db, "archive", None, &json!({ "requests": archived }), now_ms)?;
+        event_table::append(db, "archive", None, &json!({ "requests": archived }), now_ms)?;
     }
     Ok(archived)
 }

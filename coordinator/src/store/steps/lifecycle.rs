@@ -4,7 +4,7 @@ use prost::{Message as _, bytes::Bytes};
 use quorate_proto::v1;
 use serde_json::json;
 
-use super::{Database, Row, params, to_sql, trail};
+use super::{Database, Row, event_table, params, to_sql};
 use crate::store::{KeyOrderRow, SharingRow, StoreError};
 
 pub(super) fn put_order(db: &dyn Database, row: &KeyOrderRow) -> Result<(), StoreError> {
@@ -38,7 +38,7 @@ pub(super) fn put_order(db: &dyn Database, row: &KeyOrderRow) -> Result<(), Stor
         "state": status.state,
         "lines": status.lines,
     });
-    trail::append(db, "key-order", None, &detail, status.updated_ms)
+    event_table::append(db, "key-order", None, &detail, status.updated_ms)
 }
 
 /// Selects key operations, newest first.
@@ -76,7 +76,7 @@ pub(super) fn add_sharing(db: &dyn Database, row: &SharingRow) -> Result<(), Sto
     }
     let detail =
         json!({ "key": hex::encode(row.key_id), "epoch": row.epoch, "attempt": row.attempt });
-    trail::append(db, "key-resharing", None, &detail, row.at_ms)
+    event_table::append(db, "key-resharing", None, &detail, row.at_ms)
 }
 
 pub(super) fn sharings(db: &dyn Database) -> Result<Vec<SharingRow>, StoreError> {
@@ -111,7 +111,7 @@ pub(super) fn set_drained(
         return Ok(());
     }
     let kind = if drained { "node-drained" } else { "node-resumed" };
-    trail::append(db, kind, None, &json!({ "node": node }), now_ms)
+    event_table::append(db, kind, None, &json!({ "node": node }), now_ms)
 }
 
 pub(super) fn drained(db: &dyn Database) -> Result<Vec<u16>, StoreError> {

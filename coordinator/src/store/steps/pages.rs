@@ -88,15 +88,15 @@ fn count(limit: u32) -> usize {
 
 pub(super) fn page(db: &dyn Database, query: &Query) -> Result<Page, StoreError> {
     let mut page = Page::default();
-    let (mut room, mut last) = (query.bytes, None);
+    let (mut bytes_left, mut last) = (query.bytes, None);
     walk(db, query, |record, place| {
         let size = record.status.encoded_len();
-        let too_large = last.is_some() && size > room;
+        let too_large = last.is_some() && size > bytes_left;
         if too_large || page.requests.len() >= count(query.limit) {
             page.next = last;
             return Ok(false);
         }
-        room = room.saturating_sub(size);
+        bytes_left = bytes_left.saturating_sub(size);
         last = Some(place);
         page.requests.push(record.status);
         Ok(true)

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use serde_json::json;
 
 use super::{
-    Database, Record, RequestId, StoreError, bookings, exists, ledger, params, requests, to_sql,
-    trail, transfers,
+    Database, Record, RequestId, StoreError, event_table, exists, ledger, params, requests,
+    reservations, to_sql, transfers,
 };
-use crate::{state::State, store::transfers::payload_of};
+use crate::{state::State, transfer_machine::payload_of};
 
 /// Time for which nodes remember a finished request, in milliseconds: one day. Afterwards they can
 /// make no statement about it.
@@ -22,11 +22,11 @@ pub(super) fn on_move(
     now_ms: u64,
 ) -> Result<(), StoreError> {
     match (before, record.state) {
-        (_, State::Released) => bookings::settle(db, record.id),
+        (_, State::Released) => reservations::settle(db, record.id),
         // No node has been asked, so none has reserved or signed anything.
         (State::Reserved, state) if state.is_final() => {
             ledger::undo(db, record.id)?;
-            bookings::unbook(db, record.id, None)?;
+            reservations::unreserve(db, record.id, None)?;
             record.status.booked_until_ms = 0;
             Ok(())
         }
@@ -43,36 +43,36 @@ pub(super) fn on_move(
     }
 }
 
-pub(super) fn owed(db: &dyn Database, now_ms: u64) -> Result<Vec<RequestId>, StoreError> {
+pub(super) fn outstanding(db: &dyn Database, now_ms: u64) -> Result<Vec<RequestId>, StoreError> {
     let rows = db.rows("SELECT request FROM owed WHERE until_ms > ?", params![to_sql(now_ms)?])?;
     rows.into_iter().map(|mut row| row.take(0)).collect()
 }
 
-fn is_owed(db: &dyn Database, id: RequestId) -> Result<bool, StoreError> {
+fn is_outstanding(db: &dyn Database, id: RequestId) -> Result<bool, StoreError> {
     exists(db, "SELECT 1 FROM owed WHERE request = ?", params![id.as_bytes()])
 }
 
 /// Ends the wait for a request's refund.
 fn close(db: &dyn Database, id: RequestId) -> Result<(), StoreError> {
     db.change("DELETE FROM owed WHERE request = ?", params![id.as_bytes()])?;
-    bookings::settle(db, id)
+    reservations::settle(db, id)
 }
 
-pub(super) fn give_back(
+pub(super) fn refund(
     db: &dyn Database,
     id: RequestId,
     kept: &BTreeMap<u16, u64>,
     now_ms: u64,
 ) -> Result<bool, StoreError> {
-    if !is_owed(db, id)? {
+    if !is_outstanding(db, id)? {
         return Ok(true);
     }
     ledger::undo(db, id)?;
     let mut free: Vec<u16> =
         kept.iter().filter(|(_, until_ms)| **until_ms == 0).map(|(node, _)| *node).collect();
     free.push(crate::store::bookings::EVERYBODY);
-    bookings::unbook(db, id, Some(&free))?;
-    let missing = bookings::nodes(db, id)?.into_iter().any(|node| !kept.contains_key(&node));
+    reservations::unreserve(db, id, Some(&free))?;
+    let missing = reservations::nodes(db, id)?.into_iter().any(|node| !kept.contains_key(&node));
     let mut record = requests::load(db, id)?;
     if !missing {
         record.status.booked_until_ms = kept.values().copied().max().unwrap_or_default();
@@ -80,16 +80,16 @@ pub(super) fn give_back(
     }
     requests::save(db, &mut record, now_ms)?;
     let detail = json!({ "nodes": kept, "complete": !missing });
-    trail::append(db, "give-back", Some(id), &detail, now_ms)?;
+    event_table::append(db, "give-back", Some(id), &detail, now_ms)?;
     let payload = payload_of(&record.status.signed_intent);
     transfers::on_request_changed(db, &record, payload.as_ref(), now_ms)?;
     Ok(!missing)
 }
 
-pub(super) fn keep(db: &dyn Database, id: RequestId, now_ms: u64) -> Result<(), StoreError> {
-    if !is_owed(db, id)? {
+pub(super) fn forfeit(db: &dyn Database, id: RequestId, now_ms: u64) -> Result<(), StoreError> {
+    if !is_outstanding(db, id)? {
         return Ok(());
     }
     close(db, id)?;
-    trail::append(db, "keep", Some(id), &json!({}), now_ms)
+    event_table::append(db, "keep", Some(id), &json!({}), now_ms)
 }

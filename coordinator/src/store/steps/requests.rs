@@ -13,9 +13,9 @@ use serde_json::{Value, json};
 
 use super::{
     Database, Decided, Divided, Judge, Judgement, Move, NewApproval, NewRequest, Reach, Record,
-    RequestId, StoreError, bookings, conflicts, debit_versions, exists, hashes,
+    RequestId, StoreError, conflicts, debit_versions, event_table, exists, hashes,
     ledger::{self, Findings, View},
-    ownership, params, refunds, sql, to_sql, trail,
+    ownership, params, refunds, reservations, sql, to_sql,
     transfers::{self, admission, stopping},
 };
 use crate::{
@@ -23,8 +23,8 @@ use crate::{
     store::{
         Case, Decision,
         bookings::{Books, Plan},
-        transfers::{describe_needs, is_being_closed, payload_of},
     },
+    transfer_machine::{describe_needs, is_being_closed, payload_of},
 };
 
 /// Maximum number of votes per request: far above any quorum, but a bound on flooding.
@@ -92,7 +92,7 @@ pub(in crate::store) fn submit(
         return Ok(refused(row.record, reasons.to_vec()));
     }
     let detail = submission_detail(new, payload, &verdict.0.decision);
-    trail::append(db, "submit", Some(new.id), &detail, now_ms)?;
+    event_table::append(db, "submit", Some(new.id), &detail, now_ms)?;
     if let Some(payload) = payload {
         admission::insert(db, &row.record, payload, amount_text)?;
     }
@@ -199,7 +199,7 @@ pub(super) fn advance(db: &dyn Database, id: RequestId, step: Move) -> Result<Re
         record.status.timings_us.extend(release.timings_us);
     }
     save(db, &mut record, step.now_ms)?;
-    trail::append(db, step.event.as_str(), Some(id), &detail, step.now_ms)?;
+    event_table::append(db, step.event.as_str(), Some(id), &detail, step.now_ms)?;
     // The payment index adds the hashes of raw requests, so that their release does not wait.
     let released = signed.filter(|_| next == State::Released && payload.is_some());
     match (released.and_then(|it| hashes::of(it.intent(), &record.status.signed_tx)), payload) {
@@ -236,7 +236,7 @@ fn ask(
     approvals: &[Bytes],
     is_reserved: bool,
 ) -> Result<(Judgement, Findings), StoreError> {
-    let books: &dyn Books = if is_reserved { &bookings::NoReservations } else { &view };
+    let books: &dyn Books = if is_reserved { &reservations::NoReservations } else { &view };
     let judgement = judge(&Case { now_ms, first_seen_ms, approvals, ledger: &view, books });
     Ok((judgement, view.finish()?))
 }
@@ -277,9 +277,9 @@ pub(super) fn divide(
     if approved {
         if found == State::Reserved {
             // No node has been asked yet, so none holds the reservations of the earlier plan.
-            bookings::unbook(db, id, None)?;
+            reservations::unreserve(db, id, None)?;
         }
-        bookings::book(db, id, &plan, now_ms)?;
+        reservations::reserve(db, id, &plan, now_ms)?;
         let until_ms = plan.until_ms(now_ms);
         if until_ms > record.status.booked_until_ms {
             record.status.booked_until_ms = until_ms;
@@ -345,7 +345,7 @@ fn settle(
                 debit_versions::record(db, record.id, version, now_ms)?;
             }
             ledger::hold(db, record.id, &conflicts, plan.version, record.expires_ms)?;
-            bookings::book(db, record.id, &plan, now_ms)?;
+            reservations::reserve(db, record.id, &plan, now_ms)?;
             record.status.booked_until_ms = plan.until_ms(now_ms);
             step(db, record, Event::Reserve, &json!({ "debits": debits.len() }), now_ms)?;
             if reach == Reach::Sign {
@@ -371,7 +371,7 @@ fn step(
 ) -> Result<(), StoreError> {
     let found = record.state;
     record.state = found.after(event).ok_or(StoreError::WrongState { found })?;
-    trail::append(db, event.as_str(), Some(record.id), detail, now_ms)
+    event_table::append(db, event.as_str(), Some(record.id), detail, now_ms)
 }
 
 fn blank(new: &NewRequest, now_ms: u64) -> Record {
@@ -515,7 +515,7 @@ fn add_approval(
     record.approvals.push(approval.statement.clone());
     record.status.approvals.push(approval.info.clone());
     let detail = json!({ "person": approval.info.person, "decision": approval.info.decision });
-    trail::append(db, "vote", Some(record.id), &detail, now_ms)?;
+    event_table::append(db, "vote", Some(record.id), &detail, now_ms)?;
     Ok(true)
 }
 
@@ -539,7 +539,7 @@ pub(super) fn add_receipt(
         params![id.as_bytes(), node, receipt.as_ref()],
     )?;
     if added == 1 {
-        trail::append(db, "receipt", Some(id), &json!({ "node": node }), now_ms)?;
+        event_table::append(db, "receipt", Some(id), &json!({ "node": node }), now_ms)?;
     }
     Ok(())
 }

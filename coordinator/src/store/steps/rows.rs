@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::{
     Database, EvidenceRow, FailedSet, KeyRow, KeyStep, OrderRow, PolicyRow, RequestId, Row,
-    StoreError, params, to_sql, trail,
+    StoreError, event_table, params, to_sql,
 };
 use crate::store::KeyStage;
 
@@ -21,7 +21,7 @@ pub(super) fn begin(db: &dyn Database, now_ms: u64) -> Result<u64, StoreError> {
         params![],
     )?;
     let count = row.ok_or(StoreError::NotFound)?.count(0)?;
-    trail::append(db, "start", None, &json!({ "count": count }), now_ms)?;
+    event_table::append(db, "start", None, &json!({ "count": count }), now_ms)?;
     Ok(count)
 }
 
@@ -73,7 +73,7 @@ pub(super) fn add_policy(
     if address_kind.is_none() {
         db.run("DELETE FROM meter")?;
     }
-    trail::append(db, "policy", None, &detail, row.installed_ms)
+    event_table::append(db, "policy", None, &detail, row.installed_ms)
 }
 
 pub(super) fn node_sets(
@@ -128,7 +128,7 @@ pub(super) fn add_order(db: &dyn Database, row: OrderRow, kind: &str) -> Result<
         "INSERT INTO person_order (accepted_ms, body, state) VALUES (?, ?, ?)",
         params![to_sql(row.accepted_ms)?, body, row.state.as_ref()],
     )?;
-    trail::append(db, kind, None, &json!({ "statements": count }), row.accepted_ms)
+    event_table::append(db, kind, None, &json!({ "statements": count }), row.accepted_ms)
 }
 
 pub(super) fn orders(db: &dyn Database) -> Result<Vec<OrderRow>, StoreError> {
@@ -177,7 +177,7 @@ pub(super) fn add_key(db: &dyn Database, row: &KeyRow) -> Result<(), StoreError>
         ],
     )?;
     let detail = json!({ "generation": hex::encode(row.request_id), "name": row.name, "scheme": row.scheme, "nodes": row.nodes, "imported": row.imported });
-    trail::append(db, "key-start", None, &detail, row.created_ms)
+    event_table::append(db, "key-start", None, &detail, row.created_ms)
 }
 
 pub(super) fn step_key(
@@ -216,7 +216,7 @@ pub(super) fn step_key(
         }
         KeyStep::Abort | KeyStep::Resume => {}
     }
-    trail::append(db, kind, None, &json!({ "generation": hex::encode(request_id) }), now_ms)?;
+    event_table::append(db, kind, None, &json!({ "generation": hex::encode(request_id) }), now_ms)?;
     let row = db.row(&format!("{GENERATIONS} WHERE request_id = ?"), params![request_id])?;
     key(db, row.ok_or(StoreError::NotFound)?)
 }
@@ -267,7 +267,7 @@ pub(super) fn count_failure(
     let failures = row.ok_or(StoreError::NotFound)?.take(0)?;
     let detail =
         json!({ "what": "signature does not verify", "nodes": signers, "times": failures });
-    trail::append(db, "alert", request, &detail, now_ms)?;
+    event_table::append(db, "alert", request, &detail, now_ms)?;
     Ok(failures)
 }
 
@@ -299,7 +299,7 @@ pub(super) fn add_evidence(db: &dyn Database, row: &EvidenceRow) -> Result<(), S
     )?;
     let detail =
         json!({ "node": row.node, "fault": row.fault, "transferable": !row.evidence.is_empty() });
-    trail::append(db, "alert", row.request, &detail, row.at_ms)
+    event_table::append(db, "alert", row.request, &detail, row.at_ms)
 }
 
 pub(super) fn evidence(db: &dyn Database) -> Result<Vec<EvidenceRow>, StoreError> {

@@ -6,7 +6,7 @@ use quorate_policy::{
 };
 use serde_json::json;
 
-use super::{Database, StoreError, params, to_sql, trail};
+use super::{Database, StoreError, event_table, params, to_sql};
 
 /// See [`Store::advance_sign_count`](super::Store::advance_sign_count).
 pub(super) fn advance(
@@ -32,7 +32,7 @@ pub(super) fn advance(
                 return Ok(true);
             }
             let detail = json!({ "key": key, "count": count, "highest": highest });
-            trail::append(db, "sign-count-behind", None, &detail, now_ms)?;
+            event_table::append(db, "sign-count-behind", None, &detail, now_ms)?;
             // Accept a quorum's statement anyway. Refusing it would stop the owner from replacing
             // the passkey, but not a clone, which can backdate the statement.
             return Ok(issued_ms.is_some());

@@ -130,7 +130,7 @@ impl Ceremony {
     /// Sends progress to the caller, without waiting if it does not read.
     pub(super) fn report(&self, mut progress: v1::DkgProgress) {
         progress.request_id = Bytes::copy_from_slice(&self.row.request_id);
-        let _unheard = self.out.try_send(progress);
+        let _undelivered = self.out.try_send(progress);
     }
 
     /// Returns the package that a threshold of nodes reports for the certified key.

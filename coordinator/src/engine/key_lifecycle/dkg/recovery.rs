@@ -49,10 +49,14 @@ impl KeyLifecycle {
 
     /// Waits for the missing messages of a generation that is no longer running on the nodes.
     fn complete(self: &Arc<Self>, row: KeyRow) {
-        let heard = self.ceremonies.open(row.request_id, BTreeMap::new());
+        let progress_queue = self.ceremonies.open(row.request_id, BTreeMap::new());
         // There is no caller to inform; `ListKeys` shows the result.
         let (out, _) = mpsc::channel(1);
-        self.tasks.spawn(Arc::clone(self).run_ceremony(Ceremony::new(row, out), heard, None));
+        self.tasks.spawn(Arc::clone(self).run_ceremony(
+            Ceremony::new(row, out),
+            progress_queue,
+            None,
+        ));
     }
 
     /// Aborts the generations whose session on this node is lost, because the node is still

@@ -151,7 +151,7 @@ impl KeyLifecycle {
     ) -> AttemptResult {
         let name = key.id();
         let place = (request.epoch(), request.attempt());
-        let (sender, mut heard) = mpsc::channel(PROGRESS_QUEUE);
+        let (sender, mut progress_queue) = mpsc::channel(PROGRESS_QUEUE);
         let numbers = self.numbers(&request.participants());
         let listener = Listener {
             place,
@@ -176,10 +176,10 @@ impl KeyLifecycle {
         for number in numbers {
             self.start_at(number, id, authority, key, request);
         }
-        let ended = self.await_attempt(id, &mut running, &mut heard, stop).await;
+        let ended = self.await_attempt(id, &mut running, &mut progress_queue, stop).await;
         self.listeners().remove(&name);
-        heard.close();
-        while let Ok((number, progress)) = heard.try_recv() {
+        progress_queue.close();
+        while let Ok((number, progress)) = progress_queue.try_recv() {
             self.accept_stray_certificate(number, progress.certificate);
         }
         if !matches!(ended, Ok(Ok(())) | Err(None)) {
@@ -224,10 +224,10 @@ impl KeyLifecycle {
             .get(&name)
             .filter(|listener| listener.is_for(place, link.index()))
             .map(|listener| listener.sender.clone());
-        let heard = (link.index(), progress);
+        let node_progress = (link.index(), progress);
         let sent = match sender {
-            Some(sender) => sender.try_send(heard),
-            None => Err(TrySendError::Closed(heard)),
+            Some(sender) => sender.try_send(node_progress),
+            None => Err(TrySendError::Closed(node_progress)),
         };
         match sent {
             Ok(()) => {}
@@ -348,7 +348,7 @@ impl KeyLifecycle {
         self: &Arc<Self>,
         id: &OperationId,
         running: &mut RunningAttempt,
-        heard: &mut mpsc::Receiver<NodeProgress>,
+        progress_queue: &mut mpsc::Receiver<NodeProgress>,
         stop: &CancellationToken,
     ) -> AttemptResult {
         let end = tokio::time::sleep(self.config.links.dkg_timeout);
@@ -366,7 +366,7 @@ impl KeyLifecycle {
                 () = self.stopping.cancelled() => return Err(None),
                 () = stop.cancelled() => return Err(Some(cancelled())),
                 () = &mut end => return Ok(Err(timeout_failure(running))),
-                Some((number, progress)) = heard.recv() => {
+                Some((number, progress)) = progress_queue.recv() => {
                     if let Err(failure) = self.record_reshare_progress(id, running, number, progress).await {
                         return Ok(Err(failure));
                     }
@@ -491,7 +491,7 @@ impl KeyLifecycle {
             async move {
                 let body = coordinator_frame::Body::StopReshare(stop);
                 // A node that misses this aborts at its own timeout.
-                let _unheard = link.call(body, STOP_TIMEOUT).await;
+                let _undelivered = link.call(body, STOP_TIMEOUT).await;
             }
         });
         join_all(calls).await;

@@ -329,8 +329,8 @@ impl KeyLifecycle {
         let mut claims: Vec<u32> = links.filter_map(|link| link.of_key(name, signed)).collect();
         claims.sort_unstable_by(|left, right| right.cmp(left));
         let needed = usize::from(key.package.params().threshold());
-        let believed = claims.get(needed.saturating_sub(1)).copied();
-        own.max(believed.map_or(0, |attempt| attempt.saturating_add(1)))
+        let trusted = claims.get(needed.saturating_sub(1)).copied();
+        own.max(trusted.map_or(0, |attempt| attempt.saturating_add(1)))
     }
 
     /// Waits until the members acknowledge the certificate and new members have caught up on past

@@ -16,10 +16,8 @@ use tokio::{
 use crate::{
     clock,
     engine::requests::Requests,
-    store::{
-        RequestId, StoreError,
-        transfers::{OpenCount, TransferState},
-    },
+    store::{RequestId, StoreError, transfers::OpenCount},
+    transfer_machine::TransferState,
 };
 
 /// Interval for updating the metrics, and for finding changes of which no notification came.

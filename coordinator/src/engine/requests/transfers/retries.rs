@@ -10,7 +10,7 @@ use quorate_proto::{
     versions,
 };
 
-use crate::{engine::requests::Requests, store::transfers::TransferRecord};
+use crate::{engine::requests::Requests, transfer_machine::TransferRecord};
 
 impl Requests {
     /// Returns the conflict key of a transfer's current round. Returns `None`, so that clients send

@@ -14,7 +14,7 @@ use crate::store::{
     runner::Runner,
     search::{Indexed, KeyFinder},
     sql::{Database, params},
-    steps::{hashes, pages::bound, trail},
+    steps::{event_table, hashes, pages::bound},
 };
 
 /// With more unread events than this, indexing restarts at the newest request, so that searches do
@@ -65,7 +65,7 @@ pub(in crate::store) async fn step(
 fn gather(db: &dyn Database, keys: &KeyFinder) -> Result<Batch, StoreError> {
     insist_on_indexes(db)?;
     let before = mark(db)?;
-    let (cut, _) = trail::cut_at(db)?;
+    let (cut, _) = event_table::cut_at(db)?;
     let last = db.row("SELECT seq FROM event ORDER BY seq DESC LIMIT 1", params![])?;
     let last = last.map_or(Ok(cut), |mut row| row.take(0))?;
     let mut gatherer = Gatherer::new(db, keys);

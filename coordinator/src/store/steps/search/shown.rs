@@ -38,11 +38,12 @@ pub(super) fn payments(
     for mut row in rows(db, PAYMENTS, places)? {
         known.insert(row.count(0)?, (row.count(1)?, payment(row)?));
     }
-    let (mut taken, mut room) = (Vec::new(), TRANSFERS);
+    let (mut taken, mut transfers_left) = (Vec::new(), TRANSFERS);
     for place in places {
         taken.push(*place);
-        room = room.saturating_sub(known.get(&place.number).map_or(0, |(count, _)| *count));
-        if room == 0 {
+        transfers_left =
+            transfers_left.saturating_sub(known.get(&place.number).map_or(0, |(count, _)| *count));
+        if transfers_left == 0 {
             break;
         }
     }

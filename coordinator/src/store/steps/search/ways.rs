@@ -10,12 +10,14 @@ use quorate_policy::{
 };
 
 use super::condition::{Condition, Rows, Sql};
-use crate::store::{
-    StoreError,
-    search::{Search, terms},
-    sql::{Database, Value, params},
-    steps::{exists, hashes, pages},
-    transfers::is_transaction_hash,
+use crate::{
+    store::{
+        StoreError,
+        search::{Search, terms},
+        sql::{Database, Value, params},
+        steps::{exists, hashes, pages},
+    },
+    transfer_machine::is_transaction_hash,
 };
 
 /// The shortest text that is treated as the prefix of a request id.

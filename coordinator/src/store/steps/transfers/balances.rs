@@ -4,7 +4,7 @@ use quorate_policy::internal::deposit::WalletSelector;
 use quorate_proto::v1;
 
 use super::{Database, Row, StoreError, exists, params, to_sql};
-use crate::store::{steps::pages::bound, transfers::NewReport};
+use crate::{store::steps::pages::bound, transfer_machine::NewReport};
 
 /// The most balances stored. Beyond it, those of further deposit addresses are dropped.
 const MAX_STORED: u64 = 200_000;

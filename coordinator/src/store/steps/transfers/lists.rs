@@ -11,11 +11,9 @@ use crate::{
     store::{
         sql::AsParam as _,
         steps::{hashes, pages::bound},
-        transfers::{
-            Change, OpenCount, PageBounds, TransferFilter, TransferPage, TransferRecord,
-            TransferState,
-        },
+        transfers::{Change, OpenCount, PageBounds, TransferFilter, TransferPage},
     },
+    transfer_machine::{TransferRecord, TransferState},
 };
 
 /// Selects the transfers that relayers still get at the time `?`. It matches `transfer_open`.

@@ -4,7 +4,7 @@ use prost::Message as _;
 
 use super::{Database, StoreError, change_counter, closing, params, requests, to_sql};
 use crate::{
-    store::steps::trail,
+    store::steps::event_table,
     transfer_machine::{Link, LogEntry, TransferRecord, Transition, Write},
 };
 
@@ -28,7 +28,7 @@ pub(super) fn store(
 }
 
 pub(super) fn log(db: &dyn Database, entry: &LogEntry, now_ms: u64) -> Result<(), StoreError> {
-    trail::append(db, &entry.kind, Some(entry.request), &entry.detail, now_ms)
+    event_table::append(db, &entry.kind, Some(entry.request), &entry.detail, now_ms)
 }
 
 fn save_retry(db: &dyn Database, retry: Link, now_ms: u64) -> Result<(), StoreError> {

@@ -152,7 +152,7 @@ impl TotalKey {
 
 /// Reserves quota for a request as of now. A node's earlier reservation for it moves to now and
 /// keeps the larger amount.
-pub(super) fn book(
+pub(super) fn reserve(
     db: &dyn Database,
     id: RequestId,
     plan: &Plan,
@@ -221,7 +221,7 @@ fn insert(
 }
 
 /// Removes a request's reservations at these nodes, or at all nodes for `None`.
-pub(super) fn unbook(
+pub(super) fn unreserve(
     db: &dyn Database,
     id: RequestId,
     nodes: Option<&[u16]>,
@@ -270,14 +270,14 @@ pub(super) fn nodes(db: &dyn Database, id: RequestId) -> Result<Vec<u16>, StoreE
 pub(super) fn learn(
     db: &dyn Database,
     node: u16,
-    told: &[Told],
+    reported: &[Told],
     full_before_ms: u64,
 ) -> Result<(), StoreError> {
     db.change(
         "INSERT INTO keeper (node, full_before_ms) VALUES (?, ?) ON CONFLICT (node) DO UPDATE SET full_before_ms = excluded.full_before_ms",
         params![node, to_sql(full_before_ms)?],
     )?;
-    for (meter, sums) in told {
+    for (meter, sums) in reported {
         let place = TotalKey { meter: meter.digest(), node };
         db.change(
             "DELETE FROM booked_sum WHERE meter = ? AND node = ?",
@@ -328,7 +328,7 @@ fn without(steps: &mut [(u64, Part)], entry: Entry) {
 }
 
 impl View<'_> {
-    fn read_booked(
+    fn read_reserved(
         &self,
         meter: &Meter,
         version: Option<[u8; 32]>,
@@ -351,8 +351,9 @@ impl View<'_> {
                 without(steps, own);
             }
         }
-        let keepers = self.db.rows("SELECT node, full_before_ms FROM keeper", params![])?;
-        let full_before = keepers.into_iter().map(|mut row| Ok((row.take(0)?, row.count(1)?)));
+        let quota_holders = self.db.rows("SELECT node, full_before_ms FROM keeper", params![])?;
+        let full_before =
+            quota_holders.into_iter().map(|mut row| Ok((row.take(0)?, row.count(1)?)));
         let since = self.db.row("SELECT since_ms FROM meter WHERE name = ?", params![name])?;
         Ok(Booked {
             steps,
@@ -364,7 +365,7 @@ impl View<'_> {
 
 impl Books for View<'_> {
     fn booked(&self, meter: &Meter, version: Option<[u8; 32]>, since_ms: u64) -> Booked {
-        self.or_full(self.read_booked(meter, version, since_ms), Booked::default())
+        self.or_full(self.read_reserved(meter, version, since_ms), Booked::default())
     }
 
     fn spent(&self, meter: &Meter, since_ms: u64) -> Part {

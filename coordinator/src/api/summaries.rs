@@ -18,7 +18,7 @@ impl Readings for Api {
         let calls = self.admit_caller(request.extensions())?;
         let highest = summary_version::get(request.metadata());
         let id = request_id(&request.into_inner().request_id)?;
-        let readings = calls.readings(id, highest).await?;
+        let readings = calls.summaries(id, highest).await?;
         let signed = readings.nodes().iter().filter_map(|it| it.signed.as_ref());
         let signed = signed.map(|signed| v1::SignedReading {
             text: signed.text(),

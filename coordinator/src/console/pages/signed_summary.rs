@@ -11,7 +11,7 @@ use crate::console::{
 };
 
 #[derive(Default)]
-pub(super) struct Reading {
+pub(super) struct SignedSummary {
     pub(super) verdict: Option<Mark>,
     pub(super) alert: Option<String>,
     pub(super) headlines: Vec<String>,
@@ -31,7 +31,7 @@ pub(super) struct Node {
     pub(super) signed: Option<String>,
 }
 
-impl Reading {
+impl SignedSummary {
     pub(super) fn new(t: Text, readings: &Readings) -> Self {
         let (agreeing, all, differing) =
             (readings.agreeing(), readings.nodes().len(), readings.differing());
@@ -94,7 +94,7 @@ mod tests {
             ("1 ETH to shop (0x12), on Base, fee up to 1 ETH; with data", ""),
         ] {
             let headlines = vec![format!("{large}{small}")];
-            let reading = Reading { headlines, ..Reading::default() };
+            let reading = SignedSummary { headlines, ..SignedSummary::default() };
             assert_eq!(reading.headline(" on Base, fee up to 1 ETH"), Some((large, small)));
         }
     }

@@ -75,7 +75,7 @@ async fn read(call: Call) -> Result<Readings, Problem> {
         Some(2) => SummaryVersion::V2,
         _ => SummaryVersion::V1,
     };
-    let readings = call.calls.readings(RequestId::from_bytes(call.id()?), highest).await?;
+    let readings = call.calls.summaries(RequestId::from_bytes(call.id()?), highest).await?;
     Ok(Readings {
         summary: readings.summary(),
         headlines: readings.lines().headlines().to_vec(),
