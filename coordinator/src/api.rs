@@ -9,6 +9,7 @@
 
 use std::{borrow::Borrow, future::Future, sync::Arc};
 
+use futures_util::future::BoxFuture;
 use quorate_policy::{cluster::ClusterFile, governance::Installed};
 use quorate_proto::{
     channel::{
@@ -20,7 +21,7 @@ use quorate_proto::{
 };
 use quorate_service::record::Recorder;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::sync::CancellationToken;
 use tonic::Extensions;
 
 pub(crate) use self::{
@@ -33,6 +34,7 @@ use crate::{
     config::{self, Config},
     engine::{Engine, Submitter},
     intake::limit::{Account, CallLimit},
+    tasks::Tasks,
 };
 
 pub(crate) mod addresses;
@@ -94,7 +96,7 @@ pub(crate) struct Api {
     connections: Monitor,
     calls: Arc<CallLimit>,
     watchers: Arc<Semaphore>,
-    tasks: TaskTracker,
+    tasks: Tasks,
     stopping: CancellationToken,
 }
 
@@ -103,7 +105,7 @@ impl Api {
         engine: Arc<Engine>,
         connections: Monitor,
         limits: &config::Limits,
-        tasks: TaskTracker,
+        tasks: Tasks,
         stopping: CancellationToken,
     ) -> Self {
         Self {
@@ -215,7 +217,7 @@ impl Api {
         &self,
         call: impl Future<Output = Result<T, Failure>> + Send + 'static,
     ) -> Result<T, Failure> {
-        self.run_recorded(call).await
+        self.run_recorded(Box::pin(call)).await
     }
 
     /// Like [`Self::run_to_completion`], for an error that carries more than its failure.
@@ -224,9 +226,9 @@ impl Api {
         E: From<Failure> + Borrow<Failure> + Send + 'static,
     >(
         &self,
-        call: impl Future<Output = Result<T, E>> + Send + 'static,
+        call: BoxFuture<'static, Result<T, E>>,
     ) -> Result<T, E> {
-        let ended = self.tasks.spawn(call).await;
+        let ended = self.tasks.spawn_with_output(call).await;
         let recorder = self.recorder();
         ended
             .map_err(|_| {

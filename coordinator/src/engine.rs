@@ -18,7 +18,7 @@
 use std::sync::Arc;
 
 use quorate_policy::cluster::ClusterFile;
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::sync::CancellationToken;
 
 use self::{
     audit::Audit,
@@ -40,6 +40,7 @@ use crate::{
     links::Links,
     signing::Signing,
     store::{Store, transfers::TransferStore},
+    tasks::Tasks,
 };
 
 mod audit;
@@ -83,7 +84,7 @@ impl Engine {
         cluster: ClusterFile,
         links: Arc<Links>,
         (store, transfers): (Arc<dyn Store>, TransferStore),
-        tasks: TaskTracker,
+        tasks: Tasks,
         stopping: CancellationToken,
     ) -> Result<Arc<Self>, RunError> {
         let recorder = audit::open(&config, &cluster)?;

@@ -4,8 +4,10 @@ use std::borrow::Borrow;
 
 use quorate_proto::{clock::ClockFault, internal::key_holder, v1::Failure};
 
-pub(crate) use crate::failure::{from_store, unknown};
-use crate::store::{RequestId, StoreError};
+use crate::{
+    failure::from_store,
+    store::{RequestId, StoreError},
+};
 
 /// An error that prevents a coordinator from starting, or stops it.
 #[derive(Debug, thiserror::Error)]

@@ -44,6 +44,7 @@ mod signing;
 mod skip;
 pub mod state;
 pub mod store;
+mod tasks;
 mod transfer_machine;
 
 pub use config::{Config, ConfigError};

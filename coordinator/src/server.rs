@@ -27,7 +27,7 @@ use quorate_proto::{
     },
 };
 use tokio::{net::TcpListener, sync::oneshot};
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tower::{layer::layer_fn, limit::GlobalConcurrencyLimitLayer};
 
@@ -42,6 +42,7 @@ use crate::{
     intake::unread::{Counted, Unread},
     links::{LinkService, Links},
     store::{Postgres, Sqlite, Store, transfers::TransferStore},
+    tasks::Tasks,
 };
 
 /// Maximum concurrent calls per connection. Nodes and busy backends use one connection each.
@@ -99,7 +100,7 @@ async fn serve(
     let address = listener.local_addr().map_err(listen_error)?;
     let store = open_store(&config)?;
     clock::begin(&config.store, cluster.threshold)?;
-    let (tasks, stopping) = (TaskTracker::new(), CancellationToken::new());
+    let (tasks, stopping) = (Tasks::default(), CancellationToken::new());
     tasks.spawn(clock::save_periodically(config.store.clone(), stopping.clone()));
     let (links, reports) = Links::new(cluster.cluster_id.to_string(), roster, config.links.clone());
     let mut options = acceptor::Options::coordinator(files(&config), cluster.cluster_id.clone());
@@ -237,8 +238,7 @@ async fn serve(
     stopping.cancel();
     links.close();
     server.abort();
-    tasks.close();
-    if tokio::time::timeout(CLOSING, tasks.wait()).await.is_err() {
+    if tokio::time::timeout(CLOSING, tasks.finish()).await.is_err() {
         tracing::warn!("background work did not end in time");
     }
     supervisor.close().await;

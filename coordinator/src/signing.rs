@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{FutureExt as _, future::join_all};
+use futures_util::FutureExt as _;
 use prost::bytes::Bytes;
 use quorate_core::{envelope, id::Purpose};
 use quorate_policy::{
@@ -29,13 +29,13 @@ use quorate_proto::{
     v1::{self, coordinator_frame, node_frame},
 };
 use tokio::sync::{Notify, Semaphore, futures::Notified};
-use tokio_util::task::TaskTracker;
 
 use crate::{
     config,
     keys::Key,
     links::{CallError, Link, Links},
     store::{FailedSet, RequestId, bookings::Plan},
+    tasks::{Tasks, join_all},
 };
 
 mod disputes;
@@ -227,7 +227,7 @@ pub(crate) struct Signing {
     entries: Entries,
     disputes: Disputes,
     pub(crate) dissenters: Dissenters,
-    tasks: TaskTracker,
+    tasks: Tasks,
     /// Nodes that operators have drained.
     drained: Mutex<BTreeSet<u16>>,
     /// Nodes that reported a missing certificate, each with the key.
@@ -250,7 +250,7 @@ impl Signing {
         links: Arc<Links>,
         config: config::Signing,
         start: u64,
-        tasks: TaskTracker,
+        tasks: Tasks,
     ) -> Self {
         let low_bits = u32::try_from(start & 0xFFF).unwrap_or_default();
         Self {

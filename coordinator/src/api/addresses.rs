@@ -19,7 +19,7 @@ use tonic::{Request, Response, Status};
 
 use super::{Api, Calls, lists::DEFAULT_PAGE};
 pub(crate) use crate::engine::random_nonce;
-use crate::{clock, engine::Governance};
+use crate::{clock, engine::Governance, tasks::spawn_blocking};
 
 /// Maximum page size over gRPC.
 const MAX_PAGE: u32 = 5_000;
@@ -98,7 +98,7 @@ impl Calls {
             let _held = slot;
             work()
         };
-        tokio::task::spawn_blocking(work).await.map_err(|_| failed())
+        spawn_blocking(work).await.map_err(|_| failed())
     }
 
     async fn scan<T: Send + 'static>(

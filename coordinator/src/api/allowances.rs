@@ -16,7 +16,7 @@ use quorate_proto::{
 use tonic::{Request, Response, Status};
 
 use super::{Api, Calls};
-use crate::{clock, error::from_store, intake, store::allowances::WalletAllowances};
+use crate::{clock, failure::from_store, intake, store::allowances::WalletAllowances};
 
 /// The longest report, in bytes.
 pub(crate) const MAX_REPORT: usize = 256 << 10;

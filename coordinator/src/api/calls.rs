@@ -78,7 +78,7 @@ impl Calls {
     pub(crate) async fn submit(&self, intent: Bytes) -> Result<v1::RequestStatus, SubmitError> {
         let requests = Arc::clone(&self.api.engine.requests);
         let call = async move { requests.submit(intent).await };
-        match self.api.run_recorded(call).await {
+        match self.api.run_recorded(Box::pin(call)).await {
             Ok(status) => {
                 self.log_refused_attempt(&status);
                 Ok(self.present(status).await?)

@@ -169,7 +169,7 @@ impl Calls {
                 None => Ok(queries.transfer(RequestId::from_bytes(signed.digest())).await?),
             }
         };
-        let transfer = self.api.run_recorded(call).await?;
+        let transfer = self.api.run_recorded(Box::pin(call)).await?;
         Ok(self.show_to_client(&transfer))
     }
 

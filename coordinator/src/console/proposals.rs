@@ -128,7 +128,7 @@ pub(super) async fn draft(visit: Arc<Visit>) -> Outcome {
 pub(super) async fn download(visit: Arc<Visit>) -> Outcome {
     if visit.me.suspended {
         let found = quorum::find(&visit, visit.id()?).await?;
-        found.ok_or_else(crate::error::unknown)?;
+        found.ok_or_else(crate::failure::unknown)?;
     }
     Ok(as_file(visit.calls.proposal_text(visit.id()?).await?))
 }

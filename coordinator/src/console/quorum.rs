@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     collection::{Collection, Signers, Subject},
-    error::unknown,
+    failure::unknown,
     http::Problem,
 };
 

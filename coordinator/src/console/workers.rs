@@ -3,7 +3,7 @@
 use tokio::sync::Semaphore;
 
 use super::internal;
-use crate::http::Problem;
+use crate::{http::Problem, tasks::spawn_blocking};
 
 /// The pool for work that is slow for a large policy.
 pub(super) static POLICIES: WorkerPool = WorkerPool::new(2);
@@ -28,7 +28,7 @@ impl WorkerPool {
             let _held = place;
             work()
         };
-        tokio::task::spawn_blocking(in_place).await.map_err(internal)
+        spawn_blocking(in_place).await.map_err(internal)
     }
 }
 

@@ -13,7 +13,7 @@ use tokio::sync::{
     Mutex,
     broadcast::{self, error::RecvError},
 };
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::sync::CancellationToken;
 
 use super::{released::ReleasedRequests, resources::Resources};
 use crate::{
@@ -21,6 +21,7 @@ use crate::{
     config::Config,
     links::{Links, Witnesses},
     store::Store,
+    tasks::Tasks,
 };
 
 mod cosigning;
@@ -63,7 +64,7 @@ pub(crate) struct Audit {
     store: Arc<dyn Store>,
     released: Arc<ReleasedRequests>,
     links: Arc<Links>,
-    tasks: TaskTracker,
+    tasks: Tasks,
     stopping: CancellationToken,
     recorder: Recorder,
     witnesses: Witnesses,

@@ -13,11 +13,7 @@ use super::{
     resources::Resources,
 };
 use crate::{
-    clock,
-    config::Config,
-    error::{RunError, from_store},
-    links::Links,
-    store::Store,
+    clock, config::Config, error::RunError, failure::from_store, links::Links, store::Store,
 };
 
 mod chain_support;

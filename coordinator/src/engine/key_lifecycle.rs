@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_policy::cluster::ClusterFile;
 use quorate_proto::{evidence_files::EvidenceFiles, v1};
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::sync::CancellationToken;
 
 pub(super) use self::metrics::SCHEMES;
 pub(crate) use self::operations::{Submitter, is_final};
@@ -15,6 +15,7 @@ use crate::{
     links::Links,
     signing::Signing,
     store::{Store, StoreError},
+    tasks::Tasks,
 };
 
 mod dkg;
@@ -30,7 +31,7 @@ pub(crate) struct KeyLifecycle {
     store: Arc<dyn Store>,
     links: Arc<Links>,
     signing: Arc<Signing>,
-    tasks: TaskTracker,
+    tasks: Tasks,
     stopping: CancellationToken,
     governance: Arc<Governance>,
     keys: Keys,

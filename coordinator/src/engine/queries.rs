@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     config::Config,
-    error::from_store,
+    failure::from_store,
     store::{
         EventRow, Store,
         lists::{Page, Query},

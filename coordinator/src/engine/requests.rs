@@ -16,7 +16,7 @@ use std::{
 use quorate_policy::{cluster::ClusterFile, internal::transfers::PayloadKind};
 use quorate_proto::v1::{self, Failure};
 use tokio::sync::{Notify, watch};
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::sync::CancellationToken;
 
 use self::transfers::announce::{AnnouncementState, FIRST_REPEAT_MS};
 use super::{
@@ -29,11 +29,13 @@ use super::{
 use crate::{
     clock,
     config::Config,
-    error::{RunError, from_store, unknown},
+    error::RunError,
+    failure::{from_store, unknown},
     links::{Link, Links, SummaryStreams},
     signing::Signing,
     state::State,
     store::{Record, RequestId, Store, StoreError, transfers::TransferStore},
+    tasks::Tasks,
     transfer_machine::{is_being_closed, is_ready, kind_of},
 };
 
@@ -83,7 +85,7 @@ pub(crate) struct Requests {
     links: Arc<Links>,
     signing: Arc<Signing>,
     deadlines: Arc<Deadlines>,
-    tasks: TaskTracker,
+    tasks: Tasks,
     stopping: CancellationToken,
     governance: Arc<Governance>,
     key_lifecycle: Arc<KeyLifecycle>,

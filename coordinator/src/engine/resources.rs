@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorate_policy::cluster::ClusterFile;
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::sync::CancellationToken;
 
 use super::{deadlines::Deadlines, released::ReleasedRequests};
 use crate::{
@@ -11,6 +11,7 @@ use crate::{
     links::Links,
     signing::Signing,
     store::{Store, transfers::TransferStore},
+    tasks::Tasks,
 };
 
 /// Shared handles. Each component copies those it uses when it is constructed.
@@ -23,6 +24,6 @@ pub(super) struct Resources {
     pub(super) signing: Arc<Signing>,
     pub(super) deadlines: Arc<Deadlines>,
     pub(super) released: Arc<ReleasedRequests>,
-    pub(super) tasks: TaskTracker,
+    pub(super) tasks: Tasks,
     pub(super) stopping: CancellationToken,
 }

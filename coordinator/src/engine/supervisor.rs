@@ -6,7 +6,7 @@ use quorate_policy::cluster::ClusterFile;
 use quorate_proto::channel::event::Event;
 use quorate_service::metrics::Exporter;
 use tokio::sync::{broadcast, mpsc};
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::sync::CancellationToken;
 
 use super::{
     audit::Audit, governance::Governance, key_lifecycle::KeyLifecycle, queries::Queries,
@@ -17,6 +17,7 @@ use crate::{
     links::{LinkEvent, Links, RecoveryStreams},
     signing::Signing,
     store::Store,
+    tasks::Tasks,
 };
 
 mod drain;
@@ -34,7 +35,7 @@ pub(crate) struct Supervisor {
     store: Arc<dyn Store>,
     links: Arc<Links>,
     signing: Arc<Signing>,
-    tasks: TaskTracker,
+    tasks: Tasks,
     stopping: CancellationToken,
     audit: Arc<Audit>,
     governance: Arc<Governance>,

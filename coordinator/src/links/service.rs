@@ -9,7 +9,6 @@ use quorate_proto::{
 };
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
-use tokio_util::task::TaskTracker;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
@@ -17,16 +16,17 @@ use super::{
     link::{self, Link, Outgoing},
     relay,
 };
+use crate::tasks::Tasks;
 
 /// Serves `NodeLink`.
 #[derive(Clone, Debug)]
 pub(crate) struct LinkService {
     links: Arc<Links>,
-    tasks: TaskTracker,
+    tasks: Tasks,
 }
 
 impl LinkService {
-    pub(crate) const fn new(links: Arc<Links>, tasks: TaskTracker) -> Self {
+    pub(crate) const fn new(links: Arc<Links>, tasks: Tasks) -> Self {
         Self { links, tasks }
     }
 }

@@ -19,10 +19,11 @@ use quorate_proto::{
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::Link;
+use crate::tasks::Tasks;
 
 /// Maximum queued calls per node. Further calls get no answer.
 const QUEUE: usize = 64;
@@ -42,7 +43,7 @@ pub(crate) struct SummaryStreams {
 }
 
 impl SummaryStreams {
-    pub(crate) fn new(tasks: TaskTracker, stopping: CancellationToken) -> Self {
+    pub(crate) fn new(tasks: Tasks, stopping: CancellationToken) -> Self {
         Self {
             v1: Streams::new(tasks.clone(), stopping.clone()),
             v2: Streams::new(tasks, stopping),
@@ -61,12 +62,12 @@ impl SummaryStreams {
 #[derive(Clone, Debug)]
 pub(crate) struct Streams<C, A> {
     streams: Arc<Mutex<Table<C, A>>>,
-    tasks: TaskTracker,
+    tasks: Tasks,
     stopping: CancellationToken,
 }
 
 impl<C: Clone + Send + 'static, A: Clone + Send + 'static> Streams<C, A> {
-    pub(crate) fn new(tasks: TaskTracker, stopping: CancellationToken) -> Self {
+    pub(crate) fn new(tasks: Tasks, stopping: CancellationToken) -> Self {
         Self { streams: Arc::default(), tasks, stopping }
     }
 

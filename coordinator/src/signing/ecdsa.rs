@@ -13,7 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures_util::{FutureExt as _, future::join_all};
+use futures_util::FutureExt as _;
 use prost::bytes::Bytes;
 use quorate_core::{
     Abort, Error,
@@ -40,6 +40,7 @@ use super::{
 use crate::{
     clock,
     links::{CallError, Link},
+    tasks::join_all,
 };
 
 /// Maximum entries that one run may spend.

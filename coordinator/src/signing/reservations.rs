@@ -7,7 +7,6 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::join_all;
 use prost::bytes::Bytes;
 use quorate_policy::part::Part;
 use quorate_proto::{
@@ -22,6 +21,7 @@ use crate::{
     keys::Key,
     links::{CallError, Link},
     store::bookings::Plan,
+    tasks::join_all,
 };
 
 /// Delays before retrying a node whose clock is behind.

@@ -29,6 +29,25 @@ pub trait Runs: Send + Sync {
     }
 }
 
+/// A store on either database.
+pub(super) struct AnyDatabase(pub(super) Arc<dyn Runs>);
+
+impl Runs for AnyDatabase {
+    fn runner(&self) -> &Runner {
+        self.0.runner()
+    }
+
+    fn peers(&self) -> Option<&Peers> {
+        self.0.peers()
+    }
+}
+
+impl core::fmt::Debug for AnyDatabase {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("AnyDatabase").finish_non_exhaustive()
+    }
+}
+
 /// A step whose closure and output types are erased, so that the channels and tasks that run steps
 /// are compiled once and not for each step.
 type ErasedStep = Box<dyn FnOnce(&dyn Database) -> Result<StepOutput, StoreError> + Send>;

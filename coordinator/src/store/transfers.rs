@@ -11,10 +11,10 @@ use quorate_proto::v1;
 
 use super::{
     Decided, Judge, NewRequest, Reach, RequestId, Store, StoreError,
-    runner::Runs,
+    runner::{AnyDatabase, Runs},
     steps::{
-        requests,
-        transfers::{self as steps, balances, lists, reports},
+        requests, transfers as steps,
+        transfers::{balances, lists, reports},
     },
 };
 
@@ -92,9 +92,12 @@ impl TransferStore {
     /// Returns both views of a [`Sqlite`](super::Sqlite) or [`Postgres`](super::Postgres) store.
     #[must_use]
     pub fn with_store(store: impl Runs + fmt::Debug + 'static) -> (Arc<dyn Store>, Self) {
-        let store = Arc::new(store);
-        let requests = Arc::clone(&store);
-        (requests, Self(store))
+        Self(Arc::new(store)).into_views()
+    }
+
+    /// Not generic, so that the steps of [`Store`] are compiled once for both databases.
+    fn into_views(self) -> (Arc<dyn Store>, Self) {
+        (Arc::new(AnyDatabase(Arc::clone(&self.0))), self)
     }
 
     pub(super) fn runner(&self) -> &super::runner::Runner {

@@ -10,11 +10,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures_util::future::join_all;
 use quorate_audit::{Checkpoint, Cosignature, Offer, Party};
 use quorate_proto::v1::{self, WitnessAnswer, WitnessCall, WitnessRefusal, WitnessVerdict};
 
 use super::Audit;
+use crate::tasks::join_all;
 
 /// The coordinator's party number. Nodes are numbered from 1.
 pub(super) const COORDINATOR: u16 = 0;

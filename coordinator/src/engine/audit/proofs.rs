@@ -7,7 +7,6 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::join_all;
 use prost::{Message as _, bytes::Bytes};
 use quorate_proto::{
     limits,
@@ -17,8 +16,9 @@ use tokio::sync::Semaphore;
 
 use super::{Audit, cosigning::COORDINATOR};
 use crate::{
-    error::{from_store, unknown},
+    failure::{from_store, unknown},
     store::{Record, RequestId, StoreError},
+    tasks::join_all,
 };
 
 /// Time to wait for fresh cosignatures. After that, the existing checkpoints are used.

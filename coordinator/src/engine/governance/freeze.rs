@@ -13,7 +13,7 @@ use quorate_policy::{
 use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame};
 
 use super::{Governance, decode_statement, policies::refused, stops::lacking, verify_statement};
-use crate::{clock, engine::deadlines::Wake, links::Link};
+use crate::{clock, engine::deadlines::Wake, links::Link, tasks::join_all};
 
 /// Maximum statements in one governance action.
 const MAX_STATEMENTS: usize = 64;
@@ -170,7 +170,7 @@ impl Governance {
             let statements = statements.clone();
             async move { send_action(&link, statements).await }
         });
-        futures_util::future::join_all(told).await;
+        join_all(told).await;
         Ok(Vec::new())
     }
 

@@ -17,7 +17,7 @@ use quorate_proto::{
 };
 
 use super::Governance;
-use crate::{clock, error::from_store};
+use crate::{clock, failure::from_store};
 
 impl Governance {
     /// Records the counter of a verified, fresh assertion, such as a sign-in. The latest assertion

@@ -34,9 +34,11 @@ use super::{Governance, decode_statement, freeze, quota_holders::History, stops:
 use crate::{
     clock,
     engine::deadlines::Wake,
-    error::{RunError, from_store, unknown},
+    error::RunError,
+    failure::{from_store, unknown},
     links::{CallError, Link},
     store::{OrderRow, PolicyRow},
+    tasks::{join_all, spawn_blocking},
 };
 
 mod addresses;
@@ -308,7 +310,7 @@ impl CacheState {
 pub(super) async fn off_runtime<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {
-    tokio::task::spawn_blocking(work).await.unwrap_or_else(|_| {
+    spawn_blocking(work).await.unwrap_or_else(|_| {
         let failure = Failure::new(FailureCode::NotYet, "the coordinator is stopping");
         Err(failure.hint("try again"))
     })
@@ -649,7 +651,7 @@ impl Governance {
             let frame = coordinator_frame::Body::InstallPolicy(request.clone());
             async move { (link.index(), link.call(frame, INSTALL_TIMEOUT).await) }
         });
-        let answers = futures_util::future::join_all(asked).await.into_iter();
+        let answers = join_all(asked).await.into_iter();
         let told = answers.map(|(index, answer)| {
             let (state, failure) = match answer {
                 Ok(node_frame::Body::PolicyState(state)) => (Some(state), None),

@@ -19,7 +19,7 @@ use super::{Governance, decode_statement, verify_statement};
 use crate::{
     clock,
     collection::{Collection, Signers, Subject},
-    error::from_store,
+    failure::from_store,
     store::proposals::{Consent, Step},
 };
 

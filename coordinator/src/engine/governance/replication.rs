@@ -23,7 +23,7 @@ use quorate_proto::{
 };
 
 use super::{Governance, freeze, policies};
-use crate::{clock, engine::deadlines::Wake, links::Link};
+use crate::{clock, engine::deadlines::Wake, links::Link, tasks::join_all};
 
 /// Timeout for a node to verify and store records.
 const RECORDS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -360,7 +360,7 @@ impl Governance {
         // If the nodes are lost, an export can restore only the records that they have attested.
         let links = self.links.all();
         let asked = links.iter().map(|link| self.fetch_attestation(link));
-        futures_util::future::join_all(asked).await;
+        join_all(asked).await;
         let own = self.policies.records();
         let mut have: BTreeSet<RecordId> = have.into_iter().collect();
         let mut reached = BTreeSet::new();
@@ -391,7 +391,7 @@ impl Governance {
                 }
             }
         });
-        futures_util::future::join_all(given).await;
+        join_all(given).await;
         self.policy_info(0)
     }
 

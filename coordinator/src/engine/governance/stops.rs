@@ -5,7 +5,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::future::join_all;
 use quorate_policy::{
     internal::StopError,
     records::{Moment, Record},
@@ -24,6 +23,7 @@ use super::{
 use crate::{
     clock,
     links::{CallError, Link},
+    tasks::join_all,
 };
 
 /// The time that a stop waits for the records of a node with an older build.

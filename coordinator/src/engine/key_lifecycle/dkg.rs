@@ -25,7 +25,7 @@ use self::ceremony::{Ceremony, NodeProgress};
 use super::KeyLifecycle;
 use crate::{
     clock,
-    error::from_store,
+    failure::from_store,
     keys::Key,
     links::Link,
     store::{KeyRow, KeyStage, KeyStep},

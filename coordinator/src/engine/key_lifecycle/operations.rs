@@ -20,7 +20,7 @@ pub(super) use self::table::Operations;
 use super::KeyLifecycle;
 use crate::{
     clock,
-    error::unknown,
+    failure::unknown,
     store::{KeyOrderRow, StoreError},
 };
 

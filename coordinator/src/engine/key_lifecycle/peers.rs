@@ -6,7 +6,7 @@ use quorate_proto::v1::Failure;
 
 use super::{KeyLifecycle, operations};
 use crate::{
-    error::from_store,
+    failure::from_store,
     keys::{Key, Keys},
     store::{Store, StoreError},
 };

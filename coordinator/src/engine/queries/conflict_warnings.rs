@@ -4,10 +4,8 @@ use quorate_proto::v1::{self, Failure, FailureCode};
 
 use super::Queries;
 use crate::{
-    engine::conflicts::{
-        REMEDY, {self},
-    },
-    error::from_store,
+    engine::conflicts::{self, REMEDY},
+    failure::from_store,
     store::{RequestId, versions::ConflictQuery},
 };
 

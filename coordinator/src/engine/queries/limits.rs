@@ -21,7 +21,7 @@ use super::Queries;
 use crate::{
     clock,
     division::QuotaPlanner,
-    error::from_store,
+    failure::from_store,
     store::{Case, Decision, Judgement, Record},
 };
 

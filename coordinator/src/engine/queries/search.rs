@@ -18,7 +18,7 @@ use quorate_proto::{
 
 use super::Queries;
 use crate::{
-    error::from_store,
+    failure::from_store,
     keys::Key,
     store::{
         StoreError,

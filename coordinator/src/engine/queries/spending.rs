@@ -14,7 +14,7 @@ use quorate_proto::{
 use super::Queries;
 use crate::{
     clock,
-    error::from_store,
+    failure::from_store,
     store::{Case, Decision, Judgement, Record, RequestId, bookings::EVERYBODY},
 };
 

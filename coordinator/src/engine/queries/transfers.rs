@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::Queries;
 use crate::{
     clock,
-    error::from_store,
+    failure::from_store,
     store::{
         RequestId,
         transfers::{PageBounds, TransferFilter, TransferPage, TransferStore},

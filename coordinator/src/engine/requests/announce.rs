@@ -16,7 +16,6 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use futures_util::future::join_all;
 use prost::bytes::Bytes;
 use quorate_policy::{
     evaluate::Approved,
@@ -35,6 +34,7 @@ use crate::{
     keys::Key,
     links::{CallError, Link},
     store::{Record, RequestId},
+    tasks::join_all,
     transfer_machine::kind_of,
 };
 

@@ -18,7 +18,7 @@ use super::{Requests, summaries};
 use crate::{
     clock,
     engine::governance::{decode_statement, verify_statement},
-    error::from_store,
+    failure::from_store,
     state::{Event, State},
     store::{Move, NewApproval, Record, RequestId, StoreError},
     transfer_machine::kind_of,

@@ -8,7 +8,7 @@ use super::Requests;
 use crate::{
     clock,
     engine::deadlines::Wake,
-    error::from_store,
+    failure::from_store,
     state::State,
     store::{RequestId, StoreError},
     transfer_machine::is_ready,

@@ -5,7 +5,6 @@ use std::{
     sync::Arc,
 };
 
-use futures_util::future::join_all;
 use quorate_policy::{
     meter::{Meter, standing},
     part::Part,
@@ -17,6 +16,7 @@ use crate::{
     links::{CallError, Link},
     signing::counter_to_wire,
     store::bookings::Told,
+    tasks::join_all,
 };
 
 /// Maximum limit counters per query, to keep the answer below its size limit.

@@ -6,7 +6,6 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use futures_util::future::join_all;
 use prost::bytes::Bytes;
 use quorate_policy::intent::SignedIntent;
 use quorate_proto::{
@@ -22,6 +21,7 @@ use crate::{
     keys::Key,
     links::{CallError, Link},
     store::{RequestId, StoreError},
+    tasks::join_all,
     transfer_machine::closing_run::NonSigningOutcome,
 };
 

@@ -14,7 +14,7 @@ use quorate_proto::{
 use super::{Requests, sign::AttemptOutcome};
 use crate::{
     clock,
-    error::from_store,
+    failure::from_store,
     intake::Intake,
     signing::{Culprit, Signed, SigningJob},
     state::{Event, State},

@@ -21,7 +21,7 @@ use super::{
 use crate::{
     clock,
     engine::deadlines::Wake,
-    error::from_store,
+    failure::from_store,
     intake::{Intake, Stage},
     signing::{MissingProofs, Observations, Signed, SigningFailure, SigningJob},
     state::{Event, State},

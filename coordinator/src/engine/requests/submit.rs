@@ -12,7 +12,8 @@ use super::{Requests, release};
 use crate::{
     clock,
     engine::conflicts,
-    error::{SubmitError, from_store},
+    error::SubmitError,
+    failure::from_store,
     intake::{self, Stage},
     state::State,
     store::{RequestId, versions::ConflictQuery},

@@ -7,7 +7,6 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::join_all;
 use prost::bytes::Bytes;
 use quorate_policy::{
     approval::{Approval, Decision},
@@ -26,11 +25,12 @@ use serde_json::json;
 use super::Requests;
 use crate::{
     clock,
-    error::from_store,
+    failure::from_store,
     intake::Intake,
     links::Link,
     state::State,
     store::{RequestId, StoreError},
+    tasks::join_all,
 };
 
 /// Timeout for a node's summary, while an approver waits.

@@ -8,8 +8,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures_util::future::join_all;
-
 use quorate_policy::{
     chain::Chain,
     evaluate::Code,
@@ -24,10 +22,12 @@ use tokio::sync::Semaphore;
 
 use super::{Requests, release::too_few_nodes};
 use crate::{
-    error::{SubmitError, from_store},
+    error::SubmitError,
+    failure::from_store,
     intake::{Intake, TOO_FEW_HOLDERS},
     state::State,
     store::{Case, Decided, Decision, Judge, Judgement, RequestId, StoreError},
+    tasks::join_all,
     transfer_machine::is_ready,
 };
 

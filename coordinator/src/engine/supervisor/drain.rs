@@ -7,7 +7,7 @@ use quorate_proto::v1::Failure;
 use super::Supervisor;
 use crate::{
     clock,
-    error::{from_store, unknown},
+    failure::{from_store, unknown},
 };
 
 impl Supervisor {

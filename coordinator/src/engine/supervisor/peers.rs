@@ -7,7 +7,7 @@ use quorate_core::id::PartyIndex;
 use quorate_proto::v1::Failure;
 
 use super::Supervisor;
-use crate::{error::from_store, store::News};
+use crate::{failure::from_store, store::News};
 
 impl Supervisor {
     /// Applies the changes of other coordinators until shutdown.

@@ -2,11 +2,13 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use futures_util::future::join_all;
 use quorate_proto::v1::{RecoveryQuery, RecoveryWait, RecoveryWaits};
 
 use super::Supervisor;
-use crate::links::{Link, RecoveryStreams};
+use crate::{
+    links::{Link, RecoveryStreams},
+    tasks::join_all,
+};
 
 /// The interval at which the nodes' statuses are examined.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use futures_util::future::join_all;
 use prost::bytes::Bytes;
 use quorate_core::{
     Error, Fault,
@@ -14,7 +13,7 @@ use quorate_core::{
 use quorate_proto::v1::{self, coordinator_frame, node_frame};
 
 use super::{Run, SignerSet, name};
-use crate::{clock, links::CallError, signing::SILENT_MS};
+use crate::{clock, links::CallError, signing::SILENT_MS, tasks::join_all};
 
 impl Run<'_> {
     /// Collects the signers' explanations if `error` calls for them. Returns true if a signer is

@@ -24,7 +24,7 @@ use crate::{
     collection::{
         AdditionSize, Collection, MAX_NAMES, Signers, Subject, describe_policy, describe_unfreeze,
     },
-    error::from_store,
+    failure::from_store,
     store::{
         StoreError,
         proposals::{Consent, Proposal},

@@ -7,7 +7,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures_util::future::join_all;
 use prost::bytes::Bytes;
 use quorate_core::{
     id::{Attempt, Epoch, NodeId},
@@ -24,6 +23,7 @@ use crate::{
     engine::key_lifecycle::KeyLifecycle,
     keys::Key,
     links::{CallError, Link},
+    tasks::join_all,
 };
 
 /// Time to wait for all participants to be ready before an attempt.

@@ -3,12 +3,11 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use futures_util::future::join_all;
 use prost::bytes::Bytes;
 use quorate_proto::v1::{self, coordinator_frame, node_frame};
 
 use super::{KeyIdBytes, sharings::reported_sharing};
-use crate::{clock, engine::key_lifecycle::KeyLifecycle, links::Link};
+use crate::{clock, engine::key_lifecycle::KeyLifecycle, links::Link, tasks::join_all};
 
 /// Interval between reconciliation passes.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -3,10 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::{
-    FutureExt as _,
-    future::{BoxFuture, join_all},
-};
+use futures_util::{FutureExt as _, future::BoxFuture};
 use quorate_core::{id::NodeId, reshare::Request};
 use quorate_policy::{
     governance::STANDING_ATTEMPTS,
@@ -20,7 +17,9 @@ use quorate_proto::{
 use tokio_util::sync::CancellationToken;
 
 use super::{KeyIdBytes, OperationId, has_ended, refuse, request_of};
-use crate::{clock, engine::key_lifecycle::KeyLifecycle, error::from_store, keys::Key};
+use crate::{
+    clock, engine::key_lifecycle::KeyLifecycle, failure::from_store, keys::Key, tasks::join_all,
+};
 
 /// Delay before the second attempt. It doubles for each further one.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use futures_util::future::join_all;
 use prost::bytes::Bytes;
 use quorate_core::id::PartyIndex;
 use quorate_policy::statement::{Exportation, Retirement};
@@ -15,6 +14,7 @@ use crate::{
     engine::key_lifecycle::KeyLifecycle,
     keys::Key,
     links::{CallError, Link},
+    tasks::join_all,
 };
 
 /// Interval between export requests to nodes whose operators have not consented.

@@ -27,7 +27,7 @@ use super::{KeyIdBytes, refuse};
 use crate::{
     clock,
     engine::key_lifecycle::KeyLifecycle,
-    error::from_store,
+    failure::from_store,
     keys::Key,
     links::{CallError, Link},
     store::{KeyRow, KeyStage, KeyStep, SharingRow},
@@ -67,7 +67,7 @@ impl KeyLifecycle {
         };
         let name = Certificate::key_of(bytes).map_err(|error| invalid(&error))?;
         let name = *name.as_bytes();
-        let key = self.keys.get(&name).ok_or_else(crate::error::unknown)?;
+        let key = self.keys.get(&name).ok_or_else(crate::failure::unknown)?;
         // Every holder sends the certificate, so duplicates are common.
         let last = key.lineage.chain().last();
         if last.is_some_and(|last| last.encode() == *bytes) {
@@ -83,7 +83,7 @@ impl KeyLifecycle {
             Arc::clone(turns.entry(name).or_default())
         };
         let _one_at_a_time = turn.lock().await;
-        let key = self.keys.get(&name).ok_or_else(crate::error::unknown)?;
+        let key = self.keys.get(&name).ok_or_else(crate::failure::unknown)?;
         let since_ms = self.held_since(&name, Some(sharing.place()));
         let (key, learned) = match key.learn(certificate, since_ms) {
             Ok(learned) => learned,

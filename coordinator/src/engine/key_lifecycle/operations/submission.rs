@@ -19,7 +19,7 @@ use crate::{
         governance::{decode_statement, verify_statement},
         key_lifecycle::KeyLifecycle,
     },
-    error::{from_store, unknown},
+    failure::{from_store, unknown},
     keys::Key,
     store::KeyOrderRow,
 };

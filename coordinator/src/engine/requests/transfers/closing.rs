@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use prost::bytes::Bytes;
 use quorate_policy::internal::transfers::ClosingCommitment;
 use quorate_proto::{
@@ -28,6 +28,7 @@ use crate::{
     engine::requests::Requests,
     links::{CallError, Link},
     store::{Record, RequestId, StoreError},
+    tasks::join_all,
     transfer_machine::{
         CLOSING_GRACE_MS, ClosingOutcome, TransferRecord, closing_run::ClosingRun, is_being_closed,
         node_refusals::majority_of,

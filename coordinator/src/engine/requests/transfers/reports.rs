@@ -20,7 +20,7 @@ use quorate_proto::{
 use crate::{
     clock,
     engine::requests::Requests,
-    error::from_store,
+    failure::from_store,
     intake,
     transfer_machine::{NewReport, Outcome, is_transaction_hash},
 };

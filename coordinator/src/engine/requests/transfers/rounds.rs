@@ -20,7 +20,7 @@ use quorate_proto::{
 use crate::{
     clock,
     engine::requests::Requests,
-    error::from_store,
+    failure::from_store,
     links::Link,
     store::RequestId,
     transfer_machine::{RoundSigning, closing_run::NonSigningOutcome},
