@@ -22,6 +22,8 @@ use quorate_proto::{
 };
 use tokio_util::sync::CancellationToken;
 
+use crate::log;
+
 /// Interval between writes of the clock checkpoint.
 const SAVE_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -56,13 +58,13 @@ impl Guard {
         match self.clock.now_among(reading, others_ms) {
             Ok(now) => {
                 if waited {
-                    tracing::warn!("the clock is trusted again");
+                    log::warn!("the clock is trusted again");
                 }
                 now.wall_ms
             }
             Err(fault) => {
                 if !waited {
-                    tracing::error!(%fault, "clock alarm: no request is accepted and nothing is signed");
+                    log::error!(%fault, "clock alarm: no request is accepted and nothing is signed");
                 }
                 self.clock.estimate(&reading)
             }
@@ -91,7 +93,7 @@ pub(crate) fn begin(store: &Path, enough: u16) -> Result<(), ClockFault> {
     let reading = Reading::take(Reading::kernel_boot())?;
     let path = file(store);
     let stored = read(&path).unwrap_or_else(|error| {
-        tracing::warn!(file = %path.display(), %error, "clock checkpoint unreadable; resetting it");
+        log::warn!(file = %path.display(), %error, "clock checkpoint unreadable; resetting it");
         None
     });
     let mut guard = GUARD.lock().unwrap_or_else(PoisonError::into_inner);
@@ -197,7 +199,7 @@ pub(crate) async fn save_periodically(store: PathBuf, stopping: CancellationToke
         let written =
             tokio::task::spawn_blocking(move || write(&path, &mark.map_err(io::Error::other)?));
         if let Ok(Err(error)) = written.await {
-            tracing::warn!(%error, "failed to save the clock checkpoint");
+            log::warn!(%error, "failed to save the clock checkpoint");
         }
         if last {
             return;

@@ -23,7 +23,10 @@ use axum::{Router, routing::get};
 use quorate_proto::v1::{Failure, FailureCode};
 
 use self::visit::{call, governing_call, governing_page, open_call, open_page, page};
-use crate::http::{Pages, Problem, Site};
+use crate::{
+    http::{Pages, Problem, Site},
+    log,
+};
 
 mod addresses;
 mod approvals;
@@ -143,7 +146,7 @@ fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Problem 
 }
 
 fn internal(error: impl std::fmt::Display) -> Problem {
-    tracing::error!(%error, "console request failed");
+    log::error!(%error, "console request failed");
     refuse(FailureCode::Internal, "the console request failed", "see the coordinator's log")
 }
 

@@ -5,7 +5,7 @@ use quorate_proto::{
     v1::{Failure, FailureCode},
 };
 
-use crate::store::StoreError;
+use crate::{log, store::StoreError};
 
 /// Converts a store error to a failure for the caller.
 fn store_failure(error: &StoreError) -> Failure {
@@ -50,7 +50,7 @@ pub(crate) fn unknown() -> Failure {
 #[expect(clippy::needless_pass_by_value, reason = "made for `map_err`")]
 pub(crate) fn from_store(error: StoreError) -> Failure {
     if matches!(error, StoreError::Unavailable(_) | StoreError::Damaged(_)) {
-        tracing::error!(%error, "store operation failed");
+        log::error!(%error, "store operation failed");
     }
     store_failure(&error)
 }

@@ -12,7 +12,10 @@ use quorate_core::{
     reshare::Certificate,
 };
 
-use crate::store::{KeyRow, KeyStage, SharingRow, StoreError};
+use crate::{
+    log,
+    store::{KeyRow, KeyStage, SharingRow, StoreError},
+};
 
 /// The coordinator's node id in a lineage: it tracks the sharings but is a member of none.
 const OUTSIDER: NodeId = NodeId::from_bytes([0; 32]);
@@ -158,7 +161,7 @@ impl Keys {
         match key.update(row.at_ms, |lineage| lineage.replay(certificate, &OUTSIDER)) {
             Ok((key, _)) => self.insert(Arc::new(key)),
             Err(refusal) => {
-                tracing::warn!(key = %key.row.name, epoch = row.epoch, attempt = row.attempt, %refusal, "stored reshare certificate skipped");
+                log::warn!(key = %key.row.name, epoch = row.epoch, attempt = row.attempt, %refusal, "stored reshare certificate skipped");
             }
         }
         Ok(())

@@ -37,6 +37,8 @@ mod intake;
 pub mod internal;
 mod keys;
 mod links;
+#[doc(hidden)]
+pub mod log;
 mod server;
 mod signing;
 #[cfg(test)]

@@ -19,7 +19,7 @@ use quorate_proto::{
 };
 use tokio::sync::{Semaphore, mpsc};
 
-use crate::config;
+use crate::{config, log};
 
 mod batches;
 mod handshake;
@@ -195,7 +195,7 @@ impl Links {
             live.insert(link.index(), Arc::clone(link))
         };
         if let Some(old) = old {
-            tracing::info!(node = old.index(), "a newer link replaces this one");
+            log::info!(node = old.index(), "a newer link replaces this one");
             old.close();
         }
     }

@@ -34,6 +34,7 @@ use crate::{
     config,
     keys::Key,
     links::{CallError, Link, Links},
+    log,
     store::{FailedSet, RequestId, bookings::Plan},
     tasks::{Tasks, join_all},
 };
@@ -408,7 +409,7 @@ impl Signing {
             if missing > 0
                 && let Err(error) = self.prepare(key, link, missing).await
             {
-                tracing::debug!(node = link.index(), %error, "failed to fetch nonce commitments");
+                log::debug!(node = link.index(), %error, "failed to fetch nonce commitments");
             }
         });
         join_all(fetches).await;
@@ -438,7 +439,7 @@ impl Signing {
         let (signing, key, link) = (Arc::clone(self), Arc::clone(key), Arc::clone(link));
         self.tasks.spawn(async move {
             if let Err(error) = signing.prepare(&key, &link, count.min(PREPARE_MAX)).await {
-                tracing::debug!(node = link.index(), %error, "failed to fetch nonce commitments");
+                log::debug!(node = link.index(), %error, "failed to fetch nonce commitments");
             }
             signing.pools.filled(&key, &link);
         });
@@ -487,7 +488,7 @@ impl Signing {
             match pools::open(self.links.roster(), key, link, envelope) {
                 Some(ready) => self.pools.add(key, link, ready, self.config.nonces_high),
                 None => {
-                    tracing::warn!(
+                    log::warn!(
                         node = link.index(),
                         "dropped a nonce commitment that does not verify"
                     );

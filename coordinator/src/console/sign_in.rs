@@ -30,6 +30,7 @@ use crate::{
         input::{self, Query},
     },
     intake::limit::CallLimit,
+    log,
 };
 
 /// The domain separator of sign-in challenges. A statement's hash input starts with non-text bytes,
@@ -170,7 +171,7 @@ pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
         Err(_) if proof.despite_counter => holder.maybe_copied = true,
         Err(failure) => return Err(Problem::from(failure).field("answer.authenticator_data")),
     }
-    tracing::info!(
+    log::info!(
         person = holder.person,
         credential = holder.credential,
         suspended = holder.suspended,

@@ -32,6 +32,7 @@ use crate::{
     error::RunError,
     failure::{from_store, unknown},
     links::{Link, Links, SummaryStreams},
+    log,
     signing::Signing,
     state::State,
     store::{Record, RequestId, Store, StoreError, transfers::TransferStore},
@@ -343,7 +344,7 @@ impl Requests {
                 self.schedule(&record);
             }
             Err(error) => {
-                tracing::error!(request = %id, %error, "failed to read a live request");
+                log::error!(request = %id, %error, "failed to read a live request");
             }
         }
     }

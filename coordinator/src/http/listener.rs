@@ -39,6 +39,7 @@ use crate::{
     api::Api,
     config::{Http, HttpTls},
     intake::{limit::Account, unread::Unread},
+    log,
 };
 
 /// Delay after a failed accept, for example when file descriptors run out.
@@ -93,7 +94,7 @@ impl Listener {
         let address = http.listen;
         let socket = TcpListener::bind(address).await;
         let socket = socket.map_err(|source| RunError::Listen { address, source })?;
-        tracing::info!(%address, origin = http.origin.as_str(), "listening for http");
+        log::info!(%address, origin = http.origin.as_str(), "listening for http");
         Ok(Some(Self { socket, tls: tls.map(Arc::new), config: http.clone() }))
     }
 
@@ -111,7 +112,7 @@ impl Listener {
             let (tcp, address) = match accepted {
                 Ok((tcp, address)) => (tcp, address.ip()),
                 Err(error) => {
-                    tracing::warn!(%error, "failed to accept an http connection; will retry");
+                    log::warn!(%error, "failed to accept an http connection; will retry");
                     sleep(ACCEPT_PAUSE).await;
                     continue;
                 }
@@ -126,7 +127,7 @@ impl Listener {
                 serve_connection(tcp, tls.clone(), Arc::clone(&connection), Arc::clone(&guard));
             let task = tasks.spawn(async move {
                 if let Err(error) = served.await {
-                    tracing::debug!(%address, %error, "http connection ended");
+                    log::debug!(%address, %error, "http connection ended");
                 }
             });
             open.0.push((connection, task));
@@ -134,7 +135,7 @@ impl Listener {
         drop(socket);
         let finished = async { while tasks.join_next().await.is_some() {} };
         if timeout(LINGER, finished).await.is_err() {
-            tracing::warn!("some http connections did not end in time");
+            log::warn!("some http connections did not end in time");
         }
     }
 }
@@ -227,9 +228,9 @@ async fn reload(tls: Arc<WebAcceptor>, stopping: CancellationToken) {
             return;
         };
         match &outcome {
-            Ok(true) => tracing::info!("new tls files are in use for http"),
+            Ok(true) => log::info!("new tls files are in use for http"),
             Err(error) if reported.as_ref() != Some(error) => {
-                tracing::warn!(%error, "failed to reload the http tls files; keeping the previous ones");
+                log::warn!(%error, "failed to reload the http tls files; keeping the previous ones");
             }
             _ => {}
         }

@@ -31,7 +31,7 @@ use super::{
     batches::{BatchHold, Batches, MAX_UNANSWERED_CALLS},
     handshake::Authenticated,
 };
-use crate::clock;
+use crate::{clock, log};
 
 /// The failure of a call to a node.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
@@ -457,7 +457,7 @@ impl Link {
     pub(super) fn answer(&self, call_id: u64, answer: Answer) {
         let waiting = self.table().remove(&call_id);
         if waiting.is_none_or(|sender| sender.send(answer).is_err()) {
-            tracing::debug!(node = self.index, call = call_id, "a late answer was dropped");
+            log::debug!(node = self.index, call = call_id, "a late answer was dropped");
         }
     }
 
@@ -507,7 +507,7 @@ pub(super) async fn keep_alive(link: Arc<Link>, pause: Duration, deadline: Durat
             Ok(()) => {}
             Err(CallError::Gone) => return,
             Err(error) => {
-                tracing::warn!(node = link.index(), %error, "no heartbeat; closing the link");
+                log::warn!(node = link.index(), %error, "no heartbeat; closing the link");
                 link.close();
                 return;
             }

@@ -5,6 +5,7 @@ use prost::bytes::Bytes;
 use quorate_proto::v1::{Tunnel, coordinator_frame};
 
 use super::{Links, link::Link};
+use crate::log;
 
 /// Forwards a tunnel frame to its destination node.
 ///
@@ -12,7 +13,7 @@ use super::{Links, link::Link};
 /// the destination, so that the sender starts a new session instead of waiting.
 pub(super) fn forward(links: &Links, sender: &Link, piece: Tunnel) {
     if piece.from.as_ref() != sender.node().as_bytes() {
-        tracing::warn!(node = sender.index(), "dropped a tunnel frame with a false sender");
+        log::warn!(node = sender.index(), "dropped a tunnel frame with a false sender");
         return;
     }
     let receiver = <[u8; 32]>::try_from(piece.to.as_ref())

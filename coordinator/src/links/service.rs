@@ -16,7 +16,7 @@ use super::{
     link::{self, Link, Outgoing},
     relay,
 };
-use crate::tasks::Tasks;
+use crate::{log, tasks::Tasks};
 
 /// Serves `NodeLink`.
 #[derive(Clone, Debug)]
@@ -71,13 +71,13 @@ async fn run(
     let authenticated = match tokio::time::timeout(links.config.hello_timeout, handshake).await {
         Ok(Ok(authenticated)) => authenticated,
         Ok(Err(status)) => {
-            tracing::warn!(certificate, reason = status.message(), "link refused");
+            log::warn!(certificate, reason = status.message(), "link refused");
             // The refusal is only for the node's log, so its delivery does not matter.
             let _unread = out.try_send(Err(status));
             return;
         }
         Err(_) => {
-            tracing::warn!(certificate, "link refused: no proof in time");
+            log::warn!(certificate, "link refused: no proof in time");
             let failure = Failure::new(FailureCode::TimedOut, "no proof of identity in time");
             let _unread = out.try_send(Err(failure.hint("dial again").into()));
             return;
@@ -86,7 +86,7 @@ async fn run(
     drop(permit);
     let link = Arc::new(Link::new(authenticated, connection, out));
     links.register(&link);
-    tracing::info!(
+    log::info!(
         node = link.index(),
         software = link.software(),
         version = link.version(),
@@ -104,7 +104,7 @@ async fn run(
     beats.abort();
     sender.abort();
     links.remove(&link);
-    tracing::info!(node = link.index(), "node disconnected");
+    log::info!(node = link.index(), "node disconnected");
     links.report(LinkEvent::Disconnected(link)).await;
 }
 
@@ -117,13 +117,13 @@ async fn listen(links: &Links, link: &Arc<Link>, stream: &mut Streaming<NodeFram
         match frame {
             Ok(Some(frame)) => {
                 if let Err(reason) = take(links, link, frame).await {
-                    tracing::warn!(node = link.index(), reason, "closing the link");
+                    log::warn!(node = link.index(), reason, "closing the link");
                     return;
                 }
             }
             Ok(None) => return,
             Err(status) => {
-                tracing::info!(node = link.index(), reason = status.message(), "the link broke");
+                log::info!(node = link.index(), reason = status.message(), "the link broke");
                 return;
             }
         }
@@ -135,7 +135,7 @@ async fn take(links: &Links, link: &Arc<Link>, frame: NodeFrame) -> Result<(), &
         return Err("frame has the wrong version");
     }
     if let Err(error) = frame.check() {
-        tracing::warn!(node = link.index(), %error, "bad frame");
+        log::warn!(node = link.index(), %error, "bad frame");
         return Err("frame is too large or empty");
     }
     let call_id = frame.call_id;

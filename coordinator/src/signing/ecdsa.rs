@@ -40,6 +40,7 @@ use super::{
 use crate::{
     clock,
     links::{CallError, Link},
+    log,
     tasks::join_all,
 };
 
@@ -149,7 +150,7 @@ impl<'a> Run<'a> {
                 (None, None) => break,
             };
             let Some(entry) = entry else {
-                tracing::warn!(request = %self.job.id, signers = ?set, "timed out waiting for a pool entry");
+                log::warn!(request = %self.job.id, signers = ?set, "timed out waiting for a pool entry");
                 self.barred.insert(set);
                 continue;
             };
@@ -412,7 +413,7 @@ impl<'a> Run<'a> {
     /// Handles a signer that returned no envelope. If it accuses another member of the set, that
     /// pair is excluded. Accusations against nodes outside the set are ignored.
     fn lost(&mut self, set: &SignerSet, link: &Link, error: &CallError) {
-        tracing::info!(request = %self.job.id, task = self.number, node = link.index(), %error, "no signature share from this node");
+        log::info!(request = %self.job.id, task = self.number, node = link.index(), %error, "no signature share from this node");
         if let CallError::Refused(failure, _) = error {
             // A missing entry is not the node's fault.
             if is_gone(failure) {
@@ -442,14 +443,14 @@ impl<'a> Run<'a> {
 
     /// Handles a failed combination after all signers have answered.
     fn failed(&mut self, set: &SignerSet, error: &Error) {
-        tracing::error!(request = %self.job.id, task = self.number, signers = ?set, %error, "alert: the signature shares do not combine");
+        log::error!(request = %self.job.id, task = self.number, signers = ?set, %error, "alert: the signature shares do not combine");
         let Error::Aborted(abort) = error else {
             self.barred.insert(set.clone());
             return;
         };
         if abort.culprits.is_empty() {
             if self.signing.disputes.failed(set, clock::now_ms()) {
-                tracing::error!(signers = ?set, "alert: signatures of these signers do not verify; they are not asked together again");
+                log::error!(signers = ?set, "alert: signatures of these signers do not verify; they are not asked together again");
             }
             self.barred.insert(set.clone());
             self.tally.found.unexplained.push(set.clone());
@@ -549,7 +550,7 @@ impl Signing {
     /// Records the entries of a set that a node holds.
     pub(crate) fn record_entries(&self, link: &Link, list: &v1::PoolEntries) {
         if !self.entries.note(link, self.links.roster().len(), list) {
-            tracing::warn!(node = link.index(), "dropped an invalid list of pool entries");
+            log::warn!(node = link.index(), "dropped an invalid list of pool entries");
         }
     }
 

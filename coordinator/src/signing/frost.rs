@@ -32,6 +32,7 @@ use super::{
 use crate::{
     clock,
     links::{CallError, Link},
+    log,
 };
 
 /// An event that a run waits for.
@@ -447,7 +448,7 @@ impl<'a> Run<'a> {
             self.signing.record_missing_certificate(link.index(), &self.job.key);
         }
         self.tally.lost(&link, error);
-        tracing::info!(request = %self.job.id, node = link.index(), %error, "no share from this node");
+        log::info!(request = %self.job.id, node = link.index(), %error, "no share from this node");
         self.drop_out(robust, index)
     }
 

@@ -20,6 +20,7 @@ use crate::{
     clock,
     keys::Key,
     links::{CallError, Link},
+    log,
     store::bookings::Plan,
     tasks::join_all,
 };
@@ -102,7 +103,7 @@ impl Signing {
                     missing.reasons.push(reason);
                 }
                 Err(error) => {
-                    tracing::info!(request = %job.id, node, %error, "no reservation proof from this node");
+                    log::info!(request = %job.id, node, %error, "no reservation proof from this node");
                     missing.reasons.push(format!("node {node}: {error}"));
                     self.record_refusal(&mut missing, (node, link.as_deref()), &job.key, &error);
                 }
@@ -168,7 +169,7 @@ impl Signing {
         }
         let holds = self.is_valid_proof(job, link, &acknowledgement.voucher);
         if !holds {
-            tracing::warn!(request = %job.id, node = link.index(), "dropped an invalid reservation proof");
+            log::warn!(request = %job.id, node = link.index(), "dropped an invalid reservation proof");
         }
         Ok(holds.then_some(acknowledgement.voucher))
     }

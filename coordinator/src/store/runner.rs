@@ -14,6 +14,7 @@ use super::{
     sql::{Database, Purpose},
     writer::{self, Finish, Job, WriteMonitor},
 };
+use crate::log;
 
 /// Capacity of the writer's queue; further callers wait.
 const QUEUE: usize = 4_096;
@@ -195,7 +196,7 @@ impl Drop for Runner {
         drop(self.jobs.take());
         let written = self.thread.take().map_or(Ok(()), JoinHandle::join);
         if closed.and(written).is_err() {
-            tracing::error!("a store thread panicked");
+            log::error!("a store thread panicked");
         }
     }
 }

@@ -20,6 +20,7 @@ use super::{
     runner::{Runner, Runs, unavailable},
     sql::{Database, Kind, Param, Purpose, Row, Value, to_sql},
 };
+use crate::log;
 
 mod copy;
 #[cfg(test)]
@@ -172,10 +173,7 @@ impl Database for Connection {
     fn finish(&self) {
         let busy = self.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0));
         if busy != Ok(false) {
-            tracing::warn!(
-                ?busy,
-                "a write-ahead log stays beside the store: a copy needs both files"
-            );
+            log::warn!(?busy, "a write-ahead log stays beside the store: a copy needs both files");
         }
     }
 }
@@ -216,7 +214,7 @@ fn connect(path: &Path) -> Result<Connection, StoreError> {
         return Err(StoreError::Newer { found: done, known: MIGRATIONS.len() });
     }
     if (1..MIGRATIONS.len()).contains(&done) {
-        tracing::info!(
+        log::info!(
             from = done,
             to = MIGRATIONS.len(),
             "bringing the store up to date; a large one takes minutes"

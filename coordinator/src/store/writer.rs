@@ -12,6 +12,7 @@ use super::{
     StoreError,
     sql::{Database, Purpose},
 };
+use crate::log;
 
 /// Maximum number of jobs per commit, which bounds the wait of the first.
 const GROUP: usize = 128;
@@ -42,7 +43,7 @@ pub(super) fn run(
         monitor.progress();
         let outcome = commit_group(&mut *db, first, &mut jobs, &mut group, monitor);
         if let Err(error) = &outcome {
-            tracing::error!(%error, jobs = group.len(), "failed to commit a group of writes");
+            log::error!(%error, jobs = group.len(), "failed to commit a group of writes");
             // If the transaction did not begin, the first job was dropped without running.
             monitor.failed(group.len().max(1));
         } else {
@@ -70,7 +71,7 @@ fn commit_group(
     if stored.is_err()
         && let Err(error) = db.run("ROLLBACK")
     {
-        tracing::debug!(%error, "rollback failed; the database rolls back by itself");
+        log::debug!(%error, "rollback failed; the database rolls back by itself");
     }
     stored
 }

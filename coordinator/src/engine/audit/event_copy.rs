@@ -7,7 +7,10 @@
 use quorate_audit::{Kind, Log, Query};
 
 use super::{Audit, entries::EntryBuilder};
-use crate::store::{EventRow, StoreError};
+use crate::{
+    log,
+    store::{EventRow, StoreError},
+};
 
 /// Rows read per query.
 const BATCH: u32 = 256;
@@ -70,7 +73,7 @@ impl Audit {
         if let Err(error) = &outcome
             && !copied.is_failing
         {
-            tracing::error!(%error, "failed to copy events to the audit log; will retry");
+            log::error!(%error, "failed to copy events to the audit log; will retry");
         }
         copied.is_failing = outcome.is_err();
         outcome.is_ok()
@@ -158,7 +161,7 @@ impl Audit {
 
     fn alert_event_table_replaced(&self, copied: u64, common: u64) {
         let reason = "the trail in the store does not continue the one in this log: the store was lost, put back or edited";
-        tracing::error!(copied, common, "alert: {reason}");
+        log::error!(copied, common, "alert: {reason}");
         let entry = self
             .recorder
             .entry(Kind::EVIDENCE, "trail-replaced")

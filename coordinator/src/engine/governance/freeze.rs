@@ -13,7 +13,7 @@ use quorate_policy::{
 use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame};
 
 use super::{Governance, decode_statement, policies::refused, stops::lacking, verify_statement};
-use crate::{clock, engine::deadlines::Wake, links::Link, tasks::join_all};
+use crate::{clock, engine::deadlines::Wake, links::Link, log, tasks::join_all};
 
 /// Maximum statements in one governance action.
 const MAX_STATEMENTS: usize = 64;
@@ -42,7 +42,7 @@ pub(super) async fn send_action(link: &Link, statements: Vec<Bytes>) {
     }
     let order = coordinator_frame::Body::Order(v1::Order { statements });
     if let Err(error) = link.call(order, ACTION_TIMEOUT).await {
-        tracing::warn!(node = link.index(), %error, "failed to send a governance action to the node");
+        log::warn!(node = link.index(), %error, "failed to send a governance action to the node");
     }
 }
 
@@ -212,7 +212,7 @@ impl Governance {
         self.record_sign_counts(signed).await?;
         self.store_records(after, &[id]).await?;
         let by = first.map(SignedStatement::person);
-        tracing::warn!(order = event_name(record.kind()), by, "governance action applied");
+        log::warn!(order = event_name(record.kind()), by, "governance action applied");
         let resumes_ms = self.freeze_state().lifts_ms;
         // Evaluate waiting requests again, because one of their approvals may no longer count.
         self.deadlines.add(resumes_ms.max(now_ms), Wake::AllRequests);

@@ -17,7 +17,7 @@ use quorate_proto::{
 };
 
 use super::Governance;
-use crate::{clock, failure::from_store};
+use crate::{clock, failure::from_store, log};
 
 impl Governance {
     /// Records the counter of a verified, fresh assertion, such as a sign-in. The latest assertion
@@ -130,7 +130,7 @@ impl Governance {
             return Ok(());
         }
         let count = assertion.sign_count();
-        tracing::warn!(count, "a passkey's signature counter did not increase");
+        log::warn!(count, "a passkey's signature counter did not increase");
         let message = format!(
             "the sign counter in authenticator_data is {count}, which is not above the passkey's previous value"
         );

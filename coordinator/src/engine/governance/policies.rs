@@ -37,6 +37,7 @@ use crate::{
     error::RunError,
     failure::{from_store, unknown},
     links::{CallError, Link},
+    log,
     store::{OrderRow, PolicyRow},
     tasks::{join_all, spawn_blocking},
 };
@@ -637,7 +638,7 @@ impl Governance {
             self.store_records(after, &[record]).await?;
             let version = told.version;
             let effective_ms = told.effective_ms;
-            tracing::info!(version, effective_ms, "policy installed");
+            log::info!(version, effective_ms, "policy installed");
             self.deadlines.add(effective_ms, Wake::AllRequests);
             v1::PolicyInfo { change: told.change, waits: told.waits, ..self.policy_info(version)? }
         };
@@ -683,7 +684,7 @@ impl Governance {
             {
                 Ok(_) => {}
                 Err(error) => {
-                    tracing::warn!(node = link.index(), version = row.version, %error, "failed to send a policy to the node");
+                    log::warn!(node = link.index(), version = row.version, %error, "failed to send a policy to the node");
                     break;
                 }
             }

@@ -20,6 +20,7 @@ use crate::{
     clock,
     collection::{Collection, Signers, Subject},
     failure::from_store,
+    log,
     store::proposals::{Consent, Step},
 };
 
@@ -139,7 +140,7 @@ impl Governance {
             let failure = Failure::new(FailureCode::Conflict, "somebody has just signed it");
             return Err(failure.hint("let it expire"));
         }
-        tracing::info!(proposal = hex::encode(id), by = person, "proposal discarded");
+        log::info!(proposal = hex::encode(id), by = person, "proposal discarded");
         Ok(())
     }
 
@@ -243,7 +244,7 @@ impl Governance {
         };
         // The change is installed either way, and is no longer listed as a proposal.
         if let Err(failure) = self.update_proposals(Step::Drop(collection.id)).await {
-            tracing::warn!(error = failure.message, "failed to delete an installed proposal");
+            log::warn!(error = failure.message, "failed to delete an installed proposal");
         }
         let change = v1::WaitingItem { effective_ms, ..collection.describe() };
         Ok(Some(v1::ProposalOutcome { change: Some(change), nodes }))
@@ -259,7 +260,7 @@ impl Governance {
         }
         self.update_proposals(Step::Propose(proposal.clone(), text)).await?;
         let (id, author) = (hex::encode(proposal.id), &proposal.author);
-        tracing::info!(proposal = id, author, "proposal opened");
+        log::info!(proposal = id, author, "proposal opened");
         Ok(())
     }
 

@@ -23,7 +23,7 @@ use quorate_proto::{
 };
 
 use super::{Governance, freeze, policies};
-use crate::{clock, engine::deadlines::Wake, links::Link, tasks::join_all};
+use crate::{clock, engine::deadlines::Wake, links::Link, log, tasks::join_all};
 
 /// Timeout for a node to verify and store records.
 const RECORDS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -110,7 +110,7 @@ impl Governance {
                 Ok(now) if now == theirs && self.query(link.index()) == asked => break,
                 Ok(now) => theirs = now,
                 Err(reason) => {
-                    tracing::warn!(
+                    log::warn!(
                         node = link.index(),
                         reason,
                         "failed to exchange governance records"
@@ -146,7 +146,7 @@ impl Governance {
             let install = v1::InstallPolicy { document, signatures: statements };
             let frame = coordinator_frame::Body::InstallPolicy(install);
             if let Err(error) = link.call(frame, RECORDS_TIMEOUT).await {
-                tracing::warn!(node = link.index(), record = %id, %error, "failed to send a policy to the node");
+                log::warn!(node = link.index(), record = %id, %error, "failed to send a policy to the node");
             }
         }
     }
@@ -186,7 +186,7 @@ impl Governance {
             for _ in 0..MAX_EXCHANGES {
                 let asked = self.query(link.index());
                 if let Err(reason) = self.exchange_records(&link).await {
-                    tracing::warn!(
+                    log::warn!(
                         node = link.index(),
                         reason,
                         "failed to exchange governance records"
@@ -295,7 +295,7 @@ impl Governance {
         let shown = told.records.iter().map(Record::try_from);
         let shown = shown.filter_map(|record| {
             let warn = |failure: &Failure| {
-                tracing::warn!(
+                log::warn!(
                     reason = failure.message,
                     "skipped a governance record that cannot be decoded"
                 );
@@ -324,7 +324,7 @@ impl Governance {
                 let failure = Failure::new(FailureCode::Version, message);
                 return Err(failure.hint("upgrade the coordinator"));
             }
-            tracing::warn!(%record, %error, "refused a governance record from the nodes");
+            log::warn!(%record, %error, "refused a governance record from the nodes");
         }
         {
             let known = &mut self.replication().disagreements;
@@ -338,7 +338,7 @@ impl Governance {
         }
         self.store_records(result.book, &result.accepted).await?;
         for record in &result.accepted {
-            tracing::warn!(%record, "governance record learnt from the nodes");
+            log::warn!(%record, "governance record learnt from the nodes");
         }
         self.schedule_policy();
         self.deadlines.add(now_ms, Wake::AllRequests);
@@ -387,7 +387,7 @@ impl Governance {
             let give = coordinator_frame::Body::Records(told.clone());
             async move {
                 if let Err(error) = link.call(give, RECORDS_TIMEOUT).await {
-                    tracing::warn!(node = link.index(), %error, "failed to send governance records to the node");
+                    log::warn!(node = link.index(), %error, "failed to send governance records to the node");
                 }
             }
         });

@@ -23,6 +23,7 @@ use super::{
 use crate::{
     clock,
     links::{CallError, Link},
+    log,
     tasks::join_all,
 };
 
@@ -155,7 +156,7 @@ impl Governance {
             }
         });
         if tokio::time::timeout(COMPARISON_TIMEOUT, comparison).await.is_err() {
-            tracing::warn!("a node's governance records did not arrive in time to check a stop");
+            log::warn!("a node's governance records did not arrive in time to check a stop");
         }
     }
 

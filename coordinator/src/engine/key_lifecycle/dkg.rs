@@ -28,6 +28,7 @@ use crate::{
     failure::from_store,
     keys::Key,
     links::Link,
+    log,
     store::{KeyRow, KeyStage, KeyStep},
 };
 
@@ -76,7 +77,7 @@ impl KeyLifecycle {
             let body = coordinator_frame::Body::ImportMessage(message.clone());
             let told = self.links.get(index).map(|link| link.tell(body));
             if !matches!(told, Some(Ok(()))) {
-                tracing::warn!(node = index, "failed to relay an import message");
+                log::warn!(node = index, "failed to relay an import message");
             }
         }
         Ok(())
@@ -118,7 +119,7 @@ impl KeyLifecycle {
             ));
         }
         self.store.add_key(row.clone()).await.map_err(from_store)?;
-        tracing::info!(
+        log::info!(
             name = row.name,
             scheme = row.scheme,
             generation = hex::encode(row.request_id),
@@ -431,7 +432,7 @@ impl KeyLifecycle {
         let key = Key::read(&row).map_err(from_store)?.map(Arc::new);
         self.ceremonies.record(row);
         let Some(key) = key else { return Ok(false) };
-        tracing::info!(name = key.row.name, key = %key.package.key_id(), "key active");
+        log::info!(name = key.row.name, key = %key.package.key_id(), "key active");
         self.keys.insert(Arc::clone(&key));
         for link in self.links.all() {
             self.signing.refill(&key, &link);
@@ -446,14 +447,14 @@ impl KeyLifecycle {
     }
 
     async fn abort_generation(&self, ceremony: &Ceremony, failure: Failure) {
-        tracing::error!(
+        log::error!(
             name = ceremony.row.name,
             reason = failure.message,
             "key generation ended without a key"
         );
         match self.store.step_key(ceremony.row.request_id, KeyStep::Abort, clock::now_ms()).await {
             Ok(row) => self.ceremonies.record(row),
-            Err(error) => tracing::error!(%error, "failed to store the end of a key generation"),
+            Err(error) => log::error!(%error, "failed to store the end of a key generation"),
         }
         ceremony.report(v1::DkgProgress { failure: Some(failure), ..stage("aborted") });
     }
@@ -468,7 +469,7 @@ impl KeyLifecycle {
         self.tasks.spawn(async move {
             let call = link.call(coordinator_frame::Body::DkgCertificate(certificate), NODE_TIMEOUT);
             if let Err(error) = call.await {
-                tracing::warn!(node = link.index(), %error, "failed to send the certificate; will retry");
+                log::warn!(node = link.index(), %error, "failed to send the certificate; will retry");
             }
         });
     }

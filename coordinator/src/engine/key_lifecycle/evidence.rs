@@ -21,6 +21,7 @@ use super::KeyLifecycle;
 use crate::{
     clock,
     links::Link,
+    log,
     store::{EvidenceRow, RequestId},
 };
 
@@ -96,7 +97,7 @@ impl KeyLifecycle {
         let (node, fault) = match evidence::verify(roster, &bytes) {
             Ok(verdict) => verdict,
             Err(error) => {
-                tracing::warn!(from, %error, "dropped invalid evidence");
+                log::warn!(from, %error, "dropped invalid evidence");
                 archive.with(|known| {
                     let bad = from.map(|from| known.bad.entry(from).or_default());
                     bad.into_iter().for_each(|bad| *bad = bad.saturating_add(1));
@@ -113,9 +114,9 @@ impl KeyLifecycle {
         }
         match archive.files.keep(index, &bytes) {
             Ok(_) => {
-                tracing::error!(node = index, %fault, folder = %archive.files.folder().display(), "alert: there is evidence against a node");
+                log::error!(node = index, %fault, folder = %archive.files.folder().display(), "alert: there is evidence against a node");
             }
-            Err(error) => tracing::error!(%error, "failed to write evidence to a file"),
+            Err(error) => log::error!(%error, "failed to write evidence to a file"),
         }
         let row = EvidenceRow {
             node: index,
@@ -125,7 +126,7 @@ impl KeyLifecycle {
             fault: fault.to_string(),
         };
         if let Err(error) = self.store.add_evidence(row).await {
-            tracing::error!(%error, "failed to store evidence");
+            log::error!(%error, "failed to store evidence");
         }
         for link in self.links.all() {
             if Some(link.index()) != from {
@@ -157,7 +158,7 @@ impl KeyLifecycle {
                 .iter()
                 .filter(|row| !row.evidence.is_empty())
                 .for_each(|row| send_to(link, &row.evidence)),
-            Err(error) => tracing::error!(%error, "failed to read evidence"),
+            Err(error) => log::error!(%error, "failed to read evidence"),
         }
     }
 }

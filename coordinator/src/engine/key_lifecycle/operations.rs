@@ -21,6 +21,7 @@ use super::KeyLifecycle;
 use crate::{
     clock,
     failure::unknown,
+    log,
     store::{KeyOrderRow, StoreError},
 };
 
@@ -183,9 +184,9 @@ impl KeyLifecycle {
             }
         });
         if let Err(error) = self.store_operation(id).await {
-            tracing::error!(order = hex::encode(id), %error, "failed to store the end of a key operation");
+            log::error!(order = hex::encode(id), %error, "failed to store the end of a key operation");
         }
-        tracing::warn!(order = hex::encode(id), state, "key operation ended");
+        log::warn!(order = hex::encode(id), state, "key operation ended");
     }
 
     /// Subscribes to an operation's status.

@@ -9,7 +9,7 @@ use std::{sync::Arc, time::Duration};
 use self::files::Archive;
 use super::Queries;
 use crate::{
-    clock,
+    clock, log,
     store::{EventRow, Record, StoreError},
 };
 
@@ -34,7 +34,7 @@ impl Queries {
                 Ok(true) => BATCH_DELAY,
                 Ok(false) => INTERVAL,
                 Err(error) => {
-                    tracing::warn!(%error, "archiving failed; will retry");
+                    log::warn!(%error, "archiving failed; will retry");
                     INTERVAL
                 }
             };
@@ -89,7 +89,7 @@ impl Queries {
             ended = later;
         }
         if archived > 0 {
-            tracing::info!(archived, "finished requests were archived");
+            log::info!(archived, "finished requests were archived");
         }
         Ok(archived > 0)
     }

@@ -20,6 +20,7 @@ use super::Queries;
 use crate::{
     failure::from_store,
     keys::Key,
+    log,
     store::{
         StoreError,
         search::{Found, Indexed, KeyFinder, Search},
@@ -75,7 +76,7 @@ impl Queries {
                 // The index is complete.
                 Ok(_) => INTERVAL,
                 Err(error) => {
-                    tracing::warn!(%error, "failed to update the payment index; will retry");
+                    log::warn!(%error, "failed to update the payment index; will retry");
                     RETRY_DELAY
                 }
             };

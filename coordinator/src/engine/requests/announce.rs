@@ -33,6 +33,7 @@ use crate::{
     engine::deadlines::Wake,
     keys::Key,
     links::{CallError, Link},
+    log,
     store::{Record, RequestId},
     tasks::join_all,
     transfer_machine::kind_of,
@@ -144,12 +145,12 @@ impl Requests {
                 self.verify_acknowledgement(link, id, answer).ok_or(Cause::Unspecified)
             }
             Ok(_) => {
-                tracing::warn!(node = link.index(), "unexpected response type to an announcement");
+                log::warn!(node = link.index(), "unexpected response type to an announcement");
                 Err(Cause::Unspecified)
             }
             Err(CallError::Gone) => Err(Cause::Unspecified),
             Err(error) => {
-                tracing::warn!(request = %id, node = link.index(), %error, "failed to announce the request");
+                log::warn!(request = %id, node = link.index(), %error, "failed to announce the request");
                 match error {
                     CallError::Refused(_, cause) => Err(cause),
                     _ => Err(Cause::Unspecified),
@@ -193,7 +194,7 @@ impl Requests {
         let is_valid = verified
             .is_some_and(|it| it.intent == *id.as_bytes() && it.node_id == *link.node().as_bytes());
         if !is_valid {
-            tracing::warn!(request = %id, node = link.index(), "dropped an invalid first-seen acknowledgement");
+            log::warn!(request = %id, node = link.index(), "dropped an invalid first-seen acknowledgement");
         }
         is_valid.then_some(bytes)
     }
@@ -203,7 +204,7 @@ impl Requests {
         if let Err(error) =
             self.store.add_receipt(id, link.index(), bytes.clone(), clock::now_ms()).await
         {
-            tracing::warn!(request = %id, node = link.index(), %error, "failed to store a first-seen acknowledgement");
+            log::warn!(request = %id, node = link.index(), %error, "failed to store a first-seen acknowledgement");
             return;
         }
         if let Some(live) = self.live().get_mut(&id) {

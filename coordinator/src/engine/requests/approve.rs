@@ -19,6 +19,7 @@ use crate::{
     clock,
     engine::governance::{decode_statement, verify_statement},
     failure::from_store,
+    log,
     state::{Event, State},
     store::{Move, NewApproval, Record, RequestId, StoreError},
     transfer_machine::kind_of,
@@ -99,7 +100,7 @@ impl Requests {
             .decide(id, Some(approval), evaluator, reach, clock::now_ms())
             .await
             .map_err(from_store)?;
-        tracing::info!(request = %id, person = statement.person(), decision, "statement accepted");
+        log::info!(request = %id, person = statement.person(), decision, "statement accepted");
         self.status_after_closing(&self.apply_decision(decided, None)).await
     }
 
@@ -247,7 +248,7 @@ impl Requests {
             error => from_store(error),
         })?;
         let record = self.update(moved);
-        tracing::info!(request = %id, "request cancelled");
+        log::info!(request = %id, "request cancelled");
         self.withdraw(&record, "cancelled");
         let status = self.status_after_closing(&record).await?;
         if kind_of(&record) == Some(PayloadKind::Transfer)

@@ -16,6 +16,7 @@ use crate::{
     engine::deadlines::Wake,
     intake::{self, Intake, Stage},
     keys::Key,
+    log,
     state::State,
     store::{Decided, Judge, Reach, Record, RequestId, StoreError, bookings::Plan},
     transfer_machine::{is_being_closed, kind_of},
@@ -97,7 +98,7 @@ impl Requests {
             }
             Err(StoreError::WrongState { .. } | StoreError::NotFound) => self.refresh(id).await,
             Err(error) => {
-                tracing::error!(request = %id, %error, "failed to evaluate a request");
+                log::error!(request = %id, %error, "failed to evaluate a request");
                 self.deadlines.add(clock::now_ms().saturating_add(1_000), Wake::Request(id));
             }
         }

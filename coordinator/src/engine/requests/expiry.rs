@@ -6,6 +6,7 @@ use super::Requests;
 use crate::{
     clock,
     engine::deadlines::Wake,
+    log,
     state::{Event, State},
     store::{Move, Record, RequestId, StoreError},
     transfer_machine::{is_being_closed, is_ready},
@@ -125,7 +126,7 @@ impl Requests {
         match self.store.advance(record.id, Move::plain(Event::Expire, clock::now_ms())).await {
             Ok(record) => {
                 let record = self.update(record);
-                tracing::info!(request = %record.id, "request expired");
+                log::info!(request = %record.id, "request expired");
                 // A transfer is closed instead.
                 if record.state == State::Expired {
                     self.withdraw(&record, "expired");
@@ -134,7 +135,7 @@ impl Requests {
             Err(StoreError::WrongState { .. }) => self.refresh(record.id).await,
             Err(StoreError::Elsewhere) => self.schedule_recheck(record.id),
             Err(error) => {
-                tracing::error!(request = %record.id, %error, "failed to expire a request");
+                log::error!(request = %record.id, %error, "failed to expire a request");
                 self.deadlines.add(clock::now_ms().saturating_add(1_000), Wake::Request(record.id));
             }
         }

@@ -14,6 +14,7 @@ use quorate_proto::v1::{self, FailureCode, coordinator_frame, node_frame};
 use super::Requests;
 use crate::{
     links::{CallError, Link},
+    log,
     signing::counter_to_wire,
     store::bookings::Told,
     tasks::join_all,
@@ -82,12 +83,12 @@ impl Requests {
                     {
                         link.mark_without_quota_reports();
                     }
-                    tracing::info!(node = link.index(), %error, "failed to query the node's quota reservations");
+                    log::info!(node = link.index(), %error, "failed to query the node's quota reservations");
                     return false;
                 }
             };
             let Some((usage, since_ms)) = usage else {
-                tracing::warn!(
+                log::warn!(
                     node = link.index(),
                     "dropped a quota report that does not match the query"
                 );
@@ -98,7 +99,7 @@ impl Requests {
                 return false;
             }
             if let Err(error) = self.store.learn(link.index(), usage, since_ms).await {
-                tracing::warn!(node = link.index(), %error, "failed to store the node's quota reservations");
+                log::warn!(node = link.index(), %error, "failed to store the node's quota reservations");
                 return false;
             }
         }

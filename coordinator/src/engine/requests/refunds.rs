@@ -20,6 +20,7 @@ use crate::{
     clock,
     keys::Key,
     links::{CallError, Link},
+    log,
     store::{RequestId, StoreError},
     tasks::join_all,
     transfer_machine::closing_run::NonSigningOutcome,
@@ -32,7 +33,7 @@ impl Requests {
     /// Removes expired reservations, queries those of the nodes, and retries outstanding refunds.
     pub(super) async fn reconcile_quota(self: Arc<Self>) {
         if let Err(error) = self.store.forget(clock::now_ms()).await {
-            tracing::warn!(%error, "failed to remove expired quota reservations");
+            log::warn!(%error, "failed to remove expired quota reservations");
         }
         // A node that did not answer a signing request may or may not have reserved quota.
         self.refresh_quota_usage(&self.limit_counters()).await;
@@ -45,13 +46,13 @@ impl Requests {
         let owed = match self.store.owed(clock::now_ms()).await {
             Ok(owed) => owed,
             Err(error) => {
-                tracing::warn!(%error, "failed to read outstanding refunds");
+                log::warn!(%error, "failed to read outstanding refunds");
                 return;
             }
         };
         for id in owed {
             if let Err(error) = self.refund(id).await {
-                tracing::warn!(request = %id, %error, "failed to refund a request's quota");
+                log::warn!(request = %id, %error, "failed to refund a request's quota");
             }
         }
     }
@@ -69,14 +70,14 @@ impl Requests {
             NonSigningOutcome::Unknown => Ok(()),
             NonSigningOutcome::MayBeSigned { refusals } => {
                 let node = refusals.keys().next();
-                tracing::warn!(request = %id, node, "a failed request may have been signed; its quota stays reserved");
+                log::warn!(request = %id, node, "a failed request may have been signed; its quota stays reserved");
                 self.store.keep(id, clock::now_ms()).await
             }
             NonSigningOutcome::Committed(commitments) => {
                 let kept = self.broadcast_refund(id, commitments).await;
                 let complete = self.store.give_back(id, kept, clock::now_ms()).await?;
                 self.feed.notify();
-                tracing::info!(request = %id, complete, "refunded the quota of a failed request");
+                log::info!(request = %id, complete, "refunded the quota of a failed request");
                 Ok(())
             }
         }
@@ -112,7 +113,7 @@ impl Requests {
                     commitments.push(commitment);
                 }
                 Ok(_) => {
-                    tracing::warn!(request = %id, node = link.index(), "dropped an invalid non-signing commitment");
+                    log::warn!(request = %id, node = link.index(), "dropped an invalid non-signing commitment");
                     all &= !is_member(link);
                 }
                 Err(CallError::Refused(failure, cause))
@@ -121,7 +122,7 @@ impl Requests {
                     refusals.insert(link.index(), cause);
                 }
                 Err(error) => {
-                    tracing::info!(request = %id, node = link.index(), %error, "no non-signing commitment from this node");
+                    log::info!(request = %id, node = link.index(), %error, "no non-signing commitment from this node");
                     all &= !is_member(link);
                 }
             }
@@ -174,9 +175,9 @@ impl Requests {
                 Ok(node_frame::Body::Kept(answer)) => {
                     kept.insert(node, answer.until_ms);
                 }
-                Ok(_) => tracing::warn!(request = %id, node, "unexpected response type"),
+                Ok(_) => log::warn!(request = %id, node, "unexpected response type"),
                 Err(error) => {
-                    tracing::warn!(request = %id, node, %error, "refund failed; the node keeps its reservation for now");
+                    log::warn!(request = %id, node, %error, "refund failed; the node keeps its reservation for now");
                 }
             }
         }

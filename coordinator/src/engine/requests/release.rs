@@ -16,6 +16,7 @@ use crate::{
     clock,
     failure::from_store,
     intake::Intake,
+    log,
     signing::{Culprit, Signed, SigningJob},
     state::{Event, State},
     store::{Decision, EvidenceRow, Move, Record, Release, RequestId, StoreError},
@@ -99,7 +100,7 @@ impl Requests {
             Ok(record) => {
                 let record = self.update(record);
                 self.released.add(&record);
-                tracing::info!(request = %record.id, wallet = record.status.wallet, signers = ?record.status.signers, "signature released");
+                log::info!(request = %record.id, wallet = record.status.wallet, signers = ?record.status.signers, "signature released");
                 AttemptOutcome::Ended
             }
             // No signature has left the coordinator. The same bytes are signed again with fresh
@@ -146,7 +147,7 @@ impl Requests {
         record: &Record,
         failure: Failure,
     ) -> AttemptOutcome {
-        tracing::warn!(request = %record.id, code = ?failure.code(), reason = failure.message, "request failed");
+        log::warn!(request = %record.id, code = ?failure.code(), reason = failure.message, "request failed");
         let alarm = failure.code() == FailureCode::SecurityAbort;
         match self.store.advance(record.id, Move::failed(failure, clock::now_ms())).await {
             Ok(record) => {
@@ -158,7 +159,7 @@ impl Requests {
             // Never retried automatically. A restart retries the request only if this failure was
             // never stored.
             Err(error) if alarm && !matches!(error, StoreError::WrongState { .. }) => {
-                tracing::error!(%error, "failed to store a security abort");
+                log::error!(%error, "failed to store a security abort");
                 AttemptOutcome::Ended
             }
             Err(error) => self.on_transition_error(record.id, error).await,
@@ -185,11 +186,11 @@ impl Requests {
     /// Records the signer sets whose shares combined to an invalid signature.
     pub(super) async fn report_unexplained(&self, request: RequestId, sets: Vec<Vec<u16>>) {
         for nodes in sets {
-            tracing::error!(request = %request, ?nodes, "alert: a signature does not verify");
+            log::error!(request = %request, ?nodes, "alert: a signature does not verify");
             if let Err(error) =
                 self.store.count_failure(nodes, Some(request), clock::now_ms()).await
             {
-                tracing::error!(%error, "failed to record an invalid signature");
+                log::error!(%error, "failed to record an invalid signature");
             }
         }
     }
@@ -199,17 +200,17 @@ impl Requests {
         if nodes.is_empty() {
             return;
         }
-        tracing::error!(request = %request, ?nodes, "alert: security abort");
+        log::error!(request = %request, ?nodes, "alert: security abort");
         let detail = serde_json::json!({ "what": "security abort", "nodes": nodes });
         if let Err(error) = self.store.note("alert", Some(request), detail, clock::now_ms()).await {
-            tracing::error!(%error, "failed to store an alert");
+            log::error!(%error, "failed to store an alert");
         }
     }
 
     /// Records the faults and evidence of nodes that broke the protocol.
     pub(super) async fn record_culprits(&self, request: RequestId, culprits: Vec<Culprit>) {
         for culprit in culprits {
-            tracing::error!(node = culprit.index, fault = culprit.fault, request = %request, "alert: a node broke the protocol");
+            log::error!(node = culprit.index, fault = culprit.fault, request = %request, "alert: a node broke the protocol");
             if !culprit.evidence.is_empty() {
                 self.key_lifecycle.record_evidence(None, Some(request), culprit.evidence).await;
                 continue;
@@ -222,7 +223,7 @@ impl Requests {
                 fault: culprit.fault,
             };
             if let Err(error) = self.store.add_evidence(row).await {
-                tracing::error!(%error, "failed to store evidence");
+                log::error!(%error, "failed to store evidence");
             }
         }
     }

@@ -31,6 +31,7 @@ use crate::{
     config::Config,
     engine::deadlines::Wake,
     error::RunError,
+    log,
     state::State,
     store::{NewApproval, Record, RequestId, StoreError},
 };
@@ -161,11 +162,11 @@ impl Requests {
         };
         self.gate.answers.count(None);
         let (id, counts_as) = (gate.id().as_str(), gate.silence().as_str());
-        tracing::warn!(request = %record.id, gate = id, why, counts_as, "no answer from the risk gate");
+        log::warn!(request = %record.id, gate = id, why, counts_as, "no answer from the risk gate");
         let detail = serde_json::json!({"gate": id, "why": why, "counts_as": counts_as});
         let noted = self.store.note("gate-silent", Some(record.id), detail, clock::now_ms());
         if let Err(error) = noted.await {
-            tracing::error!(%error, "failed to record that the risk gate did not answer");
+            log::error!(%error, "failed to record that the risk gate did not answer");
         }
     }
 
@@ -202,13 +203,13 @@ impl Requests {
             let kept = self.store.decide(record.id, Some(answer.clone()), evaluator, reach, now_ms);
             match kept.await {
                 Ok(decided) => {
-                    tracing::info!(request = %record.id, answer = answer.info.decision, "the risk gate has answered");
+                    log::info!(request = %record.id, answer = answer.info.decision, "the risk gate has answered");
                     self.apply_decision(decided, None);
                     return;
                 }
                 Err(StoreError::WrongState { .. } | StoreError::NotFound) => return,
                 Err(error) => {
-                    tracing::error!(request = %record.id, %error, "failed to store the risk gate's answer");
+                    log::error!(request = %record.id, %error, "failed to store the risk gate's answer");
                 }
             }
             if now_ms >= until_ms {

@@ -23,6 +23,7 @@ use crate::{
     engine::deadlines::Wake,
     failure::from_store,
     intake::{Intake, Stage},
+    log,
     signing::{MissingProofs, Observations, Signed, SigningFailure, SigningJob},
     state::{Event, State},
     store::{Decision, Move, Record, RequestId},
@@ -338,7 +339,7 @@ impl Requests {
         let threshold = job.key.package.params().threshold();
         let plan = job.plan.of_others(&others, threshold);
         if let Err(error) = self.store.book(job.id, plan, clock::now_ms()).await {
-            tracing::warn!(request = %job.id, %error, "failed to store the quota reservations of substitute signers");
+            log::warn!(request = %job.id, %error, "failed to store the quota reservations of substitute signers");
         }
     }
 
@@ -348,7 +349,7 @@ impl Requests {
         }
         let nodes = nodes.iter().copied().collect();
         if let Err(error) = self.store.unbook(id, nodes).await {
-            tracing::warn!(request = %id, %error, "failed to remove quota reservations");
+            log::warn!(request = %id, %error, "failed to remove quota reservations");
         }
     }
 

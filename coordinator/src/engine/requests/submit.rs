@@ -15,6 +15,7 @@ use crate::{
     error::SubmitError,
     failure::from_store,
     intake::{self, Stage},
+    log,
     state::State,
     store::{RequestId, versions::ConflictQuery},
 };
@@ -75,7 +76,7 @@ impl Requests {
         drop(load);
         // A request that is signed at once is logged when it ends.
         if fresh && record.state != State::Signing {
-            tracing::info!(request = %record.id, wallet = record.status.wallet, state = %record.state, "request accepted");
+            log::info!(request = %record.id, wallet = record.status.wallet, state = %record.state, "request accepted");
             if record.state == State::Announced {
                 self.signing.prefetch_commitments(&key);
                 if is_transfer {

@@ -28,6 +28,7 @@ use crate::{
     failure::from_store,
     intake::Intake,
     links::Link,
+    log,
     state::State,
     store::{RequestId, StoreError},
     tasks::join_all,
@@ -302,7 +303,7 @@ impl Requests {
         let signed =
             SignedReading::verify(&self.cluster, id.as_bytes(), text.as_bytes(), &signature);
         let Some(signed) = signed.filter(|signed| signed.reading().node() == node) else {
-            tracing::warn!(node, request = %id, "dropped a transaction summary that does not verify");
+            log::warn!(node, request = %id, "dropped a transaction summary that does not verify");
             return None;
         };
         Some(NodeSummary {
@@ -317,7 +318,7 @@ impl Requests {
     /// verify it later.
     async fn alert_summary_mismatch(&self, summaries: &RequestSummaries, signed: &SignedReading) {
         let (node, id) = (signed.reading().node(), summaries.id);
-        tracing::error!(node, request = %id, "alert: a node signed a different transaction summary");
+        log::error!(node, request = %id, "alert: a node signed a different transaction summary");
         let detail = json!({
             "node": node,
             "reading": signed.text(),
@@ -329,7 +330,7 @@ impl Requests {
         let noting = self.tasks.spawn(async move {
             let noted = store.note("reading-differs", Some(id), detail, clock::now_ms());
             if let Err(error) = noted.await {
-                tracing::error!(node, request = %id, %error, "failed to store an alert");
+                log::error!(node, request = %id, %error, "failed to store an alert");
             }
         });
         let _logged = noting.await;

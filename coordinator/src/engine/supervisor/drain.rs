@@ -8,6 +8,7 @@ use super::Supervisor;
 use crate::{
     clock,
     failure::{from_store, unknown},
+    log,
 };
 
 impl Supervisor {
@@ -28,7 +29,7 @@ impl Supervisor {
             .ok_or_else(unknown)?;
         self.store.set_drained(index.get(), drained, clock::now_ms()).await.map_err(from_store)?;
         self.signing.drain(index.get(), drained);
-        tracing::warn!(node = index.get(), drained, "node drain state changed");
+        log::warn!(node = index.get(), drained, "node drain state changed");
         Ok(index)
     }
 

@@ -9,6 +9,7 @@ use super::Supervisor;
 use crate::{
     clock,
     links::{Link, LinkEvent},
+    log,
 };
 
 /// Maximum characters kept of a reason given by a node.
@@ -88,7 +89,7 @@ impl Supervisor {
                 });
             }
             node_frame::Body::Failure(failure) => {
-                tracing::warn!(node = link.index(), code = ?failure.code(), reason = failure.message, "the node reported a failure");
+                log::warn!(node = link.index(), code = ?failure.code(), reason = failure.message, "the node reported a failure");
             }
             _ => {}
         }
@@ -98,7 +99,7 @@ impl Supervisor {
     /// two again.
     async fn store_alarm(self: Arc<Self>, node: u16, alarm: v1::PairAlarm) {
         let why: String = alarm.why.chars().take(MAX_REASON_CHARS).collect();
-        tracing::error!(node, peer = alarm.peer, generation = alarm.generation, why = ?why, "alert: a check between two nodes failed");
+        log::error!(node, peer = alarm.peer, generation = alarm.generation, why = ?why, "alert: a check between two nodes failed");
         let detail = serde_json::json!({
             "what": "pair alarm",
             "node": node,
@@ -108,17 +109,13 @@ impl Supervisor {
             "session": hex::encode(&alarm.session),
         });
         if let Err(error) = self.store.note("alert", None, detail, clock::now_ms()).await {
-            tracing::error!(%error, "failed to store an alert");
+            log::error!(%error, "failed to store an alert");
         }
     }
 
     /// Handles a node's disconnection.
     fn on_node_disconnected(&self, link: &Link) {
-        tracing::warn!(
-            node = link.index(),
-            connected = self.links.count(),
-            "lost the link to a node"
-        );
+        log::warn!(node = link.index(), connected = self.links.count(), "lost the link to a node");
         self.tasks.spawn(Arc::clone(&self.key_lifecycle).end_lost_sessions_later(link.index()));
     }
 }

@@ -7,7 +7,7 @@ use quorate_core::id::PartyIndex;
 use quorate_proto::v1::Failure;
 
 use super::Supervisor;
-use crate::{failure::from_store, store::News};
+use crate::{failure::from_store, log, store::News};
 
 impl Supervisor {
     /// Applies the changes of other coordinators until shutdown.
@@ -28,7 +28,7 @@ impl Supervisor {
                 }
             };
             if let Err(failure) = taken {
-                tracing::error!(
+                log::error!(
                     reason = failure.message,
                     "failed to load a change made by another coordinator"
                 );
@@ -58,7 +58,7 @@ impl Supervisor {
 
     /// Takes over the work of a coordinator that has stopped responding.
     async fn take_over(&self) {
-        tracing::warn!("another coordinator has stopped; taking over its requests");
+        log::warn!("another coordinator has stopped; taking over its requests");
         self.requests.take_over_requests();
         if self.store.leads() {
             self.key_lifecycle.resume_ceremonies();

@@ -7,7 +7,7 @@ use quorate_policy::governance::Installed;
 use quorate_proto::v1;
 
 use super::Supervisor;
-use crate::{clock, keys::Key};
+use crate::{clock, keys::Key, log};
 
 /// The pause between two test writes to the store.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
@@ -105,7 +105,7 @@ impl Supervisor {
             loop {
                 tokio::time::sleep(PROBE_INTERVAL).await;
                 if let Err(error) = self.store.probe().await {
-                    tracing::warn!(%error, "test write to the store failed; payments are blocked");
+                    log::warn!(%error, "test write to the store failed; payments are blocked");
                 }
             }
         };

@@ -13,7 +13,7 @@ use quorate_core::{
 use quorate_proto::v1::{self, coordinator_frame, node_frame};
 
 use super::{Run, SignerSet, name};
-use crate::{clock, links::CallError, signing::SILENT_MS, tasks::join_all};
+use crate::{clock, links::CallError, log, signing::SILENT_MS, tasks::join_all};
 
 impl Run<'_> {
     /// Collects the signers' explanations if `error` calls for them. Returns true if a signer is
@@ -39,7 +39,7 @@ impl Run<'_> {
         let verdict = match blame(roster, request, entry, openings, responses, &explanations) {
             Ok(verdict) => verdict,
             Err(error) => {
-                tracing::error!(request = %self.job.id, task = self.number, %error, "failed to assign blame for an invalid signature");
+                log::error!(request = %self.job.id, task = self.number, %error, "failed to assign blame for an invalid signature");
                 return false;
             }
         };
@@ -51,7 +51,7 @@ impl Run<'_> {
             }
         }
         for abort in &verdict.guilty {
-            tracing::error!(request = %self.job.id, task = self.number, signers = ?set, fault = %abort.fault, "alert: a signer caused an invalid signature");
+            log::error!(request = %self.job.id, task = self.number, signers = ?set, fault = %abort.fault, "alert: a signer caused an invalid signature");
             self.accuse(abort);
         }
         !verdict.guilty.is_empty()
@@ -99,13 +99,13 @@ impl Run<'_> {
             match envelope {
                 Ok(envelope) if own(&envelope) => explanations.push(envelope),
                 Ok(_) => {
-                    tracing::warn!(
+                    log::warn!(
                         node = link.index(),
                         "dropped an explanation that the node did not sign"
                     );
                 }
                 Err(error) => {
-                    tracing::warn!(node = link.index(), %error, "no explanation from this node");
+                    log::warn!(node = link.index(), %error, "no explanation from this node");
                 }
             }
         }

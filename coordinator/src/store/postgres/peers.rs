@@ -22,6 +22,7 @@ use super::{
     address::Session,
     connection::failed,
 };
+use crate::log;
 
 /// Interval at which a coordinator sends its heartbeat and checks the others'.
 const HEARTBEAT: Duration = Duration::from_secs(1);
@@ -93,7 +94,7 @@ impl Drop for Peers {
         self.news.get_mut().close();
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         if thread.is_some_and(|thread| thread.join().is_err()) {
-            tracing::error!("the thread that watches other coordinators panicked");
+            log::error!("the thread that watches other coordinators panicked");
         }
     }
 }
@@ -149,7 +150,7 @@ impl Watcher {
             match watched {
                 Ok(open) => session = Some(open),
                 Err(error) => {
-                    tracing::warn!(%error, "failed to watch other coordinators; will retry");
+                    log::warn!(%error, "failed to watch other coordinators; will retry");
                     // The leader is unknown.
                     self.state.leads.store(false, Ordering::Relaxed);
                     std::thread::sleep(HEARTBEAT);
@@ -162,7 +163,7 @@ impl Watcher {
                 &[(&self.number, Type::INT8)],
             );
             if let Err(error) = gone {
-                tracing::debug!(%error, "failed to deregister this coordinator; its heartbeat will expire");
+                log::debug!(%error, "failed to deregister this coordinator; its heartbeat will expire");
             }
         }
     }

@@ -13,6 +13,7 @@ use super::{off_runtime, refused, signed_document};
 use crate::{
     clock,
     engine::{deadlines::Wake, governance::Governance},
+    log,
 };
 
 /// The result of submitting an addition or a removal.
@@ -104,7 +105,7 @@ impl Governance {
         if !is_known {
             self.record_sign_counts(&signatures).await?;
             self.store_records(after.clone(), &[*id]).await?;
-            tracing::info!(record = %id, "address book record accepted");
+            log::info!(record = %id, "address book record accepted");
             let due_ms = after.accepted_addition(id).map_or(now_ms, |it| it.effective_ms);
             self.deadlines.add(due_ms, Wake::AllRequests);
         }

@@ -26,6 +26,7 @@ use crate::{
         deadlines::Wake,
         governance::{Governance, stops::stop_failure},
     },
+    log,
 };
 
 const IN_FORCE: Figure = Figure::gauge(
@@ -120,7 +121,7 @@ impl Governance {
         self.record_sign_counts(&signed.signatures).await?;
         self.store_records(after, &[*id]).await?;
         let by = signed.signatures.first().map(|first| first.person());
-        tracing::warn!(record = %id, by, "restriction accepted");
+        log::warn!(record = %id, by, "restriction accepted");
         self.deadlines.add(now_ms, Wake::AllRequests);
         Ok(())
     }

@@ -11,7 +11,10 @@ use quorate_proto::v1;
 use tokio::sync::mpsc;
 
 use super::PROGRESS_QUEUE;
-use crate::store::{KeyRow, KeyStage};
+use crate::{
+    log,
+    store::{KeyRow, KeyStage},
+};
 
 pub(super) type NodeProgress = (u16, v1::DkgProgress);
 
@@ -83,7 +86,7 @@ impl Ceremonies {
         };
         let listener = self.listeners().get(&request_id).map(|listener| listener.sender.clone());
         if listener.is_some_and(|listener| listener.try_send((index, progress)).is_err()) {
-            tracing::warn!(node = index, "dropped a key generation progress message");
+            log::warn!(node = index, "dropped a key generation progress message");
         }
     }
 

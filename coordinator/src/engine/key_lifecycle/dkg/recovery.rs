@@ -16,6 +16,7 @@ use crate::{
     clock,
     engine::key_lifecycle::KeyLifecycle,
     links::Link,
+    log,
     store::{KeyRow, KeyStage, KeyStep},
 };
 
@@ -124,10 +125,10 @@ impl KeyLifecycle {
             return;
         }
         if let Err(error) = self.store.add_key(row.clone()).await {
-            tracing::error!(name = row.name, %error, "failed to recover a key from the nodes");
+            log::error!(name = row.name, %error, "failed to recover a key from the nodes");
             return;
         }
-        tracing::warn!(name = row.name, "the nodes have a key that the store lacks; recovering it");
+        log::warn!(name = row.name, "the nodes have a key that the store lacks; recovering it");
         self.complete_with_nodes(row);
     }
 
@@ -151,14 +152,14 @@ impl KeyLifecycle {
         let resumed = self.store.step_key(request_id, KeyStep::Resume, clock::now_ms());
         match resumed.await {
             Ok(row) => {
-                tracing::warn!(
+                log::warn!(
                     name = row.name,
                     "the nodes finished a key generation that the coordinator had aborted; resuming it"
                 );
                 self.complete_with_nodes(row);
             }
             Err(error) => {
-                tracing::error!(name = state.name, %error, "failed to recover a key from the nodes");
+                log::error!(name = state.name, %error, "failed to recover a key from the nodes");
             }
         }
     }

@@ -23,6 +23,7 @@ use crate::{
     engine::key_lifecycle::KeyLifecycle,
     keys::Key,
     links::{CallError, Link},
+    log,
     tasks::join_all,
 };
 
@@ -172,7 +173,7 @@ impl KeyLifecycle {
             complete: None,
             handed: false,
         };
-        tracing::info!(key = %key.row.name, epoch = place.0.0, attempt = place.1.0, "reshare attempt started");
+        log::info!(key = %key.row.name, epoch = place.0.0, attempt = place.1.0, "reshare attempt started");
         for number in numbers {
             self.start_at(number, id, authority, key, request);
         }
@@ -235,7 +236,7 @@ impl KeyLifecycle {
                 self.accept_stray_certificate(number, progress.certificate);
             }
             Err(TrySendError::Full((node, _))) => {
-                tracing::warn!(node, "dropped a reshare progress message");
+                log::warn!(node, "dropped a reshare progress message");
             }
         }
     }
@@ -249,7 +250,7 @@ impl KeyLifecycle {
         let lifecycle = Arc::clone(self);
         self.tasks.spawn(async move {
             if let Err(failure) = lifecycle.accept_certificate(&certificate).await {
-                tracing::warn!(
+                log::warn!(
                     node = number,
                     reason = failure.message,
                     "failed to process a certificate"
@@ -412,11 +413,7 @@ impl KeyLifecycle {
         if !progress.certificate.is_empty()
             && let Err(failure) = self.accept_certificate(&progress.certificate).await
         {
-            tracing::warn!(
-                node = number,
-                reason = failure.message,
-                "failed to process a certificate"
-            );
+            log::warn!(node = number, reason = failure.message, "failed to process a certificate");
         }
         if progress.stage != "aborted" || running.parts.contains_key(&number) {
             return Ok(());
@@ -470,7 +467,7 @@ impl KeyLifecycle {
                     }
                     Ok(_) => {}
                     Err(error) => {
-                        tracing::warn!(node = link.index(), %error, "failed to send certificate parts");
+                        log::warn!(node = link.index(), %error, "failed to send certificate parts");
                     }
                 }
             });

@@ -7,7 +7,7 @@ use prost::bytes::Bytes;
 use quorate_proto::v1::{self, coordinator_frame, node_frame};
 
 use super::{KeyIdBytes, sharings::reported_sharing};
-use crate::{clock, engine::key_lifecycle::KeyLifecycle, links::Link, tasks::join_all};
+use crate::{clock, engine::key_lifecycle::KeyLifecycle, links::Link, log, tasks::join_all};
 
 /// Interval between reconciliation passes.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -76,7 +76,7 @@ impl KeyLifecycle {
             };
             if place > key.sharing().place() {
                 if let Err(failure) = self.catch_up_from(link, &name).await {
-                    tracing::warn!(node = link.index(), key = %key.row.name, reason = failure.message, "failed to fetch the key history from a node that is ahead");
+                    log::warn!(node = link.index(), key = %key.row.name, reason = failure.message, "failed to fetch the key history from a node that is ahead");
                 }
             } else {
                 self.update_node(link, &key).await;
@@ -109,7 +109,7 @@ impl KeyLifecycle {
                 continue;
             }
             if let Err(failure) = self.recover_unknown_key(&name, &links).await {
-                tracing::warn!(
+                log::warn!(
                     key = hex::encode(name),
                     reason = failure.message,
                     "failed to recover a key from the nodes"
@@ -134,7 +134,7 @@ impl KeyLifecycle {
                     Ok(node_frame::Body::Attestation(answer)) => Some(answer.signed),
                     Ok(_) => None,
                     Err(error) => {
-                        tracing::warn!(node = other.index(), %error, "failed to get an attestation about another node");
+                        log::warn!(node = other.index(), %error, "failed to get an attestation about another node");
                         None
                     }
                 }
@@ -149,7 +149,7 @@ impl KeyLifecycle {
             Ok(node_frame::Body::Status(status)) => link.note_status(status),
             Ok(_) => {}
             Err(error) => {
-                tracing::warn!(node = link.index(), %error, "catch-up failed; the node restored from a backup stays locked");
+                log::warn!(node = link.index(), %error, "catch-up failed; the node restored from a backup stays locked");
             }
         }
     }

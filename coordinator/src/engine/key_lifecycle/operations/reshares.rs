@@ -18,7 +18,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::{KeyIdBytes, OperationId, has_ended, refuse, request_of};
 use crate::{
-    clock, engine::key_lifecycle::KeyLifecycle, failure::from_store, keys::Key, tasks::join_all,
+    clock, engine::key_lifecycle::KeyLifecycle, failure::from_store, keys::Key, log,
+    tasks::join_all,
 };
 
 /// Delay before the second attempt. It doubles for each further one.
@@ -133,18 +134,14 @@ impl KeyLifecycle {
     }
 
     async fn fail_key(&self, id: &OperationId, name: &KeyIdBytes, failure: Failure) {
-        tracing::error!(
-            key = hex::encode(name),
-            reason = failure.message,
-            "failed to reshare a key"
-        );
+        log::error!(key = hex::encode(name), reason = failure.message, "failed to reshare a key");
         self.update_key_status(id, name, |key| {
             "failed".clone_into(&mut key.stage);
             key.failure = Some(failure);
             key.ended_ms = clock::now_ms();
         });
         if let Err(error) = self.store_operation(id).await {
-            tracing::error!(order = hex::encode(id), %error, "failed to store the state of a key operation");
+            log::error!(order = hex::encode(id), %error, "failed to store the state of a key operation");
         }
     }
 
@@ -178,7 +175,7 @@ impl KeyLifecycle {
                     key.ended_ms = clock::now_ms();
                 });
                 if let Err(error) = self.store_operation(id).await {
-                    tracing::error!(order = hex::encode(id), %error, "failed to store the state of a key operation");
+                    log::error!(order = hex::encode(id), %error, "failed to store the state of a key operation");
                 }
                 true
             }
@@ -244,7 +241,7 @@ impl KeyLifecycle {
                     if failure.code() == FailureCode::Version {
                         refused_with_proofs = Some(request.has_possession_proofs());
                     }
-                    tracing::warn!(key = %key.row.name, epoch, attempt, reason = failure.message, "reshare attempt failed");
+                    log::warn!(key = %key.row.name, epoch, attempt, reason = failure.message, "reshare attempt failed");
                     self.update_key_status(id, name, |one| {
                         "queued".clone_into(&mut one.stage);
                         one.failure = Some(failure);
@@ -280,7 +277,7 @@ impl KeyLifecycle {
         let required =
             refused_with_proofs == Some(false) || key.lineage.requires_possession_proofs();
         if refused_with_proofs == Some(true) && !required {
-            tracing::warn!(key = %key.row.name, "resharing without proofs of possession; upgrade every coordinator, then refresh the key again");
+            log::warn!(key = %key.row.name, "resharing without proofs of possession; upgrade every coordinator, then refresh the key again");
             return Ok(request);
         }
         if required {
@@ -301,7 +298,7 @@ impl KeyLifecycle {
                 "upgrade these nodes, or order a reshare without them",
             ));
         }
-        tracing::warn!(key = %key.row.name, nodes = ?older, "resharing without proofs of possession; upgrade these nodes, then refresh the key again");
+        log::warn!(key = %key.row.name, nodes = ?older, "resharing without proofs of possession; upgrade these nodes, then refresh the key again");
         Ok(request)
     }
 
@@ -371,7 +368,7 @@ impl KeyLifecycle {
                 return Ok(());
             }
             if begun.elapsed() >= ACK_TIMEOUT {
-                tracing::warn!(key = %key.row.name, nodes = ?missing, "these members have not acknowledged the new sharing; will retry when they connect");
+                log::warn!(key = %key.row.name, nodes = ?missing, "these members have not acknowledged the new sharing; will retry when they connect");
                 return Ok(());
             }
             // Poll as well, because a node's status can also acknowledge and does not notify.

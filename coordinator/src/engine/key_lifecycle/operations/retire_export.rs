@@ -14,6 +14,7 @@ use crate::{
     engine::key_lifecycle::KeyLifecycle,
     keys::Key,
     links::{CallError, Link},
+    log,
     tasks::join_all,
 };
 
@@ -29,7 +30,7 @@ async fn send_retirement(link: &Link, statements: Vec<Bytes>) -> bool {
         Ok(node_frame::Body::KeyState(_)) => true,
         Ok(_) => false,
         Err(error) => {
-            tracing::warn!(node = link.index(), %error, "failed to send a key retirement");
+            log::warn!(node = link.index(), %error, "failed to send a key retirement");
             false
         }
     }
@@ -202,7 +203,7 @@ impl KeyLifecycle {
                 Ok(node_frame::Body::Exported(part))
                     if part.key_id.as_ref() == name && part.index == index(&link) =>
                 {
-                    tracing::error!(node = number, key = %key.row.name, "alert: a node has exported its share of a key");
+                    log::error!(node = number, key = %key.row.name, "alert: a node has exported its share of a key");
                     exported.push(part);
                     gave = true;
                 }
@@ -213,7 +214,7 @@ impl KeyLifecycle {
         if gave {
             self.update_status(id, |status| status.exported.clone_from(exported));
             if let Err(error) = self.store_operation(id).await {
-                tracing::error!(order = hex::encode(id), %error, "failed to store an exported share; will request it again");
+                log::error!(order = hex::encode(id), %error, "failed to store an exported share; will request it again");
             }
             let detail = serde_json::json!({
                 "what": "export",
@@ -223,7 +224,7 @@ impl KeyLifecycle {
             });
             let noted = self.store.note("alert", None, detail, clock::now_ms()).await;
             if let Err(error) = noted {
-                tracing::error!(%error, "failed to store an alert");
+                log::error!(%error, "failed to store an alert");
             }
         }
         reasons

@@ -13,7 +13,7 @@ use quorate_policy::governance::{STANDING_ATTEMPTS, refresh_every};
 use quorate_proto::v1;
 
 use super::{OperationId, SCHEDULED, reshares::ReshareAuthority};
-use crate::{clock, engine::key_lifecycle::KeyLifecycle, keys::Key};
+use crate::{clock, engine::key_lifecycle::KeyLifecycle, keys::Key, log};
 
 /// Minimum grace period, in milliseconds. A refresh is overdue once it is late by this and by a
 /// tenth of its interval.
@@ -109,7 +109,7 @@ impl KeyLifecycle {
         if !is_news {
             return;
         }
-        tracing::error!(key = %key.row.name, due_ms = due.due_ms, "alert: the refresh of a key is overdue");
+        log::error!(key = %key.row.name, due_ms = due.due_ms, "alert: the refresh of a key is overdue");
         let detail = serde_json::json!({
             "what": "refresh overdue",
             "key": hex::encode(name),
@@ -117,7 +117,7 @@ impl KeyLifecycle {
             "due_ms": due.due_ms,
         });
         if let Err(error) = self.store.note("alert", None, detail, clock::now_ms()).await {
-            tracing::error!(%error, "failed to store an alert");
+            log::error!(%error, "failed to store an alert");
         }
     }
 
@@ -152,11 +152,11 @@ impl KeyLifecycle {
         };
         self.track_operation(id, None, status);
         if let Err(error) = self.store_operation(&id).await {
-            tracing::error!(%error, "failed to store a scheduled refresh");
+            log::error!(%error, "failed to store a scheduled refresh");
             self.operations.table().remove(&id);
             return;
         }
-        tracing::info!(key = %key.row.name, "a refresh is due");
+        log::info!(key = %key.row.name, "a refresh is due");
         let Some((_, stop)) = self.operations.claim(&id) else {
             return;
         };

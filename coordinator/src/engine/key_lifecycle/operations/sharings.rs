@@ -30,6 +30,7 @@ use crate::{
     failure::from_store,
     keys::Key,
     links::{CallError, Link},
+    log,
     store::{KeyRow, KeyStage, KeyStep, SharingRow},
 };
 
@@ -112,7 +113,7 @@ impl KeyLifecycle {
         };
         self.store.add_sharing(row).await.map_err(from_store)?;
         if matches!(learned, Learned::Activated(_)) {
-            tracing::warn!(key = %key.row.name, sharing = %sharing, "the shares of a key have been replaced");
+            log::warn!(key = %key.row.name, sharing = %sharing, "the shares of a key have been replaced");
             self.activate_sharing(key);
         } else {
             // Certified on a side branch, which a later certificate may continue.
@@ -185,7 +186,7 @@ impl KeyLifecycle {
             self.tasks.spawn(async move {
                 let body = coordinator_frame::Body::Activate(activate);
                 if let Err(error) = link.call(body, NODE_TIMEOUT).await {
-                    tracing::warn!(node = link.index(), %error, "the node returned an error for a conflicting certificate");
+                    log::warn!(node = link.index(), %error, "the node returned an error for a conflicting certificate");
                 }
             });
         }
@@ -197,7 +198,7 @@ impl KeyLifecycle {
         if !self.is_new_conflict(name, Some(node)) {
             return;
         }
-        tracing::error!(key = %key.row.name, node, "alert: a node has two conflicting certified sharings and has stopped signing with the key");
+        log::error!(key = %key.row.name, node, "alert: a node has two conflicting certified sharings and has stopped signing with the key");
         let detail = serde_json::json!({
             "what": "conflict",
             "key": hex::encode(name),
@@ -205,7 +206,7 @@ impl KeyLifecycle {
         });
         let noted = self.store.note("alert", None, detail, clock::now_ms());
         if let Err(error) = noted.await {
-            tracing::error!(%error, "failed to store an alert");
+            log::error!(%error, "failed to store an alert");
         }
     }
 
@@ -222,14 +223,14 @@ impl KeyLifecycle {
         if !is_due {
             return;
         }
-        tracing::error!(key = %key.row.name, %refusal, "alert: a certificate conflicts with the key's lineage; follow docs/runbooks/key-fork.md");
+        log::error!(key = %key.row.name, %refusal, "alert: a certificate conflicts with the key's lineage; follow docs/runbooks/key-fork.md");
         let detail = serde_json::json!({
             "what": "contradicting certificate",
             "key": hex::encode(key.id()),
             "why": refusal.to_string(),
         });
         if let Err(error) = self.store.note("alert", None, detail, clock::now_ms()).await {
-            tracing::error!(%error, "failed to store an alert");
+            log::error!(%error, "failed to store an alert");
         }
     }
 
@@ -326,7 +327,7 @@ impl KeyLifecycle {
                 }
                 Ok(_) => break,
                 Err(error) => {
-                    tracing::warn!(node = link.index(), key = %key.row.name, %error, "failed to send a certificate; will retry");
+                    log::warn!(node = link.index(), key = %key.row.name, %error, "failed to send a certificate; will retry");
                     known = !matches!(&error, CallError::Refused(failure, _) if failure.code() == FailureCode::NeedCertificate);
                     break;
                 }
@@ -494,7 +495,7 @@ impl KeyLifecycle {
         if self.keys.get(name).is_some() || self.ceremonies.needs_no_recovery(&request_id) {
             return Ok(());
         }
-        tracing::warn!(name = row.name, "the nodes have a key that the store lacks; recovering it");
+        log::warn!(name = row.name, "the nodes have a key that the store lacks; recovering it");
         // End a generation that is waiting for nodes which may never reconnect.
         self.ceremonies.close(&request_id);
         if !self.ceremonies.has(&request_id) {

@@ -21,6 +21,7 @@ use crate::{
     },
     failure::{from_store, unknown},
     keys::Key,
+    log,
     store::KeyOrderRow,
 };
 
@@ -155,7 +156,7 @@ impl KeyLifecycle {
         }
         let row = KeyOrderRow { request_id: id, status: status.clone() };
         self.store.put_key_order(row).await.map_err(from_store)?;
-        tracing::warn!(
+        log::warn!(
             order = hex::encode(id),
             kind = matter.word(),
             state = status.state,

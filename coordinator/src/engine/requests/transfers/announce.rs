@@ -24,6 +24,7 @@ use crate::{
         },
     },
     links::Link,
+    log,
     store::{Record, RequestId, StoreError},
     transfer_machine::{
         ClosingOutcome,
@@ -92,7 +93,7 @@ impl Requests {
     /// Returns false if the announcement must be repeated.
     async fn try_announcing(self: &Arc<Self>, id: RequestId) -> bool {
         self.announce_transfer(id).await.unwrap_or_else(|error| {
-            tracing::warn!(request = %id, %error, "failed to store an announcement; will retry");
+            log::warn!(request = %id, %error, "failed to store an announcement; will retry");
             false
         })
     }
@@ -173,7 +174,7 @@ impl Requests {
         id: RequestId,
         tally: &AnnouncementTally,
     ) -> Result<(), StoreError> {
-        tracing::warn!(request = %id, causes = ?tally.refusals.causes, "the nodes refuse a transfer; stopping it");
+        log::warn!(request = %id, causes = ?tally.refusals.causes, "the nodes refuse a transfer; stopping it");
         self.transfers.stop_refused(id, clock::now_ms()).await?;
         if let Some(obstacle) = tally.closing_obstacle() {
             let outcome = ClosingOutcome::Open(obstacle);

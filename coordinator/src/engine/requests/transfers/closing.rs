@@ -27,6 +27,7 @@ use crate::{
     clock,
     engine::requests::Requests,
     links::{CallError, Link},
+    log,
     store::{Record, RequestId, StoreError},
     tasks::join_all,
     transfer_machine::{
@@ -91,7 +92,7 @@ impl Requests {
         let started_ms = clock::now_ms();
         loop {
             let has_worked = self.close_due(started_ms).await.unwrap_or_else(|error| {
-                tracing::debug!(%error, "failed to read the transfers to close; will retry");
+                log::debug!(%error, "failed to read the transfers to close; will retry");
                 false
             });
             if !has_worked {
@@ -128,7 +129,7 @@ impl Requests {
     /// Returns whether the result was stored.
     async fn try_closing(&self, id: RequestId) -> bool {
         let stored = self.close_transfer(id).await.inspect_err(|error| {
-            tracing::warn!(request = %id, %error, "failed to close a transfer; will retry");
+            log::warn!(request = %id, %error, "failed to close a transfer; will retry");
         });
         self.feed.notify();
         stored.is_ok()
@@ -216,7 +217,7 @@ impl Requests {
             Ok(bytes) if self.is_commitment(id, node, &bytes) => {
                 run.commitments.insert(node, bytes);
             }
-            Ok(_) => tracing::warn!(request = %id, node, "dropped an invalid closing commitment"),
+            Ok(_) => log::warn!(request = %id, node, "dropped an invalid closing commitment"),
             Err(_) if link.version() < CLOSING => {
                 run.refusals.causes.insert(node, Cause::PredatesUpgrade);
             }
@@ -226,7 +227,7 @@ impl Requests {
                 run.refusals.causes.insert(node, cause);
             }
             Err(error) => {
-                tracing::info!(request = %id, node, %error, "no closing commitment from this node");
+                log::info!(request = %id, node, %error, "no closing commitment from this node");
             }
         }
     }

@@ -16,6 +16,7 @@ use tokio::{
 use crate::{
     clock,
     engine::requests::Requests,
+    log,
     store::{RequestId, StoreError, transfers::OpenCount},
     transfer_machine::TransferState,
 };
@@ -87,7 +88,7 @@ impl Requests {
             match self.apply_changes(since, is_tick).await {
                 Ok(counter) => since = counter,
                 Err(error) => {
-                    tracing::debug!(%error, "failed to read changed transfers; will retry");
+                    log::debug!(%error, "failed to read changed transfers; will retry");
                 }
             }
         }
