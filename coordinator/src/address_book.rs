@@ -1,6 +1,6 @@
 //! Turns what people type or upload into address book entries. The CLI, the HTTP API and the console
 //! share it, so that the same input gives the same entries everywhere.
 
-pub(crate) mod entry;
-pub(crate) mod import;
-pub(crate) mod table;
+pub mod entry;
+pub mod import;
+pub mod table;

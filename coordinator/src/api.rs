@@ -24,12 +24,12 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tonic::Extensions;
 
-pub(crate) use self::{
+pub(crate) use self::signatures::SignatureAccess;
+pub use self::{
     calls::{ApproverCalls, Calls, OperatorCalls},
-    signatures::SignatureAccess,
     transfers::ShownTransfer,
 };
-pub(crate) use crate::engine::{Spending, is_final};
+pub use crate::engine::{Spending, is_final};
 use crate::{
     config::{self, Config},
     engine::{Engine, Submitter},
@@ -37,13 +37,13 @@ use crate::{
     tasks::Tasks,
 };
 
-pub(crate) mod addresses;
-pub(crate) mod allowances;
+pub mod addresses;
+pub mod allowances;
 mod audit;
 mod calls;
 mod console;
 mod info;
-pub(crate) mod lists;
+pub mod lists;
 mod operator;
 mod proposals;
 mod quorate;
@@ -54,29 +54,29 @@ mod summaries;
 mod transfers;
 
 /// Maximum bytes of a list, leaving space for the rest of the response.
-pub(crate) const LIST_BYTES: usize = limits::ANSWER - limits::REQUEST;
+pub const LIST_BYTES: usize = limits::ANSWER - limits::REQUEST;
 
 /// An authenticated caller.
 #[derive(Clone, Debug)]
-pub(crate) struct Caller {
+pub struct Caller {
     role: RoleKind,
     /// The name in the policy, or the common name of the certificate if that is readable.
     name: Option<String>,
-    pub(crate) account: Account,
+    pub account: Account,
 }
 
 impl Caller {
     /// The holder of a certificate.
-    pub(crate) const fn certified(role: Role, pin: SpkiPin, holder: Option<String>) -> Self {
+    pub const fn certified(role: Role, pin: SpkiPin, holder: Option<String>) -> Self {
         Self { role: role.kind(), name: holder, account: Account::Certificate(pin) }
     }
 
     /// A machine or a person of the policy, as a client.
-    pub(crate) fn client(account: Account, name: &str) -> Self {
+    pub fn client(account: Account, name: &str) -> Self {
         Self { role: RoleKind::Client, name: Some(name.to_owned()), account }
     }
 
-    pub(crate) fn into_operator(self) -> Self {
+    pub fn into_operator(self) -> Self {
         Self { role: RoleKind::Operator, ..self }
     }
 }
@@ -91,7 +91,7 @@ fn other_role() -> Failure {
 
 /// The entry point to the engine for gRPC, HTTP and the console.
 #[derive(Clone, Debug)]
-pub(crate) struct Api {
+pub struct Api {
     engine: Arc<Engine>,
     connections: Monitor,
     calls: Arc<CallLimit>,
@@ -101,7 +101,7 @@ pub(crate) struct Api {
 }
 
 impl Api {
-    pub(crate) fn new(
+    pub fn new(
         engine: Arc<Engine>,
         connections: Monitor,
         limits: &config::Limits,
@@ -118,36 +118,36 @@ impl Api {
         }
     }
 
-    pub(crate) fn config(&self) -> &Config {
+    pub fn config(&self) -> &Config {
         &self.engine.config
     }
 
-    pub(crate) fn cluster_file(&self) -> &Arc<ClusterFile> {
+    pub fn cluster_file(&self) -> &Arc<ClusterFile> {
         &self.engine.cluster
     }
 
     /// Returns the writer of the audit log.
-    pub(crate) fn recorder(&self) -> &Recorder {
+    pub fn recorder(&self) -> &Recorder {
         self.engine.audit.recorder()
     }
 
     /// Returns the policy in force, against which callers are authenticated.
-    pub(crate) fn active_policy(&self) -> Result<Arc<Installed>, Failure> {
+    pub fn active_policy(&self) -> Result<Arc<Installed>, Failure> {
         self.engine.governance.policy()
     }
 
     /// Returns whether a payment from at least one wallet could be signed now.
-    pub(crate) fn accepts_payments(&self) -> bool {
+    pub fn accepts_payments(&self) -> bool {
         self.engine.supervisor.accepts_payments()
     }
 
     /// Returns whether a freeze, an unfreeze or a policy could be stored now.
-    pub(crate) fn accepts_administration(&self) -> bool {
+    pub fn accepts_administration(&self) -> bool {
         self.engine.supervisor.accepts_administration()
     }
 
     /// Admits a client or an operator, and counts the call against its rate limit.
-    pub(crate) fn admit(&self, caller: &Caller) -> Result<Calls, Failure> {
+    pub fn admit(&self, caller: &Caller) -> Result<Calls, Failure> {
         if !matches!(caller.role, RoleKind::Client | RoleKind::Operator) {
             return Err(other_role());
         }

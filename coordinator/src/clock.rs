@@ -13,6 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures_util::future::BoxFuture;
 use quorate_policy::{evaluate::MAX_SKEW_MS, time::format_utc};
 use quorate_proto::{
     clock::{
@@ -88,7 +89,7 @@ fn with<T>(ask: impl FnOnce(&mut Guard, u64) -> T) -> Result<T, ClockFault> {
 ///
 /// # Errors
 /// [`ClockFault`] if the system clock is unreadable or the boot clock can be shifted.
-pub(crate) fn begin(store: &Path, enough: u16) -> Result<(), ClockFault> {
+pub fn begin(store: &Path, enough: u16) -> Result<(), ClockFault> {
     check_namespace()?;
     let reading = Reading::take(Reading::kernel_boot())?;
     let path = file(store);
@@ -103,7 +104,7 @@ pub(crate) fn begin(store: &Path, enough: u16) -> Result<(), ClockFault> {
 
 /// Unix milliseconds.
 #[must_use]
-pub(crate) fn now_ms() -> u64 {
+pub fn now_ms() -> u64 {
     with(|_, now_ms| now_ms).unwrap_or_default()
 }
 
@@ -191,24 +192,26 @@ fn write(path: &Path, mark: &Mark) -> io::Result<()> {
 }
 
 /// Saves the checkpoint periodically and at shutdown.
-pub(crate) async fn save_periodically(store: PathBuf, stopping: CancellationToken) {
-    loop {
-        let last = stopping.is_cancelled();
-        let path = file(&store);
-        let mark = with(|guard, _| guard.clock.mark());
-        let written =
-            tokio::task::spawn_blocking(move || write(&path, &mark.map_err(io::Error::other)?));
-        if let Ok(Err(error)) = written.await {
-            log::warn!(%error, "failed to save the clock checkpoint");
+pub fn save_periodically(store: PathBuf, stopping: CancellationToken) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        loop {
+            let last = stopping.is_cancelled();
+            let path = file(&store);
+            let mark = with(|guard, _| guard.clock.mark());
+            let written =
+                tokio::task::spawn_blocking(move || write(&path, &mark.map_err(io::Error::other)?));
+            if let Ok(Err(error)) = written.await {
+                log::warn!(%error, "failed to save the clock checkpoint");
+            }
+            if last {
+                return;
+            }
+            tokio::select! {
+                () = tokio::time::sleep(SAVE_INTERVAL) => {}
+                () = stopping.cancelled() => {}
+            }
         }
-        if last {
-            return;
-        }
-        tokio::select! {
-            () = tokio::time::sleep(SAVE_INTERVAL) => {}
-            () = stopping.cancelled() => {}
-        }
-    }
+    })
 }
 
 /// Whole microseconds since an instant.

@@ -27,7 +27,7 @@ const MAX_NAMES_IN_LINE: usize = 8;
 
 /// The change for which signatures are collected.
 #[derive(Clone, Debug)]
-pub(crate) enum Subject {
+pub enum Subject {
     Policy {
         proposal: Proposal,
         version: u64,
@@ -43,9 +43,9 @@ pub(crate) enum Subject {
 
 /// The address list that an addition extends, and its number of entries.
 #[derive(Clone, Debug)]
-pub(crate) struct AdditionSize {
-    pub(crate) list: String,
-    pub(crate) entries: usize,
+pub struct AdditionSize {
+    pub list: String,
+    pub entries: usize,
 }
 
 impl AdditionSize {
@@ -96,7 +96,7 @@ pub(crate) fn describe_unfreeze(id: &[u8; 32]) -> v1::WaitingItem {
 }
 
 /// Builds the statement that lifts these freezes.
-pub(crate) fn unfreeze_statement(freezes: &[RecordId], common: Common) -> Statement {
+pub fn unfreeze_statement(freezes: &[RecordId], common: Common) -> Statement {
     if (1..=MAX_LIFTED).contains(&freezes.len()) {
         Statement::Lift(Lift { common, freezes: freezes.to_vec() })
     } else {
@@ -106,7 +106,7 @@ pub(crate) fn unfreeze_statement(freezes: &[RecordId], common: Common) -> Statem
 
 /// The people who decide on a change.
 #[derive(Clone, Debug)]
-pub(crate) enum Signers {
+pub enum Signers {
     /// The governors of the cluster file, who sign the first policy.
     Genesis(Arc<ClusterFile>),
     /// A governance clause of the policy in force.
@@ -117,12 +117,12 @@ pub(crate) enum Signers {
 
 /// The signatures of one group of a quorum.
 #[derive(Clone, Debug)]
-pub(crate) struct GroupProgress {
-    pub(crate) group: String,
-    pub(crate) min: usize,
-    pub(crate) have: usize,
+pub struct GroupProgress {
+    pub group: String,
+    pub min: usize,
+    pub have: usize,
     /// The members who have not signed.
-    pub(crate) candidates: Vec<String>,
+    pub candidates: Vec<String>,
 }
 
 impl GroupProgress {
@@ -181,12 +181,12 @@ impl Signers {
         }
     }
 
-    pub(crate) fn is_suspended(&self, signed: &SignedStatement) -> bool {
+    pub fn is_suspended(&self, signed: &SignedStatement) -> bool {
         matches!(self, Self::Clause(policy, _) | Self::List(policy, _)
             if policy.document().credential(signed.person(), signed.credential()).is_none())
     }
 
-    pub(crate) const fn clause(&self) -> Option<&Clause> {
+    pub const fn clause(&self) -> Option<&Clause> {
         match self {
             Self::Genesis(_) => None,
             Self::Clause(_, clause) | Self::List(_, clause) => Some(clause),
@@ -219,12 +219,12 @@ impl Signers {
 
 /// A change with the signatures collected for it.
 #[derive(Clone, Debug)]
-pub(crate) struct Collection {
-    pub(crate) id: [u8; 32],
-    pub(crate) subject: Subject,
-    pub(crate) signers: Signers,
+pub struct Collection {
+    pub id: [u8; 32],
+    pub subject: Subject,
+    pub signers: Signers,
     /// The statements that count, at most one per person.
-    pub(crate) statements: Vec<SignedStatement>,
+    pub statements: Vec<SignedStatement>,
     /// Everybody who has signed, even if the signature no longer counts.
     signed_by: BTreeSet<String>,
 }
@@ -245,7 +245,7 @@ impl Collection {
     }
 
     /// Returns the stored proposal; an unfreeze has none.
-    pub(crate) const fn proposal(&self) -> Option<&Proposal> {
+    pub const fn proposal(&self) -> Option<&Proposal> {
         match &self.subject {
             Subject::Policy { proposal, .. } | Subject::Addition { proposal, .. } => Some(proposal),
             Subject::Unfreeze(_) => None,
@@ -253,7 +253,7 @@ impl Collection {
     }
 
     /// Returns whether a statement consents to this change.
-    pub(crate) fn is_subject_of(&self, statement: &Statement) -> bool {
+    pub fn is_subject_of(&self, statement: &Statement) -> bool {
         match (&self.subject, statement) {
             (Subject::Unfreeze(freezes), _) => {
                 unfreeze_statement(freezes, statement.common().clone()) == *statement
@@ -263,11 +263,11 @@ impl Collection {
         }
     }
 
-    pub(crate) fn statement_of(&self, person: &str) -> Option<&SignedStatement> {
+    pub fn statement_of(&self, person: &str) -> Option<&SignedStatement> {
         self.statements.iter().find(|one| one.person() == person)
     }
 
-    pub(crate) fn progress(&self) -> Vec<GroupProgress> {
+    pub fn progress(&self) -> Vec<GroupProgress> {
         self.signers.progress(&self.statements)
     }
 
@@ -277,7 +277,7 @@ impl Collection {
 
     /// Returns whether a person may discard this proposal. Discarding must not destroy anyone
     /// else's signature or obstruct a veto.
-    pub(crate) fn may_discard(&self, person: &str) -> bool {
+    pub fn may_discard(&self, person: &str) -> bool {
         let is_veto = matches!(self.subject, Subject::Policy { replaces_pending: true, .. });
         self.proposal().is_some_and(|proposal| proposal.author == person)
             && self.signed_by.iter().all(|signer| signer == person)
@@ -285,7 +285,7 @@ impl Collection {
     }
 
     /// Returns the people whose signature would bring the quorum closer.
-    pub(crate) fn candidates(&self) -> BTreeSet<String> {
+    pub fn candidates(&self) -> BTreeSet<String> {
         let mut groups = self.progress();
         if groups.iter().any(|group| group.have < group.min) {
             groups.retain(|group| group.have < group.min);

@@ -19,7 +19,7 @@ use quorate_proto::{
 };
 use quorate_service::internal::{SecretOwner, check_secret};
 
-pub(crate) use self::http::is_this_machine;
+pub use self::http::is_this_machine;
 pub use self::http::{Http, HttpTls, Origin, Proxies};
 use crate::store::postgres::Address;
 
@@ -328,7 +328,8 @@ impl Config {
     }
 
     /// Parses the database URL and loads its certificates. Returns `None` for SQLite.
-    pub(crate) fn database(&self) -> Result<Option<Address>, String> {
+    #[doc(hidden)]
+    pub fn database(&self) -> Result<Option<Address>, String> {
         let DatabaseUrl { text, base } = &self.postgres;
         let authority = Some(self.postgres_ca.as_path()).filter(|it| !it.as_os_str().is_empty());
         let address = (!text.is_empty()).then(|| Address::load(text, authority, base));

@@ -1,7 +1,7 @@
 //! The coordinator's six components, and their construction.
 //!
 //! Each component uses only the store, the node links, the signing protocols and the components
-//! listed below it. `tests/layering.rs` enforces this.
+//! listed below it. `coordinator/tests/layering.rs` enforces this.
 //!
 //! | component | responsibility |
 //! |---|---|
@@ -17,6 +17,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use quorate_policy::cluster::ClusterFile;
 use tokio_util::sync::CancellationToken;
 
@@ -27,11 +28,9 @@ use self::{
     requests::Requests,
     resources::Resources,
 };
-pub(crate) use self::{
-    governance::{Governance, random_nonce},
-    key_lifecycle::{Submitter, is_final},
-    queries::{Poll, Spending},
-    supervisor::Supervisor,
+pub(crate) use self::{governance::Governance, key_lifecycle::Submitter, queries::Poll};
+pub use self::{
+    governance::random_nonce, key_lifecycle::is_final, queries::Spending, supervisor::Supervisor,
 };
 use crate::{
     clock,
@@ -55,16 +54,16 @@ mod resources;
 mod supervisor;
 
 /// The assembled components. Only the server and the API hold it; it has no logic of its own.
-pub(crate) struct Engine {
+pub struct Engine {
     pub(crate) cluster: Arc<ClusterFile>,
     pub(crate) config: Arc<Config>,
     pub(crate) links: Arc<Links>,
-    pub(crate) supervisor: Arc<Supervisor>,
-    pub(crate) queries: Arc<Queries>,
-    pub(crate) requests: Arc<Requests>,
+    pub supervisor: Arc<Supervisor>,
+    pub queries: Arc<Queries>,
+    pub requests: Arc<Requests>,
     pub(crate) key_lifecycle: Arc<KeyLifecycle>,
     pub(crate) governance: Arc<Governance>,
-    pub(crate) audit: Arc<Audit>,
+    pub audit: Arc<Audit>,
 }
 
 impl core::fmt::Debug for Engine {
@@ -79,69 +78,71 @@ impl Engine {
     /// # Errors
     /// [`RunError::Store`], or [`RunError::Mismatch`] if the stored policies do not follow from the
     /// cluster file.
-    pub(crate) async fn load(
+    pub fn load(
         config: Config,
         cluster: ClusterFile,
         links: Arc<Links>,
         (store, transfers): (Arc<dyn Store>, TransferStore),
         tasks: Tasks,
         stopping: CancellationToken,
-    ) -> Result<Arc<Self>, RunError> {
-        let recorder = audit::open(&config, &cluster)?;
-        let start = store.begin(clock::now_ms()).await?;
-        let signing =
-            Signing::new(Arc::clone(&links), config.signing.clone(), start, tasks.clone());
-        let resources = Resources {
-            cluster: Arc::new(cluster),
-            config: Arc::new(config),
-            store,
-            transfers,
-            links,
-            signing: Arc::new(signing),
-            deadlines: Arc::default(),
-            released: Arc::default(),
-            tasks,
-            stopping,
-        };
-        let stored_keys = StoredKeyState::read(&resources).await?;
-        for node in resources.store.drained().await? {
-            resources.signing.drain(node, true);
-        }
+    ) -> BoxFuture<'static, Result<Arc<Self>, RunError>> {
+        Box::pin(async move {
+            let recorder = audit::open(&config, &cluster)?;
+            let start = store.begin(clock::now_ms()).await?;
+            let signing =
+                Signing::new(Arc::clone(&links), config.signing.clone(), start, tasks.clone());
+            let resources = Resources {
+                cluster: Arc::new(cluster),
+                config: Arc::new(config),
+                store,
+                transfers,
+                links,
+                signing: Arc::new(signing),
+                deadlines: Arc::default(),
+                released: Arc::default(),
+                tasks,
+                stopping,
+            };
+            let stored_keys = StoredKeyState::read(&resources).await?;
+            for node in resources.store.drained().await? {
+                resources.signing.drain(node, true);
+            }
 
-        let audit = Arc::new(Audit::new(&resources, recorder));
-        let governance = Arc::new(Governance::load(&resources).await?);
-        let key_lifecycle =
-            Arc::new(KeyLifecycle::new(&resources, Arc::clone(&governance), stored_keys));
-        let requests =
-            Requests::load(&resources, Arc::clone(&governance), Arc::clone(&key_lifecycle));
-        let requests = Arc::new(requests.await?);
-        let queries = Arc::new(Queries::new(
-            &resources,
-            Arc::clone(&audit),
-            Arc::clone(&governance),
-            Arc::clone(&key_lifecycle),
-            Arc::clone(&requests),
-        ));
-        let supervisor = Arc::new(Supervisor::new(
-            &resources,
-            Arc::clone(&audit),
-            Arc::clone(&governance),
-            Arc::clone(&key_lifecycle),
-            Arc::clone(&requests),
-            Arc::clone(&queries),
-        ));
+            let audit = Arc::new(Audit::new(&resources, recorder));
+            let governance = Arc::new(Governance::load(&resources).await?);
+            let key_lifecycle =
+                Arc::new(KeyLifecycle::new(&resources, Arc::clone(&governance), stored_keys));
+            let requests =
+                Requests::load(&resources, Arc::clone(&governance), Arc::clone(&key_lifecycle));
+            let requests = Arc::new(requests.await?);
+            let queries = Arc::new(Queries::new(
+                &resources,
+                Arc::clone(&audit),
+                Arc::clone(&governance),
+                Arc::clone(&key_lifecycle),
+                Arc::clone(&requests),
+            ));
+            let supervisor = Arc::new(Supervisor::new(
+                &resources,
+                Arc::clone(&audit),
+                Arc::clone(&governance),
+                Arc::clone(&key_lifecycle),
+                Arc::clone(&requests),
+                Arc::clone(&queries),
+            ));
 
-        let Resources { cluster, config, links, .. } = resources;
-        Ok(Arc::new(Self {
-            cluster,
-            config,
-            links,
-            supervisor,
-            queries,
-            requests,
-            key_lifecycle,
-            governance,
-            audit,
-        }))
+            let Resources { cluster, config, links, .. } = resources;
+            Ok(Arc::new(Self {
+                cluster,
+                config,
+                links,
+                supervisor,
+                queries,
+                requests,
+                key_lifecycle,
+                governance,
+                audit,
+            }))
+        })
     }
 }

@@ -58,10 +58,10 @@ pub enum RunError {
 
 /// The failure of a submission.
 #[derive(Debug)]
-pub(crate) struct SubmitError {
-    pub(crate) failure: Box<Failure>,
+pub struct SubmitError {
+    pub failure: Box<Failure>,
     /// The other request that has the idempotency key, if that is the cause.
-    pub(crate) key_holder: Option<RequestId>,
+    pub key_holder: Option<RequestId>,
 }
 
 impl From<Failure> for SubmitError {

@@ -42,13 +42,13 @@ fn store_failure(error: &StoreError) -> Failure {
 
 /// Returns the single not-found failure, which does not reveal whether an id exists for someone
 /// else.
-pub(crate) fn unknown() -> Failure {
+pub fn unknown() -> Failure {
     Failure::new(FailureCode::Unknown, "not found").hint("check the id")
 }
 
 /// Converts a store error to a failure, and logs the details that the caller is not told.
 #[expect(clippy::needless_pass_by_value, reason = "made for `map_err`")]
-pub(crate) fn from_store(error: StoreError) -> Failure {
+pub fn from_store(error: StoreError) -> Failure {
     if matches!(error, StoreError::Unavailable(_) | StoreError::Damaged(_)) {
         log::error!(%error, "store operation failed");
     }

@@ -17,7 +17,8 @@ use std::net::{IpAddr, Ipv6Addr};
 use axum::{Router, extract::Request};
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::{listener::Listener, problem::Problem};
+pub use self::listener::Listener;
+pub(crate) use self::problem::Problem;
 use crate::{api::Api, config::Origin, intake::limit::Account};
 
 mod auth;

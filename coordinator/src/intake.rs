@@ -33,8 +33,8 @@ use crate::{
     store::{Case, Decision, Judge, Judgement, NewRequest, Record, RequestId},
 };
 
-pub(crate) mod limit;
-pub(crate) mod unread;
+pub mod limit;
+pub mod unread;
 
 /// An intent with valid encoding, size, cluster, initiator and wallet. The policy has not evaluated
 /// it yet.

@@ -32,7 +32,7 @@ mod witnesses;
 
 pub(crate) use link::{CallError, Link};
 pub(crate) use recovery::RecoveryStreams;
-pub(crate) use service::LinkService;
+pub use service::LinkService;
 pub(crate) use streams::SummaryStreams;
 pub(crate) use witnesses::Witnesses;
 
@@ -41,7 +41,7 @@ const EVENT_QUEUE: usize = 4_096;
 
 /// An event on a link.
 #[derive(Debug)]
-pub(crate) enum LinkEvent {
+pub enum LinkEvent {
     /// A node has authenticated.
     Connected(Arc<Link>),
     /// A node's link has closed.
@@ -52,7 +52,7 @@ pub(crate) enum LinkEvent {
 
 /// Every connected node, at most one link each.
 #[derive(Debug)]
-pub(crate) struct Links {
+pub struct Links {
     cluster_id: String,
     roster: Arc<Roster>,
     config: config::Links,
@@ -70,7 +70,7 @@ pub(crate) struct Links {
 
 impl Links {
     /// Creates an empty set of links, and the receiver of their events.
-    pub(crate) fn new(
+    pub fn new(
         cluster_id: String,
         roster: Arc<Roster>,
         config: config::Links,
@@ -136,7 +136,7 @@ impl Links {
     }
 
     /// Ends every link; used at shutdown.
-    pub(crate) fn close(&self) {
+    pub fn close(&self) {
         for link in self.all() {
             link.close();
         }

@@ -23,7 +23,8 @@ use quorate_proto::v1;
 
 use crate::state::{Event, State};
 
-pub(crate) mod allowances;
+#[doc(hidden)]
+pub mod allowances;
 pub mod bookings;
 pub mod lists;
 pub mod postgres;
@@ -34,7 +35,8 @@ pub mod search;
 mod sql;
 mod sqlite;
 mod steps;
-pub(crate) mod transfers;
+#[doc(hidden)]
+pub mod transfers;
 pub mod versions;
 mod writer;
 

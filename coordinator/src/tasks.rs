@@ -9,11 +9,11 @@ use tokio_util::task::TaskTracker;
 
 /// The background tasks for which a shutdown waits.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Tasks(TaskTracker);
+pub struct Tasks(TaskTracker);
 
 impl Tasks {
     /// Runs a task to completion and discards its output.
-    pub(crate) fn spawn(&self, task: impl Future + Send + 'static) -> JoinHandle<()> {
+    pub fn spawn(&self, task: impl Future + Send + 'static) -> JoinHandle<()> {
         self.spawn_boxed(Box::pin(task.map(drop)))
     }
 
@@ -33,14 +33,14 @@ impl Tasks {
     }
 
     /// Waits until no task is running.
-    pub(crate) async fn finish(&self) {
+    pub async fn finish(&self) {
         self.0.close();
         self.0.wait().await;
     }
 }
 
 /// Runs `work` on a blocking thread. The receiver fails if it panics or the runtime stops.
-pub(crate) fn spawn_blocking<T: Send + 'static>(
+pub fn spawn_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> oneshot::Receiver<T> {
     let (sender, receiver) = oneshot::channel();

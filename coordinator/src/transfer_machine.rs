@@ -1,7 +1,7 @@
 //! The rules of transfers, as a pure state machine.
 //!
-//! [`apply`] takes a [`TransferRecord`], a [`TransferEvent`] and the time. It returns the changed
-//! transfer with the [`Write`]s that store it, or a [`Refusal`], after which nothing is written.
+//! `apply` takes a [`TransferRecord`], a `TransferEvent` and the time. It returns the changed
+//! transfer with the `Write`s that store it, or a `Refusal`, after which nothing is written.
 //! The store loads, applies and writes in one transaction. The engine verifies signatures and
 //! talks to the nodes. This module uses no database, clock or runtime.
 //!
@@ -35,7 +35,7 @@
 //! |---|---|---|
 //! | `Announced` | | the idempotency key is bound |
 //! | `RequestChanged` | | none; its request, an attempt or a retry has changed |
-//! | `AttemptAdmitted` | [`admission::check`] passed | the round's conflict key |
+//! | `AttemptAdmitted` | `admission::check` passed | the round's conflict key |
 //! | `AttemptSigned` | | none; logs the transaction hash |
 //! | `Reported` | invariant 6; not terminal | the outcome on the chain |
 //! | `Observed` | the round's conflict key; not terminal | with enough observers, the round is unpaid |
@@ -65,11 +65,11 @@
 //! answers amount to.
 
 pub(crate) mod admission;
-pub(crate) mod announcement;
+pub mod announcement;
 mod closing;
 mod closing_answers;
-pub(crate) mod closing_run;
-pub(crate) mod node_refusals;
+pub mod closing_run;
+pub mod node_refusals;
 mod payment_events;
 mod record;
 mod reports;
@@ -81,22 +81,25 @@ mod tests;
 mod text;
 mod transition;
 
-pub(crate) use self::{
+pub use self::{
     closing::{CLOSING_GRACE_MS, Closing, ClosingDetail},
-    closing_answers::non_signing_detail,
     record::{
         Link, Progress, TRANSFER_CLOSED, is_being_closed, is_ready, is_transaction_hash, kind_of,
         payload_of,
     },
-    rounds::{ObserverRules, RoundSigning},
+    rounds::RoundSigning,
     state::{Outcome, Source},
-    stopping::{RetryStop, stop_retry},
-    text::describe_needs,
-    transition::{LogEntry, Refusal, TransferEvent, Transition, Write, apply},
 };
 pub use self::{
     closing::{ClosingObstacle, ClosingOutcome, UnknownReason},
     record::TransferRecord,
     reports::NewReport,
     state::TransferState,
+};
+pub(crate) use self::{
+    closing_answers::non_signing_detail,
+    rounds::ObserverRules,
+    stopping::{RetryStop, stop_retry},
+    text::describe_needs,
+    transition::{LogEntry, Refusal, TransferEvent, Transition, Write, apply},
 };

@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, fmt::Display, sync::Arc};
 
+use futures_util::future::BoxFuture;
 use prost::bytes::Bytes;
 use quorate_policy::{
     chain::Chain,
@@ -18,7 +19,7 @@ use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
 
 use super::{Api, Calls, lists::DEFAULT_PAGE};
-pub(crate) use crate::engine::random_nonce;
+pub use crate::engine::random_nonce;
 use crate::{clock, engine::Governance, tasks::spawn_blocking};
 
 /// Maximum page size over gRPC.
@@ -28,17 +29,17 @@ const MAX_PAGE: u32 = 5_000;
 pub(crate) const MAX_SEARCH: usize = 256;
 
 /// Maximum warnings in a response.
-pub(crate) const MAX_WARNINGS: usize = 1_000;
+pub const MAX_WARNINGS: usize = 1_000;
 
 /// Bounds the threads that scan the book, so that searches cannot slow down signing.
 static SCANS: Semaphore = Semaphore::const_new(2);
 
 /// Unsigned additions for some entries.
 #[derive(Debug)]
-pub(crate) struct Draft {
-    pub(crate) additions: Vec<Addition>,
+pub struct Draft {
+    pub additions: Vec<Addition>,
     /// The entries that were left out because they are active or waiting already.
-    pub(crate) listed: Vec<Entry>,
+    pub listed: Vec<Entry>,
 }
 
 fn malformed(message: impl Display, hint: &str) -> Failure {
@@ -83,12 +84,12 @@ fn ranked_warnings(book: &Book, entries: &[Entry], now: &Moment) -> Vec<EntryWar
 }
 
 impl Calls {
-    pub(crate) fn policy_in_force(&self) -> Result<Arc<Installed>, Failure> {
+    pub fn policy_in_force(&self) -> Result<Arc<Installed>, Failure> {
         self.api.active_policy()
     }
 
     /// Runs work that is linear in a number of entries off the threads that sign payments.
-    pub(crate) async fn run_address_work<T: Send + 'static>(
+    pub async fn run_address_work<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Failure> {
@@ -109,59 +110,67 @@ impl Calls {
         self.run_address_work(move || work(&book, &Moment::of_wall(clock::now_ms()))).await
     }
 
-    pub(crate) async fn address_entries(&self, query: EntryQuery) -> Result<EntryPage, Failure> {
-        if query.search.len() > MAX_SEARCH {
-            let message = format!("the search is longer than {MAX_SEARCH} bytes");
-            return Err(malformed(message, "search for part of a label or address"));
-        }
-        self.scan(move |book, now| book.address_entries(&query, now)).await
+    pub fn address_entries(&self, query: EntryQuery) -> BoxFuture<'_, Result<EntryPage, Failure>> {
+        Box::pin(async move {
+            if query.search.len() > MAX_SEARCH {
+                let message = format!("the search is longer than {MAX_SEARCH} bytes");
+                return Err(malformed(message, "search for part of a label or address"));
+            }
+            self.scan(move |book, now| book.address_entries(&query, now)).await
+        })
     }
 
     /// Drafts the additions for the entries that a list lacks. Stores nothing.
-    pub(crate) async fn draft_additions(
+    pub fn draft_additions(
         &self,
         list: ListId,
         entries: Vec<Entry>,
-    ) -> Result<Draft, Failure> {
-        let draft = move |book: &Book, now: &Moment| {
-            let (mut new, mut listed) = (Vec::new(), Vec::new());
-            let found = already_listed(book, &list, &entries, now);
-            for (entry, is_listed) in entries.into_iter().zip(found) {
-                if is_listed { listed.push(entry) } else { new.push(entry) }
-            }
-            if new.is_empty() {
-                return Ok(Draft { additions: Vec::new(), listed });
-            }
-            Ok(Draft { additions: book.draft_additions(&list, new, now)?, listed })
-        };
-        self.scan(draft).await?.map_err(|error| Governance::address_failure(&error))
+    ) -> BoxFuture<'_, Result<Draft, Failure>> {
+        Box::pin(async move {
+            let draft = move |book: &Book, now: &Moment| {
+                let (mut new, mut listed) = (Vec::new(), Vec::new());
+                let found = already_listed(book, &list, &entries, now);
+                for (entry, is_listed) in entries.into_iter().zip(found) {
+                    if is_listed { listed.push(entry) } else { new.push(entry) }
+                }
+                if new.is_empty() {
+                    return Ok(Draft { additions: Vec::new(), listed });
+                }
+                Ok(Draft { additions: book.draft_additions(&list, new, now)?, listed })
+            };
+            self.scan(draft).await?.map_err(|error| Governance::address_failure(&error))
+        })
     }
 
     /// Finds the entries that resemble another one, in the book, the policy or among themselves.
     /// Lookalike addresses come first.
-    pub(crate) async fn address_warnings(
+    pub fn address_warnings(
         &self,
         entries: Vec<Entry>,
-    ) -> Result<Vec<EntryWarning>, Failure> {
-        self.scan(move |book, now| ranked_warnings(book, &entries, now)).await
+    ) -> BoxFuture<'_, Result<Vec<EntryWarning>, Failure>> {
+        Box::pin(
+            async move { self.scan(move |book, now| ranked_warnings(book, &entries, now)).await },
+        )
     }
 
     /// Returns the additions that wait for their delay, oldest first.
-    pub(crate) fn waiting_address_additions(&self) -> Vec<Arc<AcceptedAddition>> {
+    pub fn waiting_address_additions(&self) -> Vec<Arc<AcceptedAddition>> {
         self.api.engine.governance.book().waiting_additions(&Moment::of_wall(clock::now_ms()))
     }
 
-    pub(crate) async fn submit_address_record(
+    pub fn submit_address_record(
         &self,
         signed: v1::InstallPolicy,
-    ) -> Result<v1::AddressRecordOutcome, Failure> {
-        let governance = Arc::clone(&self.api.engine.governance);
-        let call = async move { governance.submit_address_record(signed).await };
-        let outcome = self.api.run_to_completion(call).await?;
-        Ok(v1::AddressRecordOutcome {
-            record: wire_id(&outcome.record),
-            effective_ms: outcome.effective_ms,
-            nodes: outcome.nodes,
+    ) -> BoxFuture<'_, Result<v1::AddressRecordOutcome, Failure>> {
+        Box::pin(async move {
+            let governance = Arc::clone(&self.api.engine.governance);
+            let call = async move { governance.submit_address_record(signed).await };
+            let outcome = self.api.run_to_completion(call).await?;
+            Ok(v1::AddressRecordOutcome {
+                record: wire_id(&outcome.record),
+                effective_ms: outcome.effective_ms,
+                nodes: outcome.nodes,
+            })
         })
     }
 }
@@ -191,7 +200,7 @@ fn read_query(query: v1::AddressQuery) -> Result<EntryQuery, Failure> {
 }
 
 /// Converts an entry to its wire type.
-pub(crate) fn show_entry(listed: &ListedEntry) -> v1::ListedAddress {
+pub fn show_entry(listed: &ListedEntry) -> v1::ListedAddress {
     let Entry { recipient, assets, label } = &listed.entry;
     v1::ListedAddress {
         list: listed.list.to_string(),

@@ -1,5 +1,6 @@
 //! Allowances: the gRPC service for watchers' reports, and the calls of the console.
 
+use futures_util::future::BoxFuture;
 use prost::Message as _;
 use quorate_audit::Kind;
 use quorate_policy::{
@@ -19,7 +20,7 @@ use super::{Api, Calls};
 use crate::{clock, failure::from_store, intake, store::allowances::WalletAllowances};
 
 /// The longest report, in bytes.
-pub(crate) const MAX_REPORT: usize = 256 << 10;
+pub const MAX_REPORT: usize = 256 << 10;
 const MAX_ALLOWANCES: usize = 500;
 /// The longest problem, in bytes.
 const MAX_PROBLEM: usize = 256;
@@ -69,34 +70,38 @@ fn verify(
 
 impl Calls {
     /// Returns the latest report of each wallet.
-    pub(crate) async fn allowances(&self) -> Result<Vec<WalletAllowances>, Failure> {
-        self.api
-            .engine
-            .queries
-            .transfer_store()
-            .allowances(clock::now_ms())
-            .await
-            .map_err(from_store)
+    pub fn allowances(&self) -> BoxFuture<'_, Result<Vec<WalletAllowances>, Failure>> {
+        Box::pin(async move {
+            self.api
+                .engine
+                .queries
+                .transfer_store()
+                .allowances(clock::now_ms())
+                .await
+                .map_err(from_store)
+        })
     }
 
     /// Asks the watcher to revoke an allowance. It submits a request under the policy.
-    pub(crate) async fn request_revocation(
-        &self,
+    pub fn request_revocation<'a>(
+        &'a self,
         (wallet, id): (String, String),
-        person: &str,
-    ) -> Result<(), Failure> {
-        let recorder = self.api.recorder();
-        let entry = recorder.entry(Kind::ORDER, "revocation-requested").actor(person);
-        let entry = entry.with("wallet", wallet.as_str()).with("allowance", id.as_str());
-        let store = self.api.engine.queries.transfer_store();
-        let stored = store.request_revocation((wallet, id), person.to_owned(), clock::now_ms());
-        if !stored.await.map_err(from_store)? {
-            let failure =
-                Failure::new(FailureCode::Unknown, "no watcher can revoke this allowance");
-            return Err(failure.hint("load the page again, or run `quorate allowance revoke`"));
-        }
-        recorder.note(entry);
-        Ok(())
+        person: &'a str,
+    ) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(async move {
+            let recorder = self.api.recorder();
+            let entry = recorder.entry(Kind::ORDER, "revocation-requested").actor(person);
+            let entry = entry.with("wallet", wallet.as_str()).with("allowance", id.as_str());
+            let store = self.api.engine.queries.transfer_store();
+            let stored = store.request_revocation((wallet, id), person.to_owned(), clock::now_ms());
+            if !stored.await.map_err(from_store)? {
+                let failure =
+                    Failure::new(FailureCode::Unknown, "no watcher can revoke this allowance");
+                return Err(failure.hint("load the page again, or run `quorate allowance revoke`"));
+            }
+            recorder.note(entry);
+            Ok(())
+        })
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use prost::bytes::Bytes;
 use quorate_policy::{
     governance::{Installed, MAX_STATEMENTS},
@@ -27,7 +28,7 @@ use crate::store::{
 
 /// The calls available to an admitted client or operator.
 #[derive(Clone, Debug)]
-pub(crate) struct Calls {
+pub struct Calls {
     pub(super) api: Api,
     pub(super) role: RoleKind,
     pub(super) signatures: SignatureAccess,
@@ -35,7 +36,7 @@ pub(crate) struct Calls {
 
 impl Calls {
     /// Returns the operator-only calls, if the caller is an operator.
-    pub(crate) fn operator(&self) -> Result<OperatorCalls, Failure> {
+    pub fn operator(&self) -> Result<OperatorCalls, Failure> {
         if self.role != RoleKind::Operator {
             let failure = Failure::new(FailureCode::NotAuthorised, "only operators may call this");
             return Err(failure.hint(
@@ -47,12 +48,14 @@ impl Calls {
 
     /// Prepares a request for this caller. Every request that is sent to a caller passes through
     /// here.
-    pub(crate) async fn present(
+    pub fn present(
         &self,
         mut status: v1::RequestStatus,
-    ) -> Result<v1::RequestStatus, Failure> {
-        self.present_all(core::slice::from_mut(&mut status)).await?;
-        Ok(status)
+    ) -> BoxFuture<'_, Result<v1::RequestStatus, Failure>> {
+        Box::pin(async move {
+            self.present_all(core::slice::from_mut(&mut status)).await?;
+            Ok(status)
+        })
     }
 
     async fn present_all(&self, statuses: &mut [v1::RequestStatus]) -> Result<(), Failure> {
@@ -75,145 +78,160 @@ impl Calls {
         }
     }
 
-    pub(crate) async fn submit(&self, intent: Bytes) -> Result<v1::RequestStatus, SubmitError> {
-        let requests = Arc::clone(&self.api.engine.requests);
-        let call = async move { requests.submit(intent).await };
-        match self.api.run_recorded(Box::pin(call)).await {
-            Ok(status) => {
-                self.log_refused_attempt(&status);
-                Ok(self.present(status).await?)
+    pub fn submit(&self, intent: Bytes) -> BoxFuture<'_, Result<v1::RequestStatus, SubmitError>> {
+        Box::pin(async move {
+            let requests = Arc::clone(&self.api.engine.requests);
+            let call = async move { requests.submit(intent).await };
+            match self.api.run_recorded(Box::pin(call)).await {
+                Ok(status) => {
+                    self.log_refused_attempt(&status);
+                    Ok(self.present(status).await?)
+                }
+                Err(SubmitError { failure, key_holder: Some(id) }) => {
+                    let failure = self.api.engine.queries.warn_in_failure(id, *failure).await;
+                    let key_holder = (failure.code() == FailureCode::Conflict).then_some(id);
+                    Err(SubmitError { key_holder, ..failure.into() })
+                }
+                Err(error) => Err(error),
             }
-            Err(SubmitError { failure, key_holder: Some(id) }) => {
-                let failure = self.api.engine.queries.warn_in_failure(id, *failure).await;
-                let key_holder = (failure.code() == FailureCode::Conflict).then_some(id);
-                Err(SubmitError { key_holder, ..failure.into() })
-            }
-            Err(error) => Err(error),
-        }
+        })
     }
 
-    pub(crate) async fn explain(&self, intent: Bytes) -> Result<v1::RequestStatus, Failure> {
-        self.api.engine.requests.explain(intent).await
+    pub fn explain(&self, intent: Bytes) -> BoxFuture<'_, Result<v1::RequestStatus, Failure>> {
+        Box::pin(async move { self.api.engine.requests.explain(intent).await })
     }
 
-    pub(crate) async fn status(&self, id: RequestId) -> Result<v1::RequestStatus, Failure> {
-        self.answer(id, self.api.engine.requests.status(id).await).await
+    pub fn status(&self, id: RequestId) -> BoxFuture<'_, Result<v1::RequestStatus, Failure>> {
+        Box::pin(async move { self.answer(id, self.api.engine.requests.status(id).await).await })
     }
 
     /// Subscribes to a request until it ends. Hold the returned watcher slot as long as the
     /// subscription, and pass each status to [`Self::present`] before sending it.
-    pub(crate) async fn follow(
+    pub fn follow(
         &self,
         id: RequestId,
-    ) -> Result<(watch::Receiver<v1::RequestStatus>, OwnedSemaphorePermit), Failure> {
-        let place = self.api.watcher()?;
-        match self.api.engine.requests.watch(id).await {
-            Ok(changes) => Ok((changes, place)),
-            Err(failure) => Err(self.api.engine.queries.warn_in_failure(id, failure).await),
-        }
+    ) -> BoxFuture<'_, Result<(watch::Receiver<v1::RequestStatus>, OwnedSemaphorePermit), Failure>>
+    {
+        Box::pin(async move {
+            let place = self.api.watcher()?;
+            match self.api.engine.requests.watch(id).await {
+                Ok(changes) => Ok((changes, place)),
+                Err(failure) => Err(self.api.engine.queries.warn_in_failure(id, failure).await),
+            }
+        })
     }
 
-    pub(crate) async fn summaries(
+    pub fn summaries(
         &self,
         id: RequestId,
         highest: SummaryVersion,
-    ) -> Result<Readings, Failure> {
-        self.api.engine.requests.summaries(id, highest).await
+    ) -> BoxFuture<'_, Result<Readings, Failure>> {
+        Box::pin(async move { self.api.engine.requests.summaries(id, highest).await })
     }
 
-    pub(crate) async fn lines_v2(&self, id: RequestId) -> Result<Lines, Failure> {
-        self.api.engine.requests.lines_v2(id).await
+    pub fn lines_v2(&self, id: RequestId) -> BoxFuture<'_, Result<Lines, Failure>> {
+        Box::pin(async move { self.api.engine.requests.lines_v2(id).await })
     }
 
-    pub(crate) async fn page(&self, query: Query) -> Result<Page, Failure> {
-        let mut page = self.api.engine.queries.page(query).await?;
-        self.present_all(&mut page.requests).await?;
-        Ok(page)
+    pub fn page(&self, query: Query) -> BoxFuture<'_, Result<Page, Failure>> {
+        Box::pin(async move {
+            let mut page = self.api.engine.queries.page(query).await?;
+            self.present_all(&mut page.requests).await?;
+            Ok(page)
+        })
     }
 
-    pub(crate) async fn search(&self, search: Search) -> Result<Found, Failure> {
-        let mut found = self.api.engine.queries.search(search).await?;
-        for payment in &mut found.payments {
-            self.signatures.redact_payment(payment);
-        }
-        Ok(found)
+    pub fn search(&self, search: Search) -> BoxFuture<'_, Result<Found, Failure>> {
+        Box::pin(async move {
+            let mut found = self.api.engine.queries.search(search).await?;
+            for payment in &mut found.payments {
+                self.signatures.redact_payment(payment);
+            }
+            Ok(found)
+        })
     }
 
-    pub(crate) async fn cancel(
+    pub fn cancel(
         &self,
         id: RequestId,
         statement: Bytes,
-    ) -> Result<v1::RequestStatus, Failure> {
-        let requests = Arc::clone(&self.api.engine.requests);
-        let call = async move { requests.cancel(id, statement).await };
-        self.answer(id, self.api.run_to_completion(call).await).await
+    ) -> BoxFuture<'_, Result<v1::RequestStatus, Failure>> {
+        Box::pin(async move {
+            let requests = Arc::clone(&self.api.engine.requests);
+            let call = async move { requests.cancel(id, statement).await };
+            self.answer(id, self.api.run_to_completion(call).await).await
+        })
     }
 
-    pub(crate) async fn approve(
+    pub fn approve(
         &self,
         id: RequestId,
         statement: Bytes,
-    ) -> Result<v1::RequestStatus, Failure> {
-        let requests = Arc::clone(&self.api.engine.requests);
-        let call = async move { requests.approve(id, statement).await };
-        self.answer(id, self.api.run_to_completion(call).await).await
+    ) -> BoxFuture<'_, Result<v1::RequestStatus, Failure>> {
+        Box::pin(async move {
+            let requests = Arc::clone(&self.api.engine.requests);
+            let call = async move { requests.approve(id, statement).await };
+            self.answer(id, self.api.run_to_completion(call).await).await
+        })
     }
 
     /// Returns the wallets of the active policy, ordered by id.
-    pub(crate) fn wallets(&self) -> Result<Vec<v1::WalletInfo>, Failure> {
+    pub fn wallets(&self) -> Result<Vec<v1::WalletInfo>, Failure> {
         self.wallets_from("", usize::MAX)
     }
 
     /// Returns at most `most` wallets, starting at the id `first`.
-    pub(crate) fn wallets_from(
-        &self,
-        first: &str,
-        most: usize,
-    ) -> Result<Vec<v1::WalletInfo>, Failure> {
+    pub fn wallets_from(&self, first: &str, most: usize) -> Result<Vec<v1::WalletInfo>, Failure> {
         let policy = self.api.engine.governance.policy()?;
         let wallets = policy.document().wallets().values();
         let wallets = wallets.filter(|wallet| wallet.id.as_str() >= first).take(most);
         Ok(wallets.map(|wallet| self.api.wallet_info(wallet)).collect())
     }
 
-    pub(crate) fn active_policy(&self) -> Result<Arc<Installed>, Failure> {
+    pub fn active_policy(&self) -> Result<Arc<Installed>, Failure> {
         self.api.engine.governance.policy()
     }
 
     /// Returns a policy by version; 0 is the active one.
-    pub(crate) fn policy(&self, version: u64) -> Result<v1::PolicyInfo, Failure> {
+    pub fn policy(&self, version: u64) -> Result<v1::PolicyInfo, Failure> {
         self.api.engine.governance.policy_info(version)
     }
 
-    pub(crate) fn cluster(&self) -> v1::ClusterInfo {
+    pub fn cluster(&self) -> v1::ClusterInfo {
         self.api.cluster_info()
     }
 
     /// Freezes signing. Returns the state, and the numbers of the nodes that lack the freeze.
-    pub(crate) async fn freeze(
+    pub fn freeze(
         &self,
         statements: Vec<Bytes>,
-    ) -> Result<(v1::FreezeState, Vec<u32>), Failure> {
-        let lacking = self.order(statements, &[StatementKind::Freeze]).await?;
-        Ok((self.api.engine.governance.freeze_state(), lacking))
+    ) -> BoxFuture<'_, Result<(v1::FreezeState, Vec<u32>), Failure>> {
+        Box::pin(async move {
+            let lacking = self.order(statements, &[StatementKind::Freeze]).await?;
+            Ok((self.api.engine.governance.freeze_state(), lacking))
+        })
     }
 
-    pub(crate) async fn unfreeze(
+    pub fn unfreeze(
         &self,
         statements: Vec<Bytes>,
-    ) -> Result<v1::FreezeState, Failure> {
-        self.order(statements, &[StatementKind::Unfreeze, StatementKind::Lift]).await?;
-        Ok(self.api.engine.governance.freeze_state())
+    ) -> BoxFuture<'_, Result<v1::FreezeState, Failure>> {
+        Box::pin(async move {
+            self.order(statements, &[StatementKind::Unfreeze, StatementKind::Lift]).await?;
+            Ok(self.api.engine.governance.freeze_state())
+        })
     }
 
     /// Suspends credentials. Returns all that are now suspended, and the numbers of the nodes that
     /// lack one of these suspensions.
-    pub(crate) async fn suspend(
+    pub fn suspend(
         &self,
         statements: Vec<Bytes>,
-    ) -> Result<(Vec<v1::Suspended>, Vec<u32>), Failure> {
-        let lacking = self.order(statements, &[StatementKind::Suspend]).await?;
-        Ok((self.api.engine.governance.suspended(), lacking))
+    ) -> BoxFuture<'_, Result<(Vec<v1::Suspended>, Vec<u32>), Failure>> {
+        Box::pin(async move {
+            let lacking = self.order(statements, &[StatementKind::Suspend]).await?;
+            Ok((self.api.engine.governance.suspended(), lacking))
+        })
     }
 
     async fn order(
@@ -231,87 +249,89 @@ impl Calls {
 /// The calls available to approvers and operators. A policy or key operation takes effect only with
 /// the signatures that the policy requires, whoever submits them.
 #[derive(Debug)]
-pub(crate) struct ApproverCalls {
+pub struct ApproverCalls {
     pub(super) api: Api,
     pub(super) submitter: Submitter,
 }
 
 impl ApproverCalls {
-    pub(crate) async fn install_policy(
+    pub fn install_policy(
         &self,
         signed: v1::InstallPolicy,
-    ) -> Result<v1::PolicyInfo, Failure> {
-        let governance = Arc::clone(&self.api.engine.governance);
-        let call = async move { governance.install_policy(signed).await };
-        self.api.run_to_completion(call).await
+    ) -> BoxFuture<'_, Result<v1::PolicyInfo, Failure>> {
+        Box::pin(async move {
+            let governance = Arc::clone(&self.api.engine.governance);
+            let call = async move { governance.install_policy(signed).await };
+            self.api.run_to_completion(call).await
+        })
     }
 
-    pub(crate) fn propose_policy(
-        &self,
-        signed: &v1::InstallPolicy,
-    ) -> Result<v1::PolicyInfo, Failure> {
+    pub fn propose_policy(&self, signed: &v1::InstallPolicy) -> Result<v1::PolicyInfo, Failure> {
         self.api.engine.governance.propose_policy(signed)
     }
 
-    pub(crate) async fn submit_order(
+    pub fn submit_order(
         &self,
         order: v1::KeyOrderRequest,
-    ) -> Result<v1::OrderStatus, Failure> {
-        at_most("statements", &order.statements, MAX_STATEMENTS)?;
-        let key_lifecycle = Arc::clone(&self.api.engine.key_lifecycle);
-        let submitter = self.submitter;
-        let call = async move { key_lifecycle.submit_operation(order, submitter).await };
-        self.api.run_to_completion(call).await
+    ) -> BoxFuture<'_, Result<v1::OrderStatus, Failure>> {
+        Box::pin(async move {
+            at_most("statements", &order.statements, MAX_STATEMENTS)?;
+            let key_lifecycle = Arc::clone(&self.api.engine.key_lifecycle);
+            let submitter = self.submitter;
+            let call = async move { key_lifecycle.submit_operation(order, submitter).await };
+            self.api.run_to_completion(call).await
+        })
     }
 
     /// Subscribes to a key operation. A caller that waits for changes must hold a
     /// [slot](Self::watcher).
-    pub(crate) fn follow_order(
-        &self,
-        id: &[u8],
-    ) -> Result<watch::Receiver<v1::OrderStatus>, Failure> {
+    pub fn follow_order(&self, id: &[u8]) -> Result<watch::Receiver<v1::OrderStatus>, Failure> {
         self.api.engine.key_lifecycle.watch_operation(id)
     }
 
-    pub(crate) fn watcher(&self) -> Result<OwnedSemaphorePermit, Failure> {
+    pub fn watcher(&self) -> Result<OwnedSemaphorePermit, Failure> {
         self.api.watcher()
     }
 
     /// Lists key operations, newest first. A limit of 0 means the maximum.
-    pub(crate) fn orders(&self, ended: bool, limit: u32) -> Vec<v1::OrderStatus> {
+    pub fn orders(&self, ended: bool, limit: u32) -> Vec<v1::OrderStatus> {
         self.api.engine.key_lifecycle.list_operations(ended, limit)
     }
 }
 
 /// The calls available only to operators.
 #[derive(Debug)]
-pub(crate) struct OperatorCalls {
+pub struct OperatorCalls {
     api: Api,
 }
 
 impl OperatorCalls {
-    pub(crate) fn into_approver(self) -> ApproverCalls {
+    pub fn into_approver(self) -> ApproverCalls {
         ApproverCalls { api: self.api, submitter: Submitter::Operator }
     }
 
-    pub(crate) async fn cancel_order(&self, id: Bytes) -> Result<v1::OrderStatus, Failure> {
-        let key_lifecycle = Arc::clone(&self.api.engine.key_lifecycle);
-        let call = async move { key_lifecycle.cancel_operation(&id).await };
-        self.api.run_to_completion(call).await
+    pub fn cancel_order(&self, id: Bytes) -> BoxFuture<'_, Result<v1::OrderStatus, Failure>> {
+        Box::pin(async move {
+            let key_lifecycle = Arc::clone(&self.api.engine.key_lifecycle);
+            let call = async move { key_lifecycle.cancel_operation(&id).await };
+            self.api.run_to_completion(call).await
+        })
     }
 
-    pub(crate) async fn drain_node(
+    pub fn drain_node(
         &self,
         index: u32,
         drained: bool,
-    ) -> Result<v1::NodeInfo, Failure> {
-        let supervisor = Arc::clone(&self.api.engine.supervisor);
-        let call = async move { supervisor.drain_node(index, drained).await };
-        let index = self.api.run_to_completion(call).await?;
-        Ok(self.api.node_info(index))
+    ) -> BoxFuture<'_, Result<v1::NodeInfo, Failure>> {
+        Box::pin(async move {
+            let supervisor = Arc::clone(&self.api.engine.supervisor);
+            let call = async move { supervisor.drain_node(index, drained).await };
+            let index = self.api.run_to_completion(call).await?;
+            Ok(self.api.node_info(index))
+        })
     }
 
-    pub(crate) async fn events(&self, after: u64, limit: u32) -> Result<Vec<EventRow>, Failure> {
-        self.api.engine.queries.events(after, limit).await
+    pub fn events(&self, after: u64, limit: u32) -> BoxFuture<'_, Result<Vec<EventRow>, Failure>> {
+        Box::pin(async move { self.api.engine.queries.events(after, limit).await })
     }
 }

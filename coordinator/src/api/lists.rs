@@ -9,10 +9,10 @@ use crate::{
 };
 
 /// Maximum page size.
-pub(crate) const MAX_PAGE: u32 = 500;
+pub const MAX_PAGE: u32 = 500;
 
 /// Default page size.
-pub(crate) const DEFAULT_PAGE: u32 = 100;
+pub const DEFAULT_PAGE: u32 = 100;
 
 fn malformed(message: &str, hint: &str) -> Failure {
     Failure::new(FailureCode::Malformed, message).hint(hint)

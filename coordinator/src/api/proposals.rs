@@ -3,6 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use prost::bytes::Bytes;
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_proto::v1::{self, Failure, proposals_server::Proposals};
@@ -32,25 +33,31 @@ fn describe_operation(status: v1::OrderStatus) -> v1::WaitingItem {
 
 impl Calls {
     /// Opens a proposal with one or more consents.
-    pub(crate) async fn open_proposal(
+    pub fn open_proposal(
         &self,
         signed: v1::InstallPolicy,
-    ) -> Result<v1::ProposalOutcome, Failure> {
-        let governance = Arc::clone(&self.api.engine.governance);
-        self.api.run_to_completion(async move { governance.open_proposal(signed).await }).await
+    ) -> BoxFuture<'_, Result<v1::ProposalOutcome, Failure>> {
+        Box::pin(async move {
+            let governance = Arc::clone(&self.api.engine.governance);
+            self.api.run_to_completion(async move { governance.open_proposal(signed).await }).await
+        })
     }
 
     /// Adds a consent to the proposal or unfreeze that it names.
-    pub(crate) async fn sign_proposal(
+    pub fn sign_proposal(
         &self,
         statement: Bytes,
-    ) -> Result<v1::ProposalOutcome, Failure> {
-        let governance = Arc::clone(&self.api.engine.governance);
-        self.api.run_to_completion(async move { governance.sign_proposal(&statement).await }).await
+    ) -> BoxFuture<'_, Result<v1::ProposalOutcome, Failure>> {
+        Box::pin(async move {
+            let governance = Arc::clone(&self.api.engine.governance);
+            self.api
+                .run_to_completion(async move { governance.sign_proposal(&statement).await })
+                .await
+        })
     }
 
     /// Returns the changes that wait for their delay, and the key operations that lack signatures.
-    pub(crate) fn waiting_without_proposals(&self) -> Vec<v1::WaitingItem> {
+    pub fn waiting_without_proposals(&self) -> Vec<v1::WaitingItem> {
         let engine = &self.api.engine;
         let operations = engine.key_lifecycle.list_operations(false, 0).into_iter();
         let operations = operations.filter(|status| status.state == "waiting");
@@ -60,7 +67,7 @@ impl Calls {
     }
 
     /// Returns the number of pending requests with an approval under the policy in force.
-    pub(crate) fn approved_requests(&self) -> usize {
+    pub fn approved_requests(&self) -> usize {
         let Ok(policy) = self.active_policy() else {
             return 0;
         };
@@ -74,26 +81,32 @@ impl Calls {
     }
 
     /// Lists everything that waits, or only the proposals that `signer` can still sign.
-    pub(crate) async fn waiting_changes(&self, signer: Option<&str>) -> v1::WaitingList {
-        let collections = tokio::time::timeout(STORE_TIMEOUT, self.collections()).await;
-        let collections = collections.ok().and_then(Result::ok);
-        let is_wanted = |it: &&Collection| signer.is_none_or(|name| it.candidates().contains(name));
-        let mut changes = match signer {
-            Some(_) => Vec::new(),
-            None => self.waiting_without_proposals(),
-        };
-        let open = collections.iter().flatten().filter(is_wanted);
-        changes.extend(open.map(Collection::describe_missing));
-        // Additions can be many, and must not push anything else off the list.
-        changes.sort_by_key(|change| (change.kind == "addition", change.effective_ms == 0));
-        let omitted = changes.len().saturating_sub(MAX_LISTED);
-        changes.truncate(MAX_LISTED);
-        v1::WaitingList {
-            changes,
-            omitted: u64::try_from(omitted).unwrap_or(u64::MAX),
-            approved_requests: u64::try_from(self.approved_requests()).unwrap_or(u64::MAX),
-            store_unavailable: collections.is_none(),
-        }
+    pub fn waiting_changes<'a>(
+        &'a self,
+        signer: Option<&'a str>,
+    ) -> BoxFuture<'a, v1::WaitingList> {
+        Box::pin(async move {
+            let collections = tokio::time::timeout(STORE_TIMEOUT, self.collections()).await;
+            let collections = collections.ok().and_then(Result::ok);
+            let is_wanted =
+                |it: &&Collection| signer.is_none_or(|name| it.candidates().contains(name));
+            let mut changes = match signer {
+                Some(_) => Vec::new(),
+                None => self.waiting_without_proposals(),
+            };
+            let open = collections.iter().flatten().filter(is_wanted);
+            changes.extend(open.map(Collection::describe_missing));
+            // Additions can be many, and must not push anything else off the list.
+            changes.sort_by_key(|change| (change.kind == "addition", change.effective_ms == 0));
+            let omitted = changes.len().saturating_sub(MAX_LISTED);
+            changes.truncate(MAX_LISTED);
+            v1::WaitingList {
+                changes,
+                omitted: u64::try_from(omitted).unwrap_or(u64::MAX),
+                approved_requests: u64::try_from(self.approved_requests()).unwrap_or(u64::MAX),
+                store_unavailable: collections.is_none(),
+            }
+        })
     }
 }
 

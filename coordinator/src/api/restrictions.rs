@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use futures_util::future::BoxFuture;
 use quorate_policy::records::RecordId;
 use quorate_proto::{
     convert::records::record_names,
@@ -13,13 +14,15 @@ use tonic::{Request, Response, Status};
 use super::{Api, Calls, LIST_BYTES};
 
 impl Calls {
-    pub(crate) async fn restrict(
+    pub fn restrict(
         &self,
         signed: v1::InstallPolicy,
-    ) -> Result<v1::RestrictionAdded, Failure> {
-        let governance = Arc::clone(&self.api.engine.governance);
-        let call = async move { governance.restrict(signed).await };
-        self.api.run_to_completion(call).await
+    ) -> BoxFuture<'_, Result<v1::RestrictionAdded, Failure>> {
+        Box::pin(async move {
+            let governance = Arc::clone(&self.api.engine.governance);
+            let call = async move { governance.restrict(signed).await };
+            self.api.run_to_completion(call).await
+        })
     }
 
     /// Returns the restrictions in force, except those in `have`, as many as fit a response.

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use futures_util::{
     StreamExt as _,
+    future::BoxFuture,
     stream::{self, BoxStream},
 };
 use prost::bytes::Bytes;
@@ -26,7 +27,7 @@ use quorate_proto::{
 };
 
 use self::status::Audience;
-pub(crate) use self::status::ShownTransfer;
+pub use self::status::ShownTransfer;
 use super::{
     Calls, LIST_BYTES,
     lists::{DEFAULT_PAGE, MAX_PAGE},
@@ -102,7 +103,7 @@ fn refusal(status: &v1::RequestStatus) -> Option<Failure> {
 
 impl Calls {
     /// Converts written amounts into the fields of a transfer.
-    pub(crate) fn prepare_transfer(
+    pub fn prepare_transfer(
         &self,
         draft: &v1::TransferDraft,
     ) -> Result<v1::PreparedTransfer, Failure> {
@@ -134,43 +135,49 @@ impl Calls {
 
     /// Submits a transfer or a retry. An equal payment under the same idempotency key returns the
     /// existing transfer.
-    pub(crate) async fn submit_transfer(&self, bytes: Bytes) -> Result<ShownTransfer, SubmitError> {
-        let hint = "check how the client encodes the transfer; the same bytes will fail again";
-        let signed = SignedIntent::decode(&bytes).map_err(|it| malformed(it.to_string(), hint))?;
-        let payment = match Payload::decode(&signed.intent().raw_tx) {
-            Ok(Some(Payload::Transfer(payment))) => Some(payment),
-            Ok(Some(Payload::Retry(_))) => None,
-            Ok(_) => {
-                let message = "the intent is neither a transfer nor a retry";
-                return Err(malformed(message, "submit transactions as requests").into());
-            }
-            Err(error) => return Err(malformed(error.to_string(), hint).into()),
-        };
-        let (requests, queries) =
-            (Arc::clone(&self.api.engine.requests), Arc::clone(&self.api.engine.queries));
-        let call = async move {
-            let status = match requests.submit(bytes).await {
-                Ok(status) => status,
-                Err(failure) => {
-                    let Some((holder, payment)) = failure.key_holder.zip(payment) else {
-                        return Err(failure);
-                    };
-                    let stored = queries.transfers_among(vec![holder]).await?.pop();
-                    return stored
-                        .filter(|it| is_same_payment(it, &signed, &payment))
-                        .ok_or(failure);
+    pub fn submit_transfer(
+        &self,
+        bytes: Bytes,
+    ) -> BoxFuture<'_, Result<ShownTransfer, SubmitError>> {
+        Box::pin(async move {
+            let hint = "check how the client encodes the transfer; the same bytes will fail again";
+            let signed =
+                SignedIntent::decode(&bytes).map_err(|it| malformed(it.to_string(), hint))?;
+            let payment = match Payload::decode(&signed.intent().raw_tx) {
+                Ok(Some(Payload::Transfer(payment))) => Some(payment),
+                Ok(Some(Payload::Retry(_))) => None,
+                Ok(_) => {
+                    let message = "the intent is neither a transfer nor a retry";
+                    return Err(malformed(message, "submit transactions as requests").into());
+                }
+                Err(error) => return Err(malformed(error.to_string(), hint).into()),
+            };
+            let (requests, queries) =
+                (Arc::clone(&self.api.engine.requests), Arc::clone(&self.api.engine.queries));
+            let call = async move {
+                let status = match requests.submit(bytes).await {
+                    Ok(status) => status,
+                    Err(failure) => {
+                        let Some((holder, payment)) = failure.key_holder.zip(payment) else {
+                            return Err(failure);
+                        };
+                        let stored = queries.transfers_among(vec![holder]).await?.pop();
+                        return stored
+                            .filter(|it| is_same_payment(it, &signed, &payment))
+                            .ok_or(failure);
+                    }
+                };
+                // A transfer that was denied for anything but a freeze is stored.
+                match refusal(&status)
+                    .filter(|it| payment.is_none() || it.code() == FailureCode::Frozen)
+                {
+                    Some(failure) => Err(failure.into()),
+                    None => Ok(queries.transfer(RequestId::from_bytes(signed.digest())).await?),
                 }
             };
-            // A transfer that was denied for anything but a freeze is stored.
-            match refusal(&status)
-                .filter(|it| payment.is_none() || it.code() == FailureCode::Frozen)
-            {
-                Some(failure) => Err(failure.into()),
-                None => Ok(queries.transfer(RequestId::from_bytes(signed.digest())).await?),
-            }
-        };
-        let transfer = self.api.run_recorded(Box::pin(call)).await?;
-        Ok(self.show_to_client(&transfer))
+            let transfer = self.api.run_recorded(Box::pin(call)).await?;
+            Ok(self.show_to_client(&transfer))
+        })
     }
 
     /// Logs a refused attempt, of which the store keeps nothing.
@@ -202,113 +209,132 @@ impl Calls {
     }
 
     /// Returns a transfer. The id of a retry also finds it.
-    pub(crate) async fn transfer(
+    pub fn transfer(
         &self,
         query: v1::TransferQuery,
-    ) -> Result<ShownTransfer, Failure> {
-        Ok(self.show_to_client(&self.find_transfer(query).await?))
+    ) -> BoxFuture<'_, Result<ShownTransfer, Failure>> {
+        Box::pin(async move { Ok(self.show_to_client(&self.find_transfer(query).await?)) })
     }
 
     /// Returns the nodes' closing commitments for a transfer, or the reason why it is not closed.
-    pub(crate) async fn transfer_closing(
+    pub fn transfer_closing(
         &self,
         query: v1::TransferQuery,
-    ) -> Result<TransferClosing, Failure> {
-        let transfer = self.find_transfer(query).await?;
-        let conflict_key = if transfer.state.is_terminal() {
-            None
-        } else {
-            self.api.engine.requests.round_key(&transfer).await?
-        };
-        let commitments = Box::pin(self.api.engine.requests.closing_commitments(&transfer)).await;
-        Ok(TransferClosing {
-            unknown_reason: transfer.unknown_reason().map_or("", UnknownReason::as_str).to_owned(),
-            conflict_key: conflict_key.map(|key| key.to_string()).unwrap_or_default(),
-            transfer_id: transfer.request.status.request_id,
-            commitments,
-            key_holder: transfer.closing.detail.key_holder,
-            waivers: transfer.closing.waivers,
+    ) -> BoxFuture<'_, Result<TransferClosing, Failure>> {
+        Box::pin(async move {
+            let transfer = self.find_transfer(query).await?;
+            let conflict_key = if transfer.state.is_terminal() {
+                None
+            } else {
+                self.api.engine.requests.round_key(&transfer).await?
+            };
+            let commitments =
+                Box::pin(self.api.engine.requests.closing_commitments(&transfer)).await;
+            Ok(TransferClosing {
+                unknown_reason: transfer
+                    .unknown_reason()
+                    .map_or("", UnknownReason::as_str)
+                    .to_owned(),
+                conflict_key: conflict_key.map(|key| key.to_string()).unwrap_or_default(),
+                transfer_id: transfer.request.status.request_id,
+                commitments,
+                key_holder: transfer.closing.detail.key_holder,
+                waivers: transfer.closing.waivers,
+            })
         })
     }
 
     /// Returns the transfers among these requests.
-    pub(crate) async fn transfers_by_id(
+    pub fn transfers_by_id(
         &self,
         ids: Vec<RequestId>,
-    ) -> Result<BTreeMap<RequestId, v1::TransferStatus>, Failure> {
-        let transfers = self.api.engine.queries.transfers_among(ids).await?;
-        let show = |it: &TransferRecord| (it.request.id, self.show_transfer(it, Audience::Client));
-        Ok(transfers.iter().map(show).collect())
+    ) -> BoxFuture<'_, Result<BTreeMap<RequestId, v1::TransferStatus>, Failure>> {
+        Box::pin(async move {
+            let transfers = self.api.engine.queries.transfers_among(ids).await?;
+            let show =
+                |it: &TransferRecord| (it.request.id, self.show_transfer(it, Audience::Client));
+            Ok(transfers.iter().map(show).collect())
+        })
     }
 
     /// Streams a transfer's status at once and at every change, until it has ended.
-    pub(crate) async fn follow_transfer(
+    pub fn follow_transfer(
         &self,
         query: v1::TransferQuery,
-    ) -> Result<BoxStream<'static, Result<ShownTransfer, Failure>>, Failure> {
-        let slot = self.api.watcher()?;
-        let id = self.find_transfer(query).await?.request.id;
-        let mut changes = self.api.engine.requests.watch_transfer(id);
-        changes.mark_changed();
-        let start = (self.clone(), changes, ShownTransfer::default(), slot);
-        let statuses = stream::unfold(Some(start), move |watcher| async move {
-            let (calls, mut changes, sent, slot) = watcher?;
-            loop {
-                changes.changed().await.ok()?;
-                let shown = match calls.transfer_status(id).await {
-                    Ok(shown) if shown == sent => continue,
-                    Ok(shown) => shown,
-                    Err(failure) => return Some((Err(failure), None)),
-                };
-                let state = TransferState::parse(&shown.status.state);
-                let is_last = state.is_some_and(TransferState::is_terminal);
-                let next = (!is_last).then(|| (calls, changes, shown.clone(), slot));
-                return Some((Ok(shown), next));
-            }
-        });
-        Ok(statuses.take_until(self.api.stopping.clone().cancelled_owned()).boxed())
+    ) -> BoxFuture<'_, Result<BoxStream<'static, Result<ShownTransfer, Failure>>, Failure>> {
+        Box::pin(async move {
+            let slot = self.api.watcher()?;
+            let id = self.find_transfer(query).await?.request.id;
+            let mut changes = self.api.engine.requests.watch_transfer(id);
+            changes.mark_changed();
+            let start = (self.clone(), changes, ShownTransfer::default(), slot);
+            let statuses = stream::unfold(Some(start), move |watcher| async move {
+                let (calls, mut changes, sent, slot) = watcher?;
+                loop {
+                    changes.changed().await.ok()?;
+                    let shown = match calls.transfer_status(id).await {
+                        Ok(shown) if shown == sent => continue,
+                        Ok(shown) => shown,
+                        Err(failure) => return Some((Err(failure), None)),
+                    };
+                    let state = TransferState::parse(&shown.status.state);
+                    let is_last = state.is_some_and(TransferState::is_terminal);
+                    let next = (!is_last).then(|| (calls, changes, shown.clone(), slot));
+                    return Some((Ok(shown), next));
+                }
+            });
+            Ok(statuses.take_until(self.api.stopping.clone().cancelled_owned()).boxed())
+        })
     }
 
     /// Returns one page of transfers, newest first, and the token of the next page.
-    pub(crate) async fn list_transfers(
+    pub fn list_transfers(
         &self,
         query: v1::ListTransfersQuery,
-    ) -> Result<(Vec<ShownTransfer>, Bytes), Failure> {
-        let is_open = query.state == "open";
-        let state = TransferState::parse(&query.state);
-        if state.is_none() && !is_open && !query.state.is_empty() {
-            let names = TransferState::ALL.map(TransferState::as_str).join(", ");
-            return Err(malformed("no such state", &format!("use open, or one of {names}")));
-        }
-        let transaction_hash = Some(query.transaction_hash).filter(|hash| !hash.is_empty());
-        if !transaction_hash.as_deref().is_none_or(is_transaction_hash) {
-            return Err(malformed("invalid transaction_hash", "copy it from the explorer"));
-        }
-        let wallet = read_wallet(&query.wallet)?;
-        let filter = TransferFilter { state, is_open, wallet, transaction_hash };
-        let limit = if query.limit == 0 { DEFAULT_PAGE } else { query.limit.min(MAX_PAGE) };
-        let bounds = PageBounds { after: read_cursor(&query.page)?, limit, bytes: LIST_BYTES };
-        let page = self.api.engine.queries.list_transfers(filter, bounds).await?;
-        let transfers = page.transfers.iter().map(|it| self.show_to_client(it));
-        Ok((transfers.collect(), write_cursor(page.next)))
+    ) -> BoxFuture<'_, Result<(Vec<ShownTransfer>, Bytes), Failure>> {
+        Box::pin(async move {
+            let is_open = query.state == "open";
+            let state = TransferState::parse(&query.state);
+            if state.is_none() && !is_open && !query.state.is_empty() {
+                let names = TransferState::ALL.map(TransferState::as_str).join(", ");
+                return Err(malformed("no such state", &format!("use open, or one of {names}")));
+            }
+            let transaction_hash = Some(query.transaction_hash).filter(|hash| !hash.is_empty());
+            if !transaction_hash.as_deref().is_none_or(is_transaction_hash) {
+                return Err(malformed("invalid transaction_hash", "copy it from the explorer"));
+            }
+            let wallet = read_wallet(&query.wallet)?;
+            let filter = TransferFilter { state, is_open, wallet, transaction_hash };
+            let limit = if query.limit == 0 { DEFAULT_PAGE } else { query.limit.min(MAX_PAGE) };
+            let bounds = PageBounds { after: read_cursor(&query.page)?, limit, bytes: LIST_BYTES };
+            let page = self.api.engine.queries.list_transfers(filter, bounds).await?;
+            let transfers = page.transfers.iter().map(|it| self.show_to_client(it));
+            Ok((transfers.collect(), write_cursor(page.next)))
+        })
     }
 
     /// Returns the reported balances of a wallet and its deposit addresses, or for an empty name
     /// those of every wallet's main address.
-    pub(crate) async fn balances(&self, wallet: &str) -> Result<v1::BalanceList, Failure> {
-        let (policy, filter) = (self.active_policy()?, read_wallet(wallet)?);
-        let document = policy.document();
-        if filter.is_some() && intake::wallet(document, wallet).is_none() {
-            let failure = Failure::new(FailureCode::Unknown, "the policy has no such wallet");
-            return Err(failure.hint("list the wallets"));
-        }
-        let show = |balance: v1::Balance| {
-            let chain = intake::wallet(document, wallet_id(&balance.wallet))?.chain;
-            let (asset, amount) = (Asset::parse(&balance.asset), Amount::parse(&balance.amount));
-            let amount_text = format_amount(document, chain, asset.ok()?, amount.ok()?);
-            Some(v1::Balance { amount_text, ..balance })
-        };
-        let balances = self.api.engine.queries.balances(filter).await?;
-        Ok(v1::BalanceList { balances: balances.into_iter().filter_map(show).collect() })
+    pub fn balances<'a>(
+        &'a self,
+        wallet: &'a str,
+    ) -> BoxFuture<'a, Result<v1::BalanceList, Failure>> {
+        Box::pin(async move {
+            let (policy, filter) = (self.active_policy()?, read_wallet(wallet)?);
+            let document = policy.document();
+            if filter.is_some() && intake::wallet(document, wallet).is_none() {
+                let failure = Failure::new(FailureCode::Unknown, "the policy has no such wallet");
+                return Err(failure.hint("list the wallets"));
+            }
+            let show = |balance: v1::Balance| {
+                let chain = intake::wallet(document, wallet_id(&balance.wallet))?.chain;
+                let (asset, amount) =
+                    (Asset::parse(&balance.asset), Amount::parse(&balance.amount));
+                let amount_text = format_amount(document, chain, asset.ok()?, amount.ok()?);
+                Some(v1::Balance { amount_text, ..balance })
+            };
+            let balances = self.api.engine.queries.balances(filter).await?;
+            Ok(v1::BalanceList { balances: balances.into_iter().filter_map(show).collect() })
+        })
     }
 }

@@ -50,7 +50,8 @@ fn is_template(text: &str) -> bool {
 
 impl Config {
     /// Returns the explorer page of a transaction, if its chain has an explorer.
-    pub(crate) fn explorer_url(&self, chain: &str, hash: &str) -> Option<String> {
+    #[doc(hidden)]
+    pub fn explorer_url(&self, chain: &str, hash: &str) -> Option<String> {
         let is_hash = !hash.is_empty() && hash.bytes().all(|byte| byte.is_ascii_alphanumeric());
         let template = self.explorers.get(chain).filter(|_| is_hash)?;
         Some(template.replacen(PLACEHOLDER, hash, 1))

@@ -40,7 +40,8 @@ pub struct Http {
     /// Time allowed to a client for each of: handshake, headers, body, and reading a response.
     pub client_timeout: Duration,
     /// Time for which a connection stays open between calls.
-    pub(crate) idle_timeout: Duration,
+    #[doc(hidden)]
+    pub idle_timeout: Duration,
 }
 
 /// The TLS mode of the HTTP listener.
@@ -129,7 +130,7 @@ impl Origin {
 }
 
 /// Returns whether a host is the local machine regardless of DNS (RFC 6761, section 6.3).
-pub(crate) fn is_this_machine(host: &str) -> bool {
+pub fn is_this_machine(host: &str) -> bool {
     let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
     host == "localhost" || host.ends_with(".localhost") || address.is_ok_and(|it| it.is_loopback())
 }

@@ -58,7 +58,7 @@ pub(super) fn open(config: &Config, cluster: &ClusterFile) -> Result<Recorder, O
 }
 
 /// Writes the coordinator's audit log and has all logs of the cluster cosigned.
-pub(crate) struct Audit {
+pub struct Audit {
     cluster: Arc<ClusterFile>,
     config: Arc<Config>,
     store: Arc<dyn Store>,
@@ -72,6 +72,12 @@ pub(crate) struct Audit {
     copied: Mutex<event_copy::CopyProgress>,
     rounds: cosigning::Rounds,
     searches: proofs::SearchSlots,
+}
+
+impl core::fmt::Debug for Audit {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("Audit").finish_non_exhaustive()
+    }
 }
 
 impl Audit {
@@ -98,7 +104,7 @@ impl Audit {
     }
 
     /// Returns the gRPC service through which nodes cosign logs.
-    pub(crate) fn witnesses(&self) -> Witnesses {
+    pub fn witnesses(&self) -> Witnesses {
         self.witnesses.clone()
     }
 

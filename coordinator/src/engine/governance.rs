@@ -6,7 +6,7 @@ use quorate_policy::{cluster::ClusterFile, governance::Installed, keepers::Keepe
 use quorate_proto::v1::Failure;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::statements::random_nonce;
+pub use self::statements::random_nonce;
 pub(super) use self::statements::{decode_statement, verify_statement};
 use super::{
     deadlines::{Deadlines, Wake},

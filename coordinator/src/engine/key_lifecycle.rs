@@ -7,7 +7,8 @@ use quorate_proto::{evidence_files::EvidenceFiles, v1};
 use tokio_util::sync::CancellationToken;
 
 pub(super) use self::metrics::SCHEMES;
-pub(crate) use self::operations::{Submitter, is_final};
+pub(crate) use self::operations::Submitter;
+pub use self::operations::is_final;
 use super::{governance::Governance, resources::Resources};
 use crate::{
     config::Config,

@@ -26,10 +26,11 @@ mod search;
 mod spending;
 mod transfers;
 
-pub(crate) use self::{spending::Spending, transfers::Poll};
+pub use self::spending::Spending;
+pub(crate) use self::transfers::Poll;
 
 /// Answers queries over the store, and maintains its search index and archive.
-pub(crate) struct Queries {
+pub struct Queries {
     config: Arc<Config>,
     store: Arc<dyn Store>,
     transfers: TransferStore,
@@ -40,6 +41,12 @@ pub(crate) struct Queries {
     requests: Arc<Requests>,
     /// Serialises batches of the payment index.
     indexing: tokio::sync::Mutex<()>,
+}
+
+impl core::fmt::Debug for Queries {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("Queries").finish_non_exhaustive()
+    }
 }
 
 impl Queries {

@@ -74,7 +74,7 @@ struct LiveRequest {
 }
 
 /// Owns the requests that have not ended.
-pub(crate) struct Requests {
+pub struct Requests {
     cluster: Arc<ClusterFile>,
     config: Arc<Config>,
     store: Arc<dyn Store>,
@@ -107,6 +107,12 @@ pub(crate) struct Requests {
     draining: AtomicBool,
     /// Signalled when a signing task ends.
     attempt_ended: Notify,
+}
+
+impl core::fmt::Debug for Requests {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("Requests").finish_non_exhaustive()
+    }
 }
 
 impl Requests {
@@ -204,7 +210,7 @@ impl Requests {
     }
 
     /// Returns the gRPC service through which nodes provide signed transaction summaries.
-    pub(crate) fn summary_streams(&self) -> SummaryStreams {
+    pub fn summary_streams(&self) -> SummaryStreams {
         self.summary_streams.clone()
     }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use quorate_policy::cluster::ClusterFile;
 use quorate_proto::channel::event::Event;
 use quorate_service::metrics::Exporter;
@@ -29,7 +30,7 @@ mod recovery;
 mod watchdog;
 
 /// Runs the background tasks, and routes events from nodes and from other coordinators.
-pub(crate) struct Supervisor {
+pub struct Supervisor {
     cluster: Arc<ClusterFile>,
     config: Arc<Config>,
     store: Arc<dyn Store>,
@@ -43,6 +44,12 @@ pub(crate) struct Supervisor {
     requests: Arc<Requests>,
     queries: Arc<Queries>,
     recovery: RecoveryStreams,
+}
+
+impl core::fmt::Debug for Supervisor {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("Supervisor").finish_non_exhaustive()
+    }
 }
 
 impl Supervisor {
@@ -72,7 +79,7 @@ impl Supervisor {
     }
 
     /// Starts the background tasks of all components.
-    pub(crate) fn start(
+    pub fn start(
         self: &Arc<Self>,
         reports: mpsc::Receiver<LinkEvent>,
         channel_events: broadcast::Receiver<Event>,
@@ -98,12 +105,16 @@ impl Supervisor {
     }
 
     /// Refuses new requests and waits until no signature is in progress.
-    pub(crate) async fn drain(&self) {
-        self.requests.drain().await;
+    pub fn drain(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.requests.drain().await;
+        })
     }
 
     /// Completes the audit log. Call it after all tasks have ended.
-    pub(crate) async fn close(&self) {
-        self.audit.close().await;
+    pub fn close(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.audit.close().await;
+        })
     }
 }

@@ -15,7 +15,7 @@ use std::{
 };
 
 use axum::body::Body;
-use futures_util::FutureExt as _;
+use futures_util::{FutureExt as _, future::BoxFuture};
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use quorate_proto::channel::{
@@ -71,7 +71,7 @@ impl Connection {
 
 /// A bound socket that is not being served yet.
 #[derive(Debug)]
-pub(crate) struct Listener {
+pub struct Listener {
     socket: TcpListener,
     tls: Option<Arc<WebAcceptor>>,
     config: Http,
@@ -83,60 +83,72 @@ impl Listener {
     ///
     /// # Errors
     /// The address or the TLS files cannot be used.
-    pub(crate) async fn bind(config: &Config, members: Monitor) -> Result<Option<Self>, RunError> {
-        let Some(http) = &config.http else {
-            return Ok(None);
-        };
-        let asks = matches!(http.tls, HttpTls::Files { client_certificates: true, .. });
-        let tls =
-            config.http_files().map(|files| WebAcceptor::load(files, asks.then_some(members)));
-        let tls = tls.transpose().map_err(|error| RunError::Tls(format!("http: {error}")))?;
-        let address = http.listen;
-        let socket = TcpListener::bind(address).await;
-        let socket = socket.map_err(|source| RunError::Listen { address, source })?;
-        log::info!(%address, origin = http.origin.as_str(), "listening for http");
-        Ok(Some(Self { socket, tls: tls.map(Arc::new), config: http.clone() }))
+    pub fn bind(
+        config: &Config,
+        members: Monitor,
+    ) -> BoxFuture<'_, Result<Option<Self>, RunError>> {
+        Box::pin(async move {
+            let Some(http) = &config.http else {
+                return Ok(None);
+            };
+            let asks = matches!(http.tls, HttpTls::Files { client_certificates: true, .. });
+            let tls =
+                config.http_files().map(|files| WebAcceptor::load(files, asks.then_some(members)));
+            let tls = tls.transpose().map_err(|error| RunError::Tls(format!("http: {error}")))?;
+            let address = http.listen;
+            let socket = TcpListener::bind(address).await;
+            let socket = socket.map_err(|source| RunError::Listen { address, source })?;
+            log::info!(%address, origin = http.origin.as_str(), "listening for http");
+            Ok(Some(Self { socket, tls: tls.map(Arc::new), config: http.clone() }))
+        })
     }
 
     /// Serves until `stopping`, then finishes the calls in progress.
-    pub(crate) async fn serve(self, api: Api, unread: Arc<Unread>, stopping: CancellationToken) {
-        let Self { socket, tls, config } = self;
-        let site = Site { api, origin: config.origin.clone(), stopping: stopping.clone() };
-        let guard = Arc::new(Guard::new(site, config, &unread));
-        let (mut tasks, mut open) = (JoinSet::new(), Open::default());
-        if let Some(tls) = &tls {
-            tasks.spawn(reload(Arc::clone(tls), stopping.clone()));
-        }
-        while let Some(accepted) = stopping.run_until_cancelled(socket.accept()).await {
-            while tasks.try_join_next().is_some() {}
-            let (tcp, address) = match accepted {
-                Ok((tcp, address)) => (tcp, address.ip()),
-                Err(error) => {
-                    log::warn!(%error, "failed to accept an http connection; will retry");
-                    sleep(ACCEPT_PAUSE).await;
-                    continue;
-                }
-            };
-            open.evict_if_full(guard.config.connections);
-            let connection = Arc::new(Connection {
-                address,
-                certificate: OnceLock::new(),
-                account: Mutex::new(Remote::of(address).into()),
-            });
-            let served =
-                serve_connection(tcp, tls.clone(), Arc::clone(&connection), Arc::clone(&guard));
-            let task = tasks.spawn(async move {
-                if let Err(error) = served.await {
-                    log::debug!(%address, %error, "http connection ended");
-                }
-            });
-            open.0.push((connection, task));
-        }
-        drop(socket);
-        let finished = async { while tasks.join_next().await.is_some() {} };
-        if timeout(LINGER, finished).await.is_err() {
-            log::warn!("some http connections did not end in time");
-        }
+    pub fn serve(
+        self,
+        api: Api,
+        unread: Arc<Unread>,
+        stopping: CancellationToken,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let Self { socket, tls, config } = self;
+            let site = Site { api, origin: config.origin.clone(), stopping: stopping.clone() };
+            let guard = Arc::new(Guard::new(site, config, &unread));
+            let (mut tasks, mut open) = (JoinSet::new(), Open::default());
+            if let Some(tls) = &tls {
+                tasks.spawn(reload(Arc::clone(tls), stopping.clone()));
+            }
+            while let Some(accepted) = stopping.run_until_cancelled(socket.accept()).await {
+                while tasks.try_join_next().is_some() {}
+                let (tcp, address) = match accepted {
+                    Ok((tcp, address)) => (tcp, address.ip()),
+                    Err(error) => {
+                        log::warn!(%error, "failed to accept an http connection; will retry");
+                        sleep(ACCEPT_PAUSE).await;
+                        continue;
+                    }
+                };
+                open.evict_if_full(guard.config.connections);
+                let connection = Arc::new(Connection {
+                    address,
+                    certificate: OnceLock::new(),
+                    account: Mutex::new(Remote::of(address).into()),
+                });
+                let served =
+                    serve_connection(tcp, tls.clone(), Arc::clone(&connection), Arc::clone(&guard));
+                let task = tasks.spawn(async move {
+                    if let Err(error) = served.await {
+                        log::debug!(%address, %error, "http connection ended");
+                    }
+                });
+                open.0.push((connection, task));
+            }
+            drop(socket);
+            let finished = async { while tasks.join_next().await.is_some() {} };
+            if timeout(LINGER, finished).await.is_err() {
+                log::warn!("some http connections did not end in time");
+            }
+        })
     }
 }
 

@@ -24,7 +24,7 @@ const SWEEP_EVERY: usize = 4_096;
 /// person: the thief of one key or session must not exhaust the allowance that its owner needs to
 /// suspend it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Account {
+pub enum Account {
     Certificate(SpkiPin),
     /// A key that signs tokens.
     Key([u8; 32]),
@@ -39,21 +39,21 @@ pub(crate) enum Account {
 
 /// A token bucket per caller.
 #[derive(Debug)]
-pub(crate) struct CallLimit<K: Clone + Eq + Hash = Account> {
+pub struct CallLimit<K: Clone + Eq + Hash = Account> {
     buckets: RateLimiter<K, HashMapStateStore<K>, DefaultClock>,
     clock: DefaultClock,
     calls: AtomicUsize,
 }
 
 impl<K: Clone + Eq + Hash> CallLimit<K> {
-    pub(crate) fn new(per_second: u32, burst: u32) -> Self {
+    pub fn new(per_second: u32, burst: u32) -> Self {
         let at_least_one = |number| NonZeroU32::new(number).unwrap_or(NonZeroU32::MIN);
         Self::with_quota(
             Quota::per_second(at_least_one(per_second)).allow_burst(at_least_one(burst)),
         )
     }
 
-    pub(crate) fn with_quota(quota: Quota) -> Self {
+    pub fn with_quota(quota: Quota) -> Self {
         Self {
             buckets: RateLimiter::hashmap(quota),
             clock: DefaultClock::default(),
@@ -65,7 +65,7 @@ impl<K: Clone + Eq + Hash> CallLimit<K> {
     ///
     /// # Errors
     /// `LIMIT`, with how long to wait.
-    pub(crate) fn check(&self, caller: &K) -> Result<(), Failure> {
+    pub fn check(&self, caller: &K) -> Result<(), Failure> {
         if self.calls.fetch_add(1, Ordering::Relaxed).is_multiple_of(SWEEP_EVERY) {
             self.buckets.retain_recent();
         }

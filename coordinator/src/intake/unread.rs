@@ -38,14 +38,14 @@ struct Table {
 
 /// The unread-byte counters and their limits.
 #[derive(Debug)]
-pub(crate) struct Unread {
+pub struct Unread {
     most: usize,
     most_total: usize,
     table: Mutex<Table>,
 }
 
 impl Unread {
-    pub(crate) fn new(limits: &config::Limits) -> Arc<Self> {
+    pub fn new(limits: &config::Limits) -> Arc<Self> {
         Arc::new(Self {
             most: limits.unread,
             most_total: limits.unread_total,
@@ -75,7 +75,7 @@ impl Unread {
     }
 
     /// Counts bytes until they are dropped.
-    pub(crate) fn hold(self: &Arc<Self>, caller: Account, bytes: Bytes) -> Result<Bytes, Failure> {
+    pub fn hold(self: &Arc<Self>, caller: Account, bytes: Bytes) -> Result<Bytes, Failure> {
         let mut table = self.table();
         let after = self.check(&table, &caller, bytes.len())?;
         table.total = table.total.saturating_add(bytes.len());
@@ -117,13 +117,13 @@ impl Drop for Held {
 
 /// Middleware that counts unread responses.
 #[derive(Clone, Debug)]
-pub(crate) struct Counted<S> {
+pub struct Counted<S> {
     services: S,
     unread: Arc<Unread>,
 }
 
 impl<S> Counted<S> {
-    pub(crate) const fn new(services: S, unread: Arc<Unread>) -> Self {
+    pub const fn new(services: S, unread: Arc<Unread>) -> Self {
         Self { services, unread }
     }
 }

@@ -7,7 +7,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::streams::Streams;
 
 /// Serves `NodeRecovery`.
-pub(crate) type RecoveryStreams = Streams<RecoveryQuery, RecoveryWaits>;
+pub type RecoveryStreams = Streams<RecoveryQuery, RecoveryWaits>;
 
 #[tonic::async_trait]
 impl NodeRecovery for RecoveryStreams {

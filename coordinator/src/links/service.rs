@@ -20,13 +20,13 @@ use crate::{log, tasks::Tasks};
 
 /// Serves `NodeLink`.
 #[derive(Clone, Debug)]
-pub(crate) struct LinkService {
+pub struct LinkService {
     links: Arc<Links>,
     tasks: Tasks,
 }
 
 impl LinkService {
-    pub(crate) const fn new(links: Arc<Links>, tasks: Tasks) -> Self {
+    pub const fn new(links: Arc<Links>, tasks: Tasks) -> Self {
         Self { links, tasks }
     }
 }

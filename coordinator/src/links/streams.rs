@@ -37,7 +37,7 @@ type Table<C, A> = BTreeMap<SocketAddr, mpsc::Sender<QueuedCall<C, A>>>;
 
 /// Serves `NodeReader`. A node opens one stream for each version of transaction summaries.
 #[derive(Clone, Debug)]
-pub(crate) struct SummaryStreams {
+pub struct SummaryStreams {
     v1: Streams<ReadingCall, ReadingAnswer>,
     v2: Streams<ReadingCall, ReadingAnswer>,
 }
@@ -60,7 +60,7 @@ impl SummaryStreams {
 
 /// The streams of one service, with its calls and answers; at most one for each connection.
 #[derive(Clone, Debug)]
-pub(crate) struct Streams<C, A> {
+pub struct Streams<C, A> {
     streams: Arc<Mutex<Table<C, A>>>,
     tasks: Tasks,
     stopping: CancellationToken,

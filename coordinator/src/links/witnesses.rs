@@ -7,7 +7,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::streams::Streams;
 
 /// Serves `NodeWitness`.
-pub(crate) type Witnesses = Streams<WitnessCall, WitnessAnswer>;
+pub type Witnesses = Streams<WitnessCall, WitnessAnswer>;
 
 #[tonic::async_trait]
 impl NodeWitness for Witnesses {

@@ -6,7 +6,7 @@ use prost::{Message as _, bytes::Bytes};
 use quorate_proto::v1;
 
 use super::{
-    StoreError,
+    Answer, StoreError,
     sql::{Database, params, to_sql},
     transfers::TransferStore,
 };
@@ -16,46 +16,43 @@ const REVOCATION_MS: u64 = 3_600_000;
 
 /// A wallet's latest report.
 #[derive(Clone, Debug)]
-pub(crate) struct WalletAllowances {
-    pub(crate) report: v1::AllowanceReport,
+pub struct WalletAllowances {
+    pub report: v1::AllowanceReport,
     /// The person who requested each open revocation, by [`allowance_id`].
     pub(crate) revocations: BTreeMap<String, String>,
 }
 
 /// Identifies an allowance among those of its wallet.
-pub(crate) fn allowance_id(allowance: &v1::Allowance) -> String {
+pub fn allowance_id(allowance: &v1::Allowance) -> String {
     format!("{}-{}-{}", allowance.standard, allowance.token, allowance.spender)
 }
 
 impl TransferStore {
     /// Stores a verified report unless a later one is stored. Returns the wallet's open revocations.
-    pub(crate) async fn report_allowances(
+    pub fn report_allowances(
         &self,
         report: v1::AllowanceReport,
         now_ms: u64,
-    ) -> Result<Vec<v1::Allowance>, StoreError> {
-        self.runner().write(move |db| store(db, &report, now_ms)).await
+    ) -> Answer<'_, Vec<v1::Allowance>> {
+        self.runner().write(move |db| store(db, &report, now_ms))
     }
 
     /// Returns the reports of all wallets.
-    pub(crate) async fn allowances(
-        &self,
-        now_ms: u64,
-    ) -> Result<Vec<WalletAllowances>, StoreError> {
+    pub fn allowances(&self, now_ms: u64) -> Answer<'_, Vec<WalletAllowances>> {
         let read = move |db: &dyn Database| {
             let rows = db.rows("SELECT report FROM allowance_report ORDER BY wallet", params![])?;
             rows.into_iter().map(|mut row| with_revocations(db, row.take(0)?, now_ms)).collect()
         };
-        self.runner().read(read).await
+        self.runner().read(read)
     }
 
     /// Requests the revocation of a reported allowance. Returns false if no watcher offers it.
-    pub(crate) async fn request_revocation(
+    pub fn request_revocation(
         &self,
         (wallet, id): (String, String),
         person: String,
         now_ms: u64,
-    ) -> Result<bool, StoreError> {
+    ) -> Answer<'_, bool> {
         let write = move |db: &dyn Database| {
             let sql = "SELECT report FROM allowance_report WHERE wallet = ?";
             let Some(mut row) = db.row(sql, params![wallet])? else { return Ok(false) };
@@ -68,7 +65,7 @@ impl TransferStore {
             db.change(sql, params![wallet, id, person, to_sql(now_ms)?])?;
             Ok(true)
         };
-        self.runner().write(write).await
+        self.runner().write(write)
     }
 }
 

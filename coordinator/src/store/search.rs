@@ -64,7 +64,8 @@ pub struct Search {
     pub group_versions: bool,
     /// Other meanings of `text`, such as a recipient's name. A payment also matches the text if it
     /// has the chain, recipient, asset and amount of one of them.
-    pub(crate) alternatives: Vec<Self>,
+    #[doc(hidden)]
+    pub alternatives: Vec<Self>,
 }
 
 /// An invalid search.

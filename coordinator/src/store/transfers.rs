@@ -10,7 +10,7 @@ use quorate_policy::internal::transfers::SignedObservation;
 use quorate_proto::v1;
 
 use super::{
-    Decided, Judge, NewRequest, Reach, RequestId, Store, StoreError,
+    Answer, Decided, Judge, NewRequest, Reach, RequestId, Store,
     runner::{AnyDatabase, Runs},
     steps::{
         requests, transfers as steps,
@@ -59,22 +59,22 @@ pub struct TransferPage {
 
 /// A transfer or retry that has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Change {
+pub struct Change {
     /// Its request id.
-    pub(crate) id: RequestId,
+    pub id: RequestId,
     /// Whether its request has ended.
-    pub(crate) is_request_final: bool,
+    pub is_request_final: bool,
     /// The terminal state of a transfer that has just reached it.
-    pub(crate) ended_as: Option<TransferState>,
+    pub ended_as: Option<TransferState>,
 }
 
 /// The open transfers in one state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct OpenCount {
-    pub(crate) state: TransferState,
-    pub(crate) count: u64,
+pub struct OpenCount {
+    pub state: TransferState,
+    pub count: u64,
     /// The earliest time at which one of them entered the state, Unix milliseconds.
-    pub(crate) oldest_ms: u64,
+    pub oldest_ms: u64,
 }
 
 /// Access to the transfers of a store. Every method is one atomic, durable step.
@@ -87,7 +87,6 @@ impl fmt::Debug for TransferStore {
     }
 }
 
-#[expect(clippy::missing_errors_doc, reason = "every step fails with a `StoreError`")]
 impl TransferStore {
     /// Returns both views of a [`Sqlite`](super::Sqlite) or [`Postgres`](super::Postgres) store.
     #[must_use]
@@ -109,199 +108,174 @@ impl TransferStore {
     ///
     /// Nothing is stored for an attempt that cannot be signed now, a denied retry, or a transfer
     /// during a freeze. They are returned as denied and unchanged.
-    pub async fn submit(
+    pub fn submit(
         &self,
         new: NewRequest,
         amount_text: String,
         judge: Judge,
         now_ms: u64,
-    ) -> Result<Decided, StoreError> {
+    ) -> Answer<'_, Decided> {
         let runner = self.runner();
         runner
             .write(move |db| requests::submit(db, &new, &amount_text, &judge, Reach::Sign, now_ms))
-            .await
     }
 
     /// Returns a transfer by its id or by the id of one of its retries.
-    pub async fn transfer(&self, id: RequestId) -> Result<TransferRecord, StoreError> {
-        self.runner().read(move |db| lists::by_id(db, id)).await
+    pub fn transfer(&self, id: RequestId) -> Answer<'_, TransferRecord> {
+        self.runner().read(move |db| lists::by_id(db, id))
     }
 
     /// Returns the transfer that has an idempotency key.
-    pub async fn transfer_by_key(
-        &self,
-        initiator: String,
-        key: String,
-    ) -> Result<TransferRecord, StoreError> {
-        self.runner().read(move |db| lists::by_key(db, &initiator, &key)).await
+    pub fn transfer_by_key(&self, initiator: String, key: String) -> Answer<'_, TransferRecord> {
+        self.runner().read(move |db| lists::by_key(db, &initiator, &key))
     }
 
     /// Returns the transfers among these requests.
-    pub(crate) async fn transfers(
-        &self,
-        ids: Vec<RequestId>,
-    ) -> Result<Vec<TransferRecord>, StoreError> {
-        self.runner().read(move |db| lists::among(db, &ids)).await
+    pub fn transfers(&self, ids: Vec<RequestId>) -> Answer<'_, Vec<TransferRecord>> {
+        self.runner().read(move |db| lists::among(db, &ids))
     }
 
     /// Returns one page of transfers, newest first.
-    pub async fn list(
+    pub fn list(
         &self,
         filter: TransferFilter,
         bounds: PageBounds,
         now_ms: u64,
-    ) -> Result<TransferPage, StoreError> {
-        self.runner().read(move |db| lists::list(db, &filter, bounds, now_ms)).await
+    ) -> Answer<'_, TransferPage> {
+        self.runner().read(move |db| lists::list(db, &filter, bounds, now_ms))
     }
 
     /// Returns one page of these wallets' transfers, with the intents of their attempts: those that
     /// changed after the counter `since`, or for zero all open ones.
-    pub async fn poll(
+    pub fn poll(
         &self,
         wallets: BTreeSet<String>,
         since: u64,
         bounds: PageBounds,
         now_ms: u64,
-    ) -> Result<TransferPage, StoreError> {
-        self.runner().read(move |db| lists::poll(db, &wallets, since, bounds, now_ms)).await
+    ) -> Answer<'_, TransferPage> {
+        self.runner().read(move |db| lists::poll(db, &wallets, since, bounds, now_ms))
     }
 
     /// Returns the current change counter.
-    pub(crate) async fn change_counter(&self) -> Result<u64, StoreError> {
-        self.runner().read(steps::change_counter).await
+    pub fn change_counter(&self) -> Answer<'_, u64> {
+        self.runner().read(steps::change_counter)
     }
 
     /// Returns the changes after the counter `since`, and the current counter.
-    pub(crate) async fn changes(&self, since: u64) -> Result<(Vec<Change>, u64), StoreError> {
-        self.runner().read(move |db| lists::changes(db, since)).await
+    pub fn changes(&self, since: u64) -> Answer<'_, (Vec<Change>, u64)> {
+        self.runner().read(move |db| lists::changes(db, since))
     }
 
     /// Counts the open transfers by state.
-    pub(crate) async fn open_counts(&self, now_ms: u64) -> Result<Vec<OpenCount>, StoreError> {
-        self.runner().read(move |db| lists::open_counts(db, now_ms)).await
+    pub fn open_counts(&self, now_ms: u64) -> Answer<'_, Vec<OpenCount>> {
+        self.runner().read(move |db| lists::open_counts(db, now_ms))
     }
 
     /// Gives an instance the relayer's lease until at least `until_ms`. Returns false while another
     /// instance holds it.
-    pub async fn lease(
+    pub fn lease(
         &self,
         relayer: String,
         instance: String,
         until_ms: u64,
         now_ms: u64,
-    ) -> Result<bool, StoreError> {
-        let lease = reports::Lease { relayer, instance, until_ms, now_ms };
-        let (runner, known) = (self.runner(), lease.clone());
-        match runner.read(move |db| known.check(db)).await? {
-            Some(is_held) => Ok(is_held),
-            None => runner.write(move |db| lease.take(db)).await,
-        }
+    ) -> Answer<'_, bool> {
+        Box::pin(async move {
+            let lease = reports::Lease { relayer, instance, until_ms, now_ms };
+            let (runner, known) = (self.runner(), lease.clone());
+            match runner.read(move |db| known.check(db)).await? {
+                Some(is_held) => Ok(is_held),
+                None => runner.write(move |db| lease.take(db)).await,
+            }
+        })
     }
 
     /// Stores a report. Returns the ids of the transfers whose entry was ignored.
-    pub async fn report(&self, report: NewReport, now_ms: u64) -> Result<Vec<Bytes>, StoreError> {
-        self.runner().write(move |db| reports::store(db, &report, now_ms)).await
+    pub fn report(&self, report: NewReport, now_ms: u64) -> Answer<'_, Vec<Bytes>> {
+        self.runner().write(move |db| reports::store(db, &report, now_ms))
     }
 
     /// Returns the balances of a wallet and its funded deposit addresses, or for `None` those of
     /// every main address.
-    pub async fn balances(&self, wallet: Option<String>) -> Result<Vec<v1::Balance>, StoreError> {
-        self.runner().read(move |db| balances::list(db, wallet.as_deref())).await
+    pub fn balances(&self, wallet: Option<String>) -> Answer<'_, Vec<v1::Balance>> {
+        self.runner().read(move |db| balances::list(db, wallet.as_deref()))
     }
 
     /// Stores a verified observation, and ends its round if `is_enough` says so. `is_valid` selects
     /// the earlier observations that still count. Returns false if the transfer has ended or the
     /// round does not have that conflict key.
-    pub async fn observe(
+    pub fn observe(
         &self,
         observation: SignedObservation,
         is_valid: impl Fn(&SignedObservation) -> bool + Send + 'static,
         is_enough: impl Fn(&[SignedObservation]) -> bool + Send + 'static,
         now_ms: u64,
-    ) -> Result<bool, StoreError> {
+    ) -> Answer<'_, bool> {
         let runner = self.runner();
-        runner
-            .write(move |db| {
-                let id = RequestId::from_bytes(observation.observation.transfer);
-                let rules = ObserverRules { is_valid: &is_valid, is_enough: &is_enough };
-                steps::on_event(db, id, TransferEvent::Observed(&observation, rules), now_ms)
-            })
-            .await
+        runner.write(move |db| {
+            let id = RequestId::from_bytes(observation.observation.transfer);
+            let rules = ObserverRules { is_valid: &is_valid, is_enough: &is_enough };
+            steps::on_event(db, id, TransferEvent::Observed(&observation, rules), now_ms)
+        })
     }
 
     /// Ends the current round with the verified non-signing commitments of all members. Does
     /// nothing if `round` has already ended.
-    pub async fn waive_round(
+    pub fn waive_round(
         &self,
         id: RequestId,
         round: u8,
         commitments: Vec<Bytes>,
         now_ms: u64,
-    ) -> Result<(), StoreError> {
-        self.runner()
-            .write(move |db| {
-                let event = TransferEvent::RoundUnsigned { round, commitments: &commitments };
-                steps::on_event(db, id, event, now_ms).map(drop)
-            })
-            .await
+    ) -> Answer<'_, ()> {
+        self.runner().write(move |db| {
+            let event = TransferEvent::RoundUnsigned { round, commitments: &commitments };
+            steps::on_event(db, id, event, now_ms).map(drop)
+        })
     }
 
     /// Records that a majority of quota holders has bound a transfer's idempotency key.
-    pub async fn confirm_announcement(&self, id: RequestId, now_ms: u64) -> Result<(), StoreError> {
+    pub fn confirm_announcement(&self, id: RequestId, now_ms: u64) -> Answer<'_, ()> {
         self.runner()
             .write(move |db| steps::on_event(db, id, TransferEvent::Announced, now_ms).map(drop))
-            .await
     }
 
     /// Stops a transfer that the nodes refuse for good.
-    pub(crate) async fn stop_refused(&self, id: RequestId, now_ms: u64) -> Result<(), StoreError> {
-        self.runner()
-            .write(move |db| {
-                steps::on_event(db, id, TransferEvent::RefusedByNodes, now_ms).map(drop)
-            })
-            .await
+    pub fn stop_refused(&self, id: RequestId, now_ms: u64) -> Answer<'_, ()> {
+        self.runner().write(move |db| {
+            steps::on_event(db, id, TransferEvent::RefusedByNodes, now_ms).map(drop)
+        })
     }
 
     /// Returns at most `limit` transfers whose closing is due by `until_ms`.
-    pub async fn due_closings(
-        &self,
-        until_ms: u64,
-        limit: u32,
-    ) -> Result<Vec<RequestId>, StoreError> {
-        self.runner().read(move |db| steps::closing::due(db, until_ms, limit)).await
+    pub fn due_closings(&self, until_ms: u64, limit: u32) -> Answer<'_, Vec<RequestId>> {
+        self.runner().read(move |db| steps::closing::due(db, until_ms, limit))
     }
 
     /// Makes every scheduled closing due.
-    pub async fn reset_closing_back_off(&self, now_ms: u64) -> Result<(), StoreError> {
-        self.runner().write(move |db| steps::closing::reset_back_off(db, now_ms)).await
+    pub fn reset_closing_back_off(&self, now_ms: u64) -> Answer<'_, ()> {
+        self.runner().write(move |db| steps::closing::reset_back_off(db, now_ms))
     }
 
     /// Takes a stopped transfer off the schedule, unless it needs closing.
-    pub(crate) async fn unschedule_closing(
-        &self,
-        id: RequestId,
-        now_ms: u64,
-    ) -> Result<(), StoreError> {
-        self.runner()
-            .write(move |db| {
-                steps::on_event(db, id, TransferEvent::ClosingSkipped, now_ms).map(drop)
-            })
-            .await
+    pub fn unschedule_closing(&self, id: RequestId, now_ms: u64) -> Answer<'_, ()> {
+        self.runner().write(move |db| {
+            steps::on_event(db, id, TransferEvent::ClosingSkipped, now_ms).map(drop)
+        })
     }
 
     /// Stores the result of a try to close a transfer. Does nothing unless it has stopped and no
     /// stored signature can pay it.
-    pub async fn record_closing(
+    pub fn record_closing(
         &self,
         id: RequestId,
         outcome: ClosingOutcome,
         now_ms: u64,
-    ) -> Result<(), StoreError> {
+    ) -> Answer<'_, ()> {
         let runner = self.runner();
-        runner
-            .write(move |db| {
-                steps::on_event(db, id, TransferEvent::ClosingAnswered(outcome), now_ms).map(drop)
-            })
-            .await
+        runner.write(move |db| {
+            steps::on_event(db, id, TransferEvent::ClosingAnswered(outcome), now_ms).map(drop)
+        })
     }
 }

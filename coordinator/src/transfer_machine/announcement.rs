@@ -14,7 +14,7 @@ use super::{
 
 /// The result of an announcement that no further answer can change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum AnnouncementOutcome {
+pub enum AnnouncementOutcome {
     /// A majority of quota holders has bound the idempotency key.
     Bound,
     /// No majority will acknowledge another attempt, so the transfer must stop.
@@ -22,18 +22,18 @@ pub(crate) enum AnnouncementOutcome {
 }
 
 /// The answers to one announcement of a transfer.
-pub(crate) struct AnnouncementTally {
+pub struct AnnouncementTally {
     acknowledged: BTreeSet<u16>,
-    pub(crate) refusals: Refusals,
+    pub refusals: Refusals,
 }
 
 impl AnnouncementTally {
-    pub(crate) const fn new(holders: BTreeSet<u16>) -> Self {
+    pub const fn new(holders: BTreeSet<u16>) -> Self {
         Self { acknowledged: BTreeSet::new(), refusals: Refusals::new(holders) }
     }
 
     /// Adds a node's verified acknowledgement, or the cause of its refusal.
-    pub(crate) fn add(&mut self, node: u16, answer: Result<(), Cause>) {
+    pub fn add(&mut self, node: u16, answer: Result<(), Cause>) {
         if let Err(cause) = answer {
             self.refusals.causes.insert(node, cause);
         } else {
@@ -42,7 +42,7 @@ impl AnnouncementTally {
     }
 
     /// Returns `None` while the answers decide nothing.
-    pub(crate) fn outcome(&self) -> Option<AnnouncementOutcome> {
+    pub fn outcome(&self) -> Option<AnnouncementOutcome> {
         let holders = &self.refusals.holders;
         if self.acknowledged.intersection(holders).count() >= majority_of(holders) {
             return Some(AnnouncementOutcome::Bound);
@@ -53,7 +53,7 @@ impl AnnouncementTally {
 
     /// Returns the obstacle to closing if another request has the idempotency key. That request
     /// may have been paid, so this transfer must never become `void`.
-    pub(crate) fn closing_obstacle(&self) -> Option<ClosingObstacle> {
+    pub fn closing_obstacle(&self) -> Option<ClosingObstacle> {
         self.refusals.rule_out_majority(is_key_taken).then(|| self.refusals.obstacle(None))
     }
 }

@@ -14,7 +14,7 @@ use crate::state::{Event, State};
 
 /// Time for which missing nodes may answer before a transfer becomes `unknown`, in milliseconds.
 /// Clients stop waiting at that state.
-pub(crate) const CLOSING_GRACE_MS: u64 = 5_000;
+pub const CLOSING_GRACE_MS: u64 = 5_000;
 
 /// The reason why a transfer is `unknown`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +56,7 @@ impl UnknownReason {
     ];
 
     /// Returns the name used in the store and in the API.
-    pub(crate) const fn as_str(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::ReportedUnpaid => "reported_unpaid",
             Self::AttemptPayable => "attempt_payable",
@@ -101,38 +101,38 @@ pub enum ClosingOutcome {
 
 /// A row of `transfer_closing`.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Closing {
+pub struct Closing {
     /// The time at which the nodes are next asked, Unix milliseconds.
-    pub(crate) due_ms: Option<u64>,
+    pub due_ms: Option<u64>,
     /// The exponent of the back-off.
-    pub(crate) tries: u32,
-    pub(crate) detail: ClosingDetail,
+    pub tries: u32,
+    pub detail: ClosingDetail,
     /// The commitments of [`ClosingOutcome::Waived`].
-    pub(crate) waivers: Vec<Bytes>,
+    pub waivers: Vec<Bytes>,
 }
 
 /// The column `detail`.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct ClosingDetail {
+pub struct ClosingDetail {
     /// The event that stopped the transfer. It is applied to the request once the transfer is void.
     #[prost(string, tag = "1")]
     pub(crate) event: String,
     /// The request's reasons with their remedies, which can suggest a new payment.
     #[prost(message, repeated, tag = "2")]
-    pub(crate) reasons: Vec<v1::Reason>,
+    pub reasons: Vec<v1::Reason>,
     /// The time from which the nodes could be asked, Unix milliseconds.
     #[prost(uint64, tag = "3")]
-    pub(crate) since_ms: u64,
+    pub since_ms: u64,
     /// The commitments that closed it.
     #[prost(bytes = "bytes", repeated, tag = "4")]
-    pub(crate) commitments: Vec<Bytes>,
+    pub commitments: Vec<Bytes>,
     #[prost(bool, tag = "5")]
     pub(crate) is_observed: bool,
     /// The published [`UnknownReason`]; empty before the nodes have answered, and once it is closed.
     #[prost(string, tag = "6")]
-    pub(crate) obstacle: String,
+    pub obstacle: String,
     #[prost(bytes = "bytes", tag = "7")]
-    pub(crate) key_holder: Bytes,
+    pub key_holder: Bytes,
     /// Whether the nodes are never asked again.
     #[prost(bool, tag = "8")]
     pub(crate) is_abandoned: bool,
@@ -157,7 +157,7 @@ impl Round {
 
 impl TransferRecord {
     /// Returns whether the nodes have committed never to sign it.
-    pub(crate) const fn is_closed(&self) -> bool {
+    pub const fn is_closed(&self) -> bool {
         !self.closing.detail.commitments.is_empty() || self.progress.has_non_signing_commitments
     }
 
@@ -165,7 +165,7 @@ impl TransferRecord {
     ///
     /// They are not asked while this store knows that an attempt can pay. Otherwise a node that
     /// missed the attempt and one dishonest node could form a majority.
-    pub(crate) fn needs_closing(&self) -> bool {
+    pub fn needs_closing(&self) -> bool {
         !self.accepts_attempts()
             && !self.is_closed()
             && !self.closing.detail.is_abandoned
@@ -174,7 +174,7 @@ impl TransferRecord {
     }
 
     /// Returns whether it was stopped by anything but its expiry.
-    pub(crate) fn is_stopped_early(&self) -> bool {
+    pub fn is_stopped_early(&self) -> bool {
         self.closing.detail.stop_event().is_some_and(|event| event != Event::Expire)
     }
 
@@ -185,7 +185,7 @@ impl TransferRecord {
     }
 
     /// Returns the published reason why the nodes have not closed it.
-    pub(crate) fn closing_obstacle(&self) -> Option<UnknownReason> {
+    pub fn closing_obstacle(&self) -> Option<UnknownReason> {
         UnknownReason::ALL.into_iter().find(|it| it.as_str() == self.closing.detail.obstacle)
     }
 

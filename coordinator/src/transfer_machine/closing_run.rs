@@ -22,7 +22,7 @@ use super::{
 const FALLBACK_MS: u64 = 23 * 3_600_000;
 
 /// The result of asking the nodes for non-signing commitments.
-pub(crate) enum NonSigningOutcome {
+pub enum NonSigningOutcome {
     /// No member has signed the request, and none will.
     Committed(Vec<Bytes>),
     /// These nodes may have released a signature share, with the causes that they gave.
@@ -32,22 +32,22 @@ pub(crate) enum NonSigningOutcome {
 }
 
 /// One try to close a transfer.
-pub(crate) struct ClosingRun {
-    pub(crate) transfer: TransferRecord,
+pub struct ClosingRun {
+    pub transfer: TransferRecord,
     /// The identity keys of the quota holders, and the number of them that must commit.
     pub(crate) identities: BTreeSet<[u8; 32]>,
     pub(crate) needed: usize,
-    pub(crate) evidence: BTreeMap<u8, Bytes>,
+    pub evidence: BTreeMap<u8, Bytes>,
     /// The answers to the latest call only. A node that committed earlier may have lost its store
     /// since, and let another request take the idempotency key.
-    pub(crate) commitments: BTreeMap<u16, Bytes>,
-    pub(crate) refusals: Refusals,
+    pub commitments: BTreeMap<u16, Bytes>,
+    pub refusals: Refusals,
 }
 
 impl ClosingRun {
     /// `identities` are those of the quota holders that are not retired. `strict_threshold` is the
     /// signing threshold, if a strict rule may apply to the transfer.
-    pub(crate) fn new(
+    pub fn new(
         transfer: TransferRecord,
         holders: BTreeSet<u16>,
         identities: BTreeSet<[u8; 32]>,
@@ -64,19 +64,19 @@ impl ClosingRun {
         }
     }
 
-    pub(crate) fn is_closed(&self) -> bool {
+    pub fn is_closed(&self) -> bool {
         let (id, all) = (self.transfer.request.id, Vec::from_iter(self.commitments.values()));
         verify_closing(id.as_bytes(), &all, &self.identities, self.needed)
     }
 
-    pub(crate) fn into_closed(self) -> ClosingOutcome {
+    pub fn into_closed(self) -> ClosingOutcome {
         let decoded = self.commitments.values().map(|it| ClosingCommitment::verify(it));
         let is_observed = decoded.flatten().any(|it| it.is_observed);
         ClosingOutcome::Closed { commitments: self.commitments, is_observed }
     }
 
     /// Returns the rounds for which a node lacks evidence. The store may not know them.
-    pub(crate) fn open_rounds(&self) -> BTreeSet<u8> {
+    pub fn open_rounds(&self) -> BTreeSet<u8> {
         let rounds = self.refusals.causes.values().filter_map(|cause| match cause {
             Cause::RoundOpen { round } if *round < MAX_ROUNDS => Some(*round),
             _ => None,
@@ -91,12 +91,12 @@ impl ClosingRun {
         })
     }
 
-    pub(crate) fn subject(&self, round: Option<u8>) -> WaiverSubject {
+    pub fn subject(&self, round: Option<u8>) -> WaiverSubject {
         WaiverSubject { signed: self.transfer.signed.clone(), round }
     }
 
     /// Adds the nodes' answer about an open round, and returns whether it proves the round unsigned.
-    pub(crate) fn add_round_answer(&mut self, round: u8, answer: NonSigningOutcome) -> bool {
+    pub fn add_round_answer(&mut self, round: u8, answer: NonSigningOutcome) -> bool {
         match answer {
             NonSigningOutcome::Committed(commitments) => {
                 let end = RoundEnd::Waived(commitments.into_iter().map(Vec::from).collect());
@@ -113,7 +113,7 @@ impl ClosingRun {
     ///
     /// # Errors
     /// The obstacle with which the try ends, if the fallback cannot make the transfer void.
-    pub(crate) fn begin_fallback(&mut self, now_ms: u64) -> Result<(), ClosingObstacle> {
+    pub fn begin_fallback(&mut self, now_ms: u64) -> Result<(), ClosingObstacle> {
         let age_ms = now_ms.saturating_sub(self.transfer.request.expires_ms);
         if !self.refusals.any(|cause| cause == Cause::PredatesUpgrade) || age_ms >= FALLBACK_MS {
             let missing = (!self.has_all_answers()).then_some(UnknownReason::NodesUnavailable);
@@ -127,7 +127,7 @@ impl ClosingRun {
     }
 
     /// Ends the try with the members' answer about the whole transfer.
-    pub(crate) fn finish_fallback(mut self, answer: NonSigningOutcome) -> ClosingOutcome {
+    pub fn finish_fallback(mut self, answer: NonSigningOutcome) -> ClosingOutcome {
         match answer {
             NonSigningOutcome::Committed(commitments) => {
                 return ClosingOutcome::Waived(commitments);

@@ -9,7 +9,7 @@ use quorate_proto::internal::cause::Cause;
 use super::{ClosingObstacle, UnknownReason};
 
 /// Returns the size of a majority of these quota holders.
-pub(crate) fn majority_of(holders: &BTreeSet<u16>) -> usize {
+pub fn majority_of(holders: &BTreeSet<u16>) -> usize {
     acknowledgement_quorum(holders.len(), 1, false)
 }
 
@@ -19,16 +19,16 @@ pub(crate) const fn is_key_taken(cause: Cause) -> bool {
 
 /// The causes for which nodes refused a transfer.
 pub(crate) struct Refusals {
-    pub(crate) holders: BTreeSet<u16>,
-    pub(crate) causes: BTreeMap<u16, Cause>,
+    pub holders: BTreeSet<u16>,
+    pub causes: BTreeMap<u16, Cause>,
 }
 
 impl Refusals {
-    pub(crate) const fn new(holders: BTreeSet<u16>) -> Self {
+    pub const fn new(holders: BTreeSet<u16>) -> Self {
         Self { holders, causes: BTreeMap::new() }
     }
 
-    pub(crate) fn any(&self, is_cause: fn(Cause) -> bool) -> bool {
+    pub fn any(&self, is_cause: fn(Cause) -> bool) -> bool {
         self.causes.values().copied().any(is_cause)
     }
 
@@ -50,7 +50,7 @@ impl Refusals {
 
     /// Returns the most serious obstacle. `missing` explains why some quota holders neither
     /// committed nor refused for good.
-    pub(crate) fn obstacle(&self, missing: Option<UnknownReason>) -> ClosingObstacle {
+    pub fn obstacle(&self, missing: Option<UnknownReason>) -> ClosingObstacle {
         let is_round_open: fn(Cause) -> bool = |cause| {
             matches!(cause, Cause::RoundOpen { .. } | Cause::MayBeSigned | Cause::MembersChanged)
         };

@@ -14,26 +14,26 @@ use crate::{
 };
 
 /// Reason code for a transfer that accepts no attempt or retry.
-pub(crate) const TRANSFER_CLOSED: &str = "transfer_closed";
+pub const TRANSFER_CLOSED: &str = "transfer_closed";
 
 /// Returns the payload of an encoded signed intent; `None` for a raw request.
-pub(crate) fn payload_of(signed_intent: &[u8]) -> Option<Payload> {
+pub fn payload_of(signed_intent: &[u8]) -> Option<Payload> {
     Payload::decode(&SignedIntent::decode(signed_intent).ok()?.intent().raw_tx).ok()?
 }
 
 /// Returns whether a request is a transfer, attempt or retry; `None` for a raw request.
-pub(crate) fn kind_of(request: &Record) -> Option<PayloadKind> {
+pub fn kind_of(request: &Record) -> Option<PayloadKind> {
     PayloadKind::of(&SignedIntent::decode(&request.status.signed_intent).ok()?.intent().raw_tx)
 }
 
 /// Returns whether a request is a transfer or retry that meets every condition of the policy. Any
 /// other request waits for a reason.
-pub(crate) fn is_ready(status: &v1::RequestStatus) -> bool {
+pub fn is_ready(status: &v1::RequestStatus) -> bool {
     status.state() == RequestState::Announced && status.needs.is_some() && status.reasons.is_empty()
 }
 
 /// Returns whether a request is a transfer that has stopped, and ends once the nodes have answered.
-pub(crate) fn is_being_closed(request: &Record) -> bool {
+pub fn is_being_closed(request: &Record) -> bool {
     request.state == State::Announced
         && request.status.needs.is_none()
         && kind_of(request) == Some(PayloadKind::Transfer)
@@ -41,16 +41,16 @@ pub(crate) fn is_being_closed(request: &Record) -> bool {
 
 /// One round of a transfer.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Round {
+pub struct Round {
     /// The conflict key of its attempts; empty before the first.
     #[prost(bytes = "bytes", tag = "1")]
-    pub(crate) conflict_key: Bytes,
+    pub conflict_key: Bytes,
     /// The encoded evidence that permits the next round; empty while this one is current.
     #[prost(bytes = "bytes", tag = "2")]
-    pub(crate) end: Bytes,
+    pub end: Bytes,
     /// The request id of the retry in `end`, if it is one.
     #[prost(bytes = "bytes", tag = "3")]
-    pub(crate) retry: Bytes,
+    pub retry: Bytes,
     /// Encoded observations, one for each observer.
     #[prost(bytes = "bytes", repeated, tag = "4")]
     pub(crate) observations: Vec<Bytes>,
@@ -67,21 +67,21 @@ impl Round {
 
 /// The column `progress`: the facts about a transfer that no query filters on.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Progress {
+pub struct Progress {
     #[prost(string, tag = "1")]
-    pub(crate) amount_text: String,
+    pub amount_text: String,
     /// The expiry under the policy's rules, Unix milliseconds.
     #[prost(uint64, tag = "2")]
-    pub(crate) expires_ms: u64,
+    pub expires_ms: u64,
     #[prost(message, repeated, tag = "3")]
-    pub(crate) rounds: Vec<Round>,
+    pub rounds: Vec<Round>,
     /// The relayer's latest report.
     #[prost(message, optional, tag = "4")]
-    pub(crate) report: Option<v1::ChainReport>,
+    pub report: Option<v1::ChainReport>,
     #[prost(string, tag = "5")]
-    pub(crate) reported_by: String,
+    pub reported_by: String,
     #[prost(uint64, tag = "6")]
-    pub(crate) reported_ms: u64,
+    pub reported_ms: u64,
     /// The latest report other than `blocked`, which says nothing about the chain.
     #[prost(message, optional, tag = "7")]
     pub(crate) chain_state: Option<v1::ChainReport>,
@@ -100,23 +100,23 @@ pub(crate) struct Progress {
     pub(crate) reported_payment_events: u32,
     /// Whether a majority of quota holders has yet to bind its idempotency key.
     #[prost(bool, tag = "13")]
-    pub(crate) is_unannounced: bool,
+    pub is_unannounced: bool,
 }
 
 /// An attempt or a retry of a transfer.
 #[derive(Clone, Debug)]
-pub(crate) struct Link {
-    pub(crate) id: RequestId,
-    pub(crate) round: u8,
-    pub(crate) state: State,
-    pub(crate) initiator: String,
+pub struct Link {
+    pub id: RequestId,
+    pub round: u8,
+    pub state: State,
+    pub initiator: String,
     /// Whether a node may have released a signature share for it.
     pub(crate) may_be_signed: bool,
-    pub(crate) transaction_hash: Option<String>,
+    pub transaction_hash: Option<String>,
     /// The size of its signed intent, in bytes.
     pub(crate) intent_bytes: usize,
     /// Its status, without approvals. Only a poll reads the signed intent.
-    pub(crate) status: v1::RequestStatus,
+    pub status: v1::RequestStatus,
     /// The signed intent of a retry that has not ended; otherwise empty.
     pub(crate) signed_retry: Bytes,
 }
@@ -128,15 +128,15 @@ pub struct TransferRecord {
     pub request: Record,
     /// Its state.
     pub state: TransferState,
-    pub(crate) signed: SignedIntent,
-    pub(crate) payment: TransferIntent,
-    pub(crate) updated_ms: u64,
+    pub signed: SignedIntent,
+    pub payment: TransferIntent,
+    pub updated_ms: u64,
     /// The time from which relayers no longer get it, Unix milliseconds.
     pub(crate) closes_ms: Option<u64>,
-    pub(crate) progress: Progress,
-    pub(crate) closing: Closing,
+    pub progress: Progress,
+    pub closing: Closing,
     /// Oldest first.
-    pub(crate) attempts: Vec<Link>,
+    pub attempts: Vec<Link>,
     /// Oldest first.
     pub(crate) retries: Vec<Link>,
 }
@@ -167,7 +167,7 @@ impl TransferRecord {
     }
 
     /// Returns whether further attempts may be signed, now or later.
-    pub(crate) fn accepts_attempts(&self) -> bool {
+    pub fn accepts_attempts(&self) -> bool {
         self.request.state == State::Announced && self.closing.detail.event.is_empty()
     }
 
@@ -225,13 +225,13 @@ impl TransferRecord {
     }
 
     /// Returns the retry that waits for approvals or for another condition of the policy.
-    pub(crate) fn waiting_retry(&self) -> Option<&Link> {
+    pub fn waiting_retry(&self) -> Option<&Link> {
         let mut retries = self.retries.iter();
         retries.find(|retry| retry.state == State::Announced && !is_ready(&retry.status))
     }
 
     /// Returns the status of the request that holds the transfer up: its own, or else a retry's.
-    pub(crate) fn obstacle(&self) -> &v1::RequestStatus {
+    pub fn obstacle(&self) -> &v1::RequestStatus {
         let ended = || self.used_retries().find(|retry| retry.state.is_final());
         let retry = self.waiting_retry().or_else(ended).filter(|_| is_ready(&self.request.status));
         retry.map_or(&self.request.status, |retry| &retry.status)
@@ -250,7 +250,7 @@ impl TransferRecord {
     }
 
     /// Returns an upper estimate of the size of its status, in bytes.
-    pub(crate) fn size(&self) -> usize {
+    pub fn size(&self) -> usize {
         /// The fields that are not stored, such as texts and the explorer link.
         const DERIVED: usize = 2_048;
         let links = self.attempts.iter().chain(&self.retries).map(|it| it.status.encoded_len());
@@ -260,6 +260,6 @@ impl TransferRecord {
 }
 
 /// Returns whether a text has the form of a transaction hash on any chain.
-pub(crate) fn is_transaction_hash(text: &str) -> bool {
+pub fn is_transaction_hash(text: &str) -> bool {
     (1..=96).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_alphanumeric())
 }

@@ -29,12 +29,7 @@ pub struct NewReport {
 impl NewReport {
     /// Returns whether the nodes may be asked for non-signing commitments for a round: the report
     /// is recent, comes from the wallet's relayer, and says that the round is blocked.
-    pub(crate) fn permits_ending_round(
-        &self,
-        transfer: &TransferRecord,
-        round: u32,
-        now_ms: u64,
-    ) -> bool {
+    pub fn permits_ending_round(&self, transfer: &TransferRecord, round: u32, now_ms: u64) -> bool {
         let status = &transfer.request.status;
         let is_blocked = self.transfers.iter().any(|entry| {
             (&entry.transfer_id, entry.round) == (&status.request_id, round)

@@ -24,7 +24,7 @@ pub(crate) struct ObserverRules<'a> {
 
 /// The store's knowledge of whether a node has released a signature share in a round.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum RoundSigning {
+pub enum RoundSigning {
     Unsigned,
     /// Only these attempts may be signed. They failed, and count as unsigned once they are refunded.
     AwaitingRefunds(Vec<RequestId>),
@@ -32,7 +32,7 @@ pub(crate) enum RoundSigning {
 }
 
 impl TransferRecord {
-    pub(crate) fn round_signing(&self, round: u8) -> RoundSigning {
+    pub fn round_signing(&self, round: u8) -> RoundSigning {
         let attempts: Vec<_> = self.possibly_signed().filter(|it| it.round == round).collect();
         if attempts.is_empty() {
             RoundSigning::Unsigned

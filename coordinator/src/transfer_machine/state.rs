@@ -69,14 +69,14 @@ impl TransferState {
     }
 
     /// Returns whether an attempt has been broadcast.
-    pub(crate) const fn is_broadcast(self) -> bool {
+    pub const fn is_broadcast(self) -> bool {
         matches!(self, Self::Sent | Self::Included | Self::Final)
     }
 }
 
 /// The party that vouches for a state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Source {
+pub enum Source {
     Coordinator,
     Nodes,
     Relayer,
@@ -84,7 +84,7 @@ pub(crate) enum Source {
 }
 
 impl Source {
-    pub(crate) const fn as_str(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Coordinator => "coordinator",
             Self::Nodes => "nodes",
@@ -96,7 +96,7 @@ impl Source {
 
 /// The outcome in a relayer's report, in the order of progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Outcome {
+pub enum Outcome {
     Blocked,
     Sent,
     Unpaid,
@@ -105,7 +105,7 @@ pub(crate) enum Outcome {
 }
 
 impl Outcome {
-    pub(crate) fn parse(name: &str) -> Option<Self> {
+    pub fn parse(name: &str) -> Option<Self> {
         match name {
             "blocked" => Some(Self::Blocked),
             "sent" => Some(Self::Sent),
@@ -146,7 +146,7 @@ impl TransferRecord {
     }
 
     /// Returns the party that vouches for the state.
-    pub(crate) fn vouched_by(&self) -> Source {
+    pub fn vouched_by(&self) -> Source {
         let is_refused = matches!(
             self.unknown_reason(),
             Some(UnknownReason::KeyTaken | UnknownReason::MayBeSigned)

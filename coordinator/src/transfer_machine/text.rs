@@ -107,7 +107,7 @@ impl TransferRecord {
 
     /// Returns the reasons against an attempt. The policy's remedies can suggest a new request, so
     /// they are kept only for a transfer that cannot be paid.
-    pub(crate) fn reasons(&self) -> Vec<v1::Reason> {
+    pub fn reasons(&self) -> Vec<v1::Reason> {
         let mut reasons = self.obstacle().reasons.clone();
         let keeps_remedy = |reason: &v1::Reason| {
             (self.state == TransferState::Void && self.is_closed())
@@ -120,7 +120,7 @@ impl TransferRecord {
     }
 
     /// Returns one sentence about the state.
-    pub(crate) fn detail(&self) -> String {
+    pub fn detail(&self) -> String {
         let reason = self.obstacle().reasons.first().map(|reason| reason.message.as_str());
         let chain_state = self.progress.chain_state.as_ref();
         let block = chain_state.map_or(0, |report| report.block);
@@ -186,7 +186,7 @@ impl TransferRecord {
     }
 
     /// Returns the next step, or nothing if nobody has to act.
-    pub(crate) fn next_step(&self) -> String {
+    pub fn next_step(&self) -> String {
         let missing = self.missing_approvals().join(" and ");
         let step = match self.state {
             TransferState::Included | TransferState::Final => return String::new(),

@@ -26,9 +26,9 @@ pub(super) enum Audience {
 
 /// A transfer's status for a client, with the fields that the `v1` message lacks.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct ShownTransfer {
-    pub(crate) status: v1::TransferStatus,
-    pub(crate) unknown_reason: Option<&'static str>,
+pub struct ShownTransfer {
+    pub status: v1::TransferStatus,
+    pub unknown_reason: Option<&'static str>,
 }
 
 /// Returns the reasons against an attempt. Relayers and observers are also told that a transfer was

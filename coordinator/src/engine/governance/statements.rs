@@ -59,7 +59,7 @@ const LIFETIME_MS: u64 = 24 * 3_600_000;
 ///
 /// # Errors
 /// `UNAVAILABLE` if the system has no randomness.
-pub(crate) fn random_nonce() -> Result<[u8; 16], Failure> {
+pub fn random_nonce() -> Result<[u8; 16], Failure> {
     let mut nonce = [0; 16];
     getrandom::fill(&mut nonce).map_err(|_| {
         Failure::new(FailureCode::Unavailable, "failed to generate a nonce").hint("try again")

@@ -60,7 +60,7 @@ fn has_ended(key: &v1::OrderKey) -> bool {
 }
 
 /// Returns whether an operation has reached a final state.
-pub(crate) fn is_final(status: &v1::OrderStatus) -> bool {
+pub fn is_final(status: &v1::OrderStatus) -> bool {
     matches!(status.state.as_str(), "done" | "failed" | "cancelled" | "expired")
 }
 

@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures_util::future::BoxFuture;
 use quorate_policy::{
     chain::Asset,
     document::Document,
@@ -66,25 +67,27 @@ impl Queries {
     }
 
     /// Keeps the index of payments up to date until shutdown.
-    pub(crate) async fn index_payments(self: Arc<Self>) {
-        loop {
-            let began = Instant::now();
-            let pause = match self.index_batch().await {
-                Ok(Indexed::Behind) => Duration::ZERO,
-                // Backfill at half speed, to give current payments priority.
-                Ok(Indexed::Newest) => began.elapsed(),
-                // The index is complete.
-                Ok(_) => INTERVAL,
-                Err(error) => {
-                    log::warn!(%error, "failed to update the payment index; will retry");
-                    RETRY_DELAY
+    pub fn index_payments(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            loop {
+                let began = Instant::now();
+                let pause = match self.index_batch().await {
+                    Ok(Indexed::Behind) => Duration::ZERO,
+                    // Backfill at half speed, to give current payments priority.
+                    Ok(Indexed::Newest) => began.elapsed(),
+                    // The index is complete.
+                    Ok(_) => INTERVAL,
+                    Err(error) => {
+                        log::warn!(%error, "failed to update the payment index; will retry");
+                        RETRY_DELAY
+                    }
+                };
+                tokio::select! {
+                    () = tokio::time::sleep(pause) => {}
+                    () = self.stopping.cancelled() => return,
                 }
-            };
-            tokio::select! {
-                () = tokio::time::sleep(pause) => {}
-                () = self.stopping.cancelled() => return,
             }
-        }
+        })
     }
 
     async fn index_batch(&self) -> Result<Indexed, StoreError> {

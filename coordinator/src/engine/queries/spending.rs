@@ -19,12 +19,13 @@ use crate::{
 };
 
 /// The use of one limit counter in its current window.
-pub(crate) struct Spending {
+#[derive(Debug)]
+pub struct Spending {
     /// The start of the window, Unix milliseconds.
-    pub(crate) since_ms: u64,
-    pub(crate) used: Amount,
+    pub since_ms: u64,
+    pub used: Amount,
     /// The start of each time bucket, and the amount reserved in it.
-    pub(crate) buckets: Vec<(u64, Amount)>,
+    pub buckets: Vec<(u64, Amount)>,
 }
 
 fn spending(case: &Case<'_>, meter: &Meter) -> Spending {

@@ -113,12 +113,12 @@ impl Supervisor {
     }
 
     /// Returns whether a freeze, an unfreeze or a policy could be stored now.
-    pub(crate) fn accepts_administration(&self) -> bool {
+    pub fn accepts_administration(&self) -> bool {
         self.requests.check_accepting().is_ok() && self.store.is_writable()
     }
 
     /// Returns whether a payment from at least one wallet could be signed now.
-    pub(crate) fn accepts_payments(&self) -> bool {
+    pub fn accepts_payments(&self) -> bool {
         self.payment_blockers().is_empty()
     }
 

@@ -17,7 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Supervisor {
-    pub(crate) fn recovery_streams(&self) -> RecoveryStreams {
+    pub fn recovery_streams(&self) -> RecoveryStreams {
         self.recovery.clone()
     }
 

@@ -94,7 +94,8 @@ fn choose_verification<'a>(
 impl Address {
     /// Parses a connection string and loads the files that it names, relative to `base`.
     /// `authority` is the file of the setting `postgres_ca`.
-    pub(crate) fn load(text: &str, authority: Option<&Path>, base: &Path) -> Result<Self, String> {
+    #[doc(hidden)]
+    pub fn load(text: &str, authority: Option<&Path>, base: &Path) -> Result<Self, String> {
         let (mut config, mut parameters) = url::parse(text)?;
         if let Some(Roots::File(path)) = &mut parameters.roots {
             *path = base.join(&*path);
