@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
+use quorate_coordinator_engine::engine::Supervisor;
 use quorate_proto::v1::{operator_server, quorate_server};
 use tonic_health::{ServingStatus, server::HealthReporter};
-
-use crate::engine::Supervisor;
 
 /// The pause between two updates.
 const INTERVAL: Duration = Duration::from_millis(250);

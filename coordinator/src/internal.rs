@@ -1,14 +1,14 @@
 //! Items that other crates of this workspace need. They are not part of the public API and may
 //! change in any release.
 
-pub use crate::address_book::{
-    entry::{EntryFields, FieldError, read_address, read_recipients, select_list},
-    import::{Import, ImportError, LineNote, read_entries, write_entries},
-    table::{Row, Table, TableError},
-};
-pub use crate::{
+pub use quorate_coordinator_store::{
     store::transfers::{PageBounds, TransferFilter, TransferPage, TransferStore},
     transfer_machine::{
         ClosingObstacle, ClosingOutcome, NewReport, TransferRecord, TransferState, UnknownReason,
     },
+};
+pub use quorate_coordinator_web::address_book::{
+    entry::{EntryFields, FieldError, read_address, read_recipients, select_list},
+    import::{Import, ImportError, LineNote, read_entries, write_entries},
+    table::{Row, Table, TableError},
 };

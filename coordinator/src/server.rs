@@ -2,6 +2,19 @@
 
 use std::{future::Future, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
+use quorate_coordinator_engine::{
+    api::{Api, allowances},
+    clock,
+    engine::Engine,
+    error::RunError,
+    intake::unread::{Counted, Unread},
+    links::{LinkService, Links},
+    tasks::Tasks,
+};
+use quorate_coordinator_store::store::{
+    Postgres, Sqlite, Store, StoreError, transfers::TransferStore,
+};
+use quorate_coordinator_web::http;
 use quorate_core::roster::Roster;
 use quorate_policy::cluster::ClusterFile;
 use quorate_proto::{
@@ -31,19 +44,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tower::{layer::layer_fn, limit::GlobalConcurrencyLimitLayer};
 
-use crate::{
-    Config,
-    api::Api,
-    clock,
-    engine::Engine,
-    error::RunError,
-    health::GrpcHealth,
-    http,
-    intake::unread::{Counted, Unread},
-    links::{LinkService, Links},
-    store::{Postgres, Sqlite, Store, transfers::TransferStore},
-    tasks::Tasks,
-};
+use crate::{Config, health::GrpcHealth};
 
 /// Maximum concurrent calls per connection. Nodes and busy backends use one connection each.
 const CALLS_PER_CONNECTION: usize = 512;
@@ -153,8 +154,7 @@ async fn serve(
                 .max_decoding_message_size(quorate_service::record::MESSAGE_BYTES),
         )
         .add_service(
-            AllowancesServer::new(api.clone())
-                .max_decoding_message_size(crate::api::allowances::MAX_REPORT),
+            AllowancesServer::new(api.clone()).max_decoding_message_size(allowances::MAX_REPORT),
         )
         .add_service(ReadinessServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
         .add_service(MembersServer::new(api.clone()).max_decoding_message_size(limits::SMALL))
@@ -249,7 +249,7 @@ async fn serve(
 }
 
 fn open_store(config: &Config) -> Result<(Arc<dyn Store>, TransferStore), RunError> {
-    match config.database().map_err(crate::store::StoreError::Unavailable)? {
+    match config.database().map_err(StoreError::Unavailable)? {
         Some(address) => Ok(TransferStore::with_store(Postgres::open(&address)?)),
         None => Ok(TransferStore::with_store(Sqlite::open(&config.store)?)),
     }

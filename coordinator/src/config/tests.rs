@@ -1,5 +1,7 @@
 //! Tests of `coordinator.toml`: the shipped example, problem reports and unusable files.
 
+use std::path::Path;
+
 use super::*;
 
 const LEAST: &str =
@@ -9,13 +11,14 @@ const LEAST: &str =
 fn the_shipped_example_parses_and_equals_the_defaults() {
     let (full, problems) = Config::parse(FULL_EXAMPLE, Path::new("/d"));
     assert_eq!(problems, []);
-    let full = full.expect("no problems");
+    let mut full = full.expect("no problems");
     let (least, _) = Config::parse(LEAST, Path::new("/d"));
     let least = least.expect("no problems");
     assert_eq!(full.limits, Limits::default());
     assert_eq!(full.signing, Signing::default());
     assert_eq!(full.links, Links::default());
-    assert_eq!(Config { tls: least.tls.clone(), cluster: least.cluster.clone(), ..full }, least);
+    (full.tls, full.cluster) = (least.tls.clone(), least.cluster.clone());
+    assert_eq!(full, least);
     assert_eq!(least.cluster, Path::new("/d/c.toml"));
     assert_eq!(least.store, Path::new("/d/coordinator.db"));
     assert_eq!(least.retention.archive, Path::new("/d/archive"));

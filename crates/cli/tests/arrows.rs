@@ -15,6 +15,8 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
         "quorate-service",
         "quorate-keystore",
     ];
+    let [store, engine, web] =
+        ["quorate-coordinator-store", "quorate-coordinator-engine", "quorate-coordinator-web"];
     let above = ["quorate-signer-node", "quorate-coordinator", "quorate-client"];
     let all: BTreeSet<&str> = base.into_iter().chain(above).collect();
     BTreeMap::from([
@@ -29,7 +31,10 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
         ),
         ("quorate-node-state", BTreeSet::from(["quorate-core", "quorate-policy", "quorate-proto"])),
         ("quorate-signer-node", base.into_iter().chain(["quorate-node-state"]).collect()),
-        ("quorate-coordinator", BTreeSet::from(base)),
+        (store, BTreeSet::from(base)),
+        (engine, base.into_iter().chain([store]).collect()),
+        (web, base.into_iter().chain([store, engine]).collect()),
+        ("quorate-coordinator", base.into_iter().chain([store, engine, web]).collect()),
         ("quorate-client", BTreeSet::from(["quorate-proto", "quorate-policy"])),
         ("quorate-node-cli", base.into_iter().chain(["quorate-signer-node"]).collect()),
         (

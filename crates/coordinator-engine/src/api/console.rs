@@ -1,0 +1,170 @@
+//! Calls that only the web console makes.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use quorate_coordinator_store::store::{Record, RequestId};
+use quorate_policy::{
+    amount::Amount,
+    approval::Decision,
+    document::PolicyHash,
+    meter::{Meter, Metered},
+    passkey::{Assertion, Passkey},
+    records::Book,
+    statement::Common,
+    transaction::Transaction,
+};
+use quorate_proto::{
+    convert::waiting::WaitingChange,
+    v1::{self, Failure},
+};
+
+use super::{Api, Calls};
+use crate::{collection::Collection, engine::Spending};
+
+/// Calls that need no session, because sign-in and passkey enrolment use them.
+impl Api {
+    /// Records the signature counter of a verified sign-in assertion.
+    pub fn record_sign_count<'a>(
+        &'a self,
+        passkey: &'a Passkey,
+        assertion: &'a Assertion,
+    ) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(async move { self.engine.governance.record_sign_count(passkey, assertion).await })
+    }
+
+    /// Returns the text and signatures of the policy in force.
+    pub fn active_policy_info(&self) -> Result<v1::PolicyInfo, Failure> {
+        self.engine.governance.policy_info(0)
+    }
+
+    /// Validates and stores a proposal in the name of a person whom the console has authenticated.
+    pub fn open_unsigned_proposal(
+        &self,
+        text: String,
+        author: String,
+        invitee: Option<String>,
+    ) -> BoxFuture<'_, Result<PolicyHash, Failure>> {
+        Box::pin(async move {
+            self.engine.governance.open_unsigned_proposal(text, author, invitee).await
+        })
+    }
+
+    /// Refuses while a pending version keeps any loosening from being accepted.
+    pub fn check_loosening_possible(&self) -> Result<(), Failure> {
+        self.engine.governance.check_loosening_possible()
+    }
+}
+
+impl Calls {
+    /// Returns a stored request, [presented](Self::present) for this caller.
+    pub fn record(&self, id: RequestId) -> BoxFuture<'_, Result<Record, Failure>> {
+        Box::pin(async move {
+            let mut record = match self.api.engine.requests.record(id).await {
+                Ok(record) => Arc::unwrap_or_clone(record),
+                Err(failure) => {
+                    return Err(self.api.engine.queries.warn_in_failure(id, failure).await);
+                }
+            };
+            record.status = self.present(record.status).await?;
+            Ok(record)
+        })
+    }
+
+    /// Returns the requests that wait for approvals or a delay.
+    #[must_use]
+    pub fn waiting_requests(&self) -> Vec<Arc<Record>> {
+        self.api.engine.requests.waiting()
+    }
+
+    /// Returns the limits that a waiting request would count against, with their remaining quota.
+    pub fn limits_used<'a>(
+        &'a self,
+        record: &'a Record,
+    ) -> BoxFuture<'a, Result<Vec<(Metered, Amount)>, Failure>> {
+        Box::pin(async move { self.api.engine.queries.limits_used(record).await })
+    }
+
+    /// Returns the spending on each of these limit counters.
+    pub fn spending(&self, meters: Vec<Meter>) -> BoxFuture<'_, Result<Vec<Spending>, Failure>> {
+        Box::pin(async move { self.api.engine.queries.spending(meters).await })
+    }
+
+    /// Decodes a request under the current policy.
+    #[must_use]
+    pub fn transaction(&self, record: &Record) -> Option<Transaction> {
+        self.api.engine.queries.transaction(record)
+    }
+
+    /// Refuses unless every node counts batch approvals.
+    pub fn check_batch_support(&self) -> Result<(), Failure> {
+        self.api.engine.governance.check_batch_support()
+    }
+
+    /// Returns the text that an approver signs to vote on a request.
+    pub fn vote_text<'a>(
+        &'a self,
+        id: RequestId,
+        person: &'a str,
+        credential: &'a str,
+        decision: Decision,
+    ) -> BoxFuture<'a, Result<String, Failure>> {
+        Box::pin(async move {
+            self.api.engine.requests.vote_text(id, person, credential, decision).await
+        })
+    }
+
+    /// Returns the common fields of a new statement.
+    pub fn statement_header(&self, person: &str, credential: &str) -> Result<Common, Failure> {
+        self.api.engine.governance.statement_header(person, credential)
+    }
+
+    /// Returns the active and the pending policy version.
+    #[must_use]
+    pub fn policy_state(&self) -> v1::PolicyState {
+        self.api.engine.governance.policy_state()
+    }
+
+    /// Returns whether signing is frozen, and by whom.
+    #[must_use]
+    pub fn freeze_state(&self) -> v1::FreezeState {
+        self.api.engine.governance.freeze_state()
+    }
+
+    /// Returns the suspended credentials.
+    #[must_use]
+    pub fn suspended(&self) -> Vec<v1::Suspended> {
+        self.api.engine.governance.suspended()
+    }
+
+    /// Returns the pending governance changes that can still be vetoed.
+    #[must_use]
+    pub fn pending_changes(&self) -> Vec<WaitingChange> {
+        self.api.engine.governance.pending_changes()
+    }
+
+    /// Returns a snapshot of the governance records.
+    #[must_use]
+    pub fn governance_records(&self) -> Arc<Book> {
+        self.api.engine.governance.book()
+    }
+
+    /// Returns every change that is collecting signatures.
+    pub fn collections(&self) -> BoxFuture<'_, Result<Vec<Collection>, Failure>> {
+        Box::pin(async move { self.api.engine.governance.collections().await })
+    }
+
+    /// Returns the text of a proposal.
+    pub fn proposal_text(&self, id: [u8; 32]) -> BoxFuture<'_, Result<String, Failure>> {
+        Box::pin(async move { self.api.engine.governance.proposal_text(id).await })
+    }
+
+    /// Discards a proposal for a person whom the console has authenticated.
+    pub fn discard_proposal<'a>(
+        &'a self,
+        id: &'a [u8; 32],
+        person: &'a str,
+    ) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(async move { self.api.engine.governance.discard_proposal(id, person).await })
+    }
+}

@@ -1,0 +1,62 @@
+//! Converts queries and pages of requests from and to their wire types.
+
+use quorate_coordinator_store::{
+    state::State,
+    store::lists::{Page, Place, Query},
+};
+use quorate_proto::v1::{self, Failure, FailureCode};
+
+use super::LIST_BYTES;
+
+/// Maximum page size.
+pub const MAX_PAGE: u32 = 500;
+
+/// Default page size.
+pub const DEFAULT_PAGE: u32 = 100;
+
+fn malformed(message: &str, hint: &str) -> Failure {
+    Failure::new(FailureCode::Malformed, message).hint(hint)
+}
+
+/// Parses a list query.
+///
+/// # Errors
+/// `MALFORMED` for an unknown state, a time range that ends before it starts, or an invalid page
+/// token.
+pub(super) fn read(query: v1::ListRequestsQuery) -> Result<Query, Failure> {
+    let state = (!query.state.is_empty()).then(|| {
+        State::parse(&query.state)
+            .ok_or_else(|| malformed("no such state", "use a state's name in lower case"))
+    });
+    let until_ms = match query.created_until_ms {
+        0 => u64::MAX,
+        until_ms => until_ms,
+    };
+    if query.created_from_ms > until_ms {
+        let message = "created_until_ms is before created_from_ms";
+        return Err(malformed(message, "swap the two times"));
+    }
+    let after = (!query.page.is_empty()).then(|| {
+        Place::from_bytes(&query.page).ok_or_else(|| {
+            malformed("page is not a valid page token", "send `next_page` unchanged")
+        })
+    });
+    Ok(Query {
+        state: state.transpose()?,
+        wallet: (!query.wallet.is_empty()).then_some(query.wallet),
+        from_ms: query.created_from_ms,
+        until_ms,
+        after: after.transpose()?,
+        limit: match query.limit {
+            0 => DEFAULT_PAGE,
+            limit => limit.min(MAX_PAGE),
+        },
+        bytes: LIST_BYTES,
+    })
+}
+
+/// Converts a page to its wire type.
+pub(super) fn show(page: Page) -> v1::RequestList {
+    let next = page.next.map(|place| place.to_bytes().to_vec());
+    v1::RequestList { requests: page.requests, next_page: next.unwrap_or_default().into() }
+}

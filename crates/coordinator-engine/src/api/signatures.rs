@@ -1,0 +1,101 @@
+//! Decides which callers receive signatures.
+//!
+//! A signed transaction, permit or login message works for whoever holds it, so only the initiator
+//! of a request, the initiators of the transfers that it pays, and operators receive it.
+
+use quorate_coordinator_store::store::search::Payment;
+use quorate_policy::{
+    document::Document,
+    intent::SignedIntent,
+    internal::{
+        implementation,
+        transfers::{Attempt, observer_key, relayers},
+    },
+};
+use quorate_proto::v1;
+
+/// Reason code on a released request whose signatures the caller does not receive.
+const WITHHELD: &str = "signatures_withheld";
+
+/// The requests whose signatures a caller receives.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum SignatureAccess {
+    /// All requests.
+    All,
+    /// The requests of this initiator.
+    Initiator(String),
+    /// No request.
+    Denied,
+}
+
+impl SignatureAccess {
+    /// Returns the access of a client certificate. A certificate that is not issued to a name in
+    /// the policy cannot be matched to an initiator, and serves as the backend of all of them.
+    pub(super) fn of_certificate(holder: Option<String>, document: Option<&Document>) -> Self {
+        let (Some(name), Some(document)) = (holder, document) else {
+            return Self::Denied;
+        };
+        let is_gate = document.gate().is_some_and(|gate| gate.id().as_str() == name);
+        let is_relayer = relayers(document).any(|relayer| relayer.id.as_str() == name);
+        let is_service = is_gate || is_relayer || observer_key(document, &name).is_some();
+        if is_service || document.voter(&name).is_some() || document.guardian(&name).is_some() {
+            Self::Initiator(name)
+        } else {
+            Self::All
+        }
+    }
+
+    /// Returns whether the caller receives the signatures of an initiator, which may be unknown.
+    pub(crate) fn allows(&self, initiator: Option<&str>) -> bool {
+        match self {
+            Self::All => true,
+            Self::Initiator(name) => initiator == Some(name),
+            Self::Denied => false,
+        }
+    }
+
+    /// Returns whether the caller receives the signatures of the request with this signed intent,
+    /// which is empty if the request is unknown.
+    pub(super) fn allows_request(&self, signed_intent: &[u8]) -> bool {
+        let Ok(signed) = SignedIntent::decode(signed_intent) else {
+            return self.allows(None);
+        };
+        let is_own = |signed: &SignedIntent| self.allows(Some(&signed.intent().initiator));
+        is_own(&signed)
+            || Attempt::decode(&signed.intent().raw_tx)
+                .is_ok_and(|attempt| attempt.claims.iter().any(|claim| is_own(&claim.transfer)))
+    }
+
+    /// Removes the signatures from a request unless the caller receives them.
+    pub(super) fn redact(&self, status: &mut v1::RequestStatus) {
+        if *self == Self::All || status.signatures.is_empty() && status.signature.is_empty() {
+            return;
+        }
+        if self.allows_request(&status.signed_intent) {
+            return;
+        }
+        status.signature.clear();
+        status.signatures.clear();
+        status.signed_tx.clear();
+        status.reasons.push(v1::Reason {
+            code: WITHHELD.to_owned(),
+            rule: String::new(),
+            message:
+                "the request is signed; only its initiator and operators receive the signatures"
+                    .to_owned(),
+            remedy: "use the initiator's or an operator's credentials".to_owned(),
+        });
+    }
+
+    /// Removes transaction hashes that are signatures, as on Solana, unless the caller receives those.
+    pub(super) fn redact_payment(&self, payment: &mut Payment) {
+        let is_signature = payment
+            .chain
+            .is_some_and(|chain| implementation(chain.family()).info().hash_is_signature);
+        if is_signature && !self.allows(Some(&payment.initiator)) {
+            for version in &mut payment.versions {
+                version.transaction_hash = None;
+            }
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! The calls of relayers and observers.
+
+use std::{sync::Arc, time::Duration};
+
+use prost::bytes::Bytes;
+use quorate_coordinator_store::store::transfers::PageBounds;
+use quorate_policy::internal::transfers::{observer_key, relayer_key, relayers};
+use quorate_proto::{
+    convert::protocol,
+    v1::{self, Failure, FailureCode},
+};
+
+use super::{is_printable, malformed, read_cursor, status::Audience, write_cursor};
+use crate::{
+    api::{Calls, LIST_BYTES},
+    engine::Poll,
+};
+
+/// The longest wait of a poll.
+const MAX_WAIT: Duration = Duration::from_secs(30);
+/// The longest name of an instance, in bytes.
+const MAX_INSTANCE: usize = 64;
+/// The most transfers on a page of work.
+const WORK_PAGE: u32 = 256;
+
+impl Calls {
+    pub(super) async fn poll_transfers(
+        &self,
+        query: v1::PollTransfersQuery,
+    ) -> Result<v1::TransferWork, Failure> {
+        if !is_printable(&query.instance, MAX_INSTANCE) {
+            let hint = format!("use at most {MAX_INSTANCE} printable ASCII characters");
+            return Err(malformed("invalid instance", &hint));
+        }
+        let (policy, name) = (self.active_policy()?, query.relayer.as_str());
+        let document = policy.document();
+        let refuse = |message, hint| Failure::new(FailureCode::NotAuthorised, message).hint(hint);
+        let audience = match (relayer_key(document, name), observer_key(document, name)) {
+            (Some(_), _) => Audience::Relayer,
+            (None, Some(_)) => Audience::Observer,
+            (None, None) => {
+                let message = "the policy has no such relayer or observer, or it is suspended";
+                return Err(refuse(message, "check `id` in its configuration"));
+            }
+        };
+        if !self.signatures.allows(Some(name)) {
+            let message = "this certificate is issued to another name in the policy";
+            return Err(refuse(message, "use a certificate that is issued to this id"));
+        }
+        let is_relayer = audience == Audience::Relayer;
+        let served = relayers(document)
+            .filter(|it| if is_relayer { it.id.as_str() == name } else { it.observers.is_some() });
+        // Without a watcher slot the poll returns at once. It must also end before the call's timeout.
+        let slot = self.api.watcher().ok();
+        let timeout = self.api.config().limits.call_timeout;
+        let longest = MAX_WAIT.min(timeout.saturating_sub(Duration::from_millis(750)));
+        let wait = Duration::from_millis(query.wait_ms.into()).min(longest);
+        let poll = Poll {
+            wallets: served.flat_map(|it| &it.wallets).map(ToString::to_string).collect(),
+            is_observer: !is_relayer,
+            since: query.changed_since_ms,
+            wait: if slot.is_some() { wait } else { Duration::ZERO },
+            bounds: PageBounds {
+                after: read_cursor(&query.page)?,
+                limit: WORK_PAGE,
+                bytes: LIST_BYTES,
+            },
+            lease: (is_relayer && !query.instance.is_empty())
+                .then(|| (name.to_owned(), query.instance)),
+        };
+        let Some(page) = self.api.engine.queries.poll_transfers(poll).await? else {
+            return Ok(v1::TransferWork { standby: true, ..v1::TransferWork::default() });
+        };
+        Ok(v1::TransferWork {
+            transfers: page.transfers.iter().map(|it| self.show_transfer(it, audience)).collect(),
+            next_page: write_cursor(page.next),
+            as_of_ms: page.as_of,
+            standby: false,
+        })
+    }
+
+    pub(super) async fn report_chain_state(
+        &self,
+        report: v1::SignedRelayerReport,
+    ) -> Result<v1::ReportAccepted, Failure> {
+        let requests = Arc::clone(&self.api.engine.requests);
+        self.api.run_to_completion(async move { requests.report_chain_state(&report).await }).await
+    }
+
+    pub(super) async fn waive_round(
+        &self,
+        request: v1::WaiveRoundRequest,
+    ) -> Result<v1::TransferStatus, Failure> {
+        let id = protocol::request_id("transfer_id", &request.transfer_id)?;
+        let requests = Arc::clone(&self.api.engine.requests);
+        self.api.run_to_completion(async move { requests.waive_round(id, request).await }).await?;
+        Ok(self.transfer_status(id).await?.status)
+    }
+
+    pub(super) async fn submit_observation(
+        &self,
+        signed: Bytes,
+    ) -> Result<v1::TransferStatus, Failure> {
+        let requests = Arc::clone(&self.api.engine.requests);
+        let id = self.api.run_to_completion(async move { requests.observe(&signed).await }).await?;
+        Ok(self.transfer_status(id).await?.status)
+    }
+}

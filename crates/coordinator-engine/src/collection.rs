@@ -1,0 +1,337 @@
+//! Changes that collect signatures, and the progress of their quorums.
+//!
+//! The counts here decide only what is stored and shown. Whether a quorum is complete is decided by
+//! the governance rules, at the coordinator and again at every node.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use prost::bytes::Bytes;
+use quorate_coordinator_store::store::proposals::{Consent, Proposal};
+use quorate_policy::{
+    cluster::ClusterFile,
+    credential::CredentialKey,
+    document::{Clause, Document, Requirement},
+    governance::Installed,
+    internal::address_book::{Addition, AddressRecord},
+    records::RecordId,
+    statement::{Common, Lift, MAX_LIFTED, SignedStatement, Statement, Unfreeze},
+    time::Period,
+};
+use quorate_proto::v1;
+
+/// Maximum names in each list of a [`v1::WaitingItem`].
+pub(crate) const MAX_NAMES: usize = 64;
+/// Maximum names in the description of one group's missing signatures.
+const MAX_NAMES_IN_LINE: usize = 8;
+
+/// The change for which signatures are collected.
+#[derive(Clone, Debug)]
+pub enum Subject {
+    Policy {
+        proposal: Proposal,
+        version: u64,
+        replaces_pending: bool,
+    },
+    Addition {
+        proposal: Proposal,
+        size: AdditionSize,
+    },
+    /// The active freezes to lift, sorted.
+    Unfreeze(Vec<RecordId>),
+}
+
+/// The address list that an addition extends, and its number of entries.
+#[derive(Clone, Debug)]
+pub struct AdditionSize {
+    pub list: String,
+    pub entries: usize,
+}
+
+impl AdditionSize {
+    /// Returns `None` for a removal.
+    pub(crate) fn of(record: &AddressRecord) -> Option<Self> {
+        match record {
+            AddressRecord::Addition(addition) => Some(Self::of_addition(addition)),
+            AddressRecord::Removal(_) => None,
+        }
+    }
+
+    pub(crate) fn of_addition(addition: &Addition) -> Self {
+        Self { list: addition.header.list.to_string(), entries: addition.entries.len() }
+    }
+
+    pub(crate) fn describe(&self, id: &[u8; 32]) -> v1::WaitingItem {
+        let noun = if self.entries == 1 { "address" } else { "addresses" };
+        v1::WaitingItem {
+            kind: "addition".to_owned(),
+            id: Bytes::copy_from_slice(id),
+            summary: format!("{} {noun} for list {}", self.entries, self.list),
+            loosens: true,
+            list: self.list.clone(),
+            entries: u64::try_from(self.entries).unwrap_or(u64::MAX),
+            ..Default::default()
+        }
+    }
+}
+
+pub(crate) fn describe_policy(id: &[u8; 32], version: u64, loosens: bool) -> v1::WaitingItem {
+    let summary = match (version, loosens) {
+        (1, _) => "the first policy".to_owned(),
+        (_, true) => format!("policy version {version}, a loosening"),
+        (_, false) => format!("policy version {version}, a tightening"),
+    };
+    let (kind, id) = ("policy".to_owned(), Bytes::copy_from_slice(id));
+    v1::WaitingItem { kind, id, summary, version, loosens, ..Default::default() }
+}
+
+pub(crate) fn describe_unfreeze(id: &[u8; 32]) -> v1::WaitingItem {
+    v1::WaitingItem {
+        kind: "unfreeze".to_owned(),
+        id: Bytes::copy_from_slice(id),
+        summary: "the unfreeze".to_owned(),
+        loosens: true,
+        ..Default::default()
+    }
+}
+
+/// Builds the statement that lifts these freezes.
+#[must_use]
+pub fn unfreeze_statement(freezes: &[RecordId], common: Common) -> Statement {
+    if (1..=MAX_LIFTED).contains(&freezes.len()) {
+        Statement::Lift(Lift { common, freezes: freezes.to_vec() })
+    } else {
+        Statement::Unfreeze(Unfreeze { common })
+    }
+}
+
+/// The people who decide on a change.
+#[derive(Clone, Debug)]
+pub enum Signers {
+    /// The governors of the cluster file, who sign the first policy.
+    Genesis(Arc<ClusterFile>),
+    /// A governance clause of the policy in force.
+    Clause(Arc<Installed>, Clause),
+    /// The quorum and delay of an address list. Suspended keys never count here.
+    List(Arc<Installed>, Clause),
+}
+
+/// The signatures of one group of a quorum.
+#[derive(Clone, Debug)]
+pub struct GroupProgress {
+    pub group: String,
+    pub min: usize,
+    pub have: usize,
+    /// The members who have not signed.
+    pub candidates: Vec<String>,
+}
+
+impl GroupProgress {
+    fn new(group: &str, min: u32, members: BTreeSet<String>, signed: &BTreeSet<&str>) -> Self {
+        let (have, candidates): (Vec<_>, Vec<_>) =
+            members.into_iter().partition(|person| signed.contains(person.as_str()));
+        let min = usize::try_from(min).unwrap_or(usize::MAX);
+        Self { group: group.to_owned(), min, have: have.len(), candidates }
+    }
+
+    fn missing(&self) -> Option<String> {
+        let more = self.min.checked_sub(self.have).filter(|more| *more > 0)?;
+        let mut names: Vec<&str> =
+            self.candidates.iter().take(MAX_NAMES_IN_LINE).map(String::as_str).collect();
+        names.extend((self.candidates.len() > MAX_NAMES_IN_LINE).then_some("..."));
+        Some(format!("{more} more of {} ({})", self.group, names.join(", ")))
+    }
+}
+
+impl Signers {
+    fn counts_in(
+        &self,
+        document: &Document,
+        signed: &SignedStatement,
+        asked: &Requirement,
+    ) -> bool {
+        let (person, credential) = (signed.person(), signed.credential());
+        document.enrolled(person, credential).is_some_and(|(voter, key)| {
+            let counts = if self.is_suspended(signed) {
+                matches!(self, Self::Clause(..))
+                    && document.counts_despite_suspension(person, &key, asked)
+            } else {
+                document.group_options(&asked.group).may_count(&key)
+            };
+            counts && voter.is_person() && voter.groups().contains(&asked.group)
+        })
+    }
+
+    /// Returns the key with which a statement must be signed, if its credential counts here.
+    pub(crate) fn key(&self, signed: &SignedStatement) -> Option<CredentialKey> {
+        let (person, credential) = (signed.person(), signed.credential());
+        match self {
+            Self::Genesis(cluster) => {
+                let mut governors = cluster.genesis.governors.iter();
+                let found = governors.find(|it| {
+                    it.person.as_str() == person && it.credential.as_str() == credential
+                });
+                found.map(|governor| governor.key.clone())
+            }
+            Self::Clause(policy, clause) | Self::List(policy, clause) => {
+                let document = policy.document();
+                let counts =
+                    clause.quorum.iter().any(|asked| self.counts_in(document, signed, asked));
+                Some(document.enrolled(person, credential).filter(|_| counts)?.1)
+            }
+        }
+    }
+
+    #[must_use]
+    pub fn is_suspended(&self, signed: &SignedStatement) -> bool {
+        matches!(self, Self::Clause(policy, _) | Self::List(policy, _)
+            if policy.document().credential(signed.person(), signed.credential()).is_none())
+    }
+
+    #[must_use]
+    pub const fn clause(&self) -> Option<&Clause> {
+        match self {
+            Self::Genesis(_) => None,
+            Self::Clause(_, clause) | Self::List(_, clause) => Some(clause),
+        }
+    }
+
+    fn progress(&self, statements: &[SignedStatement]) -> Vec<GroupProgress> {
+        match self {
+            Self::Genesis(cluster) => {
+                let members = cluster.genesis.governors.iter().map(|it| it.person.to_string());
+                let signed = statements.iter().map(SignedStatement::person).collect();
+                let min = cluster.genesis.min.max(1);
+                vec![GroupProgress::new("the governors", min, members.collect(), &signed)]
+            }
+            Self::Clause(policy, clause) | Self::List(policy, clause) => {
+                let document = policy.document();
+                let group = |asked: &Requirement| {
+                    let members = document.people_of(&asked.group);
+                    let members = members.iter().map(ToString::to_string).collect();
+                    let counted =
+                        statements.iter().filter(|one| self.counts_in(document, one, asked));
+                    let signed = counted.map(SignedStatement::person).collect();
+                    GroupProgress::new(asked.group.as_str(), asked.min, members, &signed)
+                };
+                clause.quorum.iter().map(group).collect()
+            }
+        }
+    }
+}
+
+/// A change with the signatures collected for it.
+#[derive(Clone, Debug)]
+pub struct Collection {
+    pub id: [u8; 32],
+    pub subject: Subject,
+    pub signers: Signers,
+    /// The statements that count, at most one per person.
+    pub statements: Vec<SignedStatement>,
+    /// Everybody who has signed, even if the signature no longer counts.
+    signed_by: BTreeSet<String>,
+}
+
+impl Collection {
+    /// Builds a collection from its stored consents.
+    pub(crate) fn new(id: [u8; 32], subject: Subject, signers: Signers, own: &[Consent]) -> Self {
+        // Consents are verified before they are stored. Only an unfreeze outlives the policy that
+        // enrolled its keys.
+        let is_verified = !matches!(subject, Subject::Unfreeze(_));
+        let counts = |one: &SignedStatement| {
+            signers.key(one).is_some_and(|key| is_verified || one.verify(&key).is_ok())
+        };
+        let decoded = own.iter().filter_map(|it| SignedStatement::decode(&it.statement).ok());
+        let statements = decoded.filter(counts).collect();
+        let signed_by = own.iter().map(|consent| consent.person.clone()).collect();
+        Self { id, subject, signers, statements, signed_by }
+    }
+
+    /// Returns the stored proposal; an unfreeze has none.
+    #[must_use]
+    pub const fn proposal(&self) -> Option<&Proposal> {
+        match &self.subject {
+            Subject::Policy { proposal, .. } | Subject::Addition { proposal, .. } => Some(proposal),
+            Subject::Unfreeze(_) => None,
+        }
+    }
+
+    /// Returns whether a statement consents to this change.
+    #[must_use]
+    pub fn is_subject_of(&self, statement: &Statement) -> bool {
+        match (&self.subject, statement) {
+            (Subject::Unfreeze(freezes), _) => {
+                unfreeze_statement(freezes, statement.common().clone()) == *statement
+            }
+            (_, Statement::Policy(consent)) => consent.policy == self.id,
+            _ => false,
+        }
+    }
+
+    #[must_use]
+    pub fn statement_of(&self, person: &str) -> Option<&SignedStatement> {
+        self.statements.iter().find(|one| one.person() == person)
+    }
+
+    #[must_use]
+    pub fn progress(&self) -> Vec<GroupProgress> {
+        self.signers.progress(&self.statements)
+    }
+
+    pub(crate) fn delay(&self) -> Period {
+        self.signers.clause().map_or(Period::ZERO, |clause| clause.delay)
+    }
+
+    /// Returns whether a person may discard this proposal. Discarding must not destroy anyone
+    /// else's signature or obstruct a veto.
+    #[must_use]
+    pub fn may_discard(&self, person: &str) -> bool {
+        let is_veto = matches!(self.subject, Subject::Policy { replaces_pending: true, .. });
+        self.proposal().is_some_and(|proposal| proposal.author == person)
+            && self.signed_by.iter().all(|signer| signer == person)
+            && !is_veto
+    }
+
+    /// Returns the people whose signature would bring the quorum closer.
+    #[must_use]
+    pub fn candidates(&self) -> BTreeSet<String> {
+        let mut groups = self.progress();
+        if groups.iter().any(|group| group.have < group.min) {
+            groups.retain(|group| group.have < group.min);
+        }
+        groups.into_iter().flat_map(|group| group.candidates).collect()
+    }
+
+    /// Describes the change and its signers, without the state of the quorum.
+    pub(crate) fn describe(&self) -> v1::WaitingItem {
+        let item = match &self.subject {
+            Subject::Policy { proposal, version, .. } => {
+                describe_policy(&self.id, *version, proposal.loosens)
+            }
+            Subject::Addition { size, .. } => size.describe(&self.id),
+            Subject::Unfreeze(_) => describe_unfreeze(&self.id),
+        };
+        let signed = self.statements.iter().take(MAX_NAMES);
+        v1::WaitingItem {
+            author: self.proposal().map(|it| it.author.clone()).unwrap_or_default(),
+            signed: signed.map(|one| one.person().to_owned()).collect(),
+            delay_ms: self.delay().as_ms(),
+            ..item
+        }
+    }
+
+    /// Describes the change with the signatures that it still needs.
+    pub(crate) fn describe_missing(&self) -> v1::WaitingItem {
+        let mut missing: Vec<_> =
+            self.progress().iter().filter_map(GroupProgress::missing).collect();
+        if missing.is_empty() {
+            // Only suspended keys have signed, or a coordinator stopped before it could install.
+            missing.push("1 more signature by a credential that is not suspended".to_owned());
+        }
+        v1::WaitingItem {
+            missing,
+            candidates: self.candidates().into_iter().take(MAX_NAMES).collect(),
+            expires_ms: self.proposal().map_or(0, |it| it.expires_ms),
+            ..self.describe()
+        }
+    }
+}

@@ -1,0 +1,247 @@
+//! Checks a request against the nodes' remaining quota and splits it into quota shares.
+//!
+//! The check applies the nodes' own arithmetic to their known reservations, and also compares the
+//! whole limit with the total spent. It serves to refuse early what the nodes would refuse, and to
+//! ask the right nodes. Each node still decides for itself.
+
+mod account;
+mod refusal;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+    sync::Arc,
+};
+
+use quorate_coordinator_store::store::{
+    Case,
+    bookings::{Booked, Division, Plan},
+};
+use quorate_policy::{
+    amount::Amount,
+    conflict::{self, ConflictKey},
+    division::{self, Quorum, Rooms},
+    keepers::Keepers,
+    ledger::{Earlier, LedgerView, ScopeKey, window_start},
+    meter::{Meter, Metered, Weighed},
+    part::Part,
+};
+
+use account::CounterState;
+
+/// The state of the nodes at the time of a decision, by node number.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Nodes {
+    /// The quota holders over time.
+    pub(crate) quota_holders: Arc<Keepers>,
+    /// Nodes that are reachable now.
+    pub(crate) up: BTreeSet<u16>,
+    /// Reachable nodes that reserve quota only while signing and issue no reservation proofs.
+    pub(crate) mute: BTreeSet<u16>,
+    /// Nodes that reported insufficient quota without saying how much remains.
+    pub(crate) full: BTreeSet<u16>,
+    /// All members of the key.
+    pub(crate) committee: BTreeSet<u16>,
+    /// Candidate sets of signers, most preferred first. Each contains the previous one.
+    pub(crate) signers: Vec<BTreeSet<u16>>,
+    /// The key's threshold.
+    pub(crate) threshold: u16,
+    /// The greater of the key's and the cluster's threshold.
+    pub(crate) highest: u16,
+}
+
+impl Nodes {
+    /// Returns a copy in which every node is reachable.
+    pub(crate) fn all_up(&self, now_ms: u64) -> Self {
+        let quota_holders = self.quota_holders.at(now_ms).into_iter().flatten().copied();
+        Self {
+            up: quota_holders.chain(self.committee.iter().copied()).collect(),
+            mute: BTreeSet::new(),
+            signers: vec![self.committee.clone()],
+            ..self.clone()
+        }
+    }
+}
+
+/// A ledger view that checks rolling limits against the nodes' remaining quota.
+pub(crate) struct QuotaPlanner<'a> {
+    case: &'a Case<'a>,
+    nodes: &'a Nodes,
+    /// Cache of the reservations read so far.
+    booked: RefCell<BTreeMap<Meter, Rc<Booked>>>,
+}
+
+impl<'a> QuotaPlanner<'a> {
+    pub(crate) const fn new(case: &'a Case<'a>, nodes: &'a Nodes) -> Self {
+        Self { case, nodes, booked: RefCell::new(BTreeMap::new()) }
+    }
+
+    fn account<'b>(&'b self, asked: &'b Metered, version: Option<[u8; 32]>) -> CounterState<'b> {
+        let mut known = self.booked.borrow_mut();
+        let booked = known.entry(asked.meter.clone()).or_insert_with(|| {
+            let start = window_start(self.case.now_ms, asked.meter.window());
+            Rc::new(self.case.books.booked(&asked.meter, version, start))
+        });
+        CounterState {
+            asked,
+            nodes: self.nodes,
+            case: self.case,
+            booked: Rc::clone(booked),
+            version,
+        }
+    }
+
+    fn version(&self, uses: &[ConflictKey]) -> Option<[u8; 32]> {
+        let ledger = self.case.ledger;
+        conflict::version(uses, |name| ledger.held_version(name, self.case.now_ms))
+    }
+
+    /// Returns the amount that a limit has left for a request if every node is reachable.
+    pub(crate) fn left(&self, asked: &Metered, uses: &[ConflictKey]) -> Amount {
+        let account = self.account(asked, self.version(uses));
+        account.left(account.start_ms())
+    }
+
+    /// Splits an approved request into quota shares. Returns `None` if the reachable nodes lack
+    /// quota for it on all counters at once.
+    pub(crate) fn divide(&self, metered: &[Metered], uses: &[ConflictKey]) -> Option<Plan> {
+        let version = self.version(uses);
+        if metered.is_empty() {
+            return Some(Plan { version, ..Plan::default() });
+        }
+        let nodes = self.nodes;
+        let accounts = metered.iter().map(|asked| self.account(asked, version));
+        let accounts: Vec<CounterState<'_>> = accounts.collect();
+        let remaining_quotas = |nodes: &BTreeSet<u16>| -> Vec<Rooms> {
+            let remaining_quotas = accounts.iter().map(|account| Rooms {
+                asked: account.asked.asked,
+                rooms: account.remaining_quotas(nodes, account.start_ms()),
+            });
+            remaining_quotas.collect()
+        };
+        let choose = |highest: u16, without: &BTreeSet<u16>, with_proofs: bool| {
+            let remaining_quotas =
+                remaining_quotas(&nodes.up.difference(without).copied().collect());
+            let mut sets = nodes.signers.iter();
+            sets.find_map(|members| {
+                let quorum = Quorum {
+                    members: members.difference(without).copied().collect(),
+                    threshold: nodes.threshold,
+                    highest,
+                };
+                division::divide(&quorum, &remaining_quotas)
+                    .filter(|division| division.parts.is_some() == with_proofs)
+            })
+        };
+        // Prefer a split without reservation proofs that keeps the remaining quotas balanced, then
+        // one with proofs, then any: with a highest threshold of one, every split counts as
+        // balanced.
+        let nobody = BTreeSet::new();
+        let mut chosen = choose(nodes.highest, &nobody, false)
+            .or_else(|| choose(nodes.highest, &nodes.mute, true))
+            .or_else(|| choose(1, &nobody, false))?;
+        if let Some(version) = &version {
+            let earlier = self.case.books.nodes_of_version(version);
+            reuse_signers(&mut chosen, &earlier, nodes.threshold, &accounts);
+        }
+        Some(plan(&chosen, nodes.threshold, metered, version))
+    }
+}
+
+/// Gives a replacement to the nodes that signed the earlier version, if they are available and have
+/// enough quota. Any other node would reserve quota for the same payment a second time.
+fn reuse_signers(
+    chosen: &mut division::Division,
+    earlier: &BTreeSet<u16>,
+    threshold: u16,
+    accounts: &[CounterState<'_>],
+) {
+    let has_quota = |account: &CounterState<'_>| {
+        let share = Part::of(account.asked.asked, threshold);
+        let remaining_quotas = account.remaining_quotas(earlier, account.start_ms());
+        remaining_quotas.len() == earlier.len()
+            && remaining_quotas.values().all(|remaining| share <= *remaining)
+    };
+    if earlier.len() == usize::from(threshold)
+        && earlier.iter().all(|node| chosen.signers.contains(node))
+        && accounts.iter().all(has_quota)
+    {
+        chosen.signers.sort_by_key(|node| !earlier.contains(node));
+        chosen.parts = None;
+    }
+}
+
+fn plan(
+    chosen: &division::Division,
+    threshold: u16,
+    metered: &[Metered],
+    version: Option<[u8; 32]>,
+) -> Plan {
+    let own = |asked: &Metered| -> BTreeMap<u16, Part> {
+        let part = Part::of(asked.asked, threshold);
+        let signers = chosen.signers.iter().take(threshold.into());
+        signers.map(|signer| (*signer, part)).collect()
+    };
+    let parts = match &chosen.parts {
+        Some(parts) => parts.clone(),
+        None => metered.iter().map(own).collect(),
+    };
+    let divisions = metered.iter().zip(parts).map(|(asked, parts)| Division {
+        meter: asked.meter.clone(),
+        asked: asked.asked,
+        parts,
+    });
+    Plan {
+        signers: chosen.signers.clone(),
+        vouched: chosen.parts.is_some(),
+        divisions: divisions.collect(),
+        version,
+    }
+}
+
+impl LedgerView for QuotaPlanner<'_> {
+    fn sum(&self, scope: &ScopeKey, since_ms: u64) -> Amount {
+        self.case.ledger.sum(scope, since_ms)
+    }
+
+    fn count(&self, scope: &ScopeKey, since_ms: u64) -> u64 {
+        self.case.ledger.count(scope, since_ms)
+    }
+
+    fn conflict(&self, raw_digest: &[u8; 32]) -> Option<[u8; 32]> {
+        self.case.ledger.conflict(raw_digest)
+    }
+
+    fn duplicate(&self, raw_digest: &[u8; 32], uses: &[ConflictKey]) -> Option<[u8; 32]> {
+        self.case.ledger.duplicate(raw_digest, uses)
+    }
+
+    fn holder(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]> {
+        self.case.ledger.holder(key, now_ms)
+    }
+
+    fn held_version(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]> {
+        self.case.ledger.held_version(key, now_ms)
+    }
+
+    fn earlier(&self, uses: &[ConflictKey], now_ms: u64) -> Option<Earlier> {
+        self.case.ledger.earlier(uses, now_ms)
+    }
+
+    fn weigh(&self, asked: &Metered, uses: &[ConflictKey]) -> Option<Weighed> {
+        self.weigh_in_units(asked, uses, &|amount| amount.to_string())
+    }
+
+    fn weigh_in_units(
+        &self,
+        asked: &Metered,
+        uses: &[ConflictKey],
+        format: &dyn Fn(Amount) -> String,
+    ) -> Option<Weighed> {
+        let account = self.account(asked, self.version(uses));
+        Some(refusal::weigh(&account, format))
+    }
+}

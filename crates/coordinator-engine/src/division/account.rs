@@ -1,0 +1,104 @@
+//! Computes, for one limit counter, the remaining limit and the largest amount that would pass now.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+};
+
+use quorate_coordinator_store::store::{
+    Case,
+    bookings::{Booked, EVERYBODY},
+};
+use quorate_policy::{
+    amount::Amount, division::passes, ledger::window_start, meter::Metered, part::Part,
+};
+
+use super::Nodes;
+
+/// A request's amount on one limit counter, with the existing reservations.
+pub(super) struct CounterState<'a> {
+    pub(super) asked: &'a Metered,
+    pub(super) nodes: &'a Nodes,
+    pub(super) case: &'a Case<'a>,
+    pub(super) booked: Rc<Booked>,
+    /// The version of the request. Other requests of that version do not count against it.
+    pub(super) version: Option<[u8; 32]>,
+}
+
+impl CounterState<'_> {
+    /// Returns the start of the window.
+    pub(super) fn start_ms(&self) -> u64 {
+        window_start(self.case.now_ms, self.asked.meter.window())
+    }
+
+    pub(super) const fn now_ms(&self) -> u64 {
+        self.case.now_ms
+    }
+
+    /// Returns each node's remaining quota for a window that starts at `since_ms`. Nodes that are
+    /// not quota holders are omitted.
+    pub(super) fn remaining_quotas(
+        &self,
+        nodes: &BTreeSet<u16>,
+        since_ms: u64,
+    ) -> BTreeMap<u16, Part> {
+        let quota_holders = &self.nodes.quota_holders;
+        let now_ms = self.case.now_ms;
+        let limit = Part::of(self.asked.limit, quota_holders.most(since_ms, now_ms));
+        let remaining = |node: u16| {
+            let kept_ms = quota_holders.since(node, now_ms)?;
+            let full_before = self.booked.full_before.get(&node).copied();
+            let is_full = since_ms < kept_ms.max(full_before.unwrap_or_default())
+                || self.nodes.full.contains(&node);
+            Some(if is_full {
+                Part::ZERO
+            } else {
+                limit.saturating_sub(self.booked.since(node, since_ms))
+            })
+        };
+        let remaining_quotas = nodes.iter().filter_map(|node| Some((*node, remaining(*node)?)));
+        remaining_quotas.collect()
+    }
+
+    /// Returns the remainder of the whole limit, over all nodes.
+    fn unspent(&self, since_ms: u64) -> Amount {
+        let complete = self.booked.complete_since;
+        let spent = if complete.is_some_and(|complete| complete <= since_ms) {
+            self.booked.since(EVERYBODY, since_ms)
+        } else {
+            self.case.books.spent_by_payments(&self.asked.meter, self.version, since_ms)
+        };
+        let limit = Part::of(self.asked.limit, 1);
+        // Subtraction never exhausts an unbounded limit, so treat an unbounded total as leaving
+        // nothing.
+        if spent == Part::ENDLESS { Amount::ZERO } else { limit.saturating_sub(spent).floor() }
+    }
+
+    /// Returns the largest amount that would pass if `up` are reachable and `provers` issue
+    /// reservation proofs.
+    fn most(&self, up: &BTreeSet<u16>, provers: &BTreeSet<u16>, since_ms: u64) -> Amount {
+        let with_proofs =
+            passes(self.remaining_quotas(provers, since_ms).into_values(), self.nodes.highest);
+        let signers = self.nodes.committee.intersection(up).copied().collect();
+        let mut alone: Vec<Part> =
+            self.remaining_quotas(&signers, since_ms).into_values().collect();
+        alone.sort_unstable_by(|one, other| other.cmp(one));
+        let threshold = self.nodes.threshold;
+        let least = alone.get(usize::from(threshold.saturating_sub(1)));
+        let alone = least.map_or(Amount::ZERO, |least| least.times(threshold).floor());
+        with_proofs.max(alone).min(self.unspent(since_ms))
+    }
+
+    /// Returns the largest amount that would pass now.
+    pub(super) fn passes(&self, since_ms: u64) -> Amount {
+        let nodes = self.nodes;
+        let provers = nodes.up.difference(&nodes.mute).copied().collect();
+        self.most(&nodes.up, &provers, since_ms)
+    }
+
+    /// Returns the largest amount that would pass if every node were reachable.
+    pub(super) fn left(&self, since_ms: u64) -> Amount {
+        let all = self.nodes.all_up(self.case.now_ms).up;
+        self.most(&all, &all, since_ms)
+    }
+}

@@ -1,0 +1,171 @@
+//! Restrictions: accepting one, and listing those in force. They are stored among the policies, as
+//! version 0.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use prost::{Message as _, bytes::Bytes};
+use quorate_coordinator_store::log;
+use quorate_policy::{
+    document::{
+        Document,
+        restriction::{self, Restriction},
+    },
+    governance::{Installed, SignedDocument},
+    internal::{OptionalFamilies, StopError, policy_needs_decoding, restriction_needs_decoding},
+    records::{Moment, Record, RecordId, RestrictionError, Room},
+};
+use quorate_proto::{
+    v1::{self, Failure, FailureCode},
+    versions,
+};
+use quorate_service::metrics::{Figure, Scrape};
+
+use super::{off_runtime, refused, signed_document};
+use crate::{
+    clock,
+    engine::{
+        deadlines::Wake,
+        governance::{Governance, stops::stop_failure},
+    },
+};
+
+const IN_FORCE: Figure = Figure::gauge(
+    "restrictions",
+    "Denies, limits, delays and block list parts in force in addition to the policy",
+);
+const LISTED: Figure = Figure::gauge("block_list_addresses", "Addresses on all block lists");
+
+fn restriction_failure(error: &RestrictionError) -> Failure {
+    let (code, hint) = match error {
+        RestrictionError::Record(error) => {
+            return refused(error).hint(
+                "the restriction was not applied; it needs one guardian's signature or the quorum for a tightening",
+            );
+        }
+        RestrictionError::Full { .. } => (
+            FailureCode::Denied,
+            "`quorate tighten lift` drafts a policy that frees space; a freeze still works",
+        ),
+        RestrictionError::Lifted => return stop_failure(StopError::Lifted),
+        RestrictionError::Unknown(_) => {
+            (FailureCode::Unknown, "`quorate policy show` lists the valid names")
+        }
+        _ => (FailureCode::NotAuthorised, "or tighten the policy itself"),
+    };
+    Failure::new(code, error.to_string()).hint(hint)
+}
+
+impl Governance {
+    /// Stores a restriction durably and sends it to every connected node.
+    ///
+    /// # Errors
+    /// Any refusal by the governance rules; `VERSION` if a node's build cannot enforce it; or as
+    /// [`Self::deliver_stop`]. A restriction that is already in force is sent again.
+    pub(crate) async fn restrict(
+        self: &Arc<Self>,
+        request: v1::InstallPolicy,
+    ) -> Result<v1::RestrictionAdded, Failure> {
+        if !Restriction::is_one(&request.document) {
+            let message = format!("a restriction begins with `{}`", restriction::FIRST_LINE);
+            return Err(Failure::new(FailureCode::Malformed, message)
+                .hint("save it as UTF-8 without a byte-order mark"));
+        }
+        let signed = signed_document(&request.document, &request.signatures)?;
+        let record = RecordId::of_text(&signed.document);
+        self.store_restriction(&record, &signed).await?;
+        Ok(v1::RestrictionAdded {
+            record: Bytes::copy_from_slice(record.as_bytes()),
+            nodes: self.deliver_stop(Record::Policy(signed)).await?,
+        })
+    }
+
+    async fn store_restriction(
+        self: &Arc<Self>,
+        id: &RecordId,
+        signed: &SignedDocument,
+    ) -> Result<(), Failure> {
+        let _one_at_a_time = self.lock_administration().await;
+        let now_ms = clock::now_ms();
+        let before = self.policies.records();
+        let (is_known, document) = (before.follows(id), signed.clone());
+        let after = off_runtime(move || {
+            let after = before.with_restriction(&document, Moment::of_wall(now_ms));
+            after.map_err(|error| restriction_failure(&error))
+        });
+        let after = after.await?;
+        if is_known {
+            return Ok(());
+        }
+        if !self.uses_restrictions(now_ms) {
+            self.check_links(versions::DEFENCE, "restrictions")?;
+        }
+        let now = Moment::of_wall(now_ms);
+        if let Some(added) = after.restrictions(&now).find(|it| it.restriction.record == *id) {
+            // A restriction is urgent, so it does not wait for offline nodes.
+            let needed = OptionalFamilies::of_restriction(&added.restriction);
+            let in_force = after.in_force(&now).map(Installed::document);
+            self.check_chain_support(&needed, in_force, &BTreeSet::new())?;
+            if added.restriction.needs_administration_support()
+                && !in_force.is_some_and(Document::needs_administration_support)
+            {
+                let what = "a restriction whose reason or source is not ASCII";
+                self.check_links(versions::ADMINISTRATION, what)?;
+            }
+            if restriction_needs_decoding(&added.restriction)
+                && !in_force.is_some_and(policy_needs_decoding)
+            {
+                let what = "a restriction with syntax of frame version 8";
+                self.check_links(versions::DECODING, what)?;
+            }
+        }
+        self.record_sign_counts(&signed.signatures).await?;
+        self.store_records(after, &[*id]).await?;
+        let by = signed.signatures.first().map(|first| first.person());
+        log::warn!(record = %id, by, "restriction accepted");
+        self.deadlines.add(now_ms, Wake::AllRequests);
+        Ok(())
+    }
+
+    /// Returns whether anything is in force that only builds with restrictions support.
+    pub(super) fn uses_restrictions(&self, now_ms: u64) -> bool {
+        let (records, now) = (&self.policies.state().records, Moment::of_wall(now_ms));
+        let policy = records.in_force(&now);
+        policy.is_some_and(|policy| policy.document().needs_defence_support())
+            || records.restrictions(&now).next().is_some()
+    }
+
+    pub(in crate::engine) fn report_restrictions(&self, scrape: &mut Scrape) {
+        let (state, now) = (self.policies.state(), Moment::of_wall(clock::now_ms()));
+        let all = state.records.restrictions(&now).map(|one| one.takes);
+        let all = all.fold(Room::default(), Room::and);
+        scrape.put(&IN_FORCE, &[], all.restrictions);
+        scrape.put(&LISTED, &[], all.addresses);
+    }
+
+    /// Returns the restrictions in force, except those in `have`, up to `max_bytes` in total.
+    pub(crate) fn restrictions(
+        &self,
+        have: &BTreeSet<RecordId>,
+        max_bytes: usize,
+    ) -> Vec<v1::RestrictionInfo> {
+        let state = self.policies.state();
+        let now = Moment::of_wall(clock::now_ms());
+        let all = state.records.restrictions(&now);
+        let infos = all.filter_map(|one| {
+            let record = Some(one.restriction.record).filter(|record| !have.contains(record))?;
+            let mut rows = state.rows.iter();
+            let row = rows.find(|row| row.hash.as_ref() == record.as_bytes())?;
+            Some(v1::RestrictionInfo {
+                document: row.document.clone(),
+                guardian: one.guardian.clone().unwrap_or_default(),
+                since_ms: one.since_ms,
+            })
+        });
+        let mut size = 0_usize;
+        let fits = |info: &v1::RestrictionInfo| {
+            size = size.saturating_add(info.encoded_len());
+            size <= max_bytes
+        };
+        infos.take_while(fits).collect()
+    }
+}

@@ -1,0 +1,187 @@
+//! Checks that a proposed document lacks nothing but signatures, before anybody else is asked to
+//! sign it.
+
+use std::{fmt::Display, sync::Arc};
+
+use quorate_coordinator_store::store::proposals::Proposal;
+use quorate_policy::{
+    document::{Document, PolicyHash, restriction::Restriction},
+    governance::{
+        Change, GovernanceError, Installed, SignedDocument, check_keepers, classify, install,
+    },
+    internal::{
+        address_book::{AddressRecord, RecordKind},
+        check_sender_history, check_tightening,
+    },
+    records::{Book, Moment, RecordId},
+    statement::{SignedStatement, Statement},
+    time::format_utc,
+};
+use quorate_proto::v1::{Failure, FailureCode};
+use tokio::sync::Semaphore;
+
+use super::{
+    super::{Governance, policies::off_runtime, verify_statement},
+    listing::{NO_POLICY, addition_collection, policy_collection},
+    malformed, not_authorised,
+};
+use crate::{
+    clock,
+    collection::{AdditionSize, Collection, Signers},
+};
+
+/// The time for which a proposal collects signatures.
+const LIFETIME_MS: u64 = 7 * 24 * 3_600_000;
+
+/// Bounds the threads that parse and compare proposed documents.
+static VALIDATIONS: Semaphore = Semaphore::const_new(2);
+
+fn invalid_policy(error: &dyn Display) -> Failure {
+    Failure::new(FailureCode::Malformed, error.to_string())
+        .hint("begin with the draft of the next version")
+}
+
+fn blocked_by(pending: &Installed) -> Failure {
+    let (version, from) = (pending.document().version(), format_utc(pending.effective_ms()));
+    let message = format!(
+        "version {version} is pending until {from}; until then only a tightening is accepted"
+    );
+    Failure::new(FailureCode::Conflict, message)
+        .hint(format!("make this change from {from} on, or veto the pending version first"))
+}
+
+/// Validates a policy version, and returns whether it needs the quorum for a loosening.
+fn validate_policy(
+    governance: &Governance,
+    book: &Book,
+    text: String,
+    now_ms: u64,
+) -> Result<bool, Failure> {
+    let now = Moment::of_wall(now_ms);
+    let (cluster, current) = (&governance.cluster, book.in_force(&now));
+    let unsigned = SignedDocument { document: text.into_bytes(), signatures: Vec::new() };
+    match install(current, cluster, &unsigned, now_ms) {
+        Ok(_) | Err(GovernanceError::Unsigned { .. } | GovernanceError::Quorum { .. }) => {}
+        Err(error) => return Err(invalid_policy(&error)),
+    }
+    let document = Document::parse(&unsigned.document).map_err(|error| invalid_policy(&error))?;
+    check_keepers(&document, cluster).map_err(|error| invalid_policy(&error))?;
+    if let Some(current) = current {
+        document.check_schema_kept(current.document()).map_err(|error| invalid_policy(&error))?;
+        check_sender_history(current, &document).map_err(|error| invalid_policy(&error))?;
+        check_tightening(current.document(), &document).map_err(|error| invalid_policy(&error))?;
+    }
+    governance.check_builds(current, &document, now_ms)?;
+    let loosens_from =
+        |before: &Installed| classify(before.document(), &document).change == Change::Loosen;
+    let loosens = current.is_none_or(loosens_from);
+    match book.pending(&now) {
+        Some(pending)
+            if loosens || pending.change() == Change::Tighten && loosens_from(pending) =>
+        {
+            Err(blocked_by(pending))
+        }
+        _ => Ok(loosens),
+    }
+}
+
+fn validate_addition(policy: &Installed, text: &str) -> Result<AdditionSize, Failure> {
+    let refused = |error| Governance::address_failure(&error);
+    let record = AddressRecord::parse(text.as_bytes()).map_err(refused)?;
+    record.check(policy.document(), policy.hash()).map_err(refused)?;
+    AdditionSize::of(&record).ok_or_else(|| malformed("a removal needs no proposal; submit it"))
+}
+
+impl Governance {
+    /// Verifies the first consent to a new proposal, and returns the name of its author. Comparing
+    /// policies is slow, so only somebody who can sign one may cause it.
+    pub(super) fn authenticate_author(
+        &self,
+        signed: &SignedStatement,
+        text: &str,
+        id: &[u8; 32],
+    ) -> Result<String, Failure> {
+        if !matches!(signed.statement(), Statement::Policy(consent) if consent.policy == *id) {
+            return Err(not_authorised(signed, "it is for another change"));
+        }
+        let person = signed.person();
+        let Ok(policy) = self.policy() else {
+            self.verify_consent(&Signers::Genesis(Arc::clone(&self.cluster)), signed)?;
+            return Ok(person.to_owned());
+        };
+        if RecordKind::of(text.as_bytes()).is_some() {
+            verify_statement(&policy, signed)?;
+            return Ok(person.to_owned());
+        }
+        let authority = policy.document().authority();
+        let [tighteners, looseners] = [&authority.tighten, &authority.loosen]
+            .map(|clause| Signers::Clause(Arc::clone(&policy), clause.clone()));
+        self.verify_consent(&tighteners, signed)
+            .or_else(|_| self.verify_consent(&looseners, signed))?;
+        // Whoever stole a suspended key must not propose in the owner's name or use up the owner's
+        // proposal slots.
+        Ok(if looseners.is_suspended(signed) {
+            format!("{person}/{}", signed.credential())
+        } else {
+            person.to_owned()
+        })
+    }
+
+    /// Refuses while a pending version keeps any loosening from being accepted.
+    ///
+    /// # Errors
+    /// `CONFLICT`, with the time from which a loosening is possible again.
+    pub(crate) fn check_loosening_possible(&self) -> Result<(), Failure> {
+        let book = self.policies.records();
+        book.pending(&Moment::of_wall(clock::now_ms())).map_or(Ok(()), |it| Err(blocked_by(it)))
+    }
+
+    /// Validates a document, and returns its collection without any signature.
+    pub(super) async fn validate_proposal(
+        self: &Arc<Self>,
+        text: String,
+        author: String,
+        invitee: Option<String>,
+    ) -> Result<Collection, Failure> {
+        if Restriction::is_one(text.as_bytes()) {
+            let message =
+                "a restriction cannot be proposed; submit it with `quorate policy activate`";
+            return Err(malformed(message));
+        }
+        let (book, policy, now_ms) = (self.policies.records(), self.policy().ok(), clock::now_ms());
+        let id = *PolicyHash::of(text.as_bytes()).as_bytes();
+        if book.follows(&RecordId::from_bytes(id)) {
+            let failure =
+                Failure::new(FailureCode::Conflict, "this document was already installed");
+            return Err(failure.hint("`quorate cluster status` shows whether it still waits"));
+        }
+        let mut proposal = Proposal {
+            id,
+            base: policy.as_ref().map_or(NO_POLICY, |policy| *policy.hash().as_bytes()),
+            author,
+            invitee,
+            loosens: true,
+            expires_ms: now_ms.saturating_add(LIFETIME_MS),
+        };
+        let (governance, slot) = (Arc::clone(self), VALIDATIONS.acquire().await);
+        off_runtime(move || {
+            let _held = slot;
+            if RecordKind::of(text.as_bytes()).is_none() {
+                proposal.loosens = validate_policy(&governance, &book, text, now_ms)?;
+                let has_pending = book.pending(&Moment::of_wall(now_ms)).is_some();
+                return Ok(policy_collection(
+                    &governance.cluster,
+                    policy.as_ref(),
+                    proposal,
+                    has_pending,
+                    &[],
+                ));
+            }
+            let policy = policy.ok_or_else(|| malformed("an addition needs a policy in force"))?;
+            let size = validate_addition(&policy, &text)?;
+            addition_collection(&policy, proposal, size, &[])
+                .ok_or_else(|| malformed("the policy has no such address list"))
+        })
+        .await
+    }
+}

@@ -1,0 +1,177 @@
+//! Delivers a stop to the nodes, and decides whether it holds.
+//!
+//! A stop succeeds only if it has not ended and fewer than a threshold of nodes lack it, so that
+//! they cannot sign without a node that enforces it. A failure undoes nothing.
+
+use std::{sync::Arc, time::Duration};
+
+use quorate_coordinator_store::log;
+use quorate_policy::{
+    internal::StopError,
+    records::{Moment, Record},
+    statement::StatementKind,
+};
+use quorate_proto::{
+    v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
+    versions,
+};
+
+use super::{
+    Governance,
+    freeze::ACTION_TIMEOUT,
+    policies::{INSTALL_TIMEOUT, off_runtime},
+};
+use crate::{
+    clock,
+    links::{CallError, Link},
+    tasks::join_all,
+};
+
+/// The time that a stop waits for the records of a node with an older build.
+const COMPARISON_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Returns the numbers of the nodes that lack a record.
+pub(super) fn lacking(nodes: &[v1::NodePolicy]) -> Vec<u32> {
+    nodes.iter().filter(|node| node.failure.is_some()).map(|node| node.index).collect()
+}
+
+/// Describes the nodes that have not stored a stop. One that answers `CONFLICT` has stored it.
+fn undelivered(nodes: &[v1::NodePolicy]) -> impl Iterator<Item = String> {
+    nodes.iter().filter_map(|node| {
+        let failure = node.failure.as_ref().filter(|it| it.code() != FailureCode::Conflict)?;
+        Some(format!("node {} lacks it: {}", node.index, failure.message))
+    })
+}
+
+/// Converts the reason why a stop is not in force into a failure for the caller.
+pub(super) fn stop_failure(error: StopError) -> Failure {
+    Failure::new(FailureCode::Conflict, error.to_string()).hint(error.hint())
+}
+
+/// Sends a stop to one node. The answer has a failure unless the stop is in force there.
+async fn send_stop(link: &Link, record: &Record) -> v1::NodePolicy {
+    let v1::Record { document, statements } = record.into();
+    let answer = match record {
+        Record::Order(_) => {
+            link.call(coordinator_frame::Body::Order(v1::Order { statements }), ACTION_TIMEOUT)
+        }
+        Record::Policy(_) => {
+            let install = v1::InstallPolicy { document, signatures: statements };
+            link.call(coordinator_frame::Body::InstallPolicy(install), INSTALL_TIMEOUT)
+        }
+    };
+    let is_freeze = record.kind() == StatementKind::Freeze;
+    let (state, failure) = match answer.await {
+        Ok(node_frame::Body::PolicyState(state)) => (Some(state), None),
+        // An older build does not refuse an ended freeze, but its state shows it.
+        Ok(node_frame::Body::FreezeState(state)) => {
+            let has_ended = is_freeze && (!state.frozen || state.lifts_ms != 0);
+            (None, has_ended.then(|| stop_failure(StopError::Unfrozen)))
+        }
+        Ok(_) => {
+            (None, Some(Failure::new(FailureCode::Malformed, CallError::WrongKind.to_string())))
+        }
+        Err(CallError::Refused(failure, _)) => (None, Some(*failure)),
+        Err(error) => (None, Some(Failure::new(FailureCode::TimedOut, error.to_string()))),
+    };
+    v1::NodePolicy { index: u32::from(link.index()), state, failure }
+}
+
+/// Checks that fewer than `threshold` nodes lack a stop.
+fn check_coverage(nodes: &[v1::NodePolicy], threshold: usize) -> Result<(), Failure> {
+    let failures = || nodes.iter().filter_map(|node| Some((node.index, node.failure.as_ref()?)));
+    if failures().count() < threshold {
+        return Ok(());
+    }
+    let holders = nodes.iter().filter(|node| node.failure.is_none());
+    let holders: Vec<String> = holders.map(|node| format!("node {}", node.index)).collect();
+    let holders = if holders.is_empty() { "no node".to_owned() } else { holders.join(", ") };
+    let message = format!(
+        "the stop is in force at the coordinator and at {holders}, but {} nodes lack it and {threshold} can sign",
+        failures().count()
+    );
+    // Nodes answer `CONFLICT` for an ended stop. Too few of them must not cause endless new stops.
+    let ended = failures().filter(|(_, failure)| failure.code() == FailureCode::Conflict);
+    let (code, hint) = match ended.count() >= threshold {
+        true => (FailureCode::Conflict, "it has ended at those nodes; sign a new one"),
+        false => (
+            FailureCode::Unavailable,
+            "send it again when those nodes are back, or deliver it on their hosts with `quorate node order`",
+        ),
+    };
+    let reasons = failures().map(|(index, it)| format!("node {index} lacks it: {}", it.message));
+    Err(Failure::new(code, message).reasons(reasons).hint(hint))
+}
+
+impl Governance {
+    /// Sends a stored stop to every connected node. Returns the answer of every node that is not
+    /// retired.
+    ///
+    /// The caller must not hold the administration lock: a hanging node must not delay other stops.
+    ///
+    /// # Errors
+    /// `CONFLICT` if the stop has ended; `UNAVAILABLE` if a threshold of nodes lack it.
+    pub(super) async fn deliver_stop(
+        self: &Arc<Self>,
+        record: Record,
+    ) -> Result<Vec<v1::NodePolicy>, Failure> {
+        let record = Arc::new(record);
+        // A removal that fails for one recipient still removes the others, so the nodes need it.
+        if record.address_kind().is_none() {
+            self.check_stop(&record).await?;
+        }
+        let links = self.links.all();
+        let answers = links.iter().map(|link| async {
+            let answer = send_stop(link, &record).await;
+            if answer.failure.is_none() && link.version() <= versions::SIGNING_BATCHES {
+                self.compare_records(link).await;
+            }
+            answer
+        });
+        let nodes = self.with_absent_nodes(join_all(answers).await);
+        self.check_stop(&record).await.map_err(|it| it.reasons(undelivered(&nodes)))?;
+        check_coverage(&nodes, usize::from(self.cluster.threshold))?;
+        Ok(nodes)
+    }
+
+    async fn check_stop(&self, record: &Arc<Record>) -> Result<(), Failure> {
+        let (book, record) = (self.book(), Arc::clone(record));
+        let now = Moment::of_wall(clock::now_ms());
+        off_runtime(move || book.check_stop(&record, &now).map_err(stop_failure)).await
+    }
+
+    /// Fetches the records that only a node has. An older build answers an ended stop with success,
+    /// so the coordinator needs the record that ended it.
+    async fn compare_records(self: &Arc<Self>, link: &Arc<Link>) {
+        let (governance, link) = (Arc::clone(self), Arc::clone(link));
+        // A task of its own, because an exchange must not be cancelled while it stores records.
+        let comparison = tokio::spawn(async move {
+            let query = coordinator_frame::Body::StatusQuery(v1::StatusQuery {});
+            if let Ok(node_frame::Body::Status(status)) = link.call(query, ACTION_TIMEOUT).await
+                && !status.records.is_empty()
+                && status.records != governance.records_digest()
+            {
+                link.note_status(status);
+                governance.sync_records(&link).await;
+            }
+        });
+        if tokio::time::timeout(COMPARISON_TIMEOUT, comparison).await.is_err() {
+            log::warn!("a node's governance records did not arrive in time to check a stop");
+        }
+    }
+
+    /// Adds a failure for each node that is neither retired nor among the answers, and sorts them.
+    pub(super) fn with_absent_nodes(&self, mut nodes: Vec<v1::NodePolicy>) -> Vec<v1::NodePolicy> {
+        let retired = self.book().retired_nodes(&Moment::of_wall(clock::now_ms()));
+        for node in self.cluster.nodes.iter().filter(|node| !retired.contains(&node.index)) {
+            let index = u32::from(node.index);
+            if nodes.iter().all(|answer| answer.index != index) {
+                let failure = Failure::new(FailureCode::NotYet, "the node is not connected")
+                    .hint("it gets the record when it reconnects");
+                nodes.push(v1::NodePolicy { index, state: None, failure: Some(failure) });
+            }
+        }
+        nodes.sort_by_key(|answer| answer.index);
+        nodes
+    }
+}

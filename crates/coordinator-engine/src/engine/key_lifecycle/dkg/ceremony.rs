@@ -1,0 +1,152 @@
+//! The in-memory state of key generations, and the routing of their progress messages.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use prost::bytes::Bytes;
+use quorate_coordinator_store::{
+    log,
+    store::{KeyRow, KeyStage},
+};
+use quorate_core::{id::KeyId, keys::PublicKeyPackage};
+use quorate_proto::v1;
+use tokio::sync::mpsc;
+
+use super::PROGRESS_QUEUE;
+
+pub(super) type NodeProgress = (u16, v1::DkgProgress);
+
+/// Every key generation ever requested, and the listeners of those in progress.
+#[derive(Debug, Default)]
+pub(in crate::engine::key_lifecycle) struct Ceremonies {
+    rows: Mutex<BTreeMap<[u8; 32], KeyRow>>,
+    listeners: Mutex<BTreeMap<[u8; 32], Listener>>,
+}
+
+/// The receiving end of a generation in progress.
+#[derive(Debug)]
+struct Listener {
+    sender: mpsc::Sender<NodeProgress>,
+    /// The boot id of each member when its session began. A node that has restarted since has lost
+    /// its session.
+    boots: BTreeMap<u16, [u8; 16]>,
+}
+
+impl Ceremonies {
+    pub(super) fn rows(&self) -> MutexGuard<'_, BTreeMap<[u8; 32], KeyRow>> {
+        self.rows.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn listeners(&self) -> MutexGuard<'_, BTreeMap<[u8; 32], Listener>> {
+        self.listeners.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether a generation with this id was ever requested.
+    pub(in crate::engine::key_lifecycle) fn has(&self, request_id: &[u8; 32]) -> bool {
+        self.rows().contains_key(request_id)
+    }
+
+    /// Returns whether a generation needs no recovery from the key's history: it is stored as ended
+    /// or certified, or its nodes are running it and a task is waiting for them.
+    pub(in crate::engine::key_lifecycle) fn needs_no_recovery(
+        &self,
+        request_id: &[u8; 32],
+    ) -> bool {
+        let stage = self.rows().get(request_id).map(|row| row.stage);
+        match stage {
+            None => false,
+            Some(KeyStage::Running) => {
+                let listeners = self.listeners();
+                listeners.get(request_id).is_some_and(|listener| !listener.boots.is_empty())
+            }
+            Some(KeyStage::Certified | KeyStage::Active | KeyStage::Aborted) => true,
+        }
+    }
+
+    /// Returns whether a task of this coordinator listens to a generation.
+    pub(super) fn has_listener(&self, request_id: &[u8; 32]) -> bool {
+        self.listeners().contains_key(request_id)
+    }
+
+    /// Records a generation's new state.
+    pub(in crate::engine::key_lifecycle) fn record(&self, row: KeyRow) {
+        self.rows().insert(row.request_id, row);
+    }
+
+    /// Routes a node's progress message to its generation. Messages about unknown ones are dropped.
+    pub(in crate::engine::key_lifecycle) fn route_progress(
+        &self,
+        index: u16,
+        progress: v1::DkgProgress,
+    ) {
+        let Ok(request_id) = <[u8; 32]>::try_from(progress.request_id.as_ref()) else {
+            return;
+        };
+        let listener = self.listeners().get(&request_id).map(|listener| listener.sender.clone());
+        if listener.is_some_and(|listener| listener.try_send((index, progress)).is_err()) {
+            log::warn!(node = index, "dropped a key generation progress message");
+        }
+    }
+
+    pub(super) fn open(
+        &self,
+        request_id: [u8; 32],
+        boots: BTreeMap<u16, [u8; 16]>,
+    ) -> mpsc::Receiver<NodeProgress> {
+        let (sender, receiver) = mpsc::channel(PROGRESS_QUEUE);
+        self.listeners().insert(request_id, Listener { sender, boots });
+        receiver
+    }
+
+    /// Removes a generation's listener.
+    pub(in crate::engine::key_lifecycle) fn close(&self, request_id: &[u8; 32]) {
+        self.listeners().remove(request_id);
+    }
+
+    /// Returns the generations that had a session on this node under a different boot id.
+    pub(super) fn lost(&self, index: u16, boot_id: Option<&[u8; 16]>) -> Vec<[u8; 32]> {
+        let listeners = self.listeners();
+        let lost = listeners.iter().filter(|(_, listener)| {
+            listener.boots.get(&index).is_some_and(|boot| Some(boot) != boot_id)
+        });
+        lost.map(|(request_id, _)| *request_id).collect()
+    }
+}
+
+/// A key generation in progress.
+pub(super) struct Ceremony {
+    pub(super) row: KeyRow,
+    pub(super) parts: BTreeMap<u16, Bytes>,
+    pub(super) packages: BTreeMap<u16, Bytes>,
+    pub(super) certified: Option<KeyId>,
+    out: mpsc::Sender<v1::DkgProgress>,
+}
+
+impl Ceremony {
+    pub(super) fn new(row: KeyRow, out: mpsc::Sender<v1::DkgProgress>) -> Self {
+        let parts = row.parts.clone();
+        Self { row, parts, packages: BTreeMap::new(), certified: None, out }
+    }
+
+    /// Sends progress to the caller, without waiting if it does not read.
+    pub(super) fn report(&self, mut progress: v1::DkgProgress) {
+        progress.request_id = Bytes::copy_from_slice(&self.row.request_id);
+        let _undelivered = self.out.try_send(progress);
+    }
+
+    /// Returns the package that a threshold of nodes reports for the certified key.
+    pub(super) fn agreed_package(&self) -> Option<Bytes> {
+        let certified = self.certified?;
+        let enough = usize::from(self.row.threshold);
+        let mut votes: BTreeMap<&Bytes, usize> = BTreeMap::new();
+        for package in self.packages.values() {
+            let count = votes.entry(package).or_default();
+            *count = count.saturating_add(1);
+        }
+        let (package, _) = votes.into_iter().find(|(_, count)| *count >= enough)?;
+        let decoded = PublicKeyPackage::decode(package).ok()?;
+        (decoded.key_id() == certified).then(|| package.clone())
+    }
+}

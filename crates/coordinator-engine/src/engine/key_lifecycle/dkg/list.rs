@@ -1,0 +1,124 @@
+//! Describes keys for `ListKeys`.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use prost::bytes::Bytes;
+use quorate_coordinator_store::store::{KeyRow, KeyStage};
+use quorate_core::id::{NodeId, PartyIndex};
+use quorate_proto::{
+    convert::reshare::{sharing_of, sharing_to_wire},
+    v1,
+};
+
+use crate::{clock, engine::key_lifecycle::KeyLifecycle, keys::Key};
+
+impl KeyLifecycle {
+    /// Describes every key and key generation, with the nodes that report it as active.
+    pub(crate) fn key_infos(&self) -> Vec<v1::KeyInfo> {
+        let mut rows: Vec<KeyRow> = self.ceremonies.rows().values().cloned().collect();
+        rows.sort_by(|left, right| {
+            left.created_ms.cmp(&right.created_ms).then_with(|| left.name.cmp(&right.name))
+        });
+        let keys = self.keys.all().into_iter();
+        let keys: BTreeMap<[u8; 32], Arc<Key>> =
+            keys.map(|key| (key.row.request_id, key)).collect();
+        let info = |row: &KeyRow| self.key_info(row, keys.get(&row.request_id));
+        rows.iter().map(info).collect()
+    }
+
+    fn key_info(&self, row: &KeyRow, key: Option<&Arc<Key>>) -> v1::KeyInfo {
+        let mut info = v1::KeyInfo {
+            name: row.name.clone(),
+            scheme: row.scheme.clone(),
+            threshold: u32::from(row.threshold),
+            created_ms: row.created_ms,
+            imported: row.imported,
+            ..Default::default()
+        };
+        let state = match row.stage {
+            KeyStage::Running => "running",
+            KeyStage::Certified => "pending",
+            KeyStage::Active => "active",
+            KeyStage::Aborted => "aborted",
+        };
+        state.clone_into(&mut info.state);
+        if let Some(key) = key {
+            self.describe(key, &mut info);
+        }
+        info
+    }
+
+    fn describe(&self, key: &Key, info: &mut v1::KeyInfo) {
+        let (key_id, now_ms) = (key.id(), clock::now_ms());
+        info.key_id = Bytes::copy_from_slice(&key_id);
+        info.epoch = key.package.epoch().0;
+        info.public_key = Bytes::copy_from_slice(&key.public_key);
+        info.address = key.main_address();
+        info.threshold = u32::from(key.package.params().threshold());
+        info.public_package = key.package.encode().into();
+        info.sharing = Some(sharing_to_wire(sharing_of(&key.package)));
+        info.since_ms = key.since_ms;
+        info.nodes = self.active_on(key);
+        info.holders = self.holders_of(key);
+        let states = info.holders.iter().filter_map(|one| one.state.as_ref());
+        // A new store lacks the operation. One report is too little, because this state ends the
+        // reminders to refresh.
+        let retired = states.clone().filter(|state| state.state == "retired");
+        let is_retired = retired.count() >= usize::from(key.package.params().threshold());
+        let reported: BTreeSet<&str> = states.map(|state| state.state.as_str()).collect();
+        // Show the worst state that any node reports: a false report can only cause an alert.
+        if self.operations.exported_keys().contains(&key_id) || reported.contains("exported") {
+            "exported".clone_into(&mut info.state);
+        } else if reported.contains("conflict") {
+            "conflict".clone_into(&mut info.state);
+        } else if key.ended || is_retired {
+            "retired".clone_into(&mut info.state);
+        }
+        if let Some(due) = self.refresh_schedule(key, now_ms) {
+            info.refresh_every_ms = due.every_ms;
+            info.refresh_due_ms = due.due_ms;
+            info.refresh_overdue = due.overdue;
+        }
+        if let Some(order) = self.operations.busy().get(&key_id) {
+            info.order = Bytes::copy_from_slice(order);
+        }
+        info.next_attempt = self.next_attempt(&key_id, info.epoch.saturating_add(1));
+    }
+
+    /// Returns the members of a key, and any other node that reports a state for it.
+    fn holders_of(&self, key: &Key) -> Vec<v1::KeyHolder> {
+        let key_id = key.id();
+        let holder = |(number, node): (PartyIndex, NodeId)| {
+            let link = self.links.get(number.get());
+            let index = key.package.index_of(&node);
+            let slim = |found: &v1::KeyState| {
+                // Certificate parts would make a list of many keys too large.
+                Some(v1::KeyState { certificate_part: Bytes::new(), ..found.clone() })
+            };
+            let state = link.as_ref().and_then(|link| link.of_key(&key_id, slim));
+            (index.is_some() || state.is_some()).then(|| v1::KeyHolder {
+                node: u32::from(number.get()),
+                index: index.map_or(0, |index| u32::from(index.get())),
+                connected: link.is_some(),
+                member: index.is_some(),
+                state,
+            })
+        };
+        self.links.roster().by_index().filter_map(holder).collect()
+    }
+
+    /// Returns the connected nodes that report a share of the active sharing.
+    pub(crate) fn active_on(&self, key: &Key) -> Vec<u32> {
+        let (key_id, sharing) = (key.id(), sharing_to_wire(sharing_of(&key.package)));
+        let is_active = |state: &v1::KeyState| {
+            let is_same = state.sharing.as_ref().is_none_or(|own| *own == sharing);
+            (state.state == "active" && is_same).then_some(())
+        };
+        let links = self.links.all();
+        let active = links.iter().filter(|link| link.of_key(&key_id, is_active).is_some());
+        active.map(|link| u32::from(link.index())).collect()
+    }
+}

@@ -1,0 +1,230 @@
+//! Aborts, completes or recovers key generations interrupted by a restart, a lost link or a lost
+//! store.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use prost::bytes::Bytes;
+use quorate_coordinator_store::{
+    log,
+    store::{KeyRow, KeyStage, KeyStep},
+};
+use quorate_proto::v1::{self, FailureCode};
+use tokio::sync::mpsc;
+
+use super::{ceremony::Ceremony, refuse, stage};
+use crate::{clock, engine::key_lifecycle::KeyLifecycle, links::Link};
+
+/// Time that a node may be disconnected before its key generations are aborted.
+const RECONNECT_GRACE: Duration = Duration::from_secs(5);
+
+/// Converts a node's reported key state into a progress message.
+fn part_of(state: &v1::KeyState) -> v1::DkgProgress {
+    v1::DkgProgress {
+        request_id: state.request_id.clone(),
+        certificate_part: state.certificate_part.clone(),
+        ..stage("round3")
+    }
+}
+
+impl KeyLifecycle {
+    /// Resumes generations that a restart interrupted. Missing messages arrive as nodes connect.
+    pub(in crate::engine) fn resume_ceremonies(self: &Arc<Self>) {
+        let open: Vec<KeyRow> = self
+            .ceremonies
+            .rows()
+            .values()
+            .filter(|row| matches!(row.stage, KeyStage::Running | KeyStage::Certified))
+            .filter(|row| !self.ceremonies.has_listener(&row.request_id))
+            .cloned()
+            .collect();
+        for row in open {
+            self.complete(row);
+        }
+    }
+
+    /// Waits for the missing messages of a generation that is no longer running on the nodes.
+    fn complete(self: &Arc<Self>, row: KeyRow) {
+        let progress_queue = self.ceremonies.open(row.request_id, BTreeMap::new());
+        // There is no caller to inform; `ListKeys` shows the result.
+        let (out, _) = mpsc::channel(1);
+        self.tasks.spawn(Arc::clone(self).run_ceremony(
+            Ceremony::new(row, out),
+            progress_queue,
+            None,
+        ));
+    }
+
+    /// Aborts the generations whose session on this node is lost, because the node is still
+    /// disconnected or has restarted.
+    pub(in crate::engine) fn end_lost_sessions(&self, index: u16) {
+        let link = self.links.get(index);
+        for request_id in self.ceremonies.lost(index, link.as_ref().map(|link| link.boot_id())) {
+            let failure = refuse(
+                FailureCode::Unavailable,
+                "it disconnected during the key generation",
+                "create a new key",
+            );
+            let aborted = v1::DkgProgress {
+                request_id: Bytes::copy_from_slice(&request_id),
+                failure: Some(failure),
+                ..stage("aborted")
+            };
+            self.ceremonies.route_progress(index, aborted);
+        }
+    }
+
+    /// Calls [`Self::end_lost_sessions`] after the node has had time to reconnect.
+    pub(in crate::engine) async fn end_lost_sessions_later(self: Arc<Self>, index: u16) {
+        tokio::select! {
+            () = tokio::time::sleep(RECONNECT_GRACE) => self.end_lost_sessions(index),
+            () = self.stopping.cancelled() => {}
+        }
+    }
+
+    /// Recovers a generation that enough nodes report but the store lacks, because the store was
+    /// lost or restored from an older copy.
+    ///
+    /// It is completed like an interrupted generation, so only what all members certified is
+    /// trusted. A key that was refreshed or reshared since is recovered from its history instead,
+    /// because its original members may be gone for good.
+    async fn recover_generation(self: &Arc<Self>, state: &v1::KeyState) {
+        if !self.is_corroborated(state) {
+            return;
+        }
+        let request = v1::CreateKeyRequest {
+            name: state.name.clone(),
+            scheme: state.scheme.clone(),
+            threshold: state.threshold,
+            nodes: state.nodes.clone(),
+            import: None,
+        };
+        let Ok(mut row) = self.read_key_request(&request) else {
+            return;
+        };
+        let Ok(request_id) = state.request_id.as_ref().try_into() else {
+            return;
+        };
+        row.request_id = request_id;
+        let claims = self.claims(&state.request_id);
+        let members: Vec<_> =
+            claims.iter().filter_map(|(index, _)| self.links.get(*index)).collect();
+        // Check every claimed key id: honest members know nothing about an invented one.
+        let names: BTreeSet<[u8; 32]> =
+            claims.iter().filter_map(|(_, claim)| claim.key_id.as_ref().try_into().ok()).collect();
+        for name in &names {
+            row.imported |= self.is_reported_imported(name, &members, row.threshold).await;
+        }
+        let _one_at_a_time = self.governance.lock_administration().await;
+        if self.ceremonies.rows().contains_key(&row.request_id) {
+            return;
+        }
+        if let Err(error) = self.store.add_key(row.clone()).await {
+            log::error!(name = row.name, %error, "failed to recover a key from the nodes");
+            return;
+        }
+        log::warn!(name = row.name, "the nodes have a key that the store lacks; recovering it");
+        self.complete_with_nodes(row);
+    }
+
+    /// Resumes a generation that the coordinator aborted but the nodes finished among themselves:
+    /// they received the last certificate part, while its sender disconnected before it reached the
+    /// coordinator.
+    async fn resume(self: &Arc<Self>, state: &v1::KeyState, request_id: [u8; 32]) {
+        if !self.is_corroborated(state) {
+            return;
+        }
+        let _one_at_a_time = self.governance.lock_administration().await;
+        // In the meantime it may have been resumed, or its name reused.
+        let free = {
+            let rows = self.ceremonies.rows();
+            let mut named = rows.values().filter(|row| row.name == state.name);
+            named.all(|row| row.stage == KeyStage::Aborted)
+        };
+        if !free {
+            return;
+        }
+        let resumed = self.store.step_key(request_id, KeyStep::Resume, clock::now_ms());
+        match resumed.await {
+            Ok(row) => {
+                log::warn!(
+                    name = row.name,
+                    "the nodes finished a key generation that the coordinator had aborted; resuming it"
+                );
+                self.complete_with_nodes(row);
+            }
+            Err(error) => {
+                log::error!(name = state.name, %error, "failed to recover a key from the nodes");
+            }
+        }
+    }
+
+    /// Returns whether enough nodes report the same generation, and its key has not been refreshed
+    /// or reshared since.
+    fn is_corroborated(&self, state: &v1::KeyState) -> bool {
+        let same = |other: &v1::KeyState| {
+            (&other.name, &other.scheme, other.threshold, &other.nodes)
+                == (&state.name, &state.scheme, state.threshold, &state.nodes)
+        };
+        let claims = self.claims(&state.request_id);
+        let threshold = usize::try_from(state.threshold).unwrap_or(usize::MAX);
+        claims.iter().all(|(_, claim)| claim.epoch == 0)
+            && claims.iter().filter(|(_, claim)| same(claim)).count()
+                >= threshold.max(usize::from(self.cluster.threshold))
+    }
+
+    /// Returns each node's reported state of a generation.
+    fn claims(&self, request_id: &Bytes) -> Vec<(u16, v1::KeyState)> {
+        let links = self.links.all().into_iter();
+        let claims = links.filter_map(|link| {
+            let status = link.status()?;
+            let mut states = status.keys.iter();
+            let claim = states.find(|state| state.request_id == *request_id)?;
+            Some((link.index(), claim.clone()))
+        });
+        claims.collect()
+    }
+
+    /// Completes a generation, starting from what the nodes have reported so far.
+    fn complete_with_nodes(self: &Arc<Self>, row: KeyRow) {
+        let claims = self.claims(&Bytes::copy_from_slice(&row.request_id));
+        self.ceremonies.record(row.clone());
+        self.complete(row);
+        for (index, claim) in claims {
+            self.ceremonies.route_progress(index, part_of(&claim));
+        }
+    }
+
+    /// Sends a node the certificates it lacks, and advances generations that wait for it. Runs
+    /// periodically, so a failed delivery is retried.
+    pub(in crate::engine) async fn send_certificates(self: &Arc<Self>, link: &Arc<Link>) {
+        let status = link.status();
+        for state in status.iter().flat_map(|status| &status.keys) {
+            let Ok(request_id) = <[u8; 32]>::try_from(state.request_id.as_ref()) else {
+                continue;
+            };
+            let is_done = |row: &KeyRow| {
+                let pending = state.state == "pending";
+                row.stage == KeyStage::Active && !pending
+                    || row.stage == KeyStage::Aborted && pending
+            };
+            let row = match self.ceremonies.rows().get(&request_id) {
+                Some(row) if is_done(row) => continue,
+                row => row.cloned(),
+            };
+            let Some(row) = row else {
+                self.recover_generation(state).await;
+                continue;
+            };
+            match row.stage {
+                KeyStage::Running => self.ceremonies.route_progress(link.index(), part_of(state)),
+                KeyStage::Certified => self.send_dkg_certificate(Arc::clone(link), &row),
+                KeyStage::Active => self.send_dkg_certificate(Arc::clone(link), &row),
+                KeyStage::Aborted => self.resume(state, request_id).await,
+            }
+        }
+    }
+}

@@ -1,0 +1,248 @@
+//! Key operations (refresh, reshare, retire, export): collects statements until a quorum has
+//! signed, then runs the operation and tracks its status. The wire types call an operation an
+//! order.
+//!
+//! The nodes verify the statements themselves. The coordinator verifies them only to tell an
+//! approver at once what is missing. Every step that must survive a restart is stored before it has
+//! any effect.
+
+use std::sync::Arc;
+
+use quorate_coordinator_store::{
+    failure::unknown,
+    log,
+    store::{KeyOrderRow, StoreError},
+};
+use quorate_core::id::RequestId;
+use quorate_policy::{governance::Matter, statement::SignedStatement};
+use quorate_proto::v1::{self, Failure, FailureCode};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+pub(crate) use self::admission::Submitter;
+use self::table::Entry;
+pub(super) use self::table::Operations;
+use super::KeyLifecycle;
+use crate::clock;
+
+mod admission;
+mod attempt;
+mod reconcile;
+mod reshares;
+mod retire_export;
+mod schedule;
+mod shared_writes;
+mod sharings;
+mod submission;
+mod table;
+
+/// Maximum operations loaded after a restart, and returned in a list.
+pub(super) const MAX_LISTED: u32 = 1_000;
+/// The kind of an operation started by the policy's refresh interval, not by approvers.
+pub(super) const SCHEDULED: &str = "scheduled";
+
+/// The id of a key operation.
+type OperationId = [u8; 32];
+
+type KeyIdBytes = [u8; 32];
+
+type NodeProgress = (u16, v1::ReshareProgress);
+
+/// Returns the subject of an operation's first statement.
+fn subject_of(status: &v1::OrderStatus) -> Option<Matter> {
+    let first = status.statements.first()?;
+    let signed = SignedStatement::decode(first).ok()?;
+    Matter::of(signed.statement())
+}
+
+fn has_ended(key: &v1::OrderKey) -> bool {
+    matches!(key.stage.as_str(), "done" | "failed")
+}
+
+/// Returns whether an operation has reached a final state.
+#[must_use]
+pub fn is_final(status: &v1::OrderStatus) -> bool {
+    matches!(status.state.as_str(), "done" | "failed" | "cancelled" | "expired")
+}
+
+fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure {
+    Failure::new(code, message).hint(hint)
+}
+
+/// Converts an operation's id to the protocol's request id.
+const fn request_of(id: &OperationId) -> RequestId {
+    RequestId::from_bytes(*id)
+}
+
+impl KeyLifecycle {
+    fn track_operation(&self, id: OperationId, matter: Option<Matter>, status: v1::OrderStatus) {
+        let mut table = self.operations.table();
+        if let Some(entry) = table.get_mut(&id) {
+            entry.status.send_replace(status);
+            return;
+        }
+        let entry = Entry {
+            status: watch::Sender::new(status),
+            matter,
+            stop: CancellationToken::new(),
+            runs_here: false,
+            writes: Arc::default(),
+        };
+        table.insert(id, entry);
+    }
+
+    /// Starts or resumes an operation that a quorum has signed.
+    fn start_operation(self: &Arc<Self>, id: OperationId) {
+        let Some((matter, stop)) = self.operations.claim(&id) else {
+            return;
+        };
+        let lifecycle = Arc::clone(self);
+        match matter {
+            Some(Matter::Reshare(plan)) => {
+                self.tasks
+                    .spawn(async move { lifecycle.run_reshares(id, Arc::new(plan), stop).await });
+            }
+            Some(Matter::Retire(matter)) => {
+                self.tasks.spawn(async move { lifecycle.run_retirement(id, matter).await });
+            }
+            Some(Matter::Export(matter)) => {
+                self.tasks.spawn(async move { lifecycle.run_export(id, matter, stop).await });
+            }
+            None => {}
+        }
+    }
+
+    /// Resumes operations interrupted by a restart of this or another coordinator. A scheduled
+    /// refresh is marked as failed, and started again if it is still due.
+    pub(in crate::engine) async fn resume_operations(self: &Arc<Self>) {
+        for (id, status) in self.operations.statuses() {
+            if status.state != "running" || self.operations.runs_here(&id) {
+                continue;
+            }
+            if status.kind == SCHEDULED {
+                let failure = refuse(
+                    FailureCode::Unavailable,
+                    "the coordinator was restarted",
+                    "the refresh will be scheduled again",
+                );
+                self.end_operation(&id, "failed", Some(failure)).await;
+            } else {
+                self.start_operation(id);
+            }
+        }
+    }
+
+    /// Updates an operation's status for its watchers, without storing it.
+    fn update_status(&self, id: &OperationId, change: impl FnOnce(&mut v1::OrderStatus)) {
+        if let Some(entry) = self.operations.table().get(id) {
+            entry.status.send_modify(|status| {
+                change(status);
+                status.updated_ms = clock::now_ms();
+                let ended = |stage: &str| {
+                    let count = status.keys.iter().filter(|key| key.stage == stage).count();
+                    u32::try_from(count).unwrap_or(u32::MAX)
+                };
+                (status.finished, status.failed) = (ended("done"), ended("failed"));
+            });
+        }
+    }
+
+    /// Updates the status of one key of an operation, without storing it.
+    fn update_key_status(
+        &self,
+        id: &OperationId,
+        key: &KeyIdBytes,
+        change: impl FnOnce(&mut v1::OrderKey),
+    ) {
+        self.update_status(id, |status| {
+            let found = status.keys.iter_mut();
+            if let Some(one) = found.into_iter().find(|one| one.key_id.as_ref() == key) {
+                change(one);
+            }
+        });
+    }
+
+    /// Stores an operation's current status.
+    ///
+    /// # Errors
+    /// [`StoreError`]; the caller must then not act on the change.
+    async fn store_operation(&self, id: &OperationId) -> Result<(), StoreError> {
+        let writes = self.operations.table().get(id).map(|entry| Arc::clone(&entry.writes));
+        let write = async {
+            let status = self.operations.status(id).ok_or(StoreError::NotFound)?;
+            let request_id = *id;
+            self.store.put_key_order(KeyOrderRow { request_id, status }).await
+        };
+        writes.ok_or(StoreError::NotFound)?.run(write).await
+    }
+
+    /// Ends an operation, unless it has already ended.
+    async fn end_operation(&self, id: &OperationId, state: &str, failure: Option<Failure>) {
+        self.update_status(id, |status| {
+            if !is_final(status) {
+                state.clone_into(&mut status.state);
+                status.failure = failure;
+            }
+        });
+        if let Err(error) = self.store_operation(id).await {
+            log::error!(order = hex::encode(id), %error, "failed to store the end of a key operation");
+        }
+        log::warn!(order = hex::encode(id), state, "key operation ended");
+    }
+
+    /// Subscribes to an operation's status.
+    ///
+    /// # Errors
+    /// `UNKNOWN`.
+    pub(crate) fn watch_operation(
+        &self,
+        id: &[u8],
+    ) -> Result<watch::Receiver<v1::OrderStatus>, Failure> {
+        let id: OperationId = id.try_into().map_err(|_| unknown())?;
+        let table = self.operations.table();
+        let entry = table.get(&id).ok_or_else(unknown)?;
+        Ok(entry.status.subscribe())
+    }
+
+    /// Lists operations, newest first; includes finished ones only if `ended` is set.
+    pub(crate) fn list_operations(&self, ended: bool, limit: u32) -> Vec<v1::OrderStatus> {
+        let limit = if limit == 0 { MAX_LISTED } else { limit.min(MAX_LISTED) };
+        let mut all: Vec<v1::OrderStatus> = self
+            .operations
+            .statuses()
+            .into_iter()
+            .map(|(_, status)| status)
+            .filter(|status| ended || !is_final(status))
+            .collect();
+        all.sort_by_key(|status| core::cmp::Reverse(status.created_ms));
+        all.truncate(usize::try_from(limit).unwrap_or(usize::MAX));
+        all
+    }
+
+    /// Cancels an operation: starts no further attempt, and tells the nodes to stop the running
+    /// one.
+    ///
+    /// # Errors
+    /// `UNKNOWN`, or `CONFLICT` for an operation that has ended or cannot be stopped.
+    pub(crate) async fn cancel_operation(&self, id: &[u8]) -> Result<v1::OrderStatus, Failure> {
+        let id: OperationId = id.try_into().map_err(|_| unknown())?;
+        let _one_at_a_time = self.governance.lock_administration().await;
+        let status = self.operations.status(&id).ok_or_else(unknown)?;
+        let stoppable = status.state == "waiting"
+            || matches!(status.kind.as_str(), "refresh" | "reshare" | "export" | SCHEDULED);
+        if is_final(&status) || !stoppable {
+            let hint = if is_final(&status) {
+                "it has already ended"
+            } else {
+                "a retirement cannot be cancelled once it is running"
+            };
+            let message = format!("cannot cancel the key operation: its state is {}", status.state);
+            return Err(refuse(FailureCode::Conflict, message, hint));
+        }
+        if let Some(entry) = self.operations.table().get(&id) {
+            entry.stop.cancel();
+        }
+        self.end_operation(&id, "cancelled", None).await;
+        self.operations.status(&id).ok_or_else(unknown)
+    }
+}

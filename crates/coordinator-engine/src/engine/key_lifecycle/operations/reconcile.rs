@@ -1,0 +1,166 @@
+//! Periodic reconciliation: nodes that are behind or ahead, retired keys, expired operations, due
+//! refreshes, and nodes restored from a backup.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use prost::bytes::Bytes;
+use quorate_coordinator_store::log;
+use quorate_proto::v1::{self, coordinator_frame, node_frame};
+
+use super::{KeyIdBytes, sharings::reported_sharing};
+use crate::{clock, engine::key_lifecycle::KeyLifecycle, links::Link, tasks::join_all};
+
+/// Interval between reconciliation passes.
+const PAUSE: Duration = Duration::from_secs(1);
+/// Interval between checks for keys missing from the store and certificates missing from nodes.
+const RECOVERY_INTERVAL: Duration = Duration::from_secs(10);
+/// Timeout for a node to attest another node's state, or to process such attestations.
+const NODE_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl KeyLifecycle {
+    /// Reconciles keys and nodes until shutdown.
+    pub(in crate::engine::key_lifecycle) async fn reconcile(self: Arc<Self>) {
+        let mut looked = tokio::time::Instant::now();
+        loop {
+            tokio::select! {
+                () = tokio::time::sleep(PAUSE) => {}
+                () = self.signing.certificate_missing() => {}
+                () = self.stopping.cancelled() => return,
+            }
+            for (number, name) in self.signing.take_missing_certificates() {
+                if let (Some(link), Some(key)) = (self.links.get(number), self.keys.get(&name)) {
+                    self.repair_node(&link, &key).await;
+                }
+            }
+            for link in self.links.all() {
+                self.reconcile_node(&link).await;
+            }
+            if looked.elapsed() > RECOVERY_INTERVAL {
+                for link in self.links.all() {
+                    self.send_certificates(&link).await;
+                }
+                self.recover_keys().await;
+                looked = tokio::time::Instant::now();
+            }
+            if self.store.leads() {
+                self.expire_operations().await;
+                self.start_due_refreshes().await;
+            }
+        }
+    }
+
+    /// Brings a node up to date with the coordinator, or the coordinator with the node.
+    pub(in crate::engine) async fn reconcile_node(self: &Arc<Self>, link: &Arc<Link>) {
+        let Some(status) = link.status() else { return };
+        if !status.catching_up.is_empty() {
+            self.attest(link, &status.catching_up).await;
+        }
+        let ended = self.operations.retired_keys();
+        let begun = tokio::time::Instant::now();
+        for state in &status.keys {
+            // An unresponsive node must not delay the others, however many keys it reports. The
+            // next pass continues with it.
+            if begun.elapsed() > NODE_TIMEOUT {
+                return;
+            }
+            let Ok(name) = <KeyIdBytes>::try_from(state.key_id.as_ref()) else {
+                continue;
+            };
+            let Some(key) = self.keys.get(&name) else {
+                continue;
+            };
+            if state.state == "conflict" {
+                self.alert_key_stopped(&name, &key, link.index()).await;
+            }
+            let Some(place) = reported_sharing(link, &name) else {
+                continue;
+            };
+            if place > key.sharing().place() {
+                if let Err(failure) = self.catch_up_from(link, &name).await {
+                    log::warn!(node = link.index(), key = %key.row.name, reason = failure.message, "failed to fetch the key history from a node that is ahead");
+                }
+            } else {
+                self.update_node(link, &key).await;
+            }
+            if ended.contains_key(&name) && matches!(state.state.as_str(), "active" | "lost") {
+                self.retire_at(link, &name).await;
+            }
+        }
+    }
+
+    /// Recovers keys that enough nodes have but the store lacks.
+    pub(in crate::engine) async fn recover_keys(self: &Arc<Self>) {
+        let mut claims: BTreeMap<KeyIdBytes, Vec<Arc<Link>>> = BTreeMap::new();
+        for link in self.links.all() {
+            let status = link.status();
+            let states = status.iter().flat_map(|status| &status.keys);
+            for state in states.filter(|state| state.state != "pending") {
+                let Ok(name) = <KeyIdBytes>::try_from(state.key_id.as_ref()) else {
+                    continue;
+                };
+                let generation = state.request_id.as_ref().try_into();
+                let known = generation.is_ok_and(|id| self.ceremonies.needs_no_recovery(&id));
+                if self.keys.get(&name).is_none() && !known {
+                    claims.entry(name).or_default().push(Arc::clone(&link));
+                }
+            }
+        }
+        for (name, links) in claims {
+            if links.len() < usize::from(self.cluster.threshold) {
+                continue;
+            }
+            if let Err(failure) = self.recover_unknown_key(&name, &links).await {
+                log::warn!(
+                    key = hex::encode(name),
+                    reason = failure.message,
+                    "failed to recover a key from the nodes"
+                );
+            }
+        }
+    }
+
+    /// Collects the other nodes' attestations about a node restored from a backup, and sends them
+    /// to it.
+    async fn attest(&self, link: &Arc<Link>, challenge: &Bytes) {
+        let others = self.links.all().into_iter();
+        let others = others.filter(|other| other.index() != link.index());
+        let asked = others.map(|other| {
+            let query = v1::AttestQuery {
+                about: Bytes::copy_from_slice(link.node().as_bytes()),
+                challenge: challenge.clone(),
+            };
+            async move {
+                let body = coordinator_frame::Body::AttestQuery(query);
+                match other.call(body, NODE_TIMEOUT).await {
+                    Ok(node_frame::Body::Attestation(answer)) => Some(answer.signed),
+                    Ok(_) => None,
+                    Err(error) => {
+                        log::warn!(node = other.index(), %error, "failed to get an attestation about another node");
+                        None
+                    }
+                }
+            }
+        });
+        let attestations: Vec<Bytes> = join_all(asked).await.into_iter().flatten().collect();
+        if attestations.is_empty() {
+            return;
+        }
+        let body = coordinator_frame::Body::CatchUp(v1::CatchUp { attestations });
+        match link.call(body, NODE_TIMEOUT).await {
+            Ok(node_frame::Body::Status(status)) => link.note_status(status),
+            Ok(_) => {}
+            Err(error) => {
+                log::warn!(node = link.index(), %error, "catch-up failed; the node restored from a backup stays locked");
+            }
+        }
+    }
+
+    async fn expire_operations(&self) {
+        let now_ms = clock::now_ms();
+        for (id, status) in self.operations.statuses() {
+            if status.state == "waiting" && status.expires_ms <= now_ms {
+                self.end_operation(&id, "expired", None).await;
+            }
+        }
+    }
+}

@@ -1,0 +1,232 @@
+//! Key operations that end a key's use: retirement and export.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use prost::bytes::Bytes;
+use quorate_coordinator_store::log;
+use quorate_core::id::PartyIndex;
+use quorate_policy::statement::{Exportation, Retirement};
+use quorate_proto::v1::{self, FailureCode, coordinator_frame, node_frame};
+use tokio_util::sync::CancellationToken;
+
+use super::{KeyIdBytes, OperationId, refuse};
+use crate::{
+    clock,
+    engine::key_lifecycle::KeyLifecycle,
+    keys::Key,
+    links::{CallError, Link},
+    tasks::join_all,
+};
+
+/// Interval between export requests to nodes whose operators have not consented.
+const EXPORT_PAUSE: Duration = Duration::from_secs(2);
+/// Timeout for a node to verify and store a retirement or export.
+const NODE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Sends a key's retirement to a node. Returns true if the node acknowledged it.
+async fn send_retirement(link: &Link, statements: Vec<Bytes>) -> bool {
+    let retire = coordinator_frame::Body::Retire(v1::Retire { statements });
+    match link.call(retire, NODE_TIMEOUT).await {
+        Ok(node_frame::Body::KeyState(_)) => true,
+        Ok(_) => false,
+        Err(error) => {
+            log::warn!(node = link.index(), %error, "failed to send a key retirement");
+            false
+        }
+    }
+}
+
+impl KeyLifecycle {
+    /// Marks retired and exported keys as ended.
+    pub(in crate::engine::key_lifecycle) fn mark_ended_keys(&self) {
+        let mut names: BTreeSet<KeyIdBytes> = self.operations.retired_keys().into_keys().collect();
+        names.extend(self.operations.exported_keys());
+        for name in names {
+            if let Some(key) = self.keys.get(&name).filter(|key| !key.ended) {
+                let ended = Key { ended: true, ..Key::clone(&key) };
+                self.keys.insert(Arc::new(ended));
+            }
+        }
+    }
+
+    /// Sends a retirement to the key's members. The operation fails if a threshold of them lack it;
+    /// the key stays retired, and they get it when they return.
+    pub(super) async fn run_retirement(self: Arc<Self>, id: OperationId, matter: Retirement) {
+        self.mark_ended_keys();
+        let name = matter.key.key;
+        let statements = self.operations.inspect(&id, |status| status.statements.clone());
+        let sent = self.holders(&name).into_iter().map(|link| {
+            let statements = statements.clone().unwrap_or_default();
+            async move { send_retirement(&link, statements).await.then(|| link.index()) }
+        });
+        let acked = join_all(sent).await.into_iter().flatten().collect();
+        let (nodes, failure) = self.retirement_progress(&name, &acked);
+        let state = if failure.is_none() { "done" } else { "failed" };
+        self.update_key_status(&id, &name, |key| {
+            state.clone_into(&mut key.stage);
+            key.nodes = nodes;
+            key.ended_ms = clock::now_ms();
+        });
+        self.end_operation(&id, state, failure).await;
+    }
+
+    /// Returns the state of each member of a retired key, and a failure if those that have not
+    /// acknowledged the retirement can still sign.
+    fn retirement_progress(
+        &self,
+        name: &KeyIdBytes,
+        acked: &BTreeSet<u16>,
+    ) -> (Vec<v1::OrderNode>, Option<v1::Failure>) {
+        let key = self.keys.get(name);
+        let is_member = |index: &PartyIndex| {
+            let node = self.links.roster().node_id(*index);
+            key.as_ref().zip(node).is_none_or(|(key, node)| key.package.index_of(&node).is_some())
+        };
+        let nodes = self.links.members().filter(is_member).map(|index| v1::OrderNode {
+            node: u32::from(index.get()),
+            member: true,
+            connected: self.links.get(index.get()).is_some(),
+            acked: acked.contains(&index.get()),
+            ..Default::default()
+        });
+        let nodes: Vec<v1::OrderNode> = nodes.collect();
+        let lacking = nodes.iter().filter(|it| !it.acked).map(|it| it.node.to_string());
+        let lacking: Vec<String> = lacking.collect();
+        let threshold = key.map_or(self.cluster.threshold, |key| key.package.params().threshold());
+        let failure = (lacking.len() >= usize::from(threshold)).then(|| {
+            let message = format!(
+                "the key is retired at the coordinator and its other members, but nodes {} lack the retirement and {threshold} can sign",
+                lacking.join(", ")
+            );
+            let hint = "they get it when they return; then retire the key again to confirm that";
+            refuse(FailureCode::Unavailable, message, hint)
+        });
+        (nodes, failure)
+    }
+
+    /// Sends a key's retirement to a node that has missed it.
+    pub(super) async fn retire_at(&self, link: &Link, name: &KeyIdBytes) {
+        if let Some(statements) = self.operations.retired_keys().remove(name) {
+            send_retirement(link, statements).await;
+        }
+    }
+
+    /// Returns the connected members of a key.
+    fn holders(&self, name: &KeyIdBytes) -> Vec<Arc<Link>> {
+        let key = self.keys.get(name);
+        let nodes = key.map(|key| key.package.nodes().clone()).unwrap_or_default();
+        let links = nodes.values().filter_map(|node| self.links.by_node(node));
+        links.collect()
+    }
+
+    /// Collects the shares of the nodes whose operators consent. Waits for the others until the
+    /// operation expires or is cancelled.
+    pub(super) async fn run_export(
+        self: Arc<Self>,
+        id: OperationId,
+        matter: Exportation,
+        stop: CancellationToken,
+    ) {
+        let name = matter.key.key;
+        let needed = self.keys.get(&name).map_or(u16::MAX, |key| key.package.params().threshold());
+        loop {
+            let Some(status) = self.operations.status(&id) else {
+                return;
+            };
+            let mut exported = status.exported;
+            let reasons = self.collect_exports(&id, &name, &status.statements, &mut exported).await;
+            self.mark_ended_keys();
+            if exported.len() >= usize::from(needed) {
+                self.update_key_status(&id, &name, |key| {
+                    "done".clone_into(&mut key.stage);
+                    key.failure = None;
+                    key.ended_ms = clock::now_ms();
+                });
+                return self.end_operation(&id, "done", None).await;
+            }
+            let failure = refuse(
+                FailureCode::NotYet,
+                format!(
+                    "{} of {needed} nodes have given their share; {}",
+                    exported.len(),
+                    reasons.join("; ")
+                ),
+                "two operators of each node must consent, on that node's machine",
+            );
+            if status.expires_ms <= clock::now_ms() {
+                self.update_key_status(&id, &name, |key| {
+                    "failed".clone_into(&mut key.stage);
+                    key.failure = Some(failure.clone());
+                    key.ended_ms = clock::now_ms();
+                });
+                return self.end_operation(&id, "expired", Some(failure)).await;
+            }
+            self.update_key_status(&id, &name, |key| key.failure = Some(failure));
+            tokio::select! {
+                () = tokio::time::sleep(EXPORT_PAUSE) => {}
+                () = stop.cancelled() => return,
+                () = self.stopping.cancelled() => return,
+            }
+        }
+    }
+
+    /// Asks each member that has not exported yet, and stores new shares before acting on them.
+    /// Returns the reasons of the members that gave none.
+    async fn collect_exports(
+        &self,
+        id: &OperationId,
+        name: &KeyIdBytes,
+        statements: &[Bytes],
+        exported: &mut Vec<v1::Exported>,
+    ) -> Vec<String> {
+        let Some(key) = self.keys.get(name) else {
+            return vec!["key not found in the cluster".to_owned()];
+        };
+        let index = |link: &Link| {
+            let index = key.package.index_of(&link.node());
+            index.map_or(0, |index| u32::from(index.get()))
+        };
+        let links = self.holders(name).into_iter();
+        let asked = links.filter(|link| exported.iter().all(|one| one.index != index(link)));
+        let calls = asked.map(|link| {
+            let export = v1::Export { statements: statements.to_vec() };
+            async move {
+                let call = link.call(coordinator_frame::Body::Export(export), NODE_TIMEOUT);
+                let answer = call.await;
+                (link, answer)
+            }
+        });
+        let (mut reasons, mut gave) = (Vec::new(), false);
+        for (link, answer) in join_all(calls).await {
+            let number = link.index();
+            match answer {
+                Ok(node_frame::Body::Exported(part))
+                    if part.key_id.as_ref() == name && part.index == index(&link) =>
+                {
+                    log::error!(node = number, key = %key.row.name, "alert: a node has exported its share of a key");
+                    exported.push(part);
+                    gave = true;
+                }
+                Ok(_) => reasons.push(format!("node {number}: {}", CallError::WrongKind)),
+                Err(error) => reasons.push(format!("node {number}: {error}")),
+            }
+        }
+        if gave {
+            self.update_status(id, |status| status.exported.clone_from(exported));
+            if let Err(error) = self.store_operation(id).await {
+                log::error!(order = hex::encode(id), %error, "failed to store an exported share; will request it again");
+            }
+            let detail = serde_json::json!({
+                "what": "export",
+                "key": hex::encode(name),
+                "order": hex::encode(id),
+                "given": exported.len(),
+            });
+            let noted = self.store.note("alert", None, detail, clock::now_ms()).await;
+            if let Err(error) = noted {
+                log::error!(%error, "failed to store an alert");
+            }
+        }
+        reasons
+    }
+}

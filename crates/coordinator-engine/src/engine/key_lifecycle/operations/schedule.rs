@@ -1,0 +1,190 @@
+//! Scheduled refreshes, by the policy's interval or after an import. They need no approvers: the
+//! coordinator starts them when they are due, and every node checks them against its own policy and
+//! clock. An overdue refresh raises an alert.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, PoisonError},
+};
+
+use prost::bytes::Bytes;
+use quorate_coordinator_store::log;
+use quorate_core::id::NodeId;
+use quorate_policy::governance::{STANDING_ATTEMPTS, refresh_every};
+use quorate_proto::v1;
+
+use super::{OperationId, SCHEDULED, reshares::ReshareAuthority};
+use crate::{clock, engine::key_lifecycle::KeyLifecycle, keys::Key};
+
+/// Minimum grace period, in milliseconds. A refresh is overdue once it is late by this and by a
+/// tenth of its interval.
+const GRACE_MS: u64 = 30_000;
+/// Minimum delay after a failed scheduled refresh, in milliseconds.
+const PAUSE_MS: u64 = 60_000;
+
+/// The refresh schedule of one key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::engine::key_lifecycle) struct RefreshSchedule {
+    pub(in crate::engine::key_lifecycle) every_ms: u64,
+    pub(in crate::engine::key_lifecycle) due_ms: u64,
+    pub(in crate::engine::key_lifecycle) overdue: bool,
+}
+
+impl RefreshSchedule {
+    fn new(every_ms: u64, since_ms: u64, now_ms: u64) -> Self {
+        let due_ms = since_ms.saturating_add(every_ms);
+        let grace_ms = (every_ms / 10).max(GRACE_MS);
+        Self { every_ms, due_ms, overdue: now_ms > due_ms.saturating_add(grace_ms) }
+    }
+}
+
+impl KeyLifecycle {
+    /// Returns a key's refresh schedule: at once for an imported key, otherwise by the policy in
+    /// force. Returns `None` if the policy has no interval for the key.
+    pub(in crate::engine::key_lifecycle) fn refresh_schedule(
+        &self,
+        key: &Key,
+        now_ms: u64,
+    ) -> Option<RefreshSchedule> {
+        if key.row.imported && key.package.epoch().0 == 0 && !key.ended {
+            return Some(RefreshSchedule::new(0, key.since_ms, now_ms));
+        }
+        let policy = self.governance.policy_at(now_ms).ok()?;
+        let every = refresh_every(policy.document(), &key.id())?;
+        (!key.ended).then(|| RefreshSchedule::new(every.as_ms(), key.since_ms, now_ms))
+    }
+
+    /// Starts the refreshes that are due and possible, and raises an alert for overdue ones.
+    pub(super) async fn start_due_refreshes(self: &Arc<Self>) {
+        let now_ms = clock::now_ms();
+        let busy = self.operations.busy();
+        // The first due key of a committee creates new pair setups for all of that committee's
+        // keys.
+        let mut renewed: BTreeSet<Vec<NodeId>> = BTreeSet::new();
+        for key in self.keys.all() {
+            let Some(due) = self.refresh_schedule(&key, now_ms) else {
+                continue;
+            };
+            self.alert_if_overdue(&key, due).await;
+            let name = key.id();
+            let missing =
+                key.package.nodes().values().any(|node| self.links.by_node(node).is_none());
+            let next = self.next_attempt(&name, key.package.epoch().0.saturating_add(1));
+            if now_ms < due.due_ms
+                || busy.contains_key(&name)
+                || missing
+                || next > STANDING_ATTEMPTS
+                || self.failed_recently(&key, now_ms)
+            {
+                continue;
+            }
+            let committee: Vec<NodeId> = key.package.nodes().values().copied().collect();
+            let fresh_pairs = key.package.purpose().needs_pairs() && renewed.insert(committee);
+            self.start_refresh(&key, fresh_pairs, now_ms).await;
+        }
+    }
+
+    /// Returns whether a scheduled refresh of this sharing failed recently.
+    fn failed_recently(&self, key: &Key, now_ms: u64) -> bool {
+        let epoch = key.package.epoch().0.saturating_add(1);
+        let name = key.id();
+        self.operations.statuses().iter().any(|(_, status)| {
+            let about = |one: &v1::OrderKey| one.key_id.as_ref() == name && one.epoch == epoch;
+            status.kind == SCHEDULED
+                && status.keys.iter().any(about)
+                && status.updated_ms.saturating_add(PAUSE_MS) > now_ms
+        })
+    }
+
+    async fn alert_if_overdue(&self, key: &Key, due: RefreshSchedule) {
+        let name = key.id();
+        let is_news = {
+            let mut said = self.operations.overdue.lock().unwrap_or_else(PoisonError::into_inner);
+            if due.overdue {
+                said.insert(name)
+            } else {
+                said.remove(&name);
+                false
+            }
+        };
+        if !is_news {
+            return;
+        }
+        log::error!(key = %key.row.name, due_ms = due.due_ms, "alert: the refresh of a key is overdue");
+        let detail = serde_json::json!({
+            "what": "refresh overdue",
+            "key": hex::encode(name),
+            "name": key.row.name,
+            "due_ms": due.due_ms,
+        });
+        if let Err(error) = self.store.note("alert", None, detail, clock::now_ms()).await {
+            log::error!(%error, "failed to store an alert");
+        }
+    }
+
+    async fn start_refresh(self: &Arc<Self>, key: &Arc<Key>, fresh_pairs: bool, now_ms: u64) {
+        let mut id: OperationId = [0; 32];
+        if getrandom::fill(&mut id).is_err() {
+            return;
+        }
+        let name = key.id();
+        let reason = if key.row.imported && key.package.epoch().0 == 0 {
+            "which a dealer brought"
+        } else {
+            "as the policy's refresh_every says"
+        };
+        let queued = v1::OrderKey {
+            key_id: Bytes::copy_from_slice(&name),
+            name: key.row.name.clone(),
+            epoch: key.package.epoch().0.saturating_add(1),
+            stage: "queued".to_owned(),
+            ..Default::default()
+        };
+        let status = v1::OrderStatus {
+            request_id: Bytes::copy_from_slice(&id),
+            kind: SCHEDULED.to_owned(),
+            state: "running".to_owned(),
+            lines: vec![format!("refresh the shares of key {}, {reason}", key.row.name)],
+            keys: vec![queued],
+            total: 1,
+            created_ms: now_ms,
+            updated_ms: now_ms,
+            ..Default::default()
+        };
+        self.track_operation(id, None, status);
+        if let Err(error) = self.store_operation(&id).await {
+            log::error!(%error, "failed to store a scheduled refresh");
+            self.operations.table().remove(&id);
+            return;
+        }
+        log::info!(key = %key.row.name, "a refresh is due");
+        let Some((_, stop)) = self.operations.claim(&id) else {
+            return;
+        };
+        let lifecycle = Arc::clone(self);
+        self.tasks.spawn(async move {
+            let authority = ReshareAuthority::Scheduled { fresh_pairs };
+            lifecycle.run_key(&id, &name, &authority, fresh_pairs, &stop).await;
+            lifecycle.finish_operation(&id).await;
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refresh_is_due_after_its_interval_and_overdue_a_while_later() {
+        let day = 86_400_000;
+        let at = |now_ms| RefreshSchedule::new(day, 1_000, now_ms);
+        assert_eq!(at(0).due_ms, day + 1_000);
+        assert!(!at(day + 1_000).overdue);
+        assert!(!at(day + day / 10 + 1_000).overdue);
+        assert!(at(day + day / 10 + 1_001).overdue);
+        assert!(
+            !RefreshSchedule::new(10_000, 0, 40_000).overdue
+                && RefreshSchedule::new(10_000, 0, 40_001).overdue
+        );
+    }
+}

@@ -1,0 +1,69 @@
+//! Reads what a request can spend, and how much of each rolling limit is used.
+
+use std::sync::{Arc, mpsc};
+
+use quorate_coordinator_store::{
+    failure::from_store,
+    store::{Case, Decision, Judgement, Record, RequestId, bookings::EVERYBODY},
+};
+use quorate_policy::{
+    amount::Amount, internal::summary::decode_intent, ledger::window_start, meter::Meter,
+    transaction::Transaction,
+};
+use quorate_proto::{
+    convert::wallet_keys::PackageKeys,
+    v1::{self, Failure},
+};
+
+use super::Queries;
+use crate::clock;
+
+/// The use of one limit counter in its current window.
+#[derive(Debug)]
+pub struct Spending {
+    /// The start of the window, Unix milliseconds.
+    pub since_ms: u64,
+    pub used: Amount,
+    /// The start of each time bucket, and the amount reserved in it.
+    pub buckets: Vec<(u64, Amount)>,
+}
+
+fn spending(case: &Case<'_>, meter: &Meter) -> Spending {
+    let since_ms = window_start(case.now_ms, meter.window());
+    let booked = case.books.booked(meter, None, since_ms);
+    let used = if booked.complete_since.is_some_and(|complete| complete <= since_ms) {
+        booked.since(EVERYBODY, since_ms)
+    } else {
+        case.books.spent_by_payments(meter, None, since_ms)
+    };
+    let buckets = booked.steps.get(&EVERYBODY).into_iter().flatten();
+    let buckets = buckets.map(|(at_ms, part)| (*at_ms, part.floor())).collect();
+    Spending { since_ms, used: used.floor(), buckets }
+}
+
+impl Queries {
+    /// Decodes a stored request under the current policy.
+    pub(crate) fn transaction(&self, record: &Record) -> Option<Transaction> {
+        let (intake, policy) = self.requests.parse_stored(record).ok()?;
+        let keys = PackageKeys(&intake.key.package);
+        decode_intent(policy.document(), intake.signed.intent(), &keys).ok()
+    }
+
+    /// Returns the spending on each of these counters, in their order.
+    ///
+    /// # Errors
+    /// `UNAVAILABLE`.
+    pub(crate) async fn spending(&self, meters: Vec<Meter>) -> Result<Vec<Spending>, Failure> {
+        let (sender, receiver) = mpsc::channel();
+        let judge = Arc::new(move |case: &Case<'_>| {
+            let all = Vec::from_iter(meters.iter().map(|meter| spending(case, meter)));
+            // The caller may have gone away.
+            let _gone = sender.send(all);
+            Judgement { decision: Decision::Wait(Vec::new(), v1::Needs::default()), token: None }
+        });
+        // No request has this id, so the store excludes no reservation.
+        let nobody = RequestId::from_bytes([0; 32]);
+        self.store.weigh(nobody, judge, clock::now_ms()).await.map_err(from_store)?;
+        Ok(receiver.try_iter().last().unwrap_or_default())
+    }
+}

@@ -1,0 +1,116 @@
+//! Reads transfers and balances, and hands work to relayers and observers.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use quorate_coordinator_store::{
+    failure::from_store,
+    store::{
+        RequestId,
+        transfers::{PageBounds, TransferFilter, TransferPage, TransferStore},
+    },
+    transfer_machine::TransferRecord,
+};
+use quorate_proto::v1::{self, Failure};
+use tokio::time::Instant;
+
+use super::Queries;
+use crate::clock;
+
+/// Time after a poll for which its instance keeps the relayer's lease.
+const LEASE: Duration = Duration::from_secs(5);
+
+/// A poll of a relayer or observer.
+#[derive(Debug)]
+pub(crate) struct Poll {
+    /// The relayer and the instance that needs its lease.
+    pub(crate) lease: Option<(String, String)>,
+    pub(crate) wallets: BTreeSet<String>,
+    /// Whether it also gets transfers that have long been `unknown`. Observers can still end their
+    /// rounds.
+    pub(crate) is_observer: bool,
+    /// The change counter of the previous poll; zero for all open transfers.
+    pub(crate) since: u64,
+    /// The longest wait for a change.
+    pub(crate) wait: Duration,
+    pub(crate) bounds: PageBounds,
+}
+
+impl Queries {
+    /// Returns a transfer by its id or that of one of its retries.
+    pub(crate) async fn transfer(&self, id: RequestId) -> Result<TransferRecord, Failure> {
+        self.transfers.transfer(id).await.map_err(from_store)
+    }
+
+    /// Returns the transfer that has an idempotency key.
+    pub(crate) async fn transfer_by_key(
+        &self,
+        initiator: String,
+        key: String,
+    ) -> Result<TransferRecord, Failure> {
+        self.transfers.transfer_by_key(initiator, key).await.map_err(from_store)
+    }
+
+    /// Returns the transfers among these requests.
+    pub(crate) async fn transfers_among(
+        &self,
+        ids: Vec<RequestId>,
+    ) -> Result<Vec<TransferRecord>, Failure> {
+        self.transfers.transfers(ids).await.map_err(from_store)
+    }
+
+    /// Returns one page of transfers, newest first.
+    pub(crate) async fn list_transfers(
+        &self,
+        filter: TransferFilter,
+        bounds: PageBounds,
+    ) -> Result<TransferPage, Failure> {
+        self.transfers.list(filter, bounds, clock::now_ms()).await.map_err(from_store)
+    }
+
+    /// Returns the store of transfers, which also holds the reports of watchers.
+    pub(crate) const fn transfer_store(&self) -> &TransferStore {
+        &self.transfers
+    }
+
+    /// Returns the reported balances of one wallet, or of all.
+    pub(crate) async fn balances(
+        &self,
+        wallet: Option<String>,
+    ) -> Result<Vec<v1::Balance>, Failure> {
+        self.transfers.balances(wallet).await.map_err(from_store)
+    }
+
+    /// Returns one page of work, waiting for a change if there is none. Returns `None` while another
+    /// instance holds the lease.
+    pub(crate) async fn poll_transfers(&self, poll: Poll) -> Result<Option<TransferPage>, Failure> {
+        let Poll { lease, wallets, is_observer, mut since, wait, bounds } = poll;
+        let deadline = Instant::now().checked_add(wait).unwrap_or_else(Instant::now);
+        if let Some((relayer, instance)) = lease {
+            let now_ms = clock::now_ms();
+            let needed_ms = u64::try_from(wait.saturating_add(LEASE).as_millis()).unwrap_or(0);
+            let lease =
+                self.transfers.lease(relayer, instance, now_ms.saturating_add(needed_ms), now_ms);
+            if !lease.await.map_err(from_store)? {
+                self.stopping.run_until_cancelled(tokio::time::sleep(wait.min(LEASE))).await;
+                return Ok(None);
+            }
+        }
+        let mut changes = self.requests.watch_transfers();
+        loop {
+            let open_at_ms = if is_observer { 0 } else { clock::now_ms() };
+            let page = self.transfers.poll(wallets.clone(), since, bounds, open_at_ms);
+            let page = page.await.map_err(from_store)?;
+            let is_first = since > 0 && bounds.after.is_none();
+            if !is_first || !page.transfers.is_empty() || page.next.is_some() {
+                return Ok(Some(page));
+            }
+            since = page.as_of;
+            tokio::select! {
+                biased;
+                () = tokio::time::sleep_until(deadline) => return Ok(Some(page)),
+                () = self.stopping.cancelled() => return Ok(Some(page)),
+                _ = changes.changed() => {}
+            }
+        }
+    }
+}

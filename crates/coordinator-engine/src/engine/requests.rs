@@ -1,0 +1,418 @@
+//! Drives every live request from submission to its final state.
+//!
+//! Each transition is one durable store transaction. This module triggers them on an API call, a
+//! node's answer or a deadline. The table of live requests is never locked across an await, and at
+//! most one task signs a request.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, AtomicUsize, Ordering},
+    },
+    time::Instant,
+};
+
+use quorate_coordinator_store::{
+    failure::{from_store, unknown},
+    log,
+    state::State,
+    store::{Record, RequestId, Store, StoreError, transfers::TransferStore},
+    transfer_machine::{is_being_closed, is_ready, kind_of},
+};
+use quorate_policy::{cluster::ClusterFile, internal::transfers::PayloadKind};
+use quorate_proto::v1::{self, Failure};
+use tokio::sync::{Notify, watch};
+use tokio_util::sync::CancellationToken;
+
+use self::transfers::announce::{AnnouncementState, FIRST_REPEAT_MS};
+use super::{
+    deadlines::{Deadlines, Wake},
+    governance::Governance,
+    key_lifecycle::KeyLifecycle,
+    released::ReleasedRequests,
+    resources::Resources,
+};
+use crate::{
+    clock,
+    config::Config,
+    error::RunError,
+    links::{Link, Links, SummaryStreams},
+    signing::Signing,
+    tasks::Tasks,
+};
+
+mod announce;
+mod approve;
+mod decide;
+mod expiry;
+mod load;
+mod metrics;
+mod peers;
+mod quota_usage;
+mod refunds;
+mod release;
+mod risk_gate;
+mod sign;
+mod submit;
+mod summaries;
+mod transfers;
+
+/// A request that has not ended.
+struct LiveRequest {
+    record: Arc<Record>,
+    status: watch::Sender<v1::RequestStatus>,
+    is_transfer: bool,
+    /// Unused for other requests than transfers.
+    announcement: AnnouncementState,
+    /// Whether a task is signing it.
+    is_signing: bool,
+    /// The number of failed signing attempts.
+    tries: u32,
+    /// The arrival time of its submission; `None` after a restart.
+    arrived: Option<Instant>,
+    /// Time from arrival to the durable debit, in microseconds.
+    reserve_us: Option<u64>,
+}
+
+/// Owns the requests that have not ended.
+pub struct Requests {
+    cluster: Arc<ClusterFile>,
+    config: Arc<Config>,
+    store: Arc<dyn Store>,
+    transfers: TransferStore,
+    feed: transfers::TransferFeed,
+    node_calls: transfers::NodeCallSlots,
+    /// Set when a node connects, so that every outstanding closing is tried again.
+    has_new_node: AtomicBool,
+    links: Arc<Links>,
+    signing: Arc<Signing>,
+    deadlines: Arc<Deadlines>,
+    tasks: Tasks,
+    stopping: CancellationToken,
+    governance: Arc<Governance>,
+    key_lifecycle: Arc<KeyLifecycle>,
+    summary_streams: SummaryStreams,
+    gate: risk_gate::RiskGateClient,
+    summary_cache: summaries::SummaryCache,
+    live: Mutex<BTreeMap<RequestId, LiveRequest>>,
+    /// The number of transfers in `live`. It changes only under that lock.
+    live_transfers: AtomicUsize,
+    /// For each wallet, the earliest time at which all its transfers are evaluated again.
+    next_wallet_check: Mutex<BTreeMap<String, Instant>>,
+    load: load::SigningLoad,
+    released: Arc<ReleasedRequests>,
+    metrics: metrics::RequestMetrics,
+    /// Serialises refund passes.
+    refunding: tokio::sync::Mutex<()>,
+    /// Set at shutdown, to refuse new requests.
+    draining: AtomicBool,
+    /// Signalled when a signing task ends.
+    attempt_ended: Notify,
+}
+
+impl core::fmt::Debug for Requests {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("Requests").finish_non_exhaustive()
+    }
+}
+
+impl Requests {
+    /// Loads the live requests from the store.
+    ///
+    /// # Errors
+    /// [`RunError::Store`], or [`RunError::Tls`] if the risk gate's CA certificate is unreadable.
+    pub(super) async fn load(
+        resources: &Resources,
+        governance: Arc<Governance>,
+        key_lifecycle: Arc<KeyLifecycle>,
+    ) -> Result<Self, RunError> {
+        // Read first, so that the feed reports every change after the live requests were read.
+        let feed = transfers::TransferFeed::after(resources.transfers.change_counter().await?);
+        let live = resources.store.live().await?;
+        let requests = Self {
+            cluster: Arc::clone(&resources.cluster),
+            config: Arc::clone(&resources.config),
+            store: Arc::clone(&resources.store),
+            transfers: resources.transfers.clone(),
+            feed,
+            node_calls: transfers::NodeCallSlots::new(),
+            has_new_node: AtomicBool::new(false),
+            links: Arc::clone(&resources.links),
+            signing: Arc::clone(&resources.signing),
+            deadlines: Arc::clone(&resources.deadlines),
+            tasks: resources.tasks.clone(),
+            stopping: resources.stopping.clone(),
+            governance,
+            key_lifecycle,
+            summary_streams: SummaryStreams::new(
+                resources.tasks.clone(),
+                resources.stopping.clone(),
+            ),
+            gate: risk_gate::RiskGateClient::new(&resources.config)?,
+            summary_cache: summaries::SummaryCache::default(),
+            live: Mutex::default(),
+            live_transfers: AtomicUsize::new(0),
+            next_wallet_check: Mutex::default(),
+            load: load::SigningLoad::default(),
+            released: Arc::clone(&resources.released),
+            metrics: metrics::RequestMetrics::default(),
+            refunding: tokio::sync::Mutex::default(),
+            draining: AtomicBool::new(false),
+            attempt_ended: Notify::new(),
+        };
+        for record in live {
+            requests.admit(record, None);
+        }
+        Ok(requests)
+    }
+
+    /// Starts the deadline task and schedules every loaded request.
+    pub(super) fn start(self: &Arc<Self>) {
+        self.tasks.spawn(Arc::clone(self).watch_deadlines());
+        self.tasks.spawn(Arc::clone(self).follow_transfers());
+        let closing = Arc::clone(self).close_transfers();
+        self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(closing));
+        for id in self.live_ids() {
+            self.announce_again(id);
+            self.deadlines.add(clock::now_ms(), Wake::Request(id));
+        }
+        self.deadlines.add(clock::now_ms(), Wake::Quota);
+    }
+
+    /// Resumes the work that was waiting for a node.
+    pub(super) async fn on_node_connected(self: &Arc<Self>, link: &Arc<Link>) {
+        self.refresh_node_quota_usage(link, &self.limit_counters()).await;
+        for key in self.key_lifecycle.keys().all() {
+            self.signing.refill(&key, link);
+        }
+        self.has_new_node.store(true, Ordering::Relaxed);
+        let mut waiting = Vec::new();
+        for id in self.live_ids() {
+            let Some(record) = self.peek(id) else {
+                continue;
+            };
+            match record.state {
+                State::Announced => {
+                    self.announce_to(link, &record);
+                    let needs = record.status.needs.as_ref();
+                    // It needs no more approvals, so it may be waiting for this node's quota.
+                    if needs.is_some_and(|it| it.groups.is_empty()) && !is_ready(&record.status) {
+                        waiting.push(id);
+                    }
+                }
+                State::Reserved | State::Signing => self.start_signing(id, None),
+                _ => {}
+            }
+        }
+        for id in waiting {
+            self.reevaluate(id).await;
+        }
+        self.refund_outstanding().await;
+    }
+
+    /// Returns the gRPC service through which nodes provide signed transaction summaries.
+    #[must_use]
+    pub fn summary_streams(&self) -> SummaryStreams {
+        self.summary_streams.clone()
+    }
+
+    /// Returns whether the number of live requests has reached its limit.
+    pub(super) fn is_full(&self) -> bool {
+        self.live_counts().0 >= self.config.limits.live_requests
+    }
+
+    /// Returns the number of live requests other than transfers, and the number of transfers.
+    fn live_counts(&self) -> (usize, usize) {
+        let table = self.live();
+        let transfers = self.live_transfers.load(Ordering::Relaxed);
+        (table.len().saturating_sub(transfers), transfers)
+    }
+
+    /// Returns the bound on live requests for storing a new request.
+    ///
+    /// The store counts transfers and other requests together, in time linear in their number. So
+    /// with transfers it is asked to count only once the live table is full. Concurrent submissions
+    /// can then exceed the limit.
+    fn live_bound(&self, kind: Option<PayloadKind>) -> usize {
+        let (limits, (requests, transfers)) = (&self.config.limits, self.live_counts());
+        match kind {
+            Some(PayloadKind::Transfer) if transfers >= limits.open_transfers => {
+                limits.open_transfers
+            }
+            // Only attempts let transfers end.
+            Some(PayloadKind::Transfer | PayloadKind::Attempt) => usize::MAX,
+            _ if transfers == 0 || requests >= limits.live_requests => limits.live_requests,
+            _ => usize::MAX,
+        }
+    }
+
+    /// Returns whether new requests are refused because the coordinator is shutting down.
+    pub(super) fn is_draining(&self) -> bool {
+        self.draining.load(Ordering::Relaxed)
+    }
+
+    /// Refuses new requests and waits until no signature is in progress.
+    pub(super) async fn drain(&self) {
+        self.draining.store(true, Ordering::Relaxed);
+        loop {
+            let attempt_ended = self.attempt_ended.notified();
+            if !self.live().values().any(|live| live.is_signing) {
+                return;
+            }
+            attempt_ended.await;
+        }
+    }
+
+    fn live(&self) -> MutexGuard<'_, BTreeMap<RequestId, LiveRequest>> {
+        self.live.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn live_ids(&self) -> Vec<RequestId> {
+        self.live().keys().copied().collect()
+    }
+
+    /// Returns the current record of a live request.
+    fn peek(&self, id: RequestId) -> Option<Arc<Record>> {
+        self.live().get(&id).map(|live| Arc::clone(&live.record))
+    }
+
+    /// Adds a new request to the live table, unless it has already ended.
+    fn admit(&self, record: Record, arrived: Option<Instant>) -> Arc<Record> {
+        let kind = self.notify_feed(&record);
+        let record = Arc::new(record);
+        if record.state.is_final() {
+            self.metrics.end(&record, arrived);
+        } else {
+            let is_transfer = kind == Some(PayloadKind::Transfer);
+            let mut announcement = AnnouncementState::Due;
+            if is_transfer && arrived.is_none() {
+                announcement = AnnouncementState::Delegated;
+                let at_ms = clock::now_ms().saturating_add(FIRST_REPEAT_MS);
+                self.deadlines.add(at_ms, Wake::Announcement(record.id));
+            }
+            let live = LiveRequest {
+                is_transfer,
+                announcement,
+                record: Arc::clone(&record),
+                status: watch::Sender::new(record.status.clone()),
+                is_signing: false,
+                tries: 0,
+                arrived,
+                reserve_us: arrived.map(clock::micros_since),
+            };
+            self.live().entry(record.id).or_insert_with(|| {
+                self.live_transfers.fetch_add(is_transfer.into(), Ordering::Relaxed);
+                live
+            });
+        }
+        record
+    }
+
+    /// Updates a request and notifies its watchers. Removes it from the live table if it has ended.
+    ///
+    /// Two transactions on one request may return in either order; the later state is kept.
+    fn update(&self, record: Record) -> Arc<Record> {
+        self.notify_feed(&record);
+        let record = Arc::new(record);
+        let mut table = self.live();
+        if let Some(live) = table.get_mut(&record.id) {
+            let known = (live.record.state, live.record.approvals.len());
+            if (record.state, record.approvals.len()) < known {
+                return Arc::clone(&live.record);
+            }
+            live.record = Arc::clone(&record);
+            live.status.send_replace(record.status.clone());
+        }
+        if record.state.is_final()
+            && let Some(ended) = table.remove(&record.id)
+        {
+            self.live_transfers.fetch_sub(ended.is_transfer.into(), Ordering::Relaxed);
+            self.metrics.end(&record, ended.arrived);
+        }
+        record
+    }
+
+    /// Wakes the feed of transfers if a changed request is a transfer, attempt or retry, and
+    /// returns which.
+    fn notify_feed(&self, record: &Record) -> Option<PayloadKind> {
+        kind_of(record).inspect(|_| self.feed.notify())
+    }
+
+    /// Updates a request, or adds it if another coordinator accepted it.
+    fn update_or_admit(&self, record: Record) -> Arc<Record> {
+        let is_known = self.live().contains_key(&record.id);
+        if is_known { self.update(record) } else { self.admit(record, None) }
+    }
+
+    /// Reloads a request whose stored state has changed.
+    async fn refresh(&self, id: RequestId) {
+        match self.store.request(id).await {
+            Ok(record) => {
+                let record = self.update(record);
+                self.schedule(&record);
+            }
+            Err(error) => {
+                log::error!(request = %id, %error, "failed to read a live request");
+            }
+        }
+    }
+
+    /// Subscribes to a request's status. The channel closes when the request has ended.
+    ///
+    /// # Errors
+    /// `UNKNOWN`.
+    pub(crate) async fn watch(
+        &self,
+        id: RequestId,
+    ) -> Result<watch::Receiver<v1::RequestStatus>, Failure> {
+        if let Some(live) = self.live().get(&id) {
+            return Ok(live.status.subscribe());
+        }
+        let record = self.store.request(id).await.map_err(from_store)?;
+        let record = self.update_or_admit(record);
+        self.schedule(&record);
+        if let Some(live) = self.live().get(&id) {
+            return Ok(live.status.subscribe());
+        }
+        Ok(watch::Sender::new(record.status.clone()).subscribe())
+    }
+
+    /// Returns a request's status.
+    ///
+    /// # Errors
+    /// `UNKNOWN`.
+    pub(crate) async fn status(&self, id: RequestId) -> Result<v1::RequestStatus, Failure> {
+        if let Some(live) = self.live().get(&id) {
+            return Ok(live.status.borrow().clone());
+        }
+        Ok(self.store.request(id).await.map_err(from_store)?.status)
+    }
+
+    /// Returns a request, live or ended.
+    ///
+    /// # Errors
+    /// `UNKNOWN`.
+    pub(crate) async fn record(&self, id: RequestId) -> Result<Arc<Record>, Failure> {
+        if let Some(record) = self.peek(id) {
+            return Ok(record);
+        }
+        match self.store.request(id).await {
+            Ok(record) => Ok(Arc::new(record)),
+            Err(StoreError::NotFound) => Err(unknown()),
+            Err(error) => Err(from_store(error)),
+        }
+    }
+
+    /// Returns the requests that wait for approvals or a delay.
+    pub(crate) fn waiting(&self) -> Vec<Arc<Record>> {
+        let table = self.live();
+        let records = table.values().map(|live| &live.record);
+        let waits = |record: &&Arc<Record>| {
+            record.state == State::Announced
+                && !is_ready(&record.status)
+                && !is_being_closed(record)
+        };
+        records.filter(waits).cloned().collect()
+    }
+}

@@ -1,0 +1,230 @@
+//! Announces requests to the nodes, collects their acknowledgements, and withdraws requests.
+//!
+//! A node that gets an announcement binds the request's idempotency key and, for an attempt, its
+//! conflict keys. It answers with a signed first-seen acknowledgement (`Receipt` on the wire).
+//!
+//! # Invariants
+//!
+//! 1. **A request is signed only if a quorum of quota holders has bound its keys**, by signing or
+//!    by acknowledging it. Any two quorums intersect, so no key serves two conflicting requests. The
+//!    nodes enforce this; the coordinator only collects the acknowledgements that they will demand.
+//! 2. **An acknowledgement is stored only if the node that sent it signed it for this request.**
+//! 3. **A node's first stored acknowledgement stays**, and is in the store before it is in memory.
+//!    Announcing twice is therefore harmless.
+//!
+//! A transfer needs its majority before any attempt is made; see [`super::transfers::announce`].
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use prost::bytes::Bytes;
+use quorate_coordinator_store::{
+    log,
+    store::{Record, RequestId},
+    transfer_machine::kind_of,
+};
+use quorate_policy::{
+    evaluate::Approved,
+    internal::transfers::{PayloadKind, acknowledgement_quorum, obligations},
+};
+use quorate_proto::{
+    internal::cause::Cause,
+    link::Receipt,
+    v1::{self, coordinator_frame, node_frame},
+};
+
+use super::Requests;
+use crate::{
+    clock,
+    engine::deadlines::Wake,
+    keys::Key,
+    links::{CallError, Link},
+    tasks::join_all,
+};
+
+/// Timeout for a node to store an announcement.
+pub(super) const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Returns whether a node's acknowledgement of a request is stored.
+pub(super) fn has_acknowledged(link: &Link, record: &Record) -> bool {
+    record.receipts.contains_key(&link.index())
+}
+
+impl Requests {
+    /// Announces a request to every connected node. The others are told when they connect.
+    pub(super) fn announce(self: &Arc<Self>, record: &Arc<Record>) {
+        for link in self.links.all() {
+            self.announce_to(&link, record);
+        }
+    }
+
+    /// Announces a request to one node, unless that node has already acknowledged it.
+    pub(super) fn announce_to(self: &Arc<Self>, link: &Arc<Link>, record: &Arc<Record>) {
+        if kind_of(record) == Some(PayloadKind::Transfer) {
+            // A transfer is announced to all nodes at once, because their answers form one tally.
+            self.deadlines.add(0, Wake::Announcement(record.id));
+        } else if !has_acknowledged(link, record) {
+            let (requests, link, record) = (Arc::clone(self), Arc::clone(link), Arc::clone(record));
+            self.tasks.spawn(async move { requests.collect_acknowledgement(&link, &record).await });
+        }
+    }
+
+    /// Collects the acknowledgements that a request still needs to be signed (invariant 1), and
+    /// returns the request with them.
+    pub(super) async fn collect_acknowledgements(
+        &self,
+        record: &Arc<Record>,
+        key: &Key,
+        approved: &Approved,
+    ) -> Arc<Record> {
+        let Some(links) = self.nodes_to_ask(record, key, approved) else {
+            return Arc::clone(record);
+        };
+        join_all(links.iter().map(|link| self.collect_acknowledgement(link, record))).await;
+        self.peek(record.id).unwrap_or_else(|| Arc::clone(record))
+    }
+
+    /// Returns the connected nodes whose acknowledgement may be needed and is not stored. Returns
+    /// `None` if the quorum is already certain, or if no quota holders are known.
+    fn nodes_to_ask(
+        &self,
+        record: &Record,
+        key: &Key,
+        approved: &Approved,
+    ) -> Option<Vec<Arc<Link>>> {
+        let history = self.governance.quota_holders();
+        let holders = history.at(clock::now_ms())?;
+        // Only an attempt has obligations.
+        let obligations = obligations(approved);
+        let mut links = self.links.all();
+        links.retain(|link| !has_acknowledged(link, record));
+
+        // An attempt also needs a quorum of each earlier set of quota holders since its transfers
+        // were created. That may be why signing has failed before, so every node is then asked.
+        if obligations.is_some() && self.live().get(&record.id).is_some_and(|live| live.tries > 0) {
+            return Some(links);
+        }
+
+        let threshold = key.package.params().threshold().max(self.cluster.threshold);
+        let is_strict = obligations.is_some_and(|it| it.is_strict);
+        let quorum = acknowledgement_quorum(holders.len(), threshold, is_strict);
+        let acknowledged = record.receipts.keys().filter(|node| holders.contains(node)).count();
+        // The two counts cannot be added, because the signers may be the nodes that acknowledged.
+        if acknowledged >= quorum || self.fewest_holders_among_signers(key, holders) >= quorum {
+            return None;
+        }
+        links.retain(|link| holders.contains(&link.index()));
+        Some(links)
+    }
+
+    /// Returns the number of quota holders that every set of signers of this key includes.
+    fn fewest_holders_among_signers(&self, key: &Key, holders: &BTreeSet<u16>) -> usize {
+        let members = key.package.nodes().values();
+        let members = members.filter_map(|node| self.links.roster().index(node));
+        let non_holders = members.filter(|index| !holders.contains(&index.get())).count();
+        usize::from(key.package.params().threshold()).saturating_sub(non_holders)
+    }
+
+    /// Announces a request to a node, and stores its acknowledgement if it gives one.
+    async fn collect_acknowledgement(&self, link: &Link, record: &Record) {
+        if let Ok(acknowledgement) = self.request_acknowledgement(link, record).await {
+            self.store_acknowledgement(link, record.id, acknowledgement).await;
+        }
+    }
+
+    /// Announces a request to a node, and returns its verified acknowledgement.
+    ///
+    /// # Errors
+    /// The cause of the node's refusal; [`Cause::Unspecified`] for any other failure.
+    pub(super) async fn request_acknowledgement(
+        &self,
+        link: &Link,
+        record: &Record,
+    ) -> Result<Bytes, Cause> {
+        let (id, signed_intent) = (record.id, record.status.signed_intent.clone());
+        let announce = v1::Announce { signed_intent, ..v1::Announce::default() };
+        match link.call(coordinator_frame::Body::Announce(announce), ANNOUNCE_TIMEOUT).await {
+            Ok(node_frame::Body::Receipt(answer)) => {
+                self.verify_acknowledgement(link, id, answer).ok_or(Cause::Unspecified)
+            }
+            Ok(_) => {
+                log::warn!(node = link.index(), "unexpected response type to an announcement");
+                Err(Cause::Unspecified)
+            }
+            Err(CallError::Gone) => Err(Cause::Unspecified),
+            Err(error) => {
+                log::warn!(request = %id, node = link.index(), %error, "failed to announce the request");
+                match error {
+                    CallError::Refused(_, cause) => Err(cause),
+                    _ => Err(Cause::Unspecified),
+                }
+            }
+        }
+    }
+
+    /// Handles an unsolicited first-seen acknowledgement.
+    pub(in crate::engine) fn on_acknowledgement(
+        self: &Arc<Self>,
+        link: &Arc<Link>,
+        acknowledgement: v1::Receipt,
+    ) {
+        let Some((_, intent)) = Receipt::about(&acknowledgement.signed_receipt) else {
+            return;
+        };
+        let (requests, link) = (Arc::clone(self), Arc::clone(link));
+        let id = RequestId::from_bytes(intent);
+        if self.peek(id).is_some() {
+            self.tasks.spawn(async move {
+                if let Some(bytes) = requests.verify_acknowledgement(&link, id, acknowledgement) {
+                    requests.store_acknowledgement(&link, id, bytes).await;
+                }
+            });
+        }
+    }
+
+    /// Returns an acknowledgement if this node signed it for this request (invariant 2).
+    fn verify_acknowledgement(
+        &self,
+        link: &Link,
+        id: RequestId,
+        acknowledgement: v1::Receipt,
+    ) -> Option<Bytes> {
+        let bytes = acknowledgement.signed_receipt;
+        let cluster = self.cluster.cluster_id.as_str();
+        let member = self.links.roster().get(&link.node());
+        let verified =
+            member.and_then(|member| Receipt::decode_time(&bytes, cluster, &member.identity));
+        let is_valid = verified
+            .is_some_and(|it| it.intent == *id.as_bytes() && it.node_id == *link.node().as_bytes());
+        if !is_valid {
+            log::warn!(request = %id, node = link.index(), "dropped an invalid first-seen acknowledgement");
+        }
+        is_valid.then_some(bytes)
+    }
+
+    /// Stores a verified acknowledgement, then adds it to the live request (invariant 3).
+    pub(super) async fn store_acknowledgement(&self, link: &Link, id: RequestId, bytes: Bytes) {
+        if let Err(error) =
+            self.store.add_receipt(id, link.index(), bytes.clone(), clock::now_ms()).await
+        {
+            log::warn!(request = %id, node = link.index(), %error, "failed to store a first-seen acknowledgement");
+            return;
+        }
+        if let Some(live) = self.live().get_mut(&id) {
+            let mut record = Record::clone(&live.record);
+            record.receipts.entry(link.index()).or_insert(bytes);
+            live.record = Arc::new(record);
+        }
+    }
+
+    /// Tells the nodes that a request will not be signed.
+    pub(super) fn withdraw(&self, record: &Record, reason: &str) {
+        for link in self.links.all() {
+            let withdraw = v1::Withdraw {
+                intent_digest: record.status.request_id.clone(),
+                reason: reason.to_owned(),
+            };
+            // A node that misses this drops the request when it expires.
+            let _undelivered = link.tell(coordinator_frame::Body::Withdraw(withdraw));
+        }
+    }
+}

@@ -1,0 +1,264 @@
+//! Votes, late blockhashes and cancellations: the statements that approvers and initiators sign
+//! about a request.
+
+use std::sync::Arc;
+
+use prost::bytes::Bytes;
+use quorate_coordinator_store::{
+    failure::from_store,
+    log,
+    state::{Event, State},
+    store::{Move, NewApproval, Record, RequestId, StoreError},
+    transfer_machine::kind_of,
+};
+use quorate_policy::{
+    approval::{Approval, Decision, Mismatch},
+    evaluate::{Code, late_blockhash},
+    governance::Installed,
+    intent::SignedIntent,
+    internal::{SummaryVersion, passkeys::is_batched, transfers::PayloadKind},
+    statement::{SignedStatement, Statement},
+};
+use quorate_proto::v1::{self, Failure, FailureCode};
+
+use super::{Requests, summaries};
+use crate::{
+    clock,
+    engine::governance::{decode_statement, verify_statement},
+};
+
+/// Maximum clock skew of a statement's signer, in milliseconds; the same as for initiators.
+const SKEW_MS: u64 = quorate_policy::evaluate::MAX_SKEW_MS;
+/// The `decision` under which a blockhash is stored among a request's statements.
+const BLOCKHASH: &str = "blockhash";
+const REVIEW_AGAIN: &str = "fetch the request again, review it and sign again";
+const FOLLOW_TRANSFER: &str = "follow the transfer; do not refund it or pay again";
+const UPGRADE_CLIENT: &str = "only version 2 of the transaction summary describes this request; approve it with a current client";
+
+fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure {
+    Failure::new(code, message).hint(hint)
+}
+
+impl Requests {
+    /// Adds a vote or a late blockhash to a request.
+    ///
+    /// # Errors
+    /// `UNKNOWN` for an unknown request; `MALFORMED` if the bytes are not a vote on it;
+    /// `NOT_AUTHORISED` for an unauthorised credential or an invalid signature; `STALE` for a
+    /// different policy or summary; `CONFLICT` if the request is no longer waiting;
+    /// `SECURITY_ABORT` for an approval if a node signed a different transaction summary.
+    pub(crate) async fn approve(
+        self: &Arc<Self>,
+        id: RequestId,
+        bytes: Bytes,
+    ) -> Result<v1::RequestStatus, Failure> {
+        let statement = decode_statement(&bytes)?;
+        let record = self.record(id).await?;
+        let now_ms = clock::now_ms();
+        let policy = self.governance.policy_at(now_ms)?;
+        let (decision, approved) = match statement.statement() {
+            Statement::Approval(vote) => {
+                let approved = self.check_vote(&policy, &record, &statement, vote, now_ms)?;
+                (vote.decision.as_str(), approved)
+            }
+            Statement::LateBlockhash(_) => {
+                self.check_blockhash(&policy, &record, &statement, now_ms)?;
+                (BLOCKHASH, None)
+            }
+            _ => {
+                return Err(refuse(
+                    FailureCode::Malformed,
+                    "the statement is neither a vote nor a blockhash",
+                    "sign an approval",
+                ));
+            }
+        };
+        if record.approvals.contains(&bytes) {
+            return Ok(record.status.clone());
+        }
+        if record.state != State::Announced {
+            return Err(from_store(StoreError::WrongState { found: record.state }));
+        }
+        if is_batched(&statement) {
+            self.governance.check_batch_support()?;
+        }
+        if let Some(version) = approved {
+            summaries::check_agreement(&self.summaries(id, version).await?)?;
+        }
+        let approval = NewApproval {
+            info: v1::ApprovalInfo {
+                person: statement.person().to_owned(),
+                decision: decision.to_owned(),
+                credential: statement.credential().to_owned(),
+                issued_ms: statement.statement().common().issued_ms,
+            },
+            statement: bytes,
+        };
+        self.governance.record_sign_counts(core::slice::from_ref(&statement)).await?;
+        let (intake, evaluator) = self.evaluator_for_waiting(&record)?;
+        let reach = self.reach(&intake.key);
+        let decided = self
+            .store
+            .decide(id, Some(approval), evaluator, reach, clock::now_ms())
+            .await
+            .map_err(from_store)?;
+        log::info!(request = %id, person = statement.person(), decision, "statement accepted");
+        self.status_after_closing(&self.apply_decision(decided, None)).await
+    }
+
+    /// Returns the version of the summary that an approval covers; `None` for a rejection.
+    fn check_vote(
+        &self,
+        policy: &Installed,
+        record: &Record,
+        statement: &SignedStatement,
+        vote: &Approval,
+        now_ms: u64,
+    ) -> Result<Option<SummaryVersion>, Failure> {
+        let intent = SignedIntent::decode(&record.status.signed_intent)
+            .map_err(|_| from_store(StoreError::Damaged("a stored intent does not decode")))?;
+        let (intent, hash) = (intent.intent(), policy.hash().as_bytes());
+        let stale = |mismatch: Mismatch, hint: &str| {
+            let message =
+                format!("the vote does not match this request: {} differs", mismatch.field);
+            refuse(FailureCode::Stale, message, hint)
+        };
+        // A rejection counts whatever lines its signer saw.
+        vote.check(intent, hash, &vote.lines).map_err(|mismatch| stale(mismatch, REVIEW_AGAIN))?;
+        let approved = match vote.decision {
+            Decision::Reject => None,
+            Decision::Approve => {
+                let summaries = self.parse_stored(record)?.0.summaries(policy)?;
+                let hint = if summaries.v1.is_some() { REVIEW_AGAIN } else { UPGRADE_CLIENT };
+                Some(
+                    summaries
+                        .check(vote, intent, hash)
+                        .map_err(|mismatch| stale(mismatch, hint))?,
+                )
+            }
+        };
+        verify_statement(policy, statement)?;
+        vote.common
+            .check_time(now_ms, SKEW_MS)
+            .map_err(|error| refuse(FailureCode::Stale, error.to_string(), "sign again"))?;
+        Ok(approved)
+    }
+
+    /// Checks that a blockhash is signed by the initiator, is the request's first, and is not
+    /// early. A request accepts only one.
+    fn check_blockhash(
+        &self,
+        policy: &Installed,
+        record: &Record,
+        statement: &SignedStatement,
+        now_ms: u64,
+    ) -> Result<(), Failure> {
+        let intent = SignedIntent::decode(&record.status.signed_intent)
+            .map_err(|_| from_store(StoreError::Damaged("a stored intent does not decode")))?;
+        let Some(late) = late_blockhash(policy.document(), &intent, statement) else {
+            return Err(refuse(
+                FailureCode::NotAuthorised,
+                "the blockhash is for another request, or not signed by the initiator of this one",
+                "sign it as the request's initiator",
+            ));
+        };
+        late.common
+            .check_time(now_ms, SKEW_MS)
+            .map_err(|error| refuse(FailureCode::Stale, error.to_string(), "sign again"))?;
+        let mut known = record.status.approvals.iter();
+        if known.any(|info| info.decision == BLOCKHASH) {
+            let statement = Bytes::from(statement.encode());
+            return if record.approvals.contains(&statement) {
+                Ok(())
+            } else {
+                Err(refuse(
+                    FailureCode::Conflict,
+                    "the request already has a blockhash and accepts no other",
+                    "wait for this request; it may be signed with the first blockhash",
+                ))
+            };
+        }
+        let wanted = Code::BlockhashMissing.as_str();
+        if record.state == State::Announced
+            && !record.status.reasons.iter().any(|reason| reason.code == wanted)
+        {
+            return Err(refuse(
+                FailureCode::NotYet,
+                "the request is not waiting for a blockhash",
+                "watch the request until it reports blockhash_missing; a blockhash sent earlier would expire",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Cancels a request on behalf of its initiator.
+    ///
+    /// # Errors
+    /// `UNKNOWN`; `MALFORMED` if the bytes are not a cancellation of it; `NOT_AUTHORISED` for
+    /// anyone but its initiator; `CONFLICT` once a node may have released a signature share. A
+    /// transfer stops in any case, but callers take success for "unpaid", so the answer is
+    /// `CONFLICT` unless the nodes have closed it.
+    pub(crate) async fn cancel(
+        &self,
+        id: RequestId,
+        bytes: Bytes,
+    ) -> Result<v1::RequestStatus, Failure> {
+        let statement = decode_statement(&bytes)?;
+        let record = self.record(id).await?;
+        let Statement::Cancel(cancel) = statement.statement() else {
+            return Err(refuse(
+                FailureCode::Malformed,
+                "the statement is not a cancellation",
+                "sign a cancellation",
+            ));
+        };
+        if cancel.request != *id.as_bytes()
+            || cancel.common.cluster != self.cluster.cluster_id.as_str()
+        {
+            return Err(refuse(
+                FailureCode::Malformed,
+                "the cancellation is for another request",
+                "check the id",
+            ));
+        }
+        if statement.person() != record.initiator {
+            let message = "only the initiator may cancel";
+            return Err(refuse(
+                FailureCode::NotAuthorised,
+                message,
+                "approvers can reject the request instead",
+            ));
+        }
+        let now_ms = clock::now_ms();
+        verify_statement(&*self.governance.policy_at(now_ms)?, &statement)?;
+        cancel
+            .common
+            .check_time(now_ms, SKEW_MS)
+            .map_err(|error| refuse(FailureCode::Stale, error.to_string(), "sign again"))?;
+        if record.state == State::Cancelled {
+            return Ok(record.status.clone());
+        }
+        let moved = self.store.advance(id, Move::plain(Event::Cancel, now_ms)).await;
+        let moved = moved.map_err(|error| match error {
+            StoreError::WrongState { found: State::Signing } if kind_of(&record).is_some() => {
+                refuse(
+                    FailureCode::Conflict,
+                    "an attempt that relies on this retry may be signed, so it cannot be cancelled",
+                    FOLLOW_TRANSFER,
+                )
+            }
+            error => from_store(error),
+        })?;
+        let record = self.update(moved);
+        log::info!(request = %id, "request cancelled");
+        self.withdraw(&record, "cancelled");
+        let status = self.status_after_closing(&record).await?;
+        if kind_of(&record) == Some(PayloadKind::Transfer)
+            && !self.transfers.transfer(id).await.map_err(from_store)?.is_closed()
+        {
+            let message = "the transfer has stopped, but an earlier attempt is or may be signed";
+            return Err(refuse(FailureCode::Conflict, message, FOLLOW_TRANSFER));
+        }
+        Ok(status)
+    }
+}

@@ -1,0 +1,152 @@
+//! Evaluates requests against the policy and acts on the stored decision.
+
+use std::{sync::Arc, time::Instant};
+
+use quorate_coordinator_store::{
+    log,
+    state::State,
+    store::{Decided, Judge, Reach, Record, RequestId, StoreError, bookings::Plan},
+    transfer_machine::{is_being_closed, kind_of},
+};
+use quorate_policy::internal::deposit::wallet_id;
+use quorate_policy::{evaluate::Approved, governance::Installed};
+use quorate_proto::v1::Failure;
+
+use super::{
+    Requests,
+    transfers::{announce::needs_first_seen_times, hold_back},
+};
+use crate::{
+    clock,
+    division::Nodes,
+    engine::deadlines::Wake,
+    intake::{self, Intake, Stage},
+    keys::Key,
+};
+
+/// The inputs for signing an approved request.
+pub(super) struct SigningPlan {
+    /// The verdict that allows it.
+    pub(super) approved: Box<Approved>,
+    /// The division of the request among the quota holders.
+    pub(super) plan: Plan,
+    /// The decoded request, if the verdict is that of its submission.
+    pub(super) intake: Option<Intake>,
+}
+
+impl Requests {
+    /// Returns how far an approved request may advance now: to signing only if a quorum is
+    /// connected.
+    pub(super) fn reach(&self, key: &Key) -> Reach {
+        if self.signing.has_quorum(key) { Reach::Sign } else { Reach::Reserve }
+    }
+
+    /// Applies a stored decision: updates the live table, then schedules, signs or withdraws the
+    /// request. For a submission, `submitted` has its time of arrival and the decoded request.
+    pub(super) fn apply_decision(
+        self: &Arc<Self>,
+        decided: Decided,
+        submitted: Option<(Instant, Intake)>,
+    ) -> Arc<Record> {
+        let (arrived, intake) = submitted.unzip();
+        let Decided { record, changed, token, plan } = decided;
+        // A new policy can add approvals or a delay to a transfer.
+        let must_announce =
+            arrived.is_none() && record.receipts.is_empty() && needs_first_seen_times(&record);
+        let signing_plan = token.zip(plan);
+        let signing_plan =
+            signing_plan.map(|(approved, plan)| SigningPlan { approved, plan, intake });
+        let record = match (changed, arrived) {
+            (true, Some(_)) => self.admit(record, arrived),
+            (true, None) => self.update_or_admit(record),
+            (false, _) => Arc::new(record),
+        };
+        if changed {
+            self.schedule(&record);
+            match record.state {
+                State::Reserved | State::Signing => self.start_signing(record.id, signing_plan),
+                State::Denied => self.withdraw(&record, "denied"),
+                // The request of a denied transfer is released if an attempt is signed.
+                state if state == State::Released || is_being_closed(&record) => {
+                    self.withdraw(&record, "denied");
+                }
+                State::Announced if must_announce => self.announce(&record),
+                _ => {}
+            }
+        }
+        self.consult_gate(&record);
+        record
+    }
+
+    /// Evaluates an announced request again under the current conditions.
+    pub(super) async fn reevaluate(self: &Arc<Self>, id: RequestId) {
+        let Some(record) = self.peek(id) else { return };
+        let (evaluator, reach) = match self.evaluator_for_waiting(&record) {
+            Ok((intake, evaluator)) => (evaluator, self.reach(&intake.key)),
+            Err(failure) if kind_of(&record).is_some() => (hold_back(failure), Reach::Reserve),
+            // Its initiator or wallet is no longer in the policy, so it can only expire.
+            Err(_) => return self.schedule(&record),
+        };
+        match self.store.decide(id, None, evaluator, reach, clock::now_ms()).await {
+            Ok(decided) => {
+                if !decided.changed {
+                    // Another coordinator may have stored this decision, which has no event.
+                    if decided.record.status != record.status {
+                        self.update(decided.record.clone());
+                    }
+                    self.schedule(&decided.record);
+                }
+                self.apply_decision(decided, None);
+            }
+            Err(StoreError::WrongState { .. } | StoreError::NotFound) => self.refresh(id).await,
+            Err(error) => {
+                log::error!(request = %id, %error, "failed to evaluate a request");
+                self.deadlines.add(clock::now_ms().saturating_add(1_000), Wake::Request(id));
+            }
+        }
+    }
+
+    /// Returns the state of the nodes, as input for evaluating a request.
+    pub(in crate::engine) fn nodes(&self, intake: &Intake) -> Nodes {
+        let wallet = wallet_id(&intake.signed.intent().wallet);
+        let holders = self.governance.quota_holders();
+        self.signing.nodes(&intake.key, wallet, holders, self.cluster.threshold)
+    }
+
+    pub(super) fn evaluator(
+        &self,
+        policy: &Arc<Installed>,
+        intake: &Intake,
+        stage: Stage,
+        nodes: Nodes,
+    ) -> Judge {
+        let freeze = self.governance.freeze_description();
+        intake::judge(Arc::clone(policy), freeze, intake, stage, nodes)
+    }
+
+    /// Parses a stored request again under the current policy.
+    pub(in crate::engine) fn parse_stored(
+        &self,
+        record: &Record,
+    ) -> Result<(Intake, Arc<Installed>), Failure> {
+        let policy = self.governance.policy_at(clock::now_ms())?;
+        let bytes = record.status.signed_intent.clone();
+        let intake = intake::read(
+            self.cluster.cluster_id.as_str(),
+            &policy,
+            self.key_lifecycle.keys(),
+            bytes,
+        )?;
+        Ok((intake, policy))
+    }
+
+    /// Builds the evaluator for a waiting request.
+    pub(super) fn evaluator_for_waiting(
+        &self,
+        record: &Record,
+    ) -> Result<(Intake, Judge), Failure> {
+        let (intake, policy) = self.parse_stored(record)?;
+        let evaluator = self.evaluator(&policy, &intake, Stage::Waiting, self.nodes(&intake));
+        Ok((intake, evaluator))
+    }
+}

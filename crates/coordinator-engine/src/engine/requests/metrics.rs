@@ -1,0 +1,133 @@
+//! Request and signing metrics.
+
+use std::{collections::BTreeMap, time::Instant};
+
+use quorate_coordinator_store::{state::State, store::Record};
+use quorate_core::id::Purpose;
+use quorate_service::metrics::{Figure, Milliseconds, Scrape, Tally, Timings};
+
+use super::Requests;
+use crate::{clock, engine::key_lifecycle::SCHEMES, signing::Outcome};
+
+const ENDED: Figure =
+    Figure::counter("requests_ended", "Requests that this process accepted, by final state");
+const LIVE: Figure = Figure::gauge("requests_live", "Requests that have not ended");
+const LIVE_LIMIT: Figure = Figure::gauge(
+    "requests_live_limit",
+    "Maximum number of live requests; further ones are refused",
+);
+const STUCK: Figure = Figure::gauge(
+    "signature_wait_seconds",
+    "Waiting time of the oldest approved request that has no signature yet",
+);
+const WAIT: Figure = Figure::histogram(
+    "time_to_signature_seconds",
+    "From submission to release, approvals and delays included",
+);
+const SIGNING: Figure = Figure::histogram(
+    "signing_duration_seconds",
+    "Time from asking the nodes to having all signatures of a request",
+);
+const SIGNERS: Figure =
+    Figure::counter("signer_turns", "Signing requests sent to a node, by result");
+/// The results of asking a node to sign. `unused` means that it was late or another signer failed.
+const SIGNER_RESULTS: [&str; 5] = ["signed", "no_room", "refused", "alarm", "unused"];
+
+/// Counters and histograms updated as requests progress.
+#[derive(Debug)]
+pub(super) struct RequestMetrics {
+    ended: Tally<State>,
+    waits: Timings,
+    signing: [(Purpose, Timings); 3],
+    signer_results: Tally<(u16, &'static str)>,
+}
+
+impl Default for RequestMetrics {
+    fn default() -> Self {
+        Self {
+            ended: Tally::default(),
+            waits: Timings::of_waits(),
+            signing: SCHEMES.map(|scheme| (scheme, Timings::default())),
+            signer_results: Tally::default(),
+        }
+    }
+}
+
+impl RequestMetrics {
+    /// Counts an ended request. Only the coordinator where it `arrived` does, so that coordinators
+    /// sharing a store count it once.
+    pub(super) fn end(&self, record: &Record, arrived: Option<Instant>) {
+        let Some(arrived) = arrived else { return };
+        self.ended.count(record.state);
+        // A transfer's request has no signature of its own.
+        if record.state == State::Released && !record.status.signatures.is_empty() {
+            self.waits.note(arrived.elapsed());
+        }
+    }
+
+    /// Counts a signing run.
+    pub(super) fn run(&self, scheme: Purpose, begun: Instant, outcome: &Outcome) {
+        let (found, signed) = (&outcome.found, outcome.result.as_ref().ok());
+        let timings = self.signing.iter().find(|(of, _)| *of == scheme);
+        if let (Some(_), Some((_, timings))) = (signed, timings) {
+            timings.note(begun.elapsed());
+        }
+        for node in found.asked.union(&found.refused) {
+            let turn = if signed.is_some_and(|it| it.signers.contains(&u32::from(*node))) {
+                "signed"
+            } else if found.alarms.contains(node) {
+                "alarm"
+            } else if found.full.contains(node) {
+                "no_room"
+            } else if found.refused.contains(node) {
+                "refused"
+            } else {
+                "unused"
+            };
+            self.signer_results.count((*node, turn));
+        }
+    }
+}
+
+impl Requests {
+    pub(in crate::engine) fn report_requests(&self, scrape: &mut Scrape) {
+        let (mut live, mut first_ms) = (BTreeMap::<State, u64>::new(), u64::MAX);
+        for request in self.live().values().filter(|request| !request.is_transfer) {
+            let record = &request.record;
+            let count = live.entry(record.state).or_default();
+            *count = count.saturating_add(1);
+            if matches!(record.state, State::Reserved | State::Signing) {
+                first_ms = first_ms.min(record.status.updated_ms);
+            }
+        }
+        for state in State::ALL {
+            let labels = [("state", state.as_str())];
+            if state.is_final() {
+                scrape.put(&ENDED, &labels, self.metrics.ended.of(&state));
+            } else {
+                let count = live.get(&state).copied().unwrap_or_default();
+                scrape.put(&LIVE, &labels, count);
+            }
+        }
+        scrape.put(&LIVE_LIMIT, &[], self.config.limits.live_requests);
+        let waited_ms = clock::now_ms().saturating_sub(first_ms);
+        scrape.put(&STUCK, &[], Milliseconds(waited_ms));
+        self.metrics.waits.report(scrape, &WAIT, &[]);
+        for (scheme, timings) in &self.metrics.signing {
+            timings.report(scrape, &SIGNING, &[("scheme", scheme.as_str())]);
+        }
+    }
+
+    /// Reports how often a node was asked to sign, by result.
+    pub(in crate::engine) fn report_signer_results(&self, scrape: &mut Scrape, node: u16) {
+        let number = node.to_string();
+        for turn in SIGNER_RESULTS {
+            let labels = [("node", number.as_str()), ("result", turn)];
+            scrape.put(&SIGNERS, &labels, self.metrics.signer_results.of(&(node, turn)));
+        }
+    }
+
+    pub(in crate::engine) fn report_risk_gate(&self, scrape: &mut Scrape) {
+        self.gate.report(scrape);
+    }
+}

@@ -1,0 +1,107 @@
+//! Queries the nodes' quota reservations. A node's report replaces the coordinator's estimate.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use quorate_coordinator_store::{log, store::bookings::Told};
+use quorate_policy::{
+    meter::{Meter, standing},
+    part::Part,
+};
+use quorate_proto::v1::{self, FailureCode, coordinator_frame, node_frame};
+
+use super::Requests;
+use crate::{
+    links::{CallError, Link},
+    signing::counter_to_wire,
+    tasks::join_all,
+};
+
+/// Maximum limit counters per query, to keep the answer below its size limit.
+const MAX_COUNTERS: usize = 64;
+/// Maximum sums per limit counter: one for each time step, and one more at either end.
+const MAX_SUMS: usize = 64;
+/// The latest window start that the database can store.
+const LATEST_MS: u64 = u64::MAX >> 1;
+
+/// Parses a node's report. Returns `None` unless it matches the queried counters one to one.
+fn read(counters: &[Meter], booked: &v1::Booked) -> Option<Vec<Told>> {
+    if booked.meters.len() != counters.len() {
+        return None;
+    }
+    let one = |(counter, reported): (&Meter, &v1::MeterBooked)| -> Option<Told> {
+        let sums = reported.sums.iter().map(|sum| {
+            let share = <[u8; 32]>::try_from(sum.part.as_ref()).ok()?;
+            Some((sum.at_ms, Part::from_be_bytes(share)))
+        });
+        let sums: Vec<_> = sums.collect::<Option<_>>()?;
+        (sums.len() <= MAX_SUMS).then(|| (counter.clone(), sums))
+    };
+    counters.iter().zip(&booked.meters).map(one).collect()
+}
+
+impl Requests {
+    /// Returns the limit counters of the policy in force, except per-destination ones.
+    pub(super) fn limit_counters(&self) -> Vec<Meter> {
+        let Ok(policy) = self.governance.policy() else {
+            return Vec::new();
+        };
+        standing(policy.document()).into_keys().collect()
+    }
+
+    /// Queries every connected node. Returns those that gave no report.
+    pub(super) async fn refresh_quota_usage(&self, counters: &[Meter]) -> BTreeSet<u16> {
+        let links = self.links.all();
+        let asked = links.iter().map(|link| async {
+            (link.index(), self.refresh_node_quota_usage(link, counters).await)
+        });
+        let answers: BTreeMap<u16, bool> = join_all(asked).await.into_iter().collect();
+        let silent = answers.into_iter().filter(|(_, has_reported)| !has_reported);
+        silent.map(|(node, _)| node).collect()
+    }
+
+    /// Queries and stores a node's reservations. Returns false if it gave no report.
+    pub(super) async fn refresh_node_quota_usage(
+        &self,
+        link: &Arc<Link>,
+        counters: &[Meter],
+    ) -> bool {
+        for counters in counters.chunks(MAX_COUNTERS) {
+            let query = v1::RoomQuery { meters: counters.iter().map(counter_to_wire).collect() };
+            let body = coordinator_frame::Body::RoomQuery(query);
+            let usage = match link.call(body, self.config.signing.answer_timeout).await {
+                Ok(node_frame::Body::Booked(booked)) => {
+                    read(counters, &booked).map(|usage| (usage, booked.since_ms))
+                }
+                Ok(_) => None,
+                Err(error) => {
+                    // Older builds cannot parse this query.
+                    if matches!(&error, CallError::Refused(failure, _) if failure.code() == FailureCode::Malformed)
+                    {
+                        link.mark_without_quota_reports();
+                    }
+                    log::info!(node = link.index(), %error, "failed to query the node's quota reservations");
+                    return false;
+                }
+            };
+            let Some((usage, since_ms)) = usage else {
+                log::warn!(
+                    node = link.index(),
+                    "dropped a quota report that does not match the query"
+                );
+                return false;
+            };
+            if since_ms > LATEST_MS {
+                // The node has no policy yet, and therefore no limits.
+                return false;
+            }
+            if let Err(error) = self.store.learn(link.index(), usage, since_ms).await {
+                log::warn!(node = link.index(), %error, "failed to store the node's quota reservations");
+                return false;
+            }
+        }
+        true
+    }
+}

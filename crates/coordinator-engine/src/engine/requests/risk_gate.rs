@@ -1,0 +1,236 @@
+//! Queries the risk gate about requests that wait for it.
+//!
+//! Only a signed answer is stored, among the request's approvals. A timeout needs no record: the
+//! policy measures it from the time the request was first seen, so a restart or another coordinator
+//! reaches the same verdict.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use quorate_coordinator_store::{
+    log,
+    state::State,
+    store::{NewApproval, Record, RequestId, StoreError},
+};
+use quorate_policy::{
+    document::Gate,
+    evaluate::Code,
+    gate::{Answer, Said, question},
+    internal::summary::decode_intent,
+    statement::MACHINE_CREDENTIAL,
+};
+use quorate_proto::{convert::wallet_keys::PackageKeys, v1};
+use quorate_service::{
+    metrics::{Figure, Scrape, Tally},
+    outbound::Caller,
+};
+use serde::Deserialize;
+use tokio::sync::Semaphore;
+
+use super::Requests;
+use crate::{clock, config::Config, engine::deadlines::Wake, error::RunError};
+
+/// Maximum concurrent queries. Others wait for a slot within their own timeout.
+const MAX_CONCURRENT: usize = 64;
+/// Delay before retrying to store an answer.
+const STORE_RETRY: Duration = Duration::from_millis(200);
+const ANSWERS: Figure = Figure::counter("gate_answers", "Queries to the risk gate, by its answer");
+
+/// The risk gate's client, and the requests already sent to it.
+#[derive(Debug)]
+pub(super) struct RiskGateClient {
+    caller: Option<Caller>,
+    slots: Semaphore,
+    /// Each request with its gate deadline, in Unix milliseconds.
+    asked: Mutex<BTreeSet<(u64, RequestId)>>,
+    /// `None` counts queries without an answer.
+    answers: Tally<Option<Answer>>,
+}
+
+/// The body of the gate's answer. Unknown fields are ignored.
+#[derive(Deserialize)]
+struct Body {
+    answer: String,
+    signature: String,
+    reason: Option<String>,
+}
+
+impl RiskGateClient {
+    /// Creates the client.
+    ///
+    /// # Errors
+    /// [`RunError::Tls`] if the CA certificate of the gate cannot be read.
+    pub(super) fn new(config: &Config) -> Result<Self, RunError> {
+        // The policy's timeout ends a call before this one does.
+        let timeout = Duration::from_millis(Gate::MAX_TIMEOUT.as_ms());
+        let caller = config.gate.clone().map(|to| Caller::new(to, timeout));
+        let caller = caller.transpose();
+        Ok(Self {
+            caller: caller.map_err(|error| RunError::Tls(format!("gate: {error}")))?,
+            slots: Semaphore::new(MAX_CONCURRENT),
+            asked: Mutex::default(),
+            answers: Tally::default(),
+        })
+    }
+
+    pub(super) fn report(&self, scrape: &mut Scrape) {
+        for answer in [Some(Answer::Go), Some(Answer::Ask), Some(Answer::Refuse), None] {
+            let word = answer.map_or("none", Answer::as_str);
+            scrape.put(&ANSWERS, &[("answer", word)], self.answers.of(&answer));
+        }
+    }
+
+    /// Registers a query. Returns whether it is the request's first and the deadline has not
+    /// passed.
+    fn begin(&self, id: RequestId, until_ms: u64, now_ms: u64) -> bool {
+        let mut asked = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
+        while asked.first().is_some_and(|(end_ms, _)| *end_ms <= now_ms) {
+            asked.pop_first();
+        }
+        now_ms < until_ms && asked.insert((until_ms, id))
+    }
+
+    /// Queries the gate. Returns its verified answer, or the reason why there is none.
+    async fn ask(&self, gate: &Gate, question: &str) -> Result<Said, String> {
+        let caller = self.caller.as_ref();
+        let caller = caller.ok_or("this coordinator's configuration has no [gate]")?;
+        let _place = self.slots.acquire().await;
+        let answer = caller.post(&[], question.into()).await;
+        let answer = answer.map_err(|error| error.to_string())?;
+        if answer.status != 200 {
+            return Err(format!("status {} in the place of 200", answer.status));
+        }
+        let said = read(&answer.body)?;
+        if !said.verifies(gate, question) {
+            return Err("the signature is not by the policy's key over answer and question".into());
+        }
+        Ok(said)
+    }
+}
+
+/// Parses the gate's answer. The error never quotes the body, because it is logged.
+fn read(body: &[u8]) -> Result<Said, &'static str> {
+    let body: Body = serde_json::from_slice(body)
+        .map_err(|_| "the body is no JSON object with the texts answer and signature")?;
+    let answer = Answer::parse(&body.answer).ok_or("answer is none of go, ask and refuse")?;
+    let mut signature = [0; 64];
+    hex::decode_to_slice(&body.signature, &mut signature)
+        .map_err(|_| "signature is not 128 hexadecimal digits")?;
+    let reason = body.reason.unwrap_or_default();
+    Ok(Said::new(answer, &reason, signature))
+}
+
+impl Requests {
+    /// Queries the gate once about a request that waits for it, and schedules a new evaluation for
+    /// the gate's deadline.
+    pub(super) fn consult_gate(self: &Arc<Self>, record: &Arc<Record>) {
+        if record.state != State::Announced {
+            return;
+        }
+        let policy = self.governance.policy().ok();
+        let Some(gate) = policy.as_ref().and_then(|policy| policy.document().gate()) else {
+            return;
+        };
+        let waits =
+            |it: &v1::Reason| it.code == Code::Delay.as_str() && it.rule == gate.id().as_str();
+        if !record.status.reasons.iter().any(waits) {
+            return;
+        }
+        let until_ms = record.status.created_ms;
+        let until_ms = until_ms.saturating_add(gate.timeout().as_ms());
+        self.deadlines.add(until_ms, Wake::Request(record.id));
+        if self.gate.begin(record.id, until_ms, clock::now_ms()) {
+            let (requests, gate, record) = (Arc::clone(self), gate.clone(), Arc::clone(record));
+            let asking = async move { requests.ask_gate(&gate, &record, until_ms).await };
+            let stopping = self.stopping.clone();
+            self.tasks.spawn(stopping.run_until_cancelled_owned(asking));
+        }
+    }
+
+    async fn ask_gate(self: &Arc<Self>, gate: &Gate, record: &Record, until_ms: u64) {
+        let left = Duration::from_millis(until_ms.saturating_sub(clock::now_ms()));
+        let heard = tokio::time::timeout(left, self.query_gate(gate, record)).await;
+        let why = match heard.unwrap_or_else(|_| Err(format!("none within {}", gate.timeout()))) {
+            Ok(answer) => return self.store_gate_answer(record, &answer, until_ms).await,
+            Err(why) => why,
+        };
+        self.gate.answers.count(None);
+        let (id, counts_as) = (gate.id().as_str(), gate.silence().as_str());
+        log::warn!(request = %record.id, gate = id, why, counts_as, "no answer from the risk gate");
+        let detail = serde_json::json!({"gate": id, "why": why, "counts_as": counts_as});
+        let noted = self.store.note("gate-silent", Some(record.id), detail, clock::now_ms());
+        if let Err(error) = noted.await {
+            log::error!(%error, "failed to record that the risk gate did not answer");
+        }
+    }
+
+    /// Returns the gate's answer as an approval to store, or the reason why there is none.
+    async fn query_gate(&self, gate: &Gate, record: &Record) -> Result<NewApproval, String> {
+        let (intake, policy) = self.parse_stored(record).map_err(|failure| failure.message)?;
+        let intent = intake.signed.intent();
+        let decoded = decode_intent(policy.document(), intent, &PackageKeys(&intake.key.package));
+        let question = question(intent, &decoded.map_err(|refusal| refusal.to_string())?);
+        let said = self.gate.ask(gate, &question).await?;
+        self.gate.answers.count(Some(said.answer));
+        let statement = said.statement(gate, intent);
+        Ok(NewApproval {
+            statement: statement.map_err(|error| error.to_string())?.encode().into(),
+            info: v1::ApprovalInfo {
+                person: gate.id().to_string(),
+                decision: said.answer.to_string(),
+                credential: MACHINE_CREDENTIAL.to_owned(),
+                issued_ms: clock::now_ms(),
+            },
+        })
+    }
+
+    /// Stores an answer with the resulting decision. A lost refusal would count as a timeout, so
+    /// this retries until the deadline.
+    async fn store_gate_answer(
+        self: &Arc<Self>,
+        record: &Record,
+        answer: &NewApproval,
+        until_ms: u64,
+    ) {
+        while let Ok((intake, evaluator)) = self.evaluator_for_waiting(record) {
+            let (reach, now_ms) = (self.reach(&intake.key), clock::now_ms());
+            let kept = self.store.decide(record.id, Some(answer.clone()), evaluator, reach, now_ms);
+            match kept.await {
+                Ok(decided) => {
+                    log::info!(request = %record.id, answer = answer.info.decision, "the risk gate has answered");
+                    self.apply_decision(decided, None);
+                    return;
+                }
+                Err(StoreError::WrongState { .. } | StoreError::NotFound) => return,
+                Err(error) => {
+                    log::error!(request = %record.id, %error, "failed to store the risk gate's answer");
+                }
+            }
+            if now_ms >= until_ms {
+                return;
+            }
+            tokio::time::sleep(STORE_RETRY).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_object_with_a_known_answer_and_a_whole_signature_is_read() {
+        let body = |answer: &str, digits: usize| {
+            let signature = "ab".repeat(digits);
+            format!(r#"{{"answer":"{answer}","signature":"{signature}","reason":null,"score":7}}"#)
+        };
+        let said = read(body("refuse", 64).as_bytes());
+        assert_eq!(said, Ok(Said::new(Answer::Refuse, "", [0xab; 64])));
+        for wrong in [body("GO", 64), body("go", 63), "<html>".into(), String::new()] {
+            assert!(read(wrong.as_bytes()).is_err(), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,335 @@
+//! Collects the nodes' signed transaction summaries (`Readings` on the wire). They are fetched when
+//! a request is viewed or approved, never for a payment that needs no approval.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use prost::bytes::Bytes;
+use quorate_coordinator_store::{
+    failure::from_store,
+    log,
+    state::State,
+    store::{RequestId, StoreError},
+};
+use quorate_policy::{
+    approval::{Approval, Decision},
+    document::PolicyHash,
+    governance::Installed,
+    internal::{SummaryVersion, policy_needs_decoding, summary::version_of},
+    reading::{Lines, Readings, SignedReading},
+    statement::Statement,
+};
+use quorate_proto::{
+    v1::{self, Failure, FailureCode},
+    versions,
+};
+use serde_json::json;
+
+use super::Requests;
+use crate::{clock, intake::Intake, links::Link, tasks::join_all};
+
+/// Timeout for a node's summary, while an approver waits.
+const SUMMARY_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum entries in the cache. Each node's summary takes at most 16 KiB.
+const CACHE_SIZE: usize = 256;
+
+/// A node's verified answer.
+#[derive(Clone)]
+struct NodeSummary {
+    signed: SignedReading,
+    /// A node that has restarted may have been repaired, so it is asked again.
+    boot_id: [u8; 16],
+    /// The digest of the node's governance records. Its address book labels depend on them.
+    records: Option<Bytes>,
+    all_coordinators_read: bool,
+}
+
+fn records_digest(link: &Link) -> Option<Bytes> {
+    link.status().map(|status| status.records.clone())
+}
+
+/// The coordinator's and the nodes' summaries of one request under one policy, in one version.
+struct RequestSummaries {
+    id: RequestId,
+    policy: PolicyHash,
+    /// The version that was asked for. The lines have version 2 if only that one counts.
+    preferred: SummaryVersion,
+    lines: Lines,
+    given: Mutex<BTreeMap<u16, NodeSummary>>,
+}
+
+impl RequestSummaries {
+    fn given(&self) -> MutexGuard<'_, BTreeMap<u16, NodeSummary>> {
+        self.given.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether the nodes that answered all know of a coordinator that may not support this
+    /// version. One node cannot hold the cluster back alone.
+    fn has_older_coordinator(&self) -> bool {
+        let given = self.given();
+        !given.is_empty() && given.values().all(|given| !given.all_coordinators_read)
+    }
+
+    /// Returns whether the node's cached summary is still current.
+    fn has_answer(&self, link: &Link) -> bool {
+        self.given().get(&link.index()).is_some_and(|given| {
+            given.boot_id == *link.boot_id()
+                && *given.signed.reading().policy() == self.policy
+                && given.records == records_digest(link)
+        })
+    }
+}
+
+/// The most recent summaries, oldest first. Kept in memory only, since nodes can always be asked
+/// again.
+#[derive(Default)]
+pub(super) struct SummaryCache(Mutex<VecDeque<Arc<RequestSummaries>>>);
+
+impl SummaryCache {
+    fn of(
+        &self,
+        intake: &Intake,
+        policy: &Installed,
+        preferred: SummaryVersion,
+    ) -> Result<Arc<RequestSummaries>, Failure> {
+        let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_it = |it: &&Arc<RequestSummaries>| {
+            it.id == intake.id && it.policy == *policy.hash() && it.preferred == preferred
+        };
+        if let Some(summaries) = lock().iter().find(is_it) {
+            return Ok(Arc::clone(summaries));
+        }
+        let fresh = Arc::new(RequestSummaries {
+            id: intake.id,
+            policy: *policy.hash(),
+            preferred,
+            lines: intake.summaries(policy)?.get(preferred).lines.clone(),
+            given: Mutex::default(),
+        });
+        let mut summary_cache = lock();
+        // Another task may have rendered it in the meantime.
+        if let Some(summaries) = summary_cache.iter().find(is_it) {
+            return Ok(Arc::clone(summaries));
+        }
+        if summary_cache.len() >= CACHE_SIZE {
+            summary_cache.pop_front();
+        }
+        summary_cache.push_back(Arc::clone(&fresh));
+        Ok(fresh)
+    }
+}
+
+/// Checks that no node's summary prevents an approval.
+///
+/// # Errors
+/// `SECURITY_ABORT`, naming the nodes whose summary differs.
+pub(super) fn check_agreement(readings: &Readings) -> Result<(), Failure> {
+    let Some(objection) = readings.objection() else {
+        return Ok(());
+    };
+    let failure = Failure::new(FailureCode::SecurityAbort, objection);
+    Err(Failure {
+        culprits: readings.differing().into_iter().map(u32::from).collect(),
+        ..failure.hint("tell the operators; the request can still be rejected")
+    })
+}
+
+impl Requests {
+    /// Returns the highest version of summaries whose approvals count at every node.
+    pub(super) fn summary_version(&self, policy: &Installed) -> SummaryVersion {
+        // Older builds cannot read such a policy, so they count no approvals under it.
+        if self.links.all_support(versions::DECODING) || policy_needs_decoding(policy.document()) {
+            SummaryVersion::V2
+        } else {
+            SummaryVersion::V1
+        }
+    }
+
+    /// Returns the lines of version 2, to show beside a summary of version 1.
+    ///
+    /// # Errors
+    /// Those of [`Self::summaries`].
+    pub(crate) async fn lines_v2(&self, id: RequestId) -> Result<Lines, Failure> {
+        let (intake, policy) = self.parse_stored(&*self.record(id).await?)?;
+        Ok(self.summary_cache.of(&intake, &policy, SummaryVersion::V2)?.lines.clone())
+    }
+
+    /// Returns the coordinator's and each node's summary of a request, under the current policy.
+    /// Their version is the highest that the caller and the cluster support, or version 2 if only
+    /// that one counts for the request.
+    ///
+    /// # Errors
+    /// `UNKNOWN`; those of [`crate::intake::read`] if this policy would not accept the request;
+    /// `DENIED` if it does not decode.
+    pub(crate) async fn summaries(
+        &self,
+        id: RequestId,
+        highest: SummaryVersion,
+    ) -> Result<Readings, Failure> {
+        let (intake, policy) = self.parse_stored(&*self.record(id).await?)?;
+        self.collect_summaries(&intake, &policy, highest).await
+    }
+
+    /// Returns the text that an approver signs to vote on a request.
+    ///
+    /// # Errors
+    /// Those of [`Self::summaries`]; `CONFLICT` if it is no longer waiting; `NOT_AUTHORISED` for an
+    /// unauthorised credential; `SECURITY_ABORT` for an approval if a node's summary differs.
+    pub(crate) async fn vote_text(
+        &self,
+        id: RequestId,
+        person: &str,
+        credential: &str,
+        decision: Decision,
+    ) -> Result<String, Failure> {
+        let record = self.record(id).await?;
+        if record.state != State::Announced {
+            let found = record.state;
+            return Err(from_store(StoreError::WrongState { found }));
+        }
+        let (intake, policy) = self.parse_stored(&record)?;
+        // After this check both names come from the policy, so they cannot inject a line into the
+        // text.
+        if policy.document().credential(person, credential).is_none() {
+            let message = "the policy has no such person and credential, or it is suspended";
+            let failure = Failure::new(FailureCode::NotAuthorised, message);
+            return Err(failure.hint("name an enrolled credential"));
+        }
+        let readings = self.collect_summaries(&intake, &policy, SummaryVersion::V2).await?;
+        if decision == Decision::Approve {
+            check_agreement(&readings)?;
+        }
+        let common = self.governance.statement_header(person, credential)?;
+        let (hash, lines) = (*policy.hash().as_bytes(), readings.to_sign().to_vec());
+        let vote = Approval::new(common, intake.signed.intent(), hash, decision, lines);
+        Ok(String::from_utf8_lossy(&Statement::Approval(vote).render()).into_owned())
+    }
+
+    /// Asks the connected nodes whose summary is not cached.
+    async fn fetch_summaries(
+        &self,
+        intake: &Intake,
+        policy: &Installed,
+        preferred: SummaryVersion,
+    ) -> Result<Arc<RequestSummaries>, Failure> {
+        let summaries = self.summary_cache.of(intake, policy, preferred)?;
+        let links = self.links.all();
+        let unasked = links.iter().filter(|link| !summaries.has_answer(link));
+        join_all(unasked.map(|link| self.fetch_summary(link, intake, &summaries))).await;
+        Ok(summaries)
+    }
+
+    async fn collect_summaries(
+        &self,
+        intake: &Intake,
+        policy: &Installed,
+        highest: SummaryVersion,
+    ) -> Result<Readings, Failure> {
+        let preferred = highest.min(self.summary_version(policy));
+        let mut summaries = self.fetch_summaries(intake, policy, preferred).await?;
+        if preferred == SummaryVersion::V2
+            && summaries.has_older_coordinator()
+            && !policy_needs_decoding(policy.document())
+        {
+            summaries = self.fetch_summaries(intake, policy, SummaryVersion::V1).await?;
+        }
+        let mut given: Vec<NodeSummary> = summaries.given().values().cloned().collect();
+        // If too few nodes answer to outvote a lying one, operators can exclude it by draining and
+        // stopping it.
+        given.retain(|given| {
+            let node = given.signed.reading().node();
+            !self.signing.is_drained(node) || self.links.get(node).is_some()
+        });
+        let cluster = policy.document().without_retired_nodes(&self.cluster);
+        let all_are_known = given.len() == cluster.nodes.len()
+            && given.iter().all(|given| given.all_coordinators_read);
+        // Older builds refuse a policy that names assets or passkeys, so they count no approvals
+        // under one.
+        let headlines_count = all_are_known
+            || version_of(&summaries.lines) == SummaryVersion::V2
+            || !policy.document().assets().is_empty()
+            || policy.document().needs_passkey_support();
+        let signed: Vec<SignedReading> = given.into_iter().map(|given| given.signed).collect();
+        Ok(Readings::compare(
+            &cluster,
+            summaries.policy,
+            summaries.lines.clone(),
+            &signed,
+            |node| self.signing.is_drained(node),
+            headlines_count,
+        ))
+    }
+
+    /// Fetches and caches a node's summary. Raises one alert if it differs.
+    async fn fetch_summary(&self, link: &Link, intake: &Intake, summaries: &RequestSummaries) {
+        let version = version_of(&summaries.lines);
+        let Some(given) = self.request_summary(link, intake, version).await else {
+            return;
+        };
+        let signed = given.signed.clone();
+        let before = summaries.given().insert(link.index(), given);
+        let reading = signed.reading();
+        let differs = *reading.policy() == summaries.policy && *reading.lines() != summaries.lines;
+        if differs {
+            self.signing.dissenters.insert(link);
+        }
+        if differs && before.is_none_or(|before| before.signed.reading() != reading) {
+            self.alert_summary_mismatch(summaries, &signed).await;
+        }
+    }
+
+    async fn request_summary(
+        &self,
+        link: &Link,
+        intake: &Intake,
+        version: SummaryVersion,
+    ) -> Option<NodeSummary> {
+        let records = records_digest(link);
+        let call = v1::ReadingCall {
+            signed_intent: intake.bytes.clone(),
+            key: Some(self.signing.record_of(&intake.key)),
+        };
+        let answer =
+            tokio::time::timeout(SUMMARY_TIMEOUT, self.summary_streams.of(version).ask(link, call));
+        let answer = answer.await.ok()??;
+        let v1::SignedReading { text, signature } = answer.reading?;
+        let (node, id) = (link.index(), intake.id);
+        let signed =
+            SignedReading::verify(&self.cluster, id.as_bytes(), text.as_bytes(), &signature);
+        let Some(signed) = signed.filter(|signed| signed.reading().node() == node) else {
+            log::warn!(node, request = %id, "dropped a transaction summary that does not verify");
+            return None;
+        };
+        Some(NodeSummary {
+            signed,
+            boot_id: *link.boot_id(),
+            records,
+            all_coordinators_read: answer.all_coordinators_read,
+        })
+    }
+
+    /// Records the node's signed summary in the event table, where anyone with the cluster file can
+    /// verify it later.
+    async fn alert_summary_mismatch(&self, summaries: &RequestSummaries, signed: &SignedReading) {
+        let (node, id) = (signed.reading().node(), summaries.id);
+        log::error!(node, request = %id, "alert: a node signed a different transaction summary");
+        let detail = json!({
+            "node": node,
+            "reading": signed.text(),
+            "signature": hex::encode(signed.signature()),
+            "expected": summaries.lines.all(),
+        });
+        let store = Arc::clone(&self.store);
+        // Use a separate task: the alert is raised only once, and the caller may be cancelled.
+        let noting = self.tasks.spawn(async move {
+            let noted = store.note("reading-differs", Some(id), detail, clock::now_ms());
+            if let Err(error) = noted.await {
+                log::error!(node, request = %id, %error, "failed to store an alert");
+            }
+        });
+        let _logged = noting.await;
+    }
+}

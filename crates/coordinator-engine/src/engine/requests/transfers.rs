@@ -1,0 +1,191 @@
+//! Submits transfers, attempts and retries, and keeps the evaluation of transfers up to date.
+//!
+//! A transfer's request stays announced for as long as an attempt may be signed. It is evaluated,
+//! approved and expired like any other, but never signed itself.
+
+use std::{
+    sync::{Arc, PoisonError},
+    time::{Duration, Instant},
+};
+
+use quorate_coordinator_store::{
+    failure::from_store,
+    state::State,
+    store::{Case, Decided, Decision, Judge, Judgement, RequestId, StoreError},
+    transfer_machine::is_ready,
+};
+use quorate_policy::{
+    chain::Chain,
+    evaluate::Code,
+    governance::Installed,
+    internal::{
+        format_amount,
+        transfers::{PayloadKind, TransferIntent, embedded_intents},
+    },
+};
+use quorate_proto::v1::{self, Failure, FailureCode};
+use tokio::sync::Semaphore;
+
+use super::{Requests, release::too_few_nodes};
+use crate::{
+    error::SubmitError,
+    intake::{Intake, TOO_FEW_HOLDERS},
+    tasks::join_all,
+};
+
+pub(super) mod announce;
+mod closing;
+mod feed;
+mod reports;
+mod retries;
+mod rounds;
+
+pub(super) use self::feed::TransferFeed;
+
+/// The pause between evaluations of all transfers of a wallet: the least, and that per transfer.
+/// They occupy the store's only writer, and a relayer can cause them at will.
+const WALLET_CHECK_PAUSE: (Duration, Duration) =
+    (Duration::from_secs(1), Duration::from_millis(10));
+/// The number of those evaluations that run at once.
+const WALLET_CHECK_BATCH: usize = 32;
+
+/// The most transfers that are announced, and the most that are closed, in the background at once.
+const BACKGROUND_CALLS: u8 = 32;
+/// The most transfers that are announced or closed at once, including those with a waiting caller.
+const ALL_CALLS: usize = 128;
+
+/// Bounds the calls about transfers, so that thousands of them do not fill a node's send queue.
+pub(super) struct NodeCallSlots {
+    all: Semaphore,
+    /// A background announcement takes one of these first.
+    background: Semaphore,
+}
+
+impl NodeCallSlots {
+    pub(super) fn new() -> Self {
+        Self { all: Semaphore::new(ALL_CALLS), background: Semaphore::new(BACKGROUND_CALLS.into()) }
+    }
+}
+
+/// Returns a transfer's amount with its unit; empty for any other request.
+fn amount_text(policy: &Installed, intake: &Intake) -> String {
+    let intent = intake.signed.intent();
+    match (Chain::parse(&intent.chain), TransferIntent::decode(&intent.raw_tx)) {
+        (Ok(chain), Ok(it)) => format_amount(policy.document(), chain, it.asset, it.amount),
+        _ => String::new(),
+    }
+}
+
+/// Returns an evaluator that keeps a transfer or retry waiting, because the policy in force does not
+/// accept its initiator or wallet.
+pub(super) fn hold_back(failure: Failure) -> Judge {
+    let code =
+        if failure.code() == FailureCode::NotAuthorised { "initiator" } else { "unavailable" };
+    let reason =
+        v1::Reason { code: code.to_owned(), message: failure.message, ..Default::default() };
+    Arc::new(move |_: &Case<'_>| Judgement {
+        decision: Decision::Wait(vec![reason.clone()], v1::Needs::default()),
+        token: None,
+    })
+}
+
+impl Requests {
+    /// Adds the stored transfers and retries of an attempt, whose approvals count for it.
+    ///
+    /// # Errors
+    /// `UNAVAILABLE`.
+    pub(super) async fn load_embedded(&self, intake: &mut Intake) -> Result<(), Failure> {
+        if intake.kind != Some(PayloadKind::Attempt) {
+            return Ok(());
+        }
+        for embedded in embedded_intents(intake.signed.intent()) {
+            let id = RequestId::from_bytes(embedded.digest());
+            let record = match self.peek(id) {
+                Some(record) => record,
+                None => match self.store.request(id).await {
+                    Ok(record) => Arc::new(record),
+                    // The store refuses the attempt.
+                    Err(StoreError::NotFound | StoreError::Archived { .. }) => continue,
+                    Err(error) => return Err(from_store(error)),
+                },
+            };
+            intake.embedded.push(record);
+        }
+        Ok(())
+    }
+
+    /// Stores and decides a transfer, attempt or retry.
+    ///
+    /// # Errors
+    /// `UNAVAILABLE` for an attempt that the connected nodes cannot sign; those of the store.
+    pub(super) async fn submit_payload(
+        self: &Arc<Self>,
+        policy: &Installed,
+        intake: &Intake,
+        evaluator: Judge,
+        now_ms: u64,
+    ) -> Result<Decided, SubmitError> {
+        let is_attempt = intake.kind == Some(PayloadKind::Attempt);
+        let unavailable = || too_few_nodes().hint("nothing was stored; submit the attempt again");
+        // A repeated submission gets its stored answer, whatever has happened since.
+        let is_new = async || self.record(intake.id).await.is_err();
+        if is_attempt && !self.signing.has_quorum(&intake.key) && is_new().await {
+            return Err(unavailable().into());
+        }
+        if let Err(failure) = self.check_retry_support(&intake.signed)
+            && is_new().await
+        {
+            return Err(failure.into());
+        }
+        let is_by_passkey = *intake.signed.signature() == [0; 64];
+        if is_by_passkey && is_new().await {
+            self.governance.record_initiator_sign_count(&intake.signed).await?;
+        }
+        let row = intake.row(policy, self.live_bound(intake.kind));
+        let decided = self.transfers.submit(row, amount_text(policy, intake), evaluator, now_ms);
+        let decided = decided.await?;
+        if !is_attempt || decided.record.state != State::Denied {
+            return Ok(decided);
+        }
+        let mut reasons = decided.record.status.reasons.iter();
+        if let Some(reason) = reasons.find(|reason| reason.code == TOO_FEW_HOLDERS) {
+            return Err(Failure { message: reason.message.clone(), ..unavailable() }.into());
+        }
+        // Ready transfers are not evaluated periodically, so this is how one learns that a limit is
+        // used up, that signing is frozen or that an approval has expired.
+        let stale = intake.embedded.iter().filter(|record| is_ready(&record.status));
+        join_all(stale.map(|record| self.reevaluate(record.id))).await;
+        let shared = [Code::Limit, Code::Frozen].map(Code::as_str);
+        let status = &decided.record.status;
+        if status.reasons.iter().any(|reason| shared.contains(&reason.code.as_str())) {
+            self.reevaluate_wallet(&status.wallet);
+        }
+        Ok(decided)
+    }
+
+    /// Evaluates the ready transfers of a wallet again, in the background. Otherwise the relayer
+    /// would try each of them, and every denied attempt costs its transfer a round.
+    fn reevaluate_wallet(self: &Arc<Self>, wallet: &str) {
+        let mut next = self.next_wallet_check.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = Instant::now();
+        next.retain(|_, at| *at > now);
+        if next.contains_key(wallet) {
+            return;
+        }
+        let is_due = |status: &v1::RequestStatus| status.wallet == wallet && is_ready(status);
+        let ready: Vec<RequestId> = self
+            .live()
+            .iter()
+            .filter_map(|(id, live)| is_due(&live.record.status).then_some(*id))
+            .collect();
+        let (least, each) = WALLET_CHECK_PAUSE;
+        let pause = each.saturating_mul(u32::try_from(ready.len()).unwrap_or(u32::MAX)).max(least);
+        next.insert(wallet.to_owned(), now.checked_add(pause).unwrap_or(now));
+        let requests = Arc::clone(self);
+        self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(async move {
+            for batch in ready.chunks(WALLET_CHECK_BATCH) {
+                join_all(batch.iter().map(|id| requests.reevaluate(*id))).await;
+            }
+        }));
+    }
+}

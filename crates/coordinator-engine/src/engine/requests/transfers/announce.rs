@@ -1,0 +1,188 @@
+//! Announces a transfer until a majority of quota holders has bound its idempotency key.
+//!
+//! # Invariants
+//!
+//! 1. **An open transfer is announced until the answers decide**: either its key is bound, so that
+//!    it can become `approved`, or the nodes refuse it for good, and it stops. Missing answers and
+//!    store errors only schedule another try. [`AnnouncementTally`] counts the answers.
+//! 2. **The outcome is stored before the announcement counts as done.**
+//! 3. **The nodes' records override the store**, which may have been restored from an older copy.
+//!    A transfer is therefore announced again at startup and whenever signing an attempt fails.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use quorate_coordinator_store::{
+    log,
+    store::{Record, RequestId, StoreError},
+    transfer_machine::{
+        ClosingOutcome,
+        announcement::{AnnouncementOutcome, AnnouncementTally},
+    },
+};
+
+use crate::{
+    clock,
+    engine::{
+        deadlines::Wake,
+        requests::{
+            Requests,
+            announce::{ANNOUNCE_TIMEOUT, has_acknowledged},
+            expiry::next_recheck,
+        },
+    },
+    links::Link,
+};
+
+/// Time after which a new transfer is announced again, or by another coordinator, in milliseconds.
+pub(in crate::engine::requests) const FIRST_REPEAT_MS: u64 = 1_000;
+
+/// This process's knowledge about the announcement of a live transfer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::engine::requests) enum AnnouncementState {
+    /// The nodes must be asked.
+    Due,
+    /// Another coordinator accepted it, and the store shows whether that one has announced it.
+    Delegated,
+    /// The outcome is stored.
+    Done,
+}
+
+/// Returns whether a transfer waits for approvals or a delay, so that its attempts may need the
+/// nodes' first-seen times. No other transfer's acknowledgements are stored, which saves writes.
+pub(in crate::engine::requests) fn needs_first_seen_times(record: &Record) -> bool {
+    let needs = record.status.needs.as_ref();
+    needs.is_some_and(|it| !it.groups.is_empty() || it.not_before_ms > record.status.created_ms)
+}
+
+impl Requests {
+    pub(super) fn current_holders(&self) -> BTreeSet<u16> {
+        self.governance.quota_holders().at(clock::now_ms()).cloned().unwrap_or_default()
+    }
+
+    fn set_announcement(&self, id: RequestId, state: AnnouncementState) {
+        if let Some(live) = self.live().get_mut(&id).filter(|live| live.is_transfer) {
+            live.announcement = state;
+        }
+    }
+
+    /// Has a live transfer announced again, because the store may be older than the nodes' records.
+    pub(in crate::engine::requests) fn announce_again(&self, id: RequestId) {
+        self.set_announcement(id, AnnouncementState::Due);
+        self.deadlines.add(0, Wake::Announcement(id));
+    }
+
+    /// Announces a transfer while its submitter waits.
+    pub(in crate::engine::requests) async fn announce_new_transfer(
+        self: &Arc<Self>,
+        id: RequestId,
+    ) {
+        if tokio::time::timeout(ANNOUNCE_TIMEOUT, self.try_announcing(id)).await != Ok(true) {
+            let at_ms = clock::now_ms().saturating_add(FIRST_REPEAT_MS);
+            self.deadlines.add(at_ms, Wake::Announcement(id));
+        }
+    }
+
+    /// Announces a transfer in the background, if it still needs that.
+    pub(in crate::engine::requests) async fn on_announcement_due(self: Arc<Self>, id: RequestId) {
+        let _slot = self.node_calls.background.acquire().await;
+        if !self.stopping.is_cancelled() && !Box::pin(self.try_announcing(id)).await {
+            let at_ms = next_recheck(id, self.live().len(), clock::now_ms());
+            self.deadlines.add(at_ms, Wake::Announcement(id));
+        }
+    }
+
+    /// Returns false if the announcement must be repeated.
+    async fn try_announcing(self: &Arc<Self>, id: RequestId) -> bool {
+        self.announce_transfer(id).await.unwrap_or_else(|error| {
+            log::warn!(request = %id, %error, "failed to store an announcement; will retry");
+            false
+        })
+    }
+
+    /// Asks the nodes if that is needed, and stores the outcome. Returns false if their answers
+    /// decide nothing.
+    async fn announce_transfer(self: &Arc<Self>, id: RequestId) -> Result<bool, StoreError> {
+        let Some((record, state)) = self.open_transfer(id) else { return Ok(true) };
+        let is_due = match state {
+            AnnouncementState::Due => true,
+            AnnouncementState::Delegated => {
+                self.transfers.transfer(id).await?.progress.is_unannounced
+            }
+            AnnouncementState::Done => false,
+        };
+        if is_due || self.lacks_first_seen_times(&record) {
+            let tally = self.ask_for_majority(&record).await;
+            match tally.outcome() {
+                Some(AnnouncementOutcome::Bound) => {
+                    self.transfers.confirm_announcement(id, clock::now_ms()).await?;
+                }
+                Some(AnnouncementOutcome::Refused) => self.stop_refused(id, &tally).await?,
+                None => return Ok(false),
+            }
+            self.feed.notify();
+        }
+        self.set_announcement(id, AnnouncementState::Done);
+        Ok(true)
+    }
+
+    /// Returns a live transfer unless it has stopped, which removes the `needs` from its status.
+    fn open_transfer(&self, id: RequestId) -> Option<(Arc<Record>, AnnouncementState)> {
+        self.live().get(&id).and_then(|live| {
+            let is_open = live.is_transfer && live.record.status.needs.is_some();
+            is_open.then(|| (Arc::clone(&live.record), live.announcement))
+        })
+    }
+
+    /// Returns whether a connected node's first-seen time is needed and not stored.
+    fn lacks_first_seen_times(&self, record: &Record) -> bool {
+        needs_first_seen_times(record)
+            && self.links.all().iter().any(|link| !has_acknowledged(link, record))
+    }
+
+    /// Announces a transfer to every connected node. Returns as soon as the outcome is certain, or
+    /// else when all calls have ended.
+    async fn ask_for_majority(self: &Arc<Self>, record: &Arc<Record>) -> AnnouncementTally {
+        let _slot = self.node_calls.all.acquire().await;
+        let stores_times = needs_first_seen_times(record);
+        let ask = |link: Arc<Link>| {
+            let (requests, record) = (Arc::clone(self), Arc::clone(record));
+            async move {
+                let answer = requests.request_acknowledgement(&link, &record).await;
+                let is_wanted = stores_times && !has_acknowledged(&link, &record);
+                if is_wanted && let Ok(acknowledgement) = &answer {
+                    requests.store_acknowledgement(&link, record.id, acknowledgement.clone()).await;
+                }
+                (link.index(), answer.map(drop))
+            }
+        };
+        let mut answers: FuturesUnordered<_> = self.links.all().into_iter().map(ask).collect();
+        let mut tally = AnnouncementTally::new(self.current_holders());
+        while tally.outcome().is_none()
+            && let Some((node, answer)) = answers.next().await
+        {
+            tally.add(node, answer);
+        }
+        if stores_times {
+            // The remaining calls continue, to store the first-seen times of the slower nodes.
+            self.tasks.spawn(answers.count());
+        }
+        tally
+    }
+
+    /// Stops a transfer that can never get the acknowledgements for another attempt.
+    async fn stop_refused(
+        &self,
+        id: RequestId,
+        tally: &AnnouncementTally,
+    ) -> Result<(), StoreError> {
+        log::warn!(request = %id, causes = ?tally.refusals.causes, "the nodes refuse a transfer; stopping it");
+        self.transfers.stop_refused(id, clock::now_ms()).await?;
+        if let Some(obstacle) = tally.closing_obstacle() {
+            let outcome = ClosingOutcome::Open(obstacle);
+            self.transfers.record_closing(id, outcome, clock::now_ms()).await?;
+        }
+        self.refresh(id).await;
+        Ok(())
+    }
+}

@@ -1,0 +1,135 @@
+//! Follows the changes of transfers in the store, whichever coordinator or step made them: wakes
+//! watchers and polls, reloads the requests that ended as a side effect, and updates the metrics.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use quorate_coordinator_store::{
+    log,
+    store::{RequestId, StoreError, transfers::OpenCount},
+    transfer_machine::TransferState,
+};
+use quorate_service::metrics::{Figure, Milliseconds, Scrape, Tally};
+use tokio::{
+    sync::{Notify, watch},
+    time::MissedTickBehavior,
+};
+
+use crate::{clock, engine::requests::Requests};
+
+/// Interval for updating the metrics, and for finding changes of which no notification came.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+const OPEN: Figure = Figure::gauge("transfers_open", "Transfers that have not ended, by state");
+const OLDEST: Figure = Figure::gauge(
+    "transfer_oldest_seconds",
+    "Longest time for which an open transfer has been in a state",
+);
+const ENDED: Figure = Figure::counter(
+    "transfers_ended",
+    "Transfers that ended while this coordinator was the leader, by state",
+);
+
+/// The subscribers to changes of transfers, and the metrics of transfers.
+#[derive(Default)]
+pub(in crate::engine::requests) struct TransferFeed {
+    /// The change counter at startup.
+    start: u64,
+    /// Signalled when a transfer may have changed.
+    changed: Notify,
+    any: watch::Sender<()>,
+    watchers: Mutex<BTreeMap<RequestId, watch::Sender<()>>>,
+    open: Mutex<Vec<OpenCount>>,
+    ended: Tally<TransferState>,
+}
+
+impl TransferFeed {
+    /// Creates a feed of the changes after this counter.
+    pub(in crate::engine::requests) fn after(start: u64) -> Self {
+        Self { start, ..Self::default() }
+    }
+
+    /// Has the store checked for changes at once.
+    pub(in crate::engine::requests) fn notify(&self) {
+        self.changed.notify_one();
+    }
+
+    fn watchers(&self) -> std::sync::MutexGuard<'_, BTreeMap<RequestId, watch::Sender<()>>> {
+        self.watchers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Requests {
+    /// Subscribes to the changes of one transfer.
+    pub(crate) fn watch_transfer(&self, id: RequestId) -> watch::Receiver<()> {
+        self.feed.watchers().entry(id).or_default().subscribe()
+    }
+
+    /// Subscribes to the changes of all transfers.
+    pub(in crate::engine) fn watch_transfers(&self) -> watch::Receiver<()> {
+        self.feed.any.subscribe()
+    }
+
+    /// Follows the changes until shutdown.
+    pub(in crate::engine::requests) async fn follow_transfers(self: Arc<Self>) {
+        let mut since = self.feed.start;
+        let mut interval = tokio::time::interval(INTERVAL);
+        interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            let is_tick = tokio::select! {
+                () = self.feed.changed.notified() => false,
+                _ = interval.tick() => true,
+                () = self.stopping.cancelled() => return,
+            };
+            match self.apply_changes(since, is_tick).await {
+                Ok(counter) => since = counter,
+                Err(error) => {
+                    log::debug!(%error, "failed to read changed transfers; will retry");
+                }
+            }
+        }
+    }
+
+    /// Handles the changes after `since`, and returns the new counter.
+    async fn apply_changes(&self, since: u64, is_tick: bool) -> Result<u64, StoreError> {
+        if is_tick {
+            self.feed.watchers().retain(|_, watcher| !watcher.is_closed());
+            let open = self.transfers.open_counts(clock::now_ms()).await?;
+            *self.feed.open.lock().unwrap_or_else(PoisonError::into_inner) = open;
+        }
+        let (changes, counter) = self.transfers.changes(since).await?;
+        for change in &changes {
+            if change.is_request_final && self.peek(change.id).is_some() {
+                self.refresh(change.id).await;
+            }
+            if let Some(state) = change.ended_as.filter(|_| self.store.leads()) {
+                self.feed.ended.count(state);
+            }
+            if let Some(watcher) = self.feed.watchers().get(&change.id) {
+                watcher.send_replace(());
+            }
+        }
+        if !changes.is_empty() {
+            self.feed.any.send_replace(());
+        }
+        Ok(counter)
+    }
+
+    pub(in crate::engine) fn report_transfers(&self, scrape: &mut Scrape) {
+        let open = self.feed.open.lock().unwrap_or_else(PoisonError::into_inner);
+        for state in TransferState::ALL {
+            let labels = [("state", state.as_str())];
+            if state.is_terminal() {
+                scrape.put(&ENDED, &labels, self.feed.ended.of(&state));
+                continue;
+            }
+            let open = open.iter().find(|open| open.state == state);
+            let age_ms = open.map_or(0, |open| clock::now_ms().saturating_sub(open.oldest_ms));
+            scrape.put(&OPEN, &labels, open.map_or(0, |open| open.count));
+            scrape.put(&OLDEST, &labels, Milliseconds(age_ms));
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Names the conflict key that a retry must show to its approvers.
+
+use quorate_coordinator_store::transfer_machine::TransferRecord;
+use quorate_policy::{
+    intent::SignedIntent,
+    internal::transfers::{RetryIntent, RoundKey},
+};
+use quorate_proto::{
+    convert::wallet_keys::PackageKeys,
+    v1::{Failure, FailureCode},
+    versions,
+};
+
+use crate::engine::requests::Requests;
+
+impl Requests {
+    /// Returns the conflict key of a transfer's current round. Returns `None`, so that clients send
+    /// an unverified retry, if the round has no attempt that the policy can decode or if a node
+    /// could not read the key.
+    ///
+    /// # Errors
+    /// `UNAVAILABLE`.
+    pub(crate) async fn round_key(
+        &self,
+        transfer: &TransferRecord,
+    ) -> Result<Option<RoundKey>, Failure> {
+        let first = transfer.attempts.iter().find(|attempt| attempt.round == transfer.round());
+        let Some(first) = first.filter(|_| self.nodes_bind_retries()) else {
+            return Ok(None);
+        };
+        let (attempt, policy) = (self.record(first.id).await?, self.governance.policy()?);
+        let attempt = SignedIntent::decode(&attempt.status.signed_intent).ok();
+        let key = self.key_lifecycle.keys().get(&transfer.signed.intent().key_id);
+        Ok(attempt.zip(key).and_then(|(attempt, key)| {
+            let keys = PackageKeys(&key.package);
+            RoundKey::of_attempt(policy.document(), &keys, attempt.intent(), &transfer.signed)
+        }))
+    }
+
+    /// Refuses a retry that a connected node could not read. Any other intent passes.
+    ///
+    /// # Errors
+    /// `VERSION`.
+    pub(super) fn check_retry_support(&self, signed: &SignedIntent) -> Result<(), Failure> {
+        let retry = RetryIntent::decode(&signed.intent().raw_tx);
+        if retry.is_ok_and(|retry| retry.conflict_key.is_some()) && !self.nodes_bind_retries() {
+            let message = "a node's build cannot read a retry that names a conflict key";
+            return Err(Failure::new(FailureCode::Version, message)
+                .hint("upgrade every node, then request the retry again"));
+        }
+        Ok(())
+    }
+
+    /// Absent nodes do not count, or one that is down would make every retry unverified.
+    fn nodes_bind_retries(&self) -> bool {
+        self.links.all().iter().all(|link| link.version() >= versions::CLOSING)
+    }
+}

@@ -1,0 +1,247 @@
+//! Decides whether a payment could be signed now. Health checks, `cluster status` and the metrics
+//! all use this one answer, which waits for neither the store nor a node.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use quorate_coordinator_store::log;
+use quorate_policy::governance::Installed;
+use quorate_proto::v1;
+
+use super::Supervisor;
+use crate::{clock, keys::Key};
+
+/// The pause between two test writes to the store.
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A reason why this coordinator cannot get any payment signed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PaymentBlocker {
+    ShuttingDown,
+    Clock,
+    Store,
+    Frozen,
+    NoPolicy,
+    NoWallet,
+    NoQuorum,
+    RequestLimit,
+}
+
+impl PaymentBlocker {
+    pub(super) const ALL: [Self; 8] = [
+        Self::ShuttingDown,
+        Self::Clock,
+        Self::Store,
+        Self::Frozen,
+        Self::NoPolicy,
+        Self::NoWallet,
+        Self::NoQuorum,
+        Self::RequestLimit,
+    ];
+
+    /// The stable name, in JSON and as a metric label.
+    pub(super) const fn reason(self) -> &'static str {
+        match self {
+            Self::ShuttingDown => "shutting_down",
+            Self::Clock => "clock",
+            Self::Store => "store",
+            Self::Frozen => "frozen",
+            Self::NoPolicy => "no_policy",
+            Self::NoWallet => "no_wallet",
+            Self::NoQuorum => "no_quorum",
+            Self::RequestLimit => "request_limit",
+        }
+    }
+
+    fn to_wire(self) -> v1::PaymentBlocker {
+        let (message, hint) = match self {
+            Self::ShuttingDown => (
+                "the coordinator is shutting down",
+                "wait for its restart, or use another coordinator",
+            ),
+            Self::Clock => {
+                ("the coordinator does not trust its clock", "correct the clock of its host")
+            }
+            Self::Store => (
+                "writes to the coordinator's store fail or hang",
+                "check its log and its disk, or the PostgreSQL primary and synchronous standbys",
+            ),
+            Self::Frozen => (
+                "signing is frozen",
+                "find out why; a quorum lifts the freeze with `quorate unfreeze`",
+            ),
+            Self::NoPolicy => (
+                "no policy is in force",
+                "propose the first one with `quorate proposal open`; after a restore, see `quorate node status`",
+            ),
+            Self::NoWallet => (
+                "the policy has no wallet with an active key",
+                "run `quorate key create` and add a wallet to the policy",
+            ),
+            Self::NoQuorum => ("too few nodes can sign", "see `quorate node status`"),
+            Self::RequestLimit => (
+                "the number of open requests has reached its limit",
+                "approve or cancel requests, or raise limits.live_requests",
+            ),
+        };
+        v1::PaymentBlocker {
+            reason: self.reason().to_owned(),
+            message: message.to_owned(),
+            hint: hint.to_owned(),
+        }
+    }
+}
+
+/// Returns whether a node has the policy in force. A delayed version takes effect without a
+/// message, so the node's last status may still list it as pending.
+fn follows_policy(status: &v1::NodeStatus, version: u64, hash: &[u8]) -> bool {
+    let policy = status.policy.as_ref();
+    policy.is_some_and(|policy| policy.hash == hash || policy.pending_version == version)
+}
+
+impl Supervisor {
+    /// Writes to the store at intervals until the service stops, so that an outage and its end
+    /// show without any traffic.
+    pub(super) async fn probe_store(self: Arc<Self>) {
+        let probes = async {
+            loop {
+                tokio::time::sleep(PROBE_INTERVAL).await;
+                if let Err(error) = self.store.probe().await {
+                    log::warn!(%error, "test write to the store failed; payments are blocked");
+                }
+            }
+        };
+        self.stopping.run_until_cancelled(probes).await;
+    }
+
+    /// Returns whether a freeze, an unfreeze or a policy could be stored now.
+    #[must_use]
+    pub fn accepts_administration(&self) -> bool {
+        self.requests.check_accepting().is_ok() && self.store.is_writable()
+    }
+
+    /// Returns whether a payment from at least one wallet could be signed now.
+    #[must_use]
+    pub fn accepts_payments(&self) -> bool {
+        self.payment_blockers().is_empty()
+    }
+
+    /// The answer to `GetReadiness`.
+    pub(crate) fn readiness(&self) -> v1::ReadinessReport {
+        let blockers = self.payment_blockers().into_iter();
+        v1::ReadinessReport {
+            blockers: blockers.map(PaymentBlocker::to_wire).collect(),
+            spare_nodes: self.spare_nodes(),
+        }
+    }
+
+    /// Everything that blocks all payments.
+    pub(super) fn payment_blockers(&self) -> Vec<PaymentBlocker> {
+        let trusts_clock = clock::check_trusted().is_ok();
+        let frozen = self.governance.freeze_state().frozen;
+        let is_full = self.requests.is_full();
+        let checks = [
+            (self.requests.is_draining(), PaymentBlocker::ShuttingDown),
+            (!trusts_clock, PaymentBlocker::Clock),
+            (!self.store.is_writable(), PaymentBlocker::Store),
+            (frozen, PaymentBlocker::Frozen),
+            (is_full, PaymentBlocker::RequestLimit),
+        ];
+        let failed = checks.into_iter().filter(|(failed, _)| *failed);
+        let blockers = failed.map(|(_, blocker)| blocker);
+        blockers.chain(self.wallet_blocker(frozen)).collect()
+    }
+
+    /// Returns the reason why no wallet can sign, if none can. One broken key must not take the
+    /// other wallets off a load balancer.
+    fn wallet_blocker(&self, frozen: bool) -> Option<PaymentBlocker> {
+        let Ok(policy) = self.governance.policy_at(clock::now_ms()) else {
+            return Some(PaymentBlocker::NoPolicy);
+        };
+        let wallets = policy.document().wallets().values();
+        let keys = wallets.filter_map(|wallet| self.key_lifecycle.keys().get(&wallet.key_id));
+        let mut keys = keys.filter(|key| !key.ended).peekable();
+        if keys.peek().is_none() {
+            return Some(PaymentBlocker::NoWallet);
+        }
+        let available = self.available_nodes(Some(&policy), frozen);
+        let mut checked = BTreeSet::new();
+        let can_sign = keys.any(|key| {
+            checked.insert(key.id())
+                && self.signing.has_signer_set(&key, &self.available_holders(&key, &available))
+        });
+        (!can_sign).then_some(PaymentBlocker::NoQuorum)
+    }
+
+    /// Returns how many more nodes may fail before some key cannot sign; negative once one cannot.
+    pub(super) fn spare_nodes(&self) -> i64 {
+        let policy = self.governance.policy_at(clock::now_ms()).ok();
+        let available =
+            self.available_nodes(policy.as_deref(), self.governance.freeze_state().frozen);
+        let beyond = |nodes: usize, threshold: u16| {
+            let nodes = i64::try_from(nodes).unwrap_or(i64::MAX);
+            nodes.saturating_sub(threshold.into())
+        };
+        let keys = self.key_lifecycle.keys().all();
+        let spare = keys.iter().filter(|key| !key.ended).map(|key| {
+            let holders = self.available_holders(key, &available);
+            beyond(holders.len(), key.package.params().threshold())
+        });
+        let spare = spare.min();
+        spare.unwrap_or_else(|| beyond(available.len(), self.cluster.threshold))
+    }
+
+    /// The nodes that would give a share now. A freeze of the whole cluster is reported by itself
+    /// and does not count against them.
+    fn available_nodes(&self, policy: Option<&Installed>, frozen: bool) -> Vec<u16> {
+        let in_force = policy.map(|it| (it.document().version(), it.hash().as_bytes().to_vec()));
+        let is_available = |status: &v1::NodeStatus| {
+            let is_frozen = status.freeze.as_ref().is_some_and(|freeze| freeze.frozen);
+            let follows = in_force
+                .as_ref()
+                .is_none_or(|(version, hash)| follows_policy(status, *version, hash));
+            status.can_sign() && follows && (frozen || !is_frozen)
+        };
+        let mut links = self.links.all();
+        links.retain(|link| link.status().is_some_and(|status| is_available(&status)));
+        let nodes = links.iter().map(|link| link.index());
+        nodes.filter(|node| !self.is_drained(*node)).collect()
+    }
+
+    /// The available nodes that hold an active share of a key.
+    fn available_holders(&self, key: &Key, available: &[u16]) -> Vec<u16> {
+        let active = self.key_lifecycle.active_on(key);
+        let has_just_activated = |node: u16| {
+            self.links.get(node).is_some_and(|link| {
+                key.package.index_of(&link.node()).is_some()
+                    && link.is_ahead_of_status(&key.id(), key.place())
+            })
+        };
+        let nodes = available.iter().copied();
+        nodes
+            .filter(|node| active.contains(&u32::from(*node)) || has_just_activated(*node))
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{follows_policy, v1};
+
+    #[test]
+    fn a_node_follows_the_same_or_the_pending_policy_only() {
+        let node = |version, hash: &'static [u8], pending_version| v1::NodeStatus {
+            policy: Some(v1::PolicyState {
+                version,
+                hash: hash.into(),
+                pending_version,
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        assert!(follows_policy(&node(2, b"two", 0), 2, b"two"));
+        assert!(follows_policy(&node(1, b"one", 2), 2, b"two"));
+        assert!(!follows_policy(&node(1, b"one", 0), 2, b"two"));
+        assert!(!follows_policy(&node(2, b"fork", 0), 2, b"two"));
+        assert!(!follows_policy(&v1::NodeStatus::default(), 2, b"two"));
+    }
+}

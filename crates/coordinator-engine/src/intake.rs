@@ -1,0 +1,326 @@
+//! Validates a submitted intent before anything is stored, and builds its policy evaluation.
+
+use std::sync::Arc;
+
+use prost::bytes::Bytes;
+use quorate_coordinator_store::store::{
+    Case, Decision, Judge, Judgement, NewRequest, Record, RequestId,
+};
+use quorate_policy::{
+    conflict::{ConflictKey, exclusive_keys},
+    document::{Document, Wallet},
+    evaluate::{Code, Facts, Fraction, Reason, Verdict},
+    governance::Installed,
+    id::WalletId,
+    intent::{MAX_SIGNED, SignedIntent},
+    internal::{
+        SummaryVersion,
+        deposit::{resolve_sender, wallet_id},
+        summary::{Summaries, decode_intent, details},
+        transfers::{
+            FirstSeen, PayloadKind, acknowledgement_quorum, authenticate, evaluate_with,
+            obligations,
+        },
+    },
+    statement::SignedStatement,
+    time::Period,
+};
+use quorate_proto::{
+    convert::wallet_keys::PackageKeys,
+    v1::{self, Failure, FailureCode},
+};
+
+use crate::{
+    division::{Nodes, QuotaPlanner},
+    keys::{Key, Keys},
+};
+
+pub mod limit;
+pub mod unread;
+
+/// An intent with valid encoding, size, cluster, initiator and wallet. The policy has not evaluated
+/// it yet.
+#[derive(Clone, Debug)]
+pub(crate) struct Intake {
+    /// Digest of the intent.
+    pub(crate) id: RequestId,
+    /// The bytes as submitted.
+    pub(crate) bytes: Bytes,
+    /// The decoded intent.
+    pub(crate) signed: Arc<SignedIntent>,
+    /// The key of its wallet.
+    pub(crate) key: Arc<Key>,
+    /// The details of its transaction summary.
+    pub(crate) lines: Vec<String>,
+    /// Digests of the nonce or the outpoints that the transaction uses.
+    pub(crate) conflict_keys: Vec<[u8; 32]>,
+    /// Whether it is a transfer, attempt or retry; `None` for a raw request.
+    pub(crate) kind: Option<PayloadKind>,
+    /// The stored transfers and retries of an attempt, once they are loaded.
+    pub(crate) embedded: Vec<Arc<Record>>,
+}
+
+/// Reason code for an attempt that too few connected quota holders could acknowledge.
+pub(crate) const TOO_FEW_HOLDERS: &str = "too_few_holders";
+
+/// Returns a wallet of the policy by its id.
+pub(crate) fn wallet<'d>(document: &'d Document, id: &str) -> Option<&'d Wallet> {
+    document.wallets().get(&WalletId::parse(id).ok()?)
+}
+
+/// The hint for bytes that are not a signed intent.
+const MALFORMED_HINT: &str =
+    "check how the client encodes the intent; the same bytes will fail again";
+
+fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure {
+    Failure::new(code, message).hint(hint)
+}
+
+/// Decodes and validates a submitted intent.
+///
+/// # Errors
+/// `MALFORMED` for bytes that are no signed intent; `NOT_AUTHORISED` for another cluster, an
+/// unknown initiator or a signature that does not verify; `UNKNOWN` for a wallet that the policy
+/// does not have or whose key is not ready.
+pub(crate) fn read(
+    cluster_id: &str,
+    policy: &Installed,
+    keys: &Keys,
+    bytes: Bytes,
+) -> Result<Intake, Failure> {
+    if bytes.len() > MAX_SIGNED {
+        let message =
+            format!("a signed intent has at most {MAX_SIGNED} bytes, this has {}", bytes.len());
+        return Err(refuse(FailureCode::Malformed, message, MALFORMED_HINT));
+    }
+    let signed = SignedIntent::decode(&bytes)
+        .map_err(|error| refuse(FailureCode::Malformed, error.to_string(), MALFORMED_HINT))?;
+    let intent = signed.intent();
+    if intent.cluster_id != cluster_id {
+        return Err(refuse(
+            FailureCode::NotAuthorised,
+            "the intent is for another cluster",
+            "check cluster_id",
+        ));
+    }
+    let document = policy.document();
+    if !authenticate(document, &signed) {
+        let message = "the intent is not signed by a key enrolled in the policy for its initiator";
+        return Err(refuse(
+            FailureCode::NotAuthorised,
+            message,
+            "check the initiator's name and key",
+        ));
+    }
+    let wallet = wallet(document, wallet_id(&intent.wallet));
+    let key = wallet.and_then(|wallet| keys.get(&wallet.key_id)).ok_or_else(|| {
+        let message = "the policy has no such wallet, or its key is not ready";
+        refuse(FailureCode::Unknown, message, "list the wallets")
+    })?;
+    resolve_sender(document, intent).map_err(|error| {
+        refuse(
+            FailureCode::Unknown,
+            error.to_string(),
+            "check the wallet's `children` in the policy",
+        )
+    })?;
+    if key.ended {
+        return Err(refuse(
+            FailureCode::Denied,
+            "the key of this wallet has been taken out of use",
+            "use another wallet for new payments; one that was sent before may have been paid",
+        ));
+    }
+    // The policy evaluation refuses an undecodable transaction later, with the decoder's message.
+    let own = PackageKeys(&key.package);
+    let (lines, conflict_keys) = decode_intent(document, intent, &own)
+        .map(|decoded| {
+            let lines = details(intent, &decoded, SummaryVersion::V2).details().to_vec();
+            (lines, exclusive_keys(&decoded.conflicts))
+        })
+        .unwrap_or_default();
+    Ok(Intake {
+        id: RequestId::from_bytes(signed.digest()),
+        bytes,
+        kind: PayloadKind::of(&intent.raw_tx),
+        embedded: Vec::new(),
+        signed: Arc::new(signed),
+        key,
+        lines,
+        conflict_keys,
+    })
+}
+
+/// The stage at which a request is evaluated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stage {
+    /// Just submitted. Even a temporary obstacle is a refusal, so that the caller learns of it at
+    /// once.
+    New,
+    /// Waiting or being signed. After a temporary obstacle it keeps waiting.
+    Waiting,
+}
+
+/// Returns a [`Judge`] that evaluates the policy. It checks rolling limits against the quota of
+/// `nodes` and splits the request among them.
+pub(crate) fn judge(
+    policy: Arc<Installed>,
+    freeze: Option<String>,
+    intake: &Intake,
+    stage: Stage,
+    nodes: Nodes,
+) -> Judge {
+    let (signed, key) = (Arc::clone(&intake.signed), Arc::clone(&intake.key));
+    let conflict_keys = intake.conflict_keys.clone();
+    let embedded = intake.embedded.clone();
+    let first_seen: FirstSeen =
+        embedded.iter().map(|record| (*record.id.as_bytes(), record.status.created_ms)).collect();
+    Arc::new(move |case: &Case<'_>| {
+        case.books.report_conflict_keys(&conflict_keys);
+        let approvals = case.approvals.iter().chain(embedded.iter().flat_map(|it| &it.approvals));
+        let approvals: Vec<_> =
+            approvals.filter_map(|bytes| SignedStatement::decode(bytes).ok()).collect();
+        let planner = QuotaPlanner::new(case, &nodes);
+        let facts = Facts {
+            now_ms: case.now_ms,
+            first_seen_ms: Some(case.first_seen_ms),
+            frozen: freeze.is_some(),
+            ledger: &planner,
+            share_of_limit: Fraction::WHOLE,
+        };
+        let refuse = |reasons: Vec<v1::Reason>, may_pass_later: bool| {
+            let decision = if stage == Stage::Waiting && may_pass_later {
+                Decision::Wait(reasons, v1::Needs::default())
+            } else {
+                Decision::Deny(reasons)
+            };
+            Judgement { decision, token: None }
+        };
+        let told = |reason: &Reason, alone: bool| {
+            let mut told = v1::Reason::from(reason);
+            if let (Code::Frozen, Some(freeze)) = (reason.code, &freeze) {
+                told.message.clone_from(freeze);
+                told.remedy = unfreeze_remedy(policy.document(), stage, alone);
+            }
+            told
+        };
+        let keys = PackageKeys(&key.package);
+        match evaluate_with(&policy, &keys, &signed, &approvals, &facts, &first_seen) {
+            Verdict::Approved(approved) => {
+                let strictness = obligations(&approved).filter(|_| stage == Stage::New);
+                let lacking =
+                    strictness.and_then(|it| too_few_holders(&nodes, it.is_strict, case.now_ms));
+                if let Some(reason) = lacking {
+                    return refuse(vec![reason], true);
+                }
+                let Some(plan) = planner.divide(approved.metered(), approved.conflicts()) else {
+                    return refuse(vec![no_division()], true);
+                };
+                case.books.divide(plan);
+                let conflicts = approved.conflicts().iter().map(ConflictKey::digest).collect();
+                let decision = Decision::Approve(approved.debits().to_vec(), conflicts);
+                Judgement { decision, token: Some(approved) }
+            }
+            Verdict::Denied(denied) => {
+                let alone = denied.reasons.len() == 1;
+                let reasons = denied.reasons.iter().map(|reason| told(reason, alone));
+                refuse(reasons.collect(), denied.may_pass_later())
+            }
+            Verdict::Needs(needs) => {
+                let reasons = needs.reasons.iter().map(v1::Reason::from).collect();
+                Judgement {
+                    decision: Decision::Wait(reasons, v1::Needs::from(&needs)),
+                    token: None,
+                }
+            }
+        }
+    })
+}
+
+/// Builds the remedy for a freeze: who can lift it, and what then happens to the request. The store
+/// discards a request that was refused only for a freeze.
+fn unfreeze_remedy(document: &Document, stage: Stage, alone: bool) -> String {
+    let clause = &document.authority().unfreeze;
+    let quorum: Vec<String> =
+        clause.quorum.iter().map(|one| format!("{} of {}", one.min, one.group)).collect();
+    let quorum = quorum.join(" and ");
+    let after = match clause.delay {
+        Period::ZERO => "once".to_owned(),
+        delay => format!("{delay} after"),
+    };
+    let then = match (stage, alone) {
+        (Stage::New, true) => {
+            "; then send this request again; its idempotency key has not been used up"
+        }
+        (Stage::New, false) => "",
+        (Stage::Waiting, _) => "; then this request continues automatically",
+    };
+    format!("signing resumes {after} {quorum} have signed an unfreeze (`quorate unfreeze`){then}")
+}
+
+/// Returns a reason if too few quota holders are connected to acknowledge an attempt.
+fn too_few_holders(nodes: &Nodes, is_strict: bool, now_ms: u64) -> Option<v1::Reason> {
+    let holders = nodes.quota_holders.at(now_ms)?;
+    let needed = acknowledgement_quorum(holders.len(), nodes.highest, is_strict);
+    let connected = holders.intersection(&nodes.up).count();
+    (connected < needed).then(|| v1::Reason {
+        code: TOO_FEW_HOLDERS.to_owned(),
+        rule: String::new(),
+        message: format!(
+            "{needed} quota holders must acknowledge the attempt, and {connected} are connected"
+        ),
+        remedy: "submit it again when more nodes are connected".to_owned(),
+    })
+}
+
+/// The reason given when each limit has enough quota at some nodes, but not all at the same ones.
+fn no_division() -> v1::Reason {
+    v1::Reason {
+        code: Code::Limit.as_str().to_owned(),
+        rule: String::new(),
+        message: "each limit has enough quota at some nodes, but too few nodes have enough for all limits"
+            .to_owned(),
+        remedy: "request a smaller amount, or wait until all quota holders are online".to_owned(),
+    }
+}
+
+impl Intake {
+    /// Renders its details in the cluster's version. Older coordinators compare approvals with the
+    /// stored lines.
+    pub(crate) fn in_version(mut self, policy: &Installed, version: SummaryVersion) -> Self {
+        if version == SummaryVersion::V1
+            && let Ok(summaries) = self.summaries(policy)
+        {
+            self.lines = summaries.get(version).lines.details().to_vec();
+        }
+        self
+    }
+
+    /// Renders the coordinator's own summaries of the request.
+    ///
+    /// # Errors
+    /// `DENIED` for a transaction that does not decode.
+    pub(crate) fn summaries(&self, policy: &Installed) -> Result<Summaries, Failure> {
+        let keys = PackageKeys(&self.key.package);
+        Summaries::new(policy.document(), self.signed.intent(), &keys).map_err(|error| {
+            refuse(FailureCode::Denied, error.to_string(), "do not approve it; tell its initiator")
+        })
+    }
+
+    /// Returns the row to store.
+    pub(crate) fn row(&self, policy: &Installed, live_bound: usize) -> NewRequest {
+        let intent = self.signed.intent();
+        NewRequest {
+            id: self.id,
+            initiator: intent.initiator.clone(),
+            idempotency_key: intent.idempotency_key.clone(),
+            wallet: wallet_id(&intent.wallet).to_owned(),
+            signed_intent: self.bytes.clone(),
+            transaction: intent.raw_digest(),
+            expires_ms: intent.expires_ms,
+            lines: self.lines.clone(),
+            policy_hash: Bytes::copy_from_slice(policy.hash().as_bytes()),
+            live_bound,
+        }
+    }
+}

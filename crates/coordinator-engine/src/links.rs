@@ -1,0 +1,223 @@
+//! The links that signer nodes open to the coordinator: the set of connected nodes, calls with
+//! deadlines, and the relay between nodes.
+//!
+//! A certificate only admits a peer to the handshake; the roster's identity key determines which
+//! node is on a link. A node is trusted only for statements about itself.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, PoisonError, RwLock},
+};
+
+use quorate_coordinator_store::log;
+use quorate_core::{
+    id::{NodeId, PartyIndex},
+    roster::Roster,
+};
+use quorate_proto::{
+    v1::node_frame,
+    versions::{self, TooFarApart, Versions},
+};
+use tokio::sync::{Semaphore, mpsc};
+
+use crate::config;
+
+mod batches;
+mod handshake;
+mod link;
+mod recovery;
+mod relay;
+mod service;
+mod streams;
+mod witnesses;
+
+pub(crate) use link::{CallError, Link};
+pub(crate) use recovery::RecoveryStreams;
+pub use service::LinkService;
+pub(crate) use streams::SummaryStreams;
+pub(crate) use witnesses::Witnesses;
+
+/// Capacity of the event queue. A full queue slows the links down.
+const EVENT_QUEUE: usize = 4_096;
+
+/// An event on a link.
+#[derive(Debug)]
+pub enum LinkEvent {
+    /// A node has authenticated.
+    Connected(Arc<Link>),
+    /// A node's link has closed.
+    Disconnected(Arc<Link>),
+    /// A node sent an unsolicited message, or key generation progress.
+    Message(Arc<Link>, Box<node_frame::Body>),
+}
+
+/// Every connected node, at most one link each.
+#[derive(Debug)]
+pub struct Links {
+    cluster_id: String,
+    roster: Arc<Roster>,
+    config: config::Links,
+    live: RwLock<BTreeMap<u16, Arc<Link>>>,
+    /// The frame version of each node's latest link, which outlasts the link.
+    last_versions: RwLock<BTreeMap<u16, u32>>,
+    /// Nodes whose last handshake was refused because the two builds share no frame version.
+    apart: RwLock<BTreeMap<u16, TooFarApart>>,
+    /// Nodes that the policy in force has retired.
+    retired: RwLock<BTreeSet<u16>>,
+    reports: mpsc::Sender<LinkEvent>,
+    /// Limits concurrent handshakes, and so the resources that unauthenticated peers can hold.
+    handshakes: Arc<Semaphore>,
+}
+
+impl Links {
+    /// Creates an empty set of links, and the receiver of their events.
+    #[must_use]
+    pub fn new(
+        cluster_id: String,
+        roster: Arc<Roster>,
+        config: config::Links,
+    ) -> (Arc<Self>, mpsc::Receiver<LinkEvent>) {
+        let (reports, receiver) = mpsc::channel(EVENT_QUEUE);
+        let handshakes = Arc::new(Semaphore::new(roster.len().saturating_mul(2)));
+        let live = RwLock::new(BTreeMap::new());
+        let links = Self {
+            cluster_id,
+            roster,
+            config,
+            live,
+            last_versions: RwLock::default(),
+            apart: RwLock::default(),
+            retired: RwLock::default(),
+            reports,
+            handshakes,
+        };
+        (Arc::new(links), receiver)
+    }
+
+    /// The link to the node with this index, if it is connected.
+    pub(crate) fn get(&self, index: u16) -> Option<Arc<Link>> {
+        self.live.read().unwrap_or_else(PoisonError::into_inner).get(&index).cloned()
+    }
+
+    /// All links, by index.
+    pub(crate) fn all(&self) -> Vec<Arc<Link>> {
+        self.live.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+    }
+
+    /// Returns the number of connected nodes.
+    pub(crate) fn count(&self) -> usize {
+        self.live.read().unwrap_or_else(PoisonError::into_inner).len()
+    }
+
+    /// Returns the cluster id, which is part of everything that nodes sign.
+    pub(crate) fn cluster_id(&self) -> &str {
+        &self.cluster_id
+    }
+
+    /// Returns the cluster's roster.
+    pub(crate) fn roster(&self) -> &Roster {
+        &self.roster
+    }
+
+    /// Returns the nodes of the roster that are not retired, ascending.
+    pub(crate) fn members(&self) -> impl Iterator<Item = PartyIndex> {
+        let all = self.roster.by_index().map(|(index, _)| index);
+        all.filter(|index| !self.is_retired(index.get()))
+    }
+
+    pub(crate) fn is_retired(&self, index: u16) -> bool {
+        self.retired.read().unwrap_or_else(PoisonError::into_inner).contains(&index)
+    }
+
+    /// Sets the retired nodes and ends their links.
+    pub(crate) fn set_retired(&self, nodes: &BTreeSet<u16>) {
+        self.retired.write().unwrap_or_else(PoisonError::into_inner).clone_from(nodes);
+        for link in nodes.iter().filter_map(|index| self.get(*index)) {
+            link.close();
+        }
+    }
+
+    /// Ends every link; used at shutdown.
+    pub fn close(&self) {
+        for link in self.all() {
+            link.close();
+        }
+    }
+
+    /// Returns the frame versions that a node supports, if it has reported them.
+    pub(crate) fn versions(&self, index: u16) -> Option<Versions> {
+        let apart = || self.incompatibility(index).map(|apart| apart.theirs);
+        self.get(index).map(|link| link.versions()).or_else(apart)
+    }
+
+    /// Returns whether every member had at least this frame version when it last connected.
+    pub(crate) fn all_support(&self, needed: u32) -> bool {
+        let known = self.last_versions.read().unwrap_or_else(PoisonError::into_inner);
+        self.members().all(|index| known.get(&index.get()).is_some_and(|it| *it >= needed))
+    }
+
+    /// Describes what a node's build cannot do, and the next step.
+    pub(crate) fn behind(&self, index: u16) -> Option<(String, String)> {
+        if let Some(apart) = self.incompatibility(index) {
+            let what =
+                format!("it supports frame {} and the coordinator {}", apart.theirs, apart.ours);
+            let node = format!("node {index}");
+            let older = apart.older("the coordinator", &node);
+            return Some((what, format!("upgrade {older}")));
+        }
+        let off: Vec<&str> = versions::off_at(self.get(index)?.version()).collect();
+        (!off.is_empty()).then(|| {
+            let what = format!("its build is older and lacks {}", off.join("; "));
+            let next = "`quorate cluster upgrade-check` says when to upgrade it";
+            (what, next.to_owned())
+        })
+    }
+
+    fn incompatibility(&self, index: u16) -> Option<TooFarApart> {
+        let apart = self.apart.read().unwrap_or_else(PoisonError::into_inner);
+        apart.get(&index).copied()
+    }
+
+    /// Records that a node's handshake was refused for its versions, or clears that with `None`.
+    fn record_incompatibility(&self, index: u16, apart: Option<TooFarApart>) {
+        let mut all = self.apart.write().unwrap_or_else(PoisonError::into_inner);
+        match apart {
+            Some(apart) => all.insert(index, apart),
+            None => all.remove(&index),
+        };
+    }
+
+    /// Registers an authenticated link, and closes the node's older link, if any.
+    fn register(&self, link: &Arc<Link>) {
+        let mut versions = self.last_versions.write().unwrap_or_else(PoisonError::into_inner);
+        versions.insert(link.index(), link.version());
+        drop(versions);
+        let old = {
+            let mut live = self.live.write().unwrap_or_else(PoisonError::into_inner);
+            live.insert(link.index(), Arc::clone(link))
+        };
+        if let Some(old) = old {
+            log::info!(node = old.index(), "a newer link replaces this one");
+            old.close();
+        }
+    }
+
+    /// Removes a link, unless a newer one has replaced it.
+    fn remove(&self, link: &Arc<Link>) {
+        let mut live = self.live.write().unwrap_or_else(PoisonError::into_inner);
+        if live.get(&link.index()).is_some_and(|current| Arc::ptr_eq(current, link)) {
+            live.remove(&link.index());
+        }
+    }
+
+    /// The link to the node with this id, if it is connected.
+    pub(crate) fn by_node(&self, node: &NodeId) -> Option<Arc<Link>> {
+        let index = self.roster.index(node)?;
+        self.get(index.get())
+    }
+
+    async fn report(&self, report: LinkEvent) {
+        // Without a receiver the service is shutting down, and the link with it.
+        let _closing = self.reports.send(report).await;
+    }
+}

@@ -1,0 +1,521 @@
+//! One link: its outgoing queue, its pending calls, and the node's measured latency and status.
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    net::SocketAddr,
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use prost::bytes::Bytes;
+use quorate_coordinator_store::log;
+use quorate_core::id::NodeId;
+use quorate_policy::internal::OptionalFamilies;
+use quorate_proto::{
+    internal::{
+        cause::Cause,
+        link::{Answer, Call, Close, CoordinatorFrame, transfer_call},
+        waivers::WaiverSubject,
+    },
+    v1::{self, coordinator_frame, node_frame},
+    versions::{CLOSING, SIGNING_BATCHES, Versions},
+};
+use tokio::sync::{mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+
+use super::{
+    batches::{BatchHold, Batches, MAX_UNANSWERED_CALLS},
+    handshake::Authenticated,
+};
+use crate::clock;
+
+/// The failure of a call to a node.
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
+pub(crate) enum CallError {
+    /// The outgoing queue is full: the node does not keep up.
+    #[error("the node's send queue is full")]
+    Busy,
+    /// The link is closed.
+    #[error("the link is closed")]
+    Gone,
+    /// The node refused the call.
+    #[error("refused: {}", .0.message)]
+    Refused(Box<v1::Failure>, Cause),
+    /// No answer in time.
+    #[error("no answer in time")]
+    TimedOut,
+    /// The response type does not match the call.
+    #[error("unexpected response type")]
+    WrongKind,
+    /// An envelope of another protocol version. The node is not at fault.
+    #[error(
+        "an answer in version {0} of the protocol, which is not known here; upgrade the older side"
+    )]
+    OtherVersion(u8),
+}
+
+pub(super) type Outgoing = mpsc::Sender<Result<CoordinatorFrame, Status>>;
+
+/// An authenticated link to a node.
+pub struct Link {
+    index: u16,
+    node: NodeId,
+    boot_id: [u8; 16],
+    software: String,
+    families: OptionalFamilies,
+    versions: Versions,
+    version: u32,
+    connection: SocketAddr,
+    out: Outgoing,
+    calls: Mutex<BTreeMap<u64, oneshot::Sender<Answer>>>,
+    next_call: AtomicU64,
+    batches: Batches,
+    /// Held while a batch is queued, so that the calls of two never mix.
+    sending_batch: Mutex<()>,
+    closed: CancellationToken,
+    status: Mutex<Option<Arc<v1::NodeStatus>>>,
+    /// The epoch and attempt that the node last acknowledged on this link, per key.
+    acknowledged: Mutex<BTreeMap<[u8; 32], (u32, u32)>>,
+    in_flight: AtomicUsize,
+    rtt_us: AtomicU64,
+    /// The shortest round trip so far, which load does not inflate.
+    least_rtt_us: AtomicU64,
+    offset_ms: AtomicI64,
+    /// The time until which the node is deprioritised, in Unix milliseconds.
+    deprioritised_until_ms: AtomicU64,
+    /// Whether the node's build cannot report or prove quota reservations.
+    mute: AtomicBool,
+}
+
+impl fmt::Debug for Link {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Link")
+            .field("index", &self.index)
+            .field("node", &self.node)
+            .finish_non_exhaustive()
+    }
+}
+
+/// A call that awaits its answer. It leaves the pending table when dropped.
+pub(super) struct PendingCall<'l> {
+    link: &'l Link,
+    call_id: u64,
+    receiver: oneshot::Receiver<Answer>,
+}
+
+impl PendingCall<'_> {
+    /// Waits for the answer until `deadline`. A later answer is dropped.
+    pub(super) async fn answer(
+        self,
+        deadline: tokio::time::Instant,
+    ) -> Result<node_frame::Body, CallError> {
+        match self.any_answer(deadline).await? {
+            Answer::Body(body) => Ok(body),
+            _ => Err(CallError::WrongKind),
+        }
+    }
+
+    async fn any_answer(mut self, deadline: tokio::time::Instant) -> Result<Answer, CallError> {
+        tokio::select! {
+            biased;
+            answer = &mut self.receiver => match answer {
+                Ok(Answer::Refusal(failure, cause)) => Err(CallError::Refused(failure, cause)),
+                Ok(answer) => Ok(answer),
+                Err(_) => Err(CallError::Gone),
+            },
+            () = self.link.closed.cancelled() => Err(CallError::Gone),
+            () = tokio::time::sleep_until(deadline) => Err(CallError::TimedOut),
+        }
+    }
+}
+
+impl Drop for PendingCall<'_> {
+    fn drop(&mut self) {
+        self.link.table().remove(&self.call_id);
+        self.link.in_flight.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Link {
+    pub(super) fn new(authenticated: Authenticated, connection: SocketAddr, out: Outgoing) -> Self {
+        Self {
+            index: authenticated.index,
+            node: authenticated.node,
+            boot_id: authenticated.boot_id,
+            software: authenticated.software,
+            families: authenticated.families,
+            versions: authenticated.versions,
+            version: authenticated.version,
+            connection,
+            out,
+            calls: Mutex::new(BTreeMap::new()),
+            next_call: AtomicU64::new(1),
+            batches: Batches::default(),
+            sending_batch: Mutex::default(),
+            closed: CancellationToken::new(),
+            status: Mutex::new(None),
+            acknowledged: Mutex::default(),
+            in_flight: AtomicUsize::new(0),
+            rtt_us: AtomicU64::new(0),
+            least_rtt_us: AtomicU64::new(u64::MAX),
+            offset_ms: AtomicI64::new(0),
+            deprioritised_until_ms: AtomicU64::new(0),
+            mute: AtomicBool::new(false),
+        }
+    }
+
+    /// The authenticated party index.
+    pub(crate) const fn index(&self) -> u16 {
+        self.index
+    }
+
+    /// The authenticated node id.
+    pub(crate) const fn node(&self) -> NodeId {
+        self.node
+    }
+
+    /// Identifies the node's current process start.
+    pub(crate) const fn boot_id(&self) -> &[u8; 16] {
+        &self.boot_id
+    }
+
+    /// The remote address, which identifies the connection.
+    pub(super) const fn connection(&self) -> SocketAddr {
+        self.connection
+    }
+
+    /// The software name and version that the node reports.
+    pub(crate) fn software(&self) -> &str {
+        &self.software
+    }
+
+    /// The optional chain families of the node's build.
+    pub(crate) const fn families(&self) -> &OptionalFamilies {
+        &self.families
+    }
+
+    /// The frame versions that the node supports.
+    pub(crate) const fn versions(&self) -> Versions {
+        self.versions
+    }
+
+    /// The negotiated frame version, which determines the features that the node supports.
+    pub(crate) const fn version(&self) -> u32 {
+        self.version
+    }
+
+    /// The number of calls that wait for an answer.
+    pub(crate) fn in_flight(&self) -> usize {
+        self.in_flight.load(Ordering::Relaxed)
+    }
+
+    /// Smoothed round-trip time in microseconds; 0 before the first heartbeat.
+    pub(crate) fn rtt_us(&self) -> u64 {
+        self.rtt_us.load(Ordering::Relaxed)
+    }
+
+    /// The shortest round-trip time so far; very long before the first heartbeat.
+    pub(super) fn least_round_trip(&self) -> Duration {
+        Duration::from_micros(self.least_rtt_us.load(Ordering::Relaxed))
+    }
+
+    /// The offset of the node's clock from the coordinator's, in milliseconds; positive if ahead.
+    pub(crate) fn offset_ms(&self) -> i64 {
+        self.offset_ms.load(Ordering::Relaxed)
+    }
+
+    /// The node's latest status.
+    pub(crate) fn status(&self) -> Option<Arc<v1::NodeStatus>> {
+        self.status.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Applies `look` to a key's state in the latest status.
+    pub(crate) fn of_key<T>(
+        &self,
+        id: &[u8],
+        look: impl FnOnce(&v1::KeyState) -> Option<T>,
+    ) -> Option<T> {
+        let status = self.status()?;
+        let at = status.keys.partition_point(|key| key.key_id.as_ref() < id);
+        look(status.keys.get(at).filter(|key| key.key_id == id)?)
+    }
+
+    /// Records that the node has acknowledged a sharing of a key.
+    pub(crate) fn note_acknowledged(&self, key: &[u8; 32], sharing: &v1::Sharing) {
+        let mut acknowledged = self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = acknowledged.entry(*key).or_default();
+        *known = (sharing.epoch, sharing.attempt).max(*known);
+    }
+
+    /// Returns whether the node has acknowledged a sharing that its latest status does not show
+    /// yet. A status can be one heartbeat old.
+    pub(crate) fn is_ahead_of_status(&self, key: &[u8; 32], sharing: (u32, u32)) -> bool {
+        let reported =
+            self.of_key(key, |state| state.sharing.as_ref().map(|it| (it.epoch, it.attempt)));
+        let acknowledged = self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner);
+        acknowledged.get(key) == Some(&sharing) && reported < Some(sharing)
+    }
+
+    /// Returns whether the node should be asked only if no other is left.
+    pub(crate) fn is_deprioritised(&self, now_ms: u64) -> bool {
+        self.deprioritised_until_ms.load(Ordering::Relaxed) > now_ms
+    }
+
+    /// Deprioritises the node until `until_ms`.
+    pub(crate) fn deprioritise(&self, until_ms: u64) {
+        self.deprioritised_until_ms.fetch_max(until_ms, Ordering::Relaxed);
+    }
+
+    /// Returns whether the node has shown that it can neither report nor prove quota reservations.
+    pub(crate) fn lacks_quota_reports(&self) -> bool {
+        self.mute.load(Ordering::Relaxed)
+    }
+
+    /// Records that the node cannot report quota reservations, for the lifetime of this link.
+    pub(crate) fn mark_without_quota_reports(&self) {
+        self.mute.store(true, Ordering::Relaxed);
+    }
+
+    /// Ends the link.
+    pub(crate) fn close(&self) {
+        self.closed.cancel();
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.closed.is_cancelled()
+    }
+
+    pub(super) const fn closed(&self) -> &CancellationToken {
+        &self.closed
+    }
+
+    fn table(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, oneshot::Sender<Answer>>> {
+        self.calls.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sends a frame that expects no answer.
+    ///
+    /// # Errors
+    /// [`CallError::Busy`] or [`CallError::Gone`].
+    pub(crate) fn tell(&self, body: coordinator_frame::Body) -> Result<(), CallError> {
+        self.send(CoordinatorFrame::new(self.version, 0, Call::Body(body)))
+    }
+
+    /// Queues a frame that is not part of a batch, without using the room reserved for batches.
+    fn send(&self, frame: CoordinatorFrame) -> Result<(), CallError> {
+        let reserved = MAX_UNANSWERED_CALLS.saturating_sub(self.batches.unanswered_calls());
+        if self.out.capacity() <= reserved && !self.is_closed() {
+            return Err(CallError::Busy);
+        }
+        self.enqueue(frame)
+    }
+
+    fn enqueue(&self, frame: CoordinatorFrame) -> Result<(), CallError> {
+        if self.is_closed() {
+            return Err(CallError::Gone);
+        }
+        self.out.try_send(Ok(frame)).map_err(|error| match error {
+            mpsc::error::TrySendError::Full(_) => CallError::Busy,
+            mpsc::error::TrySendError::Closed(_) => CallError::Gone,
+        })
+    }
+
+    /// Sends a call and waits up to `deadline` for the answer. A later answer is dropped.
+    ///
+    /// # Errors
+    /// [`CallError`]; a `Failure` frame is [`CallError::Refused`].
+    pub(crate) async fn call(
+        &self,
+        body: coordinator_frame::Body,
+        deadline: Duration,
+    ) -> Result<node_frame::Body, CallError> {
+        self.start(Call::Body(body))?.answer(from_now(deadline)).await
+    }
+
+    /// Asks for a non-signing commitment, which the caller must verify.
+    ///
+    /// # Errors
+    /// Those of [`Self::call`].
+    pub(crate) async fn request_non_signing_commitment(
+        &self,
+        subject: &WaiverSubject,
+        sharing: v1::Sharing,
+        deadline: Duration,
+    ) -> Result<Bytes, CallError> {
+        let pending = self.start(Call::waive(self.version, subject, sharing))?;
+        match pending.answer(from_now(deadline)).await? {
+            node_frame::Body::Waiver(answer) => Ok(answer.waiver),
+            _ => Err(CallError::WrongKind),
+        }
+    }
+
+    /// Asks for a closing commitment, which the caller must verify.
+    ///
+    /// # Errors
+    /// Those of [`Self::call`]. An older node is not asked, and counts as refusing with `VERSION`.
+    pub(crate) async fn close_transfer(
+        &self,
+        close: Close,
+        deadline: Duration,
+    ) -> Result<Bytes, CallError> {
+        if self.version < CLOSING {
+            let message = "the node's build cannot close transfers";
+            let failure = v1::Failure::new(v1::FailureCode::Version, message).hint("upgrade it");
+            return Err(CallError::Refused(Box::new(failure), Cause::Unspecified));
+        }
+        let pending = self.start(Call::Transfer(transfer_call::Kind::Close(close)))?;
+        match pending.any_answer(from_now(deadline)).await? {
+            Answer::Closing(closing) => Ok(closing.commitment),
+            _ => Err(CallError::WrongKind),
+        }
+    }
+
+    /// Sends a call that is not part of a batch.
+    fn start(&self, call: Call) -> Result<PendingCall<'_>, CallError> {
+        let frame = self.frame_for(call);
+        let pending = self.expect_answer(frame.call_id);
+        self.send(frame).map(|()| pending)
+    }
+
+    /// Builds a frame with a new call id.
+    fn frame_for(&self, call: Call) -> CoordinatorFrame {
+        CoordinatorFrame::new(self.version, self.next_call.fetch_add(1, Ordering::Relaxed), call)
+    }
+
+    /// Registers a call before it is sent.
+    fn expect_answer(&self, call_id: u64) -> PendingCall<'_> {
+        let (sender, receiver) = oneshot::channel();
+        self.table().insert(call_id, sender);
+        self.in_flight.fetch_add(1, Ordering::Relaxed);
+        PendingCall { link: self, call_id, receiver }
+    }
+
+    /// Returns whether the node takes signing calls in batches.
+    pub(crate) const fn takes_batches(&self) -> bool {
+        self.version >= SIGNING_BATCHES
+    }
+
+    /// Like [`Self::call`], for a call that can be part of a batch. It may wait to be sent for as
+    /// long as a full batch may take, and the deadline counts from then.
+    ///
+    /// # Errors
+    /// Those of [`Self::call`].
+    pub(crate) async fn call_to_sign(
+        &self,
+        body: coordinator_frame::Body,
+        deadline: Duration,
+    ) -> Result<node_frame::Body, CallError> {
+        if !self.takes_batches() {
+            return self.call(body, deadline).await;
+        }
+        tokio::select! {
+            biased;
+            answer = self.batches.call(body, deadline) => answer,
+            () = self.closed.cancelled() => Err(CallError::Gone),
+        }
+    }
+
+    /// Returns whether a signing call that has waited for `late_after` waits because the node is
+    /// slow, and not merely for its turn.
+    pub(crate) fn is_late(&self, late_after: Duration) -> bool {
+        !self.takes_batches() || self.batches.is_overdue(late_after)
+    }
+
+    /// Makes the signing calls that are made until the guard is dropped leave together.
+    pub(crate) fn hold_batches(&self) -> BatchHold<'_> {
+        self.batches.hold()
+    }
+
+    pub(super) const fn batches(&self) -> &Batches {
+        &self.batches
+    }
+
+    /// Sends signing calls as one batch. A batch that cannot be queued whole ends the link, because
+    /// the node would take the next one for its remainder.
+    pub(super) fn send_batch(
+        &self,
+        bodies: Vec<coordinator_frame::Body>,
+    ) -> Result<Vec<PendingCall<'_>>, CallError> {
+        let _alone = self.sending_batch.lock().unwrap_or_else(PoisonError::into_inner);
+        let count = bodies.len();
+        let send = |(number, body)| {
+            let mut frame = self.frame_for(Call::Body(body));
+            if number < count {
+                frame.continue_batch();
+            }
+            let call = self.expect_answer(frame.call_id);
+            self.enqueue(frame).map(|()| call)
+        };
+        (1..).zip(bodies).map(send).collect::<Result<_, _>>().inspect_err(|_| self.close())
+    }
+
+    /// Delivers an answer to its pending call. A late one is dropped.
+    pub(super) fn answer(&self, call_id: u64, answer: Answer) {
+        let waiting = self.table().remove(&call_id);
+        if waiting.is_none_or(|sender| sender.send(answer).is_err()) {
+            log::debug!(node = self.index, call = call_id, "a late answer was dropped");
+        }
+    }
+
+    /// Stores a status that the node sent.
+    pub(crate) fn note_status(&self, mut status: v1::NodeStatus) {
+        status.keys.sort_by(|one, other| one.key_id.cmp(&other.key_id));
+        *self.status.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(status));
+    }
+
+    /// Queries the status and measures the round-trip time.
+    pub(crate) async fn heartbeat(&self, deadline: Duration) -> Result<(), CallError> {
+        let (start, start_ms) = (Instant::now(), clock::now_ms());
+        let query = coordinator_frame::Body::StatusQuery(v1::StatusQuery {});
+        let node_frame::Body::Status(status) = self.call(query, deadline).await? else {
+            return Err(CallError::WrongKind);
+        };
+        let took_us = clock::micros_since(start).max(1);
+        let old_us = self.rtt_us.load(Ordering::Relaxed);
+        let smooth_us = if old_us == 0 {
+            took_us
+        } else {
+            old_us.saturating_mul(7).saturating_add(took_us) / 8
+        };
+        self.rtt_us.store(smooth_us, Ordering::Relaxed);
+        self.least_rtt_us.fetch_min(took_us, Ordering::Relaxed);
+        // A node that does not trust its clock reports 0.
+        if status.clock_ms > 0 {
+            let middle_ms = start_ms.saturating_add(took_us / 2_000);
+            let offset_ms = status.clock_ms.wrapping_sub(middle_ms).cast_signed();
+            self.offset_ms.store(offset_ms, Ordering::Relaxed);
+            clock::record_node_time(*self.node.as_bytes(), status.clock_ms);
+        }
+        self.note_status(status);
+        Ok(())
+    }
+}
+
+fn from_now(duration: Duration) -> tokio::time::Instant {
+    let now = tokio::time::Instant::now();
+    now.checked_add(duration).unwrap_or(now)
+}
+
+/// Sends heartbeats until the link ends. Disconnects a node that stops answering.
+pub(super) async fn keep_alive(link: Arc<Link>, pause: Duration, deadline: Duration) {
+    loop {
+        match link.heartbeat(deadline).await {
+            Ok(()) => {}
+            Err(CallError::Gone) => return,
+            Err(error) => {
+                log::warn!(node = link.index(), %error, "no heartbeat; closing the link");
+                link.close();
+                return;
+            }
+        }
+        tokio::select! {
+            () = tokio::time::sleep(pause) => {}
+            () = link.closed().cancelled() => return,
+        }
+    }
+}

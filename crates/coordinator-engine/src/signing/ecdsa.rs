@@ -1,0 +1,564 @@
+//! One ECDSA signature: a set of exactly `t` signers, one entry of their pool, two rounds, and the
+//! combination.
+//!
+//! The coordinator relays all first-round envelopes to all signers and combines the second-round
+//! ones, which needs no secret. After any failure the entry is spent, and another entry or another
+//! set is tried.
+
+mod explain;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use futures_util::FutureExt as _;
+use prost::bytes::Bytes;
+use quorate_coordinator_store::log;
+use quorate_core::{
+    Abort, Error,
+    ecdsa::{Payload, SigningRequest, combine},
+    envelope::{Envelope, Kind, VERSION},
+    hd::DerivationPath,
+    id::{NodeId, SessionId},
+};
+use quorate_policy::{
+    internal::{EcdsaHash, ecdsa_hash},
+    transaction::Task,
+};
+use quorate_proto::{
+    convert::reshare::{sharing_of, sharing_to_wire},
+    v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
+};
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::{
+    Signing, SigningFailure, SigningJob, TaskOutcome, TaskSigned,
+    entries::{FILL_INTERVAL, FillRequest, SignerSet},
+    tally::Tally,
+};
+use crate::{
+    clock,
+    links::{CallError, Link},
+    tasks::join_all,
+};
+
+/// Maximum entries that one run may spend.
+const TRIES: usize = 8;
+
+/// Time that a run waits for preprocessing when a pool is empty, and for its turn in round 2.
+const FILL_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// With fewer entries than this, more are requested in the background.
+const ENTRIES_LOW: usize = 2;
+
+/// The outcome of one attempt.
+enum AttemptOutcome {
+    Done(Vec<u8>),
+    /// The same signers may be tried again with another entry.
+    Burned,
+}
+
+/// A round that not every signer completed.
+struct Incomplete {
+    /// Whether all signers refused, leaving the entry unused.
+    untouched: bool,
+}
+
+pub(super) struct Run<'a> {
+    signing: &'a Arc<Signing>,
+    job: &'a SigningJob,
+    number: u32,
+    task: &'a Task,
+    base: u32,
+    start: Instant,
+    links: BTreeMap<u16, Arc<Link>>,
+    ranked: Vec<u16>,
+    /// The entry for the first attempt, if it was taken together with those of other tasks.
+    gathered: Option<(SignerSet, SessionId)>,
+    /// The nodes that were blamed before this run began.
+    blamed: Vec<u16>,
+    /// Nodes that are not asked again in this run.
+    out: BTreeSet<u16>,
+    /// Sets that are not asked again in this run.
+    barred: BTreeSet<SignerSet>,
+    tally: Tally,
+    timings_us: BTreeMap<String, u64>,
+}
+
+/// Takes the entries for the first attempts of these runs at once, all of one set. A run that gets
+/// none finds its own.
+pub(super) async fn gather_entries(runs: &mut [Run<'_>]) {
+    let count = runs.len();
+    let Some((set, first)) = runs.first_mut().and_then(|first| Some((first.choose()?, first)))
+    else {
+        return;
+    };
+    let entries = first.entries(&set, count).await;
+    if entries.is_empty() {
+        for run in runs.iter_mut() {
+            run.barred.insert(set.clone());
+        }
+    }
+    for (run, entry) in runs.iter_mut().zip(entries) {
+        run.gathered = Some((set.clone(), entry));
+    }
+}
+
+impl<'a> Run<'a> {
+    pub(super) fn new(
+        signing: &'a Arc<Signing>,
+        job: &'a SigningJob,
+        ranked: &[Arc<Link>],
+        (number, task): (u32, &'a Task),
+        base: u32,
+    ) -> Self {
+        Self {
+            signing,
+            job,
+            number,
+            task,
+            base,
+            start: Instant::now(),
+            ranked: ranked.iter().map(|link| link.index()).collect(),
+            links: ranked.iter().map(|link| (link.index(), Arc::clone(link))).collect(),
+            gathered: None,
+            blamed: signing.blamed_nodes(),
+            out: BTreeSet::new(),
+            barred: BTreeSet::new(),
+            tally: Tally::default(),
+            timings_us: BTreeMap::new(),
+        }
+    }
+
+    /// Runs to completion.
+    pub(super) async fn finish(mut self) -> TaskOutcome {
+        let result = self.work().await;
+        TaskOutcome { result, found: self.tally.found }
+    }
+
+    async fn work(&mut self) -> Result<TaskSigned, SigningFailure> {
+        let mut attempt = self.base;
+        for _ in 0..TRIES {
+            let (set, entry) = match (self.gathered.take(), self.choose()) {
+                (Some((set, entry)), _) => (set, Some(entry)),
+                (None, Some(set)) => {
+                    let entry = self.entries(&set, 1).await.pop();
+                    (set, entry)
+                }
+                (None, None) => break,
+            };
+            let Some(entry) = entry else {
+                log::warn!(request = %self.job.id, signers = ?set, "timed out waiting for a pool entry");
+                self.barred.insert(set);
+                continue;
+            };
+            let request = self.request(&set)?;
+            match self.attempt(&set, &entry, &request, attempt).await {
+                AttemptOutcome::Done(signature) => {
+                    return Ok(TaskSigned {
+                        signature,
+                        signers: set.iter().map(|index| u32::from(*index)).collect(),
+                        timings_us: core::mem::take(&mut self.timings_us),
+                    });
+                }
+                AttemptOutcome::Burned => attempt = attempt.wrapping_add(1),
+            }
+        }
+        Err(self.tally.conclude(self.job.key.package.params()))
+    }
+
+    /// Selects the signers: a set with an entry ready if there is one, otherwise the best-ranked
+    /// set.
+    fn choose(&self) -> Option<SignerSet> {
+        let size = usize::from(self.job.key.package.params().threshold());
+        let free: Vec<u16> =
+            self.ranked.iter().copied().filter(|index| !self.out.contains(index)).collect();
+        let trusted: Vec<u16> =
+            free.iter().copied().filter(|index| !self.signing.is_blamed(*index)).collect();
+        let dissents = |index: &u16| {
+            let link = self.links.get(index);
+            link.is_some_and(|link| self.signing.dissenters.contains(link))
+        };
+        let agreeing: Vec<u16> = trusted.iter().copied().filter(|it| !dissents(it)).collect();
+        // Dissenting and blamed nodes are used only if no set exists without them.
+        self.choose_among(&agreeing, size)
+            .or_else(|| self.choose_among(&trusted, size))
+            .or_else(|| self.choose_among(&free, size))
+    }
+
+    fn choose_among(&self, free: &[u16], size: usize) -> Option<SignerSet> {
+        let mut exclusions = self.signing.disputes.exclusions(&self.links);
+        exclusions.bar(&self.barred);
+        let rank = |set: &SignerSet| -> Option<usize> {
+            let places = set.iter().map(|index| free.iter().position(|other| other == index));
+            places.sum()
+        };
+        let ready = self
+            .signing
+            .entries
+            .sets()
+            .into_iter()
+            .filter(|set| set.len() == size && exclusions.allow(set))
+            .filter(|set| self.signing.entries.depth(set, &self.links) > 0)
+            .filter_map(|set| Some((rank(&set)?, set)))
+            .min();
+        ready.map(|(_, set)| set).or_else(|| exclusions.pick(free, size))
+    }
+
+    /// Takes `count` entries of a set in turn with other signatures, and has the nodes make them if
+    /// necessary. Returns fewer if a node fails or the time runs out.
+    async fn entries(&mut self, set: &SignerSet, count: usize) -> Vec<SessionId> {
+        let (signing, links) = (self.signing, &self.links);
+        let (mut waiter, mut taken) = (signing.entries.wait_for(set, count), Vec::new());
+        // Other waiters may have a node's new link, and must not share a request over the old one.
+        let closed = || set.iter().find(|index| links.get(index).is_some_and(|it| it.is_closed()));
+        let refill = async {
+            loop {
+                if let Some(index) = closed() {
+                    return vec![(*index, CallError::Gone)];
+                }
+                let failures = signing.fill(set, links).await;
+                if !failures.is_empty() {
+                    return failures;
+                }
+                tokio::time::sleep(FILL_INTERVAL).await;
+            }
+        };
+        let failures = tokio::select! {
+            biased;
+            () = waiter.take(links, self.job.leads, &mut taken) => Vec::new(),
+            failures = refill => failures,
+            () = tokio::time::sleep(FILL_TIMEOUT) => Vec::new(),
+        };
+        drop(waiter);
+        let is_low = taken.len() == count && signing.entries.depth(set, links) < ENTRIES_LOW;
+        if is_low && closed().is_none() {
+            drop(signing.fill(set, links));
+        }
+        for (index, error) in failures {
+            if let Some(link) = self.links.get(&index).cloned() {
+                self.lost(set, &link, &error);
+            }
+        }
+        taken
+    }
+
+    fn request(&self, set: &SignerSet) -> Result<SigningRequest, SigningFailure> {
+        let payload = match ecdsa_hash(self.task) {
+            Some(EcdsaHash::DoubleSha256) => Payload::DoubleSha256(&self.task.message),
+            Some(EcdsaHash::Keccak256) => Payload::Keccak256(&self.task.message),
+            Some(EcdsaHash::Sha256) => Payload::Sha256(&self.task.message),
+            None => return Err(SigningFailure::internal("ECDSA requires a hashed message")),
+        };
+        let path = DerivationPath::new(self.task.path.as_slice())
+            .map_err(|error| SigningFailure::internal(error.to_string()))?;
+        let package = &self.job.key.package;
+        let signers: BTreeSet<NodeId> =
+            set.iter().filter_map(|index| self.links.get(index)).map(|link| link.node()).collect();
+        SigningRequest::new(package, &signers, &path, &payload, self.job.id)
+            .map_err(|error| SigningFailure::internal(error.to_string()))
+    }
+
+    /// Runs both rounds with one entry, which is spent whatever the result.
+    async fn attempt(
+        &mut self,
+        set: &SignerSet,
+        entry: &SessionId,
+        request: &SigningRequest,
+        attempt: u32,
+    ) -> AttemptOutcome {
+        let begin_us = clock::micros_since(self.start);
+        self.timings_us.insert("entry".into(), begin_us);
+        let open = v1::EcdsaOpen {
+            signed_intent: self.job.signed_intent.clone(),
+            approvals: self.job.approvals.clone(),
+            receipts: self.job.receipts.clone(),
+            replaced: self.job.replaced.clone(),
+            epoch: self.job.key.package.epoch().0,
+            attempt,
+            task: self.number,
+            entry: name(entry),
+            signers: set.iter().map(|index| u32::from(*index)).collect(),
+            sharing: Some(sharing_to_wire(sharing_of(&self.job.key.package))),
+            vouchers: Vec::new(),
+            turn: self.job.turn,
+        };
+        self.tally.found.asked.extend(set.iter().copied());
+        let job = self.job;
+        let body = |signer| {
+            coordinator_frame::Body::EcdsaOpen(v1::EcdsaOpen {
+                vouchers: job.proofs_for(signer),
+                ..open.clone()
+            })
+        };
+        let openings = match self.round(set, entry, body, Kind::EcdsaOpen).await {
+            Ok(openings) => openings,
+            Err(Incomplete { untouched }) => {
+                if untouched {
+                    self.signing.entries.restore(set, entry);
+                }
+                return AttemptOutcome::Burned;
+            }
+        };
+        let opened_us = clock::micros_since(self.start);
+        let Some(_unverified) = self.admit_second_round(set).await else {
+            self.barred.insert(set.clone());
+            return AttemptOutcome::Burned;
+        };
+        let finish = v1::EcdsaFinish { entry: name(entry), round1: openings.clone() };
+        let body = |_| coordinator_frame::Body::EcdsaFinish(finish.clone());
+        let Ok(responses) = self.round(set, entry, body, Kind::EcdsaRespond).await else {
+            return AttemptOutcome::Burned;
+        };
+        let answered_us = clock::micros_since(self.start);
+        self.timings_us.insert("open".into(), opened_us.saturating_sub(begin_us));
+        self.timings_us.insert("respond".into(), answered_us.saturating_sub(opened_us));
+        let plain = |envelopes: Vec<Bytes>| -> Vec<Vec<u8>> {
+            envelopes.into_iter().map(|bytes| bytes.to_vec()).collect()
+        };
+        let roster = self.signing.links.roster();
+        let rounds = [plain(openings), plain(responses)];
+        let [openings, responses] = &rounds;
+        match combine(roster, request, entry, openings, responses) {
+            Ok(signature) => AttemptOutcome::Done(match ecdsa_hash(self.task) {
+                Some(EcdsaHash::Keccak256 | EcdsaHash::Sha256) => {
+                    signature.to_recoverable_bytes().to_vec()
+                }
+                Some(EcdsaHash::DoubleSha256) | None => signature.to_bytes().to_vec(),
+            }),
+            Err(error) => {
+                if self.are_authentic(set, responses)
+                    && !self.is_explained(set, entry, request, &rounds, &error).await
+                {
+                    self.failed(set, &error);
+                }
+                AttemptOutcome::Burned
+            }
+        }
+    }
+
+    /// Waits for the set's turn in round 2. Returns `None` if a signer has cheated in another
+    /// signature, or has stopped answering while this one waited.
+    async fn admit_second_round(&self, set: &SignerSet) -> Option<OwnedSemaphorePermit> {
+        let silent = || {
+            let links = set.iter().filter_map(|index| self.links.get(index));
+            links.filter(|link| link.is_deprioritised(clock::now_ms())).count()
+        };
+        let (before, admission) = (silent(), self.signing.disputes.admit_second_round(set));
+        let permit = tokio::time::timeout(FILL_TIMEOUT, admission).await.ok()??;
+        let cheats = |index: &u16| self.signing.is_blamed(*index) && !self.blamed.contains(index);
+        (silent() <= before && !set.iter().any(cheats)).then_some(permit)
+    }
+
+    /// Calls all signers concurrently. Returns their envelopes if every one is valid.
+    async fn round(
+        &mut self,
+        set: &SignerSet,
+        entry: &SessionId,
+        body: impl Fn(u16) -> coordinator_frame::Body,
+        kind: Kind,
+    ) -> Result<Vec<Bytes>, Incomplete> {
+        let deadline = self.signing.config.answer_timeout;
+        let calls = set.iter().filter_map(|index| self.links.get(index)).map(|link| {
+            let (link, body) = (Arc::clone(link), body(link.index()));
+            async move {
+                let answer = link.call_to_sign(body, deadline).await;
+                (link, answer)
+            }
+        });
+        let answers = join_all(calls).await;
+        let mut envelopes = Vec::with_capacity(set.len());
+        // If a node has lost or already opened the entry, it must not be offered again.
+        let untouched = answers.iter().all(
+            |(_, answer)| matches!(answer, Err(CallError::Refused(failure, _)) if !is_gone(failure)),
+        );
+        for (link, answer) in answers {
+            match answer.and_then(|body| envelope_of(body, entry, kind)) {
+                Ok(envelope) => {
+                    // A valid signature authenticates the responses; see `attempt`.
+                    if kind == Kind::EcdsaRespond || self.is_by(&link, kind, &envelope) {
+                        self.tally.gave(link.index());
+                        envelopes.push(envelope);
+                    }
+                }
+                Err(error) => self.lost(set, &link, &error),
+            }
+        }
+        if envelopes.len() == set.len() { Ok(envelopes) } else { Err(Incomplete { untouched }) }
+    }
+
+    /// Checks each signer's response with [`Self::is_by`].
+    fn are_authentic(&mut self, set: &SignerSet, responses: &[Vec<u8>]) -> bool {
+        let links: Vec<_> = set.iter().filter_map(|index| self.links.get(index).cloned()).collect();
+        let sent = links.iter().zip(responses);
+        sent.filter(|(link, response)| !self.is_by(link, Kind::EcdsaRespond, response)).count() == 0
+    }
+
+    /// Returns whether an envelope belongs to this round and is signed by the node that sent it.
+    fn is_by(&mut self, link: &Link, kind: Kind, envelope: &[u8]) -> bool {
+        let opened = Envelope::open(self.signing.links.roster(), envelope);
+        let good = opened.is_ok_and(|opened| {
+            opened.header().kind == kind && opened.header().from == link.node()
+        });
+        if !good {
+            self.out.insert(link.index());
+            let fault = "answered with an envelope that is not its own".to_owned();
+            self.tally.record_culprit(self.signing, link.index(), fault, Bytes::new());
+        }
+        good
+    }
+
+    /// Handles a signer that returned no envelope. If it accuses another member of the set, that
+    /// pair is excluded. Accusations against nodes outside the set are ignored.
+    fn lost(&mut self, set: &SignerSet, link: &Link, error: &CallError) {
+        log::info!(request = %self.job.id, task = self.number, node = link.index(), %error, "no signature share from this node");
+        if let CallError::Refused(failure, _) = error {
+            // A missing entry is not the node's fault.
+            if is_gone(failure) {
+                return;
+            }
+            if failure.code() == FailureCode::NeedCertificate {
+                self.signing.record_missing_certificate(link.index(), &self.job.key);
+            }
+            let peers = failure
+                .culprits
+                .iter()
+                .filter_map(|index| u16::try_from(*index).ok())
+                .filter(|index| *index != link.index() && set.contains(index));
+            let parties = self.signing.links.roster().len();
+            let mut parted = false;
+            for peer in peers {
+                self.signing.disputes.accuse(link.index(), peer, u32::MAX, parties);
+                parted = true;
+            }
+            if failure.code() == FailureCode::Aborted && parted {
+                return;
+            }
+        }
+        self.out.insert(link.index());
+        self.tally.lost(link, error);
+    }
+
+    /// Handles a failed combination after all signers have answered.
+    fn failed(&mut self, set: &SignerSet, error: &Error) {
+        log::error!(request = %self.job.id, task = self.number, signers = ?set, %error, "alert: the signature shares do not combine");
+        let Error::Aborted(abort) = error else {
+            self.barred.insert(set.clone());
+            return;
+        };
+        if abort.culprits.is_empty() {
+            if self.signing.disputes.failed(set, clock::now_ms()) {
+                log::error!(signers = ?set, "alert: signatures of these signers do not verify; they are not asked together again");
+            }
+            self.barred.insert(set.clone());
+            self.tally.found.unexplained.push(set.clone());
+            return;
+        }
+        self.accuse(abort);
+    }
+
+    fn accuse(&mut self, abort: &Abort) {
+        let evidence = abort
+            .evidence
+            .as_ref()
+            .map(|evidence| Bytes::from(evidence.encode()))
+            .unwrap_or_default();
+        for (node, _) in &abort.culprits {
+            let Some(index) = self.signing.links.roster().index(node) else {
+                continue;
+            };
+            self.out.insert(index.get());
+            let fault = abort.fault.to_string();
+            self.tally.record_culprit(self.signing, index.get(), fault, evidence.clone());
+        }
+    }
+}
+
+/// Returns whether a refusal only means that the node does not have the entry.
+fn is_gone(failure: &Failure) -> bool {
+    matches!(failure.code(), FailureCode::Stale | FailureCode::Replayed)
+}
+
+fn name(entry: &SessionId) -> Bytes {
+    Bytes::copy_from_slice(entry.as_bytes())
+}
+
+/// Extracts the envelope from an answer, checking its round and entry.
+fn envelope_of(body: node_frame::Body, entry: &SessionId, kind: Kind) -> Result<Bytes, CallError> {
+    let (about, envelope) = match (body, kind) {
+        (node_frame::Body::EcdsaRound1(answer), Kind::EcdsaOpen) => (answer.entry, answer.envelope),
+        (node_frame::Body::EcdsaRound2(answer), Kind::EcdsaRespond) => {
+            (answer.entry, answer.envelope)
+        }
+        _ => return Err(CallError::WrongKind),
+    };
+    if about.as_ref() != entry.as_bytes() {
+        return Err(CallError::WrongKind);
+    }
+    match envelope.first() {
+        Some(version) if *version != VERSION => Err(CallError::OtherVersion(*version)),
+        _ => Ok(envelope),
+    }
+}
+
+impl Signing {
+    /// Asks the nodes of a set for entries, unless a recent request is enough. They report them
+    /// unsolicited once they are ready. The request runs even if the result is dropped.
+    fn fill(self: &Arc<Self>, set: &SignerSet, links: &BTreeMap<u16, Arc<Link>>) -> FillRequest {
+        self.entries.fill(set, |count| {
+            let members: Vec<_> =
+                set.iter().filter_map(|index| links.get(index).cloned()).collect();
+            let (signing, set) = (Arc::clone(self), set.clone());
+            let calls = async move {
+                let calls = members.iter().map(|link| signing.ask_entries(link, &set, count));
+                let answers = members.iter().zip(join_all(calls).await);
+                answers.filter_map(|(link, answer)| Some((link.index(), answer.err()?))).collect()
+            };
+            let request: FillRequest = calls.boxed().shared();
+            self.tasks.spawn(request.clone());
+            request
+        })
+    }
+
+    /// Asks one node for more entries of a set, and records those that it already has.
+    async fn ask_entries(
+        &self,
+        link: &Link,
+        set: &SignerSet,
+        count: usize,
+    ) -> Result<(), CallError> {
+        let fill = v1::FillPool {
+            signers: set.iter().map(|index| u32::from(*index)).collect(),
+            count: u32::try_from(count).unwrap_or(u32::MAX),
+        };
+        let lists = self.entries.lists(set, link.index());
+        let body = coordinator_frame::Body::FillPool(fill);
+        let node_frame::Body::PoolEntries(list) =
+            link.call(body, self.config.answer_timeout).await?
+        else {
+            return Err(CallError::WrongKind);
+        };
+        // A list that has arrived meanwhile may be the newer one.
+        if self.entries.lists(set, link.index()) == lists {
+            self.record_entries(link, &list);
+        }
+        Ok(())
+    }
+
+    /// Records the entries of a set that a node holds.
+    pub(crate) fn record_entries(&self, link: &Link, list: &v1::PoolEntries) {
+        if !self.entries.note(link, self.links.roster().len(), list) {
+            log::warn!(node = link.index(), "dropped an invalid list of pool entries");
+        }
+    }
+
+    /// Records a failed check between a node and a peer. They do not sign together until their
+    /// setup is replaced. Returns true if the alarm is new and should be stored.
+    pub(crate) fn record_alarm(&self, link: &Link, alarm: &v1::PairAlarm) -> bool {
+        let parties = self.links.roster().len();
+        u16::try_from(alarm.peer)
+            .is_ok_and(|peer| self.disputes.accuse(link.index(), peer, alarm.generation, parties))
+    }
+}

@@ -1,0 +1,210 @@
+//! The progress of closing a transfer.
+//!
+//! A transfer is `void` or `failed` only once the nodes have committed never to sign it. A denial,
+//! cancellation or expiry therefore only *stops* it: it accepts no more attempts.
+
+use std::collections::BTreeMap;
+
+use prost::bytes::Bytes;
+use quorate_policy::internal::transfers::RoundEnd;
+use quorate_proto::v1;
+
+use super::{TransferRecord, TransferState, record::Round};
+use crate::state::{Event, State};
+
+/// Time for which missing nodes may answer before a transfer becomes `unknown`, in milliseconds.
+/// Clients stop waiting at that state.
+pub const CLOSING_GRACE_MS: u64 = 5_000;
+
+/// The reason why a transfer is `unknown`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UnknownReason {
+    /// The relayer reports the current round as unpaid, and the transfer can be retried.
+    ReportedUnpaid,
+    /// It has stopped, and observers have not ended the round of a signed attempt.
+    AttemptPayable,
+    /// The nodes are being asked to close it.
+    Closing,
+    /// Too few nodes have answered.
+    NodesUnavailable,
+    /// Too few nodes can give a closing commitment for it, because of their build.
+    NodesOutdated,
+    /// Nodes have acknowledged a round that has not provably ended.
+    RoundOpen,
+    /// Nodes may have signed an attempt whose signature this store lacks.
+    MayBeSigned,
+    /// Another request has its idempotency key.
+    KeyTaken,
+    /// Former members of the key may have signed it.
+    MembersChanged,
+    /// Too few nodes have records that reach back to its creation.
+    HistoryLost,
+}
+
+impl UnknownReason {
+    const ALL: [Self; 10] = [
+        Self::ReportedUnpaid,
+        Self::AttemptPayable,
+        Self::Closing,
+        Self::NodesUnavailable,
+        Self::NodesOutdated,
+        Self::RoundOpen,
+        Self::MayBeSigned,
+        Self::KeyTaken,
+        Self::MembersChanged,
+        Self::HistoryLost,
+    ];
+
+    /// Returns the name used in the store and in the API.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::ReportedUnpaid => "reported_unpaid",
+            Self::AttemptPayable => "attempt_payable",
+            Self::Closing => "closing",
+            Self::NodesUnavailable => "nodes_unavailable",
+            Self::NodesOutdated => "nodes_outdated",
+            Self::RoundOpen => "round_open",
+            Self::MayBeSigned => "may_be_signed",
+            Self::KeyTaken => "key_taken",
+            Self::MembersChanged => "members_changed",
+            Self::HistoryLost => "history_lost",
+        }
+    }
+}
+
+/// The reason why the nodes have not closed a transfer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClosingObstacle {
+    /// The reason to show.
+    pub reason: UnknownReason,
+    /// Whether several nodes give it, and the others are too few to close the transfer.
+    pub is_conclusive: bool,
+    /// The request that has the idempotency key.
+    pub key_holder: Option<[u8; 32]>,
+}
+
+/// The result of asking the nodes to close a transfer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ClosingOutcome {
+    /// The commitments reach the quorum.
+    Closed {
+        /// The verified commitments by party index.
+        commitments: BTreeMap<u16, Bytes>,
+        /// Whether one of them says that observers ended a round.
+        is_observed: bool,
+    },
+    /// The verified non-signing commitments of all members of the key, for the whole transfer.
+    Waived(Vec<Bytes>),
+    /// The transfer is not closed.
+    Open(ClosingObstacle),
+}
+
+/// A row of `transfer_closing`.
+#[derive(Clone, Debug, Default)]
+pub struct Closing {
+    /// The time at which the nodes are next asked, Unix milliseconds.
+    pub due_ms: Option<u64>,
+    /// The exponent of the back-off.
+    pub tries: u32,
+    pub detail: ClosingDetail,
+    /// The commitments of [`ClosingOutcome::Waived`].
+    pub waivers: Vec<Bytes>,
+}
+
+/// The column `detail`.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct ClosingDetail {
+    /// The event that stopped the transfer. It is applied to the request once the transfer is void.
+    #[prost(string, tag = "1")]
+    pub(crate) event: String,
+    /// The request's reasons with their remedies, which can suggest a new payment.
+    #[prost(message, repeated, tag = "2")]
+    pub reasons: Vec<v1::Reason>,
+    /// The time from which the nodes could be asked, Unix milliseconds.
+    #[prost(uint64, tag = "3")]
+    pub since_ms: u64,
+    /// The commitments that closed it.
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub commitments: Vec<Bytes>,
+    #[prost(bool, tag = "5")]
+    pub(crate) is_observed: bool,
+    /// The published [`UnknownReason`]; empty before the nodes have answered, and once it is closed.
+    #[prost(string, tag = "6")]
+    pub obstacle: String,
+    #[prost(bytes = "bytes", tag = "7")]
+    pub key_holder: Bytes,
+    /// Whether the nodes are never asked again.
+    #[prost(bool, tag = "8")]
+    pub(crate) is_abandoned: bool,
+}
+
+impl ClosingDetail {
+    pub(crate) fn stop_event(&self) -> Option<Event> {
+        Event::ALL.into_iter().find(|event| event.as_str() == self.event)
+    }
+}
+
+impl Round {
+    /// Returns the encoded proof that it can never pay. A retry is none.
+    fn evidence(&self) -> Option<Bytes> {
+        if !self.end.is_empty() && self.retry.is_empty() {
+            return Some(self.end.clone());
+        }
+        (self.is_unpaid && !self.observations.is_empty())
+            .then(|| RoundEnd::Observed(self.decoded_observations().collect()).encode().into())
+    }
+}
+
+impl TransferRecord {
+    /// Returns whether the nodes have committed never to sign it.
+    #[must_use]
+    pub const fn is_closed(&self) -> bool {
+        !self.closing.detail.commitments.is_empty() || self.progress.has_non_signing_commitments
+    }
+
+    /// Returns whether the nodes are to be asked to close it.
+    ///
+    /// They are not asked while this store knows that an attempt can pay. Otherwise a node that
+    /// missed the attempt and one dishonest node could form a majority.
+    #[must_use]
+    pub fn needs_closing(&self) -> bool {
+        !self.accepts_attempts()
+            && !self.is_closed()
+            && !self.closing.detail.is_abandoned
+            && self.inclusion().is_none()
+            && self.payable().all(|attempt| attempt.state == State::Failed)
+    }
+
+    /// Returns whether it was stopped by anything but its expiry.
+    #[must_use]
+    pub fn is_stopped_early(&self) -> bool {
+        self.closing.detail.stop_event().is_some_and(|event| event != Event::Expire)
+    }
+
+    /// Returns the encoded evidence for each round that can never pay.
+    pub(crate) fn round_evidence(&self) -> BTreeMap<u8, Bytes> {
+        let rounds = (0..=u8::MAX).zip(&self.progress.rounds);
+        rounds.filter_map(|(number, round)| Some((number, round.evidence()?))).collect()
+    }
+
+    /// Returns the published reason why the nodes have not closed it.
+    #[must_use]
+    pub fn closing_obstacle(&self) -> Option<UnknownReason> {
+        UnknownReason::ALL.into_iter().find(|it| it.as_str() == self.closing.detail.obstacle)
+    }
+
+    /// Returns the reason for the state `unknown`; `None` in any other state.
+    #[must_use]
+    pub fn unknown_reason(&self) -> Option<UnknownReason> {
+        (self.state == TransferState::Unknown).then(|| {
+            if self.accepts_attempts() {
+                UnknownReason::ReportedUnpaid
+            } else if self.has_payable_signature() {
+                UnknownReason::AttemptPayable
+            } else {
+                self.closing_obstacle().unwrap_or(UnknownReason::Closing)
+            }
+        })
+    }
+}

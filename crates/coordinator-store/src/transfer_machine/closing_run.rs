@@ -1,0 +1,153 @@
+//! Decides what the nodes' answers in one try to close a transfer amount to.
+//!
+//! A transfer is closed by the closing commitments of a quorum, all given in answer to one call.
+//! The *fallback* is for nodes that were upgraded too late for the transfer, or not at all: the
+//! non-signing commitments of all members of the key can still make it void.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use prost::bytes::Bytes;
+use quorate_policy::internal::transfers::{
+    ClosingCommitment, MAX_ROUNDS, RoundEnd, verify_closing,
+};
+use quorate_proto::internal::{cause::Cause, waivers::WaiverSubject};
+
+use super::{
+    ClosingObstacle, ClosingOutcome, TransferRecord, UnknownReason,
+    node_refusals::{Refusals, is_key_taken, majority_of},
+};
+
+/// Time after a transfer's expiry in which the fallback is tried, in milliseconds. After a day,
+/// older builds answer that they may have signed it.
+const FALLBACK_MS: u64 = 23 * 3_600_000;
+
+/// The result of asking the nodes for non-signing commitments.
+#[derive(Debug)]
+pub enum NonSigningOutcome {
+    /// No member has signed the request, and none will.
+    Committed(Vec<Bytes>),
+    /// These nodes may have released a signature share, with the causes that they gave.
+    MayBeSigned { refusals: BTreeMap<u16, Cause> },
+    /// Not every member has answered.
+    Unknown,
+}
+
+/// One try to close a transfer.
+#[derive(Debug)]
+pub struct ClosingRun {
+    pub transfer: TransferRecord,
+    /// The identity keys of the quota holders, and the number of them that must commit.
+    pub identities: BTreeSet<[u8; 32]>,
+    pub needed: usize,
+    pub evidence: BTreeMap<u8, Bytes>,
+    /// The answers to the latest call only. A node that committed earlier may have lost its store
+    /// since, and let another request take the idempotency key.
+    pub commitments: BTreeMap<u16, Bytes>,
+    pub refusals: Refusals,
+}
+
+impl ClosingRun {
+    /// `identities` are those of the quota holders that are not retired. `strict_threshold` is the
+    /// signing threshold, if a strict rule may apply to the transfer.
+    #[must_use]
+    pub fn new(
+        transfer: TransferRecord,
+        holders: BTreeSet<u16>,
+        identities: BTreeSet<[u8; 32]>,
+        strict_threshold: Option<u16>,
+    ) -> Self {
+        Self {
+            identities,
+            // Commitments state their own quorums, so at least one must come from an honest node.
+            needed: majority_of(&holders).max(strict_threshold.map_or(0, usize::from)),
+            evidence: transfer.round_evidence(),
+            commitments: BTreeMap::new(),
+            refusals: Refusals::new(holders),
+            transfer,
+        }
+    }
+
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        let (id, all) = (self.transfer.request.id, Vec::from_iter(self.commitments.values()));
+        verify_closing(id.as_bytes(), &all, &self.identities, self.needed)
+    }
+
+    #[must_use]
+    pub fn into_closed(self) -> ClosingOutcome {
+        let decoded = self.commitments.values().map(|it| ClosingCommitment::verify(it));
+        let is_observed = decoded.flatten().any(|it| it.is_observed);
+        ClosingOutcome::Closed { commitments: self.commitments, is_observed }
+    }
+
+    /// Returns the rounds for which a node lacks evidence. The store may not know them.
+    #[must_use]
+    pub fn open_rounds(&self) -> BTreeSet<u8> {
+        let rounds = self.refusals.causes.values().filter_map(|cause| match cause {
+            Cause::RoundOpen { round } if *round < MAX_ROUNDS => Some(*round),
+            _ => None,
+        });
+        rounds.collect()
+    }
+
+    /// Returns whether every quota holder has committed or refused for good.
+    fn has_all_answers(&self) -> bool {
+        self.refusals.holders.iter().all(|node| {
+            self.commitments.contains_key(node) || self.refusals.causes.contains_key(node)
+        })
+    }
+
+    #[must_use]
+    pub fn subject(&self, round: Option<u8>) -> WaiverSubject {
+        WaiverSubject { signed: self.transfer.signed.clone(), round }
+    }
+
+    /// Adds the nodes' answer about an open round, and returns whether it proves the round unsigned.
+    pub fn add_round_answer(&mut self, round: u8, answer: NonSigningOutcome) -> bool {
+        match answer {
+            NonSigningOutcome::Committed(commitments) => {
+                let end = RoundEnd::Waived(commitments.into_iter().map(Vec::from).collect());
+                self.evidence.insert(round, end.encode().into());
+                return true;
+            }
+            NonSigningOutcome::MayBeSigned { refusals } => self.refusals.causes.extend(refusals),
+            NonSigningOutcome::Unknown => {}
+        }
+        false
+    }
+
+    /// Begins the fallback, after the quorum has not committed.
+    ///
+    /// # Errors
+    /// The obstacle with which the try ends, if the fallback cannot make the transfer void.
+    pub fn begin_fallback(&mut self, now_ms: u64) -> Result<(), ClosingObstacle> {
+        let age_ms = now_ms.saturating_sub(self.transfer.request.expires_ms);
+        if !self.refusals.any(|cause| cause == Cause::PredatesUpgrade) || age_ms >= FALLBACK_MS {
+            let missing = (!self.has_all_answers()).then_some(UnknownReason::NodesUnavailable);
+            return Err(self.refusals.obstacle(missing));
+        }
+        self.refusals.causes.retain(|_, cause| *cause != Cause::PredatesUpgrade);
+        if self.transfer.has_signature() || self.refusals.any(is_key_taken) {
+            return Err(self.refusals.obstacle(Some(UnknownReason::NodesOutdated)));
+        }
+        Ok(())
+    }
+
+    /// Ends the try with the members' answer about the whole transfer.
+    #[must_use]
+    pub fn finish_fallback(mut self, answer: NonSigningOutcome) -> ClosingOutcome {
+        match answer {
+            NonSigningOutcome::Committed(commitments) => {
+                return ClosingOutcome::Waived(commitments);
+            }
+            // A share for an observed round does not contradict `failed`.
+            NonSigningOutcome::MayBeSigned { refusals }
+                if self.transfer.possibly_signed().next().is_none() =>
+            {
+                self.refusals.causes.extend(refusals);
+            }
+            NonSigningOutcome::MayBeSigned { .. } | NonSigningOutcome::Unknown => {}
+        }
+        ClosingOutcome::Open(self.refusals.obstacle(Some(UnknownReason::NodesOutdated)))
+    }
+}

@@ -1,0 +1,108 @@
+//! Interprets the nodes' refusals of a transfer. Any node can make one up, so a single refusal may
+//! explain a state but never decides one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_policy::internal::transfers::acknowledgement_quorum;
+use quorate_proto::internal::cause::Cause;
+
+use super::{ClosingObstacle, UnknownReason};
+
+/// Returns the size of a majority of these quota holders.
+#[must_use]
+pub fn majority_of(holders: &BTreeSet<u16>) -> usize {
+    acknowledgement_quorum(holders.len(), 1, false)
+}
+
+pub(crate) const fn is_key_taken(cause: Cause) -> bool {
+    matches!(cause, Cause::KeyTaken { .. })
+}
+
+/// The causes for which nodes refused a transfer.
+#[derive(Debug)]
+pub struct Refusals {
+    pub holders: BTreeSet<u16>,
+    pub causes: BTreeMap<u16, Cause>,
+}
+
+impl Refusals {
+    #[must_use]
+    pub const fn new(holders: BTreeSet<u16>) -> Self {
+        Self { holders, causes: BTreeMap::new() }
+    }
+
+    #[must_use]
+    pub fn any(&self, is_cause: fn(Cause) -> bool) -> bool {
+        self.causes.values().copied().any(is_cause)
+    }
+
+    /// Returns whether several nodes gave such a cause, and the other quota holders are no majority.
+    pub(crate) fn rule_out_majority(&self, is_cause: fn(Cause) -> bool) -> bool {
+        let nodes = self.causes.iter().filter(|(_, cause)| is_cause(**cause));
+        let nodes: BTreeSet<u16> = nodes.map(|(node, _)| *node).collect();
+        nodes.len() > 1 && self.holders.difference(&nodes).count() < majority_of(&self.holders)
+    }
+
+    /// Returns the request that most nodes name as the holder of the idempotency key.
+    fn key_holder(&self) -> Option<[u8; 32]> {
+        let named = self.causes.values().filter_map(|cause| match cause {
+            Cause::KeyTaken { holder } => *holder,
+            _ => None,
+        });
+        named.clone().max_by_key(|holder| named.clone().filter(|it| it == holder).count())
+    }
+
+    /// Returns the most serious obstacle. `missing` explains why some quota holders neither
+    /// committed nor refused for good.
+    #[must_use]
+    pub fn obstacle(&self, missing: Option<UnknownReason>) -> ClosingObstacle {
+        let is_round_open: fn(Cause) -> bool = |cause| {
+            matches!(cause, Cause::RoundOpen { .. } | Cause::MayBeSigned | Cause::MembersChanged)
+        };
+        let is_lost: fn(Cause) -> bool =
+            |cause| matches!(cause, Cause::HistoryLost | Cause::PredatesUpgrade);
+        let (reason, is_conclusive) = if self.any(is_key_taken) {
+            (UnknownReason::KeyTaken, self.rule_out_majority(is_key_taken))
+        } else if self.any(|cause| cause == Cause::MayBeSigned) {
+            (UnknownReason::MayBeSigned, self.rule_out_majority(is_round_open))
+        } else if self.any(|cause| cause == Cause::MembersChanged) {
+            (UnknownReason::MembersChanged, self.rule_out_majority(is_round_open))
+        } else if self.rule_out_majority(is_lost) {
+            (UnknownReason::HistoryLost, true)
+        } else if self.any(is_round_open) {
+            (UnknownReason::RoundOpen, false)
+        } else if missing.is_none() && self.any(is_lost) {
+            (UnknownReason::HistoryLost, false)
+        } else {
+            (missing.unwrap_or(UnknownReason::NodesUnavailable), false)
+        };
+        ClosingObstacle { reason, is_conclusive, key_holder: self.key_holder() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_several_nodes_that_block_a_majority_are_conclusive() {
+        for (holders, refusing, expected) in [
+            (1, &[1][..], false),
+            (2, &[1], false),
+            (3, &[1], false),
+            (3, &[1, 4], false),
+            (3, &[1, 2], true),
+            (4, &[1, 2], true),
+            (5, &[1, 2], false),
+            (5, &[1, 2, 3], true),
+        ] {
+            for cause in [Cause::KeyTaken { holder: None }, Cause::MayBeSigned, Cause::HistoryLost]
+            {
+                let mut refusals = Refusals::new((1..=holders).collect());
+                refusals.causes.extend(refusing.iter().map(|node| (*node, cause)));
+                let found = refusals.obstacle(None).is_conclusive;
+                assert_eq!(found, expected, "{refusing:?} of {holders}: {cause:?}");
+            }
+        }
+    }
+}

@@ -1,0 +1,274 @@
+//! A stored transfer with its rounds, attempts and retries.
+
+use prost::{Message as _, bytes::Bytes};
+use quorate_policy::{
+    intent::SignedIntent,
+    internal::transfers::{Payload, PayloadKind, SignedObservation, TransferIntent},
+};
+use quorate_proto::v1::{self, RequestState};
+
+use super::{Closing, Outcome, TransferState};
+use crate::{
+    state::State,
+    store::{Record, RequestId},
+};
+
+/// Reason code for a transfer that accepts no attempt or retry.
+pub const TRANSFER_CLOSED: &str = "transfer_closed";
+
+/// Returns the payload of an encoded signed intent; `None` for a raw request.
+#[must_use]
+pub fn payload_of(signed_intent: &[u8]) -> Option<Payload> {
+    Payload::decode(&SignedIntent::decode(signed_intent).ok()?.intent().raw_tx).ok()?
+}
+
+/// Returns whether a request is a transfer, attempt or retry; `None` for a raw request.
+#[must_use]
+pub fn kind_of(request: &Record) -> Option<PayloadKind> {
+    PayloadKind::of(&SignedIntent::decode(&request.status.signed_intent).ok()?.intent().raw_tx)
+}
+
+/// Returns whether a request is a transfer or retry that meets every condition of the policy. Any
+/// other request waits for a reason.
+#[must_use]
+pub fn is_ready(status: &v1::RequestStatus) -> bool {
+    status.state() == RequestState::Announced && status.needs.is_some() && status.reasons.is_empty()
+}
+
+/// Returns whether a request is a transfer that has stopped, and ends once the nodes have answered.
+#[must_use]
+pub fn is_being_closed(request: &Record) -> bool {
+    request.state == State::Announced
+        && request.status.needs.is_none()
+        && kind_of(request) == Some(PayloadKind::Transfer)
+}
+
+/// One round of a transfer.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Round {
+    /// The conflict key of its attempts; empty before the first.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub conflict_key: Bytes,
+    /// The encoded evidence that permits the next round; empty while this one is current.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub end: Bytes,
+    /// The request id of the retry in `end`, if it is one.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub retry: Bytes,
+    /// Encoded observations, one for each observer.
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub(crate) observations: Vec<Bytes>,
+    /// Whether observations or non-signing commitments show that it can never pay.
+    #[prost(bool, tag = "5")]
+    pub(crate) is_unpaid: bool,
+}
+
+impl Round {
+    pub(super) fn decoded_observations(&self) -> impl Iterator<Item = SignedObservation> {
+        self.observations.iter().filter_map(|it| SignedObservation::decode(it).ok())
+    }
+}
+
+/// The column `progress`: the facts about a transfer that no query filters on.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Progress {
+    #[prost(string, tag = "1")]
+    pub amount_text: String,
+    /// The expiry under the policy's rules, Unix milliseconds.
+    #[prost(uint64, tag = "2")]
+    pub expires_ms: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub rounds: Vec<Round>,
+    /// The relayer's latest report.
+    #[prost(message, optional, tag = "4")]
+    pub report: Option<v1::ChainReport>,
+    #[prost(string, tag = "5")]
+    pub reported_by: String,
+    #[prost(uint64, tag = "6")]
+    pub reported_ms: u64,
+    /// The latest report other than `blocked`, which says nothing about the chain.
+    #[prost(message, optional, tag = "7")]
+    pub(crate) chain_state: Option<v1::ChainReport>,
+    /// The request whose missing approvals were last logged; empty if none are missing.
+    #[prost(bytes = "bytes", tag = "8")]
+    pub(crate) awaiting_approval: Bytes,
+    /// Whether all members of the key have committed never to sign the transfer.
+    #[prost(bool, tag = "9")]
+    pub(crate) has_non_signing_commitments: bool,
+    // Earlier releases use tag 10.
+    /// The number of its `transfer-report` events.
+    #[prost(uint32, tag = "11")]
+    pub(crate) report_events: u32,
+    /// The number of its `payment-sent` and `payment-unknown` events that reports caused.
+    #[prost(uint32, tag = "12")]
+    pub(crate) reported_payment_events: u32,
+    /// Whether a majority of quota holders has yet to bind its idempotency key.
+    #[prost(bool, tag = "13")]
+    pub is_unannounced: bool,
+}
+
+/// An attempt or a retry of a transfer.
+#[derive(Clone, Debug)]
+pub struct Link {
+    pub id: RequestId,
+    pub round: u8,
+    pub state: State,
+    pub initiator: String,
+    /// Whether a node may have released a signature share for it.
+    pub(crate) may_be_signed: bool,
+    pub transaction_hash: Option<String>,
+    /// The size of its signed intent, in bytes.
+    pub(crate) intent_bytes: usize,
+    /// Its status, without approvals. Only a poll reads the signed intent.
+    pub status: v1::RequestStatus,
+    /// The signed intent of a retry that has not ended; otherwise empty.
+    pub(crate) signed_retry: Bytes,
+}
+
+/// A stored transfer.
+#[derive(Clone, Debug)]
+pub struct TransferRecord {
+    /// Its request.
+    pub request: Record,
+    /// Its state.
+    pub state: TransferState,
+    pub signed: SignedIntent,
+    pub payment: TransferIntent,
+    pub updated_ms: u64,
+    /// The time from which relayers no longer get it, Unix milliseconds.
+    pub(crate) closes_ms: Option<u64>,
+    pub progress: Progress,
+    pub closing: Closing,
+    /// Oldest first.
+    pub attempts: Vec<Link>,
+    /// Oldest first.
+    pub(crate) retries: Vec<Link>,
+}
+
+impl TransferRecord {
+    /// Returns the current round, from 0.
+    #[must_use]
+    pub fn round(&self) -> u8 {
+        u8::try_from(self.round_ends().count()).unwrap_or(u8::MAX)
+    }
+
+    /// Returns the encoded evidence that ended each earlier round.
+    pub fn round_ends(&self) -> impl Iterator<Item = &Bytes> {
+        self.progress.rounds.iter().map(|round| &round.end).take_while(|end| !end.is_empty())
+    }
+
+    pub(crate) fn round_at(&self, round: u8) -> Option<&Round> {
+        self.progress.rounds.get(usize::from(round))
+    }
+
+    /// Changes a round, which is created if it is new.
+    pub(super) fn update_round(&mut self, round: u8, update: impl FnOnce(&mut Round)) {
+        let rounds = &mut self.progress.rounds;
+        rounds.resize(rounds.len().max(usize::from(round).saturating_add(1)), Round::default());
+        if let Some(round) = rounds.get_mut(usize::from(round)) {
+            update(round);
+        }
+    }
+
+    /// Returns whether further attempts may be signed, now or later.
+    #[must_use]
+    pub fn accepts_attempts(&self) -> bool {
+        self.request.state == State::Announced && self.closing.detail.event.is_empty()
+    }
+
+    /// Returns the attempts for which a node may have released a share.
+    pub(crate) fn possibly_signed(&self) -> impl Iterator<Item = &Link> {
+        self.attempts.iter().filter(|attempt| attempt.may_be_signed)
+    }
+
+    /// Returns whether an attempt of the current round counts against the limits.
+    pub(crate) fn is_reserved(&self) -> bool {
+        self.possibly_signed().any(|attempt| attempt.round == self.round())
+    }
+
+    /// Returns whether an attempt was signed.
+    pub(crate) fn has_signature(&self) -> bool {
+        self.attempts.iter().any(|attempt| attempt.state == State::Released)
+    }
+
+    /// Returns whether a signed attempt may pay the transfer, or may have paid it.
+    pub(crate) fn has_payable_signature(&self) -> bool {
+        self.payable().any(|attempt| attempt.state == State::Released)
+    }
+
+    /// Returns the attempts that may pay the transfer, or may have paid it.
+    pub(crate) fn payable(&self) -> impl Iterator<Item = &Link> {
+        let is_unpaid = |round| self.round_at(round).is_some_and(|round| round.is_unpaid);
+        self.possibly_signed().filter(move |attempt| !is_unpaid(attempt.round))
+    }
+
+    /// Returns the relayer's account of the chain. Of an earlier round, only a payment counts.
+    pub(crate) fn chain_outcome(&self) -> Option<Outcome> {
+        let report = self.progress.chain_state.as_ref()?;
+        let is_current = report.round == u32::from(self.round());
+        Outcome::parse(&report.outcome).filter(|outcome| is_current || outcome.is_paid())
+    }
+
+    /// Returns the report on the included attempt.
+    pub(crate) fn inclusion(&self) -> Option<&v1::ChainReport> {
+        let is_paid = self.chain_outcome().is_some_and(Outcome::is_paid);
+        self.progress.chain_state.as_ref().filter(|_| is_paid)
+    }
+
+    /// Returns the hash of the included attempt, or else of the latest signed one.
+    #[must_use]
+    pub fn transaction_hash(&self) -> Option<&str> {
+        let latest = || self.attempts.iter().rev().find_map(|it| it.transaction_hash.as_deref());
+        self.inclusion().map(|report| report.transaction_hash.as_str()).or_else(latest)
+    }
+
+    /// Returns the retries that ended earlier rounds. Every later attempt needs their approvals.
+    pub(crate) fn used_retries(&self) -> impl Iterator<Item = &Link> {
+        self.retries.iter().filter(|retry| {
+            self.round_at(retry.round).is_some_and(|round| round.retry == retry.id.as_bytes()[..])
+        })
+    }
+
+    /// Returns the retry that waits for approvals or for another condition of the policy.
+    #[must_use]
+    pub fn waiting_retry(&self) -> Option<&Link> {
+        let mut retries = self.retries.iter();
+        retries.find(|retry| retry.state == State::Announced && !is_ready(&retry.status))
+    }
+
+    /// Returns the status of the request that holds the transfer up: its own, or else a retry's.
+    #[must_use]
+    pub fn obstacle(&self) -> &v1::RequestStatus {
+        let ended = || self.used_retries().find(|retry| retry.state.is_final());
+        let retry = self.waiting_retry().or_else(ended).filter(|_| is_ready(&self.request.status));
+        retry.map_or(&self.request.status, |retry| &retry.status)
+    }
+
+    /// Returns whether the transfer and its retries meet every condition of the policy.
+    pub(crate) fn is_allowed(&self) -> bool {
+        is_ready(&self.request.status) && self.used_retries().all(|retry| is_ready(&retry.status))
+    }
+
+    /// Returns whether the relayer should submit an attempt if it needs one.
+    #[must_use]
+    pub fn may_attempt(&self) -> bool {
+        use TransferState::{Approved, Sent, Signed};
+        self.is_allowed() && matches!(self.state, Approved | Signed | Sent)
+    }
+
+    /// Returns an upper estimate of the size of its status, in bytes.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        /// The fields that are not stored, such as texts and the explorer link.
+        const DERIVED: usize = 2_048;
+        let links = self.attempts.iter().chain(&self.retries).map(|it| it.status.encoded_len());
+        let own = [DERIVED, self.request.status.encoded_len(), self.progress.encoded_len()];
+        links.chain(own).fold(0, usize::saturating_add)
+    }
+}
+
+/// Returns whether a text has the form of a transaction hash on any chain.
+#[must_use]
+pub fn is_transaction_hash(text: &str) -> bool {
+    (1..=96).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_alphanumeric())
+}

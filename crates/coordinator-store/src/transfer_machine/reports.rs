@@ -1,0 +1,119 @@
+//! Applies relayers' reports, which may arrive late, twice or out of order.
+//!
+//! Reports are ordered by their time of issue, then by the progress of their outcome. Only a later
+//! one replaces the stored one.
+
+use std::collections::BTreeSet;
+
+use quorate_policy::{evaluate::MAX_SKEW_MS, internal::deposit::wallet_id};
+use quorate_proto::v1;
+use serde_json::json;
+
+use super::{Outcome, Refusal, TransferRecord, Transition, Write, payment_events::MAX_REPORTED};
+
+/// A verified report of a relayer, with valid fields.
+#[derive(Clone, Debug, Default)]
+pub struct NewReport {
+    /// The relayer's id.
+    pub relayer: String,
+    /// The wallets that it may report on.
+    pub wallets: BTreeSet<String>,
+    /// The time of the report by the relayer's clock, Unix milliseconds.
+    pub issued_ms: u64,
+    /// The state of transfers on their chain.
+    pub transfers: Vec<v1::ChainReport>,
+    /// Balances.
+    pub balances: Vec<v1::Balance>,
+}
+
+impl NewReport {
+    /// Returns whether the nodes may be asked for non-signing commitments for a round: the report
+    /// is recent, comes from the wallet's relayer, and says that the round is blocked.
+    #[must_use]
+    pub fn permits_ending_round(&self, transfer: &TransferRecord, round: u32, now_ms: u64) -> bool {
+        let status = &transfer.request.status;
+        let is_blocked = self.transfers.iter().any(|entry| {
+            (&entry.transfer_id, entry.round) == (&status.request_id, round)
+                && Outcome::parse(&entry.outcome) == Some(Outcome::Blocked)
+        });
+        let is_recent = now_ms <= self.issued_ms.saturating_add(MAX_SKEW_MS);
+        is_blocked && is_recent && self.wallets.contains(&status.wallet)
+    }
+}
+
+impl Transition {
+    pub(super) fn on_report(
+        &mut self,
+        report: &NewReport,
+        entry: &v1::ChainReport,
+    ) -> Result<(), Refusal> {
+        let transfer = &self.transfer;
+        if !report.wallets.contains(wallet_id(&transfer.signed.intent().wallet)) {
+            return Err(Refusal::OtherWallet);
+        }
+        let outcome = Outcome::parse(&entry.outcome).ok_or(Refusal::UnsupportedReport)?;
+        let round = round_of(transfer, entry, outcome).ok_or(Refusal::UnsupportedReport)?;
+        let entry = v1::ChainReport { round, ..entry.clone() };
+        let progress = &transfer.progress;
+        let known = progress.report.as_ref();
+        let is_repeat = known == Some(&entry);
+        let known_outcome = known.and_then(|known| Outcome::parse(&known.outcome));
+        let is_later = (report.issued_ms, Some(outcome)) > (progress.reported_ms, known_outcome);
+        if !is_later || transfer.state.is_terminal() {
+            let refusal = if is_later { Refusal::Ended } else { Refusal::StaleReport };
+            return if is_repeat { Ok(()) } else { Err(refusal) };
+        }
+        // A reorg can take back the inclusion of an earlier round.
+        let is_current = round == u32::from(transfer.round());
+        if !is_current && !outcome.is_paid() && transfer.inclusion().is_none() {
+            return Err(Refusal::OtherRound);
+        }
+
+        self.transfer.progress.reported_ms = report.issued_ms;
+        if is_repeat {
+            // Its time still counts: a report issued between the two must not replace this one.
+            self.writes.push(Write::Progress);
+            return Ok(());
+        }
+        self.log_report(&report.relayer, &entry);
+        let progress = &mut self.transfer.progress;
+        progress.reported_by.clone_from(&report.relayer);
+        if outcome != Outcome::Blocked {
+            progress.chain_state = Some(entry.clone());
+        }
+        progress.report = Some(entry);
+        self.update_state(None)
+    }
+
+    /// Logs a report whose outcome or problem differs from the stored one's.
+    fn log_report(&mut self, relayer: &str, entry: &v1::ChainReport) {
+        let progress = &mut self.transfer.progress;
+        let known = progress.report.as_ref().map(|known| (&known.outcome, &known.problem));
+        if known != Some((&entry.outcome, &entry.problem)) && progress.report_events < MAX_REPORTED
+        {
+            progress.report_events = progress.report_events.saturating_add(1);
+            let detail = json!({
+                "relayer": relayer,
+                "round": entry.round,
+                "outcome_reported": entry.outcome,
+                "problem": entry.problem,
+            });
+            self.log("transfer-report", detail);
+        }
+    }
+}
+
+/// Returns the round that a report is about, or `None` if no stored attempt supports it.
+fn round_of(transfer: &TransferRecord, entry: &v1::ChainReport, outcome: Outcome) -> Option<u32> {
+    let attempt = match outcome {
+        Outcome::Blocked => {
+            return Some(entry.round).filter(|it| *it == u32::from(transfer.round()));
+        }
+        Outcome::Unpaid => transfer.possibly_signed().find(|it| u32::from(it.round) == entry.round),
+        Outcome::Sent | Outcome::Included | Outcome::Final => {
+            let mut attempts = transfer.attempts.iter().rev();
+            attempts.find(|it| it.transaction_hash.as_ref() == Some(&entry.transaction_hash))
+        }
+    };
+    attempt.map(|attempt| attempt.round.into())
+}

@@ -1,0 +1,184 @@
+//! Ends rounds with retries, observations and non-signing commitments.
+//!
+//! Observations and non-signing commitments prove that a round can never pay. A retry only permits
+//! the next round: the attempts of the round that it ends still count as payable.
+
+use prost::bytes::Bytes;
+use quorate_policy::{
+    intent::SignedIntent,
+    internal::transfers::{Claim, MAX_ROUNDS, RoundEnd, SignedObservation},
+};
+use serde_json::json;
+
+use super::{Outcome, Refusal, TransferRecord, Transition, Write, is_ready};
+use crate::{state::State, store::RequestId};
+
+/// The current policy's rules for the observations of one round.
+#[derive(Clone, Copy)]
+pub(crate) struct ObserverRules<'a> {
+    /// Selects the stored observations that still count.
+    pub(crate) is_valid: &'a dyn Fn(&SignedObservation) -> bool,
+    /// Decides whether these observations end the round.
+    pub(crate) is_enough: &'a dyn Fn(&[SignedObservation]) -> bool,
+}
+
+/// The store's knowledge of whether a node has released a signature share in a round.
+#[derive(Debug, PartialEq, Eq)]
+pub enum RoundSigning {
+    Unsigned,
+    /// Only these attempts may be signed. They failed, and count as unsigned once they are refunded.
+    AwaitingRefunds(Vec<RequestId>),
+    MayBeSigned,
+}
+
+impl TransferRecord {
+    #[must_use]
+    pub fn round_signing(&self, round: u8) -> RoundSigning {
+        let attempts: Vec<_> = self.possibly_signed().filter(|it| it.round == round).collect();
+        if attempts.is_empty() {
+            RoundSigning::Unsigned
+        } else if attempts.iter().all(|attempt| attempt.state == State::Failed) {
+            RoundSigning::AwaitingRefunds(attempts.iter().map(|attempt| attempt.id).collect())
+        } else {
+            RoundSigning::MayBeSigned
+        }
+    }
+
+    /// Returns the previous round if its retry was withdrawn before any attempt relied on it.
+    fn round_to_reopen(&self) -> Option<u8> {
+        let round = self.round();
+        let withdrawn = self.used_retries().find(|retry| retry.state.is_final())?;
+        let is_unused = self.possibly_signed().all(|attempt| attempt.round < round);
+        (is_unused && withdrawn.round.saturating_add(1) == round).then_some(withdrawn.round)
+    }
+}
+
+impl Transition {
+    pub(super) fn fix_conflict_key(&mut self, claim: &Claim) {
+        self.transfer.update_round(claim.round(), |round| {
+            round.conflict_key = Bytes::copy_from_slice(&claim.conflict_key);
+        });
+        self.writes.push(Write::Progress);
+    }
+
+    pub(super) fn on_observation(
+        &mut self,
+        signed: &SignedObservation,
+        ObserverRules { is_valid, is_enough }: ObserverRules<'_>,
+    ) -> Result<(), Refusal> {
+        let (transfer, new) = (&self.transfer, &signed.observation);
+        let round = transfer.round_at(new.round);
+        let Some(round) = round.filter(|round| round.conflict_key == new.conflict_key[..]) else {
+            return Err(Refusal::OtherConflictKey);
+        };
+        let mut all: Vec<_> = round.decoded_observations().filter(is_valid).collect();
+        // Nodes close a transfer only on observations that their current policy accepts.
+        let needs_renewal =
+            transfer.needs_closing() && !round.observations.is_empty() && !is_enough(&all);
+        if (round.is_unpaid && !needs_renewal) || transfer.state.is_terminal() {
+            return if round.is_unpaid { Ok(()) } else { Err(Refusal::Ended) };
+        }
+        let is_new = all.iter().all(|known| known.observation.observer != new.observer);
+        if is_new {
+            all.push(signed.clone());
+            let detail =
+                json!({ "observer": new.observer, "round": new.round, "block": new.block });
+            self.log("transfer-observation", detail);
+        }
+        let encoded = all.iter().map(|observation| observation.encode().into()).collect();
+        self.transfer.update_round(new.round, |round| round.observations = encoded);
+        // A repeated observation can be enough, if a new policy asks for fewer.
+        if is_enough(&all) {
+            self.end_unpaid(new.round, &RoundEnd::Observed(all));
+        } else if !is_new {
+            return Ok(());
+        }
+        self.update_state(None)
+    }
+
+    pub(super) fn on_round_unsigned(
+        &mut self,
+        round: u8,
+        commitments: &[Bytes],
+    ) -> Result<(), Refusal> {
+        if round != self.transfer.round() {
+            return Err(Refusal::OtherRound);
+        }
+        if self.transfer.state.is_terminal() {
+            return Err(Refusal::Ended);
+        }
+        let evidence = RoundEnd::Waived(commitments.iter().map(|it| it.to_vec()).collect());
+        self.end_unpaid(round, &evidence);
+        self.update_state(None)
+    }
+
+    /// Ends the current round if its retry is approved, or undoes the effect of a withdrawn retry.
+    pub(super) fn apply_retries(&mut self) -> Result<(), Refusal> {
+        let transfer = &mut self.transfer;
+        if !transfer.accepts_attempts() {
+            return Ok(());
+        }
+        if let Some(previous) = transfer.round_to_reopen() {
+            self.reopen(previous);
+            return Ok(());
+        }
+        let round = transfer.round();
+        let mut retries = transfer.retries.iter();
+        let approved = retries.find(|retry| retry.round == round && is_ready(&retry.status));
+        // A reorg or a late inclusion holds the retry back.
+        let is_unpaid = transfer.chain_outcome() == Some(Outcome::Unpaid);
+        let Some(retry) = approved.filter(|_| is_unpaid) else {
+            return Ok(());
+        };
+        let signed =
+            SignedIntent::decode(&retry.signed_retry).map_err(|_| Refusal::UnreadableRetry)?;
+        let id = retry.status.request_id.clone();
+        transfer.update_round(round, |round| {
+            round.end = RoundEnd::Retry(signed).encode().into();
+            round.retry = id;
+        });
+        self.log_round("retry");
+        Ok(())
+    }
+
+    fn reopen(&mut self, round: u8) {
+        self.transfer.update_round(round, |round| (round.end, round.retry) = Default::default());
+        self.log_round("retry-withdrawn");
+        // Observers may have confirmed that round since, and they do not repeat it.
+        if let Some(observed) = self.transfer.round_at(round).filter(|round| round.is_unpaid) {
+            let evidence = RoundEnd::Observed(observed.decoded_observations().collect());
+            self.end_unpaid(round, &evidence);
+        }
+    }
+
+    /// Records that a round can never pay. If it is the current one and not the last, the next
+    /// begins.
+    fn end_unpaid(&mut self, round: u8, evidence: &RoundEnd) {
+        let transfer = &mut self.transfer;
+        transfer.update_round(round, |round| {
+            round.is_unpaid = true;
+            if !round.end.is_empty() && round.retry.is_empty() {
+                round.end = evidence.encode().into();
+            }
+        });
+        // With this evidence, the closing of a stopped transfer is scheduled anew.
+        transfer.closing.due_ms = None;
+        transfer.progress.chain_state.take_if(|report| report.round == u32::from(round));
+        if round != transfer.round() || round.saturating_add(1) >= MAX_ROUNDS {
+            return;
+        }
+        let waiting =
+            transfer.retries.iter().find(|it| it.round == round && it.state == State::Announced);
+        if let Some(retry) = waiting.map(|retry| retry.id) {
+            self.end_retry(retry);
+        }
+        self.transfer.update_round(round, |round| round.end = evidence.encode().into());
+        let cause =
+            if matches!(evidence, RoundEnd::Waived(_)) { "waivers" } else { "observations" };
+        self.log_round(cause);
+    }
+
+    fn log_round(&mut self, cause: &str) {
+        self.log("transfer-round", json!({ "round": self.transfer.round(), "cause": cause }));
+    }
+}

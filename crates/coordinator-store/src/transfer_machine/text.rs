@@ -1,0 +1,235 @@
+//! Describes the state of a transfer and the next step. Only a closed transfer may suggest a new
+//! payment.
+
+use quorate_policy::internal::transfers::round_id;
+use quorate_proto::v1;
+
+use super::{Outcome, TransferRecord, TransferState, UnknownReason};
+use crate::state::State;
+
+const CHECK_RELAYER: &str = "Check the relayer's log";
+const DO_NOT_PAY_AGAIN: &str = "do not refund it or send a new transfer";
+
+/// Returns the description of a problem in a report, and its remedy.
+fn describe_problem(problem: &str) -> (&'static str, &'static str) {
+    match problem {
+        "no_gas" => ("the sending address cannot pay the fee", "Fund the sending address"),
+        "no_funds" => ("the sending address holds too little", "Fund the sending address"),
+        "fee_above_cap" => ("the network fee is above the fee cap", "Wait until fees fall"),
+        "would_revert" => ("the transaction would revert", "Check the token and the recipient"),
+        "rpc_unavailable" => ("its RPC endpoints are unavailable", "Check the relayer's endpoints"),
+        "rpc_disagree" => ("its RPC endpoints disagree", "Check the relayer's endpoints"),
+        "reverted" => ("the transaction reverted", CHECK_RELAYER),
+        "no_token_transfer" => ("the token did not transfer the amount", CHECK_RELAYER),
+        "conflict_key_used" => ("another transaction used its nonce or coin", CHECK_RELAYER),
+        "nonce_gap" => {
+            ("an earlier nonce is unused", "Send or cancel the request that holds that nonce")
+        }
+        "expired" => ("the transaction expired", CHECK_RELAYER),
+        "attempts_exhausted" => ("all attempts of this round are used", CHECK_RELAYER),
+        _ => ("it gave no known reason", CHECK_RELAYER),
+    }
+}
+
+/// Returns the description of an `unknown` transfer, and the next step.
+const fn describe_unknown(reason: UnknownReason) -> (&'static str, &'static str) {
+    const SEARCH: &str = "Search the nodes' audit logs and the chain for its payment";
+    match reason {
+        UnknownReason::ReportedUnpaid => (
+            "The relayer reports it as unpaid",
+            "Check its transactions on the chain, and retry this transfer if none paid",
+        ),
+        UnknownReason::AttemptPayable => (
+            "It accepts no more attempts, and an earlier one may still be paid",
+            "Check its transactions on the chain",
+        ),
+        UnknownReason::Closing => (
+            "It accepts no more attempts, and the nodes are being asked to close it",
+            "Read its status again in a moment",
+        ),
+        UnknownReason::NodesUnavailable => (
+            "It accepts no more attempts, but too few nodes have committed never to sign it",
+            "Bring the missing nodes back, and wait until they have closed it",
+        ),
+        UnknownReason::NodesOutdated => (
+            "It accepts no more attempts, but too few nodes were upgraded in time to close it",
+            "Connect and upgrade all nodes, and read its status again",
+        ),
+        UnknownReason::RoundOpen => (
+            "It accepts no more attempts, but nodes have acknowledged one that may be signed",
+            "Connect all nodes and the observers, and read its status again",
+        ),
+        UnknownReason::MayBeSigned => {
+            ("The nodes may have signed an attempt that has paid it or can still pay it", SEARCH)
+        }
+        UnknownReason::KeyTaken => (
+            "The nodes know another request with its idempotency key, which may have been paid",
+            "Search the nodes' audit logs and the chain for that request's payment",
+        ),
+        UnknownReason::MembersChanged => {
+            ("The key's members have changed, and earlier ones may have signed it", SEARCH)
+        }
+        UnknownReason::HistoryLost => {
+            ("Too few nodes have the records to tell whether it was signed", SEARCH)
+        }
+    }
+}
+
+/// Describes the approvals that a request lacks.
+pub(crate) fn describe_needs(needs: &v1::Needs) -> Vec<String> {
+    let describe =
+        |need: &v1::GroupNeed| format!("{} of {}", need.min.saturating_sub(need.have), need.group);
+    needs.groups.iter().map(describe).collect()
+}
+
+impl TransferRecord {
+    /// Returns the latest report if it says that the relayer cannot proceed in this round.
+    fn blocked(&self) -> Option<&v1::ChainReport> {
+        let report = self.progress.report.as_ref()?;
+        let is_blocked = Outcome::parse(&report.outcome) == Some(Outcome::Blocked);
+        let is_current = report.round == u32::from(self.round()) && !report.problem.is_empty();
+        (is_blocked && is_current && !self.state.is_terminal()).then_some(report)
+    }
+
+    /// Returns whether the relayer reports that the marker which all rounds share is used up. A
+    /// round with a marker has its own id as its conflict key.
+    fn has_used_marker(&self) -> bool {
+        let (round, report) = (self.round(), self.progress.chain_state.as_ref());
+        let id = round_id(self.request.id.as_bytes(), round);
+        report.is_some_and(|it| it.problem == "conflict_key_used")
+            && self.round_at(round).is_some_and(|it| it.conflict_key == id[..])
+    }
+
+    /// Returns the missing approvals, such as `2 of treasury`.
+    pub(crate) fn missing_approvals(&self) -> Vec<String> {
+        self.obstacle().needs.as_ref().map(describe_needs).unwrap_or_default()
+    }
+
+    /// Returns the reasons against an attempt. The policy's remedies can suggest a new request, so
+    /// they are kept only for a transfer that cannot be paid.
+    #[must_use]
+    pub fn reasons(&self) -> Vec<v1::Reason> {
+        let mut reasons = self.obstacle().reasons.clone();
+        let keeps_remedy = |reason: &v1::Reason| {
+            (self.state == TransferState::Void && self.is_closed())
+                || reason.code.starts_with("approval")
+        };
+        for reason in reasons.iter_mut().filter(|reason| !keeps_remedy(reason)) {
+            reason.remedy.clear();
+        }
+        reasons
+    }
+
+    /// Returns one sentence about the state.
+    #[must_use]
+    pub fn detail(&self) -> String {
+        let reason = self.obstacle().reasons.first().map(|reason| reason.message.as_str());
+        let chain_state = self.progress.chain_state.as_ref();
+        let block = chain_state.map_or(0, |report| report.block);
+        let mut text = match (self.state, self.unknown_reason()) {
+            (TransferState::Waiting, _) if !self.accepts_attempts() => {
+                describe_unknown(UnknownReason::Closing).0.to_owned()
+            }
+            (TransferState::Waiting, _) if self.is_allowed() => {
+                "Not ready to sign: too few nodes have recorded its idempotency key".to_owned()
+            }
+            (TransferState::Waiting, _) => {
+                let reason = reason.unwrap_or("the policy does not allow it yet");
+                format!("Not ready to sign: {reason}")
+            }
+            (TransferState::Approved, _) => "Approved; the relayer can have it signed".to_owned(),
+            (TransferState::Signed, _) => "Signed, and not reported as sent yet".to_owned(),
+            (TransferState::Sent, _) => "The relayer has sent it; it is in no block yet".to_owned(),
+            (TransferState::Included, _) => {
+                format!("The relayer reports it in block {block}, which is not final yet")
+            }
+            (TransferState::Final, _) => {
+                format!("The relayer reports it as paid in block {block}, which is final")
+            }
+            (TransferState::Void, _) => match (self.request.state, reason) {
+                (State::Cancelled, _) => "Cancelled; nothing was signed".to_owned(),
+                (State::Denied, Some(reason)) => {
+                    format!("Denied, and nothing was signed: {reason}")
+                }
+                (State::Expired, _) => "Expired; nothing was signed".to_owned(),
+                _ => "Ended; the nodes have confirmed that nothing was signed".to_owned(),
+            },
+            (TransferState::Failed, _) => {
+                "Observers have confirmed that it was not paid, and it accepts no more attempts"
+                    .to_owned()
+            }
+            (TransferState::Unknown, Some(reason @ UnknownReason::ReportedUnpaid)) => {
+                let problem = describe_problem(chain_state.map_or("", |it| &it.problem)).0;
+                format!("{} ({problem}), which nobody has confirmed", describe_unknown(reason).0)
+            }
+            (TransferState::Unknown, reason) => {
+                describe_unknown(reason.unwrap_or(UnknownReason::Closing)).0.to_owned()
+            }
+        };
+        let key_holder = &self.closing.detail.key_holder;
+        if !key_holder.is_empty() {
+            text.push_str(&format!(": request {}", hex::encode(key_holder)));
+        }
+        if matches!(self.state, TransferState::Signed | TransferState::Sent)
+            && !self.accepts_attempts()
+        {
+            text.push_str("; it accepts no more attempts, but can still be paid");
+        }
+        if let Some(report) = self.blocked() {
+            text.push_str("; the relayer cannot proceed: ");
+            // Without `unpaid`, the relayer does not know which transaction used it.
+            text.push_str(match report.problem.as_str() {
+                "conflict_key_used" => "its nonce or coin is in use, and it may be paid",
+                problem => describe_problem(problem).0,
+            });
+        }
+        text.push('.');
+        text
+    }
+
+    /// Returns the next step, or nothing if nobody has to act.
+    #[must_use]
+    pub fn next_step(&self) -> String {
+        let missing = self.missing_approvals().join(" and ");
+        let step = match self.state {
+            TransferState::Included | TransferState::Final => return String::new(),
+            TransferState::Void | TransferState::Failed if !self.is_closed() => {
+                return "The nodes have not confirmed this state; check their audit logs and the chain before you refund it or pay again."
+                    .to_owned();
+            }
+            TransferState::Void | TransferState::Failed => {
+                return "To pay, send a new transfer with a new idempotency key.".to_owned();
+            }
+            _ if !missing.is_empty() && self.obstacle() != &self.request.status => {
+                format!("Look up the nonce or coin that the retry shows; the retry needs {missing}")
+            }
+            TransferState::Waiting if !missing.is_empty() && self.attempts.is_empty() => {
+                return format!("It needs approval by {missing}.");
+            }
+            TransferState::Waiting if !self.accepts_attempts() => {
+                describe_unknown(UnknownReason::Closing).1.to_owned()
+            }
+            TransferState::Waiting if self.is_allowed() => {
+                "Check the nodes with `quorate cluster status`".to_owned()
+            }
+            TransferState::Unknown if self.accepts_attempts() && self.has_used_marker() => {
+                "Look up the transaction that funded its marker, after which no retry can pay"
+                    .to_owned()
+            }
+            TransferState::Unknown => match self.unknown_reason().unwrap_or(UnknownReason::Closing)
+            {
+                reason @ UnknownReason::AttemptPayable => {
+                    let step = describe_unknown(reason).1;
+                    return format!("{step}; {DO_NOT_PAY_AGAIN} while one can be paid.");
+                }
+                reason => describe_unknown(reason).1.to_owned(),
+            },
+            _ if !missing.is_empty() => format!("Another attempt needs approval by {missing}"),
+            _ => match self.blocked() {
+                Some(report) => describe_problem(&report.problem).1.to_owned(),
+                None => return String::new(),
+            },
+        };
+        format!("{step}; {DO_NOT_PAY_AGAIN}.")
+    }
+}

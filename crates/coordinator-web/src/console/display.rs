@@ -1,0 +1,297 @@
+//! Display values and formatting that several pages share.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::{self, Display},
+};
+
+use askama::filters::HtmlSafe;
+use quorate_coordinator_store::{
+    state::State,
+    store::search::{Payment, Transfer},
+};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain, Kind},
+    document::{Clause, Document, Requirement, Wallet},
+    id::WalletId,
+    internal::{deposit::wallet_id, format_amount, implementation, kind_class, network_unit},
+    reading::Labels,
+    time::{Period, format_utc},
+};
+
+use super::text::Text;
+
+/// A status colour. Its name is a CSS class.
+#[derive(Clone, Copy)]
+pub(super) enum Tone {
+    Bad,
+    Calm,
+    Good,
+    /// Under way, or signed but not known to be paid.
+    Info,
+    Wait,
+}
+
+impl Tone {
+    pub(super) fn says(self, text: impl Into<String>) -> Mark {
+        Mark { tone: self, text: text.into() }
+    }
+}
+
+impl Display for Tone {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Bad => "bad",
+            Self::Calm => "calm",
+            Self::Good => "good",
+            Self::Info => "info",
+            Self::Wait => "wait",
+        })
+    }
+}
+
+/// A status badge. A colour is never shown without text.
+pub(super) struct Mark {
+    pub(super) tone: Tone,
+    pub(super) text: String,
+}
+
+pub(super) struct Fact {
+    pub(super) name: String,
+    pub(super) value: String,
+}
+
+impl Fact {
+    pub(super) fn new(name: impl Display, value: impl Display) -> Self {
+        Self { name: name.to_string(), value: value.to_string() }
+    }
+}
+
+/// A time, rendered as HTML. It is in UTC until the script converts it to local time.
+pub(super) struct Time {
+    ms: u64,
+    counts_down: bool,
+}
+
+impl Time {
+    pub(super) const fn at(ms: u64) -> Self {
+        Self { ms, counts_down: false }
+    }
+
+    pub(super) const fn until(ms: u64) -> Self {
+        Self { ms, counts_down: true }
+    }
+}
+
+impl Display for Time {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.counts_down {
+            write!(f, "<span role=\"timer\" data-until=\"{}\"></span>", self.ms)?;
+        }
+        let exact = format_utc(self.ms);
+        write!(f, "<time datetime=\"{exact}\">{:.16} UTC</time>", exact.replace('T', " "))
+    }
+}
+
+impl HtmlSafe for Time {}
+
+pub(super) fn state(t: Text, state: State) -> Mark {
+    let tone = match state {
+        State::Announced => Tone::Wait,
+        State::Approved | State::Reserved | State::Signing | State::Released => Tone::Info,
+        State::Denied | State::Failed => Tone::Bad,
+        State::Expired | State::Cancelled => Tone::Calm,
+    };
+    tone.says(t.name("state", state.as_str()))
+}
+
+/// Formats a period in the largest unit that represents it exactly.
+pub(super) fn period(t: Text, period: Period) -> String {
+    let units = [
+        (86_400_000, "value.days"),
+        (3_600_000, "value.hours"),
+        (60_000, "value.minutes"),
+        (1_000, "value.seconds"),
+    ];
+    let ms = period.as_ms();
+    let exact = units.into_iter().find(|(unit, _)| ms.is_multiple_of(*unit));
+    exact
+        .and_then(|(unit, key)| Some(t.count(key, ms.checked_div(unit)?)))
+        .unwrap_or_else(|| period.to_string())
+}
+
+pub(super) fn requirement(t: Text, asked: &Requirement) -> String {
+    t.fill("value.quorum", &[&t.count("value.signatures", asked.min), &asked.group])
+}
+
+pub(super) fn clause(t: Text, clause: &Clause) -> String {
+    let people = t.list(clause.quorum.iter().map(|asked| requirement(t, asked)));
+    match clause.delay.as_ms() {
+        0 => people,
+        _ => t.fill("value.then_wait", &[&people, &period(t, clause.delay)]),
+    }
+}
+
+pub(super) fn candidates(t: Text, people: &[String]) -> String {
+    if people.is_empty() { String::new() } else { t.one("quorum.candidates", t.list(people)) }
+}
+
+pub(super) fn asset(document: &Document, chain: Chain, asset: Asset) -> String {
+    network_unit(document, chain, asset)
+        .map_or_else(|| asset.to_string(), |(name, _)| name.to_owned())
+}
+
+/// Returns the coins of all wallets, and the tokens that the policy names or lists a recipient for.
+pub(super) fn assets(document: &Document) -> BTreeSet<(Chain, Asset)> {
+    let mut all: BTreeSet<_> =
+        document.wallets().values().map(|wallet| (wallet.chain, Asset::Native)).collect();
+    all.extend(document.assets().iter().map(|entry| (entry.chain, entry.asset)));
+    for entry in document.addresses() {
+        all.extend(entry.assets.iter().map(|asset| (entry.chain, *asset)));
+    }
+    all
+}
+
+/// Returns a network's name as signed summaries have it, such as `Base`.
+pub(super) fn network(chain: Chain) -> String {
+    implementation(chain.family()).network_name(chain)
+}
+
+/// Like [`network`]. A chain that this build lacks keeps its id.
+pub(super) fn network_named(chain: &str) -> String {
+    Chain::parse(chain).map_or_else(|_| chain.to_owned(), network)
+}
+
+/// Looks up the wallet of a selector such as `deposits/7`.
+pub(super) fn wallet<'d>(document: &'d Document, selector: &str) -> Option<&'d Wallet> {
+    document.wallets().get(&WalletId::parse(wallet_id(selector)).ok()?)
+}
+
+/// Returns a part of a whole in percent, rounded up, and at most 100.
+pub(super) fn percent(part: Amount, whole: Amount) -> usize {
+    (0..100).filter(|step| whole.scaled_floor(*step, 100) < Some(part)).count()
+}
+
+/// Cuts a formatted amount after six decimals or three significant ones, whichever comes later.
+/// Only for reported fees and balances: the amount of a payment is always shown in full.
+pub(super) fn shortened(amount: &str) -> String {
+    let cut = || {
+        let (number, unit) = amount.split_once(' ')?;
+        let (whole, fraction) = number.split_once('.')?;
+        let zeros = if whole == "0" { fraction.find(|digit| digit != '0')? } else { 0 };
+        let (kept, rest) = fraction.split_at_checked(zeros.saturating_add(3).max(6))?;
+        (!rest.is_empty()).then(|| format!("≈\u{a0}{whole}.{kept} {unit}"))
+    };
+    cut().unwrap_or_else(|| amount.to_owned())
+}
+
+/// Returns whether a kind of transfer only moves an amount to its recipient.
+pub(super) fn is_payment(kind: Kind) -> bool {
+    matches!(kind_class(kind), Kind::Transfer | Kind::Erc20Transfer | Kind::SplTransfer)
+}
+
+/// Sums the amounts that payments move, by chain and asset. A symbol that occurs on several
+/// networks is followed by the network.
+pub(super) fn totals<'p>(
+    document: &Document,
+    payments: impl IntoIterator<Item = &'p Payment>,
+) -> Vec<String> {
+    let mut sums = BTreeMap::new();
+    for payment in payments {
+        let Some(chain) = payment.chain else { continue };
+        for transfer in payment.transfers.iter().filter(|one| is_payment(one.kind)) {
+            let sum = sums.entry((chain, transfer.asset)).or_insert(Amount::ZERO);
+            *sum = sum.saturating_add(transfer.amount);
+        }
+    }
+    let mut uses = BTreeMap::<String, usize>::new();
+    for (chain, held) in sums.keys() {
+        let count = uses.entry(asset(document, *chain, *held)).or_default();
+        *count = count.saturating_add(1);
+    }
+    let format = |((chain, held), sum)| {
+        let amount = format_amount(document, chain, held, sum);
+        match uses.get(&asset(document, chain, held)) {
+            Some(1) => amount,
+            _ => format!("{amount} ({})", network(chain)),
+        }
+    };
+    sums.into_iter().map(format).collect()
+}
+
+/// A payment's amount and recipient in brief. The coordinator writes them for lists only; nobody
+/// signs them.
+pub(super) struct Summary {
+    pub(super) amount: String,
+    pub(super) recipient: String,
+}
+
+impl Summary {
+    pub(super) fn unknown(t: Text) -> Self {
+        Self { amount: t.say("payment.unknown").to_owned(), recipient: String::new() }
+    }
+
+    pub(super) fn of(t: Text, document: &Document, labels: &Labels<'_>, payment: &Payment) -> Self {
+        Self::of_transfers(t, document, labels, payment.chain, &payment.transfers)
+    }
+
+    pub(super) fn of_transfers(
+        t: Text,
+        document: &Document,
+        labels: &Labels<'_>,
+        chain: Option<Chain>,
+        transfers: &[Transfer],
+    ) -> Self {
+        let (Some(chain), Some(first)) = (chain, transfers.first()) else {
+            return Self::unknown(t);
+        };
+        let mut sums = BTreeMap::new();
+        for transfer in transfers {
+            let sum = sums.entry((transfer.kind, transfer.asset)).or_insert(Amount::ZERO);
+            *sum = sum.saturating_add(transfer.amount);
+        }
+        let amounts = sums.into_iter().map(|((kind, asset), sum)| {
+            let (amount, what) =
+                (format_amount(document, chain, asset, sum), t.name("kind", kind.as_str()));
+            if is_payment(kind) {
+                amount
+            } else if sum.is_zero() {
+                what.to_owned()
+            } else if sum == Amount::MAX {
+                t.fill("value.named", &[&what, &t.say("value.unlimited")])
+            } else {
+                t.fill("value.named", &[&what, &amount])
+            }
+        });
+        let recipient = match BTreeSet::from_iter(transfers.iter().map(|one| one.to)).len() {
+            1 => labels
+                .of(chain, first.asset, first.to)
+                .map_or_else(|| first.to.to_string(), str::to_owned),
+            count => t.one("payment.recipients", count),
+        };
+        Self { amount: t.list(amounts), recipient }
+    }
+
+    pub(super) fn sentence(&self, t: Text) -> String {
+        if self.recipient.is_empty() {
+            self.amount.clone()
+        } else {
+            t.fill("payment.to", &[&self.amount, &self.recipient])
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shortened_amount_is_marked_and_never_zero() {
+        assert_eq!(shortened("1,999.6498033412 ETH"), "≈\u{a0}1,999.649803 ETH");
+        assert_eq!(shortened("0.000000051175 ETH"), "≈\u{a0}0.0000000511 ETH");
+        for exact in ["25 USDC", "9,991.123456 USDC", "0.00000001 BTC", "7 base units of a.b"] {
+            assert_eq!(shortened(exact), exact);
+        }
+    }
+}

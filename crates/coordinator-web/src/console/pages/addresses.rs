@@ -1,0 +1,160 @@
+//! The address book page: search, entries, and the forms that add recipients.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use askama::Template;
+use quorate_coordinator_engine::collection::Subject;
+use quorate_policy::{
+    chain::Chain,
+    internal::address_book::{AddressList, EntryId, EntryQuery, EntryState, ListId, ListedEntry},
+};
+
+use super::inbox::Item;
+use crate::{
+    console::{
+        addresses::MAX_FILE,
+        display::{self, Fact, Mark, Time, Tone},
+        quorum,
+        text::Text,
+        visit::{Outcome, Visit},
+    },
+    http::{Problem, input::Query},
+};
+
+const ROWS: usize = 25;
+
+#[derive(Template)]
+#[template(path = "addresses.html")]
+struct Page<'a> {
+    t: Text,
+    search: Search,
+    /// Every list, with the signatures and the delay that an addition needs.
+    lists: Vec<Fact>,
+    /// The lists to which this person may add, and their chains.
+    own_lists: Vec<&'a ListId>,
+    chains: BTreeSet<Chain>,
+    states: Vec<Fact>,
+    /// The additions that collect signatures.
+    items: Vec<Item>,
+    rows: Vec<Row>,
+    total: usize,
+    next: Option<EntryId>,
+}
+
+/// The search form as it was sent.
+struct Search {
+    text: String,
+    list: String,
+    state: String,
+    after: String,
+}
+
+struct Row {
+    listed: ListedEntry,
+    assets: String,
+    state: Mark,
+    /// The end of its delay, while it waits.
+    usable: Option<Time>,
+    may_remove: bool,
+}
+
+impl Search {
+    fn read(query: Option<&str>) -> Result<Self, Problem> {
+        let mut query = Query::parse(query)?;
+        let [text, list, state, after] =
+            ["text", "list", "state", "after"].map(|key| query.text(key).unwrap_or_default());
+        query.finish()?;
+        Ok(Self { text, list, state, after })
+    }
+
+    fn to_query(&self) -> Result<EntryQuery, Problem> {
+        fn read<T>(
+            field: &str,
+            text: &str,
+            parse: fn(&str) -> Option<T>,
+        ) -> Result<Option<T>, Problem> {
+            let invalid = || Problem::malformed(field, format!("invalid value for `{field}`"));
+            (!text.is_empty()).then(|| parse(text).ok_or_else(invalid)).transpose()
+        }
+        let current = vec![EntryState::Waiting, EntryState::Active];
+        Ok(EntryQuery {
+            list: read("list", &self.list, |id| ListId::parse(id).ok())?,
+            chain: None,
+            states: read("state", &self.state, EntryState::parse)?.map_or(current, |it| vec![it]),
+            search: self.text.trim().to_owned(),
+            after: read("after", &self.after, EntryId::parse)?,
+            limit: ROWS,
+        })
+    }
+
+    /// Encodes the filters for a link to another page.
+    fn filters(&self) -> String {
+        let pairs = [("text", &self.text), ("list", &self.list), ("state", &self.state)];
+        let given = pairs.into_iter().filter(|(_, value)| !value.is_empty());
+        form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish()
+    }
+}
+
+/// Returns whether the signed-in person may remove entries from a list.
+pub(super) fn may_remove(visit: &Visit, list: &ListId) -> bool {
+    let document = visit.document();
+    let removers = document.address_lists().get(list).map(|list| document.removers(list));
+    !visit.me.suspended && removers.iter().flatten().any(|it| it.as_str() == visit.me.person)
+}
+
+fn state(t: Text, state: EntryState) -> Mark {
+    let tone = match state {
+        EntryState::Active => Tone::Good,
+        EntryState::Waiting => Tone::Wait,
+        EntryState::Inactive | EntryState::Removed | EntryState::Vetoed => Tone::Calm,
+    };
+    tone.says(t.name("entry", state.as_str()))
+}
+
+fn row(visit: &Visit, listed: ListedEntry) -> Row {
+    let (t, entry) = (visit.guest.t, &listed.entry);
+    let name = |asset: &_| display::asset(visit.document(), entry.recipient.chain, *asset);
+    let is_gone = matches!(listed.state, EntryState::Removed | EntryState::Vetoed);
+    Row {
+        assets: t.list(entry.assets.iter().map(name)),
+        state: state(t, listed.state),
+        usable: (listed.state == EntryState::Waiting).then(|| Time::until(listed.effective_ms)),
+        may_remove: !is_gone && may_remove(visit, &listed.list),
+        listed,
+    }
+}
+
+fn terms(t: Text, list: &AddressList) -> Fact {
+    let people = display::requirement(t, &list.add);
+    match list.delay.as_ms() {
+        0 => Fact::new(&list.id, people),
+        _ => {
+            let delay = display::period(t, list.delay);
+            Fact::new(&list.id, t.fill("value.then_wait", &[&people, &delay]))
+        }
+    }
+}
+
+pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
+    let (t, search) = (visit.guest.t, Search::read(visit.guest.uri.query())?);
+    let found = visit.calls.address_entries(search.to_query()?).await?;
+    let quorums = quorum::open(&visit).await?;
+    let additions = quorums
+        .iter()
+        .filter(|quorum| matches!(quorum.collection.subject, Subject::Addition { .. }));
+    let lists = visit.document().address_lists();
+    let own: Vec<&AddressList> = lists.values().filter(|it| visit.is_in(&it.add.group)).collect();
+    let page = Page {
+        t,
+        search,
+        lists: lists.values().map(|list| terms(t, list)).collect(),
+        own_lists: own.iter().map(|list| &list.id).collect(),
+        chains: own.iter().flat_map(|list| &list.chains).copied().collect(),
+        states: EntryState::ALL.map(|it| Fact::new(state(t, it).text, it.as_str())).into(),
+        items: additions.map(|quorum| Item::of_quorum(t, quorum)).collect(),
+        rows: found.entries.into_iter().map(|listed| row(&visit, listed)).collect(),
+        total: found.total,
+        next: found.next,
+    };
+    visit.show("addresses", t.say("addresses.title"), &page).await
+}

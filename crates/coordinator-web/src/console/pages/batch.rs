@@ -1,0 +1,69 @@
+//! The page on which several requests are reviewed and then approved with one passkey prompt.
+
+use std::sync::Arc;
+
+use askama::Template;
+use futures_util::future::try_join_all;
+use quorate_coordinator_store::state::State;
+
+use super::{inbox::Item, review::Review};
+use crate::{
+    console::{
+        approvals,
+        display::{self, Time},
+        text::Text,
+        transfer_status,
+        visit::{Outcome, Visit},
+    },
+    http::Problem,
+};
+
+#[derive(Template)]
+#[template(path = "batch.html")]
+struct Page {
+    t: Text,
+    /// The requests that the button approves.
+    reviews: Vec<Review>,
+    totals: Vec<String>,
+    /// The selected requests that do not, or no longer, wait for this approval.
+    items: Vec<Item>,
+}
+
+/// The address names the requests, so that one that arrives during the review is not approved.
+pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
+    let (t, calls) = (visit.guest.t, &visit.calls);
+    let query = form_urlencoded::parse(visit.guest.uri.query().unwrap_or_default().as_bytes());
+    let selected = query.filter(|(name, _)| name == "id").map(|(_, id)| id.into_owned());
+    let ids = approvals::request_ids("id", &Vec::from_iter(selected))?;
+    calls.check_batch_support()?;
+    let load = |id| {
+        let visit = &*visit;
+        async move {
+            let record = visit.calls.record(id).await?;
+            let review = Review::load(visit, &record).await?;
+            Ok::<_, Problem>((record, review))
+        }
+    };
+    let loaded = try_join_all(ids.iter().copied().map(load)).await?;
+    let transfers = calls.transfers_by_id(ids).await?;
+    let (mut reviews, mut items) = (Vec::new(), Vec::new());
+    for (record, review) in loaded {
+        let waits = record.state == State::Announced;
+        // A retry can pay twice, so it needs its own page and prompt.
+        let is_eligible = review.reading.allows_approval && review.retry().is_none();
+        if waits && is_eligible && visit.is_asked(&record.status) {
+            reviews.push(review);
+            continue;
+        }
+        let mut item = Item::of_request(t, &record, &review.summary, review.payment.as_ref());
+        let transfer = transfers.get(&record.id);
+        if !waits || transfer.is_some_and(|transfer| transfer.state != "waiting") {
+            item.state = transfer_status::mark(t, record.state, transfer);
+            item.expires_ms = None;
+        }
+        items.push(item);
+    }
+    let totals =
+        display::totals(visit.document(), reviews.iter().filter_map(|it| it.payment.as_ref()));
+    visit.show("inbox", t.say("batch.title"), &Page { t, reviews, totals, items }).await
+}

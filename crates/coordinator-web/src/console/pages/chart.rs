@@ -1,0 +1,60 @@
+//! A bar chart of the spending in a limit's window.
+
+use quorate_coordinator_engine::api::Spending;
+use quorate_policy::{amount::Amount, ledger::bucket_ms, time::Period};
+
+use crate::console::display::{Time, percent};
+
+/// The time buckets of a limit counter in one bar.
+const BUCKETS_PER_BAR: u64 = 2;
+/// The number of bars. A window touches one bucket more than its length holds.
+const BARS: u64 = quorate_policy::ledger::BUCKETS.div_ceil(BUCKETS_PER_BAR).saturating_add(1);
+
+pub(super) struct Chart {
+    /// The width in bars. The height is 100.
+    pub(super) width: u64,
+    /// The bars above zero, oldest first.
+    pub(super) bars: Vec<Bar>,
+    /// The amount of the highest bar.
+    pub(super) peak: String,
+    pub(super) since: Time,
+}
+
+pub(super) struct Bar {
+    pub(super) x: u64,
+    pub(super) y: usize,
+    pub(super) height: usize,
+    pub(super) from: Time,
+    pub(super) amount: String,
+}
+
+impl Chart {
+    /// Returns `None` if nothing was spent.
+    pub(super) fn new(
+        spending: &Spending,
+        window: Period,
+        format: impl Fn(Amount) -> String,
+    ) -> Option<Self> {
+        let bar_ms = bucket_ms(window).saturating_mul(BUCKETS_PER_BAR);
+        let sums = (0..BARS).map(|x| {
+            let from_ms = spending.since_ms.saturating_add(bar_ms.saturating_mul(x));
+            let period = from_ms..from_ms.saturating_add(bar_ms);
+            let buckets = spending.buckets.iter().filter(|(at_ms, _)| period.contains(at_ms));
+            (x, from_ms, buckets.fold(Amount::ZERO, |sum, (_, one)| sum.saturating_add(*one)))
+        });
+        let sums = Vec::from_iter(sums.filter(|(.., sum)| !sum.is_zero()));
+        let peak = sums.iter().map(|(.., sum)| *sum).max()?;
+        let bar = |(x, from_ms, sum)| {
+            // The smallest amount stays visible.
+            let height = percent(sum, peak).max(2);
+            let y = 100_usize.saturating_sub(height);
+            Bar { x, y, height, from: Time::at(from_ms), amount: format(sum) }
+        };
+        Some(Self {
+            width: BARS,
+            bars: sums.into_iter().map(bar).collect(),
+            peak: format(peak),
+            since: Time::at(spending.since_ms),
+        })
+    }
+}

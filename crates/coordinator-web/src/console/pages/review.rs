@@ -1,0 +1,185 @@
+//! The content of a request as an approver reviews it, on its own page or in a batch.
+
+use quorate_coordinator_engine::clock;
+use quorate_coordinator_store::store::{Record, RequestId, search::Payment};
+use quorate_policy::{
+    chain::{Asset, Chain},
+    evaluate::Code,
+    intent::{Intent, SignedIntent},
+    internal::{
+        SummaryVersion, format_amount,
+        summary::version_of,
+        transfers::{Payload, RetryIntent, TransferIntent},
+    },
+    message::is_message,
+    reading::Labels,
+    transaction::Transaction,
+};
+use quorate_proto::v1;
+
+use super::signed_summary::SignedSummary;
+use crate::{
+    console::{
+        display::{self, Summary},
+        internal,
+        retries::KeyLookup,
+        text::Text,
+        visit::Visit,
+    },
+    http::Problem,
+};
+
+/// The largest transaction that is decoded for its fee on every view, in bytes.
+const MAX_DECODED: usize = 64 << 10;
+
+pub(super) struct Review {
+    pub(super) id: RequestId,
+    pub(super) created_ms: u64,
+    pub(super) chain: Option<Chain>,
+    pub(super) payment: Option<Payment>,
+    pub(super) payload: Option<Payload>,
+    pub(super) summary: Summary,
+    pub(super) reading: SignedSummary,
+    /// The network and the fee, worded as at the end of a transfer's headline.
+    terms: String,
+    pub(super) rows: Vec<Row>,
+    /// The reason for which the risk gate asks for approvals.
+    pub(super) gate_reason: Option<String>,
+    /// Whether the headline and the rows describe the whole effect, so that the signed details can
+    /// be folded away.
+    pub(super) is_plain: bool,
+}
+
+pub(super) struct Row {
+    pub(super) name: &'static str,
+    pub(super) value: String,
+    /// Whether the signed lines contain the value. The script checks this before it signs.
+    pub(super) is_quoted: bool,
+}
+
+/// Returns whether a line contains a text as whole words. `passkey.js` applies the same rule.
+fn quotes(line: &str, text: &str) -> bool {
+    let spaced = |text: &str| format!(" {} ", text.replace(['(', ')'], " "));
+    spaced(line).contains(&spaced(text))
+}
+
+async fn reading(visit: &Visit, record: &Record) -> Result<SignedSummary, Problem> {
+    let (t, calls) = (visit.guest.t, &visit.calls);
+    Ok(match calls.summaries(record.id, SummaryVersion::V2).await {
+        Ok(readings) if version_of(readings.lines()) == SummaryVersion::V1 => {
+            let lines_v2 = calls.lines_v2(record.id).await?.all().to_vec();
+            SignedSummary { lines_v2, ..SignedSummary::new(t, &readings) }
+        }
+        Ok(readings) => SignedSummary::new(t, &readings),
+        // It does not decode, or its wallet or initiator is no longer in the policy.
+        Err(_) => SignedSummary {
+            details: record.status.intent_lines.clone(),
+            ..SignedSummary::default()
+        },
+    })
+}
+
+/// Missing approvals without named approvers are a demand of the risk gate.
+pub(super) fn is_from_gate(reason: &v1::Reason) -> bool {
+    reason.code == Code::ApprovalsMissing.as_str() && reason.remedy.is_empty()
+}
+
+/// Returns the transfer that a payload asks for or retries.
+pub(super) fn transfer_in(payload: &Payload) -> Option<TransferIntent> {
+    match payload {
+        Payload::Transfer(transfer) => Some(transfer.clone()),
+        Payload::Retry(retry) => TransferIntent::decode(&retry.transfer.intent().raw_tx).ok(),
+        Payload::Attempt(_) => None,
+    }
+}
+
+fn is_plain_payment(chain: Chain, intent: &Intent, transaction: &Transaction) -> bool {
+    matches!(transaction.transfers.as_slice(), [only] if display::is_payment(only.kind))
+        && transaction.rent.is_zero()
+        && !is_message(chain.family(), &intent.raw_tx)
+}
+
+impl Review {
+    pub(super) async fn load(visit: &Visit, record: &Record) -> Result<Self, Problem> {
+        let (t, document) = (visit.guest.t, visit.document());
+        let signed = SignedIntent::decode(&record.status.signed_intent).map_err(internal)?;
+        let (reading, payment) = (reading(visit, record).await?, visit.payment(record).await?);
+        let intent = signed.intent();
+        let (chain, payload) =
+            (Chain::parse(&intent.chain).ok(), Payload::decode(&intent.raw_tx).ok().flatten());
+        let is_small = intent.raw_tx.len() <= MAX_DECODED;
+        let decoded = chain.zip(is_small.then(|| visit.calls.transaction(record)).flatten());
+        let fee = decoded.as_ref().filter(|(_, it)| !it.fee_max.is_zero());
+        let fee = fee.map(|(chain, it)| format_amount(document, *chain, Asset::Native, it.fee_max));
+        let memo = payload.as_ref().and_then(transfer_in).map(|transfer| transfer.memo);
+        let (network, fee) = (display::network_named(&intent.chain), fee.unwrap_or_default());
+        let terms = format!(" on {network}, fee up to {fee}");
+        // The key of a retry is generated; approvers know the payment by that of its transfer.
+        let reference = match &payload {
+            Some(Payload::Retry(retry)) => &retry.transfer.intent().idempotency_key,
+            _ => &intent.idempotency_key,
+        };
+        let rows = [
+            ("payment.wallet", intent.wallet.clone()),
+            ("key.chain", network),
+            ("payment.max_fee", fee),
+            ("payment.memo", memo.unwrap_or_default()),
+            ("payment.initiator", intent.initiator.clone()),
+            ("payment.note", intent.note.clone()),
+            ("payment.reference", reference.clone()),
+        ];
+        let rows = rows.into_iter().filter(|(_, value)| !value.is_empty()).map(|(key, value)| {
+            let is_quoted = reading.details.iter().any(|line| quotes(line, &value));
+            Row { name: t.say(key), value, is_quoted }
+        });
+        // A semicolon in a headline starts a warning that the details explain.
+        let is_plain = decoded.is_some_and(|(chain, it)| is_plain_payment(chain, intent, &it))
+            && matches!(reading.headlines.as_slice(), [only] if !only.contains(';'))
+            && matches!(payload, None | Some(Payload::Transfer(_)))
+            && reading.lines_v2.is_empty();
+        let labels = Labels::new(document).with_address_book(clock::now_ms());
+        Ok(Self {
+            id: record.id,
+            created_ms: record.status.created_ms,
+            chain,
+            summary: payment
+                .as_ref()
+                .map_or_else(|| Summary::unknown(t), |it| Summary::of(t, document, &labels, it)),
+            terms,
+            rows: rows.collect(),
+            gate_reason: record
+                .status
+                .reasons
+                .iter()
+                .find(|it| is_from_gate(it))
+                .map(|it| it.message.clone()),
+            payment,
+            payload,
+            reading,
+            is_plain,
+        })
+    }
+
+    /// Returns the first headline as its large and its small part.
+    pub(super) fn headline(&self) -> Option<(&str, &str)> {
+        self.reading.headline(&self.terms)
+    }
+
+    /// Returns the conflict key that a retry names.
+    pub(super) fn lookup(&self, t: Text) -> Option<KeyLookup> {
+        Some(KeyLookup::new(t, self.chain?, self.retry()?.conflict_key.as_ref()?))
+    }
+
+    /// Returns the warning for a retry that can pay twice.
+    pub(super) fn retry_warning(&self, t: Text) -> Option<&'static str> {
+        let retry = self.retry().filter(|retry| retry.can_pay_twice())?;
+        Some(t.say(if retry.conflict_key.is_some() { "retry.lead" } else { "retry.unverified" }))
+    }
+
+    pub(super) fn retry(&self) -> Option<&RetryIntent> {
+        match &self.payload {
+            Some(Payload::Retry(retry)) => Some(retry),
+            _ => None,
+        }
+    }
+}

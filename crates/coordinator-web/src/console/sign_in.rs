@@ -1,0 +1,192 @@
+//! Signing in with a passkey of the policy in force, and signing out.
+
+use std::{num::NonZeroU32, sync::Arc};
+
+use askama::Template;
+use axum::{http::header, response::IntoResponse as _};
+use governor::Quota;
+use quorate_coordinator_engine::{clock, intake::limit::CallLimit};
+use quorate_coordinator_store::log;
+use quorate_policy::{
+    document::Document,
+    passkey::{Assertion, AssertionError},
+};
+use quorate_proto::v1::FailureCode;
+use serde::Deserialize;
+use serde_json::json;
+use sha2::{Digest as _, Sha256};
+use zeroize::Zeroizing;
+
+use super::{
+    audit, random, refuse,
+    sessions::{self, CHALLENGE_MS, Holder},
+    text::Text,
+    visit::{EmptyBody, Guest, Outcome, Visit, json},
+    workers,
+};
+use crate::http::{
+    Problem, Remote,
+    hexadecimal::Hex,
+    input::{self, Query},
+};
+
+/// The domain separator of sign-in challenges. A statement's hash input starts with non-text bytes,
+/// so an assertion for one cannot be used for the other.
+const DOMAIN: &str = "quorate/console/v1/sign-in\n";
+
+const PER_MINUTE: NonZeroU32 = NonZeroU32::MIN.saturating_add(19);
+
+/// Failed sign-ins per address. A valid assertion is never counted, so guessing cannot lock anyone
+/// out.
+pub(super) type Attempts = CallLimit<Option<Remote>>;
+
+pub(super) fn attempts() -> Attempts {
+    CallLimit::with_quota(Quota::per_minute(PER_MINUTE))
+}
+
+/// A passkey's assertion, as sent by the browser.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Answer {
+    credential_id: Hex,
+    authenticator_data: Hex,
+    client_data_json: Hex,
+    signature: Hex,
+}
+
+impl Answer {
+    pub(super) fn assertion(&self) -> Result<Assertion, Problem> {
+        Assertion::new(&self.authenticator_data.0, &self.client_data_json.0, &self.signature.0)
+            .map_err(|error| {
+                Problem::malformed(&format!("answer.{}", error.field()), error.to_string())
+            })
+    }
+}
+
+pub(super) fn not_verified(error: &AssertionError) -> Problem {
+    let hint = "use an enrolled passkey, on the console's own address";
+    refuse(FailureCode::NotAuthorised, error.to_string(), hint)
+        .field(&format!("answer.{}", error.field()))
+}
+
+#[derive(Template)]
+#[template(path = "sign_in.html")]
+struct Page {
+    t: Text,
+    next: String,
+}
+
+pub(super) fn show(guest: &Guest) -> Outcome {
+    let next = Query::parse(guest.uri.query())?.text("next");
+    let next = next.filter(|path| path.starts_with("/console/")).unwrap_or_else(|| "/".to_owned());
+    guest.show(guest.t.say("sign_in.title"), &Page { t: guest.t, next })
+}
+
+pub(super) async fn challenge(guest: Guest, _: EmptyBody) -> Outcome {
+    let expires_ms = clock::now_ms().saturating_add(CHALLENGE_MS);
+    let ticket = guest.console.tickets.issue(DOMAIN, &hex::encode(random()?), expires_ms)?;
+    Ok(json(&json!({"ticket": ticket})))
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Proof {
+    ticket: String,
+    #[serde(deserialize_with = "input::object")]
+    answer: Answer,
+    /// Signs in although the signature counter is behind. If a clone has advanced it, the owner
+    /// must still be able to freeze, suspend and replace the passkey.
+    #[serde(default)]
+    despite_counter: bool,
+}
+
+/// Returns every passkey that may sign in.
+fn holders(document: &Document) -> impl Iterator<Item = Holder> {
+    let enrolled = document.people().iter().flat_map(move |(person, entry)| {
+        entry.credentials.iter().filter_map(move |(id, key)| {
+            Some(Holder {
+                person: person.to_string(),
+                credential: id.to_string(),
+                passkey: key.passkey()?,
+                maybe_copied: false,
+                suspended: document.credential(person.as_str(), id.as_str()).is_none(),
+            })
+        })
+    });
+    enrolled.filter(|one| !one.suspended || one.counts(document))
+}
+
+/// Finds the passkey that made an assertion. Credential ids are optional in the policy, so all
+/// passkeys without one are tried.
+fn identify(guest: &Guest, proof: &Proof, assertion: &Assertion) -> Result<Holder, Problem> {
+    let policy = guest.api().active_policy()?;
+    let with_id = |id: Option<&[u8]>| {
+        Vec::from_iter(holders(policy.document()).filter(|one| one.passkey.credential_id() == id))
+    };
+    let named = with_id(Some(&proof.answer.credential_id.0));
+    let challenge = Sha256::new_with_prefix(DOMAIN).chain_update(&proof.ticket).finalize().into();
+    let message = "the policy in force does not have this passkey, or it is suspended";
+    let mut problem = refuse(FailureCode::NotAuthorised, message, "enrol the passkey first")
+        .field("answer.credential_id");
+    for holder in named.into_iter().chain(with_id(None)) {
+        match holder.passkey.verify(&challenge, assertion) {
+            Ok(()) => return Ok(holder),
+            Err(error) if holder.passkey.credential_id().is_some() => {
+                problem = not_verified(&error);
+            }
+            Err(_) => {}
+        }
+    }
+    guest.console.attempts.check(&guest.remote)?;
+    Err(problem)
+}
+
+pub(super) async fn begin(guest: Guest, proof: Proof) -> Outcome {
+    let (guest, proof) = (Arc::new(guest), Arc::new(proof));
+    let (console, now_ms) = (&guest.console, clock::now_ms());
+    let spent = |code, message| refuse(code, message, "sign in again").field("ticket");
+    if console.tickets.open(DOMAIN, &proof.ticket, now_ms).is_none() {
+        return Err(spent(
+            FailureCode::NotAuthorised,
+            "the challenge has expired, or is not from this coordinator",
+        ));
+    }
+    let assertion = proof.answer.assertion()?;
+    let given = (Arc::clone(&guest), Arc::clone(&proof), assertion.clone());
+    let identified = workers::SIGN_INS.run(move || {
+        let (guest, proof, assertion) = given;
+        identify(&guest, &proof, &assertion)
+    });
+    let identified = identified.await?;
+    let mut holder = identified.inspect_err(|problem| audit::refused(&guest, problem))?;
+    if !console.sessions.redeem(&proof.ticket, CHALLENGE_MS, now_ms) {
+        return Err(spent(FailureCode::Replayed, "the challenge has been answered before"));
+    }
+    match guest.api().record_sign_count(&holder.passkey, &assertion).await {
+        Ok(()) => {}
+        Err(failure) if failure.code() != FailureCode::Replayed => return Err(failure.into()),
+        Err(_) if proof.despite_counter => holder.maybe_copied = true,
+        Err(failure) => return Err(Problem::from(failure).field("answer.authenticator_data")),
+    }
+    log::info!(
+        person = holder.person,
+        credential = holder.credential,
+        suspended = holder.suspended,
+        "signed in to the console"
+    );
+    audit::session(&guest, "signed-in", &holder);
+    let token = Zeroizing::new(hex::encode(random()?));
+    let session = sessions::name(&token);
+    console.sessions.begin(session, holder, now_ms);
+    let (name, attributes) = guest.session_cookie();
+    let cookie = [(header::SET_COOKIE, format!("{name}={}; {attributes}", *token))];
+    Ok((cookie, json(&json!({"csrf_token": sessions::csrf_token(&session)}))).into_response())
+}
+
+pub(super) async fn end(visit: Visit, _: EmptyBody) -> Outcome {
+    visit.guest.console.sessions.end(&visit.session);
+    audit::session(&visit.guest, "signed-out", &visit.me);
+    let (name, attributes) = visit.guest.session_cookie();
+    let cookie = [(header::SET_COOKIE, format!("{name}=; Max-Age=0; {attributes}"))];
+    Ok((cookie, json(&json!({"location": "/"}))).into_response())
+}

@@ -1,0 +1,169 @@
+//! Presents the state of a transfer on its chain, and who vouches for it.
+
+use quorate_coordinator_store::{state::State, store::search::Payment};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    document::Document,
+    internal::format_amount,
+};
+use quorate_proto::{internal::closings::TransferClosing, v1};
+
+use super::{
+    display::{self, Fact, Mark, Tone},
+    text::Text,
+    visit::Visit,
+};
+
+/// The states through which a transfer passes on its way to being paid.
+const STEPS: [&str; 5] = ["approved", "signed", "sent", "included", "final"];
+
+/// Returns the status of a payment: that of its transfer, or else that of its request.
+pub(super) fn mark(t: Text, request: State, transfer: Option<&v1::TransferStatus>) -> Mark {
+    let Some(transfer) = transfer else {
+        return display::state(t, request);
+    };
+    let (tone, state) = match transfer.state.as_str() {
+        "void" if matches!(request, State::Denied | State::Expired | State::Cancelled) => {
+            return display::state(t, request);
+        }
+        state @ "void" => (Tone::Calm, state),
+        state @ "final" => (Tone::Good, state),
+        state @ "failed" => (Tone::Bad, state),
+        state @ "waiting" => (Tone::Wait, state),
+        state @ ("approved" | "signed" | "sent" | "included") => (Tone::Info, state),
+        _ => (Tone::Bad, "unknown"),
+    };
+    tone.says(t.name("transfer_state", state))
+}
+
+/// Returns whether an open transfer has no signed transaction in its current round.
+pub(super) fn is_unsigned(transfer: &v1::TransferStatus) -> bool {
+    matches!(transfer.state.as_str(), "waiting" | "approved")
+}
+
+/// Names the source of a state that describes the chain.
+pub(super) fn source(t: Text, transfer: &v1::TransferStatus) -> Option<String> {
+    match transfer.vouched_by.as_str() {
+        "relayer" => Some(t.one("chain.by_relayer", &transfer.reported_by)),
+        "observers" => Some(t.say("chain.by_observers").to_owned()),
+        _ => None,
+    }
+}
+
+/// Returns the obstacle that the relayer reports for a transfer that it cannot send.
+pub(super) fn obstacle(t: Text, transfer: &v1::TransferStatus) -> Option<String> {
+    let is_open = matches!(transfer.state.as_str(), "approved" | "signed" | "sent");
+    let report = transfer.report.as_ref().filter(|it| is_open && it.outcome == "blocked")?;
+    Some(t.name("problem", &report.problem).to_owned())
+}
+
+/// Returns the fee that the relayer reports as paid.
+pub(super) fn paid_fee(transfer: &v1::TransferStatus) -> Option<Amount> {
+    Amount::parse(&transfer.report.as_ref()?.fee).ok()
+}
+
+pub(super) fn fee_text(document: &Document, transfer: &v1::TransferStatus) -> Option<String> {
+    let chain = Chain::parse(&transfer.chain).ok()?;
+    Some(format_amount(document, chain, Asset::Native, paid_fee(transfer)?))
+}
+
+/// Returns the block that the relayer reports.
+pub(super) fn block(transfer: &v1::TransferStatus) -> Option<u64> {
+    transfer.report.as_ref().map(|report| report.block).filter(|block| *block > 0)
+}
+
+/// A signed transaction.
+pub(super) struct TransactionLink {
+    pub(super) hash: String,
+    /// Its page in the chain's explorer, if one is configured.
+    pub(super) url: Option<String>,
+}
+
+impl TransactionLink {
+    pub(super) fn new(visit: &Visit, chain: Option<Chain>, hash: &str) -> Self {
+        let config = visit.api().config();
+        let url = chain.and_then(|chain| config.explorer_url(&chain.to_string(), hash));
+        Self { hash: hash.to_owned(), url }
+    }
+}
+
+/// Returns the transaction of a transfer, or that of a raw request.
+pub(super) fn transaction(
+    visit: &Visit,
+    payment: &Payment,
+    transfer: Option<&v1::TransferStatus>,
+) -> Option<TransactionLink> {
+    let hash = match transfer {
+        Some(transfer) => &transfer.transaction_hash,
+        None => payment.own_version()?.transaction_hash.as_ref()?,
+    };
+    (!hash.is_empty()).then(|| TransactionLink::new(visit, payment.chain, hash))
+}
+
+pub(super) struct Step {
+    pub(super) name: &'static str,
+    pub(super) is_reached: bool,
+    pub(super) is_current: bool,
+}
+
+/// The progress of an approved transfer, for its page.
+pub(super) struct Progress {
+    /// Empty if the transfer has failed or its outcome is unknown.
+    pub(super) steps: Vec<Step>,
+    pub(super) tone: Tone,
+    pub(super) meaning: String,
+    /// The reason for which its outcome is unknown, and the English detail.
+    pub(super) reason: Option<Fact>,
+    /// The id of the other request that has its idempotency key.
+    pub(super) key_holder: Option<String>,
+    /// The relayer's problem, and its English detail.
+    pub(super) problem: Option<Fact>,
+    pub(super) next_step: String,
+    pub(super) facts: Vec<Fact>,
+    /// The id of a retry that waits for approvals.
+    pub(super) retry: Option<String>,
+}
+
+impl Progress {
+    /// Returns `None` for a transfer that waits for approvals or was never signed.
+    pub(super) fn new(
+        t: Text,
+        document: &Document,
+        transfer: &v1::TransferStatus,
+        closing: &TransferClosing,
+    ) -> Option<Self> {
+        let reached = STEPS.iter().position(|step| *step == transfer.state);
+        let (tone, state) = match transfer.state.as_str() {
+            "waiting" | "void" => return None,
+            state if reached.is_some() => (Tone::Calm, state),
+            state @ "failed" => (Tone::Bad, state),
+            _ => (Tone::Bad, "unknown"),
+        };
+        let step = |(at, name): (usize, &'static str)| {
+            let (is_reached, is_current) = (at <= reached?, at == reached?);
+            Some(Step { name: t.name("transfer_state", name), is_reached, is_current })
+        };
+        let report = transfer.report.as_ref().filter(|report| !report.problem.is_empty());
+        let source = source(t, transfer)
+            .unwrap_or_else(|| t.name("vouched_by", &transfer.vouched_by).to_owned());
+        let facts = [
+            Some(Fact::new(t.say("chain.source"), source)),
+            fee_text(document, transfer).map(|fee| Fact::new(t.say("chain.fee"), fee)),
+            block(transfer).map(|block| Fact::new(t.say("chain.block"), block)),
+        ];
+        Some(Self {
+            steps: STEPS.into_iter().enumerate().filter_map(step).collect(),
+            tone,
+            meaning: t.name("transfer_meaning", state).to_owned(),
+            reason: (!closing.unknown_reason.is_empty()).then(|| {
+                Fact::new(t.name("unknown_reason", &closing.unknown_reason), &transfer.detail)
+            }),
+            key_holder: (!closing.key_holder.is_empty()).then(|| hex::encode(&closing.key_holder)),
+            problem: report.map(|it| Fact::new(t.name("problem", &it.problem), &it.detail)),
+            next_step: transfer.next_step.clone(),
+            facts: facts.into_iter().flatten().collect(),
+            retry: (!transfer.retry_id.is_empty()).then(|| hex::encode(&transfer.retry_id)),
+        })
+    }
+}

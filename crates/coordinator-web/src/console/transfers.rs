@@ -1,0 +1,159 @@
+//! Starts a transfer that the signed-in person authorizes with their passkey.
+//!
+//! The page's script encodes the intent itself. The server only converts amounts into base units,
+//! and the nodes check that conversion against the amount as it was typed.
+
+use std::fmt::Display;
+
+use quorate_coordinator_engine::clock;
+use quorate_policy::{
+    chain::Asset,
+    document::{Effect, Rule},
+    id::WalletId,
+    intent::Intent,
+    internal::{
+        deposit::wallet_id,
+        format_amount,
+        passkeys::{authorize, transfer_challenge},
+        transfers::{self, PrepareError, TransferIntent},
+    },
+    reading::Labels,
+};
+use quorate_proto::v1::FailureCode;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::{
+    display, refuse,
+    sign_in::{self, Answer},
+    visit::{Outcome, Visit, json},
+};
+use crate::http::{Problem, hexadecimal::Hex, input};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Draft {
+    wallet: String,
+    /// With its unit, like `fee_cap`.
+    amount: String,
+    recipient: String,
+    fee_cap: String,
+    memo: String,
+    reference: String,
+    note: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Signed {
+    /// The encoded intent, with an empty authorization.
+    intent: Hex,
+    #[serde(deserialize_with = "input::object")]
+    answer: Answer,
+}
+
+impl Visit {
+    /// Returns whether the session's passkey may initiate transfers from some wallet.
+    pub(super) fn may_start_transfer(&self) -> bool {
+        let rules = self.initiator_rules();
+        self.document()
+            .wallets()
+            .keys()
+            .any(|wallet| self.is_relayed_under(&rules, wallet.as_str()))
+    }
+
+    /// Returns whether the session's passkey may initiate some transfer or retry from a wallet.
+    pub(super) fn may_initiate(&self, selector: &str) -> bool {
+        self.is_relayed_under(&self.initiator_rules(), wallet_id(selector))
+    }
+
+    /// Returns the allow rules that name the person; none unless a group accepts their passkey.
+    pub(super) fn initiator_rules(&self) -> Vec<&Rule> {
+        let groups = self.document().voter(&self.me.person).map(|me| me.groups());
+        let is_accepted = groups.into_iter().flatten().any(|group| self.passkey_counts_in(group));
+        let names_me = |rule: &Rule| {
+            rule.matches.initiators.iter().flatten().any(|id| id.as_str() == self.me.person)
+        };
+        let rules = self.document().rules().iter();
+        rules.filter(|rule| is_accepted && rule.effect == Effect::Allow && names_me(rule)).collect()
+    }
+
+    /// Returns whether one of the rules applies to a wallet, and the wallet has a relayer.
+    pub(super) fn is_relayed_under(&self, rules: &[&Rule], wallet: &str) -> bool {
+        let mut sets = rules.iter().map(|rule| rule.matches.wallets.as_ref());
+        wallet
+            .parse::<WalletId>()
+            .is_ok_and(|id| sets.any(|set| set.is_none_or(|set| set.contains(&id))))
+            && transfers::relayer_of(self.document(), wallet).is_some()
+    }
+}
+
+fn invalid(field: &str, why: impl Display) -> Problem {
+    refuse(FailureCode::Malformed, why.to_string(), "").field(field)
+}
+
+/// Validates the form, so that no passkey prompt is shown for a malformed transfer.
+pub(super) async fn prepare(visit: Visit, draft: Draft) -> Outcome {
+    let (document, created_ms) = (visit.document(), clock::now_ms());
+    let Draft { wallet, amount, recipient, fee_cap, memo, reference, note } = draft;
+    let prepared = transfers::prepare(document, &wallet, &amount, &recipient, &fee_cap);
+    let prepared = prepared.map_err(|error| {
+        let field = match error {
+            PrepareError::Amount(_) => "amount",
+            PrepareError::FeeCap(_) => "fee_cap",
+            PrepareError::Recipient(_) => "recipient",
+            _ => "wallet",
+        };
+        invalid(field, error)
+    })?;
+    let (chain, transfer) = (prepared.chain, TransferIntent { memo, ..prepared.transfer });
+    let intent = Intent {
+        cluster_id: document.cluster_id().to_string(),
+        key_id: prepared.key_id,
+        wallet,
+        chain: chain.to_string(),
+        raw_tx: transfer.encode(),
+        initiator: visit.me.person.clone(),
+        idempotency_key: reference,
+        created_ms,
+        expires_ms: created_ms.saturating_add(1),
+        note: String::new(),
+    };
+    TransferIntent::decode(&intent.raw_tx).map_err(|error| invalid("memo", error))?;
+    intent.check().map_err(|error| invalid("reference", error))?;
+    let intent = Intent { note, ..intent };
+    intent.check().map_err(|error| invalid("note", error))?;
+    let wallet = display::wallet(document, &intent.wallet);
+    let fee_cap = wallet.map(|wallet| transfers::fee_cap(wallet, &transfer));
+    let labels = Labels::new(document).with_address_book(created_ms);
+    Ok(json(&json!({
+        "cluster": intent.cluster_id,
+        "key_id": hex::encode(intent.key_id),
+        "chain": intent.chain,
+        "recipient": transfer.recipient.to_string(),
+        "created_ms": created_ms.to_string(),
+        "network": display::network(chain),
+        "label": labels.of(chain, transfer.asset, transfer.recipient).unwrap_or_default(),
+        "fee_cap": fee_cap.map(|cap| format_amount(document, chain, Asset::Native, cap)),
+        "credential_id": visit.me.passkey.credential_id().map(hex::encode),
+    })))
+}
+
+/// Submits a transfer or a retry.
+pub(super) async fn submit_signed(visit: Visit, given: Signed) -> Outcome {
+    let (me, assertion) = (&visit.me, given.answer.assertion()?);
+    let intent = Intent::decode(&given.intent.0);
+    let intent = intent.map_err(|error| Problem::malformed("intent", error.to_string()))?;
+    if intent.initiator != me.person {
+        return Err(Problem::malformed("intent", "the initiator is not the signed-in user"));
+    }
+    me.passkey
+        .verify(&transfer_challenge(&intent), &assertion)
+        .map_err(|error| sign_in::not_verified(&error))?;
+    let signed = authorize(intent, &assertion).ok_or_else(|| {
+        Problem::malformed("intent", "the intent is not a valid transfer or retry")
+    })?;
+    let status = visit.calls.submit_transfer(signed.encode().into()).await?.status;
+    let location = format!("/console/requests/{}", hex::encode(&status.transfer_id));
+    Ok(json(&json!({"location": location})))
+}

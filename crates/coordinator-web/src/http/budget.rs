@@ -1,0 +1,81 @@
+//! Limits the total size of the request bodies in progress.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use quorate_coordinator_engine::intake::limit::Account;
+use quorate_proto::v1::{Failure, FailureCode};
+
+use super::listener::Connection;
+
+/// Bodies up to this size are limited only by the number of connections, so that a freeze is always
+/// accepted.
+const SMALL: usize = 32 << 10;
+const PER_ACCOUNT: usize = 16 << 20;
+const TOTAL: usize = 128 << 20;
+
+/// The reservations of large bodies, by call number.
+#[derive(Debug, Default)]
+pub(super) struct Budget {
+    calls: AtomicU64,
+    bodies: Mutex<BTreeMap<u64, (Account, usize)>>,
+}
+
+impl Budget {
+    pub(super) fn allowance(
+        self: &Arc<Self>,
+        connection: Arc<Connection>,
+        timeout: Duration,
+    ) -> Arc<Allowance> {
+        let call = self.calls.fetch_add(1, Ordering::Relaxed);
+        Arc::new(Allowance { budget: Arc::clone(self), call, connection, timeout })
+    }
+
+    fn bodies(&self) -> MutexGuard<'_, BTreeMap<u64, (Account, usize)>> {
+        self.bodies.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The memory and time allowed for one call's body; an extension of every request. Dropping it
+/// frees the reservation.
+#[derive(Debug)]
+pub(super) struct Allowance {
+    budget: Arc<Budget>,
+    call: u64,
+    connection: Arc<Connection>,
+    pub(super) timeout: Duration,
+}
+
+impl Allowance {
+    /// Sets the call's reservation to `bytes`.
+    pub(super) fn reserve(&self, bytes: usize) -> Result<(), Failure> {
+        if bytes <= SMALL {
+            return Ok(());
+        }
+        let account = *self.connection.account();
+        let mut bodies = self.budget.bodies();
+        bodies.insert(self.call, (account, bytes));
+        let own = bodies.values().filter(|(owner, _)| *owner == account);
+        let own: usize = own.map(|(_, bytes)| bytes).sum();
+        let total: usize = bodies.values().map(|(_, bytes)| bytes).sum();
+        if own <= PER_ACCOUNT && total <= TOTAL {
+            return Ok(());
+        }
+        bodies.remove(&self.call);
+        let failure =
+            Failure::new(FailureCode::Limit, "too many large request bodies are in progress");
+        Err(failure.hint("send it again when earlier calls have been answered"))
+    }
+}
+
+impl Drop for Allowance {
+    fn drop(&mut self) {
+        self.budget.bodies().remove(&self.call);
+    }
+}

@@ -1,0 +1,207 @@
+//! HTTP error responses: RFC 9457 problem documents with a failure code and a hint.
+
+use axum::{
+    http::{HeaderValue, StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use quorate_coordinator_engine::error::SubmitError;
+use quorate_coordinator_store::store::RequestId;
+use quorate_policy::token::SCHEME;
+use quorate_proto::{
+    convert::MAX_TEXT,
+    v1::{Failure, FailureCode},
+};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::hexadecimal::Hex;
+
+pub(super) const MEDIA_TYPE: &str = "application/problem+json";
+
+/// An HTTP error response.
+#[derive(Clone, Debug)]
+pub(crate) struct Problem {
+    status: StatusCode,
+    failure: Box<Failure>,
+    field: Option<String>,
+    key_holder: Option<RequestId>,
+}
+
+impl Problem {
+    pub(crate) fn new(status: StatusCode, code: FailureCode, detail: impl Into<String>) -> Self {
+        Self {
+            status,
+            failure: Box::new(Failure::new(code, detail)),
+            field: None,
+            key_holder: None,
+        }
+    }
+
+    /// Reports an invalid body member, parameter or header.
+    pub(crate) fn malformed(field: &str, detail: impl Into<String>) -> Self {
+        let problem = Self::new(StatusCode::BAD_REQUEST, FailureCode::Malformed, detail);
+        problem.field(field).hint(format!("correct `{field}`; retrying unchanged will not work"))
+    }
+
+    /// Returns a converter that attributes a `MALFORMED` failure to `field`, for calls with a
+    /// single input.
+    pub(super) fn about(field: &'static str) -> impl Fn(Failure) -> Self {
+        move |failure| match failure.code() {
+            FailureCode::Malformed => Self::from(failure).field(field),
+            _ => failure.into(),
+        }
+    }
+
+    pub(crate) fn hint(mut self, hint: impl Into<String>) -> Self {
+        self.failure.hint = hint.into();
+        self
+    }
+
+    pub(crate) fn field(mut self, field: &str) -> Self {
+        self.field = Some(field.to_owned());
+        self
+    }
+
+    pub(crate) const fn status(&self) -> StatusCode {
+        self.status
+    }
+
+    pub(crate) fn detail(&self) -> &str {
+        &self.failure.message
+    }
+}
+
+impl From<Failure> for Problem {
+    fn from(failure: Failure) -> Self {
+        Self {
+            status: meaning(failure.code()).0,
+            failure: Box::new(failure),
+            field: None,
+            key_holder: None,
+        }
+    }
+}
+
+impl From<SubmitError> for Problem {
+    fn from(SubmitError { failure, key_holder }: SubmitError) -> Self {
+        let field = key_holder.map(|_| "intent.idempotency_key".to_owned());
+        Self { field, key_holder, ..Self::from(*failure) }
+    }
+}
+
+/// The caller's next step: `ask` approvers or wait, `fix` the call, `retry` the same bytes later,
+/// or `stop` and investigate.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum Action {
+    Ask,
+    Fix,
+    Retry,
+    Stop,
+}
+
+const fn meaning(code: FailureCode) -> (StatusCode, Action) {
+    use FailureCode as Code;
+    match code {
+        Code::Malformed | Code::Version => (StatusCode::BAD_REQUEST, Action::Fix),
+        Code::NotAuthorised => (StatusCode::FORBIDDEN, Action::Fix),
+        Code::Unknown => (StatusCode::NOT_FOUND, Action::Fix),
+        // `Stale` here means a vote on a different summary or policy, which must be signed again.
+        Code::Conflict | Code::Replayed | Code::Stale => (StatusCode::CONFLICT, Action::Fix),
+        Code::NotYet | Code::Frozen => (StatusCode::CONFLICT, Action::Ask),
+        Code::Denied => (StatusCode::UNPROCESSABLE_ENTITY, Action::Fix),
+        // Not a 5xx status, which proxies and libraries retry automatically.
+        Code::Aborted | Code::SecurityAbort | Code::Unspecified => {
+            (StatusCode::CONFLICT, Action::Stop)
+        }
+        Code::Limit => (StatusCode::TOO_MANY_REQUESTS, Action::Retry),
+        Code::Internal => (StatusCode::INTERNAL_SERVER_ERROR, Action::Retry),
+        Code::TimedOut => (StatusCode::GATEWAY_TIMEOUT, Action::Retry),
+        Code::Unavailable
+        | Code::NeedCertificate
+        | Code::StaleSharing
+        | Code::ShareLost
+        | Code::CatchingUp => (StatusCode::SERVICE_UNAVAILABLE, Action::Retry),
+    }
+}
+
+/// Returns a failure code's name in JSON.
+pub(super) fn word(code: FailureCode) -> String {
+    code.as_str_name().trim_start_matches("FAILURE_CODE_").to_ascii_lowercase()
+}
+
+/// The reason why a call was refused (RFC 9457).
+#[derive(Serialize, ToSchema)]
+#[schema(as = Problem)]
+pub(super) struct Document {
+    /// `urn:quorate:problem:` and the code.
+    r#type: String,
+    /// The code in words.
+    title: String,
+    /// The HTTP status.
+    status: u16,
+    /// A human-readable description of the error.
+    detail: String,
+    /// A stable, machine-readable code, such as `malformed`, `not_authorised` or `conflict`.
+    code: String,
+    action: Action,
+    /// A human-readable next step.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hint: Option<String>,
+    /// The member of the body (`intent.note`), parameter or header at fault.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    field: Option<String>,
+    /// The request that already has the idempotency key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    request: Option<Hex>,
+    reasons: Vec<String>,
+    /// Numbers of the nodes at fault.
+    culprits: Vec<u32>,
+}
+
+impl IntoResponse for Problem {
+    fn into_response(self) -> Response {
+        let failure = &self.failure;
+        let (code, (_, action)) = (word(failure.code()), meaning(failure.code()));
+        let document = Document {
+            r#type: format!("urn:quorate:problem:{code}"),
+            title: code.replace('_', " "),
+            status: self.status().as_u16(),
+            detail: shown(self.detail()),
+            code,
+            action,
+            hint: (!failure.hint.is_empty()).then(|| shown(&failure.hint)),
+            field: self.field.as_deref().map(shown),
+            request: self.key_holder.map(|id| Hex::of(id.as_bytes())),
+            reasons: failure.reasons.iter().map(|reason| shown(reason)).collect(),
+            culprits: failure.culprits.clone(),
+        };
+        let body = serde_json::to_vec(&document).unwrap_or_default();
+        let mut answer = (self.status, [(header::CONTENT_TYPE, MEDIA_TYPE)], body).into_response();
+        let headers = answer.headers_mut();
+        if action == Action::Retry {
+            headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+        }
+        if self.status == StatusCode::UNAUTHORIZED {
+            headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static(SCHEME));
+        }
+        answer
+    }
+}
+
+/// Sanitises a text that may quote the caller: truncates it, and escapes terminal and bidirectional
+/// control characters.
+fn shown(text: &str) -> String {
+    let mut shown = String::new();
+    for character in text.chars() {
+        if shown.len() >= MAX_TEXT {
+            shown.push_str(" ...");
+            break;
+        }
+        match character {
+            ' '..='~' | '\n' => shown.push(character),
+            _ => shown.extend(character.escape_debug()),
+        }
+    }
+    shown
+}

@@ -1,0 +1,306 @@
+//! An API operation. Its handler and its description are built from the same value, so they cannot
+//! drift apart.
+
+use std::{borrow::Cow, fmt::Display, sync::Arc, time::Duration};
+
+use axum::{
+    Router,
+    extract::{FromRequestParts as _, RawPathParams, Request},
+    http::header,
+    response::{IntoResponse as _, Response},
+    routing::{MethodFilter, on},
+};
+use futures_util::{FutureExt as _, future::BoxFuture};
+use quorate_coordinator_engine::{api::Calls, intake::unread::Unread};
+use quorate_proto::{
+    limits,
+    v1::{Failure, FailureCode},
+};
+use serde::{Serialize, de::DeserializeOwned};
+use utoipa::{
+    ToSchema,
+    openapi::{RefOr, schema::Schema},
+};
+
+use super::{
+    Problem, Site,
+    auth::authenticate,
+    input::{self, JSON, Query},
+    openapi, v1,
+};
+
+pub(super) const HEALTH: &str = "/v1/health";
+pub(super) const ADMIN_HEALTH: &str = "/v1/health/admin";
+pub(super) const DESCRIPTION: &str = "/v1/openapi.json";
+
+/// The gRPC request limit, doubled for hexadecimal encoding.
+const BODY_BYTES: usize = 2 * limits::REQUEST;
+
+/// The largest number that JavaScript holds exactly.
+pub(super) const MAX_NUMBER: u64 = (1 << 53) - 1;
+
+pub(super) type Schemas = Vec<(String, RefOr<Schema>)>;
+
+/// Adds the schemas of a type and its parts, and returns the type's name.
+pub(super) type Shape = fn(&mut Schemas) -> Cow<'static, str>;
+
+pub(super) fn shape<T: ToSchema>(all: &mut Schemas) -> Cow<'static, str> {
+    all.push((T::name().into_owned(), T::schema()));
+    T::schemas(all);
+    T::name()
+}
+
+/// A query parameter, or a path parameter if the path names it.
+pub(super) struct Parameter {
+    pub(super) name: &'static str,
+    pub(super) about: &'static str,
+    pub(super) form: Form,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Form {
+    /// An inclusive range.
+    Number(u64, u64),
+    Pattern(&'static str),
+    Shape(Shape),
+}
+
+type Answer = Result<Vec<u8>, Problem>;
+type Handler = dyn Fn(Call, Vec<u8>) -> BoxFuture<'static, Answer> + Send + Sync;
+
+/// The access rule of an operation, with its handler.
+pub(super) enum Access {
+    Anybody(fn(&Site) -> Answer),
+    Admitted { operators_only: bool, handler: Box<Handler> },
+}
+
+pub(super) struct Route {
+    pub(super) method: MethodFilter,
+    pub(super) path: &'static str,
+    pub(super) id: &'static str,
+    pub(super) summary: &'static str,
+    pub(super) parameters: &'static [Parameter],
+    /// Whether the query parameters are required.
+    pub(super) requires_query: bool,
+    pub(super) body: Option<Shape>,
+    /// The response schema; `None` for any object.
+    pub(super) answer: Option<Shape>,
+    pub(super) access: Access,
+}
+
+impl Route {
+    fn new(path: &'static str, access: Access) -> Self {
+        Self {
+            method: MethodFilter::GET,
+            path,
+            id: "",
+            summary: "",
+            parameters: &[],
+            requires_query: false,
+            body: None,
+            answer: None,
+            access,
+        }
+    }
+
+    fn admitted(path: &'static str, answer: Shape, handler: Box<Handler>) -> Self {
+        let access = Access::Admitted { operators_only: false, handler };
+        Self { answer: Some(answer), ..Self::new(path, access) }
+    }
+
+    pub(super) fn get<A, F>(path: &'static str, handler: fn(Call) -> F) -> Self
+    where
+        A: Serialize + ToSchema,
+        F: Future<Output = Result<A, Problem>> + Send + 'static,
+    {
+        let handler = move |call, _| async move { encode(&handler(call).await?) }.boxed();
+        Self::admitted(path, shape::<A>, Box::new(handler))
+    }
+
+    pub(super) fn post<B, A, F>(path: &'static str, handler: fn(Call, B) -> F) -> Self
+    where
+        B: DeserializeOwned + ToSchema + Send + 'static,
+        A: Serialize + ToSchema,
+        F: Future<Output = Result<A, Problem>> + Send + 'static,
+    {
+        let handler = move |call, bytes: Vec<u8>| {
+            let body = input::parse(&bytes);
+            async move { encode(&handler(call, body?).await?) }.boxed()
+        };
+        Self {
+            method: MethodFilter::POST,
+            body: Some(shape::<B>),
+            ..Self::admitted(path, shape::<A>, Box::new(handler))
+        }
+    }
+
+    pub(super) fn named(self, id: &'static str, summary: &'static str) -> Self {
+        Self { id, summary, ..self }
+    }
+
+    pub(super) fn with(self, parameters: &'static [Parameter]) -> Self {
+        Self { parameters, ..self }
+    }
+
+    pub(super) fn requiring(self, parameters: &'static [Parameter]) -> Self {
+        Self { parameters, requires_query: true, ..self }
+    }
+
+    /// Marks the operation as operator-only in the description, and refuses other callers before
+    /// their body is read. The handler still needs [`Calls::operator`].
+    pub(super) fn for_operators(mut self) -> Self {
+        if let Access::Admitted { operators_only, .. } = &mut self.access {
+            *operators_only = true;
+        }
+        self
+    }
+
+    pub(super) fn is_in_path(&self, parameter: &Parameter) -> bool {
+        self.path.split(['{', '}']).nth(1) == Some(parameter.name)
+    }
+
+    /// Extracts the declared parameters and refuses any other.
+    async fn arguments(&self, request: Request) -> Result<(Arguments, Request), Problem> {
+        let (mut head, body) = request.into_parts();
+        let path = RawPathParams::from_request_parts(&mut head, &()).await;
+        let path = path.map_err(|_| Problem::malformed("target", "the path is not UTF-8"))?;
+        let mut query = Query::parse(head.uri.query())?;
+        let given = self.parameters.iter().filter_map(|parameter| {
+            let text = match path.iter().find(|(name, _)| *name == parameter.name) {
+                Some((_, text)) => text.to_owned(),
+                None => query.text(parameter.name)?,
+            };
+            Some((parameter.name, text))
+        });
+        let given: Arguments = given.collect();
+        query.finish()?;
+        let is_given = |name| given.iter().any(|(other, text)| *other == name && !text.is_empty());
+        let mut required = self.parameters.iter().filter(|_| self.requires_query);
+        if let Some(missing) = required.find(|parameter| !is_given(parameter.name)) {
+            return Err(Problem::malformed(missing.name, "the parameter is required"));
+        }
+        Ok((given, Request::from_parts(head, body)))
+    }
+
+    async fn answer(
+        &self,
+        site: Arc<Site>,
+        unread: &Arc<Unread>,
+        request: Request,
+    ) -> Result<Response, Problem> {
+        let bytes = match &self.access {
+            Access::Anybody(handler) => {
+                self.arguments(request).await?;
+                handler(&site)?.into()
+            }
+            Access::Admitted { operators_only, handler } => {
+                let who = authenticate(&site, &request)?;
+                let calls = site.api.admit(&who.caller)?;
+                if *operators_only {
+                    calls.operator()?;
+                }
+                let (arguments, request) = self.arguments(request).await?;
+                if self.body.is_some() {
+                    input::check_json(request.headers())?;
+                }
+                let body = input::body(request, self.body.map_or(0, |_| BODY_BYTES)).await?;
+                who.check_body(&body)?;
+                let answer = handler(Call { calls, site, arguments }, body).await?;
+                unread.hold(who.caller.account, answer.into())?
+            }
+        };
+        Ok(([(header::CONTENT_TYPE, JSON)], bytes).into_response())
+    }
+}
+
+type Arguments = Vec<(&'static str, String)>;
+
+/// An admitted call.
+pub(super) struct Call {
+    pub(super) calls: Calls,
+    site: Arc<Site>,
+    arguments: Arguments,
+}
+
+impl Call {
+    pub(super) fn text(&self, parameter: &Parameter) -> Option<&str> {
+        let given = self.arguments.iter().find(|(name, _)| *name == parameter.name);
+        given.map(|(_, text)| text.as_str())
+    }
+
+    pub(super) fn parsed<T, E: Display>(
+        &self,
+        parameter: &Parameter,
+        parse: fn(&str) -> Result<T, E>,
+    ) -> Result<Option<T>, Problem> {
+        let parsed = self.text(parameter).map(parse).transpose();
+        parsed.map_err(|error| Problem::malformed(parameter.name, error.to_string()))
+    }
+
+    /// Parses a number within the bounds of its parameter.
+    pub(super) fn number<T: TryFrom<u64>>(
+        &self,
+        parameter: &Parameter,
+    ) -> Result<Option<T>, Problem> {
+        let (Some(text), Form::Number(least, most)) = (self.text(parameter), parameter.form) else {
+            return Ok(None);
+        };
+        Ok(input::number(parameter.name, text, least..=most)?.try_into().ok())
+    }
+
+    /// Resolves when a long poll must answer: after `wait_ms`, shortly before the call times out,
+    /// or at shutdown.
+    pub(super) async fn poll_deadline(&self, wait_ms: u64) {
+        let longest = self.site.api.config().limits.call_timeout.mul_f32(0.9);
+        let time = Duration::from_millis(wait_ms).min(longest);
+        let _either = tokio::time::timeout(time, self.site.stopping.cancelled()).await;
+    }
+}
+
+fn encode(answer: &impl Serialize) -> Answer {
+    serde_json::to_vec(answer)
+        .map_err(|error| Failure::new(FailureCode::Internal, error.to_string()).into())
+}
+
+/// Answers a health check. The reason for a failure is not for unauthenticated callers.
+fn health(is_healthy: bool, otherwise: &str) -> Answer {
+    if is_healthy {
+        return Ok(b"{}".to_vec());
+    }
+    let failure = Failure::new(FailureCode::Unavailable, otherwise);
+    Err(failure.hint("see `quorate cluster status`").into())
+}
+
+fn payment_health(site: &Site) -> Answer {
+    health(site.api.accepts_payments(), "payments are unavailable")
+}
+
+fn admin_health(site: &Site) -> Answer {
+    let is_healthy = site.api.accepts_administration();
+    health(is_healthy, "this coordinator is unavailable")
+}
+
+/// Returns every operation.
+pub(super) fn all() -> Vec<Route> {
+    let mut routes = v1::routes();
+    routes.extend([
+        Route::new(HEALTH, Access::Anybody(payment_health))
+            .named("getHealth", "Whether a payment could be signed now"),
+        Route::new(ADMIN_HEALTH, Access::Anybody(admin_health))
+            .named("getAdminHealth", "Whether this coordinator accepts administration"),
+        Route::new(DESCRIPTION, Access::Anybody(|_| Ok(openapi::text().into())))
+            .named("getOpenApi", "This document"),
+    ]);
+    routes
+}
+
+pub(super) fn router(site: Site, unread: &Arc<Unread>) -> Router {
+    let site = Arc::new(site);
+    all().into_iter().fold(Router::new(), |router, route| {
+        let (path, method) = (route.path, route.method);
+        let (route, site, unread) = (Arc::new(route), Arc::clone(&site), Arc::clone(unread));
+        let handler =
+            move |request: Request| async move { route.answer(site, &unread, request).await };
+        router.route(path, on(method, handler))
+    })
+}

@@ -1,0 +1,175 @@
+//! Key operations (`orders` in the API): reshare, retire, export.
+
+use core::cmp::Reverse;
+
+use prost::{Message as _, bytes::Bytes};
+use quorate_coordinator_engine::api::{LIST_BYTES, is_final};
+use quorate_proto::v1 as wire;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{
+    CURSOR, Call, Failure, Hex, ID, LIMIT, Problem, Route, SignedStatements, WAIT, each, present,
+};
+
+pub(super) fn routes() -> Vec<Route> {
+    let routes = [
+        Route::post("/v1/orders", submit).named(
+            "submitOrder",
+            "Add statements to a key operation; it runs once a quorum has signed",
+        ),
+        Route::post("/v1/orders/explain", explain)
+            .named("explainOrder", "Evaluate the statements as a dry run"),
+        Route::get("/v1/orders", list)
+            .named("listOrders", "List the latest 1000 key operations, newest first")
+            .with(&[LIMIT, CURSOR]),
+        Route::get("/v1/orders/{id}", status)
+            .named("getOrder", "Read a key operation, or wait for it")
+            .with(&[ID, WAIT]),
+        Route::post("/v1/orders/{id}/cancel", cancel)
+            .named("cancelOrder", "Cancel a key operation and stop its running attempt")
+            .with(&[ID]),
+    ];
+    routes.map(Route::for_operators).into()
+}
+
+/// A key operation. The sealed shares of an export are not included; `quorate key export` fetches
+/// them.
+#[derive(Serialize, ToSchema)]
+struct Order {
+    id: Hex,
+    /// Such as `reshare`, `refresh`, `retire`, `export` or `scheduled`.
+    kind: String,
+    /// `waiting` for signatures, `running`, `done`, `failed`, `cancelled` or `expired`.
+    state: String,
+    /// A human-readable description of the operation.
+    lines: Vec<String>,
+    statements: Vec<Hex>,
+    /// The signatures that are still missing.
+    missing: Vec<String>,
+    keys: Vec<OrderKey>,
+    created_ms: u64,
+    updated_ms: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expires_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failure: Option<Failure>,
+}
+
+impl From<wire::OrderStatus> for Order {
+    fn from(wire: wire::OrderStatus) -> Self {
+        Self {
+            id: Hex(wire.request_id),
+            kind: wire.kind,
+            state: wire.state,
+            lines: wire.lines,
+            statements: Hex::all(wire.statements),
+            missing: wire.missing,
+            keys: each(wire.keys),
+            created_ms: wire.created_ms,
+            updated_ms: wire.updated_ms,
+            expires_ms: present(wire.expires_ms),
+            failure: wire.failure.map(Failure::from),
+        }
+    }
+}
+
+/// The progress of an operation on one key.
+#[derive(Serialize, ToSchema)]
+struct OrderKey {
+    key_id: Hex,
+    name: String,
+    epoch: u32,
+    attempt: u32,
+    /// From `queued` to `done` or `failed`.
+    stage: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failure: Option<Failure>,
+}
+
+impl From<wire::OrderKey> for OrderKey {
+    fn from(wire: wire::OrderKey) -> Self {
+        Self {
+            key_id: Hex(wire.key_id),
+            name: wire.name,
+            epoch: wire.epoch,
+            attempt: wire.attempt,
+            stage: wire.stage,
+            failure: wire.failure.map(Failure::from),
+        }
+    }
+}
+
+#[derive(Serialize, ToSchema)]
+struct OrderPage {
+    items: Vec<Order>,
+    /// Left out on the last page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_cursor: Option<String>,
+}
+
+/// `{}`. Every call that changes something has a JSON body, which no form of another site can send.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct Empty {}
+
+async fn submit_statements(
+    call: Call,
+    body: SignedStatements,
+    dry_run: bool,
+) -> Result<Order, Problem> {
+    let order = wire::KeyOrderRequest { statements: Hex::bytes(body.statements), dry_run };
+    let status = call.calls.operator()?.into_approver().submit_order(order).await;
+    Ok(status.map_err(Problem::about("statements"))?.into())
+}
+
+async fn submit(call: Call, body: SignedStatements) -> Result<Order, Problem> {
+    submit_statements(call, body, false).await
+}
+
+async fn explain(call: Call, body: SignedStatements) -> Result<Order, Problem> {
+    submit_statements(call, body, true).await
+}
+
+/// Sorts by time, then by id.
+fn place(order: &wire::OrderStatus) -> Vec<u8> {
+    [&order.created_ms.to_be_bytes()[..], &order.request_id].concat()
+}
+
+async fn list(call: Call) -> Result<OrderPage, Problem> {
+    let first = call.cursor(|bytes| <[u8; 40]>::try_from(bytes).ok())?;
+    let length = call.page_length()?;
+    let mut orders = call.calls.operator()?.into_approver().orders(true, 0);
+    orders.retain(|order| first.is_none_or(|first| place(order)[..] <= first[..]));
+    orders.sort_by_cached_key(|order| Reverse(place(order)));
+    let mut page = OrderPage { items: Vec::new(), next_cursor: None };
+    let mut bytes_left = LIST_BYTES / 2;
+    for order in orders {
+        if page.items.len() == length || bytes_left == 0 {
+            page.next_cursor = Some(hex::encode(place(&order)));
+            break;
+        }
+        bytes_left = bytes_left.saturating_sub(order.encoded_len());
+        page.items.push(order.into());
+    }
+    Ok(page)
+}
+
+async fn status(call: Call) -> Result<Order, Problem> {
+    let (calls, wait_ms) = (call.calls.operator()?.into_approver(), call.number::<u64>(&WAIT)?);
+    let mut changes = calls.follow_order(&call.id()?)?;
+    if let Some(wait_ms @ 1..) = wait_ms {
+        let _place = calls.watcher()?;
+        tokio::select! {
+            _ = changes.wait_for(is_final) => {}
+            () = call.poll_deadline(wait_ms) => {}
+        }
+    }
+    let latest = changes.borrow().clone();
+    Ok(latest.into())
+}
+
+async fn cancel(call: Call, _: Empty) -> Result<Order, Problem> {
+    let id = Bytes::copy_from_slice(&call.id()?);
+    Ok(call.calls.operator()?.cancel_order(id).await?.into())
+}

@@ -1,0 +1,252 @@
+//! Requests: submit, explain, follow, list, cancel, approve.
+
+use prost::bytes::Bytes;
+use quorate_coordinator_engine::api::LIST_BYTES;
+use quorate_coordinator_store::{
+    state::State,
+    store::{
+        RequestId,
+        lists::{Place, Query},
+    },
+};
+use quorate_policy::{
+    codec::CodecError,
+    id::WalletId,
+    intent::{self, IntentError},
+    text::check_line,
+};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::{
+    CURSOR, ID, LIMIT, NAME, WAIT, each,
+    status::{Request, RequestState, revision},
+};
+use crate::http::{
+    Problem,
+    hexadecimal::{self, Hex},
+    input,
+    route::{Call, Form, MAX_NUMBER, Parameter, Route, shape},
+};
+
+pub(super) const REVISION: Parameter = Parameter {
+    name: "revision",
+    about: "With `wait_ms`: returns as soon as the revision differs from this one.",
+    form: Form::Pattern("^[0-9a-fA-F]{16}$"),
+};
+pub(super) const STATE: Parameter = Parameter {
+    name: "state",
+    about: "Only those in this state.",
+    form: Form::Shape(shape::<RequestState>),
+};
+pub(super) const WALLET: Parameter =
+    Parameter { name: "wallet", about: "Only those of this wallet.", form: NAME };
+pub(super) const FROM: Parameter = Parameter {
+    name: "from_ms",
+    about: "Only those submitted then or later.",
+    form: Form::Number(0, MAX_NUMBER),
+};
+pub(super) const UNTIL: Parameter = Parameter {
+    name: "until_ms",
+    about: "Only those submitted before then.",
+    form: Form::Number(0, MAX_NUMBER),
+};
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::post("/v1/requests", submit).named(
+            "submitRequest",
+            "Submit a signed intent; repeating it returns the same request",
+        ),
+        Route::post("/v1/requests/explain", explain)
+            .named("explainRequest", "Evaluate an intent as a dry run"),
+        Route::get("/v1/requests", list)
+            .named("listRequests", "List requests, newest first")
+            .with(&[STATE, WALLET, FROM, UNTIL, LIMIT, CURSOR]),
+        Route::get("/v1/requests/{id}", status)
+            .named("getRequest", "Read a request, or wait for it")
+            .with(&[ID, WAIT, REVISION]),
+        Route::post("/v1/requests/{id}/cancel", cancel)
+            .named("cancelRequest", "Cancel a request, as its initiator")
+            .with(&[ID]),
+        Route::post("/v1/requests/{id}/approve", approve)
+            .named("approveRequest", "Submit an approval, a rejection or a late blockhash")
+            .with(&[ID]),
+    ]
+}
+
+/// An intent, signed by its initiator.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Submission {
+    #[serde(deserialize_with = "input::object")]
+    intent: Intent,
+    /// Ed25519, over the tagged hash of the intent's digest.
+    #[schema(pattern = "^[0-9a-fA-F]{128}$")]
+    signature: String,
+}
+
+/// One transaction or message to be signed by one wallet.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct Intent {
+    #[schema(pattern = "^[a-z0-9._:-]{1,64}$")]
+    cluster_id: String,
+    /// The id of the wallet's key.
+    #[schema(pattern = "^[0-9a-fA-F]{64}$")]
+    key_id: String,
+    /// The wallet's id. `ID/7` sends from its deposit address 7, and a further `/to/9` names deposit
+    /// address 9 as the recipient.
+    #[schema(pattern = "^[a-z0-9._:-]{1,64}(/(0|[1-9][0-9]{0,9}))?(/to/(0|[1-9][0-9]{0,9}))?$")]
+    wallet: String,
+    /// The wallet's chain, such as `ethereum:1`.
+    #[schema(pattern = "^[a-z0-9._:-]{1,64}$")]
+    chain: String,
+    /// The unsigned transaction, or the payload of a transfer; 1 byte to 1 MiB.
+    raw_tx: Hex,
+    /// The machine or person of the policy that signs this.
+    #[schema(pattern = "^[a-z0-9._:-]{1,64}$")]
+    initiator: String,
+    /// The initiator's own identifier for the payment. It never stands for two requests.
+    #[schema(min_length = 1, max_length = 128, pattern = "^[!-~]([ -~]*[!-~])?$")]
+    idempotency_key: String,
+    created_ms: u64,
+    /// After `created_ms`, by 30 days at most.
+    expires_ms: u64,
+    /// A note for approvers: one line of at most 256 bytes, in NFC, without invisible characters.
+    #[serde(default)]
+    #[schema(max_length = 256)]
+    note: String,
+}
+
+impl Submission {
+    /// Encodes the submission as the bytes that gRPC takes.
+    pub(super) fn encode(self) -> Result<Bytes, Problem> {
+        let Self { intent, signature } = self;
+        let intent = intent::Intent {
+            cluster_id: intent.cluster_id,
+            key_id: hexadecimal::array("intent.key_id", &intent.key_id)?,
+            wallet: intent.wallet,
+            chain: intent.chain,
+            raw_tx: intent.raw_tx.0.into(),
+            initiator: intent.initiator,
+            idempotency_key: intent.idempotency_key,
+            created_ms: intent.created_ms,
+            expires_ms: intent.expires_ms,
+            note: intent.note,
+        };
+        intent.check().map_err(|error| refused(&intent, error))?;
+        if intent.expires_ms > MAX_NUMBER {
+            return Err(Problem::malformed("intent.expires_ms", "times are Unix milliseconds"));
+        }
+        let mut bytes = intent.encode();
+        bytes.extend(hexadecimal::array::<64>("signature", &signature)?);
+        Ok(bytes.into())
+    }
+}
+
+fn refused(intent: &intent::Intent, error: IntentError) -> Problem {
+    let (field, detail) = match error {
+        IntentError::Codec(CodecError::TooLong { field, len, max }) => {
+            (field, format!("{field} has {len} bytes, at most {max} are allowed"))
+        }
+        IntentError::Codec(CodecError::Truncated { field }) => (field, format!("{field} is empty")),
+        IntentError::Codec(CodecError::BadText { field }) => {
+            let why = match (field, check_line(&intent.note)) {
+                ("note", Err(flaw)) => flaw.to_string(),
+                ("idempotency_key", _) => {
+                    "must be printable ASCII, not empty, and without leading or trailing spaces"
+                        .to_owned()
+                }
+                _ => "a name is 1 to 64 of a-z 0-9 . _ : -".to_owned(),
+            };
+            (field, format!("{field}: {why}"))
+        }
+        IntentError::Lifetime => ("expires_ms", error.to_string()),
+        _ => return Problem::malformed("intent", error.to_string()),
+    };
+    Problem::malformed(&format!("intent.{field}"), detail)
+}
+
+/// A statement signed by one person or machine.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SignedStatement {
+    /// The encoded statement with its signature.
+    statement: Hex,
+}
+
+#[derive(Serialize, ToSchema)]
+struct RequestPage {
+    items: Vec<Request>,
+    /// Left out on the last page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_cursor: Option<String>,
+}
+
+async fn submit(call: Call, body: Submission) -> Result<Request, Problem> {
+    Ok(call.calls.submit(body.encode()?).await?.into())
+}
+
+async fn explain(call: Call, body: Submission) -> Result<Request, Problem> {
+    Ok(call.calls.explain(body.encode()?).await?.into())
+}
+
+async fn status(call: Call) -> Result<Request, Problem> {
+    let id = RequestId::from_bytes(call.id()?);
+    let known =
+        call.text(&REVISION).map(|text| hexadecimal::array(REVISION.name, text)).transpose()?;
+    let Some(wait_ms @ 1..) = call.number::<u64>(&WAIT)? else {
+        return Ok(call.calls.status(id).await?.into());
+    };
+    // The channel closes when the request has ended.
+    let (mut changes, _place) = call.calls.follow(id).await?;
+    tokio::select! {
+        _ = changes.wait_for(|status| known.is_some_and(|known| revision(status) != known)) => {}
+        () = call.poll_deadline(wait_ms) => {}
+    }
+    let latest = changes.borrow().clone();
+    Ok(call.calls.present(latest).await?.into())
+}
+
+/// Parses the filters that request and payment lists share.
+pub(super) fn query(call: &Call) -> Result<Query, Problem> {
+    let state = |word: &str| {
+        State::parse(word).ok_or_else(|| {
+            format!("a state is one of: {}", State::ALL.map(State::as_str).join(", "))
+        })
+    };
+    let query = Query {
+        state: call.parsed(&STATE, state)?,
+        wallet: call.parsed(&WALLET, WalletId::parse)?.map(|id| id.to_string()),
+        from_ms: call.number(&FROM)?.unwrap_or(0),
+        until_ms: call.number(&UNTIL)?.unwrap_or(MAX_NUMBER),
+        after: call.cursor(Place::from_bytes)?,
+        limit: call.limit()?,
+        bytes: LIST_BYTES / 2,
+    };
+    if query.until_ms < query.from_ms {
+        return Err(Problem::malformed(UNTIL.name, "until_ms is before from_ms"));
+    }
+    Ok(query)
+}
+
+async fn list(call: Call) -> Result<RequestPage, Problem> {
+    let page = call.calls.page(query(&call)?).await?;
+    Ok(RequestPage {
+        items: each(page.requests),
+        next_cursor: page.next.map(|place| hex::encode(place.to_bytes())),
+    })
+}
+
+async fn cancel(call: Call, body: SignedStatement) -> Result<Request, Problem> {
+    let id = RequestId::from_bytes(call.id()?);
+    let status = call.calls.cancel(id, body.statement.0).await;
+    Ok(status.map_err(Problem::about("statement"))?.into())
+}
+
+async fn approve(call: Call, body: SignedStatement) -> Result<Request, Problem> {
+    let id = RequestId::from_bytes(call.id()?);
+    let status = call.calls.approve(id, body.statement.0).await;
+    Ok(status.map_err(Problem::about("statement"))?.into())
+}

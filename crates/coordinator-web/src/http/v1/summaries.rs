@@ -1,0 +1,92 @@
+//! The nodes' signed transaction summaries (`readings` in the API).
+
+use quorate_coordinator_store::store::RequestId;
+use quorate_policy::{
+    internal::{SummaryVersion, summary::version_of},
+    reading,
+};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::{Call, Form, Hex, ID, Parameter, Problem, Route};
+
+const MAX_VERSION: Parameter = Parameter {
+    name: "max_version",
+    about: "The highest summary version that the caller supports; 1 by default.",
+    form: Form::Number(1, 2),
+};
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/v1/requests/{id}/readings", read)
+            .named("getReadings", "Get every node's signed transaction summary of a request")
+            .with(&[ID, MAX_VERSION]),
+    ]
+}
+
+/// The nodes' transaction summaries. Only their signed texts prove anything; the rest is the
+/// coordinator's comparison.
+#[derive(Serialize, ToSchema)]
+struct Readings {
+    /// Such as "3 of 3 nodes read: ...".
+    summary: String,
+    /// Summary lines that use the policy's names. The first covers the whole request.
+    headlines: Vec<String>,
+    details: Vec<String>,
+    /// The lines that an approval carries.
+    to_sign: Vec<String>,
+    policy_hash: Hex,
+    /// False where a node differs and is not outvoted.
+    allow_approval: bool,
+    nodes: Vec<NodeReading>,
+    /// The summary version. Older coordinators omit it and use version 1.
+    #[schema(required = false)]
+    version: u32,
+}
+
+/// One node's transaction summary.
+#[derive(Serialize, ToSchema)]
+struct NodeReading {
+    node: u16,
+    /// `agrees`, `behind`, `differs`, `set_aside` or `silent`.
+    verdict: String,
+    /// The text that the node has signed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    text: Option<String>,
+    /// Verify it under the node's identity in your own cluster file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    signature: Option<Hex>,
+}
+
+impl From<&reading::NodeReading> for NodeReading {
+    fn from(said: &reading::NodeReading) -> Self {
+        let signed = said.signed.as_ref();
+        Self {
+            node: said.node,
+            verdict: said.verdict.as_str().to_owned(),
+            text: signed.map(reading::SignedReading::text),
+            signature: signed.map(|signed| Hex::of(signed.signature())),
+        }
+    }
+}
+
+async fn read(call: Call) -> Result<Readings, Problem> {
+    let highest = match call.number::<u8>(&MAX_VERSION)? {
+        Some(2) => SummaryVersion::V2,
+        _ => SummaryVersion::V1,
+    };
+    let readings = call.calls.summaries(RequestId::from_bytes(call.id()?), highest).await?;
+    Ok(Readings {
+        summary: readings.summary(),
+        headlines: readings.lines().headlines().to_vec(),
+        details: readings.lines().details().to_vec(),
+        to_sign: readings.to_sign().to_vec(),
+        policy_hash: Hex::of(readings.policy().as_bytes()),
+        allow_approval: readings.allow_approval(),
+        nodes: readings.nodes().iter().map(NodeReading::from).collect(),
+        version: match version_of(readings.lines()) {
+            SummaryVersion::V1 => 1,
+            SummaryVersion::V2 => 2,
+        },
+    })
+}

@@ -1,0 +1,211 @@
+//! The JSON form of a transfer's status.
+
+use prost::Message as _;
+use quorate_coordinator_engine::api::ShownTransfer;
+use quorate_proto::v1 as wire;
+use serde::Serialize;
+use sha2::{Digest as _, Sha256};
+use utoipa::{
+    PartialSchema, ToSchema,
+    openapi::{ObjectBuilder, RefOr, Schema, Type},
+};
+
+use super::{
+    Failure, Hex, each, present,
+    status::{Needs, Reason, RequestState},
+};
+
+const STATES: [&str; 9] =
+    ["waiting", "approved", "signed", "sent", "included", "final", "void", "failed", "unknown"];
+
+/// The schema of a transfer's state in a filter.
+pub(super) struct TransferState;
+
+impl TransferState {
+    pub(super) fn parse(word: &str) -> Result<&'static str, String> {
+        let state = STATES.into_iter().find(|state| *state == word);
+        state.ok_or_else(|| format!("a state is one of: {}", STATES.join(", ")))
+    }
+}
+
+impl PartialSchema for TransferState {
+    fn schema() -> RefOr<Schema> {
+        let about =
+            "`final` is paid. `void` and `failed` are unpaid; `getClosing` returns the proof.";
+        let words = ObjectBuilder::new().schema_type(Type::String).enum_values(Some(STATES));
+        words.description(Some(about)).into()
+    }
+}
+
+impl ToSchema for TransferState {}
+
+/// A transfer as the coordinator sees it.
+#[derive(Serialize, ToSchema)]
+pub(super) struct TransferStatus {
+    /// The digest of the intent. It is also the id of the request to approve or cancel.
+    id: Hex,
+    /// A `TransferState`. Treat any other value as `unknown`.
+    state: String,
+    /// The source of `state`: `coordinator`, `nodes`, `relayer` or `observers`.
+    vouched_by: String,
+    /// Only for the state `unknown`: a code such as `nodes_unavailable` or `key_taken`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unknown_reason: Option<String>,
+    /// One sentence about the state.
+    detail: String,
+    /// Left out if nobody has to act.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_step: Option<String>,
+    /// Changes whenever the status changes.
+    revision: String,
+    /// The encoded intent and its signature, as submitted.
+    signed_intent: Hex,
+    wallet: String,
+    chain: String,
+    initiator: String,
+    idempotency_key: String,
+    asset: String,
+    /// In base units.
+    amount: String,
+    /// The amount with its unit.
+    amount_text: String,
+    recipient: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    memo: Option<String>,
+    /// The fee cap in force, in base units of the chain's coin.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fee_cap: Option<String>,
+    created_ms: u64,
+    updated_ms: u64,
+    /// No attempt is signed from then on. Earlier ones can still be paid.
+    expires_ms: u64,
+    /// The reasons why it was denied or is waiting.
+    reasons: Vec<Reason>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    needs: Option<Needs>,
+    /// The current round, from 0.
+    round: u32,
+    /// Oldest first.
+    attempts: Vec<TransferAttempt>,
+    /// The hash of the included attempt, or else of the latest signed one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    transaction_hash: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    explorer_url: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    report: Option<ChainReport>,
+    /// The request id of a retry that waits for approvals.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    retry_id: Option<Hex>,
+}
+
+/// Returns whether a transfer has ended, or cannot continue until somebody acts.
+pub(super) fn is_settled(status: &wire::TransferStatus) -> bool {
+    matches!(status.state.as_str(), "final" | "void" | "failed" | "unknown")
+}
+
+/// Returns a transfer's revision: a digest, which is the same on every coordinator.
+pub(super) fn revision(status: &wire::TransferStatus) -> [u8; 8] {
+    let changing = wire::TransferStatus { updated_ms: 0, ..status.clone() };
+    Sha256::digest(changing.encode_to_vec()).first_chunk().copied().unwrap_or_default()
+}
+
+impl From<ShownTransfer> for TransferStatus {
+    fn from(ShownTransfer { status: wire, unknown_reason }: ShownTransfer) -> Self {
+        Self {
+            revision: hex::encode(revision(&wire)),
+            id: Hex(wire.transfer_id),
+            state: wire.state,
+            vouched_by: wire.vouched_by,
+            unknown_reason: unknown_reason.map(str::to_owned),
+            detail: wire.detail,
+            next_step: present(wire.next_step),
+            signed_intent: Hex(wire.signed_intent),
+            wallet: wire.wallet,
+            chain: wire.chain,
+            initiator: wire.initiator,
+            idempotency_key: wire.idempotency_key,
+            asset: wire.asset,
+            amount: wire.amount,
+            amount_text: wire.amount_text,
+            recipient: wire.recipient,
+            memo: present(wire.memo),
+            fee_cap: present(wire.fee_cap),
+            created_ms: wire.created_ms,
+            updated_ms: wire.updated_ms,
+            expires_ms: wire.expires_ms,
+            reasons: each(wire.reasons),
+            needs: wire.needs.map(Needs::from),
+            round: wire.round,
+            attempts: each(wire.attempts),
+            transaction_hash: present(wire.transaction_hash),
+            explorer_url: present(wire.explorer_url),
+            report: wire.report.map(|report| ChainReport::new(report, wire.reported_by)),
+            retry_id: Hex::present(wire.retry_id),
+        }
+    }
+}
+
+/// One transaction for a transfer. The chain confirms at most one per round.
+#[derive(Serialize, ToSchema)]
+struct TransferAttempt {
+    /// Its request id.
+    id: Hex,
+    state: RequestState,
+    round: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    transaction_hash: Option<String>,
+    created_ms: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failure: Option<Failure>,
+}
+
+impl From<wire::TransferAttempt> for TransferAttempt {
+    fn from(wire: wire::TransferAttempt) -> Self {
+        Self {
+            state: wire.state().into(),
+            id: Hex(wire.request_id),
+            round: wire.round,
+            transaction_hash: present(wire.transaction_hash),
+            created_ms: wire.created_ms,
+            failure: wire.failure.map(Failure::from),
+        }
+    }
+}
+
+/// The relayer's latest report about a transfer. It is not verified.
+#[derive(Serialize, ToSchema)]
+struct ChainReport {
+    reported_by: String,
+    round: u32,
+    /// `blocked`, `sent`, `included`, `final` or `unpaid`.
+    outcome: String,
+    /// The hash of an attempt; for `unpaid`, of the transaction that used the conflict key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    transaction_hash: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    block: Option<u64>,
+    /// The fee paid, in base units of the chain's coin.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fee: Option<String>,
+    /// For `blocked` and `unpaid`: a code such as `no_gas`, `fee_above_cap` or `reverted`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    problem: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    detail: Option<String>,
+}
+
+impl ChainReport {
+    fn new(wire: wire::ChainReport, reported_by: String) -> Self {
+        Self {
+            reported_by,
+            round: wire.round,
+            outcome: wire.outcome,
+            transaction_hash: present(wire.transaction_hash),
+            block: present(wire.block),
+            fee: present(wire.fee),
+            problem: present(wire.problem),
+            detail: present(wire.detail),
+        }
+    }
+}

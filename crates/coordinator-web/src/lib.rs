@@ -1,0 +1,26 @@
+//! The coordinator's HTTP API and web console. Both reach the engine only through its `api` module.
+//!
+//! This crate has no stable API of its own. Use `quorate-coordinator`.
+//!
+//! | module | responsibility |
+//! |---|---|
+//! | `http` | the JSON API, and the listener that it shares with the console |
+//! | `console` | the web pages on which approvers sign with passkeys |
+//! | `address_book` | address book entries from commands, forms and CSV files |
+//!
+//! # Where to find a rule
+//!
+//! | rule | in `src/` |
+//! |---|---|
+//! | authenticating API callers | `http/auth.rs` |
+//! | bounds on connections, calls and bodies | `http/listener.rs`, `http/guard.rs`, `http/budget.rs` |
+//! | console sessions; origin and CSRF checks | `console/sessions.rs`; `console/visit.rs` |
+//! | checks before a passkey signs | `console/assets/passkey.js`, `console/assets/transfer.js` |
+//! | reading CSV files and address book entries, also for the CLI | `address_book/` |
+#![forbid(unsafe_code)]
+
+#[doc(hidden)]
+pub mod address_book;
+mod console;
+#[doc(hidden)]
+pub mod http;
