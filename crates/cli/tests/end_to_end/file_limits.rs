@@ -122,9 +122,18 @@ fn sources(dir: &Path, found: &mut Vec<PathBuf>) {
 fn no_source_file_reads_without_a_limit() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut files = Vec::new();
-    for name in
-        ["crates/cli", "crates/client", "crates/node-cli", "coordinator", "proto", "signer-node"]
-    {
+    for name in [
+        "crates/cli",
+        "crates/client",
+        "crates/coordinator-engine",
+        "crates/coordinator-store",
+        "crates/coordinator-web",
+        "crates/node-cli",
+        "crates/node-state",
+        "coordinator",
+        "proto",
+        "signer-node",
+    ] {
         sources(&root.join(name).join("src"), &mut files);
     }
     assert!(files.len() > 300, "{} files", files.len());
