@@ -3,22 +3,28 @@
 //! Everything that is specific to a family lives in its folder, behind [`ChainFamily`]. The rest of
 //! the workspace reaches it through this registry. See `docs/internals/adding-a-chain.md`.
 
+pub mod address;
 pub(crate) mod attempts;
 pub mod bitcoin;
 pub(crate) mod calls;
+pub mod conflict;
 pub(crate) mod context;
 pub mod evm;
 #[cfg(feature = "extension-chains")]
 pub(crate) mod extension;
 pub(crate) mod family;
 pub(crate) mod hooks;
-pub(crate) mod optional;
+pub mod intent;
+pub mod message;
+pub(crate) mod payload;
 pub(crate) mod refusal;
 #[cfg(feature = "bitcoin")]
 mod secp256k1;
 pub mod solana;
 #[cfg(feature = "testchain")]
 mod testchain;
+pub(crate) mod transaction;
+pub mod transaction_hash;
 #[cfg(feature = "tron")]
 mod tron;
 pub(crate) mod types;
@@ -36,7 +42,7 @@ macro_rules! registry {
             &solana::family::Solana,
             $(#[cfg(feature = $feature)] &$family,)*
         ];
-        const OPTIONAL_FAMILIES: &[&str] = &[$($feature),*];
+        pub(crate) const OPTIONAL_FAMILIES: &[&str] = &[$($feature),*];
     };
 }
 

@@ -15,21 +15,14 @@ mod freeze;
 mod install;
 mod key_operation;
 mod quorum;
-pub(crate) mod senders;
+pub(crate) mod records;
 
-pub(crate) use self::classify::rule_contains;
-pub use self::classify::{Change, Classification, classify};
-pub(crate) use self::error::listed;
+pub use self::classify::{Classification, classify};
 pub use self::error::{FreezeError, GovernanceError};
 pub use self::freeze::{FreezeState, Phase};
-pub(crate) use self::freeze::{check_freeze_group_member, check_freezer, check_unfreeze_quorum};
-pub use self::install::{
-    Installed, MAX_SIGNATURES, Policies, SignedDocument, check_keepers, install,
-};
-pub(crate) use self::install::{Succession, check_tighteners, install_after};
-pub(crate) use self::key_operation::authorise_under;
+pub use self::install::{MAX_SIGNATURES, Policies, SignedDocument, check_keepers, install};
 pub use self::key_operation::{
     MAX_STATEMENTS, Matter, NotDue, OrderError, REFRESH_SLACK_MS, STANDING_ATTEMPTS, authorise,
     refresh_every, standing_refresh,
 };
-pub(crate) use self::quorum::{SignatureCheck, check as check_statement};
+pub use crate::rules::installed::{Change, Installed};

@@ -54,48 +54,23 @@
     )
 )]
 
-pub mod address;
-pub mod amount;
-pub mod approval;
-pub mod bookings;
-pub mod chain;
+mod api;
+mod base;
 mod chains;
-pub mod cluster;
-pub mod codec;
-pub mod conflict;
-pub mod credential;
-mod deposit;
-#[cfg(feature = "bitcoin")]
-pub mod descriptor;
-pub mod digest;
-pub mod division;
-pub mod document;
-mod ed25519;
-pub mod evaluate;
-pub mod gate;
 pub mod governance;
-pub mod id;
-pub mod initiator;
-pub mod intent;
 #[doc(hidden)]
 pub mod internal;
-pub mod keepers;
-pub mod ledger;
-pub mod lint;
-pub mod message;
-pub mod meter;
-pub mod part;
-pub mod passkey;
-pub mod reading;
-pub mod records;
-pub mod sshsig;
-pub mod statement;
-pub mod text;
-pub mod time;
-pub mod token;
-pub mod transaction;
-pub mod transaction_hash;
-mod transfers;
-mod verified;
+mod rules;
+mod tools;
 
-pub use self::chains::{bitcoin, evm as ethereum, solana};
+#[cfg(feature = "bitcoin")]
+pub use self::api::descriptor;
+pub use self::api::{approval, chain, document, reading, records, transaction};
+pub use self::base::{
+    amount, cluster, codec, credential, digest, id, initiator, part, passkey, sshsig, text, time,
+};
+pub use self::chains::{
+    address, bitcoin, conflict, evm as ethereum, intent, message, solana, transaction_hash,
+};
+pub use self::rules::{bookings, division, evaluate, gate, keepers, ledger, meter, statement};
+pub use self::tools::{lint, token};

@@ -1,12 +1,12 @@
 //! The hook by which a chain family supports transfers.
 
+use super::conflict::ConflictKey;
 use super::family::WalletRef;
-use super::types::Chain;
-use crate::amount::Amount;
-use crate::chain::Address;
-use crate::intent::SignedIntent;
-use crate::transaction::{Remarks, Transaction};
-use crate::transfers::{Claim, RoundKey, TransferIntent, chain_conflict_keys};
+use super::intent::SignedIntent;
+use super::payload::{Claim, RoundKey, TransferIntent};
+use super::transaction::{Remarks, Transaction};
+use super::types::{Address, Chain};
+use crate::base::amount::Amount;
 
 /// The chain-specific rules for transfers and their attempts.
 ///
@@ -82,4 +82,16 @@ pub struct AttemptView<'a> {
 pub(super) fn require<const N: usize>(requirements: [(bool, &str); N]) -> Result<(), String> {
     let unmet = requirements.into_iter().find(|(is_met, _)| !is_met);
     unmet.map_or(Ok(()), |(_, message)| Err(message.to_owned()))
+}
+
+/// The start of the `txid` of a conflict key that exists only in ledgers. No real one has it.
+pub(crate) const SYNTHETIC: &str = "transfer:";
+
+/// Returns the digests of the conflict keys that the chain itself enforces.
+pub(crate) fn chain_conflict_keys(transaction: &Transaction) -> impl Iterator<Item = [u8; 32]> {
+    let is_synthetic = |key: &&ConflictKey| match key {
+        ConflictKey::Outpoint { txid, .. } => txid.starts_with(SYNTHETIC),
+        ConflictKey::DurableNonce { .. } | ConflictKey::Nonce { .. } => false,
+    };
+    transaction.conflicts.iter().filter(move |key| !is_synthetic(key)).map(ConflictKey::digest)
 }

@@ -6,8 +6,8 @@ pub(crate) mod signature;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::chain::{Address, Selector};
-use crate::message::Field;
+use super::message::Field;
+use super::types::{Address, Selector};
 
 /// The index of a call in its [`CallTrace`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

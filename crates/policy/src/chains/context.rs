@@ -1,6 +1,8 @@
 //! The inputs of a decoder besides the payload and the wallet's key.
 
-use crate::document::{Document, Wallet};
+pub(crate) mod entries;
+
+use crate::rules::document::{Document, Wallet};
 
 /// The version of a transaction summary. Approvers and nodes sign its lines, so a released version
 /// never changes.

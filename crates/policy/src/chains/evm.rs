@@ -36,4 +36,4 @@ mod networks;
 pub use self::decoder::Refusal;
 #[cfg(feature = "ethereum")]
 pub use self::decoder::{MAX_DATA, decode};
-pub(crate) use self::decoder::{built_in_function, is_withdrawal_request_contract};
+use self::decoder::{built_in_function, is_withdrawal_request_contract};

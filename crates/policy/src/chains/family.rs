@@ -2,15 +2,15 @@
 
 use core::panic::RefUnwindSafe;
 
+use super::address::AddressError;
 use super::attempts::TransferSupport;
 use super::context::DecodeContext;
 use super::hooks::{
     ContractCalls, FileFormats, LateBinding, MessageFormat, Syntax, TokenAccounts, Validity,
 };
 use super::refusal::DecodeError;
+use super::transaction::{AssembleError, Refusal, Remarks, Scheme, Transaction, WalletKeys};
 use super::types::{Address, Chain, Coin, Family, Kind, Misspelt};
-use crate::address::AddressError;
-use crate::transaction::{AssembleError, Refusal, Remarks, Scheme, Transaction, WalletKeys};
 
 /// A group of chains that share a transaction format and an address format.
 ///

@@ -2,8 +2,8 @@
 
 use super::family::{Decoded, WalletRef};
 use super::refusal::DecodeError;
+use super::transaction::{AssembleError, Refusal, Task};
 use super::types::{Address, Chain, Selector};
-use crate::transaction::{AssembleError, Refusal, Task};
 
 /// Token accounts whose addresses are derived from an owner and a mint.
 ///

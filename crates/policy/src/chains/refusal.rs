@@ -4,7 +4,8 @@ use core::error::Error;
 use core::fmt;
 use std::sync::Arc;
 
-use crate::{bitcoin, ethereum, message, solana};
+use super::message;
+use crate::{bitcoin, ethereum, solana};
 
 /// The reason for refusing a transaction or message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

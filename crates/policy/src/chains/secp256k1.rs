@@ -1,15 +1,13 @@
 //! Public keys on secp256k1, parsed by libsecp256k1.
 
-use bitcoin::{
-    CompressedPublicKey,
-    hashes::Hash as _,
-    key::TapTweak as _,
-    secp256k1::{PublicKey, Secp256k1},
-};
+use bitcoin::CompressedPublicKey;
+use bitcoin::hashes::Hash as _;
+use bitcoin::key::TapTweak as _;
+use bitcoin::secp256k1::{PublicKey, Secp256k1};
 
-use crate::address::AddressError;
-use crate::chain::BitcoinScript;
-use crate::transaction::Scheme;
+use super::address::AddressError;
+use super::bitcoin::address::BitcoinScript;
+use super::transaction::Scheme;
 
 /// The output that pays a key on Bitcoin: P2TR for BIP 340 keys, P2WPKH for ECDSA keys.
 pub(crate) fn output(scheme: Scheme, public_key: &[u8]) -> Result<BitcoinScript, AddressError> {

@@ -57,18 +57,17 @@ mod wire;
 
 use std::collections::BTreeSet;
 
+pub use self::derive::{TokenProgram, associated_token_account};
 use self::draft::MessageEffects;
 use self::error::MessageError;
-use self::wire::{Message, VERSION_BIT, v1};
-use crate::amount::Amount;
-use crate::chain::{Address, Asset};
-use crate::statement::MAX_BODY;
-use crate::transaction::Transfer;
-
-pub use self::derive::{TokenProgram, associated_token_account};
 pub use self::nonce::{NonceAccount, NonceAccountError};
 pub use self::open::{OPEN, blockhash_of, is_open, with_blockhash};
 pub use self::refusal::Refusal;
+use self::wire::{Message, VERSION_BIT, v1};
+use super::transaction::Transfer;
+use super::types::{Address, Asset};
+use crate::base::amount::Amount;
+use crate::base::bounds::MAX_BODY;
 
 /// The longest legacy or version 0 message: a packet of 1232 bytes, less 1 + 64 for one signature.
 pub const MAX_MESSAGE: usize = 1167;

@@ -6,18 +6,18 @@
 
 use sha2::{Digest as _, Sha256};
 
+use super::address::AddressError;
+use super::conflict::ConflictKey;
 use super::extension::{Extension, ExtensionId};
 use super::family::{
     ChainFamily, Decoded, FamilyInfo, WalletRef, signature_of_64_bytes, single_signature,
 };
-use super::types::{Address, Asset, Chain, Coin, Kind};
-use crate::address::AddressError;
-use crate::amount::Amount;
-use crate::chains::refusal::DecodeError;
-use crate::conflict::ConflictKey;
-use crate::transaction::{
+use super::transaction::{
     AssembleError, Caveats, Hash, Refusal, Remarks, Scheme, Task, Transaction, Transfer, Tweak,
 };
+use super::types::{Address, Asset, Chain, Coin, Kind};
+use crate::base::amount::Amount;
+use crate::chains::refusal::DecodeError;
 
 const ID: ExtensionId = ExtensionId::new(&TestChain);
 const ADDRESS_PREFIX: &str = "test_";

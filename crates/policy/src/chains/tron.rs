@@ -15,6 +15,7 @@ mod message;
 mod protobuf;
 mod transaction;
 
+use super::address::AddressError;
 use super::attempts::TransferSupport;
 use super::extension::asset::TokenStandard;
 use super::extension::kind::KindInfo;
@@ -22,9 +23,8 @@ use super::extension::{Extension, ExtensionId};
 use super::family::{ChainFamily, Decoded, FamilyInfo, WalletRef, single_signature};
 use super::hooks::{ContractCalls, FileFormats, MessageFormat, Syntax, Validity};
 use super::refusal::DecodeError;
+use super::transaction::{AssembleError, Scheme};
 use super::types::{Address, Chain, Coin, Family, Kind, Selector};
-use crate::address::AddressError;
-use crate::transaction::{AssembleError, Scheme};
 
 const ID: ExtensionId = ExtensionId::new(&Tron);
 const NETWORKS: [&str; 3] = ["mainnet", "nile", "shasta"];

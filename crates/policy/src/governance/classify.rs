@@ -45,7 +45,6 @@ mod rules;
 mod tightening;
 pub(crate) mod wrapped;
 
-use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
 
 use self::address_lists::compare_address_lists;
@@ -56,27 +55,10 @@ pub(crate) use self::matches::rule_contains;
 use self::relayers::compare_relayers;
 use self::rules::compare_rules;
 pub use self::tightening::{UnsafeTightening, check_tightening};
-use crate::document::relayer::relayers;
-use crate::document::{Clause, Document, Gate, Requirement};
-use crate::id::{GroupId, MachineId};
-
-/// The kind of a policy change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Change {
-    /// The change may allow something that was not allowed before.
-    Loosen,
-    /// The change provably allows nothing new.
-    Tighten,
-}
-
-impl fmt::Display for Change {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Loosen => "loosening",
-            Self::Tighten => "tightening",
-        })
-    }
-}
+use crate::base::id::{GroupId, MachineId};
+use crate::rules::document::relayer::relayers;
+use crate::rules::document::{Clause, Document, Gate, Requirement};
+use crate::rules::installed::Change;
 
 /// The kind of a change, with the reasons if it is a loosening.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,10 +1,11 @@
 //! Errors of policy changes, freezes and unfreezes.
 
-use crate::document::{DocumentError, PolicyHash};
-use crate::governance::Change;
-use crate::id::{ClusterId, PolicyId};
-use crate::statement::{SignatureError, TimingError};
-use crate::time::format_utc;
+use crate::base::id::{ClusterId, PolicyId};
+use crate::base::problem::DocumentError;
+use crate::base::record_id::PolicyHash;
+use crate::base::time::format_utc;
+use crate::rules::installed::Change;
+use crate::rules::statement::{SignatureError, TimingError};
 
 /// Error installing a document. The active policy is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use super::error::FreezeError;
 use super::quorum::{Consent, SignatureCheck};
-use crate::codec::{CodecError, Reader, Writer};
-use crate::credential::CredentialKey;
-use crate::document::Document;
-use crate::statement::{MACHINE_CREDENTIAL, SignedStatement, Statement, signed_hash};
-use crate::time::format_utc;
+use crate::base::codec::{CodecError, Reader, Writer};
+use crate::base::credential::CredentialKey;
+use crate::base::time::format_utc;
+use crate::rules::document::Document;
+use crate::rules::statement::{MACHINE_CREDENTIAL, SignedStatement, Statement, signed_hash};
 
 /// The version byte of the encoding.
 const VERSION: u8 = 1;

@@ -2,17 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use super::classify::{Change, classify};
+use super::classify::classify;
 use super::error::GovernanceError;
 use super::quorum::{self, Consent, SignatureCheck, UNSUSPENDED_GOVERNOR};
-use super::senders::{SenderHistory, check_sender_history};
-use crate::cluster::ClusterFile;
-use crate::codec::{CodecError, Reader, Writer};
-use crate::document::address_list::ListId;
-use crate::document::{Document, DocumentError, MAX_DOCUMENT, PolicyHash, Problem};
-use crate::id::PersonId;
-use crate::records::RecordId;
-use crate::statement::{self, SignedStatement, Statement, StatementError};
+use crate::base::cluster::ClusterFile;
+use crate::base::codec::{CodecError, Reader, Writer};
+use crate::base::id::PersonId;
+use crate::base::problem::{DocumentError, Problem};
+use crate::base::record_id::PolicyHash;
+use crate::rules::document::address_list::ListId;
+use crate::rules::document::{Document, MAX_DOCUMENT};
+use crate::rules::installed::senders::check_sender_history;
+use crate::rules::installed::{Change, Installed};
+use crate::rules::statement::{self, SignedStatement, Statement, StatementError};
 
 /// The maximum number of signatures on one document.
 pub const MAX_SIGNATURES: usize = 64;
@@ -71,107 +73,6 @@ impl SignedDocument {
         }
         reader.finish()?;
         Ok(Self { document, signatures })
-    }
-}
-
-/// A document with a verified quorum, and its activation time. Only [`install`] creates one.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Installed {
-    pub(crate) document: Document,
-    pub(crate) hash: PolicyHash,
-    pub(crate) change: Change,
-    pub(crate) effective_ms: u64,
-    /// The suspensions ended by this version or an earlier one.
-    pub(crate) reinstated: BTreeSet<RecordId>,
-    /// The restrictions lifted by this version or an earlier one.
-    pub(crate) lifted: BTreeSet<RecordId>,
-    /// The address lists of this version and of earlier ones.
-    pub(crate) list_ids: BTreeSet<ListId>,
-    pub(crate) senders: SenderHistory,
-}
-
-impl Installed {
-    /// Creates the successor of `before`, which this party accepted at `accepted_ms`.
-    pub(crate) fn after(
-        before: Option<&Self>,
-        document: Document,
-        hash: PolicyHash,
-        change: Change,
-        effective_ms: u64,
-        accepted_ms: u64,
-    ) -> Self {
-        let mut reinstated = document.reinstates().clone();
-        reinstated.extend(before.iter().flat_map(|before| &before.reinstated));
-        let mut lifted = document.lifts().clone();
-        lifted.extend(before.iter().flat_map(|before| &before.lifted));
-        let earlier = before.into_iter().flat_map(|before| &before.list_ids);
-        let list_ids = document.address_lists().keys().chain(earlier).cloned().collect();
-        // A replicated version is back-dated, but this party has signed under the old one until now.
-        let senders = before.map(|before| before.senders.clone()).unwrap_or_default();
-        let senders = senders.after(&document, effective_ms.max(accepted_ms));
-        Self { document, hash, change, effective_ms, reinstated, lifted, list_ids, senders }
-    }
-
-    /// Checks that `next` does not define a deleted address list again, which would revive its
-    /// entries.
-    fn check_list_ids(&self, next: &Document) -> Result<(), DocumentError> {
-        let is_deleted = |id: &&ListId| {
-            self.list_ids.contains(*id) && !self.document.address_lists().contains_key(*id)
-        };
-        next.address_lists().keys().find(is_deleted).map_or(Ok(()), |id| {
-            let message = format!("address list {id} was deleted; give the new list another id");
-            let problem = Problem { line: 1, column: 1, path: "address_list".to_owned(), message };
-            Err(DocumentError { problems: vec![problem] })
-        })
-    }
-
-    /// Checks that `next` may replace this pending version; see [`Policies::install`].
-    pub(crate) fn check_veto(&self, next: &Self) -> Result<(), GovernanceError> {
-        let tighter_still = || {
-            next.effective_ms <= self.effective_ms
-                && classify(&self.document, &next.document).change == Change::Tighten
-        };
-        if next.change == Change::Tighten && (self.change == Change::Loosen || tighter_still()) {
-            return Ok(());
-        }
-        Err(GovernanceError::Pending {
-            version: self.document.version(),
-            effective_ms: self.effective_ms,
-        })
-    }
-
-    /// The document.
-    #[must_use]
-    pub const fn document(&self) -> &Document {
-        &self.document
-    }
-
-    /// The hash of its exact bytes.
-    #[must_use]
-    pub const fn hash(&self) -> &PolicyHash {
-        &self.hash
-    }
-
-    /// The kind of change from the previous version. The first version counts as a loosening.
-    #[must_use]
-    pub const fn change(&self) -> Change {
-        self.change
-    }
-
-    /// Returns whether this version or an earlier one ended a suspension.
-    pub(crate) fn has_reinstated(&self, suspension: &RecordId) -> bool {
-        self.reinstated.contains(suspension)
-    }
-
-    /// Returns whether this version or an earlier one lifted a restriction.
-    pub(crate) fn has_lifted(&self, restriction: &RecordId) -> bool {
-        self.lifted.contains(restriction)
-    }
-
-    /// The activation time, in Unix milliseconds.
-    #[must_use]
-    pub const fn effective_ms(&self) -> u64 {
-        self.effective_ms
     }
 }
 
@@ -547,5 +448,35 @@ impl Policies {
     #[must_use]
     pub fn pending(&self, now_ms: u64) -> Option<&Installed> {
         self.pending.as_ref().filter(|pending| now_ms < pending.effective_ms)
+    }
+}
+
+impl Installed {
+    /// Checks that `next` does not define a deleted address list again, which would revive its
+    /// entries.
+    fn check_list_ids(&self, next: &Document) -> Result<(), DocumentError> {
+        let is_deleted = |id: &&ListId| {
+            self.list_ids.contains(*id) && !self.document.address_lists().contains_key(*id)
+        };
+        next.address_lists().keys().find(is_deleted).map_or(Ok(()), |id| {
+            let message = format!("address list {id} was deleted; give the new list another id");
+            let problem = Problem { line: 1, column: 1, path: "address_list".to_owned(), message };
+            Err(DocumentError { problems: vec![problem] })
+        })
+    }
+
+    /// Checks that `next` may replace this pending version; see [`Policies::install`].
+    pub(crate) fn check_veto(&self, next: &Self) -> Result<(), GovernanceError> {
+        let tighter_still = || {
+            next.effective_ms <= self.effective_ms
+                && classify(&self.document, &next.document).change == Change::Tighten
+        };
+        if next.change == Change::Tighten && (self.change == Change::Loosen || tighter_still()) {
+            return Ok(());
+        }
+        Err(GovernanceError::Pending {
+            version: self.document.version(),
+            effective_ms: self.effective_ms,
+        })
     }
 }

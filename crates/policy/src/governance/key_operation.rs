@@ -17,12 +17,12 @@
 use super::error::listed;
 use super::install;
 use super::quorum::{Consent, SignatureCheck};
-use crate::cluster::ClusterFile;
-use crate::document::{Document, Requirement};
-use crate::statement::{
+use crate::base::cluster::ClusterFile;
+use crate::base::time::{Period, format_utc};
+use crate::rules::document::{Document, Requirement};
+use crate::rules::statement::{
     Common, Export, Exportation, Plan, Reshare, Retire, Retirement, SignedStatement, Statement,
 };
-use crate::time::{Period, format_utc};
 
 /// The maximum number of statements for one key operation.
 pub const MAX_STATEMENTS: usize = 64;

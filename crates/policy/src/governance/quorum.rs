@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::credential::CredentialKey;
-use crate::document::{Document, Requirement, Voter};
-use crate::evaluate::MAX_SKEW_MS;
-use crate::id::{GroupId, PersonId};
-use crate::statement::{Assurance, Common, SignedStatement, Statement, TimingError};
+use crate::base::assurance::Assurance;
+use crate::base::bounds::MAX_SKEW_MS;
+use crate::base::credential::CredentialKey;
+use crate::base::id::{GroupId, PersonId};
+use crate::rules::document::{Document, Requirement, Voter};
+use crate::rules::statement::{Common, SignedStatement, Statement, TimingError};
 
 /// The rules under which signatures are checked, with the time of the check in Unix milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -217,32 +218,6 @@ impl Consent {
             !assurances.is_empty()
         });
         self
-    }
-}
-
-impl Document {
-    /// Returns whether too few members have a usable credential to meet a requirement.
-    fn has_too_few(&self, asked: &Requirement) -> bool {
-        let members = self.people_of(&asked.group);
-        let able = members.iter().filter(|id| self.can_sign(id, &asked.group));
-        u32::try_from(able.count()).is_ok_and(|count| count < asked.min)
-    }
-
-    /// Returns whether a person's suspended key still counts towards a governance requirement,
-    /// because the group has too few other members.
-    #[must_use]
-    pub fn counts_despite_suspension(
-        &self,
-        person: &str,
-        key: &CredentialKey,
-        asked: &Requirement,
-    ) -> bool {
-        self.needs(person, asked) && self.group_options(&asked.group).may_count(key)
-    }
-
-    fn needs(&self, person: &str, asked: &Requirement) -> bool {
-        matches!(self.voter(person), Some(Voter::Person(one)) if one.groups.contains(&asked.group))
-            && self.has_too_few(asked)
     }
 }
 

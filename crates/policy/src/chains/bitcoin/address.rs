@@ -5,7 +5,7 @@ mod script;
 
 use core::fmt;
 
-use crate::chain::Network;
+use crate::chains::types::Network;
 
 /// A Bitcoin address: an output script and a network prefix.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

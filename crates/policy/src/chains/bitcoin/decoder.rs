@@ -16,29 +16,30 @@ mod unsupported;
 mod vectors;
 mod weight;
 
-use bitcoin::{consensus, policy::MAX_STANDARD_TX_WEIGHT};
+use bitcoin::consensus;
+use bitcoin::policy::MAX_STANDARD_TX_WEIGHT;
 
-use self::{
-    anchor::is_anchor,
-    outputs::{Outputs, transfer},
-    owner::Wallet,
-    psbt::Psbt,
-    render::{Entry, Role},
-    spend::{Source, sources, tasks},
-    unsupported::Unsupported,
-    weight::SignedWeight,
-};
-pub(crate) use self::{bip322::Proof, psbt::split_advice};
-pub use self::{psbt::slim, refusal::Refusal};
-use crate::amount::Amount;
-use crate::chain::{Address, BitcoinAddress, Chain, Network};
+use self::anchor::is_anchor;
+pub(crate) use self::bip322::Proof;
+use self::outputs::{Outputs, transfer};
+use self::owner::Wallet;
+use self::psbt::Psbt;
+pub use self::psbt::slim;
+pub(crate) use self::psbt::split_advice;
+pub use self::refusal::Refusal;
+use self::render::{Entry, Role};
+use self::spend::{Source, sources, tasks};
+use self::unsupported::Unsupported;
+use self::weight::SignedWeight;
+use super::address::BitcoinAddress;
+use crate::base::amount::{Amount, decimal};
+use crate::base::path::path_text;
+use crate::chains::conflict::ConflictKey;
 use crate::chains::context::SummaryVersion;
 use crate::chains::family::WalletRef;
 use crate::chains::refusal::DecodeError;
-use crate::conflict::ConflictKey;
-use crate::transaction::{
-    AssembleError, Caveats, Remarks, Scheme, Transaction, decimal, path_text,
-};
+use crate::chains::transaction::{AssembleError, Caveats, Remarks, Scheme, Transaction};
+use crate::chains::types::{Address, Chain, Network};
 
 /// The maximum weight of a signed transaction: the relay limit of Bitcoin nodes.
 pub const MAX_WEIGHT: u32 = MAX_STANDARD_TX_WEIGHT;

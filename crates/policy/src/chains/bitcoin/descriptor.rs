@@ -7,9 +7,10 @@ use bitcoin::bip32::{ChainCode, ChildNumber, Fingerprint, Xpub};
 use bitcoin::secp256k1::Secp256k1;
 
 use super::MAX_BELOW;
-use crate::chain::Network;
+use crate::base::path::MAX_PATH;
 use crate::chains::secp256k1::point;
-use crate::transaction::{MAX_PATH, Scheme};
+use crate::chains::transaction::Scheme;
+use crate::chains::types::Network;
 
 /// The output descriptors of a wallet. Together they cover exactly the addresses that change may go
 /// to.

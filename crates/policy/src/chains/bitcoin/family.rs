@@ -4,12 +4,12 @@ use super::address::{BitcoinAddress, BitcoinScript};
 #[cfg(feature = "bitcoin")]
 use super::decoder;
 use super::message::Bip322;
-use crate::address::AddressError;
+use crate::chains::address::AddressError;
 use crate::chains::family::{ChainFamily, Decoded, FamilyInfo, WalletRef};
 use crate::chains::hooks::MessageFormat;
 use crate::chains::refusal::DecodeError;
+use crate::chains::transaction::{AssembleError, Refusal, Scheme};
 use crate::chains::types::{Address, Chain, Coin, Family, Kind, Misspelt, Network};
-use crate::transaction::{AssembleError, Refusal, Scheme};
 
 pub(in crate::chains) struct Bitcoin;
 

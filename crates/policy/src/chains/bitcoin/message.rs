@@ -1,15 +1,16 @@
 //! Signed messages in the simple format of BIP 322.
 
-use base64::{Engine as _, prelude::BASE64_STANDARD};
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 
 #[cfg(feature = "bitcoin")]
 use super::decoder::Proof;
 use crate::chains::family::{Decoded, WalletRef};
 use crate::chains::hooks::MessageFormat;
-use crate::chains::refusal::DecodeError;
 #[cfg(feature = "bitcoin")]
-use crate::message;
-use crate::transaction::{AssembleError, Refusal};
+use crate::chains::message;
+use crate::chains::refusal::DecodeError;
+use crate::chains::transaction::{AssembleError, Refusal};
 
 /// The tag under which BIP 322 hashes a message. A request holds it in front of the text.
 pub(super) const TAG: &[u8] = b"BIP0322-signed-message";

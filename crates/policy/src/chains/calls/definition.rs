@@ -3,8 +3,8 @@
 use core::fmt;
 
 use super::signature::Signature;
-use crate::amount::Amount;
-use crate::chain::{Address, Asset};
+use crate::base::amount::Amount;
+use crate::chains::types::{Address, Asset};
 
 /// A function as a rule defines it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,8 +5,8 @@
 
 use core::fmt;
 
-use crate::chain::Selector;
-use crate::digest::keccak256;
+use crate::base::digest::keccak256;
+use crate::chains::types::Selector;
 
 /// The maximum length of a signature, in characters.
 const MAX_TEXT: usize = 4096;

@@ -13,8 +13,7 @@ use alloy_dyn_abi::{DynSolType, DynSolValue};
 
 pub use self::defined::DefinedCallError;
 pub(crate) use self::defined::{CallSite, decode_defined};
-use crate::chains::calls::signature::AbiType;
-pub(crate) use crate::chains::calls::signature::Signature;
+use crate::chains::calls::signature::{AbiType, Signature};
 
 /// Error of decoding ABI-encoded arguments. Positions count bytes from the end of the selector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

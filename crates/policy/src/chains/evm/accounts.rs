@@ -14,13 +14,13 @@ use alloy_dyn_abi::{DynSolType, DynSolValue};
 use alloy_primitives::U256;
 
 pub use self::error::AccountError;
-pub(super) use self::safe::EXEC_TRANSACTION;
+use self::safe::EXEC_TRANSACTION;
 use super::abi;
 use super::calls::{Call, CallReader};
-use crate::amount::Amount;
-use crate::chain::{Address, Asset, Chain, Kind};
+use crate::base::amount::Amount;
+use crate::chains::context::entries::SmartAccount;
 use crate::chains::refusal::DecodeError;
-use crate::document::smart_account::SmartAccount;
+use crate::chains::types::{Address, Asset, Chain, Kind};
 
 const ZERO_ADDRESS: [u8; 20] = [0; 20];
 const UINT256: DynSolType = DynSolType::Uint(256);

@@ -1,7 +1,7 @@
 //! The text form of EVM addresses (EIP-55).
 
-use crate::chain::{Address, Misspelt};
-use crate::digest::keccak256;
+use crate::base::digest::keccak256;
+use crate::chains::types::{Address, Misspelt};
 
 /// Returns the digits in EIP-55 case: a letter is upper case where the hash of the digits has a
 /// nibble of 8 or more.

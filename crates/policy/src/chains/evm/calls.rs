@@ -19,23 +19,22 @@ use std::collections::BTreeSet;
 pub(crate) use self::call::Call;
 pub(crate) use self::contracts::{WITHDRAWAL_REQUESTS, is_coin_contract};
 pub use self::error::CallError;
-pub(crate) use self::render::{NativeUnit, allowance_text, permit2_expiry};
-
-use self::render::{ANY_TIME, TokenNotes};
+use self::render::{ANY_TIME, NativeUnit, TokenNotes};
+pub(crate) use self::render::{allowance_text, permit2_expiry};
 use self::summary::{Entry, Role};
 use self::token::TokenCall;
 use super::abi::{self, CallSite};
 use super::{MAX_DATA, Refusal};
-use crate::amount::Amount;
-use crate::chain::{Address, Asset, Chain, Kind, Selector};
+use crate::base::amount::Amount;
 use crate::chains::calls::{CallFrame, Decoding, FrameId};
 use crate::chains::context::{DecodeContext, SummaryVersion};
 use crate::chains::family::WalletRef;
 use crate::chains::refusal::DecodeError;
 use crate::chains::token_address;
-use crate::document::{Document, Rule, Wallet};
-use crate::reading::Wording;
-use crate::transaction::{self, Caveats, Remarks, Scheme, Transfer};
+use crate::chains::transaction::wording::Wording;
+use crate::chains::transaction::{self, Caveats, Remarks, Scheme, Transfer};
+use crate::chains::types::{Address, Asset, Chain, Kind, Selector};
+use crate::rules::document::{Document, Rule, Wallet};
 
 /// The maximum nesting of calls, the outermost included.
 pub(crate) const MAX_DEPTH: usize = 8;

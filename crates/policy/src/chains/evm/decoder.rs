@@ -6,28 +6,25 @@ mod error;
 mod render;
 pub(crate) mod replacement;
 
-pub use self::error::TransactionError;
-
-use alloy_consensus::{
-    SignableTransaction, TxEip1559, TxEip2930, TxEip7702, TxLegacy,
-    transaction::{RlpEcdsaDecodableTx, RlpEcdsaEncodableTx},
-};
+use alloy_consensus::transaction::{RlpEcdsaDecodableTx, RlpEcdsaEncodableTx};
+use alloy_consensus::{SignableTransaction, TxEip1559, TxEip2930, TxEip7702, TxLegacy};
 use alloy_primitives::{Signature, TxKind, U256};
 use alloy_rlp::{Decodable, Encodable as _, Header};
 
+pub use self::error::TransactionError;
 use super::calls::{self, Call, CallReader, Effects, MAX_CALLDATA, token};
-use crate::amount::Amount;
-use crate::chain::{Address, Asset, Chain, Kind, Selector};
+use crate::base::amount::Amount;
+use crate::base::digest::{self, Tag, keccak256};
 use crate::chains::calls::Decoding;
+use crate::chains::conflict::ConflictKey;
 use crate::chains::context::{DecodeContext, SummaryVersion};
 use crate::chains::family::{Decoded, WalletRef};
 use crate::chains::refusal::DecodeError;
-use crate::conflict::ConflictKey;
-use crate::digest::{self, Tag, keccak256};
-use crate::reading::Wording;
-use crate::transaction::{
+use crate::chains::transaction::wording::Wording;
+use crate::chains::transaction::{
     self, AssembleError, Hash, RootKey, Scheme, Task, Transaction, Transfer, Tweak,
 };
+use crate::chains::types::{Address, Asset, Chain, Kind, Selector};
 
 /// The maximum length of calldata in bytes that [`decode`] accepts. Requests may have more.
 pub const MAX_DATA: usize = 4096;

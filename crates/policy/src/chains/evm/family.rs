@@ -1,17 +1,16 @@
 //! The implementation of [`ChainFamily`] for Ethereum and other EVM chains.
 
-use super::address;
 #[cfg(feature = "ethereum")]
 use super::decoder;
 use super::message::EvmMessages;
-use super::networks;
-use crate::address::AddressError;
+use super::{address, networks};
+use crate::base::digest::keccak256;
+use crate::chains::address::AddressError;
 use crate::chains::family::{ChainFamily, Decoded, FamilyInfo, WalletRef};
 use crate::chains::hooks::{ContractCalls, MessageFormat};
 use crate::chains::refusal::DecodeError;
+use crate::chains::transaction::{AssembleError, Scheme};
 use crate::chains::types::{Address, Chain, Coin, Family, Kind, Misspelt, Selector};
-use crate::digest::keccak256;
-use crate::transaction::{AssembleError, Scheme};
 
 pub(in crate::chains) struct Evm;
 

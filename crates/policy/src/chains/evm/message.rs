@@ -7,9 +7,9 @@ pub(crate) mod typed;
 
 use crate::chains::family::{Decoded, WalletRef};
 use crate::chains::hooks::MessageFormat;
+use crate::chains::message::{self, Refusal};
 use crate::chains::refusal::DecodeError;
-use crate::message::{self, Refusal};
-use crate::transaction::{AssembleError, Hash, Scheme, Task, Tweak};
+use crate::chains::transaction::{AssembleError, Hash, Scheme, Task, Tweak};
 
 const PREFIX: &[u8] = b"\x19Ethereum Signed Message:\n";
 /// The most decimal digits in the length of a text.
@@ -62,7 +62,7 @@ impl MessageFormat for EvmMessages {
         _: &[u8],
         _: &[u8],
     ) -> Result<Vec<u8>, AssembleError> {
-        Err(crate::transaction::Refusal::Key.into())
+        Err(crate::chains::transaction::Refusal::Key.into())
     }
 
     fn print_signature(&self, encoded: &[u8]) -> String {

@@ -8,13 +8,13 @@ use super::marker::{MARKER_LAMPORTS, Marker};
 use super::program::{TOKEN_2022_ACCOUNT, seed_of};
 use super::wire::Message;
 use super::{OPEN, Version, rent};
-use crate::amount::Amount;
-use crate::chain::{Address, Asset, Chain};
+use crate::base::amount::Amount;
+use crate::base::time::format_utc;
 use crate::chains::attempts::{AttemptView, TransferSupport, require};
+use crate::chains::intent::SignedIntent;
+use crate::chains::payload::{RoundKey, TransferIntent};
 use crate::chains::token_address;
-use crate::intent::SignedIntent;
-use crate::time::format_utc;
-use crate::transfers::{RoundKey, TransferIntent};
+use crate::chains::types::{Address, Asset, Chain};
 
 /// The most attempts of one round. Each may fail on the chain and still pay its fee.
 pub const MAX_NUMBERED_ATTEMPTS: u8 = 8;

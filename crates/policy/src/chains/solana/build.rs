@@ -10,7 +10,7 @@ use super::known::{Program, RECENT_BLOCKHASHES, RENT, SYSTEM};
 use super::program::AccountType;
 use super::wire::{Compiled, Format, Message};
 use super::{MAX_MESSAGE, Version, rent};
-use crate::chain::Address;
+use crate::chains::types::Address;
 
 /// The rent-exempt balance of a nonce account, in lamports.
 pub const NONCE_ACCOUNT_LAMPORTS: u64 = rent(AccountType::Nonce.space());

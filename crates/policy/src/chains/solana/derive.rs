@@ -4,7 +4,7 @@ use ed25519_dalek::VerifyingKey;
 use sha2::{Digest as _, Sha256};
 
 use super::known::Program;
-use crate::chain::Address;
+use crate::chains::types::Address;
 
 /// The suffix that is hashed for a program-derived address.
 const MARKER: &[u8] = b"ProgramDerivedAddress";

@@ -15,10 +15,10 @@ use super::marker::MARKER_LAMPORTS;
 use super::program::{AccountType, Action, DecodedInstruction, NewTokenAccount, Token};
 use super::wire::{Format, Message, v1};
 use super::{MAX_TRANSFERS, MainAddressCheck, OPEN, Refusal, render};
-use crate::amount::Amount;
-use crate::chain::{Address, Asset, Kind};
-use crate::reading::Wording;
-use crate::transaction::Transfer;
+use crate::base::amount::Amount;
+use crate::chains::transaction::Transfer;
+use crate::chains::transaction::wording::Wording;
+use crate::chains::types::{Address, Asset, Kind};
 
 /// The effects of a message's instructions.
 #[derive(Debug, Default)]

@@ -3,8 +3,8 @@
 use super::Refusal;
 use super::marker::SEED_PREFIX;
 use super::names::InstructionName;
-use crate::chain::Address;
 use crate::chains::refusal::DecodeError;
+use crate::chains::types::Address;
 
 /// The reason for refusing a Solana message. Instructions are counted from 0.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -10,9 +10,10 @@ use super::error::MessageError;
 use super::known::NATIVE_MINTS;
 use super::message::OffchainMessages;
 use super::{DecodedMessage, OPEN, decode_message, signed};
-use crate::address::AddressError;
-use crate::amount::Amount;
+use crate::base::amount::Amount;
+use crate::chains::address::AddressError;
 use crate::chains::attempts::TransferSupport;
+use crate::chains::conflict::ConflictKey;
 use crate::chains::context::SummaryVersion;
 use crate::chains::family::{
     ChainFamily, Decoded, FamilyInfo, WalletRef, signature_of_64_bytes, single_signature,
@@ -20,12 +21,11 @@ use crate::chains::family::{
 use crate::chains::hooks::{Bound, LateBinding, MessageFormat, TokenAccounts};
 use crate::chains::refusal::DecodeError;
 use crate::chains::token_address;
-use crate::chains::types::{Address, Chain, Coin, Family, Kind};
-use crate::conflict::ConflictKey;
-use crate::reading::Wording;
-use crate::transaction::{
+use crate::chains::transaction::wording::Wording;
+use crate::chains::transaction::{
     AssembleError, Caveats, Hash, Refusal, Remarks, Scheme, Task, Transaction, Tweak, Violation,
 };
+use crate::chains::types::{Address, Chain, Coin, Family, Kind};
 
 const TOKEN_PROGRAMS: [TokenProgram; 2] = [TokenProgram::Token, TokenProgram::Token2022];
 

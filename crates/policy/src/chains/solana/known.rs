@@ -1,7 +1,7 @@
 //! Well-known programs and accounts. The tests compare each address with the crate that publishes
 //! it.
 
-use crate::chain::Address;
+use crate::chains::types::Address;
 
 /// The supported programs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

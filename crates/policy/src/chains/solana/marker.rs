@@ -9,9 +9,9 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use super::derive::{MAX_SEED, with_seed};
 use super::known::Program;
 use super::rent;
-use crate::chain::Address;
-use crate::intent::SignedIntent;
-use crate::transfers::round_id;
+use crate::chains::intent::SignedIntent;
+use crate::chains::payload::round_id;
+use crate::chains::types::Address;
 
 /// The balance of a marker: the rent of an account without data. With less, the account would not
 /// outlast its transaction.

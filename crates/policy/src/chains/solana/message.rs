@@ -1,12 +1,12 @@
 //! Solana's off-chain messages, version 0.
 
 use super::family::task;
+use crate::base::codec::is_printable;
 use crate::chains::family::{Decoded, WalletRef, signature_of_64_bytes};
 use crate::chains::hooks::MessageFormat;
+use crate::chains::message;
 use crate::chains::refusal::DecodeError;
-use crate::codec::is_printable;
-use crate::message;
-use crate::transaction::AssembleError;
+use crate::chains::transaction::AssembleError;
 
 const PREFIX: &[u8] = b"\xffsolana offchain";
 /// The bytes of version, format and length between the prefix and the text.

@@ -7,7 +7,7 @@ use core::fmt;
 use sha2::{Digest as _, Sha256};
 
 use super::known::{Program, known};
-use crate::chain::Address;
+use crate::chains::types::Address;
 
 const LOOKUP_TABLE: Address = known("AddressLookupTab1e1111111111111111111111111");
 const SQUADS_V4: Address = known("SQDS4ep65T869zMMBKyuUq6aD6EgTu8psMjkvj52pCf");

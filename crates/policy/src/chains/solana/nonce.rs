@@ -1,7 +1,7 @@
 //! The on-chain data of a durable nonce account.
 
-use crate::chain::Address;
-use crate::codec::{CodecError, Reader};
+use crate::base::codec::{CodecError, Reader};
+use crate::chains::types::Address;
 
 /// An initialised nonce account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -14,9 +14,9 @@ use super::known::Program;
 use super::names::InstructionName;
 use super::wire::{Compiled, Message};
 use super::{MainAddressCheck, Refusal};
-use crate::chain::Address;
-use crate::codec::{CodecError, Reader};
-use crate::transaction::Transfer;
+use crate::base::codec::{CodecError, Reader};
+use crate::chains::transaction::Transfer;
+use crate::chains::types::Address;
 
 /// The effect of one instruction.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! Errors of the Solana decoder.
 
 use super::names::InstructionName;
-use crate::chain::Address;
-use crate::codec::CodecError;
+use crate::base::codec::CodecError;
+use crate::chains::types::Address;
 
 /// The reason for refusing a message. Instructions are counted from 0.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

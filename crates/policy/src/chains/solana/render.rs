@@ -6,9 +6,9 @@ pub(super) mod headline;
 use super::OPEN;
 use super::program::{AccountType, NewTokenAccount, Token};
 use super::wire::Format;
-use crate::amount::Amount;
-use crate::chain::{Address, Asset};
-use crate::transaction::{Transfer, decimal};
+use crate::base::amount::{Amount, decimal};
+use crate::chains::transaction::Transfer;
+use crate::chains::types::{Address, Asset};
 
 /// Decimals of the native coin.
 const SOL_DECIMALS: u8 = 9;

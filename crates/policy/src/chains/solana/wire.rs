@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 
 use super::error::MessageError;
 use super::{Refusal, Version};
-use crate::chain::Address;
-use crate::codec::Reader;
+use crate::base::codec::Reader;
+use crate::chains::types::Address;
 
 /// The bit of the first byte that marks the other seven as a version number.
 pub(super) const VERSION_BIT: u8 = 0x80;
@@ -271,7 +271,7 @@ fn put_length(out: &mut Vec<u8>, len: usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codec::CodecError;
+    use crate::base::codec::CodecError;
 
     #[test]
     fn every_length_round_trips() {

@@ -3,11 +3,11 @@
 use bitcoin::base58;
 
 use super::ID;
-use crate::address::AddressError;
+use crate::base::digest::keccak256;
+use crate::chains::address::AddressError;
 use crate::chains::secp256k1;
+use crate::chains::transaction::Scheme;
 use crate::chains::types::Address;
-use crate::digest::keccak256;
-use crate::transaction::Scheme;
 
 /// The first byte of an address, on every network.
 pub(super) const PREFIX: u8 = 0x41;

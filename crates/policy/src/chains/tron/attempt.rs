@@ -3,11 +3,11 @@
 
 use sha2::{Digest as _, Sha256};
 
-use crate::amount::Amount;
-use crate::chain::{Address, Asset, Chain};
+use crate::base::amount::Amount;
 use crate::chains::attempts::{AttemptView, TransferSupport, require};
-use crate::intent::SignedIntent;
-use crate::transfers::{RoundKey, TransferIntent};
+use crate::chains::intent::SignedIntent;
+use crate::chains::payload::{RoundKey, TransferIntent};
+use crate::chains::types::{Address, Asset, Chain};
 
 pub(super) struct TronTransfers;
 

@@ -4,7 +4,7 @@ use super::address::{PREFIX, from_account};
 use super::decoder::{Effects, trx};
 use super::error::TronError;
 use super::{TRC20_APPROVE, TRC20_TRANSFER};
-use crate::amount::Amount;
+use crate::base::amount::Amount;
 use crate::chains::calls::{CallFrame, Decoding};
 use crate::chains::context::DecodeContext;
 use crate::chains::evm::Refusal as EvmRefusal;
@@ -13,8 +13,8 @@ use crate::chains::evm::calls::render::{self, allowance_text};
 use crate::chains::evm::calls::summary::Role;
 use crate::chains::evm::calls::token::{self, TokenCall};
 use crate::chains::token_at;
+use crate::chains::transaction::Transfer;
 use crate::chains::types::{Address, Asset, Kind, Selector};
-use crate::transaction::Transfer;
 
 /// The contract as which every call is read, because EVM addresses such as Permit2's mean nothing
 /// on Tron.

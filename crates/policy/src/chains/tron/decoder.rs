@@ -4,18 +4,18 @@ use super::contract::Contract;
 use super::error::TronError;
 use super::transaction::{self, RawTransaction};
 use super::{RESOURCE_DELEGATION, TRX, call, fee};
-use crate::amount::Amount;
+use crate::base::amount::{Amount, decimal};
+use crate::base::time::format_utc;
 use crate::chains::context::DecodeContext;
 use crate::chains::evm::calls::summary::{self, Entry, Role};
 use crate::chains::family::{Decoded, WalletRef};
+use crate::chains::message::text::quoted;
 use crate::chains::refusal::DecodeError;
-use crate::chains::types::{Address, Asset, Kind};
-use crate::message::text::quoted;
-use crate::reading::Wording;
-use crate::time::format_utc;
-use crate::transaction::{
-    Caveats, Hash, Remarks, Scheme, Task, Transaction, Transfer, Tweak, decimal,
+use crate::chains::transaction::wording::Wording;
+use crate::chains::transaction::{
+    Caveats, Hash, Remarks, Scheme, Task, Transaction, Transfer, Tweak,
 };
+use crate::chains::types::{Address, Asset, Kind};
 
 const BLOCKS_PER_HOUR: u64 = 1_200;
 

@@ -5,7 +5,7 @@
 
 use super::contract::Contract;
 use super::transaction::{RawTransaction, SIGNATURE_LENGTH, signed};
-use crate::amount::Amount;
+use crate::base::amount::Amount;
 
 /// `getTransactionFee`.
 const BYTE_PRICE: u64 = 1_000;

@@ -4,9 +4,9 @@ use super::transaction::encode_signature;
 use crate::chains::evm::message::{read_text, task};
 use crate::chains::family::{Decoded, WalletRef};
 use crate::chains::hooks::MessageFormat;
+use crate::chains::message;
 use crate::chains::refusal::DecodeError;
-use crate::message;
-use crate::transaction::AssembleError;
+use crate::chains::transaction::AssembleError;
 
 /// Its first byte is not the tag of a field of a transaction, which is also hashed differently.
 const PREFIX: &[u8] = b"\x19TRON Signed Message:\n";

@@ -5,7 +5,7 @@ use sha2::{Digest as _, Sha256};
 use super::error::TronError;
 use super::protobuf::FieldType::{Bytes, Integer, Repeated, Unsupported};
 use super::protobuf::{Message, Schema, write_bytes};
-use crate::transaction::AssembleError;
+use crate::chains::transaction::AssembleError;
 
 /// The largest unsigned transaction, in bytes.
 const MAX_TRANSACTION: usize = 32 * 1024;

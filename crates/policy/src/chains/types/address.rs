@@ -94,7 +94,7 @@ impl fmt::Debug for Address {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chain::BitcoinScript;
+    use crate::chains::bitcoin::address::BitcoinScript;
 
     proptest::proptest! {
         #[test]

@@ -1,6 +1,6 @@
 //! Compares the address lists of two documents.
 
-use crate::document::Document;
+use crate::rules::document::Document;
 
 /// A deleted list is not reported here: no rule can name it, so the rules show the effect.
 pub(super) fn compare_address_lists(old: &Document, new: &Document, loosened: &mut Vec<String>) {

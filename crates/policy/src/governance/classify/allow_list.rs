@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::chain::{Asset, Chain};
-use crate::document::{AddressEntry, Document, Match};
+use crate::chains::types::{Asset, Chain};
+use crate::rules::document::{AddressEntry, Document, Match};
 
 pub(super) fn compare_addresses(old: &Document, new: &Document, loosened: &mut Vec<String>) {
     let entries = old.addresses().iter();

@@ -1,6 +1,6 @@
 //! Compares the guardians, risk gates and lifted restrictions of two documents.
 
-use crate::document::{Document, Gate};
+use crate::rules::document::{Document, Gate};
 
 pub(super) fn compare_defence(old: &Document, new: &Document, loosened: &mut Vec<String>) {
     if !new.lifts().is_subset(old.lifts()) {

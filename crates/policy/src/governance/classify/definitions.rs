@@ -4,7 +4,7 @@
 use super::matches::{set_contains, set_disjoint};
 use super::rules::reach;
 use crate::chains::calls::definition::FunctionDefinition;
-use crate::document::{Document, Effect, Match, Rule};
+use crate::rules::document::{Document, Effect, Match, Rule};
 
 pub(super) fn compare_definitions(old: &Document, new: &Document, loosened: &mut Vec<String>) {
     for (rule, definition) in definitions(new) {

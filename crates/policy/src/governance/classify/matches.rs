@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 
 use super::definitions::overlap;
 use super::wrapped::wrapped_payers;
-use crate::chain::{Address, Asset, Chain, Kind};
+use crate::base::id::WalletId;
 use crate::chains::family_of_address;
 use crate::chains::hooks::TokenAccounts;
-use crate::document::address_list::ListId;
-use crate::document::notation::policy_needs_decoding;
-use crate::document::semantics::Semantics;
-use crate::document::target::RuleTarget;
-use crate::document::{Destinations, Document, Match, Rule};
-use crate::id::WalletId;
+use crate::chains::types::{Address, Asset, Chain, Kind};
+use crate::rules::document::address_list::ListId;
+use crate::rules::document::notation::policy_needs_decoding;
+use crate::rules::document::semantics::Semantics;
+use crate::rules::document::target::RuleTarget;
+use crate::rules::document::{Destinations, Document, Match, Rule};
 
 /// The most functions of one rule that are looked up. A rule with more may name a built-in one.
 const MAX_LOOKUPS: usize = 4096;

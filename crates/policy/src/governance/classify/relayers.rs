@@ -1,10 +1,10 @@
 //! Compares the relayers, observers and top-up machines of two documents.
 
-use crate::document::Document;
-use crate::document::relayer::{Relayer, relayers};
-use crate::ledger::bucket_ms;
-use crate::passkey::initiation::new_initiators;
-use crate::transfers::default_fee_cap;
+use crate::rules::document::Document;
+use crate::rules::document::relayer::{Relayer, relayers};
+use crate::rules::ledger::bucket_ms;
+use crate::rules::transfers::initiation::new_initiators;
+use crate::rules::transfers::terms::default_fee_cap;
 
 pub(super) fn compare_relayers(old: &Document, new: &Document, loosened: &mut Vec<String>) {
     let (before, after) = (old.transfer_settings(), new.transfer_settings());

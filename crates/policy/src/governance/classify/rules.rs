@@ -6,11 +6,11 @@ use super::allow_list::Losses;
 use super::definitions::compare_definitions;
 use super::matches::{Nesting, Selection};
 use super::wrapped::coin_limits;
-use crate::document::semantics::Semantics;
-use crate::document::{Destinations, Document, Effect, Limit, Match, Rule};
-use crate::evaluate::explicit::ExplicitOperation;
-use crate::evaluate::wrapped::covers_coins;
-use crate::ledger::bucket_ms;
+use crate::rules::document::semantics::Semantics;
+use crate::rules::document::{Destinations, Document, Effect, Limit, Match, Rule};
+use crate::rules::evaluate::explicit::ExplicitOperation;
+use crate::rules::evaluate::wrapped::covers_coins;
+use crate::rules::ledger::bucket_ms;
 
 pub(super) fn compare_rules(
     old: &Document,

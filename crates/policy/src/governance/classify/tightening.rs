@@ -1,10 +1,11 @@
 //! Refuses new versions that are tightenings only by the classification of older builds.
 
+use super::classify;
 use super::matches::Nesting;
 use super::rules::compare_rules;
-use super::{Change, classify};
-use crate::document::Document;
-use crate::document::semantics::Semantics;
+use crate::rules::document::Document;
+use crate::rules::document::semantics::Semantics;
+use crate::rules::installed::Change;
 
 /// Error for a version that is classified as a tightening, but may allow something new.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

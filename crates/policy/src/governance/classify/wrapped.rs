@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::chain::{Asset, Kind};
+use crate::base::id::WalletId;
+use crate::base::time::Period;
 use crate::chains::token_at;
-use crate::document::semantics::Semantics;
-use crate::document::{Destinations, Document, Limit, Rule, Wallet};
-use crate::id::WalletId;
-use crate::time::Period;
+use crate::chains::types::{Asset, Kind};
+use crate::rules::document::semantics::Semantics;
+use crate::rules::document::{Destinations, Document, Limit, Rule, Wallet};
 
 /// Reduces a rule on the coin to the limits that legacy semantics impose on wrapped coins.
 pub(super) fn coin_limits(rule: &Rule) -> Rule {

@@ -1,10 +1,13 @@
 //! Conversion of Bitcoin addresses from and to text and output scripts.
 
-use core::{fmt, str::FromStr};
+use core::fmt;
+use core::str::FromStr;
 
-use bitcoin::{Network as BitcoinNetwork, Script, ScriptBuf, address::NetworkUnchecked};
+use bitcoin::address::NetworkUnchecked;
+use bitcoin::{Network as BitcoinNetwork, Script, ScriptBuf};
 
-use super::{BitcoinAddress, BitcoinScript, Network, Prefix};
+use super::{BitcoinAddress, BitcoinScript, Prefix};
+use crate::chains::types::Network;
 
 impl BitcoinAddress {
     pub(in crate::chains::bitcoin) fn read(text: &str) -> Option<Self> {

@@ -4,12 +4,13 @@ use bitcoin::TxOut;
 
 use super::outputs::transfer;
 use super::psbt::Psbt;
-use crate::amount::Amount;
-use crate::chain::{Address, BitcoinAddress, BitcoinScript, Chain};
+use crate::base::amount::Amount;
 use crate::chains::attempts::{AttemptView, TransferSupport, require};
+use crate::chains::bitcoin::address::{BitcoinAddress, BitcoinScript};
 use crate::chains::family::WalletRef;
-use crate::transaction::{Transaction, Transfer};
-use crate::transfers::TransferIntent;
+use crate::chains::payload::TransferIntent;
+use crate::chains::transaction::{Transaction, Transfer};
+use crate::chains::types::{Address, Chain};
 
 /// The number of unused addresses that wallet software scans (BIP 44).
 const GAP_LIMIT: u32 = 20;

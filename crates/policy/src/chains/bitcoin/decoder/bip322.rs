@@ -1,22 +1,21 @@
 //! Message signatures of BIP 322. The key signs the spend of a virtual output that commits to the
 //! message and exists on no chain.
 
+use bitcoin::absolute::LockTime;
+use bitcoin::hashes::{Hash as _, HashEngine as _, sha256};
+use bitcoin::opcodes::all::OP_RETURN;
+use bitcoin::script::Builder;
+use bitcoin::sighash::SighashCache;
+use bitcoin::transaction::Version;
 use bitcoin::{
-    Amount, OutPoint, ScriptBuf, Sequence, Transaction, TxIn, TxOut, Witness,
-    absolute::LockTime,
-    consensus,
-    hashes::{Hash as _, HashEngine as _, sha256},
-    opcodes::all::OP_RETURN,
-    script::Builder,
-    sighash::SighashCache,
-    transaction::Version,
+    Amount, OutPoint, ScriptBuf, Sequence, Transaction, TxIn, TxOut, Witness, consensus,
 };
 
 use super::Refusal;
 use super::owner::{OwnedKey, Wallet};
 use super::spend::{Spend, task};
 use crate::chains::bitcoin::message::TAG;
-use crate::transaction::{AssembleError, Scheme, Task, WalletKeys};
+use crate::chains::transaction::{AssembleError, Scheme, Task, WalletKeys};
 
 /// The virtual transaction that is signed for a message.
 #[derive(Clone, Debug)]
@@ -89,8 +88,8 @@ impl Proof {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chain::Address;
-    use crate::transaction::RootKey;
+    use crate::chains::transaction::RootKey;
+    use crate::chains::types::Address;
 
     /// The first vectors of BIP 322's `basic-test-vectors.json`: text, its hash, and both
     /// transaction ids.

@@ -1,14 +1,11 @@
 //! `OP_RETURN` outputs.
 
-use bitcoin::{
-    Script,
-    blockdata::{
-        opcodes::{Class, ClassifyContext, all::OP_RETURN},
-        script::Instruction,
-    },
-};
+use bitcoin::Script;
+use bitcoin::blockdata::opcodes::all::OP_RETURN;
+use bitcoin::blockdata::opcodes::{Class, ClassifyContext};
+use bitcoin::blockdata::script::Instruction;
 
-use crate::message::text::escaped;
+use crate::chains::message::text::escaped;
 
 /// Renders the data of an `OP_RETURN` script in hexadecimal, and also as text if it is text.
 /// Returns `None` for any other script.

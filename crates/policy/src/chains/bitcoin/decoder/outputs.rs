@@ -12,11 +12,13 @@ use super::render::{Entry, Role};
 use super::spend::{Source, Spend};
 use super::unsupported::Unsupported;
 use super::{MAX_CHANGE_NUMBER, MAX_DATA, Refusal, coins, data};
-use crate::amount::Amount;
-use crate::chain::{Address, Asset, BitcoinAddress, BitcoinScript, Kind, Network};
+use crate::base::amount::Amount;
+use crate::base::digest::{self, Tag};
+use crate::base::path::path_text;
+use crate::chains::bitcoin::address::{BitcoinAddress, BitcoinScript};
 use crate::chains::refusal::DecodeError;
-use crate::digest::{self, Tag};
-use crate::transaction::{Remarks, Terms, Transfer, path_text};
+use crate::chains::transaction::{Remarks, Terms, Transfer};
+use crate::chains::types::{Address, Asset, Kind, Network};
 
 /// The classified outputs of a transaction.
 #[derive(Debug, Default)]

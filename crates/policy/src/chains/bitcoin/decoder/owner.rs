@@ -6,9 +6,10 @@
 
 use super::psbt::KeyHint;
 use super::{HARDENED, MAX_BELOW};
-use crate::chain::BitcoinScript;
+use crate::base::path::MAX_PATH;
+use crate::chains::bitcoin::address::BitcoinScript;
 use crate::chains::secp256k1::output;
-use crate::transaction::{MAX_PATH, Scheme, WalletKeys};
+use crate::chains::transaction::{Scheme, WalletKeys};
 
 /// A key of the wallet and the output that pays it.
 #[derive(Clone, Debug)]

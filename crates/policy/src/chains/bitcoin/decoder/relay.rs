@@ -7,7 +7,7 @@ use super::MAX_WEIGHT;
 use super::psbt::Psbt;
 use super::spend::Source;
 use super::weight::SignedWeight;
-use crate::transaction::Violation;
+use crate::chains::transaction::Violation;
 
 /// The maximum virtual size of a version 3 transaction (BIP 431, rule 4).
 const MAX_TRUC_VBYTES: u64 = 10_000;

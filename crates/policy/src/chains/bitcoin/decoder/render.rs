@@ -8,7 +8,7 @@ use core::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use super::coins;
-use crate::statement::MAX_BODY;
+use crate::base::bounds::MAX_BODY;
 
 /// The most bytes that the lines may take in an approval, leaving space for its other fields.
 const MAX_LINES: usize = MAX_BODY.saturating_sub(2_048);

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use bitcoin::hashes::Hash as _;
+use bitcoin::sighash::{Prevouts, SighashCache};
 use bitcoin::{
-    Amount, EcdsaSighashType, OutPoint, TapSighashType, TxOut, Witness, ecdsa,
-    hashes::Hash as _,
-    secp256k1,
-    sighash::{Prevouts, SighashCache},
+    Amount, EcdsaSighashType, OutPoint, TapSighashType, TxOut, Witness, ecdsa, secp256k1,
 };
 
 use super::Refusal;
@@ -14,8 +13,9 @@ use super::anchor::is_anchor;
 use super::owner::{OwnedKey, Wallet};
 use super::psbt::{self, Psbt};
 use super::unsupported::{Unsupported, check_unsigned, explain_input};
+use crate::base::path::path_text;
 use crate::chains::refusal::DecodeError;
-use crate::transaction::{Hash, Scheme, Task, Tweak, path_text};
+use crate::chains::transaction::{Hash, Scheme, Task, Tweak};
 
 /// An input that the wallet signs.
 #[derive(Clone, Debug)]

@@ -1,13 +1,14 @@
 //! Names the PSBT features that the decoder does not support.
 
-use bitcoin::{Script, ScriptBuf, WPubkeyHash, hashes::Hash as _};
+use bitcoin::hashes::Hash as _;
+use bitcoin::{Script, ScriptBuf, WPubkeyHash};
 
 use super::anchor::MAX_ANCHOR;
 use super::owner::Wallet;
 use super::psbt::{self, Psbt};
 use super::{MAX_WEIGHT, Refusal};
 use crate::chains::refusal::DecodeError;
-use crate::transaction::Scheme;
+use crate::chains::transaction::Scheme;
 
 /// The precise cause of a [`Refusal`]. Inputs and outputs are counted from 0.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

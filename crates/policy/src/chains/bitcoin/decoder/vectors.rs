@@ -13,7 +13,7 @@ use super::{
     psbt::Psbt,
     spend::{Spend, task},
 };
-use crate::transaction::{Hash, Scheme, Task, Tweak};
+use crate::chains::transaction::{Hash, Scheme, Task, Tweak};
 
 fn transaction(hex: &str) -> Transaction {
     deserialize(&hex::decode(hex).unwrap()).unwrap()

@@ -3,7 +3,7 @@
 use bitcoin::{Transaction, TxIn};
 
 use super::MAX_WEIGHT;
-use crate::transaction::Scheme;
+use crate::chains::transaction::Scheme;
 
 /// The weight of a signed transaction.
 #[derive(Clone, Copy, Debug)]

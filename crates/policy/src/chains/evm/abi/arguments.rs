@@ -2,10 +2,10 @@
 
 use alloy_dyn_abi::DynSolValue;
 
-use crate::amount::Amount;
-use crate::chain::Address;
+use crate::base::amount::Amount;
 use crate::chains::calls::signature::{AbiType, Parameter};
-use crate::message::{Field, text};
+use crate::chains::message::{Field, text};
+use crate::chains::types::Address;
 
 /// The hexadecimal digits of a byte string in one line.
 const DIGITS_PER_LINE: usize = 128;

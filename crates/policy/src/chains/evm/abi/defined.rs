@@ -4,18 +4,18 @@ use alloy_dyn_abi::DynSolValue;
 
 use super::AbiError;
 use super::arguments::{Argument, Column, Row, amount_of, flatten, text_of, zip_columns};
-use crate::amount::Amount;
-use crate::chain::{Address, Asset, Kind, Selector};
+use crate::base::amount::Amount;
 use crate::chains::calls::definition::{
     AmountSource, AssetSource, FunctionDefinition, RecipientSource, TransferTemplate,
 };
 use crate::chains::calls::signature::Signature;
 use crate::chains::calls::{CallFrame, CallTrace, Decoding, FrameId};
 use crate::chains::context::DecodeContext;
+use crate::chains::message::Field;
 use crate::chains::token_address;
-use crate::message::Field;
-use crate::reading::Wording;
-use crate::transaction::{Caveats, Transfer};
+use crate::chains::transaction::wording::Wording;
+use crate::chains::transaction::{Caveats, Transfer};
+use crate::chains::types::{Address, Asset, Kind, Selector};
 
 /// The maximum number of transfers of one call.
 const MAX_TRANSFERS: usize = 4096;

@@ -2,8 +2,8 @@
 
 use crate::chains::evm::abi::AbiError;
 use crate::chains::evm::decoder;
+use crate::chains::message;
 use crate::chains::refusal::DecodeError;
-use crate::message;
 
 /// Error of decoding a Safe batch, a user operation or the `execute` call of a smart account.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

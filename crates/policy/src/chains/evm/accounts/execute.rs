@@ -4,10 +4,10 @@
 use alloy_dyn_abi::{DynSolType, DynSolValue};
 
 use super::{AccountError, UINT256, ZERO_ADDRESS, amount, array_of, decode};
-use crate::amount::Amount;
-use crate::chain::Address;
+use crate::base::amount::Amount;
 use crate::chains::evm::calls::{Call, CallReader};
 use crate::chains::refusal::DecodeError;
+use crate::chains::types::Address;
 
 const EXECUTE: &str = "execute";
 const EXECUTE_BATCH: &str = "executeBatch";

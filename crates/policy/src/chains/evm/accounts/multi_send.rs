@@ -7,11 +7,11 @@
 use alloy_dyn_abi::{DynSolType, DynSolValue};
 
 use super::{AccountError, ZERO_ADDRESS};
-use crate::amount::Amount;
+use crate::base::amount::Amount;
 use crate::chains::evm::abi;
 use crate::chains::evm::calls::{Call, CallReader};
+use crate::chains::message::Refusal;
 use crate::chains::refusal::DecodeError;
-use crate::message::Refusal;
 
 /// `MultiSendCallOnly` of the versions 1.3.0 (two addresses), 1.4.1 and 1.5.0
 /// (safe-global/safe-deployments, `src/assets`).

@@ -7,13 +7,13 @@
 use alloy_dyn_abi::{DynSolType, DynSolValue};
 
 use super::{AccountError, UINT256, ZERO_ADDRESS, amount, decode, multi_send};
-use crate::amount::Amount;
-use crate::chain::{Address, Kind};
+use crate::base::amount::Amount;
 use crate::chains::evm::calls::{Call, CallReader};
 use crate::chains::evm::message::typed::{Struct, Value, field};
+use crate::chains::message::{Refusal, Typed};
 use crate::chains::refusal::DecodeError;
-use crate::message::{Refusal, Typed};
-use crate::transaction::Violation;
+use crate::chains::transaction::Violation;
+use crate::chains::types::{Address, Kind};
 
 /// The `encodeType` string of a confirmation.
 pub(in crate::chains::evm) const TYPE: &str = "SafeTx(address to,uint256 value,bytes data,uint8 operation,uint256 safeTxGas,uint256 baseGas,uint256 gasPrice,address gasToken,address refundReceiver,uint256 nonce)";

@@ -13,14 +13,14 @@ use alloy_primitives::U256;
 use super::{
     AccountError, UINT256, ZERO_ADDRESS, amount, array_of, decode, execute, named_account,
 };
-use crate::amount::Amount;
-use crate::chain::{Address, Asset, Chain, Kind};
+use crate::base::amount::Amount;
 use crate::chains::calls::Decoding;
 use crate::chains::evm::calls::{Call, CallReader};
 use crate::chains::evm::message::typed::Struct;
+use crate::chains::message::Refusal;
 use crate::chains::refusal::DecodeError;
-use crate::message::Refusal;
-use crate::reading::Wording;
+use crate::chains::transaction::wording::Wording;
+use crate::chains::types::{Address, Asset, Chain, Kind};
 
 /// The `encodeType` string of a user operation.
 pub(in crate::chains::evm) const TYPE: &str = "PackedUserOperation(address sender,uint256 nonce,bytes initCode,bytes callData,bytes32 accountGasLimits,uint256 preVerificationGas,bytes32 gasFees,bytes paymasterAndData)";

@@ -3,11 +3,11 @@
 use alloy_dyn_abi::{DynSolType, DynSolValue};
 
 use super::CallError;
-use crate::amount::Amount;
-use crate::chain::{Address, Asset, Kind};
+use crate::base::amount::Amount;
 use crate::chains::evm::{Refusal, abi};
 use crate::chains::refusal::DecodeError;
-use crate::transaction::Transfer;
+use crate::chains::transaction::Transfer;
+use crate::chains::types::{Address, Asset, Kind};
 
 pub(super) const ADDRESS: DynSolType = DynSolType::Address;
 pub(super) const BYTES: DynSolType = DynSolType::Bytes;

@@ -5,13 +5,13 @@ use ruint::aliases::U256;
 use super::call::{UINT, arguments, number};
 use super::contracts::{CoinContract, coin_contract, wrapped_coin};
 use super::{Call, CallReader};
-use crate::amount::Amount;
-use crate::chain::{Address, Asset, Kind};
+use crate::base::amount::Amount;
 use crate::chains::calls::Decoding;
 use crate::chains::refusal::DecodeError;
-use crate::document::{Document, Effect, Rule, Wallet};
-use crate::reading::Wording;
-use crate::transaction::{Transfer, Violation};
+use crate::chains::transaction::wording::Wording;
+use crate::chains::transaction::{Transfer, Violation};
+use crate::chains::types::{Address, Asset, Kind};
+use crate::rules::document::{Document, Effect, Rule, Wallet};
 
 /// `deposit()` and `withdraw(uint256)`.
 const WRAP: [u8; 4] = [0xd0, 0xe3, 0x0d, 0xb0];

@@ -1,9 +1,9 @@
 //! Reasons for refusing a call that the released [`Refusal`] has no variant for.
 
-use crate::chain::Address;
 use crate::chains::evm::Refusal;
 use crate::chains::evm::abi::AbiError;
 use crate::chains::refusal::DecodeError;
+use crate::chains::types::Address;
 
 /// The reason for refusing a contract call.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

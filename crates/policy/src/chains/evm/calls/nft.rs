@@ -5,11 +5,11 @@ use alloy_dyn_abi::{DynSolType, DynSolValue};
 
 use super::call::{ADDRESS, BYTES, UINT, account, arguments, bytes, number};
 use super::{Call, CallError, CallReader};
-use crate::amount::Amount;
-use crate::chain::{Address, Asset, Chain, Kind};
+use crate::base::amount::Amount;
 use crate::chains::refusal::DecodeError;
-use crate::reading::Wording;
-use crate::transaction::Transfer;
+use crate::chains::transaction::Transfer;
+use crate::chains::transaction::wording::Wording;
+use crate::chains::types::{Address, Asset, Chain, Kind};
 
 /// `safeTransferFrom` of ERC-721, without and with data.
 const ERC721: [u8; 4] = [0x42, 0x84, 0x2e, 0x0e];

@@ -1,12 +1,12 @@
 //! Renders the lines of calls. Every party renders them and compares the result, so the wording of
 //! a released summary version must not change.
 
-use crate::amount::Amount;
-use crate::chain::{Address, Asset, Chain, Kind};
+use crate::base::amount::{Amount, decimal};
+use crate::base::time::{MAX_INSTANT_MS, format_utc};
 use crate::chains::context::{DecodeContext, SummaryVersion};
 use crate::chains::evm::networks;
-use crate::time::{MAX_INSTANT_MS, format_utc};
-use crate::transaction::{Transfer, decimal};
+use crate::chains::transaction::Transfer;
+use crate::chains::types::{Address, Asset, Chain, Kind};
 
 const ETHER: &str = "ETH";
 /// Decimals of the coin.

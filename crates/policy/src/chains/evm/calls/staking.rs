@@ -7,11 +7,10 @@ use super::contracts::{
     CONSOLIDATION_REQUESTS, WITHDRAWAL_REQUESTS, deposit_contract, has_validator_requests,
 };
 use super::{Call, CallError, CallReader};
-use crate::amount::Amount;
-use crate::chain::{Address, Asset, Kind};
+use crate::base::amount::{Amount, decimal};
 use crate::chains::refusal::DecodeError;
-use crate::reading::Wording;
-use crate::transaction::decimal;
+use crate::chains::transaction::wording::Wording;
+use crate::chains::types::{Address, Asset, Kind};
 
 /// `deposit(bytes,bytes,bytes,bytes32)`.
 const DEPOSIT: [u8; 4] = [0x22, 0x89, 0x51, 0x18];

@@ -8,11 +8,11 @@ use core::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::render::allowance_text;
-use crate::amount::Amount;
-use crate::chain::{Asset, Kind};
-use crate::digest::keccak256;
-use crate::statement::MAX_BODY;
-use crate::transaction::{Remarks, Transfer, Violation};
+use crate::base::amount::Amount;
+use crate::base::bounds::MAX_BODY;
+use crate::base::digest::keccak256;
+use crate::chains::transaction::{Remarks, Transfer, Violation};
+use crate::chains::types::{Asset, Kind};
 
 /// The most bytes that the lines may take in an approval, leaving space for its other fields.
 const MAX_LINES: usize = MAX_BODY.saturating_sub(2_048);

@@ -1,6 +1,6 @@
 //! Decodes the calldata of ERC-20 functions and of Permit2's `approve`, bit by bit.
 
-use crate::amount::Amount;
+use crate::base::amount::Amount;
 use crate::chains::evm::Refusal;
 
 /// The meaning of a transaction's calldata.

@@ -1,12 +1,12 @@
 //! Transfers on EVM chains. The conflict key is the account's nonce.
 
 use super::{Unsigned, token};
-use crate::amount::Amount;
-use crate::chain::{Asset, Chain};
+use crate::base::amount::Amount;
 use crate::chains::attempts::{AttemptView, TransferSupport, require};
 use crate::chains::evm::calls::is_coin_contract;
-use crate::transaction::Transfer;
-use crate::transfers::TransferIntent;
+use crate::chains::payload::TransferIntent;
+use crate::chains::transaction::Transfer;
+use crate::chains::types::{Asset, Chain};
 
 /// The lowest gas limit of a coin transfer or a cancellation: the intrinsic gas of a transaction.
 pub const MIN_COIN_GAS: u64 = 21_000;

@@ -11,10 +11,10 @@ use bitcoin::secp256k1::ecdsa::{RecoverableSignature, RecoveryId};
 use bitcoin::secp256k1::{Message, Secp256k1, VerifyOnly};
 
 use super::TransactionError;
-use crate::chain::Address;
 use crate::chains::evm::calls::CallReader;
 use crate::chains::family::WalletRef;
 use crate::chains::refusal::DecodeError;
+use crate::chains::types::Address;
 
 /// The most authorisations in one transaction. Each costs a key recovery.
 const MAX_AUTHORIZATIONS: usize = 1024;

@@ -1,8 +1,8 @@
 //! Reasons for refusing a transaction that the released [`Refusal`] has no variant for.
 
 use super::{DELEGATING_TYPE, Refusal};
-use crate::chain::Address;
 use crate::chains::refusal::DecodeError;
+use crate::chains::types::Address;
 
 /// The released refusal of EIP-7702 transactions.
 pub(super) const DELEGATION: Refusal =

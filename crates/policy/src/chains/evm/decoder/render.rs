@@ -4,10 +4,10 @@
 use alloy_primitives::U256;
 
 use super::{DELEGATING_TYPE, amount};
-use crate::amount::Amount;
-use crate::chain::Address;
+use crate::base::amount::Amount;
 use crate::chains::evm::calls::CallReader;
 use crate::chains::evm::networks::{DataFee, network};
+use crate::chains::types::Address;
 
 /// Returns the lines that follow those of the calls.
 pub(super) fn trailer(

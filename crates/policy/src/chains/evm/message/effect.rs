@@ -14,17 +14,17 @@
 //! bound to a contract and to the wallet's chain, since limits could not count it otherwise.
 
 use super::typed::{ChainBinding, Struct, TypedData, Value};
-use crate::amount::Amount;
-use crate::chain::{Address, Asset, Kind};
+use crate::base::amount::Amount;
+use crate::base::time::{MAX_INSTANT_MS, format_utc};
 use crate::chains::evm::accounts::safe;
 use crate::chains::evm::accounts::user_operation::{self, UserOperation};
 use crate::chains::evm::calls::token::{PERMIT2, permit2_allowance};
 use crate::chains::evm::calls::{CallReader, Effects, allowance_text, permit2_expiry};
+use crate::chains::message::Refusal;
 use crate::chains::refusal::DecodeError;
-use crate::message::Refusal;
-use crate::reading::Wording;
-use crate::time::{MAX_INSTANT_MS, format_utc};
-use crate::transaction::Transfer;
+use crate::chains::transaction::Transfer;
+use crate::chains::transaction::wording::Wording;
+use crate::chains::types::{Address, Asset, Kind};
 
 const PERMIT: &str =
     "Permit(address owner,address spender,uint256 value,uint256 nonce,uint256 deadline)";

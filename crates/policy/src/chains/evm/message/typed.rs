@@ -12,11 +12,11 @@ pub use self::find::find;
 use self::json::Json;
 use self::types::{DOMAIN, Type, Types};
 pub(in crate::chains::evm) use self::value::{Struct, Value};
-use crate::chain::Address;
-use crate::intent::MAX_RAW_TX;
-use crate::message::text::quoted;
-use crate::message::typed::{MAX_DEPTH, MAX_JSON, MAX_TYPES, MAX_VALUES};
-use crate::message::{Field, Refusal, Typed};
+use crate::chains::intent::MAX_RAW_TX;
+use crate::chains::message::text::quoted;
+use crate::chains::message::typed::{MAX_JSON, MAX_VALUES};
+use crate::chains::message::{Field, Refusal, Typed};
+use crate::chains::types::Address;
 
 /// The bytes of a value in one line.
 const BYTES_PER_LINE: usize = 64;

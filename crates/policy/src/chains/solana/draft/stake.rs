@@ -10,11 +10,11 @@
 //! name that validator, so a rule must list the destination instead.
 
 use super::{Draft, repeated};
-use crate::chain::{Address, Kind};
 use crate::chains::solana::error::MessageError;
 use crate::chains::solana::known::Program;
 use crate::chains::solana::program::AccountType;
 use crate::chains::solana::{Refusal, render, rent};
+use crate::chains::types::{Address, Kind};
 
 /// The rent-exempt balance of a stake account, in lamports.
 pub(super) const STAKE_RENT: u64 = rent(AccountType::Stake.space());

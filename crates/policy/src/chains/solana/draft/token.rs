@@ -1,11 +1,11 @@
 //! Token accounts: their rent, closing them, and wrapped SOL.
 
 use super::Draft;
-use crate::chain::{Address, Asset, Kind};
 use crate::chains::solana::derive::{TokenProgram, associated_token_account};
 use crate::chains::solana::known::NATIVE_MINTS;
 use crate::chains::solana::program::AccountType;
 use crate::chains::solana::{Refusal, render};
+use crate::chains::types::{Address, Asset, Kind};
 
 impl Draft<'_> {
     /// Returns whether this is the wallet's associated token account for wrapped SOL.

@@ -2,10 +2,10 @@
 
 use super::system::read_seed;
 use super::{Action, Context, address, number};
+use crate::base::codec::Reader;
 use crate::chains::solana::attempt::{create_marker, reclaim_marker};
 use crate::chains::solana::error::MessageError;
 use crate::chains::solana::marker::{Marker, SEED_PREFIX};
-use crate::codec::Reader;
 
 const CREATE_WITH_SEED: u32 = 3;
 const ALLOCATE_WITH_SEED: u32 = 9;

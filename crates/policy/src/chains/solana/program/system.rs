@@ -1,13 +1,13 @@
 //! System instructions: transfers, account creation and durable nonces.
 
 use super::{AccountType, Action, Context, address, number};
-use crate::amount::Amount;
-use crate::chain::{Address, Asset, Kind};
+use crate::base::amount::Amount;
+use crate::base::codec::{CodecError, Reader};
 use crate::chains::solana::Refusal;
 use crate::chains::solana::derive::{MAX_SEED, with_seed};
 use crate::chains::solana::known::{Program, RECENT_BLOCKHASHES, RENT};
-use crate::codec::{CodecError, Reader};
-use crate::transaction::Transfer;
+use crate::chains::transaction::Transfer;
+use crate::chains::types::{Address, Asset, Kind};
 
 pub(super) const TRANSFER: u32 = 2;
 const ASSIGN: u32 = 1;

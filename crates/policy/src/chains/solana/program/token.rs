@@ -1,13 +1,13 @@
 //! Instructions of the Token, Token-2022 and Associated Token Account programs.
 
 use super::{AccountType, Action, Context, NewTokenAccount, Token, address, number};
-use crate::amount::Amount;
-use crate::chain::{Address, Asset, Kind};
+use crate::base::amount::Amount;
 use crate::chains::solana::derive::{TokenProgram, associated_token_account};
 use crate::chains::solana::error::MessageError;
 use crate::chains::solana::known::{NATIVE_MINTS, Program, RENT, SYSTEM};
 use crate::chains::solana::{Refusal, rent};
-use crate::transaction::Transfer;
+use crate::chains::transaction::Transfer;
+use crate::chains::types::{Address, Asset, Kind};
 
 /// The size of a token account.
 pub(super) const TOKEN_ACCOUNT: u64 = 165;

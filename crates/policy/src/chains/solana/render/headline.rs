@@ -1,10 +1,9 @@
 //! Headlines of `own_account` transfers whose kind alone would describe them wrongly.
 
 use super::SOL_DECIMALS;
-use crate::amount::Amount;
-use crate::chain::Address;
-use crate::reading::Wording;
-use crate::transaction::decimal;
+use crate::base::amount::{Amount, decimal};
+use crate::chains::transaction::wording::Wording;
+use crate::chains::types::Address;
 
 fn sol(lamports: u64) -> String {
     format!("{} SOL", decimal(Amount::from_u64(lamports), SOL_DECIMALS))

@@ -1,9 +1,9 @@
 //! The wire format of version 1 messages (SIMD-0385).
 
 use super::{Compiled, Format, Message};
-use crate::chain::Address;
+use crate::base::codec::Reader;
 use crate::chains::solana::Refusal;
-use crate::codec::Reader;
+use crate::chains::types::Address;
 
 /// The first byte of a version 1 message or transaction.
 pub(in crate::chains::solana) const PREFIX: u8 = 0x81;

@@ -6,8 +6,8 @@ use super::super::Refusal;
 use super::super::weight::SignedWeight;
 use super::fields::Fields;
 use super::{Input, MAGIC, Psbt};
-use crate::intent::MAX_RAW_TX;
-use crate::transaction::Scheme;
+use crate::chains::intent::MAX_RAW_TX;
+use crate::chains::transaction::Scheme;
 
 /// Shrinks a PSBT before it is sent to every node. The result decodes to the same transaction.
 ///

@@ -1,7 +1,8 @@
 //! The domain of typed data: the chain and the contract to which a signature is bound.
 
-use super::{Refusal, Struct, Value};
-use crate::amount::Amount;
+use super::{Struct, Value};
+use crate::base::amount::Amount;
+use crate::chains::message::Refusal;
 
 /// The name of the domain in which zkSync's transactions of type 113 are signed.
 const ZKSYNC: &str = "zkSync";

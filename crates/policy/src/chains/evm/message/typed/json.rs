@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
-use super::Refusal;
-use crate::document::reader::shown;
-use crate::message::text::escaped;
+use crate::base::text::shown;
+use crate::chains::message::Refusal;
+use crate::chains::message::text::escaped;
 
 /// The largest number that JavaScript reads exactly.
 const MAX_EXACT: u64 = (1 << 53) - 1;

@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use alloy_primitives::keccak256;
 
 use super::json::Json;
-use super::{MAX_TYPES, Refusal};
-use crate::document::reader::shown;
+use crate::base::text::shown;
+use crate::chains::message::Refusal;
+use crate::chains::message::bounds::MAX_TYPES;
 
 /// The type of the domain.
 pub(super) const DOMAIN: &str = "EIP712Domain";

@@ -7,10 +7,11 @@ use ruint::aliases::U256;
 
 use super::json::Json;
 use super::types::{Type, Types};
-use super::{MAX_DEPTH, Refusal};
-use crate::amount::Amount;
-use crate::chain::Address;
-use crate::document::reader::shown;
+use crate::base::amount::Amount;
+use crate::base::text::shown;
+use crate::chains::message::Refusal;
+use crate::chains::message::bounds::MAX_DEPTH;
+use crate::chains::types::Address;
 
 /// A value of one type.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,0 +1,11 @@
+//! The released modules whose items live in several places. They only re-export, and no layer
+//! imports them.
+
+pub mod approval;
+pub mod chain;
+#[cfg(feature = "bitcoin")]
+pub mod descriptor;
+pub mod document;
+pub mod reading;
+pub mod records;
+pub mod transaction;

@@ -1,0 +1,21 @@
+//! The replicated set of governance records.
+//!
+//! A [`Record`] is a signed document (a policy version, a restriction, or an addition to or removal
+//! from an address list), a freeze, an unfreeze, a suspension of a credential, or a key retirement.
+//! A party evaluates a record once. If it accepts it, it stores the record with an [`Acceptance`]
+//! and applies it after its wait. The [`Book`] holds the accepted records and the state that
+//! follows from them.
+//!
+//! Signatures have expired by the time a new or returning node sees them. Such a node accepts a
+//! record on the attestations ([`Testimony`]) of a threshold of nodes. SECURITY.md states the
+//! invariants, and `tests/decisions/search.rs` checks them.
+
+pub use crate::base::moment::Moment;
+pub use crate::base::record_id::RecordId;
+#[expect(deprecated, reason = "re-exported for compatibility with released programs")]
+pub use crate::governance::records::moment_of;
+pub use crate::governance::records::{
+    Acceptance, Book, Disagreement, Learnt, MAX_ENTRIES, Origin, ROOM, Record, RecordError,
+    Replication, Restricted, RestrictionError, Role, Room, Standing, Suspension, Testimony,
+    Version,
+};

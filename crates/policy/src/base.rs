@@ -1,0 +1,26 @@
+//! The lowest layer: values, encodings and credentials that know no chain and no policy.
+
+pub mod amount;
+pub(crate) mod assurance;
+pub(crate) mod bounds;
+pub(crate) mod child_range;
+pub mod cluster;
+pub mod codec;
+pub mod credential;
+pub mod digest;
+pub(crate) mod ed25519;
+pub mod id;
+pub mod initiator;
+pub(crate) mod moment;
+pub mod part;
+pub mod passkey;
+pub(crate) mod path;
+pub(crate) mod problem;
+pub(crate) mod public_key;
+pub(crate) mod record_id;
+pub mod sshsig;
+pub mod text;
+pub mod time;
+pub(crate) mod toml_reader;
+mod verified;
+pub(crate) mod wallet_selector;

@@ -1,0 +1,134 @@
+//! Validation problems of a document, with their positions.
+
+use core::fmt;
+
+use crate::base::text::is_hidden;
+
+/// One validation problem.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Problem {
+    /// Line, counted from 1.
+    pub line: usize,
+    /// Column in characters, counted from 1.
+    pub column: usize,
+    /// The key, such as `rule[2].limits[0].max`; empty for the document as a whole.
+    pub path: String,
+    /// The problem and how to fix it.
+    pub message: String,
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "line {}, column {}: ", self.line, self.column)?;
+        if !self.path.is_empty() {
+            write!(f, "{}: ", self.path)?;
+        }
+        f.write_str(&self.message)
+    }
+}
+
+/// Error for an invalid document. Lists every problem found, in line order.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub struct DocumentError {
+    /// The problems; never empty.
+    pub problems: Vec<Problem>,
+}
+
+impl fmt::Display for DocumentError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "policy document refused")?;
+        for problem in &self.problems {
+            write!(f, "\n  {problem}")?;
+        }
+        Ok(())
+    }
+}
+
+/// The maximum number of reported problems. Finding each one's line scans the source, so without a
+/// cap a few kilobytes of malicious input could cost hours.
+pub const MAX_PROBLEMS: usize = 100;
+
+/// Collects up to [`MAX_PROBLEMS`] problems while a document is parsed.
+#[derive(Debug)]
+pub(crate) struct Problems<'s> {
+    source: &'s str,
+    list: Vec<Problem>,
+    has_administration_syntax: bool,
+    has_decoding_syntax: bool,
+}
+
+/// Decodes a file as UTF-8.
+///
+/// # Errors
+/// The cause, as the rest of a sentence whose subject is the file.
+pub(crate) fn decode(bytes: &[u8]) -> Result<&str, String> {
+    core::str::from_utf8(bytes).map_err(|error| match bytes {
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
+            "is UTF-16; save it as UTF-8 without a byte-order mark".to_owned()
+        }
+        _ => format!("is not UTF-8 from byte {} on", error.valid_up_to()),
+    })
+}
+
+impl<'s> Problems<'s> {
+    pub(crate) const fn new(source: &'s str) -> Self {
+        Self {
+            source,
+            list: Vec::new(),
+            has_administration_syntax: false,
+            has_decoding_syntax: false,
+        }
+    }
+
+    /// Records a key or a value that is a problem only for builds before frame version 7.
+    pub(crate) const fn note_administration_syntax(&mut self) {
+        self.has_administration_syntax = true;
+    }
+
+    pub(crate) const fn has_administration_syntax(&self) -> bool {
+        self.has_administration_syntax
+    }
+
+    /// Records a key or a value that is a problem only for builds before frame version 8.
+    pub(crate) const fn note_decoding_syntax(&mut self) {
+        self.has_decoding_syntax = true;
+    }
+
+    pub(crate) const fn has_decoding_syntax(&self) -> bool {
+        self.has_decoding_syntax
+    }
+
+    /// Records a problem at a byte offset of the source.
+    pub(crate) fn add(&mut self, offset: usize, path: &str, message: impl Into<String>) {
+        if self.list.len() >= MAX_PROBLEMS {
+            return;
+        }
+        let before = self.source.get(..offset).unwrap_or(self.source);
+        let line = before.matches('\n').count().saturating_add(1);
+        let column = before.rsplit('\n').next().unwrap_or("").chars().count().saturating_add(1);
+        self.list.push(Problem { line, column, path: path.to_owned(), message: message.into() });
+    }
+
+    /// Reports each character that could make the source look like a different text to a reviewer.
+    pub(crate) fn add_deceptive(&mut self) {
+        for (offset, hidden) in self.source.char_indices().filter(|(_, c)| is_hidden(*c)) {
+            let message = if (offset, hidden) == (0, '\u{feff}') {
+                "the file begins with a byte-order mark; save it as UTF-8 without one".to_owned()
+            } else {
+                format!("invisible or direction-changing character U+{:04X}", u32::from(hidden))
+            };
+            self.add(offset, "", message);
+        }
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.list.is_empty()
+    }
+
+    /// Converts the collected problems into an error.
+    pub(crate) fn into_error(mut self) -> DocumentError {
+        self.list.sort();
+        self.list.dedup();
+        DocumentError { problems: self.list }
+    }
+}

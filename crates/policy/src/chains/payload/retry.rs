@@ -1,0 +1,114 @@
+//! The payload of a retry.
+//!
+//! ```text
+//! "\0quorate/retry/v1\0" | signed transfer | u8 round | 0 | conflict key | authorization
+//! "\0quorate/retry/v1\0" | signed transfer | u8 round | u8 count | transaction hashes
+//! ```
+//!
+//! The second form is *unverified*, and the only one that nodes below frame version 12 evaluate.
+//! Both have one header, because released relayers and observers check it and pass the rest on.
+
+use super::attempt::{MAX_ROUNDS, embedded};
+use super::round_key::{self, RoundKey};
+use super::{MAX_AUTHORIZATION, PayloadError, PayloadKind, count_of, read_list};
+use crate::base::codec::Writer;
+use crate::chains::intent::SignedIntent;
+
+/// The most transaction hashes that a retry lists.
+pub const MAX_EARLIER_HASHES: u8 = 64;
+/// The longest transaction hash, in bytes.
+const MAX_HASH: usize = 96;
+
+/// A request to pay a transfer under a new conflict key, although it may already be paid.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RetryIntent {
+    /// The transfer.
+    pub transfer: SignedIntent,
+    /// The round that it ends, from 0.
+    pub round: u8,
+    /// The conflict key of that round, which nodes bind; `None` in an unverified retry.
+    pub conflict_key: Option<RoundKey>,
+    /// The passkey authorization of a person who requests the retry, or empty. An unverified retry
+    /// has none.
+    pub authorization: Vec<u8>,
+    /// In an unverified retry, the hashes of the transactions signed so far. Nodes cannot tell
+    /// whether the list is complete.
+    pub earlier_hashes: Vec<String>,
+}
+
+impl RetryIntent {
+    /// Creates a retry that names its round's conflict key.
+    #[must_use]
+    pub fn new(transfer: SignedIntent, round: u8, conflict_key: RoundKey) -> Self {
+        Self { conflict_key: Some(conflict_key), ..Self::unverified(transfer, round, Vec::new()) }
+    }
+
+    /// Creates a retry for a cluster that names no conflict key.
+    #[must_use]
+    pub const fn unverified(
+        transfer: SignedIntent,
+        round: u8,
+        earlier_hashes: Vec<String>,
+    ) -> Self {
+        Self { transfer, round, conflict_key: None, authorization: Vec::new(), earlier_hashes }
+    }
+
+    /// Returns the digest of its conflict key, as the claims of its round name it.
+    #[must_use]
+    pub fn conflict_digest(&self) -> Option<[u8; 32]> {
+        self.conflict_key.as_ref()?.digest(&self.transfer, self.round)
+    }
+
+    /// Returns whether the next round can pay although an earlier one has. A marker rules that out.
+    #[must_use]
+    pub const fn can_pay_twice(&self) -> bool {
+        !matches!(self.conflict_key, Some(RoundKey::Marker(_)))
+    }
+
+    /// Encodes it as an intent's `raw_tx`.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        let writer = Writer::new()
+            .array(&PayloadKind::Retry.header())
+            .bytes(&self.transfer.encode())
+            .byte(self.round)
+            .byte(count_of(&self.earlier_hashes));
+        let hashes = self.earlier_hashes.iter();
+        let writer = hashes.fold(writer, |writer, hash| writer.bytes(hash.as_bytes()));
+        match &self.conflict_key {
+            Some(key) => {
+                writer.bytes(key.to_string().as_bytes()).bytes(&self.authorization).finish()
+            }
+            None => writer.finish(),
+        }
+    }
+
+    /// Decodes an intent's `raw_tx`. The result encodes to the same bytes.
+    ///
+    /// # Errors
+    /// [`PayloadError`].
+    pub fn decode(raw: &[u8]) -> Result<Self, PayloadError> {
+        let mut reader = PayloadKind::Retry.reader(raw)?;
+        let transfer = embedded(&mut reader, PayloadKind::Transfer)?;
+        let round = reader.byte("round")?;
+        let hashes = read_list(&mut reader, ("hashes", MAX_EARLIER_HASHES), |reader| {
+            Ok(reader.text("hash", MAX_HASH)?)
+        })?;
+        let mut retry = Self::unverified(transfer, round, hashes);
+        if retry.earlier_hashes.is_empty() && reader.finish().is_err() {
+            let key = reader.text("conflict_key", round_key::MAX_TEXT)?;
+            retry.conflict_key = Some(RoundKey::parse(&key)?);
+            retry.authorization = reader.bytes("authorization", MAX_AUTHORIZATION)?.to_vec();
+        }
+        reader.finish()?;
+        if retry.round.saturating_add(1) >= MAX_ROUNDS {
+            return Err(PayloadError::Invalid("the transfer has used all its rounds"));
+        }
+        let is_hash =
+            |hash: &String| !hash.is_empty() && hash.bytes().all(|c| c.is_ascii_alphanumeric());
+        if !retry.earlier_hashes.iter().all(is_hash) {
+            return Err(PayloadError::Invalid("invalid transaction hash"));
+        }
+        Ok(retry)
+    }
+}

@@ -1,0 +1,39 @@
+//! The deposit addresses that a decoded transaction involves.
+
+use core::fmt;
+use std::collections::BTreeMap;
+
+/// The deposit addresses that a transaction involves.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct DepositUse {
+    /// The child that sends.
+    pub(crate) child: Option<u32>,
+    /// The recipient of each sweep, by index in [`Transaction::transfers`].
+    pub(crate) sweeps: BTreeMap<usize, OwnAddress>,
+    /// Whether sweeps to a deposit address count against limits. They do in a transfer, because a
+    /// relayer initiates top-ups, and what arrives there may be credited to a customer.
+    pub(crate) counts_top_ups: bool,
+}
+
+impl DepositUse {
+    /// Returns whether the transfer with this index is a sweep that limits do not count.
+    pub(crate) fn is_exempt(&self, index: usize) -> bool {
+        self.sweeps.get(&index).is_some_and(|to| *to == OwnAddress::Main || !self.counts_top_ups)
+    }
+}
+
+/// An address of the sending wallet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OwnAddress {
+    Main,
+    Child(u32),
+}
+
+impl fmt::Display for OwnAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Main => f.write_str("the wallet's own address"),
+            Self::Child(index) => write!(f, "deposit address {index}"),
+        }
+    }
+}

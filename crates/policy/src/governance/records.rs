@@ -1,0 +1,167 @@
+//! The replicated set of governance records.
+//!
+//! [`crate::records`] has the overview.
+
+mod acceptance;
+pub(crate) mod addresses;
+mod attestation;
+pub(crate) mod book;
+mod chain;
+mod error;
+mod freezes;
+pub(crate) mod pages;
+mod restrictions;
+
+pub use self::acceptance::Acceptance;
+#[expect(deprecated, reason = "re-exported for compatibility with released programs")]
+pub use self::attestation::moment_of;
+pub use self::attestation::{MAX_ENTRIES, Testimony};
+pub use self::book::{Book, Disagreement, Learnt, Origin, Replication, Role, Suspension};
+pub use self::chain::Version;
+pub use self::error::RecordError;
+pub use self::freezes::Standing;
+pub use self::restrictions::{ROOM, Restricted, RestrictionError, Room};
+use super::install::{MAX_SIGNATURES, SignedDocument};
+use super::key_operation::Matter;
+use crate::base::digest::{self, Tag};
+use crate::base::record_id::RecordId;
+use crate::rules::document::address_book::record::RecordKind;
+use crate::rules::document::restriction::Restriction;
+use crate::rules::statement::{SignedStatement, Statement, StatementKind, signed_hash};
+
+/// A governance record. It is well-formed; a [`Book`] checks its signatures.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Record {
+    /// A policy document, a [restriction](crate::document::restriction) of the policy, or an
+    /// addition to or removal from an address list.
+    Policy(SignedDocument),
+    /// The statements of one governance action; see [`Record::order`].
+    Order(Vec<SignedStatement>),
+}
+
+impl Record {
+    /// Creates a governance action: one freeze, one suspension, or a quorum's statements that all
+    /// unfreeze or all retire the same key. Returns `None` for anything else.
+    #[must_use]
+    pub fn order(statements: Vec<SignedStatement>) -> Option<Self> {
+        let first = statements.first()?.statement().clone();
+        let alone = statements.len() == 1;
+        let same = |one: &SignedStatement| match (&first, one.statement()) {
+            (Statement::Freeze(_), _) | (Statement::Suspend(_), _) => alone,
+            (Statement::Unfreeze(_), Statement::Unfreeze(_)) => true,
+            (Statement::Lift(first), Statement::Lift(one)) => first.freezes == one.freezes,
+            (Statement::Retire(_), other) => Matter::of(&first) == Matter::of(other),
+            _ => false,
+        };
+        let fits = statements.len() <= MAX_SIGNATURES && statements.iter().all(same);
+        fits.then_some(Self::Order(statements))
+    }
+
+    /// Splits a stored row into governance actions. Earlier builds stored several freezes in one
+    /// row, along with statements of other kinds, which had no effect.
+    #[must_use]
+    pub fn stored(mut statements: Vec<SignedStatement>) -> Vec<Self> {
+        let kind = statements.first().map(|first| first.statement().kind());
+        statements.retain(|one| Some(one.statement().kind()) == kind);
+        match Self::order(statements.clone()) {
+            Some(order) => vec![order],
+            None => statements.into_iter().filter_map(|one| Self::order(vec![one])).collect(),
+        }
+    }
+
+    /// The record's id.
+    #[must_use]
+    pub fn id(&self) -> RecordId {
+        match self {
+            Self::Policy(signed) => RecordId::of_text(&signed.document),
+            Self::Order(statements) => {
+                let bodies = statements.iter().map(|one| signed_hash(one.body()));
+                let mut bodies: Vec<[u8; 32]> = bodies.collect();
+                bodies.sort_unstable();
+                RecordId::from_bytes(digest::hash_list(Tag::RECORD, &bodies))
+            }
+        }
+    }
+
+    /// The kind of its statements.
+    #[must_use]
+    pub fn kind(&self) -> StatementKind {
+        match self {
+            Self::Policy(_) => StatementKind::Policy,
+            Self::Order(statements) => {
+                statements.first().map_or(StatementKind::Unfreeze, |first| first.statement().kind())
+            }
+        }
+    }
+
+    /// The text and its consents, if it is a restriction.
+    #[must_use]
+    pub fn restriction(&self) -> Option<&SignedDocument> {
+        match self {
+            Self::Policy(signed) if Restriction::is_one(&signed.document) => Some(signed),
+            Self::Policy(_) | Self::Order(_) => None,
+        }
+    }
+
+    /// The kind of address book record, if it is one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn address_kind(&self) -> Option<RecordKind> {
+        match self {
+            Self::Policy(signed) => RecordKind::of(&signed.document),
+            Self::Order(_) => None,
+        }
+    }
+
+    /// The document and its consents, if it is a policy version.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn version(&self) -> Option<&SignedDocument> {
+        match self {
+            Self::Policy(signed)
+                if self.restriction().is_none() && self.address_kind().is_none() =>
+            {
+                Some(signed)
+            }
+            Self::Policy(_) | Self::Order(_) => None,
+        }
+    }
+
+    /// Its signed statements.
+    #[must_use]
+    pub fn statements(&self) -> &[SignedStatement] {
+        let (Self::Policy(SignedDocument { signatures, .. }) | Self::Order(signatures)) = self;
+        signatures
+    }
+
+    /// The time of the latest signature, in Unix milliseconds.
+    #[must_use]
+    pub fn signed_ms(&self) -> u64 {
+        let issued = self.statements().iter();
+        let issued = issued.map(|one| one.statement().common().issued_ms);
+        issued.max().unwrap_or_default()
+    }
+
+    /// The last time at which all its signatures are valid, in Unix milliseconds.
+    fn last_ms(&self) -> u64 {
+        let expires = self.statements().iter();
+        let expires = expires.map(|one| one.statement().common().expires_ms);
+        expires.min().unwrap_or_default().saturating_sub(1)
+    }
+
+    /// Returns whether the record is a stop: a freeze, a suspension, a restriction, a removal from an
+    /// address list or a key retirement.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_stop(&self) -> bool {
+        self.only_stops() || self.restriction().is_some() || self.kind() == StatementKind::Retire
+    }
+
+    /// Returns whether the record is a freeze, a suspension or a removal from an address list.
+    /// These can only block, so one node's attestation suffices.
+    #[must_use]
+    pub fn only_stops(&self) -> bool {
+        matches!(self.kind(), StatementKind::Freeze | StatementKind::Suspend)
+            || self.address_kind() == Some(RecordKind::Removal)
+    }
+}

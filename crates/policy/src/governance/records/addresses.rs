@@ -1,0 +1,24 @@
+//! The address book: the entries of a policy's address lists.
+//!
+//! An [`Addition`] and a [`Removal`] are governance records. Like restrictions, they are signed,
+//! stored and replicated under the hash of their bytes, and are not policy versions. The state of
+//! an entry depends only on the set of accepted records, never on their order.
+
+mod error;
+mod listing;
+mod past;
+mod record;
+mod signatures;
+mod text;
+mod warnings;
+
+pub use self::error::AddressBookError;
+pub use self::listing::{EntryId, EntryPage, EntryQuery, EntryState, ListedEntry};
+pub use self::past::{MAX_SEARCHED_DESTINATIONS, count_past_signatures, set_entries_in_force};
+pub use self::record::AddressRecord;
+pub(super) use self::signatures::count as count_under;
+pub use self::signatures::{SignatureCount, count_signatures};
+pub use self::warnings::{EntryWarning, WarningKind, warnings};
+
+/// The maximum number of entries that are in force or waiting, in all lists together.
+pub const MAX_BOOK_ENTRIES: usize = 100_000;

@@ -1,0 +1,158 @@
+//! An addition or a removal as a governance record, and its checks against a policy.
+
+use super::{AddressBookError, text};
+use crate::base::record_id::{PolicyHash, RecordId};
+use crate::governance::records::RecordError;
+use crate::governance::records::restrictions::check_chain;
+use crate::rules::document::address_book::entry::{Entry, Recipient};
+use crate::rules::document::address_book::record::{Addition, Header, RecordKind, Removal};
+use crate::rules::document::address_list::AddressList;
+use crate::rules::document::{Document, restriction};
+use crate::rules::statement::{Common, PolicyConsent};
+
+/// A parsed addition or removal. A [`Book`](crate::records::Book) checks its signatures.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AddressRecord {
+    /// An addition.
+    Addition(Addition),
+    /// A removal.
+    Removal(Removal),
+}
+
+impl AddressRecord {
+    /// Parses the canonical text. Never panics.
+    ///
+    /// # Errors
+    /// [`AddressBookError::Format`] with the first problem.
+    pub fn parse(bytes: &[u8]) -> Result<Self, AddressBookError> {
+        text::parse(bytes)
+    }
+
+    /// Renders the canonical text.
+    #[must_use]
+    pub fn render(&self) -> Vec<u8> {
+        match self {
+            Self::Addition(addition) => addition.render(),
+            Self::Removal(removal) => removal.render(),
+        }
+    }
+
+    /// The hash of its text.
+    #[must_use]
+    pub fn id(&self) -> RecordId {
+        RecordId::of_text(&self.render())
+    }
+
+    /// The cluster, policy and list.
+    #[must_use]
+    pub const fn header(&self) -> &Header {
+        let (Self::Addition(Addition { header, .. }) | Self::Removal(Removal { header, .. })) =
+            self;
+        header
+    }
+
+    /// The kind.
+    #[must_use]
+    pub const fn kind(&self) -> RecordKind {
+        match self {
+            Self::Addition(_) => RecordKind::Addition,
+            Self::Removal(_) => RecordKind::Removal,
+        }
+    }
+
+    /// Builds the consent statement for this record.
+    #[must_use]
+    pub fn consent(&self, common: Common) -> PolicyConsent {
+        PolicyConsent {
+            common,
+            policy_id: self.header().policy_id.to_string(),
+            version: restriction::VERSION,
+            policy: *self.id().as_bytes(),
+        }
+    }
+
+    /// Checks everything except signatures and quotas against the policy in force.
+    ///
+    /// # Errors
+    /// [`AddressBookError`].
+    pub fn check(&self, document: &Document, policy: &PolicyHash) -> Result<(), AddressBookError> {
+        let list = self.header().list_in(document)?;
+        let Self::Addition(addition) = self else {
+            return Ok(());
+        };
+        addition.check_policy(policy)?;
+        addition.check_entries(list)
+    }
+
+    /// Describes the record in one line.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        let counted = |count: usize, noun: &str| match count {
+            0 => None,
+            1 => Some(format!("1 {noun}")),
+            _ => Some(format!("{count} {noun}s")),
+        };
+        let (verb, recipients, additions, preposition) = match self {
+            Self::Addition(it) => ("add", it.entries.len(), 0, "to"),
+            Self::Removal(it) => {
+                ("remove", it.recipients.len(), it.named_additions().count(), "from")
+            }
+        };
+        let parts = [counted(recipients, "recipient"), counted(additions, "whole addition")];
+        let what = Vec::from_iter(parts.into_iter().flatten()).join(" and ");
+        let what = if what.is_empty() { "nothing" } else { &what };
+        format!("{verb} {what} {preposition} address list {}", self.header().list)
+    }
+
+    /// Describes everything that a signer consents to: the summary, then one line for each item.
+    #[must_use]
+    pub fn describe(&self) -> Vec<String> {
+        let mut lines = vec![self.summary()];
+        match self {
+            Self::Addition(Addition { restores, entries, .. }) => {
+                let restored = |id| format!("override removal {id} for these recipients");
+                lines.extend(restores.iter().map(restored));
+                lines.extend(entries.iter().map(Entry::to_string));
+            }
+            Self::Removal(removal) => {
+                let additions = removal.named_additions();
+                lines.extend(additions.map(|id| format!("every entry of addition {id}")));
+                lines.extend(removal.recipients.iter().map(Recipient::to_string));
+            }
+        }
+        lines
+    }
+}
+
+impl Header {
+    /// Returns the list that the header names in a policy.
+    pub(in crate::governance::records) fn list_in<'d>(
+        &self,
+        document: &'d Document,
+    ) -> Result<&'d AddressList, AddressBookError> {
+        check_chain(document, &self.cluster_id, &self.policy_id).map_err(RecordError::from)?;
+        let list = document.address_lists().get(&self.list);
+        list.ok_or_else(|| AddressBookError::UnknownList(self.list.clone()))
+    }
+}
+
+impl Addition {
+    pub(in crate::governance::records) fn check_entries(
+        &self,
+        list: &AddressList,
+    ) -> Result<(), AddressBookError> {
+        (1..).zip(&self.entries).try_for_each(|(number, entry)| {
+            entry.check_list(list).map_err(|error| AddressBookError::Entry { number, error })
+        })
+    }
+
+    pub(in crate::governance::records) fn check_policy(
+        &self,
+        active: &PolicyHash,
+    ) -> Result<(), AddressBookError> {
+        if self.policy == *active {
+            return Ok(());
+        }
+        Err(AddressBookError::StalePolicy { named: self.policy, active: *active })
+    }
+}

@@ -1,0 +1,108 @@
+//! Counts the signatures on an addition or a removal.
+//!
+//! Unlike in a governance quorum, a suspended key never counts: if a list has too few other
+//! maintainers, a policy version can name new ones.
+
+use std::collections::BTreeSet;
+
+use super::{AddressBookError, AddressRecord};
+use crate::base::id::PersonId;
+use crate::base::record_id::RecordId;
+use crate::governance::quorum::{SignatureCheck, check as check_statement};
+use crate::rules::document::address_book::record::RecordKind;
+use crate::rules::document::{Document, Voter, restriction};
+use crate::rules::statement::{SignedStatement, Statement};
+
+/// The signatures that count for a record, and those that are missing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SignatureCount {
+    /// The people whose signature counts.
+    pub signers: BTreeSet<PersonId>,
+    /// The number of further signatures needed.
+    pub missing: u32,
+    /// The people who could still sign.
+    pub candidates: BTreeSet<PersonId>,
+    /// The submitted signatures that do not count, each with the reason.
+    pub ignored: Vec<String>,
+}
+
+/// Counts the signatures that are valid now under a policy.
+///
+/// # Errors
+/// [`AddressBookError`] if the policy does not have the record's list.
+pub fn count_signatures(
+    document: &Document,
+    record: &AddressRecord,
+    signatures: &[SignedStatement],
+    now_ms: u64,
+) -> Result<SignatureCount, AddressBookError> {
+    count(document, (record.id(), record), signatures, SignatureCheck::Fresh(now_ms))
+}
+
+pub(in crate::governance::records) fn count(
+    document: &Document,
+    (id, record): (RecordId, &AddressRecord),
+    signatures: &[SignedStatement],
+    when: SignatureCheck,
+) -> Result<SignatureCount, AddressBookError> {
+    let list = record.header().list_in(document)?;
+    let (mut candidates, min, group) = match record.kind() {
+        RecordKind::Addition => (document.adders(list).people, list.add.min, Some(&list.add.group)),
+        // As for a freeze, any credential suffices.
+        RecordKind::Removal => (document.removers(list), 1, None),
+    };
+    let about = |statement: &Statement| match statement {
+        Statement::Policy(consent)
+            if consent.policy == *id.as_bytes()
+                && consent.version == restriction::VERSION
+                && consent.policy_id == document.policy_id().as_str() =>
+        {
+            Ok(())
+        }
+        _ => Err(format!("it is not a consent to this {}", record.kind())),
+    };
+    let signer = |signed: &SignedStatement| {
+        check_statement(signed, document.cluster_id().as_str(), when, about)?;
+        let credential = signed.credential();
+        let Some((Voter::Person(person), key)) = document.enrolled(signed.person(), credential)
+        else {
+            return Err(format!("the policy has no such person with credential {credential}"));
+        };
+        let assurance = signed.authenticate(&key).map_err(|error| error.to_string())?;
+        if document.is_suspended(&key) {
+            return Err(format!("the credential {credential} is suspended"));
+        }
+        if !candidates.contains(&person.id) {
+            return Err(format!("not in a group that may sign this {}", record.kind()));
+        }
+        match group.and_then(|group| document.objection(group, assurance)) {
+            Some(objection) => Err(objection),
+            None => Ok(person.id.clone()),
+        }
+    };
+    let (mut signers, mut ignored) = (BTreeSet::new(), Vec::new());
+    for signed in signatures {
+        match signer(signed) {
+            Ok(person) => signers.extend([person]),
+            Err(why) => ignored.push(format!("{} ({why})", signed.person())),
+        }
+    }
+    candidates.retain(|person| !signers.contains(person));
+    let missing = min.saturating_sub(u32::try_from(signers.len()).unwrap_or(u32::MAX));
+    Ok(SignatureCount { signers, missing, candidates, ignored })
+}
+
+impl SignatureCount {
+    /// Returns the signers if no signature is missing.
+    pub(in crate::governance::records) fn complete(
+        self,
+    ) -> Result<BTreeSet<PersonId>, AddressBookError> {
+        if self.missing == 0 {
+            return Ok(self.signers);
+        }
+        let people: Vec<&str> = self.candidates.iter().map(PersonId::as_str).collect();
+        let needed = format!("{} more of {}", self.missing, people.join(", "));
+        Err(AddressBookError::Signatures { needed, ignored: self.ignored })
+    }
+}

@@ -1,0 +1,448 @@
+//! The accepted governance records of one party and the state that follows from them: the policy in
+//! force, freezes, suspensions, restrictions and the address book.
+//!
+//! `evaluate` decides whether a record is accepted. This file applies the decision and never
+//! revisits it.
+
+pub(crate) mod catch_up;
+pub(crate) mod closing_terms;
+mod deprecated;
+mod evaluate;
+mod legacy;
+mod replicate;
+mod restricting;
+pub(crate) mod stops;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+
+pub use self::deprecated::Learnt;
+pub use self::evaluate::Origin;
+use self::evaluate::basis::Basis;
+pub use self::replicate::{Disagreement, Replication, Role};
+use super::acceptance::Effect;
+use super::addresses::AddressRecord;
+use super::chain::{Chain, VersionLink, id_of};
+use super::freezes::{Freeze, Freezes, Lift, Lifted};
+use super::{Acceptance, Record, RecordError, Restricted, Standing, Version, attestation};
+use crate::base::cluster::ClusterFile;
+use crate::base::digest::{self, Tag};
+use crate::base::moment::Moment;
+use crate::base::record_id::RecordId;
+use crate::governance::freeze::Phase;
+use crate::governance::key_operation::OrderError;
+use crate::rules::document::address_book::index::{
+    AcceptedAddition, AcceptedRemoval, AddressIndex, RemovalUsage,
+};
+use crate::rules::document::restriction::InForce;
+use crate::rules::installed::Installed;
+use crate::rules::statement::{SignedStatement, Statement, StatementKind};
+
+/// A suspended credential.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Suspension {
+    /// The record's id, which a policy lists to reinstate the credential.
+    pub record: RecordId,
+    /// The credential's holder.
+    pub holder: String,
+    /// The credential's name at the time of suspension.
+    pub credential: String,
+    /// The signer of the suspension.
+    pub by: String,
+    /// The time from which it applies at this party, in Unix milliseconds.
+    pub since_ms: u64,
+    /// [`CredentialKey::material`](crate::credential::CredentialKey::material) of the key: it stays
+    /// suspended under any name.
+    key: String,
+    /// The time at which this party applied it, in Unix milliseconds.
+    applied_ms: u64,
+}
+
+#[derive(Clone, Debug)]
+struct Entry {
+    /// Shared, because a book is copied for every change and a block list is large.
+    record: Arc<Record>,
+    at: Moment,
+    /// An error only for a stored record that the storing release did not apply either, or that
+    /// this build cannot parse.
+    outcome: Result<Acceptance, RecordError>,
+}
+
+/// A [digest](Book::digest), and the records that were waiting when it was computed.
+type CachedDigest = (BTreeSet<RecordId>, [u8; 32]);
+
+/// The governance records of one party. Copies share the large parts until one of them changes.
+#[derive(Clone, Debug)]
+pub struct Book {
+    cluster: ClusterFile,
+    entries: Arc<BTreeMap<RecordId, Entry>>,
+    /// Every status needs the digest, and there may be very many records.
+    digest: Arc<Mutex<Option<CachedDigest>>>,
+    addresses: Arc<AddressIndex>,
+    chain: Chain,
+    freezes: Freezes,
+    /// All suspensions, including reinstated ones.
+    suspended: Vec<Suspension>,
+    /// All restrictions, including lifted ones.
+    restricted: BTreeMap<RecordId, Restricted>,
+    /// Cached restriction indexes of the active and the pending version, which are slow to build.
+    indexed: Vec<Arc<InForce>>,
+}
+
+impl Book {
+    /// Creates an empty book.
+    #[must_use]
+    pub fn new(cluster: ClusterFile) -> Self {
+        Self {
+            cluster,
+            entries: Arc::default(),
+            digest: Arc::default(),
+            addresses: Arc::default(),
+            chain: Chain::default(),
+            freezes: Freezes::default(),
+            suspended: Vec::new(),
+            restricted: BTreeMap::new(),
+            indexed: Vec::new(),
+        }
+    }
+
+    /// Restores a book from stored records. Policies and restrictions must come in the order in
+    /// which they were stored, and so must the other records.
+    ///
+    /// A record with an [`Acceptance`] is applied as it was decided. Records of earlier releases
+    /// have none and give the state that those releases had.
+    #[must_use]
+    pub fn restore(
+        cluster: ClusterFile,
+        rows: impl IntoIterator<Item = (Record, Moment, Option<Acceptance>)>,
+    ) -> Self {
+        let (mut legacy, mut later) = (Vec::new(), Vec::new());
+        let (mut has_new_policy, mut has_new_order) = (false, false);
+        for (record, at, acceptance) in rows {
+            let has_new = match record {
+                Record::Policy(_) => &mut has_new_policy,
+                Record::Order(_) => &mut has_new_order,
+            };
+            *has_new |= acceptance.is_some();
+            if *has_new || record.kind() == StatementKind::Retire {
+                later.push((Arc::new(record), at, acceptance));
+            } else {
+                legacy.push((record, at));
+            }
+        }
+        let mut book = Self::new(cluster);
+        book.replay_legacy(legacy);
+        for (record, at, acceptance) in later {
+            let id = record.id();
+            let outcome = match acceptance {
+                Some(acceptance) => book.apply(id, &record, acceptance),
+                None if book.follows(&id) => Ok(()),
+                // A node keeps a retirement with its key, and only after it has authorised it.
+                None if record.kind() == StatementKind::Retire => {
+                    book.note_retirement(Record::clone(&record), at);
+                    Ok(())
+                }
+                // A coordinator of an earlier release shares the database during an upgrade.
+                None => book.accept(id, &record, Basis::Attested(at), at),
+            };
+            if let Err(error) = outcome {
+                book.record_refusal(id, record, at, error);
+            }
+        }
+        book.index();
+        book
+    }
+
+    /// Adds a key retirement that the caller has [authorised](crate::governance::authorise) and
+    /// stored itself. Any other record is ignored.
+    pub fn note_retirement(&mut self, record: Record, at: Moment) {
+        let id = record.id();
+        if record.kind() == StatementKind::Retire && !self.follows(&id) {
+            let (decided, effect) = (at, Effect::Retirement);
+            let (record, outcome) = (Arc::new(record), Ok(Acceptance { at, decided, effect }));
+            self.insert(id, Entry { record, at, outcome });
+        }
+    }
+
+    fn insert(&mut self, id: RecordId, entry: Entry) {
+        Arc::make_mut(&mut self.entries).insert(id, entry);
+        self.digest = Arc::default();
+    }
+
+    /// The cluster file.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn cluster(&self) -> &ClusterFile {
+        &self.cluster
+    }
+
+    pub(super) fn address_index(&self) -> &AddressIndex {
+        &self.addresses
+    }
+
+    /// Applies a decision. If it fails, nothing has changed. Restrictions and address book records
+    /// take effect at the next [`Self::index`].
+    fn apply(
+        &mut self,
+        id: RecordId,
+        record: &Arc<Record>,
+        acceptance: Acceptance,
+    ) -> Result<(), RecordError> {
+        let Acceptance { at, decided, .. } = acceptance;
+        let first = record.statements().first();
+        let by = || first.map(SignedStatement::person).unwrap_or_default().to_owned();
+        match (acceptance.effect.clone(), first.map(SignedStatement::statement)) {
+            (Effect::Version { base, change, effective_ms, vetoes }, _) => {
+                self.chain.push((id, record), base, change, effective_ms, decided)?;
+                self.mark_suspended();
+                if !vetoes.is_empty() {
+                    Arc::make_mut(&mut self.addresses).veto(&vetoes);
+                }
+            }
+            (Effect::Addition { effective_ms, signers, accounts }, _) => {
+                let AddressRecord::Addition(addition) = parse_address_record(record)? else {
+                    return Err(OrderError::Empty.into());
+                };
+                let new = AcceptedAddition { record: id, addition, signers, effective_ms, decided };
+                Arc::make_mut(&mut self.addresses).add(new, &accounts);
+            }
+            (Effect::Removal { unmatched }, _) => {
+                let AddressRecord::Removal(removal) = parse_address_record(record)? else {
+                    return Err(OrderError::Empty.into());
+                };
+                let (signer, since_ms) = (by(), at.wall_ms);
+                let usage = RemovalUsage::of(&removal, unmatched);
+                let new = AcceptedRemoval { record: id, signer, since_ms, usage };
+                Arc::make_mut(&mut self.addresses).remove(new, removal);
+            }
+            (Effect::Restriction { guardian }, _) => self.restrict(record, guardian, at)?,
+            (Effect::Freeze { dated_ms }, _) => {
+                self.freezes.freeze(Freeze { record: id, by: by(), dated_ms, at });
+            }
+            (Effect::Suspension { key }, Some(Statement::Suspend(suspend))) => {
+                self.suspended.push(Suspension {
+                    record: id,
+                    holder: suspend.holder.clone(),
+                    credential: suspend.suspended.clone(),
+                    by: by(),
+                    since_ms: at.wall_ms,
+                    key,
+                    applied_ms: decided.wall_ms,
+                });
+                self.mark_suspended();
+            }
+            (Effect::Suspension { .. }, _) => return Err(OrderError::Empty.into()),
+            (Effect::Unfreeze { before_ms, resumes_ms }, statement) => self.freezes.lift(Lift {
+                record: id,
+                lifted: match statement {
+                    Some(Statement::Lift(lift)) => Lifted::Named(lift.freezes.clone()),
+                    _ => Lifted::Before(before_ms),
+                },
+                at,
+                resumes_ms,
+            }),
+            (Effect::Retirement, _) => {}
+        }
+        let (record, outcome) = (Arc::clone(record), Ok(acceptance));
+        self.insert(id, Entry { record, at, outcome });
+        Ok(())
+    }
+
+    fn record_refusal(
+        &mut self,
+        id: RecordId,
+        record: Arc<Record>,
+        at: Moment,
+        error: RecordError,
+    ) {
+        let outcome = Err(error);
+        self.insert(id, Entry { record, at, outcome });
+    }
+
+    /// Updates the suspended keys of the active and the pending version.
+    fn mark_suspended(&mut self) {
+        for installed in self.chain.parsed_mut() {
+            let keys = suspended_keys(&self.suspended, installed, u64::MAX);
+            installed.document.suspend(keys);
+        }
+    }
+
+    /// Returns whether a record is known, accepted or not.
+    #[must_use]
+    pub fn contains(&self, id: &RecordId) -> bool {
+        self.entries.contains_key(id)
+    }
+
+    /// Returns whether a record was accepted. It may still be pending, or have been vetoed since.
+    #[must_use]
+    pub fn follows(&self, id: &RecordId) -> bool {
+        self.accepted(id).is_some()
+    }
+
+    /// An accepted record and the decision to store with it.
+    #[must_use]
+    pub fn accepted(&self, id: &RecordId) -> Option<(&Record, &Acceptance)> {
+        let entry = self.entries.get(id)?;
+        Some((&entry.record, entry.outcome.as_ref().ok()?))
+    }
+
+    /// All records, each with the time from which it applies at this party.
+    pub fn records(&self) -> impl Iterator<Item = (&RecordId, &Record, &Moment)> {
+        let entries = self.entries.iter();
+        entries.map(|(id, entry)| (id, &*entry.record, &entry.at))
+    }
+
+    /// The policy versions that were accepted and then replaced while pending, and the additions to
+    /// address lists that a version vetoed while they waited.
+    #[must_use]
+    pub fn vetoed(&self) -> BTreeSet<RecordId> {
+        let kept: BTreeSet<RecordId> = self.chain.ids().collect();
+        let all = self.versions().iter().map(|version| id_of(&version.hash));
+        all.filter(|id| !kept.contains(id)).chain(self.addresses.vetoed().iter().copied()).collect()
+    }
+
+    /// The policy version, the unfreezes and the additions that are accepted and not applied yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn waiting(&self, now: &Moment) -> BTreeSet<RecordId> {
+        let pending = self.pending(now).map(|pending| id_of(pending.hash()));
+        let additions = self.addresses.waiting(*now).map(|it| it.record);
+        self.freezes.waiting(now).chain(pending).chain(additions).collect()
+    }
+
+    /// The freezes that no unfreeze covers, not even a pending one.
+    #[doc(hidden)]
+    pub fn unlifted_freezes(&self) -> impl Iterator<Item = RecordId> {
+        self.freezes.unlifted().map(|freeze| freeze.record)
+    }
+
+    /// The versions that were not vetoed, oldest first.
+    pub(super) fn version_links(&self) -> impl Iterator<Item = VersionLink> {
+        self.chain.version_links()
+    }
+
+    pub(super) fn reported(
+        &self,
+        now: &Moment,
+        include: fn(&Record) -> bool,
+    ) -> BTreeMap<RecordId, u64> {
+        let (waiting, vetoed) = (self.waiting(now), self.vetoed());
+        let entries = self.entries.iter().filter(|(_, entry)| include(&entry.record));
+        let entries = entries.filter(|(id, entry)| entry.outcome.is_ok() && !vetoed.contains(id));
+        let name = |id: &RecordId| match waiting.contains(id) {
+            true => attestation::waiting(id),
+            false => *id,
+        };
+        entries.map(|(id, entry)| (name(id), entry.at.wall_ms)).collect()
+    }
+
+    /// A hash over the applied and pending records. Parties with the same hash have nothing to
+    /// replicate.
+    #[must_use]
+    pub fn digest(&self, now: &Moment) -> [u8; 32] {
+        let waiting = self.waiting(now);
+        let mut cached = self.digest.lock().unwrap_or_else(PoisonError::into_inner);
+        cached.take_if(|(then, _)| *then != waiting);
+        cached.get_or_insert_with(|| (waiting, hash_ids(self.reported(now, |_| true).keys()))).1
+    }
+
+    /// A hash over the ids of all records, including vetoed ones.
+    #[must_use]
+    pub fn summary(&self) -> [u8; 32] {
+        hash_ids(self.entries.keys())
+    }
+
+    /// The active policy, if any.
+    #[must_use]
+    pub fn in_force(&self, now: &Moment) -> Option<&Installed> {
+        self.chain.in_force(self.reached(now)).map(Arc::as_ref)
+    }
+
+    /// The time that has certainly been reached since the newest document was accepted, in Unix
+    /// milliseconds; see [`Moment::reached`].
+    #[must_use]
+    pub fn reached(&self, now: &Moment) -> u64 {
+        self.chain.reached(now)
+    }
+
+    /// The nodes that the active policy has retired.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn retired_nodes(&self, now: &Moment) -> BTreeSet<u16> {
+        let policy = self.in_force(now);
+        policy.map(|policy| policy.document().retired_nodes().clone()).unwrap_or_default()
+    }
+
+    /// The pending policy version.
+    #[must_use]
+    pub fn pending(&self, now: &Moment) -> Option<&Installed> {
+        self.chain.pending(self.reached(now)).map(Arc::as_ref)
+    }
+
+    /// The newest version, active or pending.
+    #[must_use]
+    pub fn newest(&self) -> Option<&Installed> {
+        self.chain.newest().map(Arc::as_ref)
+    }
+
+    /// All accepted versions, in acceptance order.
+    #[must_use]
+    pub fn versions(&self) -> &[Version] {
+        self.chain.versions()
+    }
+
+    /// The freeze status.
+    #[must_use]
+    pub fn phase(&self, now: &Moment) -> Phase {
+        self.freezes.phase(now)
+    }
+
+    /// The active freezes, oldest first.
+    #[must_use]
+    pub fn standing(&self, now: &Moment) -> Vec<Standing> {
+        let standing = self.freezes.standing(now);
+        let mut standing: Vec<Standing> = standing
+            .map(|freeze| Standing {
+                record: freeze.record,
+                by: freeze.by.clone(),
+                since_ms: freeze.at.wall_ms,
+            })
+            .collect();
+        standing.sort_by_key(|one| one.since_ms);
+        standing
+    }
+
+    /// The credentials that are suspended under the policy in force.
+    pub fn suspended(&self, now: &Moment) -> impl Iterator<Item = &Suspension> {
+        let installed = self.in_force(now);
+        let all = self.suspended.iter();
+        all.filter(move |one| {
+            installed.is_none_or(|installed| !installed.has_reinstated(&one.record))
+        })
+    }
+
+    /// The stored records that were not accepted, each with the reason.
+    pub fn left_out(&self) -> impl Iterator<Item = (&RecordId, &RecordError)> {
+        let entries = self.entries.iter();
+        entries.filter_map(|(id, entry)| Some((id, entry.outcome.as_ref().err()?)))
+    }
+}
+
+fn parse_address_record(record: &Record) -> Result<AddressRecord, RecordError> {
+    match record {
+        Record::Policy(signed) => Ok(AddressRecord::parse(&signed.document)?),
+        Record::Order(_) => Err(OrderError::Empty.into()),
+    }
+}
+
+fn hash_ids<'a>(names: impl Iterator<Item = &'a RecordId>) -> [u8; 32] {
+    let names: Vec<&[u8; 32]> = names.map(RecordId::as_bytes).collect();
+    digest::hash_list(Tag::RECORDS, &names)
+}
+
+/// Returns the keys that are suspended under a version, counting suspensions applied up to `by_ms`.
+fn suspended_keys(all: &[Suspension], under: &Installed, by_ms: u64) -> BTreeSet<String> {
+    let all = all.iter();
+    let all = all.filter(|one| one.applied_ms <= by_ms && !under.has_reinstated(&one.record));
+    all.map(|one| one.key.clone()).collect()
+}

@@ -1,0 +1,208 @@
+//! The first stage of a restored or joining node: catching up with the cluster's governance.
+//!
+//! Invariant: such a node acts only on a history that a threshold of current peers, or its own
+//! operator, have vouched for. Until then it has two books. The *base* holds what the node itself
+//! had applied: the records file of its backup, or its store before an upgrade. The *provisional*
+//! book adds whatever has reached it since, and decides nothing. The stage ends with a history that
+//! is rebuilt from the base, so that nothing survives only because it arrived under an old policy.
+
+mod obstacle;
+mod rebuild;
+mod report;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+pub use self::obstacle::Obstacle;
+use self::rebuild::{Authority, Rebuild};
+pub use self::report::{
+    HistoryReport, ListedRecord, PolicyReport, RecordClass, is_reversible_stop,
+};
+use super::Book;
+use crate::base::moment::Moment;
+use crate::base::record_id::RecordId;
+use crate::governance::records::{Record, RecordError, Testimony};
+
+/// Everything that a node knows while it catches up. The caller has verified the signatures of the
+/// attestations, and has received each report in its own session with that peer since it started.
+#[derive(Clone, Copy, Debug)]
+pub struct CatchUp<'a> {
+    /// This node's number.
+    pub node: u16,
+    /// The records that this node had applied before it began to catch up.
+    pub base: &'a Book,
+    /// The base, and the records accepted since.
+    pub provisional: &'a Book,
+    /// The complete reports of peers.
+    pub reports: &'a BTreeMap<u16, Arc<HistoryReport>>,
+    /// The attestations that replication has brought.
+    pub attestations: &'a [Arc<Testimony>],
+    /// The attestations in the files that the operator has supplied.
+    pub files: &'a [Arc<Testimony>],
+    /// The records from those files and from peers. They may repeat, with different signatures.
+    pub records: &'a [Arc<Record>],
+    /// The nodes that the operator has declared lost or untrusted.
+    pub lost: &'a BTreeSet<u16>,
+    /// The present time.
+    pub now: Moment,
+}
+
+/// The conditions under which peers can vouch for a node.
+#[derive(Clone, Debug, Default)]
+pub struct PeerTerms {
+    /// The members of each key of a restored node; `None` for any other node.
+    pub committees: Option<Vec<BTreeSet<u16>>>,
+    /// A policy version that the history must contain.
+    pub anchor: Option<RecordId>,
+}
+
+/// The history with which a node stops catching up.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct CaughtUp {
+    /// The governance records.
+    pub book: Book,
+    /// The records to store, in this order.
+    pub accepted: Vec<RecordId>,
+    /// Set if the base was on another branch. `accepted` then replaces it instead of extending it.
+    pub replaces_base: bool,
+    /// The peers whose reports agree with this history.
+    pub peers: BTreeSet<u16>,
+    /// The records that were offered and refused.
+    pub refused: Vec<(RecordId, RecordError)>,
+}
+
+impl CatchUp<'_> {
+    /// Returns the history that this node's own attestations in the files describe, for the base of
+    /// a restored store; `None` if they list no policy version.
+    ///
+    /// # Errors
+    /// The versions do not form a valid history under the cluster file.
+    pub fn from_backup(&self) -> Result<Option<CaughtUp>, Obstacle> {
+        let rebuild = Rebuild::new(*self, Authority::Backup);
+        let newest = rebuild.applied_version_below(u64::MAX);
+        newest.map(|policy| rebuild.run(policy)).transpose()
+    }
+
+    /// Ends the stage if a threshold of current peers have the same policy in force, and no stop
+    /// that this node cannot accept.
+    ///
+    /// # Errors
+    /// The reasons for waiting.
+    pub fn by_peers(&self, terms: &PeerTerms) -> Result<CaughtUp, Vec<Obstacle>> {
+        let mut others = self.others(self.provisional);
+        others.retain(|node| !self.base.retired_nodes(&self.now).contains(node));
+        let report = |node: &u16| self.reports.get(node);
+        let has_no_policy = terms.anchor.is_none() && self.provisional.newest().is_none();
+        // The nodes of a cluster that has never had a policy may all be new.
+        let is_unfounded = |node| {
+            report(node).is_some_and(|it| it.policy.in_force.is_none() && !it.policy.is_restored)
+        };
+        if has_no_policy && terms.committees.is_none() && others.iter().all(is_unfounded) {
+            return Ok(self.unchanged(others));
+        }
+        let mut groups: BTreeMap<_, BTreeSet<u16>> = BTreeMap::new();
+        for node in &others {
+            if let Some(report) = report(node).filter(|it| it.policy.is_current) {
+                groups.entry(report.policy.in_force).or_default().insert(*node);
+            }
+        }
+        let agreed = groups.into_iter().rfind(|(_, peers)| self.is_quorum(terms, peers));
+        match agreed {
+            Some((Some((_, policy)), peers)) => self.vouched(terms, policy, &peers),
+            Some((None, peers)) if has_no_policy => Ok(self.unchanged(peers)),
+            _ => Err(self.without_quorum(&others)),
+        }
+    }
+
+    fn vouched(
+        &self,
+        terms: &PeerTerms,
+        policy: RecordId,
+        peers: &BTreeSet<u16>,
+    ) -> Result<CaughtUp, Vec<Obstacle>> {
+        let mut reports = self.reports.clone();
+        reports.retain(|node, _| peers.contains(node));
+        let known = CatchUp { reports: &reports, files: &[], ..*self };
+        let mut result =
+            Rebuild::new(known, Authority::Peers).run(policy).map_err(|it| vec![it])?;
+        if result.replaces_base {
+            return Err(vec![Obstacle::OtherBranch]);
+        }
+        if let Some(anchor) = terms.anchor.filter(|it| result.book.chain.ids().all(|id| id != *it))
+        {
+            return Err(vec![Obstacle::MissingAnchor(anchor)]);
+        }
+        let others = self.others(&result.book);
+        let mut obstacles = Vec::new();
+        for (node, report) in reports.iter().filter(|(node, _)| others.contains(node)) {
+            match report.lacking_stops(*node, &result.book, &self.now) {
+                Some(obstacle) => obstacles.push(obstacle),
+                None => drop(result.peers.insert(*node)),
+            }
+        }
+        if self.is_quorum(terms, &result.peers) {
+            return Ok(result);
+        }
+        Err(if obstacles.is_empty() { vec![self.too_few_peers()] } else { obstacles })
+    }
+
+    /// Ends the stage with the policy that the operator names, unless another node is silent, is
+    /// ahead of it, or has a stop that this node cannot accept.
+    ///
+    /// # Errors
+    /// The reasons for refusing.
+    pub fn by_operator(&self, policy: RecordId) -> Result<CaughtUp, Vec<Obstacle>> {
+        let rebuilt = Rebuild::new(*self, Authority::Operator).run(policy);
+        let others = self.others(rebuilt.as_ref().map_or(self.base, |it| &it.book));
+        let silent = others.iter().filter(|node| !self.reports.contains_key(node));
+        let mut obstacles: Vec<Obstacle> = silent.map(|node| Obstacle::Silent(*node)).collect();
+        let mut result = match rebuilt {
+            Ok(result) => result,
+            Err(obstacle) => return Err([vec![obstacle], obstacles].concat()),
+        };
+        let version = result.book.in_force(&self.now).map_or(0, |it| it.document().version());
+        for (node, report) in self.reports.iter().filter(|(node, _)| others.contains(node)) {
+            obstacles.extend(report.contradiction(*node, (version, policy)));
+            obstacles.extend(report.lacking_stops(*node, &result.book, &self.now));
+        }
+        result.peers = others;
+        if obstacles.is_empty() { Ok(result) } else { Err(obstacles) }
+    }
+
+    /// The other nodes that are neither lost nor retired in `book`.
+    fn others(&self, book: &Book) -> BTreeSet<u16> {
+        let retired = book.retired_nodes(&self.now);
+        let nodes = book.cluster.nodes.iter().map(|node| node.index);
+        nodes
+            .filter(|it| *it != self.node && !self.lost.contains(it) && !retired.contains(it))
+            .collect()
+    }
+
+    /// A restored node cannot know which nodes were retired since its backup. Members of its keys
+    /// are trusted regardless, because a threshold of them control those keys.
+    fn is_quorum(&self, terms: &PeerTerms, peers: &BTreeSet<u16>) -> bool {
+        let threshold = usize::from(self.base.cluster.threshold);
+        let mut committees = terms.committees.iter().flatten();
+        peers.len() >= threshold
+            && committees.all(|members| members.intersection(peers).count() >= threshold)
+    }
+
+    fn without_quorum(&self, others: &BTreeSet<u16>) -> Vec<Obstacle> {
+        let obstacle = |node: &u16| match self.reports.get(node).map(|it| it.policy) {
+            None => Some(Obstacle::Silent(*node)),
+            Some(policy) if !policy.is_current => Some(Obstacle::CatchingUp(*node)),
+            Some(_) => None,
+        };
+        core::iter::once(self.too_few_peers()).chain(others.iter().filter_map(obstacle)).collect()
+    }
+
+    const fn too_few_peers(&self) -> Obstacle {
+        Obstacle::TooFewPeers { needed: self.base.cluster.threshold }
+    }
+
+    fn unchanged(&self, peers: BTreeSet<u16>) -> CaughtUp {
+        let (book, accepted, refused) = (self.base.clone(), Vec::new(), Vec::new());
+        CaughtUp { book, accepted, replaces_base: false, peers, refused }
+    }
+}

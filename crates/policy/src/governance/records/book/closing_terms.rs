@@ -1,0 +1,46 @@
+//! Looks up the policy history of a transfer that is being closed.
+
+use super::Book;
+use crate::chains::intent::SignedIntent;
+use crate::rules::evaluate::strict::may_be_strict;
+use crate::rules::transfers::initiator::authenticate;
+
+/// The most old versions that one lookup parses again.
+const MAX_PARSED: usize = 8;
+
+/// The strictest terms of the policy versions under which a transfer may have been signed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClosingTerms {
+    /// Whether a strict rule may have applied.
+    pub is_strict: bool,
+    /// The shortest retention of idempotency keys, in milliseconds; zero without a policy.
+    pub key_retention_ms: u64,
+}
+
+/// Returns the terms of all versions that this party has applied since `since_ms`, or will apply. A
+/// version with a strict rule counts as strict unless it is parsed and excludes the transfer.
+#[must_use]
+pub fn closing_terms(book: &Book, transfer: &SignedIntent, since_ms: u64) -> ClosingTerms {
+    let versions = || book.chain.applied_since(since_ms);
+    let mut strict = versions().filter(|(_, terms)| terms.has_strict_rule).enumerate();
+    let is_strict = strict.any(|(count, (id, _))| {
+        count >= MAX_PARSED
+            || book
+                .chain
+                .installed(&id)
+                .ok()
+                .is_none_or(|it| may_be_strict(it.document(), transfer))
+    });
+    let key_retention_ms = versions().map(|(_, terms)| terms.key_retention_ms).min().unwrap_or(0);
+    ClosingTerms { is_strict, key_retention_ms }
+}
+
+/// Returns whether a transfer is authentic under the version that was active at `since_ms`, or one
+/// of its next successors. Suspensions are ignored, so that they do not keep a transfer open.
+#[must_use]
+pub fn was_authentic(book: &Book, transfer: &SignedIntent, since_ms: u64) -> bool {
+    let first = book.chain.id_at(since_ms);
+    let ids = book.chain.ids().skip_while(|id| Some(*id) != first).take(MAX_PARSED);
+    let mut versions = ids.filter_map(|id| book.chain.installed(&id).ok());
+    versions.any(|it| authenticate(book.without_suspensions(&it).document(), transfer))
+}

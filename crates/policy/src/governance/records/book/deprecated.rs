@@ -1,0 +1,101 @@
+//! The deprecated replication API, implemented with the current rules.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::Book;
+use super::evaluate::Basis;
+use crate::base::moment::Moment;
+use crate::base::record_id::RecordId;
+use crate::governance::records::{Record, RecordError, Testimony};
+use crate::rules::document::Document;
+
+/// The result of [`Book::learn`].
+#[derive(Clone, Debug, Default)]
+pub struct Learnt {
+    /// The newly accepted records, to be stored and passed to [`Book::take`].
+    pub new: Vec<(Record, Moment)>,
+    /// The records that conflict with known ones or depend on unknown ones.
+    pub left_out: Vec<(RecordId, RecordError)>,
+}
+
+impl Book {
+    /// Adds records that this party or enough others have accepted, each as of its moment. On an
+    /// empty book it is [`Book::restore`] without decisions.
+    #[deprecated(note = "use `Book::restore` for stored records and `Book::replicate` for others")]
+    pub fn take(&mut self, records: impl IntoIterator<Item = (Record, Moment)>) {
+        self.take_as_attested(records);
+    }
+
+    /// Evaluates records that enough others have accepted, without adding them.
+    #[must_use]
+    #[deprecated(note = "use `Book::replicate`")]
+    pub fn learn(&self, records: impl IntoIterator<Item = (Record, Moment)>) -> Learnt {
+        self.learn_as_attested(records)
+    }
+
+    /// Like [`Book::learn`]. A freeze or suspension with fewer than `needed` attestations is
+    /// skipped unless its signer's key is currently valid.
+    #[must_use]
+    #[deprecated(note = "use `Book::replicate`")]
+    pub fn learn_from_nodes(
+        &self,
+        records: impl IntoIterator<Item = (Record, Moment)>,
+        testimonies: &[&BTreeMap<u16, Testimony>],
+        needed: usize,
+        now: &Moment,
+    ) -> Learnt {
+        let is_attested = |id: &RecordId| {
+            let count = |attestation: &&BTreeMap<u16, Testimony>| {
+                attestation.values().filter(|one| one.entries.contains_key(id)).count()
+            };
+            testimonies.iter().map(count).any(|count| count >= needed)
+        };
+        let (mut unconfirmed, attested): (Vec<_>, Vec<_>) = records
+            .into_iter()
+            .partition(|(record, _)| record.only_stops() && !is_attested(&record.id()));
+        let mut known = self.clone();
+        known.take_as_attested(attested.iter().cloned());
+        unconfirmed.retain(|(record, _)| {
+            let (id, record) = (record.id(), Arc::new(record.clone()));
+            !known.follows(&id) && known.accept(id, &record, Basis::Unconfirmed, *now).is_ok()
+        });
+        self.learn_as_attested(attested.into_iter().chain(unconfirmed))
+    }
+
+    fn learn_as_attested(&self, records: impl IntoIterator<Item = (Record, Moment)>) -> Learnt {
+        let records = records.into_iter().map(|one| (one.0.id(), one));
+        let mut new: BTreeMap<RecordId, (Record, Moment)> = records.collect();
+        new.retain(|id, _| !self.contains(id));
+        let mut after = self.clone();
+        after.take_as_attested(new.values().cloned());
+        let left_out = after.left_out().filter(|(id, _)| new.contains_key(id));
+        let left_out = left_out.map(|(id, error)| (*id, error.clone())).collect();
+        new.retain(|id, _| after.follows(id));
+        Learnt { new: new.into_values().collect(), left_out }
+    }
+
+    fn take_as_attested(&mut self, records: impl IntoIterator<Item = (Record, Moment)>) {
+        if self.entries.is_empty() {
+            self.replay_legacy(records);
+            return self.index();
+        }
+        // A record that was refused before may depend on a new one.
+        let left_out = self.entries.values().filter(|entry| entry.outcome.is_err());
+        let mut due: Vec<_> = left_out.map(|entry| (Arc::clone(&entry.record), entry.at)).collect();
+        due.extend(records.into_iter().map(|(record, at)| (Arc::new(record), at)));
+        due.sort_by_cached_key(|(record, at)| {
+            let document = record.version().and_then(|it| Document::parse(&it.document).ok());
+            (document.map_or(u64::MAX, |it| it.version()), *at)
+        });
+        for (record, at) in due {
+            let id = record.id();
+            if !self.follows(&id)
+                && let Err(error) = self.accept(id, &record, Basis::Attested(at), at)
+            {
+                self.record_refusal(id, record, at, error);
+            }
+        }
+        self.index();
+    }
+}

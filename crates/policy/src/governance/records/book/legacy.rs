@@ -1,0 +1,147 @@
+//! Opens records that earlier releases stored without an [`Acceptance`].
+//!
+//! Those releases evaluated all records again at every start, sorted by time. This file repeats
+//! that evaluation, so that their stores open with the state that they had. Do not correct its
+//! rules: a change could revive a record that the release had dropped, or drop one that it
+//! followed.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::Book;
+use super::evaluate::{MAX_UNLIFTED_FREEZES, suspended_key, version_effect};
+use crate::base::moment::Moment;
+use crate::base::record_id::RecordId;
+use crate::governance::freeze::{check_freeze_group_member, check_freezer, check_unfreeze_quorum};
+use crate::governance::install::{SignedDocument, Succession, install_after};
+use crate::governance::key_operation::{OrderError, authorise_under};
+use crate::governance::quorum::SignatureCheck;
+use crate::governance::records::acceptance::Effect;
+use crate::governance::records::chain::id_of;
+use crate::governance::records::restrictions::signer;
+use crate::governance::records::{Acceptance, Record, RecordError};
+use crate::rules::document::Document;
+use crate::rules::installed::Installed;
+use crate::rules::statement::Statement;
+
+/// Returns the time at which a record was evaluated: for an expired freeze or suspension, its last
+/// valid moment.
+fn evaluated_at(record: &Record, at: Moment) -> Moment {
+    if !record.only_stops() {
+        return at;
+    }
+    let late_ms = at.wall_ms.saturating_sub(record.last_ms());
+    Moment {
+        wall_ms: at.wall_ms.saturating_sub(late_ms),
+        witnessed_ms: at.witnessed_ms.saturating_sub(late_ms),
+    }
+}
+
+/// The version that a policy version continues.
+fn parent(record: &Record) -> Option<RecordId> {
+    let document = Document::parse(&record.version()?.document).ok()?;
+    document.prev_hash().map(id_of)
+}
+
+impl Book {
+    /// Fills an empty book.
+    pub(super) fn replay_legacy(&mut self, rows: impl IntoIterator<Item = (Record, Moment)>) {
+        let mut untried = BTreeSet::new();
+        let rows = rows.into_iter().map(|(record, at)| (record.id(), record, at));
+        let mut due: Vec<_> = rows
+            .filter(|(id, ..)| untried.insert(*id))
+            .map(|(id, record, at)| (id, parent(&record), Arc::new(record), at))
+            .collect();
+        due.sort_by_key(|(_, _, record, at)| evaluated_at(record, *at).wall_ms);
+        // A version waits for its parent, whose time is later if the clock was set back.
+        let mut awaits_parent = true;
+        // A record may depend on a later one, so refused records are retried until there is no
+        // progress.
+        loop {
+            let before = due.len();
+            due.retain(|(id, parent, record, at)| {
+                if awaits_parent && parent.is_some_and(|parent| untried.contains(&parent)) {
+                    return true;
+                }
+                untried.remove(id);
+                let outcome = self.legacy_effect(id, record, *at).and_then(|effect| {
+                    let (at, decided) = (*at, *at);
+                    self.apply(*id, record, Acceptance { at, decided, effect })
+                });
+                let refused = |error| self.record_refusal(*id, Arc::clone(record), *at, error);
+                outcome.map_err(refused).is_err()
+            });
+            if due.is_empty() || (due.len() == before && !awaits_parent) {
+                break;
+            }
+            awaits_parent = due.len() != before;
+        }
+    }
+
+    fn legacy_effect(
+        &mut self,
+        id: &RecordId,
+        record: &Record,
+        at: Moment,
+    ) -> Result<Effect, RecordError> {
+        if let Some(signed) = record.version() {
+            return self.legacy_version(signed, at);
+        }
+        let then = evaluated_at(record, at);
+        let when = SignatureCheck::Legacy(then.wall_ms);
+        let policy = self.chain.in_force(self.reached(&then));
+        let document = policy.map(|it| it.document()).ok_or(RecordError::NoPolicy);
+        if let Some(signed) = record.restriction() {
+            let under = |policy: &Arc<Installed>| {
+                signer(self.without_suspensions(policy).document(), id, signed, when)
+            };
+            let (policy, newest) = policy.zip(self.chain.newest()).ok_or(RecordError::NoPolicy)?;
+            let guardian = under(policy).or_else(|error| under(newest).or(Err(error)))?;
+            return Ok(Effect::Restriction { guardian });
+        }
+        let statements = record.statements();
+        let first = statements.first().ok_or(OrderError::Empty)?;
+        match first.statement() {
+            Statement::Freeze(freeze) => {
+                check_freezer(document?, first, when)?;
+                if self.freezes.unlifted().count() >= MAX_UNLIFTED_FREEZES {
+                    return Err(RecordError::Full);
+                }
+                let dated_ms = freeze.common.issued_ms.min(at.wall_ms);
+                Ok(Effect::Freeze { dated_ms })
+            }
+            Statement::Suspend(suspend) => {
+                let document = document?;
+                check_freeze_group_member(document, first, when)?;
+                suspended_key(document, suspend).map(|key| Effect::Suspension { key })
+            }
+            Statement::Unfreeze(_) | Statement::Lift(_) => {
+                let document = document?;
+                let delay_ms = document.authority().unfreeze.delay.as_ms();
+                Ok(Effect::Unfreeze {
+                    before_ms: check_unfreeze_quorum(document, statements, None, when)?,
+                    resumes_ms: at.wall_ms.saturating_add(delay_ms),
+                })
+            }
+            _ => {
+                authorise_under(document.ok(), &self.cluster, statements, when)?;
+                Ok(Effect::Retirement)
+            }
+        }
+    }
+
+    fn legacy_version(
+        &mut self,
+        signed: &SignedDocument,
+        at: Moment,
+    ) -> Result<Effect, RecordError> {
+        self.chain.advance(self.reached(&at));
+        let current = self.chain.in_force(at.wall_ms).map(Arc::as_ref);
+        let (succession, when) = (Succession::Any, SignatureCheck::Legacy(at.wall_ms));
+        let next = install_after(current, &self.cluster, signed, succession, when, at.wall_ms)?;
+        if let Some(waiting) = self.chain.pending(at.wall_ms) {
+            waiting.check_veto(&next)?;
+        }
+        Ok(version_effect(current.map(|it| id_of(it.hash())), &next, Vec::new()))
+    }
+}

@@ -1,0 +1,162 @@
+//! Decides whether a stop is in force.
+//!
+//! A stop is in force if this party applies it and has accepted no record that ends it, not even
+//! one that still waits. Acceptance is a separate question: replication accepts ended stops, so
+//! that all parties keep the same records.
+
+use super::evaluate::suspended_key;
+use super::{Book, Suspension};
+use crate::base::moment::Moment;
+use crate::base::record_id::RecordId;
+use crate::governance::records::Record;
+use crate::governance::records::addresses::AddressRecord;
+use crate::rules::statement::{SignedStatement, Statement, Suspend};
+
+/// The reason why a stop is not in force.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum StopError {
+    /// The party has not accepted the stop.
+    #[error("the stop was not accepted")]
+    NotAccepted,
+    /// An unfreeze lifts the freeze.
+    #[error("this freeze has ended: an unfreeze has lifted it, or will after its delay")]
+    Unfrozen,
+    /// A policy version reinstates the credential.
+    #[error(
+        "this suspension has ended: a policy version has reinstated the credential, or will after its delay"
+    )]
+    Reinstated,
+    /// The suspended key is no longer the one that the credential's name stands for.
+    #[error("this suspension has ended: the credential now has another key")]
+    KeyReplaced,
+    /// A policy version lifts the restriction.
+    #[error("this restriction has ended: a policy version has lifted it, or will after its delay")]
+    Lifted,
+    /// An addition overrides the removal for at least one recipient.
+    #[error("this removal has ended: another addition lists one of its recipients")]
+    AddedAgain,
+    /// The removal of a whole addition leaves one of its recipients listed.
+    #[error("this removal covers only its addition: another one lists one of the same recipients")]
+    StillListed,
+    /// The removal names an addition of another list.
+    #[error("this removal does not remove an addition that it names: that is in another list")]
+    OtherList,
+}
+
+impl StopError {
+    /// Returns whether the stop can never be in force again, so that only a new one helps.
+    #[must_use]
+    pub const fn has_ended(self) -> bool {
+        !matches!(self, Self::NotAccepted)
+    }
+
+    /// The next step for the stop's signer.
+    #[must_use]
+    pub const fn hint(self) -> &'static str {
+        match self {
+            Self::NotAccepted | Self::Unfrozen | Self::Reinstated | Self::KeyReplaced => {
+                "sign a new one"
+            }
+            Self::Lifted => {
+                "sign a new one, with another `issued`; import a block list under a new name"
+            }
+            Self::AddedAgain => {
+                "sign a new one with `quorate address remove` and that recipient's address; another signature on this file changes nothing"
+            }
+            Self::StillListed => {
+                "check `quorate address list`, and remove by its address each recipient that must not be paid"
+            }
+            Self::OtherList => "sign a new one, with the addition's own list as `--list`",
+        }
+    }
+}
+
+impl Book {
+    /// Checks that a stop is in force. A record that is not a [stop](Record::is_stop) passes.
+    ///
+    /// # Errors
+    /// [`StopError`].
+    #[doc(hidden)]
+    pub fn check_stop(&self, record: &Record, now: &Moment) -> Result<(), StopError> {
+        if !record.is_stop() {
+            return Ok(());
+        }
+        let id = record.id();
+        let ended = match (record, record.statements().first().map(SignedStatement::statement)) {
+            (Record::Order(_), Some(Statement::Suspend(suspend))) => {
+                return self.check_suspension(&id, suspend, now);
+            }
+            (Record::Order(_), Some(Statement::Freeze(_))) => {
+                self.freezes.has_ended(&id).then_some(StopError::Unfrozen)
+            }
+            // Nothing ends a key retirement.
+            (Record::Order(_), _) => None,
+            (Record::Policy(_), _) if record.restriction().is_some() => {
+                self.newest().is_some_and(|it| it.has_lifted(&id)).then_some(StopError::Lifted)
+            }
+            (Record::Policy(signed), _) => {
+                self.follows(&id).then(|| self.removal_error(&signed.document)).flatten()
+            }
+        };
+        match ended {
+            Some(error) => Err(error),
+            None => self.follows(&id).then_some(()).ok_or(StopError::NotAccepted),
+        }
+    }
+
+    /// A removal is in force if none of its recipients, and none of its additions', can be paid.
+    fn removal_error(&self, text: &[u8]) -> Option<StopError> {
+        let Ok(AddressRecord::Removal(removal)) = AddressRecord::parse(text) else { return None };
+        let list = &removal.header.list;
+        let is_listed = |recipient| self.addresses.has_live_entry(list, recipient);
+        let additions = removal.additions.iter().filter_map(|id| self.addresses.addition(id));
+        if additions.clone().any(|it| it.addition.header.list != *list) {
+            return Some(StopError::OtherList);
+        }
+        if removal.recipients.iter().any(is_listed) {
+            return Some(StopError::AddedAgain);
+        }
+        let mut entries = additions.flat_map(|it| &it.addition.entries);
+        entries.any(|it| is_listed(&it.recipient)).then_some(StopError::StillListed)
+    }
+
+    /// Any suspension of the credential's key counts, because a second one is not stored.
+    fn check_suspension(
+        &self,
+        id: &RecordId,
+        suspend: &Suspend,
+        now: &Moment,
+    ) -> Result<(), StopError> {
+        if self.newest().is_some_and(|it| it.has_reinstated(id)) {
+            return Err(StopError::Reinstated);
+        }
+        if self.lasting_suspension_of(suspend, now).is_some() {
+            return Ok(());
+        }
+        match (self.follows(id), self.key_of(suspend, now)) {
+            (false, _) => Err(StopError::NotAccepted),
+            (true, Some(_)) => Err(StopError::KeyReplaced),
+            (true, None) => Ok(()),
+        }
+    }
+
+    /// Returns a suspension in force of the key that the statement's credential has now.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lasting_suspension_of(&self, suspend: &Suspend, now: &Moment) -> Option<RecordId> {
+        let key = self.key_of(suspend, now)?;
+        self.lasting_suspensions().find(|one| one.key == key).map(|one| one.record)
+    }
+
+    fn key_of(&self, suspend: &Suspend, now: &Moment) -> Option<String> {
+        suspended_key(self.in_force(now)?.document(), suspend).ok()
+    }
+
+    /// The suspensions that neither the active nor the pending version reinstates.
+    pub(super) fn lasting_suspensions(&self) -> impl Iterator<Item = &Suspension> {
+        let newest = self.newest();
+        let all = self.suspended.iter();
+        all.filter(move |one| newest.is_none_or(|it| !it.has_reinstated(&one.record)))
+    }
+}

@@ -1,0 +1,142 @@
+//! Freezes and unfreezes, kept as sets so that the state does not depend on their order of arrival.
+
+use crate::base::moment::Moment;
+use crate::base::record_id::RecordId;
+use crate::governance::freeze::Phase;
+
+/// An active freeze.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Standing {
+    /// The record's id, which an unfreeze names.
+    pub record: RecordId,
+    /// The signer of the freeze.
+    pub by: String,
+    /// The time from which it applies at this party, in Unix milliseconds.
+    pub since_ms: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Freeze {
+    pub(super) record: RecordId,
+    pub(super) by: String,
+    /// The freeze's date, in Unix milliseconds. An unfreeze that names no freezes lifts it if
+    /// signed later.
+    pub(super) dated_ms: u64,
+    pub(super) at: Moment,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Lifted {
+    /// The freezes with these ids.
+    Named(Vec<RecordId>),
+    /// All freezes accepted or attested before the quorum signed, in Unix milliseconds.
+    Before(u64),
+}
+
+/// An accepted unfreeze.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Lift {
+    pub(super) record: RecordId,
+    pub(super) lifted: Lifted,
+    pub(super) at: Moment,
+    /// The end of its delay, in Unix milliseconds.
+    pub(super) resumes_ms: u64,
+}
+
+impl Lift {
+    fn covers(&self, freeze: &Freeze) -> bool {
+        match &self.lifted {
+            Lifted::Named(records) => records.contains(&freeze.record),
+            Lifted::Before(before_ms) => freeze.dated_ms < *before_ms,
+        }
+    }
+
+    fn is_over(&self, now: &Moment) -> bool {
+        self.at.reached(now) >= self.resumes_ms
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Freezes {
+    freezes: Vec<Freeze>,
+    lifts: Vec<Lift>,
+}
+
+impl Freezes {
+    /// Adds a freeze, or replaces it after a change of its date.
+    pub(super) fn freeze(&mut self, freeze: Freeze) {
+        self.freezes.retain(|one| one.record != freeze.record);
+        self.freezes.push(freeze);
+    }
+
+    /// Adds an unfreeze, or replaces it after a change of its date.
+    pub(super) fn lift(&mut self, lift: Lift) {
+        self.lifts.retain(|one| one.record != lift.record);
+        self.lifts.push(lift);
+    }
+
+    /// The unfreezes whose delay is still running.
+    pub(super) fn waiting<'a>(&'a self, now: &'a Moment) -> impl Iterator<Item = RecordId> {
+        let waiting = self.lifts.iter().filter(|lift| !lift.is_over(now));
+        waiting.map(|lift| lift.record)
+    }
+
+    /// Returns whether an unfreeze names this freeze.
+    pub(super) fn is_named(&self, freeze: &RecordId) -> bool {
+        let names =
+            |lift: &Lift| matches!(&lift.lifted, Lifted::Named(all) if all.contains(freeze));
+        self.lifts.iter().any(names)
+    }
+
+    /// Returns whether an unfreeze that names no freezes lifts one of this date.
+    pub(super) fn lifts_date(&self, dated_ms: u64) -> bool {
+        let lifts = |lift: &Lift| matches!(lift.lifted, Lifted::Before(ms) if dated_ms < ms);
+        self.lifts.iter().any(lifts)
+    }
+
+    /// Returns whether a known unfreeze lifts the freeze, now or after its delay.
+    fn is_lifted(&self, freeze: &Freeze) -> bool {
+        self.lifts.iter().any(|lift| lift.covers(freeze))
+    }
+
+    /// Returns whether a known unfreeze lifts the freeze with this id, which need not be known.
+    pub(super) fn has_ended(&self, id: &RecordId) -> bool {
+        self.is_named(id) || self.freezes.iter().any(|one| one.record == *id && self.is_lifted(one))
+    }
+
+    /// The freezes that no unfreeze covers, not even a pending one.
+    pub(super) fn unlifted(&self) -> impl Iterator<Item = &Freeze> {
+        self.freezes.iter().filter(|one| !self.is_lifted(one))
+    }
+
+    /// Counts one signer's freezes that no unfreeze covers.
+    pub(super) fn count_unlifted_by(&self, by: &str) -> usize {
+        self.unlifted().filter(|one| one.by == by).count()
+    }
+
+    /// The freezes that are active now.
+    pub(super) fn standing<'a>(&'a self, now: &'a Moment) -> impl Iterator<Item = &'a Freeze> {
+        let lifted = |freeze: &Freeze| {
+            let mut lifts = self.lifts.iter();
+            lifts.any(|lift| lift.is_over(now) && lift.covers(freeze))
+        };
+        self.freezes.iter().filter(move |freeze| !lifted(freeze))
+    }
+
+    pub(super) fn phase(&self, now: &Moment) -> Phase {
+        let mut since_ms = None;
+        let mut resumes_ms = Some(0);
+        for freeze in self.standing(now) {
+            since_ms = since_ms.max(Some(freeze.at.wall_ms));
+            let lifts = self.lifts.iter().filter(|lift| lift.covers(freeze));
+            let ends = lifts.map(|lift| lift.resumes_ms).min();
+            // A freeze without an unfreeze keeps signing frozen.
+            resumes_ms = resumes_ms.zip(ends).map(|(one, other)| one.max(other));
+        }
+        match (since_ms, resumes_ms) {
+            (None, _) => Phase::Running,
+            (Some(since_ms), None) => Phase::Frozen { since_ms },
+            (Some(since_ms), Some(resumes_ms)) => Phase::Thawing { since_ms, resumes_ms },
+        }
+    }
+}

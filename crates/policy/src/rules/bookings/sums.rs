@@ -1,0 +1,108 @@
+//! Time-bucketed sums that support removing individual entries.
+
+use crate::base::part::Part;
+
+/// Entries within one second share a bucket.
+const SECOND_MS: u64 = 1_000;
+/// Seconds per hourly bucket. Hourly sums let a one-year window take thousands of additions instead
+/// of millions.
+const HOUR: u64 = 3_600;
+
+/// Reserved totals per second and per hour, oldest first. Buckets are created on demand.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Sums {
+    seconds: Vec<(u64, Part)>,
+    hours: Vec<(u64, Part)>,
+}
+
+const fn second(at_ms: u64) -> u64 {
+    match at_ms.checked_div(SECOND_MS) {
+        Some(second) => second,
+        None => 0,
+    }
+}
+
+const fn hour(second: u64) -> u64 {
+    match second.checked_div(HOUR) {
+        Some(hour) => hour,
+        None => 0,
+    }
+}
+
+/// Returns whether a reservation at `at_ms` counts in a window that starts at `since_ms`, at
+/// one-second resolution.
+pub(super) const fn counts(at_ms: u64, since_ms: u64) -> bool {
+    second(at_ms) >= second(since_ms)
+}
+
+/// Returns the bucket for `at`, creating it if necessary.
+fn sum_at(sums: &mut Vec<(u64, Part)>, at: u64) -> Option<&mut Part> {
+    let place = sums.partition_point(|(other, _)| *other < at);
+    if sums.get(place).is_none_or(|(other, _)| *other != at) {
+        sums.insert(place, (at, Part::ZERO));
+    }
+    sums.get_mut(place).map(|(_, sum)| sum)
+}
+
+impl Sums {
+    fn change(&mut self, at_ms: u64, change: impl Fn(Part) -> Part) {
+        let second = second(at_ms);
+        for (sums, at) in [(&mut self.seconds, second), (&mut self.hours, hour(second))] {
+            if let Some(sum) = sum_at(sums, at) {
+                *sum = change(*sum);
+            }
+        }
+    }
+
+    pub(super) fn add(&mut self, at_ms: u64, part: Part) {
+        if !part.is_zero() {
+            self.change(at_ms, |sum| sum.saturating_add(part));
+        }
+    }
+
+    /// Removes a previously added share. A saturated sum stays saturated.
+    pub(super) fn remove(&mut self, at_ms: u64, part: Part) {
+        if !part.is_zero() {
+            self.change(at_ms, |sum| sum.saturating_sub(part));
+        }
+    }
+
+    /// Drops empty buckets.
+    pub(super) fn drop_empty(&mut self) {
+        self.seconds.retain(|(_, part)| !part.is_zero());
+        self.hours.retain(|(_, part)| !part.is_zero());
+    }
+
+    /// Returns the total since `since_ms`, including the whole second that contains it.
+    pub(super) fn since(&self, since_ms: u64) -> Part {
+        let first = second(since_ms);
+        let whole = hour(first).saturating_add(1);
+        let seconds = self.seconds.partition_point(|(at, _)| *at < first);
+        let seconds = self.seconds.iter().skip(seconds);
+        let seconds = seconds.take_while(|(at, _)| hour(*at) < whole);
+        let hours = self.hours.partition_point(|(at, _)| *at < whole);
+        let hours = self.hours.iter().skip(hours);
+        let all = seconds.chain(hours).map(|(_, part)| *part);
+        all.fold(Part::ZERO, Part::saturating_add)
+    }
+
+    /// Returns the times of the non-empty buckets since `since_ms`, in milliseconds.
+    pub(super) fn times(&self, since_ms: u64) -> impl Iterator<Item = u64> {
+        let first = second(since_ms);
+        let place = self.seconds.partition_point(|(at, _)| *at < first);
+        let all = self.seconds.iter().skip(place);
+        let all = all.filter(|(_, part)| !part.is_zero());
+        all.map(|(at, _)| at.saturating_mul(SECOND_MS))
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        self.seconds.is_empty()
+    }
+
+    /// Drops all hours that end before `at_ms`.
+    pub(super) fn forget_before(&mut self, at_ms: u64) {
+        let first = hour(second(at_ms));
+        self.seconds.retain(|(at, _)| hour(*at) >= first);
+        self.hours.retain(|(at, _)| *at >= first);
+    }
+}

@@ -1,0 +1,152 @@
+#![expect(clippy::arithmetic_side_effects, reason = "test values are small")]
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::base::id::WalletId;
+use crate::base::time::Period;
+use crate::chains::types::{Address, Asset, Chain};
+use crate::rules::scope_key::ScopeKey;
+
+const DAY: Period = Period::from_ms(86_400_000);
+
+fn debit(to: u8, amount: u64) -> Debit {
+    Debit {
+        wallet: WalletId::parse("hot").unwrap(),
+        chain: Chain::SolanaDevnet,
+        destination: Some(Address::from_bytes([to; 32])),
+        asset: Asset::Native,
+        amount: Amount::from_u64(amount),
+    }
+}
+
+fn wallet(counted: Counted) -> Meter {
+    let scope =
+        ScopeKey::Wallet { wallet: WalletId::parse("hot").unwrap(), asset: Some(Asset::Native) };
+    Meter::new(&scope, DAY, counted)
+}
+
+fn units(amount: u64) -> Part {
+    Part::of(Amount::from_u64(amount), 1)
+}
+
+#[test]
+fn a_signer_reserves_its_share_in_every_scope_even_without_a_limit() {
+    let mut bookings = Bookings::default();
+    let booking = Booking::of_signer(5_000, &[debit(9, 60), debit(8, 40)], 2);
+    bookings.book([1; 32], [1; 32], booking);
+    assert_eq!(bookings.used(&wallet(Counted::Amounts), 0), units(50));
+    assert_eq!(bookings.used(&wallet(Counted::Requests), 0), Part::of(Amount::from_u64(1), 2));
+    let to = |byte| ScopeKey::Destination {
+        chain: Chain::SolanaDevnet,
+        to: Address::from_bytes([byte; 32]),
+        asset: Some(Asset::Native),
+    };
+    assert_eq!(bookings.used(&Meter::new(&to(9), DAY, Counted::Amounts), 0), units(30));
+    assert_eq!(bookings.used(&Meter::new(&to(7), DAY, Counted::Amounts), 0), Part::ZERO);
+}
+
+#[test]
+fn a_limit_with_another_window_counts_explicit_shares() {
+    let day = wallet(Counted::Amounts);
+    let two = Meter::named(day.scope(), Period::from_ms(2 * DAY.as_ms()), Counted::Amounts);
+    let two = two.unwrap();
+    let vouched = |at_ms: u64, meter: &Meter, amount: u64| Booking {
+        at_ms,
+        parts: BTreeMap::from([(meter.clone(), units(amount))]),
+        ..Booking::default()
+    };
+    let mut bookings = Bookings::default();
+    bookings.book([1; 32], [1; 32], vouched(5_000, &day, 30));
+    assert_eq!(bookings.used(&two, 0), units(30));
+    bookings.book([2; 32], [2; 32], vouched(6_000, &two, 4));
+    assert_eq!(bookings.used(&two, 0), units(34));
+    bookings.give_back(&[1; 32]);
+    assert_eq!(bookings.used(&two, 0), units(4));
+}
+
+#[test]
+fn an_explicit_share_replaces_the_default_only_on_its_counter() {
+    let mut bookings = Bookings::default();
+    let meter = wallet(Counted::Amounts);
+    let mut booking = Booking::of_signer(5_000, &[debit(9, 100)], 2);
+    booking.parts.insert(meter.clone(), units(7));
+    bookings.book([1; 32], [1; 32], booking.clone());
+    bookings.book([2; 32], [2; 32], Booking::of_signer(6_000, &[debit(9, 10)], 2));
+    assert_eq!(bookings.used(&meter, 0), units(12));
+    let hour = Meter::named(meter.scope(), Period::from_ms(3_600_000), Counted::Amounts).unwrap();
+    assert_eq!(bookings.used(&hour, 0), units(55));
+    assert_eq!(bookings.used_beside(&meter, &[1; 32], &[1; 32], 0), (units(5), Part::ZERO));
+    assert_eq!(bookings.steps(&meter, 0, 1_000), [(5_999, units(7)), (6_999, units(5))]);
+    bookings.give_back(&[1; 32]);
+    assert_eq!((bookings.used(&meter, 0), bookings.used(&hour, 0)), (units(5), units(5)));
+}
+
+#[test]
+fn conflicting_requests_count_as_the_largest_at_the_latest_time() {
+    let mut bookings = Bookings::default();
+    let meter = wallet(Counted::Amounts);
+    let pay = |at_ms, amount| Booking::of_signer(at_ms, &[debit(9, amount)], 2);
+    bookings.book([1; 32], [9; 32], pay(5_000, 100));
+    bookings.book([2; 32], [9; 32], pay(90_000, 60));
+    assert_eq!(bookings.used(&meter, 80_000), units(50));
+    assert_eq!(bookings.used_beside(&meter, &[2; 32], &[9; 32], 0), (Part::ZERO, units(50)));
+    bookings.give_back(&[1; 32]);
+    assert_eq!(bookings.used(&meter, 0), units(30));
+    bookings.settle(&[2; 32]);
+    assert_eq!(bookings.used(&meter, 0), units(30));
+    bookings.give_back(&[2; 32]);
+    assert_eq!(bookings.used(&meter, 0), units(30));
+    bookings.forget_before(90_000 + 3_600_000);
+    assert!(
+        bookings.unnamed.is_empty()
+            && bookings.named.is_empty()
+            && bookings.used(&meter, 0) == Part::ZERO
+    );
+}
+
+#[test]
+fn a_settled_request_still_counts_after_conflicting_ones_are_refunded() {
+    let mut bookings = Bookings::default();
+    let meter = wallet(Counted::Amounts);
+    let pay = |at_ms, amount| Booking::of_signer(at_ms, &[debit(9, amount)], 2);
+    bookings.book([1; 32], [9; 32], pay(5_000, 100));
+    bookings.book([2; 32], [9; 32], pay(6_000, 60));
+    // The first request may have been signed, and the chain may accept it.
+    bookings.settle(&[1; 32]);
+    bookings.book([2; 32], [9; 32], pay(7_000, 60));
+    assert_eq!(bookings.used(&meter, 0), units(50));
+    assert_eq!(bookings.used_beside(&meter, &[2; 32], &[9; 32], 0), (Part::ZERO, units(50)));
+    bookings.give_back(&[2; 32]);
+    assert_eq!(bookings.used(&meter, 0), units(50));
+    assert!(bookings.versions.is_empty() && bookings.live.is_empty());
+}
+
+proptest! {
+    /// After any sequence of reservations and refunds, usage is at least that of a naive list, and
+    /// includes at most one extra second.
+    #[test]
+    fn sums_agree_with_a_plain_list(
+        steps in proptest::collection::vec((0_u64..9_000_000, 0_u8..6, 0_u64..100, 0_u8..4), 1..80), since in 0_u64..90_000_000,
+    ) {
+        let (mut bookings, mut plain, mut at) = (Bookings::default(), BTreeMap::new(), 0);
+        let meter = wallet(Counted::Amounts);
+        for (gap, request, amount, what) in steps {
+            at += gap;
+            if what == 0 {
+                bookings.give_back(&[request; 32]);
+                plain.remove(&request);
+            } else {
+                bookings.book([request; 32], [request; 32], Booking::of_signer(at, &[debit(9, amount)], 1));
+                plain.insert(request, (at, amount));
+            }
+        }
+        let sum = |since| units(plain.values().filter(|(at, _)| *at >= since).map(|(_, amount)| amount).sum());
+        let used = bookings.used(&meter, since);
+        prop_assert!(used >= sum(since) && used <= sum(since.saturating_sub(999)));
+        let steps = bookings.steps(&meter, since, 60_000);
+        let all = steps.iter().fold(Part::ZERO, |all, (_, part)| all.saturating_add(*part));
+        prop_assert_eq!(all, used);
+        prop_assert!(steps.iter().all(|(end, _)| *end >= since.saturating_sub(999)));
+    }
+}

@@ -1,0 +1,110 @@
+//! Compact per-scope totals of finished requests, for storage. Buckets grow with age.
+
+use std::collections::BTreeMap;
+
+use super::{Booking, index_of, last_of_step, sums};
+use crate::base::part::Part;
+use crate::rules::meter::{Counted, Meter};
+
+/// The shortest step: a sixtieth of the shortest window that reaches back to the step's age.
+const SHORTEST_MS: u64 = 1_200_000;
+/// A step is at most `1 / STEPS` of its age.
+const STEPS: u64 = 60;
+
+/// Sums keyed by the last millisecond of their step.
+pub type Steps = BTreeMap<u64, Part>;
+
+/// The finalised reservations of one scope.
+///
+/// As a sum ages it moves to the end of its step, so a year needs about 600 entries. A window may
+/// therefore count a sum for up to a sixtieth of its length too long, but never too briefly.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Totals {
+    /// Usage on counters without explicit shares: amounts, then request counts.
+    pub unnamed: [Steps; 2],
+    /// Usage on counters with explicit shares.
+    pub named: BTreeMap<Meter, Steps>,
+}
+
+/// Returns the time under which a sum of this age is stored.
+fn bucket_time(at_ms: u64, now_ms: u64) -> u64 {
+    let age_ms = now_ms.saturating_sub(at_ms);
+    let long = |step_ms: u64| age_ms >= step_ms.saturating_mul(STEPS);
+    if !long(SHORTEST_MS) {
+        return at_ms;
+    }
+    let mut step_ms = SHORTEST_MS;
+    while long(step_ms.saturating_mul(2)) {
+        step_ms = step_ms.saturating_mul(2);
+    }
+    last_of_step(at_ms, step_ms)
+}
+
+fn add(steps: &mut Steps, at_ms: u64, part: Part) {
+    if !part.is_zero() {
+        let sum = steps.entry(at_ms).or_default();
+        *sum = sum.saturating_add(part);
+    }
+}
+
+impl Totals {
+    /// Adds a reservation's shares in this scope.
+    pub fn add(&mut self, scope: &str, booking: &Booking) {
+        let parts = booking.parts.keys();
+        for meter in parts.filter(|meter| meter.scope() == scope) {
+            if !self.named.contains_key(meter) {
+                let before = self.unnamed.get(index_of(meter.counted()));
+                let before = before.cloned().unwrap_or_default();
+                self.named.insert(meter.clone(), before);
+            }
+        }
+        let counted = [Counted::Amounts, Counted::Requests];
+        for (steps, counted) in self.unnamed.iter_mut().zip(counted) {
+            add(steps, booking.at_ms, booking.share_for_new_limit(scope, counted));
+        }
+        for (meter, steps) in &mut self.named {
+            add(steps, booking.at_ms, booking.part(meter));
+        }
+    }
+
+    /// Merges steps to the length appropriate at `now_ms`, and drops those that end before
+    /// `forget_ms`.
+    pub fn age(&mut self, now_ms: u64, forget_ms: u64) {
+        for steps in self.unnamed.iter_mut().chain(self.named.values_mut()) {
+            for (at_ms, part) in core::mem::take(steps) {
+                let at_ms = bucket_time(at_ms, now_ms);
+                if at_ms >= forget_ms {
+                    add(steps, at_ms, part);
+                }
+            }
+        }
+    }
+
+    fn of(&self, meter: &Meter) -> Option<&Steps> {
+        let unnamed = || self.unnamed.get(index_of(meter.counted()));
+        self.named.get(meter).or_else(unnamed)
+    }
+
+    /// Returns the usage of a counter of this scope since `since_ms`.
+    #[must_use]
+    pub fn used(&self, meter: &Meter, since_ms: u64) -> Part {
+        let steps = self.of(meter).into_iter().flatten();
+        let counted = steps.filter(|(at_ms, _)| sums::counts(**at_ms, since_ms));
+        counted.fold(Part::ZERO, |all, (_, part)| all.saturating_add(*part))
+    }
+
+    /// Returns the usage in steps of `step_ms`, like [`super::Bookings::steps`].
+    #[must_use]
+    pub fn steps(&self, meter: &Meter, since_ms: u64, step_ms: u64) -> Steps {
+        let mut found = Steps::new();
+        for (at_ms, part) in self.of(meter).into_iter().flatten() {
+            if sums::counts(*at_ms, since_ms) {
+                add(&mut found, last_of_step(*at_ms, step_ms), *part);
+            }
+        }
+        found
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,97 @@
+//! Passes the payload of a request to its decoder: that of a transaction, a message or a transfer.
+
+mod payload;
+pub(crate) mod request;
+
+use crate::chains::context::{DecodeContext, SummaryVersion};
+use crate::chains::family::{Decoded, WalletRef, single_signature};
+use crate::chains::message;
+use crate::chains::payload::transaction_of;
+use crate::chains::refusal::{DecodeError, Refusal};
+use crate::chains::transaction::{AssembleError, Remarks, Transaction, WalletKeys, memory};
+use crate::chains::types::Chain;
+
+/// Decodes a transaction or message for the wallet at `path` of a key.
+///
+/// | chain | raw bytes |
+/// |---|---|
+/// | Solana | the serialised message |
+/// | Ethereum | the signing payload: `0x02 ‖ rlp`, `0x01 ‖ rlp`, or the nine fields of EIP-155 |
+/// | Bitcoin | a PSBT, version 0 or 2, without signatures |
+/// | all | a message, see [`message`] |
+///
+/// Does not panic on any input.
+///
+/// # Errors
+/// [`Refusal`], the first reason found.
+pub fn decode(
+    chain: Chain,
+    raw: &[u8],
+    keys: &dyn WalletKeys,
+    path: &[u32],
+) -> Result<Transaction, Refusal> {
+    let decoded = decode_without_policy(chain, raw, keys, path);
+    decoded.map(|(_, transaction)| transaction).map_err(|error| error.released())
+}
+
+/// Decodes with the oldest summary version that accepts the payload, so that programs written
+/// against earlier releases get the lines that they always got.
+fn decode_without_policy<'a>(
+    chain: Chain,
+    raw: &[u8],
+    keys: &'a dyn WalletKeys,
+    path: &'a [u32],
+) -> Result<(WalletRef<'a>, Transaction), DecodeError> {
+    let attempt = |version| {
+        let context = DecodeContext::without_policy(version);
+        let wallet = WalletRef { chain, keys, path, context };
+        decode_with_remarks(&wallet, raw).map(|(transaction, _)| (wallet, transaction))
+    };
+    attempt(SummaryVersion::V1).or_else(|_| attempt(SummaryVersion::V2))
+}
+
+/// Decodes a transaction or message, and also returns the facts that only evaluation needs.
+pub(crate) fn decode_with_remarks(
+    wallet: &WalletRef<'_>,
+    raw: &[u8],
+) -> Result<(Transaction, Remarks), DecodeError> {
+    if let Some(Decoded { transaction, remarks }) = payload::decode(wallet, raw)? {
+        return Ok((transaction, remarks));
+    }
+    memory::cached(wallet, raw, || {
+        let family = wallet.chain.implementation();
+        let Decoded { transaction, remarks } = match message::format_of(family, raw) {
+            Some(format) => format.decode(wallet, raw)?,
+            None => family.decode(wallet, raw)?,
+        };
+        Ok((transaction, remarks))
+    })
+}
+
+/// Builds the signed transaction, ready to broadcast. On Solana the slots of other signers stay
+/// empty. For a message, returns the signature in the format of its verifiers.
+///
+/// `signatures` are in task order: 64 bytes each, or 65 with a final recovery id for Ethereum. They
+/// are not verified here.
+///
+/// # Errors
+/// [`AssembleError`].
+pub fn assemble(
+    chain: Chain,
+    raw: &[u8],
+    keys: &dyn WalletKeys,
+    path: &[u32],
+    signatures: &[Vec<u8>],
+) -> Result<Vec<u8>, AssembleError> {
+    let (wallet, transaction) =
+        decode_without_policy(chain, raw, keys, path).map_err(|error| error.released())?;
+    if transaction.tasks.is_empty() {
+        let why = "a transfer is never signed itself; its attempts are";
+        return Err(AssembleError::Signature { index: 0, why });
+    }
+    let (family, raw) = (chain.implementation(), transaction_of(raw));
+    match message::format_of(family, raw) {
+        Some(format) => format.encode_signature(&wallet, raw, single_signature(signatures)?),
+        None => family.assemble(&wallet, raw, signatures),
+    }
+}

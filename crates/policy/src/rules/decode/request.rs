@@ -1,0 +1,51 @@
+//! Decodes the payload of a request, for parties that display or verify it.
+
+use super::decode_with_remarks;
+use crate::chains::context::{DecodeContext, SummaryVersion};
+use crate::chains::family::WalletRef;
+use crate::chains::intent::Intent;
+use crate::chains::refusal::DecodeError;
+use crate::chains::transaction::{Refusal, Remarks, Transaction, WalletKeys};
+use crate::rules::deposit::{Sender, resolve_sender, sweep};
+use crate::rules::document::{Document, Wallet};
+
+/// Decodes a request for `wallet` as the policy evaluates it, with the lines of one summary version.
+///
+/// # Errors
+/// The first reason found.
+pub fn decode_request(
+    document: &Document,
+    wallet: &Wallet,
+    intent: &Intent,
+    keys: &dyn WalletKeys,
+    version: SummaryVersion,
+) -> Result<Transaction, DecodeError> {
+    let sender =
+        resolve_sender(document, intent).map_err(|cause| DecodeError::new(Refusal::Key, cause))?;
+    let context = match version {
+        SummaryVersion::V1 => DecodeContext::without_policy(version),
+        SummaryVersion::V2 => DecodeContext::of_policy(document, wallet),
+    };
+    decode_from(&sender, &intent.raw_tx, keys, context).map(|(transaction, _)| transaction)
+}
+
+/// Decodes a payload at the sender's path and marks its sweeps.
+pub(crate) fn decode_from(
+    sender: &Sender<'_>,
+    raw: &[u8],
+    keys: &dyn WalletKeys,
+    context: DecodeContext<'_>,
+) -> Result<(Transaction, Remarks), DecodeError> {
+    let wallet = WalletRef { chain: sender.wallet.chain, keys, path: &sender.path, context };
+    let (mut transaction, mut remarks) = decode_with_remarks(&wallet, raw)?;
+    sweep::mark(sender, &wallet, &mut transaction, &mut remarks)?;
+    Ok((transaction, remarks))
+}
+
+/// Decodes a transaction or message in the wallet's context.
+///
+/// # Errors
+/// The first reason found.
+pub fn decode_payload(wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Transaction, DecodeError> {
+    decode_with_remarks(wallet, raw).map(|(transaction, _)| transaction)
+}

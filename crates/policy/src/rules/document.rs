@@ -1,0 +1,576 @@
+//! The policy document: a TOML file, signed byte for byte, that defines who may move which funds.
+//!
+//! [`crate::document`] has the overview.
+
+pub(crate) mod address_book;
+pub(crate) mod address_list;
+pub(crate) mod amount_format;
+mod asset;
+mod authority;
+mod chain_name;
+mod check;
+pub(crate) mod children;
+mod defence;
+mod fee_allowance;
+pub(super) mod gate_answer;
+mod group;
+mod ledger;
+pub(crate) mod notation;
+mod people;
+pub(crate) mod relayer;
+pub mod restriction;
+mod retired;
+mod rule;
+pub(crate) mod sections;
+pub(crate) mod semantics;
+pub(crate) mod signers;
+pub(crate) mod smart_account;
+mod suspension;
+pub(crate) mod target;
+mod typed;
+pub(crate) mod units;
+mod wallet;
+pub(crate) mod words;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use toml::de::DeTable;
+
+use self::address_book::index::AddressIndex;
+use self::address_list::{AddressList, ListId};
+pub use self::authority::{Authority, Clause};
+use self::check::{Parts, Placed};
+use self::defence::Defence;
+pub use self::defence::{Gate, Guardian, MAX_GUARDIANS};
+pub use self::group::GroupOptions;
+use self::ledger::Ledger;
+use self::notation::AmountContext;
+pub use self::people::{Machine, Person};
+use self::restriction::InForce;
+pub use self::rule::{Destinations, Effect, Limit, Match, Requirement, Rule, Scope};
+pub use self::typed::Allowed;
+use self::wallet::parse_hex32;
+pub use self::wallet::{AddressEntry, Wallet};
+use crate::base::child_range::ChildRange;
+use crate::base::credential::CredentialKey;
+use crate::base::id::{
+    ClusterId, CredentialId, GroupId, MachineId, PersonId, PolicyId, PrincipalId, RuleId, WalletId,
+};
+use crate::base::passkey::{self, Passkey};
+use crate::base::problem;
+use crate::base::problem::{DocumentError, Problem, Problems};
+use crate::base::record_id::{PolicyHash, RecordId};
+use crate::base::time::Period;
+use crate::base::toml_reader::{Table, Value};
+use crate::chains::context::entries::{AssetEntry, SmartAccounts};
+use crate::rules::statement::MACHINE_CREDENTIAL;
+
+/// The maximum document size, in bytes.
+pub const MAX_DOCUMENT: usize = 1024 * 1024;
+
+/// The maximum number of rules in a document.
+pub const MAX_RULES: usize = 256;
+
+/// A parsed and validated policy document. [`crate::governance`] checks its signatures.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Document {
+    schema: u8,
+    policy_id: PolicyId,
+    version: u64,
+    prev_hash: Option<PolicyHash>,
+    cluster_id: ClusterId,
+    not_before_ms: u64,
+    authority: Authority,
+    people: BTreeMap<PersonId, Person>,
+    machines: BTreeMap<MachineId, Machine>,
+    groups: BTreeMap<GroupId, GroupOptions>,
+    has_passkeys_key: bool,
+    has_administration_syntax: bool,
+    has_decoding_syntax: bool,
+    retired_nodes: BTreeSet<u16>,
+    wallets: BTreeMap<WalletId, Wallet>,
+    /// The deposit addresses of each wallet that has them.
+    child_ranges: BTreeMap<WalletId, ChildRange>,
+    fee_allowances: BTreeMap<WalletId, crate::base::amount::Amount>,
+    addresses: Vec<AddressEntry>,
+    assets: Vec<AssetEntry>,
+    rules: Vec<Rule>,
+    address_lists: BTreeMap<ListId, AddressList>,
+    /// The list of each rule that names one.
+    rule_lists: BTreeMap<RuleId, ListId>,
+    /// The function, creation code or domain of each rule that names one.
+    rule_targets: BTreeMap<RuleId, target::RuleTarget>,
+    /// The entries of the address lists. They are not part of the text.
+    address_index: Arc<AddressIndex>,
+    smart_accounts: SmartAccounts,
+    ledger: Ledger,
+    reinstates: BTreeSet<RecordId>,
+    lifts: BTreeSet<RecordId>,
+    guardians: BTreeMap<MachineId, Guardian>,
+    gate: Option<Gate>,
+    transfer_settings: relayer::TransferSettings,
+    /// The restrictions that apply in addition to the rules. They are not part of the text.
+    restrictions: Arc<InForce>,
+    /// The suspended keys, as [`CredentialKey::material`]. They are not part of the text.
+    suspended: BTreeSet<String>,
+}
+
+/// A principal who can sign statements: a person, or a machine with its single key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Voter<'d> {
+    /// A machine.
+    Machine(&'d Machine),
+    /// A person.
+    Person(&'d Person),
+}
+
+impl<'d> Voter<'d> {
+    /// The name.
+    #[must_use]
+    pub fn id(&self) -> PrincipalId {
+        match self {
+            Self::Machine(machine) => machine.id.clone().into(),
+            Self::Person(person) => person.id.clone().into(),
+        }
+    }
+
+    /// The groups the voter belongs to.
+    #[must_use]
+    pub const fn groups(&self) -> &'d BTreeSet<GroupId> {
+        match self {
+            Self::Machine(machine) => &machine.groups,
+            Self::Person(person) => &person.groups,
+        }
+    }
+
+    /// Returns whether the voter is a person.
+    #[must_use]
+    pub const fn is_person(&self) -> bool {
+        matches!(self, Self::Person(_))
+    }
+}
+
+impl Document {
+    /// Parses and validates a document.
+    ///
+    /// # Errors
+    /// Every problem with its line and path; see the module documentation.
+    pub fn parse(bytes: &[u8]) -> Result<Self, DocumentError> {
+        parse_toml(bytes, MAX_DOCUMENT, read)
+    }
+
+    /// Checks that the schema is not lower than that of `before`. A higher schema makes the
+    /// classification of later changes stricter, so one governor must not be able to undo it.
+    ///
+    /// Only new documents are checked: earlier releases accepted a lower schema.
+    ///
+    /// # Errors
+    /// The schema is lower.
+    #[doc(hidden)]
+    pub fn check_schema_kept(&self, before: &Self) -> Result<(), DocumentError> {
+        if self.schema >= before.schema {
+            return Ok(());
+        }
+        let message = format!("the schema cannot be lowered; keep schema = {}", before.schema);
+        let problem = Problem { line: 1, column: 1, path: "schema".to_owned(), message };
+        Err(DocumentError { problems: vec![problem] })
+    }
+
+    /// The id of the policy, shared by all its versions.
+    #[must_use]
+    pub const fn policy_id(&self) -> &PolicyId {
+        &self.policy_id
+    }
+
+    /// The version number, from 1.
+    #[must_use]
+    pub const fn version(&self) -> u64 {
+        self.version
+    }
+
+    /// The hash of the previous version; `None` only in version 1.
+    #[must_use]
+    pub const fn prev_hash(&self) -> Option<&PolicyHash> {
+        self.prev_hash.as_ref()
+    }
+
+    /// The cluster that the document applies to.
+    #[must_use]
+    pub const fn cluster_id(&self) -> &ClusterId {
+        &self.cluster_id
+    }
+
+    /// The earliest activation time, in Unix milliseconds.
+    #[must_use]
+    pub const fn not_before_ms(&self) -> u64 {
+        self.not_before_ms
+    }
+
+    /// The governance rules: who may change the policy, freeze and unfreeze.
+    #[must_use]
+    pub const fn authority(&self) -> &Authority {
+        &self.authority
+    }
+
+    /// The people by name.
+    #[must_use]
+    pub const fn people(&self) -> &BTreeMap<PersonId, Person> {
+        &self.people
+    }
+
+    /// The machines by name.
+    #[must_use]
+    pub const fn machines(&self) -> &BTreeMap<MachineId, Machine> {
+        &self.machines
+    }
+
+    /// The wallets by name.
+    #[must_use]
+    pub const fn wallets(&self) -> &BTreeMap<WalletId, Wallet> {
+        &self.wallets
+    }
+
+    /// The allow-list, in the order of the text.
+    #[must_use]
+    pub fn addresses(&self) -> &[AddressEntry] {
+        &self.addresses
+    }
+
+    /// The names and decimals of assets, in the order of the text.
+    #[must_use]
+    pub fn assets(&self) -> &[AssetEntry] {
+        &self.assets
+    }
+
+    /// The rules in document order. Their order does not affect evaluation.
+    #[must_use]
+    pub fn rules(&self) -> &[Rule] {
+        &self.rules
+    }
+
+    /// The indices of the quota holders for windowed limits; `None` means all nodes of the cluster.
+    #[must_use]
+    pub const fn keepers(&self) -> Option<&BTreeSet<u16>> {
+        self.ledger.keepers.as_ref()
+    }
+
+    /// The retention period of idempotency keys. A key stays bound to its request for this long,
+    /// whatever the outcome.
+    #[must_use]
+    pub const fn names(&self) -> Period {
+        self.ledger.names
+    }
+
+    /// The person or machine of that name.
+    #[must_use]
+    pub fn voter(&self, name: &str) -> Option<Voter<'_>> {
+        let person = PersonId::parse(name).ok().and_then(|id| self.people.get(&id));
+        let machine = || MachineId::parse(name).ok().and_then(|id| self.machines.get(&id));
+        person.map(Voter::Person).or_else(|| machine().map(Voter::Machine))
+    }
+
+    /// The records of the suspensions that this document ends.
+    #[must_use]
+    pub const fn reinstates(&self) -> &BTreeSet<RecordId> {
+        &self.reinstates
+    }
+
+    /// The records of the restrictions that this document ends.
+    #[must_use]
+    pub const fn lifts(&self) -> &BTreeSet<RecordId> {
+        &self.lifts
+    }
+
+    /// Replaces the set of suspended keys; see [`CredentialKey::material`].
+    pub(crate) fn suspend(&mut self, keys: BTreeSet<String>) {
+        self.suspended = keys;
+    }
+
+    /// Returns whether the key is suspended.
+    pub(crate) fn is_suspended(&self, key: &CredentialKey) -> bool {
+        !self.suspended.is_empty() && self.suspended.contains(&key.material())
+    }
+
+    /// Returns whether a person has an unsuspended credential that could count in a group.
+    pub(crate) fn can_sign(&self, person: &PersonId, group: &GroupId) -> bool {
+        let options = self.group_options(group);
+        let person = self.people.get(person);
+        person.is_some_and(|person| {
+            let mut keys = person.credentials.values();
+            keys.any(|key| !self.is_suspended(key) && options.may_count(key))
+        })
+    }
+
+    /// Looks up a voter and the key of one of its credentials, unless the key is suspended. A
+    /// machine has one credential, [`MACHINE_CREDENTIAL`].
+    #[must_use]
+    pub fn credential(&self, name: &str, credential: &str) -> Option<(Voter<'_>, CredentialKey)> {
+        let found = self.enrolled(name, credential);
+        found.filter(|(_, key)| !self.is_suspended(key))
+    }
+
+    /// Like [`Self::credential`], but includes suspended keys.
+    #[must_use]
+    pub fn enrolled(&self, name: &str, credential: &str) -> Option<(Voter<'_>, CredentialKey)> {
+        let voter = self.voter(name)?;
+        let key = match voter {
+            Voter::Person(person) => person
+                .credentials
+                .iter()
+                .find(|(id, _)| id.as_str() == credential)
+                .map(|(_, key)| key.clone()),
+            Voter::Machine(machine) => {
+                (credential == MACHINE_CREDENTIAL).then_some(CredentialKey::Ed25519(machine.key))
+            }
+        };
+        key.map(|key| (voter, key))
+    }
+
+    /// Returns a person's unsuspended passkeys.
+    #[must_use]
+    pub fn passkeys(&self, person: &str) -> Vec<(&CredentialId, Passkey)> {
+        let Some(Voter::Person(person)) = self.voter(person) else {
+            return Vec::new();
+        };
+        let usable = person.credentials.iter().filter(|(_, key)| !self.is_suspended(key));
+        usable.filter_map(|(id, key)| Some((id, key.passkey()?))).collect()
+    }
+
+    /// Returns whether the document has a passkey or a `[[group]]` table. Builds without passkey
+    /// support reject such a document.
+    #[must_use]
+    pub fn needs_passkey_support(&self) -> bool {
+        let mut keys = self.people.values().flat_map(|person| person.credentials.values());
+        !self.groups.is_empty() || keys.any(|key| key.kind() == passkey::KIND)
+    }
+
+    /// The Ed25519 keys with which that person or machine may sign a request.
+    #[must_use]
+    pub fn initiator_keys(&self, name: &str) -> Vec<[u8; 32]> {
+        match self.voter(name) {
+            None => Vec::new(),
+            Some(Voter::Machine(machine)) => {
+                let key = CredentialKey::Ed25519(machine.key);
+                let keys = (!self.is_suspended(&key)).then_some(machine.key);
+                keys.into_iter().collect()
+            }
+            Some(Voter::Person(person)) => person
+                .credentials
+                .values()
+                .filter(|key| !self.is_suspended(key))
+                .filter_map(|key| match key {
+                    CredentialKey::Ed25519(bytes) => Some(*bytes),
+                    CredentialKey::Ssh(_) => None,
+                })
+                .collect(),
+        }
+    }
+
+    /// Returns the members who count in a group: its people, plus its machines if the group has no
+    /// people or the machine has `may_count_as_human`.
+    #[must_use]
+    pub fn members(&self, group: &GroupId) -> BTreeSet<PrincipalId> {
+        let people = self.people.values().filter(|person| person.groups.contains(group));
+        let mut members: BTreeSet<PrincipalId> =
+            people.map(|person| person.id.clone().into()).collect();
+        let only_machines = members.is_empty();
+        for machine in self.machines.values().filter(|machine| machine.groups.contains(group)) {
+            if only_machines || machine.may_count_as_human {
+                members.insert(machine.id.clone().into());
+            }
+        }
+        members
+    }
+
+    /// The people of a group, without machines.
+    #[must_use]
+    pub fn people_of(&self, group: &GroupId) -> BTreeSet<PersonId> {
+        let people = self.people.values().filter(|person| person.groups.contains(group));
+        people.map(|person| person.id.clone()).collect()
+    }
+}
+
+/// Strictly parses a TOML text of at most `max` bytes.
+fn parse_toml<T>(
+    bytes: &[u8],
+    max: usize,
+    read: impl FnOnce(Table<'_, '_>, &mut Problems<'_>) -> Option<T>,
+) -> Result<T, DocumentError> {
+    let whole = |message: String| DocumentError {
+        problems: vec![Problem { line: 1, column: 1, path: String::new(), message }],
+    };
+    if bytes.len() > max {
+        return Err(whole(format!(
+            "document has {} bytes; at most {max} are allowed",
+            bytes.len()
+        )));
+    }
+    let text = problem::decode(bytes).map_err(|cause| whole(format!("document {cause}")))?;
+    let mut problems = Problems::new(text);
+    problems.add_deceptive();
+    let (root, errors) = DeTable::parse_recoverable(text);
+    for error in errors {
+        let offset = error.span().map_or(0, |span| span.start);
+        problems.add(offset, "", format!("not valid TOML: {}", error.message()));
+    }
+    if !problems.is_empty() {
+        // A partial parse of invalid TOML would only produce spurious problems.
+        return Err(problems.into_error());
+    }
+    let document = read(Table::root(root.get_ref()), &mut problems);
+    match document {
+        Some(document) if problems.is_empty() => Ok(document),
+        _ => Err(problems.into_error()),
+    }
+}
+
+fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Document> {
+    let schema = table.required("schema", problems, |v, p| match v.number(p)? {
+        1 => Some(1),
+        // The same syntax. Older builds refuse them, so changes need not be classified as they did.
+        schema @ (2 | 3) => {
+            p.note_decoding_syntax();
+            u8::try_from(schema).ok()
+        }
+        other => v.fault(format!("unsupported schema {other}; use schema 1, 2 or 3"), p),
+    });
+    let policy_id = table.required("policy_id", problems, |v, p| v.parsed(p, PolicyId::parse));
+    let version = table.required("version", problems, |v, p| match v.number(p)? {
+        0 => v.fault("versions start at 1", p),
+        version => Some(version),
+    });
+    let prev_value = table.take("prev_hash");
+    let prev_hash = match (&prev_value, version) {
+        (None, Some(2..)) => {
+            problems.add(
+                0,
+                "prev_hash",
+                "this key is missing: from version 2 on it must hold the hash of the previous version",
+            );
+            None
+        }
+        (Some(value), Some(1)) => {
+            value.fault("version 1 has no predecessor; remove this key", problems)
+        }
+        (Some(value), _) => value.parsed(problems, parse_hex32).map(PolicyHash::from_bytes),
+        (None, _) => None,
+    };
+    let cluster_id = table.required("cluster_id", problems, |v, p| v.parsed(p, ClusterId::parse));
+    let not_before = table.required("not_before", problems, Value::instant);
+    let authority = table.required("governance", problems, |v, p| {
+        let value = authority::read_authority(v, p)?;
+        Some(Placed { value, offset: v.offset, path: v.path.clone() })
+    });
+    let reinstates = table.optional("reinstate", problems, read_records);
+    let lifts = table.optional("lift", problems, read_records);
+    let ledger = table.optional("ledger", problems, ledger::read_ledger);
+    let retired_nodes =
+        table.optional("retired_nodes", problems, |v, p| retired::read(v, ledger.as_ref(), p));
+    // Assets and wallets define the units of amounts.
+    let assets = read_all(&mut table, "asset", problems, asset::read_asset);
+    let mut context = AmountContext::new(&assets);
+    let wallets =
+        read_all(&mut table, "wallet", problems, |v, p| wallet::read_wallet(v, &context, p));
+    context.add_wallets(&wallets);
+    let fee_allowances =
+        read_all(&mut table, "wallet", problems, |v, p| fee_allowance::read(v, &context, p));
+    let rules = read_all(&mut table, "rule", problems, |v, p| rule::read_rule(v, &context, p));
+    let (rules, rule_targets) = target::split(rules);
+    let parts = Parts {
+        authority,
+        people: read_all(&mut table, "person", problems, people::read_person),
+        machines: read_all(&mut table, "machine", problems, people::read_machine),
+        groups: read_all(&mut table, "group", problems, group::read_group),
+        wallets,
+        child_ranges: read_all(&mut table, "wallet", problems, children::read_children),
+        addresses: read_all(&mut table, "address", problems, wallet::read_address),
+        assets,
+        rules,
+        rule_targets,
+        address_lists: read_all(&mut table, "address_list", problems, address_list::read_list),
+        rule_lists: read_all(&mut table, "rule", problems, address_list::read_rule_list),
+        defence: Defence::read(&mut table, problems),
+        transfers: relayer::TransferTables::read(&mut table, problems),
+    };
+    if table.take("smart_account").is_some() {
+        problems.note_decoding_syntax();
+    }
+    let smart_accounts = read_all(&mut table, "smart_account", problems, smart_account::read);
+    let smart_accounts = smart_account::index(smart_accounts, problems);
+    if parts.rules.len() > MAX_RULES {
+        let message =
+            format!("document has {} rules; at most {MAX_RULES} are allowed", parts.rules.len());
+        problems.add(0, "rule", message);
+    }
+    table.finish(problems);
+    if problems.is_empty() {
+        // Cross-references are checked last, because a name with an invalid definition would also
+        // be reported as undefined.
+        check::check(&parts, problems);
+    }
+    Some(Document {
+        schema: schema?,
+        policy_id: policy_id?,
+        version: version?.into(),
+        prev_hash,
+        cluster_id: cluster_id?,
+        not_before_ms: not_before?,
+        has_administration_syntax: problems.has_administration_syntax(),
+        has_decoding_syntax: problems.has_decoding_syntax(),
+        retired_nodes: retired_nodes?.unwrap_or_default(),
+        authority: parts.authority?.value,
+        people: by_name(parts.people, |person| person.id.clone()),
+        machines: by_name(parts.machines, |machine| machine.id.clone()),
+        has_passkeys_key: parts.groups.iter().any(|it| it.value.has_passkeys_key),
+        groups: parts
+            .groups
+            .into_iter()
+            .map(|placed| (placed.value.id, placed.value.options))
+            .collect(),
+        wallets: by_name(parts.wallets, |wallet| wallet.id.clone()),
+        child_ranges: parts.child_ranges.into_iter().map(|placed| placed.value).collect(),
+        addresses: parts.addresses.into_iter().map(|placed| placed.value).collect(),
+        assets: parts.assets.into_iter().map(|placed| placed.value).collect(),
+        rules: parts.rules.into_iter().map(|placed| placed.value).collect(),
+        ledger: ledger?.unwrap_or_default(),
+        reinstates: reinstates?.unwrap_or_default(),
+        lifts: lifts?.unwrap_or_default(),
+        guardians: by_name(parts.defence.guardians, |guardian| guardian.id.clone()),
+        gate: parts.defence.gate.map(|placed| placed.value),
+        transfer_settings: parts.transfers.into_settings(),
+        address_lists: by_name(parts.address_lists, |list| list.id.clone()),
+        rule_lists: parts.rule_lists.into_iter().map(|placed| placed.value).collect(),
+        rule_targets: parts.rule_targets,
+        address_index: Arc::default(),
+        fee_allowances: fee_allowances.into_iter().map(|placed| placed.value).collect(),
+        smart_accounts,
+        restrictions: Arc::default(),
+        suspended: BTreeSet::new(),
+    })
+}
+
+fn read_records(list: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<BTreeSet<RecordId>> {
+    list.set(problems, |item, p| item.parsed(p, |text| parse_hex32(text).map(RecordId::from_bytes)))
+}
+
+/// Reads an optional array of tables. Invalid entries are reported and skipped.
+fn read_all<T>(
+    table: &mut Table<'_, '_>,
+    key: &'static str,
+    problems: &mut Problems<'_>,
+    read: impl Fn(&Value<'_, '_>, &mut Problems<'_>) -> Option<T>,
+) -> Vec<Placed<T>> {
+    let items = table.take(key).and_then(|list| list.items(problems)).unwrap_or_default();
+    let mut all = Vec::with_capacity(items.len());
+    for item in items {
+        if let Some(value) = read(&item, problems) {
+            all.push(Placed { value, offset: item.offset, path: item.path });
+        }
+    }
+    all
+}
+
+fn by_name<K: Ord, T>(list: Vec<Placed<T>>, name: impl Fn(&T) -> K) -> BTreeMap<K, T> {
+    list.into_iter().map(|placed| (name(&placed.value), placed.value)).collect()
+}

@@ -1,0 +1,113 @@
+//! Per-group requirements on the credentials with which members approve.
+
+use super::Document;
+use crate::base::assurance::Assurance;
+use crate::base::credential::CredentialKey;
+use crate::base::id::GroupId;
+use crate::base::problem::Problems;
+use crate::base::toml_reader::Value;
+
+/// The options of one group. They apply wherever the group's approvals are counted, but never to a
+/// rejection, freeze or suspension.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GroupOptions {
+    /// Whether passkeys that can be copied to other devices count. Defaults to true.
+    pub synced_passkeys: bool,
+    /// Whether an SSH security key must verify its user, as a passkey always must.
+    pub user_verification: bool,
+    /// Whether passkeys count at all. A passkey has no screen, so its holder cannot see the text
+    /// that it signs.
+    pub passkeys: bool,
+}
+
+/// One `[[group]]` table.
+#[derive(Debug)]
+pub(super) struct GroupTable {
+    pub(super) id: GroupId,
+    pub(super) options: GroupOptions,
+    /// Whether it has the key `passkeys`, with either value.
+    pub(super) has_passkeys_key: bool,
+}
+
+impl Default for GroupOptions {
+    fn default() -> Self {
+        Self { synced_passkeys: true, user_verification: false, passkeys: true }
+    }
+}
+
+impl GroupOptions {
+    /// Returns whether a signature by this credential could count, judging by the document alone.
+    #[must_use]
+    pub fn may_count(self, key: &CredentialKey) -> bool {
+        key.passkey()
+            .is_none_or(|passkey| self.passkeys && (self.synced_passkeys || !passkey.is_synced()))
+    }
+}
+
+impl Document {
+    /// The options of a group; the defaults where it has no `[[group]]` table.
+    #[must_use]
+    pub fn group_options(&self, group: &GroupId) -> GroupOptions {
+        self.groups.get(group).copied().unwrap_or_default()
+    }
+
+    /// The groups that have a `[[group]]` table.
+    pub fn groups_with_options(&self) -> impl Iterator<Item = &GroupId> {
+        self.groups.keys()
+    }
+
+    /// Returns whether a `[[group]]` table has the key `passkeys`. Builds that predate the key
+    /// reject such a document.
+    #[must_use]
+    pub const fn needs_passkey_option_support(&self) -> bool {
+        self.has_passkeys_key
+    }
+
+    /// Returns the reason why a valid signature does not count in a group, if any.
+    pub(crate) fn objection(&self, group: &GroupId, assurance: Assurance) -> Option<String> {
+        let options = self.group_options(group);
+        match assurance {
+            Assurance::Passkey { .. } if !options.passkeys => Some(format!(
+                "group {group} accepts no passkeys; sign with the quorate CLI and an SSH or Ed25519 key"
+            )),
+            Assurance::Passkey { synced: true } if !options.synced_passkeys => Some(format!(
+                "group {group} does not accept synced passkeys; sign with a device-bound passkey"
+            )),
+            Assurance::SecurityKey { user_verified: false } if options.user_verification => {
+                Some(format!(
+                    "group {group} requires user verification; sign with a security key made with `-O verify-required`"
+                ))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the reason why a valid signature counts in none of these groups; `None` if it counts
+    /// in one or `groups` is empty.
+    pub(crate) fn objection_of_all<'g>(
+        &self,
+        groups: impl Iterator<Item = &'g GroupId>,
+        assurance: Assurance,
+    ) -> Option<String> {
+        let objections: Option<Vec<String>> =
+            groups.map(|group| self.objection(group, assurance)).collect();
+        objections?.into_iter().next()
+    }
+}
+
+pub(super) fn read_group(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<GroupTable> {
+    let mut table = value.table(problems)?;
+    let id = table.required("id", problems, |v, p| v.parsed(p, GroupId::parse));
+    let synced = table.optional("synced_passkeys", problems, Value::boolean);
+    let verification = table.optional("user_verification", problems, Value::boolean);
+    let passkeys = table.optional("passkeys", problems, Value::boolean);
+    table.finish(problems);
+    let default = GroupOptions::default();
+    let options = GroupOptions {
+        synced_passkeys: synced?.unwrap_or(default.synced_passkeys),
+        user_verification: verification?.unwrap_or(default.user_verification),
+        passkeys: passkeys?.unwrap_or(default.passkeys),
+    };
+    Some(GroupTable { id: id?, options, has_passkeys_key: passkeys?.is_some() })
+}

@@ -1,0 +1,135 @@
+//! The restrictions in force under one policy version, indexed for evaluation.
+
+use core::fmt;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use super::{BlockList, Measure, Restriction};
+use crate::base::record_id::RecordId;
+use crate::chains::token_accounts;
+use crate::chains::types::Address;
+use crate::rules::document::{Document, Rule};
+
+/// The most mints for which the token accounts of block-listed owners are cached.
+const MINTS: usize = 64;
+
+/// The owners by their token accounts of one mint.
+type Owners = BTreeMap<Address, Address>;
+
+/// All restrictions that a version has not lifted.
+#[derive(Default)]
+pub(crate) struct InForce {
+    all: Vec<Arc<Restriction>>,
+    /// For each address the first restriction that lists it.
+    listed: BTreeMap<Address, usize>,
+    /// A token account does not reveal its owner, so the accounts of all listed owners are derived
+    /// once per mint.
+    owners: Mutex<BTreeMap<Address, Arc<Owners>>>,
+}
+
+/// An address on a block list.
+#[derive(Debug)]
+pub(crate) struct Blocked<'a> {
+    pub(crate) address: Address,
+    pub(crate) list: &'a BlockList,
+}
+
+impl InForce {
+    pub(crate) fn new(all: Vec<Arc<Restriction>>) -> Self {
+        let lists = all.iter().enumerate().rev();
+        let listed = lists.flat_map(|(index, one)| {
+            let addresses = one.block_list().into_iter();
+            addresses.flat_map(move |list| list.addresses.iter().map(move |it| (*it, index)))
+        });
+        Self { listed: listed.collect(), all, owners: Mutex::default() }
+    }
+
+    pub(crate) fn records(&self) -> impl Iterator<Item = RecordId> {
+        self.all.iter().map(|one| one.record)
+    }
+
+    pub(crate) fn denies(&self) -> impl Iterator<Item = &Rule> {
+        self.all.iter().filter_map(|one| match &one.measure {
+            Measure::Deny(rule) => Some(&**rule),
+            Measure::BlockList(_) | Measure::Bound(_) => None,
+        })
+    }
+
+    pub(crate) fn blocks_nothing(&self) -> bool {
+        self.listed.is_empty()
+    }
+
+    pub(crate) fn blocked(&self, address: Address) -> Option<Blocked<'_>> {
+        let list = self.all.get(*self.listed.get(&address)?)?.block_list()?;
+        Some(Blocked { address, list })
+    }
+
+    /// The listed owner of an associated token account.
+    pub(crate) fn blocked_owner(&self, account: Address, mint: Address) -> Option<Blocked<'_>> {
+        self.blocked(*self.owners_for(mint).get(&account)?)
+    }
+
+    fn owners_for(&self, mint: Address) -> Arc<Owners> {
+        let known = || self.owners.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(owners) = known().get(&mint) {
+            return Arc::clone(owners);
+        }
+        let accounts = self
+            .listed
+            .keys()
+            .flat_map(|owner| token_accounts(*owner, mint).map(|account| (account, *owner)));
+        let owners: Arc<Owners> = Arc::new(accounts.collect());
+        let mut known = known();
+        if known.len() >= MINTS {
+            known.pop_last();
+        }
+        known.insert(mint, Arc::clone(&owners));
+        owners
+    }
+}
+
+impl PartialEq for InForce {
+    fn eq(&self, other: &Self) -> bool {
+        self.records().eq(other.records())
+    }
+}
+
+impl Eq for InForce {}
+
+impl fmt::Debug for InForce {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.records()).finish()
+    }
+}
+
+impl Document {
+    /// Returns the limits and delays that restrictions add. They apply to whatever the
+    /// [rules](Self::rules) allow their wallets, and allow nothing themselves. Only a document from
+    /// a [`Book`](crate::records::Book) has restrictions.
+    pub fn bounds(&self) -> impl Iterator<Item = &Rule> {
+        let all = self.restrictions.all.iter();
+        all.filter_map(|one| match &one.measure {
+            Measure::Bound(rule) => Some(&**rule),
+            Measure::BlockList(_) | Measure::Deny(_) => None,
+        })
+    }
+
+    pub(crate) fn restrictions(&self) -> &InForce {
+        &self.restrictions
+    }
+
+    /// Replaces the restrictions in force.
+    pub(crate) fn restrict(&mut self, restrictions: Arc<InForce>) {
+        self.restrictions = restrictions;
+    }
+}
+
+/// Returns the document with those of `restrictions` that it does not lift. Their signatures are not
+/// checked, so the result is only for dry runs.
+#[must_use]
+pub fn with_restrictions(mut document: Document, restrictions: Vec<Restriction>) -> Document {
+    let active = restrictions.into_iter().filter(|it| !document.lifts().contains(&it.record));
+    let active = InForce::new(active.map(Arc::new).collect());
+    document.restrict(active.into());
+    document
+}

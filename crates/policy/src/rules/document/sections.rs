@@ -1,0 +1,509 @@
+//! Every section and key of a document, with functions to read it and to change it in isolation. A
+//! key that is missing here would be signed without being shown.
+
+use core::mem::swap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::address_list::{AddressList, ListId};
+use super::relayer::{Observer, Relayer};
+use super::target::RuleTarget;
+use super::words::Value;
+use super::{
+    AddressEntry, Allowed, Destinations, Document, Effect, Gate, GroupOptions, Guardian, Machine,
+    Person, Requirement, Rule, Wallet,
+};
+use crate::base::child_range::ChildRange;
+use crate::base::credential::CredentialKey;
+use crate::base::id::{CredentialId, GroupId};
+use crate::base::path::path_text;
+use crate::base::time::{Period, format_utc};
+use crate::chains::context::entries::{AssetEntry, SmartAccount};
+
+/// One kind of document entry.
+pub(crate) struct Section<T: 'static> {
+    pub(crate) name: &'static str,
+    /// Returns the entries by unique name.
+    pub(crate) entries: fn(&Document) -> BTreeMap<String, T>,
+    /// Replaces or removes the entry with a given name.
+    pub(crate) put: fn(&mut Document, &str, Option<T>),
+    pub(crate) keys: &'static [Key<T>],
+}
+
+pub(crate) struct Key<T> {
+    pub(crate) name: &'static str,
+    pub(crate) read: fn(&T) -> Vec<Value>,
+    /// Swaps this key's value between two entries.
+    pub(crate) swap: fn(&mut T, &mut T),
+}
+
+pub(crate) trait Visitor {
+    fn part<T: Clone + PartialEq>(&mut self, part: &Section<T>);
+}
+
+/// Visits the sections in their usual document order.
+pub(crate) fn visit(visitor: &mut impl Visitor) {
+    visitor.part(&DOCUMENT);
+    visitor.part(&GOVERNANCE);
+    visitor.part(&LEDGER);
+    visitor.part(&GROUP);
+    visitor.part(&PERSON);
+    visitor.part(&CREDENTIAL);
+    visitor.part(&MACHINE);
+    visitor.part(&GUARDIAN);
+    visitor.part(&GATE);
+    visitor.part(&RELAYER);
+    visitor.part(&OBSERVER);
+    visitor.part(&WALLET);
+    visitor.part(&SMART_ACCOUNT);
+    visitor.part(&TOKEN);
+    visitor.part(&ADDRESS);
+    visitor.part(&ADDRESS_LIST);
+    visitor.part(&RULE);
+}
+
+/// Declares keys, each with its field and the function that renders it.
+macro_rules! keys {
+    ($($name:literal: $($field:ident).+ => $read:expr,)+) => {
+        &[$(Key {
+            name: $name,
+            read: |entry| apply(&entry.$($field).+, $read),
+            swap: |one, other| swap(&mut one.$($field).+, &mut other.$($field).+),
+        }),+]
+    };
+}
+
+fn apply<'f, F>(field: &'f F, read: impl Fn(&'f F) -> Vec<Value>) -> Vec<Value> {
+    read(field)
+}
+
+/// A section that occurs exactly once in every document.
+const fn single(name: &'static str, keys: &'static [Key<Document>]) -> Section<Document> {
+    Section {
+        name,
+        entries: |document| [(String::new(), document.clone())].into(),
+        put: |document, _, changed| {
+            if let Some(changed) = changed {
+                *document = changed;
+            }
+        },
+        keys,
+    }
+}
+
+const DOCUMENT: Section<Document> = single(
+    "document",
+    keys![
+        "schema": schema => text,
+        "policy_id": policy_id => text,
+        "cluster_id": cluster_id => text,
+        "not_before": not_before_ms => instant,
+        "reinstate": reinstates => texts,
+        "lift": lifts => texts,
+        "retired_nodes": retired_nodes => texts,
+    ],
+);
+
+const GOVERNANCE: Section<Document> = single(
+    "governance",
+    keys![
+        "tighten.quorum": authority.tighten.quorum => quorum,
+        "tighten.delay": authority.tighten.delay => period,
+        "loosen.quorum": authority.loosen.quorum => quorum,
+        "loosen.delay": authority.loosen.delay => period,
+        "freeze.any_of": authority.freeze => texts,
+        "unfreeze.quorum": authority.unfreeze.quorum => quorum,
+        "unfreeze.delay": authority.unfreeze.delay => period,
+        "reshare.quorum": authority.reshare => |all| quorum(all.iter().flatten()),
+        "export.quorum": authority.export => |all| quorum(all.iter().flatten()),
+    ],
+);
+
+const LEDGER: Section<Document> = single(
+    "ledger",
+    keys![
+        "nodes": ledger.keepers => named_or_any,
+        "names": ledger.names => period,
+    ],
+);
+
+const GROUP: Section<GroupOptions> = Section {
+    name: "group",
+    entries: |document| by_id(&document.groups),
+    put: |document, name, entry| put_by_id(&mut document.groups, GroupId::parse(name), entry),
+    keys: keys![
+        "passkeys": passkeys => flag,
+        "synced_passkeys": synced_passkeys => flag,
+        "user_verification": user_verification => flag,
+    ],
+};
+
+const PERSON: Section<Person> = Section {
+    name: "person",
+    entries: |document| by_id(&document.people),
+    put: |document, name, entry| put_by_id(&mut document.people, name.parse(), entry),
+    keys: keys!["groups": groups => texts,],
+};
+
+const CREDENTIAL: Section<CredentialKey> = Section {
+    name: "credential",
+    entries: |document| {
+        let all = document.people.values().flat_map(|person| {
+            let own = person.credentials.iter();
+            own.map(|(id, key)| (format!("{}/{id}", person.id), key.clone()))
+        });
+        all.collect()
+    },
+    put: |document, name, entry| {
+        if let Some((person, id)) = name.split_once('/')
+            && let Some(person) = document.people.values_mut().find(|one| one.id.as_str() == person)
+        {
+            put_by_id(&mut person.credentials, CredentialId::parse(id), entry);
+        }
+    },
+    keys: &[Key { name: "key", read: |key| texts(key.toml_pairs()), swap }],
+};
+
+/// A machine with the key that the document keeps separately.
+#[derive(Clone, PartialEq)]
+struct MachineEntry {
+    machine: Machine,
+    top_ups_only: bool,
+}
+
+const MACHINE: Section<MachineEntry> = Section {
+    name: "machine",
+    entries: |document| {
+        let entry = |machine: &Machine| {
+            let top_ups_only = document.transfer_settings.top_up_machines.contains(&machine.id);
+            (machine.id.to_string(), MachineEntry { machine: machine.clone(), top_ups_only })
+        };
+        document.machines.values().map(entry).collect()
+    },
+    put: |document, name, entry| {
+        let limited = &mut document.transfer_settings.top_up_machines;
+        limited.retain(|id| id.as_str() != name);
+        limited.extend(entry.iter().filter(|it| it.top_ups_only).map(|it| it.machine.id.clone()));
+        put_by_id(&mut document.machines, name.parse(), entry.map(|it| it.machine));
+    },
+    keys: keys![
+        "groups": machine.groups => texts,
+        "key": machine.key => |key| text(&hex::encode(key)),
+        "may_count_as_human": machine.may_count_as_human => flag,
+        "top_ups_only": top_ups_only => |is_set| if *is_set { flag(is_set) } else { Vec::new() },
+    ],
+};
+
+const GUARDIAN: Section<Guardian> = Section {
+    name: "guardian",
+    entries: |document| by_id(&document.guardians),
+    put: |document, name, entry| put_by_id(&mut document.guardians, name.parse(), entry),
+    keys: keys!["key": key => |key| text(&hex::encode(key)),],
+};
+
+const GATE: Section<Gate> = Section {
+    name: "gate",
+    entries: |document| by_name(document.gate.as_slice(), |gate| gate.id().to_string()),
+    put: |document, name, entry| {
+        let other = document.gate.take().filter(|it| it.id().as_str() != name);
+        document.gate = entry.or(other);
+    },
+    keys: keys![
+        "key": key => |key| text(&hex::encode(key)),
+        "match.wallet": rule.matches.wallets => named_or_any,
+        "ask": rule.require => quorum,
+        "timeout": timeout => period,
+        "silence": silence => text,
+    ],
+};
+
+const RELAYER: Section<Relayer> = Section {
+    name: "relayer",
+    entries: |document| by_id(&document.transfer_settings.relayers),
+    put: |document, name, entry| {
+        put_by_id(&mut document.transfer_settings.relayers, name.parse(), entry);
+    },
+    keys: keys![
+        "key": key => |key| text(&hex::encode(key)),
+        "match.wallet": wallets => texts,
+        "retry_approvals": retry_approvals => quorum,
+        "observers": observers => texts,
+        "cancellations": cancellations => |limit| texts(limit.map(|it| format!("{} / {}", it.count, it.window))),
+    ],
+};
+
+const OBSERVER: Section<Observer> = Section {
+    name: "observer",
+    entries: |document| by_id(&document.transfer_settings.observers),
+    put: |document, name, entry| {
+        put_by_id(&mut document.transfer_settings.observers, name.parse(), entry);
+    },
+    keys: keys!["key": key => |key| text(&hex::encode(key)),],
+};
+
+/// A wallet with the keys that the document keeps separately.
+#[derive(Clone, PartialEq)]
+struct WalletEntry {
+    wallet: Wallet,
+    children: Option<ChildRange>,
+    fee_allowance: Option<crate::base::amount::Amount>,
+}
+
+const WALLET: Section<WalletEntry> = Section {
+    name: "wallet",
+    entries: |document| {
+        let entry = |wallet: &Wallet| {
+            let children = document.children_of(&wallet.id).cloned();
+            let fee_allowance = document.fee_allowance_of(&wallet.id);
+            (wallet.id.to_string(), WalletEntry { wallet: wallet.clone(), children, fee_allowance })
+        };
+        document.wallets.values().map(entry).collect()
+    },
+    put: |document, name, entry| {
+        let fee_allowance = entry.as_ref().and_then(|entry| entry.fee_allowance);
+        put_by_id(&mut document.fee_allowances, name.parse(), fee_allowance);
+        let (wallet, children) = entry.map(|entry| (entry.wallet, entry.children)).unzip();
+        put_by_id(&mut document.child_ranges, name.parse(), children.flatten());
+        put_by_id(&mut document.wallets, name.parse(), wallet);
+    },
+    keys: keys![
+        "chain": wallet.chain => text,
+        "key_id": wallet.key_id => |key| text(&hex::encode(key)),
+        "path": wallet.path => |path| text(&path_text(path)),
+        "children": children => texts,
+        "kinds": wallet.kinds => texts,
+        "max_fee": wallet.max_fee => |fee| vec![Value::Amount(*fee)],
+        "max_replacement_fee": wallet.max_replacement_fee => |fee| Vec::from_iter(fee.map(Value::Amount)),
+        "fee_allowance": fee_allowance => |fee| Vec::from_iter(fee.map(Value::Amount)),
+        "refresh_every": wallet.refresh_every => |every| Vec::from_iter(every.map(Value::Period)),
+    ],
+};
+
+const SMART_ACCOUNT: Section<SmartAccount> = Section {
+    name: "smart_account",
+    entries: |document| document.smart_accounts.values().map(|it| (it.name(), *it)).collect(),
+    put: |document, name, entry| {
+        document.smart_accounts.retain(|_, account| account.name() != name);
+        document.smart_accounts.extend(entry.map(|account| (account.key(), account)));
+    },
+    keys: keys!["entry_point": entry_point => text,],
+};
+
+const TOKEN: Section<AssetEntry> = Section {
+    name: "token",
+    entries: |document| by_name(&document.assets, token_name),
+    put: |document, name, entry| put_by_name(&mut document.assets, token_name, name, entry),
+    keys: keys![
+        "name": name => text,
+        "decimals": decimals => text,
+    ],
+};
+
+const ADDRESS: Section<AddressEntry> = Section {
+    name: "address",
+    entries: |document| by_name(&document.addresses, address_name),
+    put: |document, name, entry| put_by_name(&mut document.addresses, address_name, name, entry),
+    keys: keys![
+        "to": to => text,
+        "assets": assets => texts,
+        "added": added_ms => instant,
+        "usable_after": usable_after_ms => instant,
+    ],
+};
+
+const ADDRESS_LIST: Section<AddressList> = Section {
+    name: "address_list",
+    entries: |document| by_id(&document.address_lists),
+    put: |document, name, entry| put_by_id(&mut document.address_lists, name.parse(), entry),
+    keys: keys![
+        "chains": chains => texts,
+        "assets": assets => texts,
+        "add.quorum": add => |add| quorum([add]),
+        "add.delay": delay => period,
+        "remove": remove => |all| texts(all.iter().flatten()),
+    ],
+};
+
+/// A rule with its whole `to` key and the other keys that the document keeps separately.
+#[derive(Clone, PartialEq)]
+struct RuleEntry {
+    rule: Rule,
+    to: (Destinations, Option<ListId>),
+    target: RuleTarget,
+    is_strict: bool,
+}
+
+const RULE: Section<RuleEntry> = Section {
+    name: "rule",
+    entries: |document| {
+        let entry = |rule: &Rule| {
+            let to = (rule.matches.to.clone(), document.list_id_of(rule).cloned());
+            let target = document.target_of(rule).clone();
+            let is_strict = document.is_strict(rule);
+            (rule_name(rule), RuleEntry { rule: rule.clone(), to, target, is_strict })
+        };
+        document.rules.iter().map(entry).collect()
+    },
+    put: |document, name, entry| {
+        let list = entry.as_ref().and_then(|entry| entry.to.1.clone());
+        put_by_id(&mut document.rule_lists, name.parse(), list);
+        let target = entry.as_ref().map(|entry| entry.target.clone());
+        put_by_id(&mut document.rule_targets, name.parse(), target);
+        let strict = &mut document.transfer_settings.strict_rules;
+        strict.retain(|id| id.as_str() != name);
+        strict.extend(entry.iter().filter(|it| it.is_strict).map(|it| it.rule.id.clone()));
+        let rule = entry.map(|RuleEntry { mut rule, to: (to, _), .. }| {
+            rule.matches.to = to;
+            rule
+        });
+        put_by_name(&mut document.rules, rule_name, name, rule);
+    },
+    keys: keys![
+        "effect": rule.effect => effect,
+        "match.wallet": rule.matches.wallets => named_or_any,
+        "match.kind": rule.matches.kinds => named_or_any,
+        "match.to": to => destinations,
+        "match.initiator": rule.matches.initiators => named_or_any,
+        "match.asset": rule.matches.assets => named_or_any,
+        "match.amount_over": rule.matches.amount_over => |over| Vec::from_iter(over.map(Value::Amount)),
+        "match.contract": rule.matches.contracts => |all| texts(all.iter().flatten()),
+        "match.selector": rule.matches.selectors => |all| texts(all.iter().flatten()),
+        "match.function": target.signature => texts,
+        "match.code_hash": target.code_hashes => |all| texts(all.iter().flatten()),
+        "match.domain": target.domains => |all| texts(all.iter().flatten().map(|name| format!("{name:?}"))),
+        "match.type": rule.matches.types => |all| texts(all.iter().flatten()),
+        "match.fields": rule.matches.fields => |all| texts(all.iter().map(allowed)),
+        "transfers": target.transfers => texts,
+        "limits": rule.limits => |all| all.iter().cloned().map(Value::Limit).collect(),
+        "require": rule.require => quorum,
+        "delay": rule.delay => period,
+        "expires": rule.expires => |after| Vec::from_iter(after.map(Value::Period)),
+        "acknowledgements": is_strict => |is_strict| texts(is_strict.then_some("strict")),
+    ],
+};
+
+fn by_id<K: ToString, T: Clone>(all: &BTreeMap<K, T>) -> BTreeMap<String, T> {
+    all.iter().map(|(id, entry)| (id.to_string(), entry.clone())).collect()
+}
+
+fn put_by_id<K: Ord, T, E>(all: &mut BTreeMap<K, T>, id: Result<K, E>, entry: Option<T>) {
+    if let Ok(id) = id {
+        all.remove(&id);
+        all.extend(entry.map(|entry| (id, entry)));
+    }
+}
+
+fn by_name<T: Clone>(all: &[T], name_of: fn(&T) -> String) -> BTreeMap<String, T> {
+    all.iter().map(|entry| (name_of(entry), entry.clone())).collect()
+}
+
+fn put_by_name<T>(all: &mut Vec<T>, name_of: fn(&T) -> String, name: &str, entry: Option<T>) {
+    all.retain(|one| name_of(one) != name);
+    all.extend(entry);
+}
+
+fn token_name(entry: &AssetEntry) -> String {
+    format!("{} ({})", entry.asset, entry.chain)
+}
+
+/// Quotes the label, so that it cannot be mistaken for part of the surrounding sentence.
+fn address_name(entry: &AddressEntry) -> String {
+    format!("{:?} ({})", entry.label, entry.chain)
+}
+
+fn rule_name(rule: &Rule) -> String {
+    rule.id.to_string()
+}
+
+fn text(value: &impl ToString) -> Vec<Value> {
+    vec![Value::Text(value.to_string())]
+}
+
+fn texts(all: impl IntoIterator<Item: ToString>) -> Vec<Value> {
+    all.into_iter().flat_map(|one| text(&one)).collect()
+}
+
+fn named_or_any<T: core::fmt::Display>(all: &Option<BTreeSet<T>>) -> Vec<Value> {
+    all.as_ref().map_or_else(|| vec![Value::Any], texts)
+}
+
+fn instant(ms: &u64) -> Vec<Value> {
+    text(&format_utc(*ms))
+}
+
+fn period(period: &Period) -> Vec<Value> {
+    Vec::from_iter((*period != Period::ZERO).then_some(Value::Period(*period)))
+}
+
+fn flag(flag: &bool) -> Vec<Value> {
+    vec![Value::Flag(*flag)]
+}
+
+fn quorum<'r>(all: impl IntoIterator<Item = &'r Requirement>) -> Vec<Value> {
+    all.into_iter().cloned().map(Value::Quorum).collect()
+}
+
+fn effect(effect: &Effect) -> Vec<Value> {
+    text(&match effect {
+        Effect::Allow => "allow",
+        Effect::Deny => "deny",
+    })
+}
+
+fn destinations((to, list): &(Destinations, Option<ListId>)) -> Vec<Value> {
+    if let Some(list) = list {
+        return text(&format!("{{ list = \"{list}\" }}"));
+    }
+    match to {
+        Destinations::Addresses(all) => texts(all),
+        Destinations::Allowlist => vec![Value::Allowlist],
+        Destinations::Any => vec![Value::Any],
+    }
+}
+
+/// Escapes the values, because they may contain any character.
+fn allowed((path, allowed): (&String, &Allowed)) -> String {
+    match allowed {
+        Allowed::AtMost(max) => format!("{path} <= {max}"),
+        Allowed::OneOf(all) => format!("{path} = {all:?}"),
+    }
+}
+
+/// Copies without the allow-list entries and asset names that are equal in both. Those affect no
+/// classification, and are most of a large document.
+pub(crate) fn without_common_entries(old: &Document, new: &Document) -> (Document, Document) {
+    fn only_in<T: Clone + PartialEq, K: Ord>(own: &[T], other: &[T], key: fn(&T) -> K) -> Vec<T> {
+        let other: BTreeMap<K, &T> = other.iter().map(|entry| (key(entry), entry)).collect();
+        let differs = |entry: &&T| other.get(&key(entry)) != Some(entry);
+        own.iter().filter(differs).cloned().collect()
+    }
+    let address = |entry: &AddressEntry| (entry.chain, entry.to);
+    let asset = |entry: &AssetEntry| (entry.chain, entry.asset);
+    let reduce = |own: &Document, other: &Document| Document {
+        addresses: only_in(&own.addresses, &other.addresses, address),
+        assets: only_in(&own.assets, &other.assets, asset),
+        ..own.clone()
+    };
+    (reduce(old, new), reduce(new, old))
+}
+
+/// Estimates the cost of copying and classifying a document, in entries.
+pub(crate) fn size(document: &Document) -> usize {
+    const RULE: usize = 8;
+    let rules = document.rules.iter().flat_map(|rule| {
+        let addresses = match &rule.matches.to {
+            Destinations::Addresses(addresses) => addresses.len(),
+            Destinations::Allowlist | Destinations::Any => 0,
+        };
+        let wallets = rule.matches.wallets.as_ref().map_or(0, BTreeSet::len);
+        [RULE, rule.limits.len(), addresses, wallets]
+    });
+    let others = [
+        document.people.len(),
+        document.machines.len(),
+        document.wallets.len(),
+        document.smart_accounts.len(),
+        document.assets.len(),
+        document.addresses.len(),
+    ];
+    rules.chain(others).sum()
+}

@@ -1,0 +1,69 @@
+//! The values of a policy in English, for differences and restrictions.
+
+use core::fmt;
+
+use super::{Limit, Requirement, Scope};
+use crate::base::amount::{Amount, grouped};
+use crate::base::time::Period;
+use crate::chains::types::Asset;
+
+/// One value of a key. `Display` writes it in English.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Value {
+    /// The entries of the allow-list.
+    Allowlist,
+    /// Base units.
+    Amount(Amount),
+    /// Everything matches.
+    Any,
+    /// Yes or no.
+    Flag(bool),
+    /// A limit of a rule.
+    Limit(Limit),
+    /// A duration.
+    Period(Period),
+    /// A number of approvals from a group.
+    Quorum(Requirement),
+    /// A name, address, key or timestamp. It is never translated.
+    Text(String),
+}
+
+impl fmt::Display for Value {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Allowlist => f.write_str("the allow-list"),
+            Self::Amount(amount) => write!(f, "{} base units", grouped(*amount, 0)),
+            // This cannot be mistaken for a name, because names contain no spaces.
+            Self::Any => f.write_str("any (unrestricted)"),
+            Self::Flag(true) => f.write_str("yes"),
+            Self::Flag(false) => f.write_str("no"),
+            Self::Limit(limit) => f.write_str(&limit_text(limit, None)),
+            Self::Period(period) => write!(f, "{period}"),
+            Self::Quorum(one) => write!(f, "{} of {}", one.min, one.group),
+            Self::Text(text) => f.write_str(text),
+        }
+    }
+}
+
+/// Describes a limit. `with_unit` is its maximum with a unit, which also names the asset.
+pub(in crate::rules::document) fn limit_text(limit: &Limit, with_unit: Option<String>) -> String {
+    let Limit { scope, window, asset, max, count } = limit;
+    let count =
+        count.map(|count| format!("{count} transaction{}", if count == 1 { "" } else { "s" }));
+    let asset = match asset.filter(|_| with_unit.is_none()) {
+        Some(Asset::Native) => " of the native coin".to_owned(),
+        Some(token) => format!(" of {token}"),
+        None => String::new(),
+    };
+    let max = with_unit.or_else(|| max.map(|max| Value::Amount(max).to_string()));
+    let most = Vec::from_iter(count.into_iter().chain(max)).join(" and ");
+    let scope = match scope {
+        Scope::Asset => " from all wallets",
+        Scope::Destination => " per recipient",
+        Scope::Tx => " per transaction",
+        Scope::Wallet => " per wallet",
+    };
+    let window = window.map(|window| format!(" in {window}")).unwrap_or_default();
+    format!("at most {most}{asset}{scope}{window}")
+}

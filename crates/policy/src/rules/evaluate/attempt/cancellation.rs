@@ -1,0 +1,75 @@
+//! Evaluates an attempt that pays nobody: it uses up a conflict key or reclaims markers.
+
+use crate::base::amount::Amount;
+use crate::base::digest::{self, Tag};
+use crate::chains::intent::SignedIntent;
+use crate::chains::types::{Address, Asset};
+use crate::rules::document::relayer::CancellationLimit;
+use crate::rules::evaluate::conditions::{Candidate, Evaluation};
+use crate::rules::evaluate::gate::GateOutcome;
+use crate::rules::evaluate::reason::{Code, Reason};
+use crate::rules::evaluate::request::Request;
+use crate::rules::evaluate::rules::Matched;
+use crate::rules::evaluate::transfers::relayer;
+use crate::rules::evaluate::{Decision, Pass, blocked, limits};
+use crate::rules::ledger::Debit;
+use crate::rules::meter::{Counted, Meter, Metered};
+use crate::rules::scope_key::ScopeKey;
+
+/// The relayer's `cancellations` take the place of an allow rule. Deny rules and restrictions still
+/// apply. It may use a conflict key that another request holds.
+pub(super) fn decide<'a>(
+    evaluation: &Evaluation<'a>,
+    signed: &SignedIntent,
+    mut request: Request<'a>,
+    mut denials: Vec<Reason>,
+) -> Decision {
+    evaluation.find_rules(&request).check_denies(&request, &mut denials);
+    blocked::check(evaluation.document, &request, &mut denials);
+    let mut matched = Matched::default();
+    let mut metered = evaluation.check_limits(&mut matched, &request, &mut denials);
+    match relayer(evaluation, &request).map(|relayer| (&relayer.id, relayer.cancellations)) {
+        Ok((_, Some(limit))) => metered.push(count(evaluation, limit, &mut request, &mut denials)),
+        Ok((id, None)) => denials.push(
+            Reason::new(Code::NoRule, format!("relayer {id} may not cancel"))
+                .remedy("set its cancellations in the policy"),
+        ),
+        Err(reason) => denials.push(reason),
+    }
+    let candidate = Candidate::new(signed, &request);
+    let conditions =
+        evaluation.check_conditions(&candidate, &matched, GateOutcome::No, &mut denials);
+    if !denials.is_empty() {
+        return Decision::Denied(denials);
+    }
+    if !conditions.are_met() {
+        return Decision::Needs(conditions.into_needs());
+    }
+    let rules = matched.allows().map(|rule| rule.id.clone()).collect();
+    let pass = Pass::new(signed, request, rules, conditions.approvers, conditions.needs.expires_ms);
+    Decision::Pass(Box::new(Pass { metered, ..pass }))
+}
+
+/// Checks the limit and adds the debit by which ledgers count the cancellation: nothing, to an
+/// address that is derived from the wallet's id. All of the wallet's deposit addresses then share
+/// one counter, on which its payments do not count.
+fn count(
+    evaluation: &Evaluation<'_>,
+    CancellationLimit { count, window }: CancellationLimit,
+    request: &mut Request<'_>,
+    denials: &mut Vec<Reason>,
+) -> Metered {
+    let (wallet, chain) = (request.wallet.id.clone(), request.wallet.chain);
+    let to = Address::from_bytes(digest::hash(Tag::CANCELLATIONS, &[wallet.as_str().as_bytes()]));
+    let scope = ScopeKey::Destination { chain, to, asset: None };
+    let metered = Metered {
+        meter: Meter::new(&scope, window, Counted::Requests),
+        name: format!("{window} limit on cancellations of wallet {wallet}"),
+        asked: Amount::from_u64(1),
+        limit: Amount::from_u64(count.into()),
+    };
+    denials.extend(limits::check_requests(&scope, &metered, request, &evaluation.facts));
+    let (asset, amount) = (Asset::Native, Amount::ZERO);
+    request.debits.insert(0, Debit { wallet, chain, destination: Some(to), asset, amount });
+    metered
+}

@@ -1,0 +1,193 @@
+//! The steps that all kinds of request share: rules and limits, then approvals and times.
+
+use std::collections::BTreeSet;
+
+use super::earlier::Predecessor;
+use super::gate::GateOutcome;
+use super::reason::{Code, Reason};
+use super::request::Request;
+use super::rules::Matched;
+use super::votes::{Subject, Votes};
+use super::{Facts, Missing, Needs, blocked, limits, validity};
+use crate::base::id::PrincipalId;
+use crate::base::moment::Moment;
+use crate::base::record_id::PolicyHash;
+use crate::base::time::format_utc;
+use crate::chains::context::SummaryVersion;
+use crate::chains::intent::SignedIntent;
+use crate::chains::transaction::WalletKeys;
+use crate::rules::document::Document;
+use crate::rules::document::semantics::Semantics;
+use crate::rules::meter::Metered;
+use crate::rules::statement::SignedStatement;
+
+/// The inputs of an evaluation besides the request.
+#[derive(Clone, Copy)]
+pub(super) struct Evaluation<'a> {
+    pub(super) version: SummaryVersion,
+    pub(super) semantics: Semantics,
+    pub(super) document: &'a Document,
+    pub(super) hash: &'a PolicyHash,
+    pub(super) keys: &'a dyn WalletKeys,
+    pub(super) statements: &'a [SignedStatement],
+    pub(super) facts: Facts<'a>,
+}
+
+/// A request whose approvals and times are checked.
+pub(super) struct Candidate<'a> {
+    pub(super) signed: &'a SignedIntent,
+    pub(super) request: &'a Request<'a>,
+    /// An earlier request whose approvals and first-seen time count for it.
+    pub(super) predecessor: Option<&'a Predecessor>,
+    /// For a retry, the initiator of its transfer, whose approval does not count either.
+    pub(super) other_initiator: Option<&'a str>,
+}
+
+/// The state of a request's approvals and delays.
+pub(super) struct Conditions {
+    /// The unmet conditions. If it has no reasons, all are met.
+    pub(super) needs: Needs,
+    pub(super) approvers: BTreeSet<PrincipalId>,
+    /// The submitted statements that do not count.
+    pub(super) ignored: Vec<Reason>,
+}
+
+impl<'a> Candidate<'a> {
+    pub(super) const fn new(signed: &'a SignedIntent, request: &'a Request<'a>) -> Self {
+        Self { signed, request, predecessor: None, other_initiator: None }
+    }
+}
+
+impl<'a> Evaluation<'a> {
+    /// Returns an evaluation with this build's decoders and semantics.
+    pub(super) const fn new(
+        (document, hash): (&'a Document, &'a PolicyHash),
+        keys: &'a dyn WalletKeys,
+        statements: &'a [SignedStatement],
+        facts: &Facts<'a>,
+    ) -> Self {
+        let (version, semantics) = (SummaryVersion::V2, Semantics::Current);
+        Self { version, semantics, document, hash, keys, statements, facts: *facts }
+    }
+
+    /// Authenticates and decodes a request.
+    pub(super) fn request(&self, signed: &SignedIntent) -> Result<Request<'a>, Vec<Reason>> {
+        Request::check(self.document, self.keys, signed, self.facts.now_ms, self.version)
+    }
+
+    /// Returns the rules that match a request, without checking them.
+    pub(super) fn find_rules(&self, request: &Request<'a>) -> Matched<'a> {
+        let Facts { now_ms, ledger, .. } = self.facts;
+        let now = Moment { wall_ms: now_ms, witnessed_ms: ledger.witnessed(now_ms) };
+        Matched::find(self.document, request, ledger.reached(now_ms), &now, self.semantics)
+    }
+
+    /// Checks the wallet's bounds, the rules, the block lists and the limits.
+    pub(super) fn check_rules(
+        &self,
+        request: &Request<'a>,
+        denials: &mut Vec<Reason>,
+    ) -> (Matched<'a>, Vec<Metered>) {
+        request.check_wallet_bounds(denials);
+        let mut matched = self.find_rules(request);
+        matched.check(request, denials);
+        blocked::check(self.document, request, denials);
+        let metered = self.check_limits(&mut matched, request, denials);
+        (matched, metered)
+    }
+
+    /// Adds the bounds of restrictions to rules that have been checked, so that they add conditions
+    /// but allow nothing, and checks all limits.
+    pub(super) fn check_limits(
+        &self,
+        matched: &mut Matched<'a>,
+        request: &Request<'_>,
+        denials: &mut Vec<Reason>,
+    ) -> Vec<Metered> {
+        for bound in self.document.bounds() {
+            matched.add(bound, request);
+        }
+        limits::check(matched, request, &self.facts, denials)
+    }
+
+    /// Counts the approvals, and applies the longest delay and the shortest expiry.
+    pub(super) fn check_conditions(
+        &self,
+        candidate: &Candidate<'_>,
+        matched: &Matched<'_>,
+        gated: GateOutcome,
+        denials: &mut Vec<Reason>,
+    ) -> Conditions {
+        let Self { document, hash, keys, statements, facts, .. } = *self;
+        let Candidate { signed, request, predecessor, other_initiator } = *candidate;
+        let (intent, now_ms) = (signed.intent(), facts.now_ms);
+        let subject = Subject { intent, transaction: &request.transaction, keys, predecessor };
+        let votes = Votes::count(document, hash, matched, &subject, statements, now_ms);
+        votes.check_rejections(denials);
+        let initiators = [Some(intent.initiator.as_str()), other_initiator];
+        let groups = votes.missing(document, matched, initiators, denials);
+
+        let seen_ms = facts.first_seen_ms.unwrap_or(now_ms);
+        let seen_ms = predecessor.map_or(seen_ms, |earlier| earlier.first_seen_ms.min(seen_ms));
+        let mut not_before_ms = seen_ms.saturating_add(matched.delay().as_ms());
+        let rule_expiry =
+            matched.expires().map_or(u64::MAX, |period| seen_ms.saturating_add(period.as_ms()));
+        let own_expiry =
+            validity::check(request, &intent.raw_tx, not_before_ms.max(now_ms), denials);
+        let expires_ms = rule_expiry.min(intent.expires_ms).min(own_expiry);
+        if now_ms >= expires_ms {
+            let message = format!("the request expired at {}", format_utc(expires_ms));
+            let remedy = "check whether this or another request has signed the payment";
+            denials.push(Reason::new(Code::Expired, message).remedy(remedy));
+        } else if not_before_ms >= expires_ms {
+            let message = format!(
+                "its delay ends at {}, but it expires at {}",
+                format_utc(not_before_ms),
+                format_utc(expires_ms)
+            );
+            let remedy = if intent.expires_ms <= not_before_ms {
+                "a request's lifetime must be longer than the delay"
+            } else if own_expiry <= not_before_ms {
+                "the transaction's expiration must be later than the end of the delay"
+            } else {
+                "no request can pass: one matching rule expires before the delay of another has ended"
+            };
+            denials.push(Reason {
+                rule: matched.delay_reason(not_before_ms).rule,
+                ..Reason::new(Code::Expired, message).remedy(remedy)
+            });
+        }
+
+        let mut reasons: Vec<Reason> = groups.iter().map(Missing::reason).collect();
+        if now_ms < not_before_ms {
+            reasons.push(matched.delay_reason(not_before_ms));
+        }
+        match gated {
+            GateOutcome::Until(until_ms, reason) => {
+                reasons.push(reason);
+                not_before_ms = not_before_ms.max(until_ms);
+            }
+            GateOutcome::Asks(reason) if !groups.is_empty() => reasons.push(reason),
+            GateOutcome::Asks(_) | GateOutcome::No => {}
+        }
+        Conditions {
+            needs: Needs { reasons, groups, not_before_ms, expires_ms },
+            approvers: votes.approvers,
+            ignored: votes.ignored,
+        }
+    }
+}
+
+impl Conditions {
+    pub(super) const fn are_met(&self) -> bool {
+        self.needs.reasons.is_empty()
+    }
+
+    /// Returns the unmet conditions and, if there are any, the statements that do not count.
+    pub(super) fn into_needs(mut self) -> Needs {
+        if !self.are_met() {
+            self.needs.reasons.append(&mut self.ignored);
+        }
+        self.needs
+    }
+}

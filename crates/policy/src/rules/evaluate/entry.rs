@@ -1,0 +1,144 @@
+//! The variants of [`evaluate`](super::evaluate) and [`explain`](super::explain) for other crates
+//! of this workspace.
+
+use super::attempt::FirstSeen;
+use super::conditions::Evaluation;
+use super::reason::{Code, Reason};
+use super::{Approved, Decision, Denied, Explanation, Facts, Verdict, decide};
+use crate::base::record_id::PolicyHash;
+use crate::base::time::format_utc;
+use crate::base::wallet_selector::wallet_id;
+use crate::chains::context::SummaryVersion;
+use crate::chains::intent::SignedIntent;
+use crate::chains::payload::PayloadKind;
+use crate::chains::transaction::WalletKeys;
+use crate::rules::document::Document;
+use crate::rules::installed::Installed;
+use crate::rules::statement::SignedStatement;
+use crate::rules::transfers::initiator::embedded_intents;
+use crate::rules::transfers::rounds::Obligations;
+
+/// Like [`evaluate`](super::evaluate), but also approves attempts. Before it signs one, the caller
+/// must check its [`obligations`] and store its [`bindings`](crate::transfers::bindings).
+#[must_use]
+pub fn evaluate_with(
+    installed: &Installed,
+    keys: &dyn WalletKeys,
+    intent: &SignedIntent,
+    approvals: &[SignedStatement],
+    facts: &Facts<'_>,
+    first_seen: &FirstSeen,
+) -> Verdict {
+    let (document, hash) = (installed.document(), installed.hash());
+    if facts.now_ms < installed.effective_ms() {
+        let message = format!("policy version {} is not in force yet", document.version());
+        let remedy = format!("in force from {}", format_utc(installed.effective_ms()));
+        let reason = Reason::new(Code::PolicyNotInForce, message).remedy(remedy);
+        return Verdict::Denied(Denied { reasons: vec![reason] });
+    }
+    let evaluation = Evaluation::new((document, hash), keys, approvals, facts);
+    let mut decision = decide(&evaluation, intent, first_seen);
+    if let Err(reason) = check_sender(installed, intent) {
+        match &mut decision {
+            Decision::Denied(reasons) => reasons.push(reason),
+            _ => decision = Decision::Denied(vec![reason]),
+        }
+    }
+    match decision {
+        Decision::Denied(reasons) => Verdict::Denied(Denied { reasons }),
+        Decision::Needs(needs) => Verdict::Needs(needs),
+        Decision::Pass(pass) => Verdict::Approved(Box::new(Approved {
+            signed: intent.clone(),
+            digest: intent.digest(),
+            policy: *hash,
+            pass: *pass,
+        })),
+    }
+}
+
+/// Denies a transfer, with its attempts and retries, if another policy version pays it from another
+/// address.
+fn check_sender(installed: &Installed, signed: &SignedIntent) -> Result<(), Reason> {
+    let wallet = wallet_id(&signed.intent().wallet);
+    let Some(period) = installed.senders.period(wallet) else {
+        return Ok(());
+    };
+    let embedded = embedded_intents(signed.intent());
+    let intents = embedded.iter().chain([signed]).map(SignedIntent::intent);
+    let mut transfers =
+        intents.filter(|it| PayloadKind::of(&it.raw_tx) == Some(PayloadKind::Transfer));
+    let Some(transfer) = transfers.find(|it| !period.contains(&it.created_ms)) else {
+        return Ok(());
+    };
+    let (side, bound_ms) = match transfer.created_ms < period.start {
+        true => ("before", period.start),
+        false => ("from", period.end),
+    };
+    let message = format!(
+        "a policy version changes the path of wallet {wallet}, so transfers created {side} {} have another sending address",
+        format_utc(bound_ms)
+    );
+    let remedy = "check on the chain whether that address has paid this transfer";
+    Err(Reason::new(Code::KeyMismatch, message).remedy(remedy))
+}
+
+/// Returns the checks that remain for an attempt that pays transfers, or `None` for any other
+/// request.
+#[must_use]
+pub const fn obligations(approved: &Approved) -> Option<&Obligations> {
+    approved.pass.obligations.as_ref()
+}
+
+/// Like [`explain_as`], for the receipt of an attempt, with the first-seen times of its transfers.
+#[must_use]
+pub fn explain_with(
+    policy: (&Document, &PolicyHash),
+    keys: &dyn WalletKeys,
+    intent: &SignedIntent,
+    approvals: &[SignedStatement],
+    facts: &Facts<'_>,
+    first_seen: &FirstSeen,
+) -> Explanation {
+    explain_signed(&Evaluation::new(policy, keys, approvals, facts), intent, first_seen)
+}
+
+/// Like [`explain`](super::explain), for the receipt of a payment that an older build may have
+/// signed, with the decoders of one summary version.
+#[must_use]
+pub fn explain_as(
+    version: SummaryVersion,
+    policy: (&Document, &PolicyHash),
+    keys: &dyn WalletKeys,
+    intent: &SignedIntent,
+    approvals: &[SignedStatement],
+    facts: &Facts<'_>,
+) -> Explanation {
+    let evaluation = Evaluation { version, ..Evaluation::new(policy, keys, approvals, facts) };
+    explain_signed(&evaluation, intent, &FirstSeen::new())
+}
+
+/// Accepts a request that any build which reads the policy would sign, because a receipt does not
+/// name the build.
+fn explain_signed(
+    evaluation: &Evaluation<'_>,
+    intent: &SignedIntent,
+    first_seen: &FirstSeen,
+) -> Explanation {
+    let semantics = evaluation.document.oldest_semantics();
+    explanation(match decide(evaluation, intent, first_seen) {
+        Decision::Denied(_) | Decision::Needs(_) if semantics != evaluation.semantics => {
+            decide(&Evaluation { semantics, ..*evaluation }, intent, first_seen)
+        }
+        decision => decision,
+    })
+}
+
+pub(super) fn explanation(decision: Decision) -> Explanation {
+    match decision {
+        Decision::Denied(reasons) => Explanation::Denied(Denied { reasons }),
+        Decision::Needs(needs) => Explanation::Needs(needs),
+        Decision::Pass(pass) => {
+            Explanation::WouldSign { expires_ms: pass.expires_ms, outline: Box::new(pass.outline) }
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Operations that a rule allows only if it names a party explicitly. A rule that matches any party
+//! still adds its conditions.
+
+use super::request::Request;
+use crate::chains::transaction::Transfer;
+use crate::chains::types::{Asset, Kind};
+use crate::rules::deposit::sweep::is_payment;
+use crate::rules::document::relayer::relayer_of;
+use crate::rules::document::{Destinations, Document, Person, Rule, Wallet};
+use crate::rules::transfers::initiation::initiators;
+
+/// An operation that no wildcard allows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ExplicitOperation {
+    /// Needs `initiator`. A passkey has no screen, so the console chooses what it signs.
+    PasskeyTransfer,
+    /// Needs `to`. The destination decides the validator, and anyone can create it for the wallet.
+    StakeMerge,
+}
+
+impl ExplicitOperation {
+    pub(crate) const ALL: [Self; 2] = [Self::PasskeyTransfer, Self::StakeMerge];
+
+    pub(super) fn of(request: &Request<'_>, transfer: &Transfer) -> Option<Self> {
+        if request.is_by_passkey {
+            return Some(Self::PasskeyTransfer);
+        }
+        request.remarks.stake_merges.contains(&transfer.instruction).then_some(Self::StakeMerge)
+    }
+
+    /// Returns whether a rule has the key without which it cannot allow this operation.
+    pub(crate) fn is_explicit_in(self, rule: &Rule) -> bool {
+        match self {
+            Self::PasskeyTransfer => rule.matches.initiators.is_some(),
+            Self::StakeMerge => match &rule.matches.to {
+                Destinations::Any => false,
+                to @ Destinations::Addresses(_) if !to.is_list() => true,
+                // Payees choose their own entries, so the list of a rule for payments does not count.
+                _ => rule
+                    .matches
+                    .kinds
+                    .as_ref()
+                    .is_some_and(|all| !all.iter().copied().any(is_payment)),
+            },
+        }
+    }
+
+    /// Returns whether a rule could match this operation. Changes are classified by the result, so
+    /// it must be the same in every build.
+    pub(crate) fn may_match(self, document: &Document, rule: &Rule) -> bool {
+        let matches = &rule.matches;
+        let has_kind = |kind: &Kind| matches.kinds.as_ref().is_none_or(|all| all.contains(kind));
+        let mut wallets = document.wallets_matching(matches);
+        match self {
+            Self::PasskeyTransfer => {
+                let named = matches.initiators.as_ref();
+                let is_matched =
+                    |it: &Person| named.is_none_or(|all| all.contains(&it.id.clone().into()));
+                let pays = |wallet: &Wallet| {
+                    relayer_of(document, wallet.id.as_str()).is_some()
+                        && wallet.kinds.iter().any(|kind| is_payment(*kind) && has_kind(kind))
+                };
+                matches.types.is_none() && wallets.any(pays) && initiators(document).any(is_matched)
+            }
+            Self::StakeMerge => {
+                let merges = |wallet: &Wallet| {
+                    wallet.chain.implementation().has_stake_merges()
+                        && wallet.kinds.contains(&Kind::OwnAccount)
+                        && match &matches.to {
+                            to @ Destinations::Addresses(all) if !to.is_list() => {
+                                all.iter().any(|it| it.is_on(wallet.chain))
+                            }
+                            _ => true,
+                        }
+                };
+                matches.contracts.is_none()
+                    && has_kind(&Kind::OwnAccount)
+                    && matches.assets.as_ref().is_none_or(|all| all.contains(&Asset::Native))
+                    && wallets.any(merges)
+            }
+        }
+    }
+
+    /// Names the operation, in the plural.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::PasskeyTransfer => "transfers initiated with a passkey",
+            Self::StakeMerge => "stake merges",
+        }
+    }
+
+    /// States the rule that the operation needs.
+    pub(crate) fn remedy(self) -> String {
+        let key = match self {
+            Self::PasskeyTransfer => "names the person in match.initiator",
+            Self::StakeMerge => {
+                "has kind = \"own_account\" and lists the destination stake account in match.to"
+            }
+        };
+        format!("{} need a rule that {key}", self.name())
+    }
+}

@@ -1,0 +1,73 @@
+//! Evaluates a request that holds a raw transaction or a message.
+
+use super::conditions::{Candidate, Evaluation};
+use super::late::{self, Payload};
+use super::reason::{Code, Reason};
+use super::request::Request;
+use super::{Decision, Pass, earlier, gate};
+use crate::base::time::Period;
+use crate::chains::intent::{self, SignedIntent};
+
+pub(super) fn decide<'a>(
+    evaluation: &Evaluation<'a>,
+    signed: &SignedIntent,
+    mut request: Request<'a>,
+    mut denials: Vec<Reason>,
+) -> Decision {
+    let Evaluation { document, keys, statements, ref facts, .. } = *evaluation;
+    let intent = signed.intent();
+    let bytes = late::complete(document, &mut request, signed, statements, facts, &mut denials);
+    let raw_digest = match &bytes {
+        Payload::Completed(message) => intent::raw_digest(&intent.chain, message),
+        Payload::Unchanged | Payload::Open => intent.raw_digest(),
+    };
+    // Two messages without a blockhash may or may not end up equal, so they are not compared.
+    let uses = &request.transaction.conflicts;
+    let same = (bytes != Payload::Open).then(|| facts.ledger.duplicate(&raw_digest, uses));
+    if let Some(other) = same.flatten().map(hex::encode) {
+        let message = format!("the same transaction was already submitted as request {other}");
+        let remedy = "follow that request; a second one for the same bytes is never signed";
+        denials.push(Reason::new(Code::Conflict, message).remedy(remedy));
+    } else {
+        request.check_conflicts(facts, &mut denials);
+    }
+    let (mut matched, metered) = evaluation.check_rules(&request, &mut denials);
+    let gated =
+        gate::check(document, (intent, &request), statements, facts, &mut matched, &mut denials);
+
+    let (predecessor, not_inherited) = match earlier::find(document, &request, signed, keys, facts)
+    {
+        Ok(predecessor) => (predecessor, None),
+        Err(why) => (None, Some(why)),
+    };
+    // An expired request passes on no approvals.
+    let predecessor = predecessor.as_ref().filter(|predecessor| {
+        let lasts = |period: Period| predecessor.first_seen_ms.saturating_add(period.as_ms());
+        matched.expires().is_none_or(|period| facts.now_ms < lasts(period))
+    });
+    let candidate = Candidate { predecessor, ..Candidate::new(signed, &request) };
+    let mut conditions = evaluation.check_conditions(&candidate, &matched, gated, &mut denials);
+    if !denials.is_empty() {
+        return Decision::Denied(denials);
+    }
+    if conditions.are_met() && bytes == Payload::Open {
+        conditions.needs.reasons.push(late::missing());
+    }
+    if !conditions.are_met() {
+        let needs = &mut conditions.needs;
+        needs.reasons.extend(not_inherited.filter(|_| !needs.groups.is_empty()));
+        return Decision::Needs(conditions.into_needs());
+    }
+    let rules = matched.allows().map(|rule| rule.id.clone()).collect();
+    let pass = Pass::new(signed, request, rules, conditions.approvers, conditions.needs.expires_ms);
+    Decision::Pass(Box::new(Pass {
+        metered,
+        raw_digest,
+        completed: match bytes {
+            Payload::Completed(message) => Some(message),
+            Payload::Unchanged | Payload::Open => None,
+        },
+        replaced: predecessor.map(|predecessor| predecessor.signed.digest()),
+        ..pass
+    }))
+}

@@ -1,0 +1,310 @@
+//! Checks a request against the policy and decodes its transaction, before any rule is applied.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Facts;
+use super::reason::{Code, Reason};
+use crate::base::amount::Amount;
+use crate::base::bounds::MAX_SKEW_MS;
+use crate::base::id::PrincipalId;
+use crate::base::time::format_utc;
+use crate::chains::conflict;
+use crate::chains::context::{DecodeContext, SummaryVersion};
+use crate::chains::intent::SignedIntent;
+use crate::chains::payload::has_authorization;
+use crate::chains::transaction::{self, Remarks, Transaction, Transfer, Violation, WalletKeys};
+use crate::chains::types::{Address, Asset, Kind};
+use crate::rules::decode::request::decode_from;
+use crate::rules::deposit::{Sender, resolve_sender};
+use crate::rules::document::units::Units;
+use crate::rules::document::{Document, Wallet};
+use crate::rules::ledger::Debit;
+use crate::rules::reading::Lines;
+use crate::rules::reading::summary::lines_v2;
+use crate::rules::transfers::initiator::check_initiator;
+
+/// A request's transaction and the amounts that limits count for it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Outflow {
+    /// The decoded transaction.
+    pub transaction: Transaction,
+    /// The counted transfers, then the highest possible fee plus rent.
+    pub debits: Vec<Debit>,
+    /// The indices of the transfers that stay within the wallet.
+    pub sweeps: Vec<usize>,
+    /// The transaction summary.
+    pub lines: Lines,
+}
+
+/// Returns the outflow of a request whatever the rules say, or `None` if the request is invalid.
+#[must_use]
+pub fn outflow_of(
+    document: &Document,
+    keys: &dyn WalletKeys,
+    signed: &SignedIntent,
+    now_ms: u64,
+) -> Option<Outflow> {
+    let Request { transaction, debits, .. } =
+        Request::check(document, keys, signed, now_ms, SummaryVersion::V2).ok()?;
+    let sweeps = transaction.caveats.deposit.sweeps.keys().copied().collect();
+    let lines = lines_v2(document, signed.intent(), keys, &transaction);
+    Some(Outflow { transaction, debits, sweeps, lines })
+}
+
+/// A request with valid names, signature and transaction.
+#[derive(Debug)]
+pub(super) struct Request<'d> {
+    pub(super) wallet: &'d Wallet,
+    /// The signing path: the wallet's, or that of the deposit address that sends.
+    pub(super) path: Vec<u32>,
+    /// The version of the decoders; version 1 only when a receipt of an older build is verified.
+    pub(super) version: SummaryVersion,
+    pub(super) initiator: PrincipalId,
+    /// Whether its initiator authorised it with a passkey.
+    pub(super) is_by_passkey: bool,
+    pub(super) transaction: Transaction,
+    pub(super) remarks: Remarks,
+    pub(super) debits: Vec<Debit>,
+    totals: BTreeMap<Asset, Amount>,
+    /// The kind, asset, source and recipient of each sweep.
+    sweeps: BTreeSet<(Kind, Asset, Address, Address)>,
+    pub(super) document: &'d Document,
+}
+
+impl<'d> Request<'d> {
+    pub(super) fn check(
+        document: &'d Document,
+        keys: &dyn WalletKeys,
+        signed: &SignedIntent,
+        now_ms: u64,
+        version: SummaryVersion,
+    ) -> Result<Self, Vec<Reason>> {
+        let intent = signed.intent();
+        let mut reasons = Vec::new();
+        if intent.cluster_id != document.cluster_id().as_str() {
+            let message = format!(
+                "the request is for cluster {}, this is {}",
+                intent.cluster_id,
+                document.cluster_id()
+            );
+            reasons.push(Reason::new(Code::ClusterMismatch, message));
+        }
+        if intent.created_ms > now_ms.saturating_add(MAX_SKEW_MS) {
+            let message = format!(
+                "the request was made at {}, which is in the future",
+                format_utc(intent.created_ms)
+            );
+            reasons.push(
+                Reason::new(Code::FromTheFuture, message).remedy("set the initiator's clock"),
+            );
+        }
+        let initiator = match check_initiator(document, signed) {
+            Ok(()) => PrincipalId::parse(&intent.initiator).ok(),
+            Err(message) => {
+                reasons.push(Reason::new(Code::Initiator, message));
+                None
+            }
+        };
+        let sender = match resolve_sender(document, intent) {
+            Ok(sender) => sender,
+            Err(error) => {
+                reasons.push(Reason::new(Code::UnknownWallet, error.to_string()));
+                return Err(reasons);
+            }
+        };
+        let wallet = sender.wallet;
+        if intent.key_id != wallet.key_id {
+            let message =
+                format!("the request names another key than that of wallet {}", wallet.id);
+            reasons.push(Reason::new(Code::KeyMismatch, message));
+        }
+        if intent.chain != wallet.chain.to_string() {
+            let message = format!(
+                "the request is for chain {}, wallet {} is on {}",
+                intent.chain, wallet.id, wallet.chain
+            );
+            reasons.push(Reason::new(Code::ChainMismatch, message));
+        }
+        // Decode only for an authenticated initiator.
+        let transaction = initiator.as_ref().and_then(|_| {
+            let decoded = decode(document, &sender, &intent.raw_tx, keys, version);
+            decoded.map_err(|reason| reasons.push(reason)).ok()
+        });
+        match (transaction, initiator) {
+            (Some(transaction), Some(initiator)) if reasons.is_empty() => {
+                let initiator = (initiator, has_authorization(&intent.raw_tx));
+                Self::add_up(document, (wallet, sender.path), version, initiator, transaction)
+                    .map_err(|reason| vec![reason])
+            }
+            _ => Err(reasons),
+        }
+    }
+
+    fn add_up(
+        document: &'d Document,
+        (wallet, path): (&'d Wallet, Vec<u32>),
+        version: SummaryVersion,
+        (initiator, is_by_passkey): (PrincipalId, bool),
+        (transaction, remarks): (Transaction, Remarks),
+    ) -> Result<Self, Reason> {
+        let fee = Debit {
+            wallet: wallet.id.clone(),
+            chain: wallet.chain,
+            destination: None,
+            asset: Asset::Native,
+            amount: transaction.fee_max.saturating_add(transaction.rent),
+        };
+        let is_counted = |index: &usize| {
+            !transaction.caveats.deposit.is_exempt(*index) && !remarks.calls.is_exempt(*index)
+        };
+        let counted = transaction.transfers.iter().enumerate().filter(|(at, _)| is_counted(at));
+        let transfers = counted.map(|(_, transfer)| Debit {
+            destination: Some(transfer.to),
+            asset: transfer.asset,
+            amount: transfer.amount,
+            ..fee.clone()
+        });
+        let mut debits: Vec<Debit> = transfers.collect();
+        super::wrapped::add_coin_debits(&mut debits);
+        let mut totals: BTreeMap<Asset, Amount> = BTreeMap::new();
+        for debit in &debits {
+            let total = totals.entry(debit.asset).or_insert(Amount::ZERO);
+            *total = total.checked_add(debit.amount).ok_or_else(|| {
+                Reason::new(
+                    Code::Undecodable,
+                    format!("the transfers of {} add up to more than 2^256 - 1", debit.asset),
+                )
+            })?;
+        }
+        // Saturating, because an unlimited allowance of the native coin is already the maximum.
+        let native = totals.entry(Asset::Native).or_insert(Amount::ZERO);
+        *native = native.saturating_add(fee.amount);
+        debits.push(fee);
+        let sweeps = transaction.caveats.deposit.sweeps.keys();
+        let sweeps = sweeps.filter_map(|index| transaction.transfers.get(*index));
+        let sweeps = sweeps.map(|it| (it.kind, it.asset, it.from, it.to)).collect();
+        Ok(Self {
+            wallet,
+            path,
+            version,
+            initiator,
+            is_by_passkey,
+            transaction,
+            remarks,
+            debits,
+            totals,
+            sweeps,
+            document,
+        })
+    }
+
+    /// Replaces the amount that is reserved for the fee and rent.
+    pub(super) fn reserve_for_fee(&mut self, amount: Amount) {
+        if let Some(fee) = self.debits.iter_mut().find(|debit| debit.destination.is_none()) {
+            fee.amount = amount;
+        }
+    }
+
+    /// Returns one payment of an attempt as a request of its transfer's initiator, with the
+    /// transfer's fee cap. It keeps the debits of the whole attempt, which windowed limits count.
+    pub(super) fn payment(&self, index: usize, transfer: &Self) -> Result<Self, Reason> {
+        let mut transaction = transfer.transaction.clone();
+        transaction.transfers = Vec::from_iter(self.transaction.transfers.get(index).cloned());
+        // The first key identifies the attempts that count once.
+        transaction.conflicts = Vec::from_iter(self.transaction.conflicts.first().cloned());
+        let sweep = self.transaction.caveats.deposit.sweeps.get(&index);
+        transaction.caveats.deposit.sweeps = sweep.map(|own| (0, *own)).into_iter().collect();
+        let remarks = Remarks {
+            calls: self.remarks.calls.clone(),
+            violation: transfer.remarks.violation.clone(),
+            ..Remarks::default()
+        };
+        let sender = (self.wallet, self.path.clone());
+        let initiator = (transfer.initiator.clone(), transfer.is_by_passkey);
+        let payment =
+            Self::add_up(self.document, sender, self.version, initiator, (transaction, remarks))?;
+        Ok(Self { debits: self.debits.clone(), ..payment })
+    }
+
+    /// Returns whether one of the request's transfers moves nothing out of the wallet: it is empty
+    /// or a sweep.
+    pub(super) fn stays_in_wallet(&self, transfer: &Transfer) -> bool {
+        let Transfer { kind, asset, from, to, .. } = *transfer;
+        transfer.is_empty() || self.sweeps.contains(&(kind, asset, from, to))
+    }
+
+    /// Formats an amount with its unit on the wallet's chain.
+    pub(super) fn format(&self, asset: Asset, amount: Amount) -> String {
+        Units::of_chain(self.document, self.wallet.chain).format(asset, amount)
+    }
+
+    /// Returns the total outflow of an asset, including the highest possible fee and rent.
+    pub(super) fn total(&self, asset: Asset) -> Amount {
+        self.totals.get(&asset).copied().unwrap_or(Amount::ZERO)
+    }
+
+    /// Denies a request that shares a conflict key with another that may still be signed, unless
+    /// both are versions of one transaction.
+    pub(super) fn check_conflicts(&self, facts: &Facts<'_>, denials: &mut Vec<Reason>) {
+        let uses = &self.transaction.conflicts;
+        let held = |name: &[u8; 32]| facts.ledger.held_version(name, facts.now_ms);
+        let version = conflict::version(uses, held);
+        for key in uses {
+            let name = key.digest();
+            let Some(other) = facts.ledger.holder(&name, facts.now_ms) else {
+                continue;
+            };
+            let of = held(&name);
+            if of.is_some() && of == version {
+                continue;
+            }
+            let message = format!("request {} uses {key}", hex::encode(other));
+            let remedy = "spend all of that request's inputs, so that only one of the two can be confirmed; or wait until it has expired";
+            denials.push(Reason::new(Code::Conflict, message).remedy(remedy));
+        }
+    }
+
+    /// Checks the wallet's own bounds, which no rule can widen.
+    pub(super) fn check_wallet_bounds(&self, denials: &mut Vec<Reason>) {
+        if let Some(Violation { message, remedy }) = self.remarks.violation.clone() {
+            denials.push(Reason::new(Code::KindNotAllowed, message).remedy(remedy));
+        }
+        if self.remarks.is_attempt_only {
+            let message = "only a relayer's attempt may create or reclaim a marker";
+            denials.push(Reason::new(Code::KindNotAllowed, message).remedy("use another seed"));
+        }
+        if self.transaction.fee_max > self.wallet.max_fee {
+            let message = format!(
+                "the fee can reach {}, wallet {} pays at most {}",
+                self.format(Asset::Native, self.transaction.fee_max),
+                self.wallet.id,
+                self.format(Asset::Native, self.wallet.max_fee)
+            );
+            denials.push(
+                Reason::new(Code::FeeTooHigh, message)
+                    .remedy("lower the transaction's fee or its maximum fee"),
+            );
+        }
+    }
+}
+
+fn decode(
+    document: &Document,
+    sender: &Sender<'_>,
+    raw: &[u8],
+    keys: &dyn WalletKeys,
+    version: SummaryVersion,
+) -> Result<(Transaction, Remarks), Reason> {
+    let context = match version {
+        SummaryVersion::V1 => DecodeContext::without_policy(version),
+        SummaryVersion::V2 => DecodeContext::of_policy(document, sender.wallet),
+    };
+    decode_from(sender, raw, keys, context).map_err(|refusal| {
+        let code = match refusal.released() {
+            transaction::Refusal::Key => Code::KeyMismatch,
+            _ => Code::Undecodable,
+        };
+        Reason::new(code, refusal.to_string())
+    })
+}

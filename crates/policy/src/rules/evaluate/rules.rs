@@ -1,0 +1,456 @@
+//! Matches rules against transfers.
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::calls::{self, Authority, CallMatcher};
+use super::explicit::ExplicitOperation;
+use super::reason::{Code, Reason};
+use super::recipients::{field_addresses, recipients};
+use super::request::Request;
+use super::{lists, messages, remedies, wrapped};
+use crate::base::moment::Moment;
+use crate::base::time::{Period, format_utc};
+use crate::chains::calls::Decoding;
+use crate::chains::transaction::Transfer;
+use crate::chains::types::{Address, Chain, Kind};
+use crate::rules::document::semantics::Semantics;
+use crate::rules::document::target::NO_TARGET;
+use crate::rules::document::{AddressEntry, Destinations, Document, Effect, Rule};
+use crate::rules::reach::{Reach, Recipient, has_token_accounts, is_null};
+
+/// The most unmatched transfers that are reported individually.
+const MAX_TRANSFERS_NAMED: usize = 16;
+
+/// The result of matching one transfer against one rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fit {
+    /// It matches.
+    Yes,
+    /// It reaches a destination of an allow rule through a token account. The rule does not allow
+    /// it, but its conditions apply.
+    Indirect,
+    /// It would match once the cool-off of its destination ends at that instant.
+    Cooling(u64),
+    /// It would match if its destination were one of the rule's.
+    OtherDestination,
+    /// It does not match.
+    No,
+}
+
+/// A rule and the transfers it matches, by their index.
+#[derive(Debug)]
+pub(super) struct RuleMatch<'d> {
+    pub(super) rule: &'d Rule,
+    pub(super) transfers: BTreeSet<usize>,
+    /// The transfers that its conditions or its denial apply to, whether or not it matches them.
+    indirect: BTreeSet<usize>,
+}
+
+/// The rules that match a request's transfers, and the near misses.
+#[derive(Debug, Default)]
+pub(super) struct Matched<'d> {
+    allow: Vec<RuleMatch<'d>>,
+    deny: Vec<RuleMatch<'d>>,
+    near: Vec<(usize, &'d Rule, Fit)>,
+    /// The transfers that a rule allows as part of a call or message, with the kind of that.
+    enclosed: BTreeSet<(usize, Kind)>,
+    /// For calls by their index, a rule that names the function and the argument that it rejects.
+    violations: BTreeMap<usize, (&'d Rule, &'d str)>,
+}
+
+impl<'d> Matched<'d> {
+    /// `now_ms` is compared with the cool-offs of the allow-list, and `now` with the waits of
+    /// additions.
+    pub(super) fn find(
+        document: &'d Document,
+        request: &Request<'d>,
+        now_ms: u64,
+        now: &Moment,
+        semantics: Semantics,
+    ) -> Self {
+        let is_current = semantics == Semantics::Current;
+        let mut matched = Self::default();
+        let mut fields: BTreeSet<Address> = field_addresses(request).into_keys().collect();
+        // In a field the zero address means "none": every Safe transaction has it twice.
+        fields.retain(|address| !is_null(address));
+        let (reach, listed) = (Reach::default(), OnceCell::new());
+        let context = MatchContext { document, request, reach, listed, now_ms, now };
+        let transfers = request.transaction.transfers.iter();
+        let reached: Vec<_> = transfers.map(|_| OnceCell::new()).collect();
+        let own = document.rules().iter().map(|rule| (rule, document.target_of(rule)));
+        let denies = document.restrictions().denies().map(|rule| (rule, &NO_TARGET));
+        for (rule, target) in own.chain(denies) {
+            if !in_set(rule.matches.wallets.as_ref(), &request.wallet.id)
+                || !in_set(rule.matches.initiators.as_ref(), &request.initiator)
+            {
+                continue;
+            }
+            let denies_field = rule.effect == Effect::Deny
+                && matches!(&rule.matches.to, Destinations::Addresses(to) if !to.is_disjoint(&fields));
+            let mut matcher = CallMatcher::new(rule, target, request);
+            let (mut transfers, mut indirect) = (BTreeSet::new(), BTreeSet::new());
+            let each = request.transaction.transfers.iter().zip(&reached);
+            for (index, (transfer, reached)) in each.enumerate() {
+                if is_current && wrapped::matches_as_coin(rule, request, transfer, &context.reach) {
+                    indirect.insert(index);
+                }
+                let adds_only_conditions = is_current
+                    && rule.effect == Effect::Allow
+                    && ExplicitOperation::of(request, transfer)
+                        .is_some_and(|it| !it.is_explicit_in(rule));
+                let views = matcher.views(index, transfer);
+                let decoded = views.decoded.map(|authority| (transfer, authority, Some(reached)));
+                let enclosing =
+                    views.enclosing.iter().map(|(it, authority)| (it, *authority, None));
+                for (view, authority, reached) in decoded.into_iter().chain(enclosing) {
+                    let is_decoded = reached.is_some();
+                    let is_internal = is_decoded
+                        && (request.stays_in_wallet(view)
+                            || request.remarks.calls.is_exempt(index));
+                    let (fit, was_listed) = context.fit(rule, view, is_internal, reached);
+                    let fit = if denies_field && fit != Fit::No { Fit::Yes } else { fit };
+                    if was_listed || matches!(fit, Fit::Yes | Fit::Indirect) {
+                        indirect.insert(index);
+                    }
+                    match (fit, authority) {
+                        _ if adds_only_conditions => {}
+                        (Fit::No, _) | (_, Authority::Conditions) => {}
+                        (Fit::Yes, Authority::Decides) => transfers.extend([index]),
+                        (Fit::Yes, Authority::DecidesAs(kind)) => {
+                            transfers.insert(index);
+                            matched.enclosed.insert((index, kind));
+                        }
+                        _ if is_decoded && rule.effect == Effect::Allow => {
+                            matched.near.push((index, rule, fit));
+                        }
+                        _ => {}
+                    }
+                }
+            }
+            let violations = matcher.violations.into_iter();
+            matched
+                .violations
+                .extend(violations.filter_map(|(at, path)| Some((at, (rule, path?)))));
+            if transfers.is_empty() && indirect.is_empty() {
+                continue;
+            }
+            let found = RuleMatch { rule, transfers, indirect };
+            match rule.effect {
+                Effect::Allow => matched.allow.push(found),
+                Effect::Deny => matched.deny.push(found),
+            }
+        }
+        matched
+    }
+
+    /// Applies a rule's conditions to the whole request if it covers the wallet. Call this after
+    /// [`Self::check`], or the rule would allow the request.
+    pub(super) fn add(&mut self, rule: &'d Rule, request: &Request<'_>) {
+        if in_set(rule.matches.wallets.as_ref(), &request.wallet.id) {
+            let transfers = (0..request.transaction.transfers.len()).collect();
+            self.allow.push(RuleMatch { rule, transfers, indirect: BTreeSet::new() });
+        }
+    }
+
+    /// The allow rules that apply with the transfers they match.
+    pub(super) fn allow(&self) -> &[RuleMatch<'d>] {
+        &self.allow
+    }
+
+    /// The allow rules that apply.
+    pub(super) fn allows(&self) -> impl Iterator<Item = &'d Rule> {
+        self.allow.iter().map(|found| found.rule)
+    }
+
+    /// Denies each kind of transfer that the wallet does not have.
+    fn check_kinds(&self, request: &Request<'_>, denials: &mut Vec<Reason>) {
+        let wallet = request.wallet;
+        let is_enclosed = |index: &usize| {
+            wallet.kinds.iter().any(|kind| self.enclosed.contains(&(*index, *kind)))
+        };
+        let transfers = request.transaction.transfers.iter().enumerate();
+        let kinds = transfers.filter(|(index, _)| !is_enclosed(index)).map(|(_, it)| it.kind);
+        // A definition describes a contract that only the policy's author vouches for.
+        let mut frames = request.remarks.calls.frames().iter();
+        let has_defined = frames.any(|frame| matches!(frame.decoding, Decoding::Defined(_)));
+        let kinds: BTreeSet<Kind> =
+            kinds.chain(has_defined.then_some(Kind::ContractCall)).collect();
+        denials.extend(kinds.difference(&wallet.kinds).map(|kind| {
+            let message = format!("wallet {} does not have the kind \"{kind}\"", wallet.id);
+            Reason::new(Code::KindNotAllowed, message)
+                .remedy(format!("\"{kind}\" must be added to the wallet's kinds to allow it"))
+        }));
+    }
+
+    /// Adds a denial for each matching deny rule.
+    pub(super) fn check_denies(&self, request: &Request<'_>, denials: &mut Vec<Reason>) {
+        for found in &self.deny {
+            let calls = found.transfers.first().map(|index| calls::describe(request, *index));
+            let calls = calls.filter(|calls| !calls.is_empty());
+            let message = match calls {
+                Some(calls) => {
+                    format!("a deny rule matches{calls}, and no other rule can overrule it")
+                }
+                None if found.transfers.is_empty() => {
+                    "a deny rule on the native coin also matches its wrapped form, and no other rule can overrule it".to_owned()
+                }
+                None => "a deny rule matches and no other rule can overrule it".to_owned(),
+            };
+            denials.push(Reason::new(Code::DeniedByRule, message).rule(&found.rule.id));
+        }
+    }
+
+    /// Adds a denial for each kind that the wallet lacks, for each matching deny rule, and for each
+    /// transfer that no allow rule matches.
+    pub(super) fn check(&self, request: &Request<'_>, denials: &mut Vec<Reason>) {
+        self.check_kinds(request, denials);
+        self.check_denies(request, denials);
+        let transfers = request.transaction.transfers.iter().enumerate();
+        let unmatched = |(index, _): &(usize, &Transfer)| {
+            let mut allow = self.allow.iter();
+            !allow.any(|found| found.transfers.contains(index))
+        };
+        let mut unmatched = transfers.filter(unmatched).peekable();
+        if unmatched.peek().is_none() {
+            let allowing = self.allow.iter().filter(|found| !found.transfers.is_empty());
+            denials.extend(messages::missing_domain(request, allowing.map(|found| found.rule)));
+        }
+        let first = unmatched.by_ref().take(MAX_TRANSFERS_NAMED);
+        denials.extend(first.map(|(index, transfer)| self.no_rule(index, transfer, request)));
+        let more = unmatched.count();
+        if more > 0 {
+            let message = format!("no rule allows {more} more transfers of the transaction");
+            denials.push(Reason::new(Code::NoRule, message));
+        }
+        // The allow-list restricts who receives the value, but attached data may make a recipient
+        // forward it to anyone.
+        let anywhere = |found: &RuleMatch<'_>| found.rule.matches.to == Destinations::Any;
+        if request.remarks.has_data && !self.allow.iter().any(anywhere) {
+            let message = "the transaction writes data on the chain, which may instruct a recipient to forward the funds, and no rule allows that";
+            let remedy = "a rule without `to`, or with to = \"any\", allows data";
+            denials.push(Reason::new(Code::NoRule, message).remedy(remedy));
+        }
+    }
+
+    fn no_rule(&self, index: usize, transfer: &Transfer, request: &Request<'_>) -> Reason {
+        let near = || self.near.iter().filter(|(at, _, _)| *at == index);
+        let cooling = near().filter_map(|(_, rule, fit)| match fit {
+            Fit::Cooling(until_ms) => Some((*until_ms, *rule)),
+            _ => None,
+        });
+        if let Some((until_ms, rule)) = cooling.min_by_key(|(until_ms, _)| *until_ms) {
+            let list = if rule.matches.to.is_list() { "an address list" } else { "the allow-list" };
+            let message = format!("{} is on {list} but in its cool-off", transfer.to);
+            let remedy = format!("usable from {}", format_utc(until_ms));
+            return Reason::new(Code::AddressCoolingOff, message).rule(&rule.id).remedy(remedy);
+        }
+        let special = messages::no_rule(transfer, request)
+            .or_else(|| remedies::no_validator_rule(request, index, transfer));
+        if let Some(reason) = special.or_else(|| calls::no_creation_rule(request, index)) {
+            return reason;
+        }
+        let message = format!(
+            "no rule allows the {} of {} from wallet {} to {} by {}{}",
+            transfer.kind,
+            request.format(transfer.asset, transfer.amount),
+            request.wallet.id,
+            transfer.to,
+            request.initiator,
+            calls::describe(request, index)
+        );
+        let reason = Reason::new(Code::NoRule, message);
+        let owner = if has_token_accounts(transfer.asset) { " or its owner" } else { "" };
+        let listed = near().find(|(_, rule, _)| rule.matches.to == Destinations::Allowlist);
+        let listed = listed.map(|(_, rule, _)| {
+            format!(
+                "rule {} would match if {}{owner} were on the allow-list for it",
+                rule.id, transfer.to
+            )
+        });
+        let in_list = near().find(|(_, rule, _)| rule.matches.to.is_list()).map(|(_, rule, _)| {
+            let memo = request.transaction.caveats.memo.as_ref();
+            let memo = memo.map_or("", |_| " and this memo");
+            format!(
+                "rule {} would match if its address list had {}{owner} with this asset{memo}",
+                rule.id, transfer.to
+            )
+        });
+        let change = request.remarks.maybe_change.contains(&index).then(|| {
+            "this may be your change: the psbt has no derivation path for it; make your wallet include the paths of outputs".to_owned()
+        });
+        let call = request.remarks.calls.path(index).next();
+        let argument = call.and_then(|(at, _)| self.violations.get(&at)).map(|(rule, path)| {
+            format!("rule {} names this function, but does not allow this value of {path}", rule.id)
+        });
+        let is_unknown = call.is_none_or(|(_, frame)| frame.decoding == Decoding::Unknown);
+        let unknown =
+            calls::unknown_call_remedy(transfer).filter(|_| is_unknown && near().next().is_none());
+        let built_in = remedies::built_in_remedy(request, index, transfer);
+        let explicit = ExplicitOperation::of(request, transfer).map(ExplicitOperation::remedy);
+        let remedies = [explicit, change, listed, in_list, argument, unknown, built_in];
+        let remedies: Vec<String> = remedies.into_iter().flatten().collect();
+        if remedies.is_empty() { reason } else { reason.remedy(remedies.join("; or ")) }
+    }
+
+    /// The longest delay of the allow rules that apply.
+    pub(super) fn delay(&self) -> Period {
+        self.allows().map(|rule| rule.delay).max().unwrap_or_default()
+    }
+
+    /// The shortest expiry of the allow rules that apply.
+    pub(super) fn expires(&self) -> Option<Period> {
+        self.allows().filter_map(|rule| rule.expires).min()
+    }
+
+    /// Returns the reason that says when the longest delay ends.
+    pub(super) fn delay_reason(&self, not_before_ms: u64) -> Reason {
+        let longest = self.delay();
+        let reason = Reason::new(Code::Delay, format!("a delay of {longest} applies"))
+            .remedy(format!("unlocks at {}", format_utc(not_before_ms)));
+        match self.allows().find(|rule| rule.delay == longest) {
+            Some(rule) => reason.rule(&rule.id),
+            None => reason,
+        }
+    }
+
+    /// The distinct destinations of the transfers that one rule matches.
+    pub(super) fn destinations(found: &RuleMatch<'_>, request: &Request<'_>) -> BTreeSet<Address> {
+        let transfers = request.transaction.transfers.iter().enumerate();
+        transfers
+            .filter(|(index, _)| found.transfers.contains(index) || found.indirect.contains(index))
+            .map(|(_, transfer)| transfer.to)
+            .collect()
+    }
+}
+
+/// Absent keys match everything.
+fn in_set<T: Ord>(set: Option<&BTreeSet<T>>, value: &T) -> bool {
+    set.is_none_or(|set| set.contains(value))
+}
+
+/// The inputs for matching one request.
+struct MatchContext<'a> {
+    document: &'a Document,
+    request: &'a Request<'a>,
+    reach: Reach,
+    /// The allow-list entries of each contract and recipient of the request.
+    listed: OnceCell<BTreeMap<Address, Vec<AddressEntry>>>,
+    now_ms: u64,
+    now: &'a Moment,
+}
+
+impl MatchContext<'_> {
+    /// Returns the allow-list entries that may cover a transfer. The list is searched once for the
+    /// whole request, and not for each rule and transfer.
+    fn entries_for(&self, transfer: &Transfer) -> &[AddressEntry] {
+        let all = self.document.addresses();
+        if has_token_accounts(transfer.asset) {
+            return all;
+        }
+        let listed = self.listed.get_or_init(|| {
+            let recipients = self.request.transaction.transfers.iter().map(|it| it.to);
+            let contracts = self.request.remarks.calls.frames().iter().map(|it| it.contract);
+            let mut listed: BTreeMap<Address, Vec<AddressEntry>> =
+                recipients.chain(contracts).map(|to| (to, Vec::new())).collect();
+            for entry in all {
+                if let Some(entries) = listed.get_mut(&entry.to) {
+                    entries.push(entry.clone());
+                }
+            }
+            listed
+        });
+        listed.get(&transfer.to).map_or(all, Vec::as_slice)
+    }
+
+    /// Matches a transfer against a rule's kinds, assets, amount and destinations. Also returns
+    /// whether the rule's address list ever had a party that the transfer reaches. `reached` caches
+    /// those parties.
+    fn fit(
+        &self,
+        rule: &Rule,
+        transfer: &Transfer,
+        is_internal: bool,
+        reached: Option<&OnceCell<Vec<Recipient>>>,
+    ) -> (Fit, bool) {
+        let Self { document, request, ref reach, now_ms, now, .. } = *self;
+        let (matches, chain) = (&rule.matches, request.wallet.chain);
+        let rest = in_set(matches.kinds.as_ref(), &transfer.kind)
+            && in_set(matches.assets.as_ref(), &transfer.asset)
+            && matches.amount_over.is_none_or(|over| request.total(transfer.asset) > over);
+        let list = document.list_of(rule);
+        let direct = match &matches.to {
+            _ if !rest => Fit::No,
+            Destinations::Any => Fit::Yes,
+            // The wallet's own address need not be on its own list.
+            to if is_internal && (list.is_some() || *to == Destinations::Allowlist) => Fit::Yes,
+            Destinations::Addresses(addresses) if reach.is_to_one(addresses, transfer) => Fit::Yes,
+            Destinations::Addresses(_) => Fit::OtherDestination,
+            Destinations::Allowlist => {
+                match reach.usable_after_ms(self.entries_for(transfer), chain, transfer, now_ms) {
+                    None => Fit::OtherDestination,
+                    Some(from_ms) if now_ms < from_ms => Fit::Cooling(from_ms),
+                    Some(_) => Fit::Yes,
+                }
+            }
+        };
+        if direct != Fit::OtherDestination {
+            return (direct, false);
+        }
+        let uncached = OnceCell::new();
+        let reached = || reached.unwrap_or(&uncached).get_or_init(|| recipients(request, transfer));
+        let Some(list) = list else {
+            return (
+                fit_indirectly(rule, document, (chain, transfer, reached()), reach, now_ms),
+                false,
+            );
+        };
+        let fit = lists::fit(document, list, request, transfer, now);
+        (
+            fit,
+            fit != Fit::Yes && lists::ever_had(document, list, request, (transfer, reached()), now),
+        )
+    }
+}
+
+/// Matches a transfer that fits a rule in all but its destination, using the other parties that it
+/// reaches.
+fn fit_indirectly(
+    rule: &Rule,
+    document: &Document,
+    (chain, transfer, reached): (Chain, &Transfer, &[Recipient]),
+    reach: &Reach,
+    now_ms: u64,
+) -> Fit {
+    // An allow rule's conditions follow token accounts only. In all other cases `classify` treats
+    // rules with different addresses as disjoint, so it would misclassify the removal of wider
+    // conditions as a tightening.
+    let owns = |owner: &Address| {
+        reached.iter().any(|recipient| {
+            matches!(*recipient, Recipient::Owner { mint } if reach.owns(owner, transfer.to, mint))
+        })
+    };
+    let has_owner = reached.iter().any(|it| matches!(it, Recipient::Owner { .. }));
+    let is_listed_owner = |entry: &AddressEntry| {
+        entry.chain == chain
+            && entry.usable_after_ms <= now_ms
+            && entry.assets.contains(&transfer.asset)
+            && owns(&entry.to)
+    };
+    match (&rule.matches.to, rule.effect) {
+        (Destinations::Addresses(named), Effect::Deny)
+            if reach.reaches(named, transfer.to, reached) =>
+        {
+            Fit::Yes
+        }
+        (Destinations::Addresses(named), Effect::Allow) if has_owner && named.iter().any(owns) => {
+            Fit::Indirect
+        }
+        (Destinations::Allowlist, _)
+            if has_owner && document.addresses().iter().any(is_listed_owner) =>
+        {
+            Fit::Indirect
+        }
+        _ => Fit::OtherDestination,
+    }
+}

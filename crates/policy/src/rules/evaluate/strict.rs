@@ -1,0 +1,44 @@
+//! Decides, without an attempt, whether a transfer may need strict acknowledgements.
+
+use super::wrapped::{covers_coins, wrapping_mint};
+use crate::chains::intent::SignedIntent;
+use crate::chains::payload::TransferIntent;
+use crate::chains::types::Asset;
+use crate::rules::deposit::resolve_sender;
+use crate::rules::document::{Document, Gate, Rule};
+use crate::rules::transfers::terms::fee_cap;
+
+/// Returns whether a strict rule could match an attempt for a transfer.
+///
+/// The result is false only if the wallet, initiator, asset or amount excludes every strict rule,
+/// so it does not depend on the time, the address book or suspensions.
+#[must_use]
+pub fn may_be_strict(document: &Document, transfer: &SignedIntent) -> bool {
+    let intent = transfer.intent();
+    let (Ok(sender), Ok(payment)) =
+        (resolve_sender(document, intent), TransferIntent::decode(&intent.raw_tx))
+    else {
+        return false;
+    };
+    let TransferIntent { asset, amount, .. } = payment;
+    let (wallet, is_wrapped) = (sender.wallet, wrapping_mint(asset).is_some());
+    let hook = wallet.chain.implementation().transfers();
+    let Some(Ok(rent)) = hook.map(|hook| hook.check_transfer(wallet.chain, &payment)) else {
+        return false;
+    };
+    let with_costs = amount.saturating_add(fee_cap(wallet, &payment)).saturating_add(rent);
+    let may_match = |Rule { matches, .. }: &Rule| {
+        let exceeds = |total| matches.amount_over.is_none_or(|over| total > over);
+        let as_asset = matches.assets.as_ref().is_none_or(|all| all.contains(&asset))
+            && exceeds(if asset == Asset::Native { with_costs } else { amount });
+        let as_coin = is_wrapped && covers_coins(matches) && exceeds(with_costs);
+        // A rule for a call is also compared with that call, whose asset is the native coin.
+        let as_call = matches.contracts.is_some() && asset != Asset::Native;
+        let initiators = matches.initiators.as_ref();
+        matches.wallets.as_ref().is_none_or(|all| all.contains(&wallet.id))
+            && initiators.is_none_or(|all| all.iter().any(|it| it.as_str() == intent.initiator))
+            && (as_asset || as_coin || as_call)
+    };
+    let rules = document.rules().iter().chain(document.gate().map(Gate::rule));
+    rules.chain(document.bounds()).filter(|rule| document.is_strict(rule)).any(may_match)
+}

@@ -1,0 +1,149 @@
+//! Evaluates transfers and retries. Neither is ever approved, because neither is signed itself.
+
+use super::conditions::{Candidate, Conditions, Evaluation};
+use super::gate::{self, GateOutcome};
+use super::reason::{Code, Reason};
+use super::request::Request;
+use super::rules::Matched;
+use super::{Decision, Needs};
+use crate::base::id::RuleId;
+use crate::base::time::{Period, format_utc};
+use crate::chains::intent::{Intent, SignedIntent};
+use crate::chains::payload::RetryIntent;
+use crate::rules::document::relayer::{Relayer, relayer_of};
+use crate::rules::document::{Effect, Match, Rule};
+
+/// Returns whether a transfer or retry has met every condition. Any other request that waits has a
+/// reason.
+#[must_use]
+pub const fn is_ready(needs: &Needs) -> bool {
+    needs.reasons.is_empty() && needs.groups.is_empty()
+}
+
+pub(super) fn decide_transfer<'a>(
+    evaluation: &Evaluation<'a>,
+    signed: &SignedIntent,
+    request: &Request<'a>,
+    mut denials: Vec<Reason>,
+) -> Decision {
+    denials.extend(relayer(evaluation, request).err());
+    let (mut matched, _) = evaluation.check_rules(request, &mut denials);
+    let conditions = transfer_conditions(evaluation, signed, request, &mut matched, &mut denials);
+    waiting(conditions, denials)
+}
+
+pub(super) fn decide_retry(
+    evaluation: &Evaluation<'_>,
+    (signed, retry): (&SignedIntent, &RetryIntent),
+    request: &Request<'_>,
+    mut denials: Vec<Reason>,
+) -> Decision {
+    let expires_ms = retry.transfer.intent().expires_ms;
+    denials.extend(evaluation.request(&retry.transfer).err().into_iter().flatten());
+    if evaluation.facts.now_ms >= expires_ms {
+        let message = format!("the transfer expired at {}", format_utc(expires_ms));
+        denials.push(Reason::new(Code::Expired, message));
+    }
+    let mut conditions = retry_conditions(evaluation, (signed, retry), request, &mut denials);
+    conditions.needs.expires_ms = conditions.needs.expires_ms.min(expires_ms);
+    waiting(conditions, denials)
+}
+
+fn waiting(conditions: Conditions, denials: Vec<Reason>) -> Decision {
+    if denials.is_empty() {
+        Decision::Needs(conditions.into_needs())
+    } else {
+        Decision::Denied(denials)
+    }
+}
+
+/// Applies the risk gate, the approvals and the times of the matched rules to a transfer.
+pub(super) fn transfer_conditions<'a>(
+    evaluation: &Evaluation<'a>,
+    signed: &SignedIntent,
+    request: &Request<'_>,
+    matched: &mut Matched<'a>,
+    denials: &mut Vec<Reason>,
+) -> Conditions {
+    let Evaluation { document, statements, facts, .. } = *evaluation;
+    let subject = (signed.intent(), request);
+    let gated = gate::check(document, subject, statements, &facts, matched, denials);
+    evaluation.check_conditions(&Candidate::new(signed, request), matched, gated, denials)
+}
+
+/// Counts the approvals of a retry. They are needed even if the transfer needed none.
+pub(super) fn retry_conditions(
+    evaluation: &Evaluation<'_>,
+    (signed, retry): (&SignedIntent, &RetryIntent),
+    request: &Request<'_>,
+    denials: &mut Vec<Reason>,
+) -> Conditions {
+    let transfer = retry.transfer.intent();
+    if !has_same_sender(signed.intent(), transfer) {
+        let message = "a retry must name the cluster, wallet, key and chain of its transfer";
+        denials.push(Reason::new(Code::Undecodable, message));
+    }
+    if !retry.authorization.is_empty() {
+        denials.extend(check_named(evaluation, request).err());
+    }
+    let rule = relayer(evaluation, request).and_then(retry_rule);
+    let mut matched = Matched::default();
+    match &rule {
+        Ok(rule) => matched.add(rule, request),
+        Err(reason) => denials.push(reason.clone()),
+    }
+    let other_initiator = Some(transfer.initiator.as_str());
+    let candidate = Candidate { other_initiator, ..Candidate::new(signed, request) };
+    evaluation.check_conditions(&candidate, &matched, GateOutcome::No, denials)
+}
+
+/// Checks that a rule for this payment names the person who requests its retry with a passkey. A
+/// passkey does not show what it signs, so it initiates only what governors have chosen for it.
+fn check_named<'a>(evaluation: &Evaluation<'a>, request: &Request<'a>) -> Result<(), Reason> {
+    let matched = evaluation.find_rules(request);
+    let mut allowing = matched.allow().iter().filter(|found| !found.transfers.is_empty());
+    if allowing.any(|found| found.rule.matches.initiators.is_some()) {
+        return Ok(());
+    }
+    let person = &request.initiator;
+    let message = format!(
+        "no rule for this payment names {person}, so a passkey of {person} cannot request its retry"
+    );
+    Err(Reason::new(Code::NoRule, message)
+        .remedy("use `quorate transfer retry`, or name the person in the rule's match.initiator"))
+}
+
+/// Returns a relayer's `retry_approvals` as a rule with the relayer's name.
+fn retry_rule(relayer: &Relayer) -> Result<Rule, Reason> {
+    let id = RuleId::parse(relayer.id.as_str()).ok();
+    let id = id.filter(|_| !relayer.retry_approvals.is_empty()).ok_or_else(|| {
+        Reason::new(Code::NoRule, format!("relayer {} allows no retries", relayer.id))
+            .remedy("set its retry_approvals in the policy")
+    })?;
+    Ok(Rule {
+        id,
+        effect: Effect::Allow,
+        matches: Match::default(),
+        limits: Vec::new(),
+        require: relayer.retry_approvals.clone(),
+        delay: Period::ZERO,
+        expires: None,
+    })
+}
+
+pub(super) fn relayer<'a>(
+    evaluation: &Evaluation<'a>,
+    request: &Request<'_>,
+) -> Result<&'a Relayer, Reason> {
+    let wallet = &request.wallet.id;
+    relayer_of(evaluation.document, wallet.as_str()).ok_or_else(|| {
+        Reason::new(Code::NoRule, format!("wallet {wallet} has no relayer"))
+            .remedy("add the wallet to a [[relayer]] of the policy")
+    })
+}
+
+/// Returns whether two intents name the same cluster, wallet selector, key and chain.
+pub(super) fn has_same_sender(one: &Intent, other: &Intent) -> bool {
+    (&one.cluster_id, &one.wallet, one.key_id, &one.chain)
+        == (&other.cluster_id, &other.wallet, other.key_id, &other.chain)
+}

@@ -1,0 +1,375 @@
+//! Past spending: the debits of a request, their scopes, and the windows of limits.
+//!
+//! # Windows
+//! A window of length `w` slides in [`BUCKETS`] = 60 steps of `ceil(w / 60)` milliseconds. Steps
+//! are aligned to the Unix epoch, so a restart computes the same ones. The step in which the window
+//! begins counts in full, so a limit covers at least `w` and less than `w` plus one step.
+//!
+//! # Debits
+//! The gross outflow counts: every transfer, and the highest possible fee in the native coin. Once
+//! a signer may have released its signature share, the amount is spent whatever happens later.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::base::amount::Amount;
+use crate::base::id::WalletId;
+use crate::base::time::Period;
+use crate::chains::conflict::{self, ConflictKey, is_held};
+use crate::chains::intent::SignedIntent;
+use crate::chains::types::{Address, Asset, Chain};
+use crate::rules::meter::{Metered, Weighed};
+pub use crate::rules::scope_key::ScopeKey;
+use crate::rules::statement::SignedStatement;
+
+/// Steps per window.
+pub const BUCKETS: u64 = 60;
+
+/// The length of one step of a window, in milliseconds; at least 1.
+#[must_use]
+pub const fn bucket_ms(window: Period) -> u64 {
+    match window.as_ms().div_ceil(BUCKETS) {
+        0 => 1,
+        ms => ms,
+    }
+}
+
+/// Returns the start of the window that ends now, in Unix milliseconds; at most `now_ms - window`.
+#[must_use]
+pub fn window_start(now_ms: u64, window: Period) -> u64 {
+    let step = bucket_ms(window);
+    let begin = now_ms.saturating_sub(window.as_ms());
+    begin.saturating_sub(begin.checked_rem(step).unwrap_or(0))
+}
+
+/// Returns the time at which enough has left the window for a request to fit, if nothing else is
+/// spent. `fits` takes a window start and must be monotone, because the step is found by bisection.
+#[must_use]
+pub fn unlocks(start: u64, window: Period, fits: impl Fn(u64) -> bool) -> Option<u64> {
+    let begin = |step: u64| start.saturating_add(bucket_ms(window).saturating_mul(step));
+    let (mut low, mut high) = (0, BUCKETS.saturating_add(2));
+    if !fits(begin(high)) {
+        return None;
+    }
+    while high.saturating_sub(low) > 1 {
+        let middle = low.midpoint(high);
+        if fits(begin(middle)) {
+            high = middle;
+        } else {
+            low = middle;
+        }
+    }
+    Some(begin(high).saturating_add(window.as_ms()))
+}
+
+/// One outflow of a wallet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Debit {
+    /// The wallet it leaves.
+    pub wallet: WalletId,
+    /// The wallet's chain.
+    pub chain: Chain,
+    /// The recipient; `None` for the fee.
+    pub destination: Option<Address>,
+    /// The asset.
+    pub asset: Asset,
+    /// The amount in base units.
+    pub amount: Amount,
+}
+
+impl Debit {
+    /// Returns every scope in which this debit counts, for sums and counts alike.
+    #[must_use]
+    pub fn scopes(&self) -> Vec<ScopeKey> {
+        let mut scopes = vec![
+            ScopeKey::Asset { chain: self.chain, asset: self.asset },
+            ScopeKey::Wallet { wallet: self.wallet.clone(), asset: Some(self.asset) },
+            ScopeKey::Wallet { wallet: self.wallet.clone(), asset: None },
+        ];
+        if let Some(to) = self.destination {
+            scopes.push(ScopeKey::Destination { chain: self.chain, to, asset: Some(self.asset) });
+            scopes.push(ScopeKey::Destination { chain: self.chain, to, asset: None });
+        }
+        scopes
+    }
+
+    /// Returns whether the debit counts in a scope.
+    #[must_use]
+    pub fn is_in(&self, scope: &ScopeKey) -> bool {
+        self.scopes().contains(scope)
+    }
+}
+
+/// A request that the current one may replace, with its approvals; see
+/// [`version`](crate::conflict::version).
+#[derive(Clone, Debug)]
+pub struct Earlier {
+    /// The earlier request.
+    pub signed: SignedIntent,
+    /// The statements about it. May be empty if the caller passes them with those of the current
+    /// request.
+    pub approvals: Vec<SignedStatement>,
+    /// The time at which it was first seen, in Unix milliseconds.
+    pub first_seen_ms: u64,
+}
+
+/// The view of earlier requests that an evaluation needs.
+///
+/// All results exclude the request being evaluated. If it has reserved its debits before, a retry
+/// neither counts them twice nor escapes a limit.
+pub trait LedgerView {
+    /// The sum of all debits in the scope with a time of `since_ms` or later.
+    fn sum(&self, scope: &ScopeKey, since_ms: u64) -> Amount;
+
+    /// The number of distinct requests with a debit in the scope at `since_ms` or later.
+    fn count(&self, scope: &ScopeKey, since_ms: u64) -> u64;
+
+    /// The digest of another request that was recorded for the same raw transaction, see
+    /// [`Intent::raw_digest`](crate::intent::Intent::raw_digest).
+    fn conflict(&self, raw_digest: &[u8; 32]) -> Option<[u8; 32]>;
+
+    /// Returns another request for the same raw transaction from the same sender. `uses` identifies
+    /// the sender, see [`conflict::account_nonce`].
+    ///
+    /// The default ignores the sender, so it may refuse too much but never too little.
+    fn duplicate(&self, raw_digest: &[u8; 32], _uses: &[ConflictKey]) -> Option<[u8; 32]> {
+        self.conflict(raw_digest)
+    }
+
+    /// Returns another request that holds the conflict key with this
+    /// [digest](crate::conflict::ConflictKey::digest) and may still be signed at `now_ms`; see
+    /// [`is_held`].
+    fn holder(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]>;
+
+    /// Returns the [group of versions](crate::conflict::version) of the request that
+    /// [`holder`](Self::holder) returns. With `None`, no other request counts as a version of it.
+    fn held_version(&self, _key: &[u8; 32], _now_ms: u64) -> Option<[u8; 32]> {
+        None
+    }
+
+    /// Returns an earlier request that shares a conflict key with `uses`. The evaluation decides
+    /// whether its approvals carry over.
+    fn earlier(&self, _uses: &[ConflictKey], _now_ms: u64) -> Option<Earlier> {
+        None
+    }
+
+    /// Returns the time that has certainly been reached at `now_ms`, for a party whose clock may
+    /// have been set ahead. Allow-list cool-offs are compared with it.
+    fn reached(&self, now_ms: u64) -> u64 {
+        now_ms
+    }
+
+    /// Returns the party's witnessed time at `now_ms`; see [`Moment`](crate::records::Moment). The
+    /// waits of additions to address lists are measured with it.
+    #[doc(hidden)]
+    fn witnessed(&self, now_ms: u64) -> u64 {
+        now_ms
+    }
+
+    /// Checks a demand against a windowed limit, for a party that holds a quota share of it. `uses`
+    /// are the request's conflict keys. With `None`, the default, [`sum`](Self::sum) and
+    /// [`count`](Self::count) are checked against
+    /// [`Facts::share_of_limit`](crate::evaluate::Facts::share_of_limit).
+    fn weigh(&self, _asked: &Metered, _uses: &[ConflictKey]) -> Option<Weighed> {
+        None
+    }
+
+    /// Like [`weigh`](Self::weigh), with a function that formats amounts for the message.
+    #[doc(hidden)]
+    fn weigh_in_units(
+        &self,
+        asked: &Metered,
+        uses: &[ConflictKey],
+        _format: &dyn Fn(Amount) -> String,
+    ) -> Option<Weighed> {
+        self.weigh(asked, uses)
+    }
+}
+
+/// One recorded request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// The time of its reservation, in Unix milliseconds.
+    pub at_ms: u64,
+    /// The digest of its raw transaction, 32 bytes.
+    pub raw_digest: [u8; 32],
+    /// Its outflow.
+    pub debits: Vec<Debit>,
+}
+
+/// The holder of a conflict key: the request, its expiry, and its group of versions.
+type Held = ([u8; 32], u64, Option<[u8; 32]>);
+
+/// An in-memory ledger, for `policy eval`, audit log replays, and as the model that stored ledgers
+/// are tested against.
+#[derive(Clone, Debug, Default)]
+pub struct Ledger {
+    entries: BTreeMap<[u8; 32], Entry>,
+    /// The holders by conflict key.
+    held: BTreeMap<[u8; 32], Held>,
+    /// The account nonce of each request that has one.
+    nonces: BTreeMap<[u8; 32], [u8; 32]>,
+}
+
+impl Ledger {
+    /// A ledger without entries.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self { entries: BTreeMap::new(), held: BTreeMap::new(), nonces: BTreeMap::new() }
+    }
+
+    /// Records the conflict keys of a request that can be signed until `expires_ms`.
+    pub fn hold(&mut self, digest: [u8; 32], conflicts: &[ConflictKey], expires_ms: u64) {
+        self.nonces.extend(conflict::account_nonce(conflicts).map(|nonce| (digest, nonce)));
+        let version = conflict::version(conflicts, |name| self.held.get(name)?.2);
+        for name in conflicts.iter().map(ConflictKey::digest) {
+            let other = self.held.get(&name).filter(|(_, _, of)| *of == version);
+            let until_ms = other.map_or(expires_ms, |(_, until_ms, _)| expires_ms.max(*until_ms));
+            self.held.insert(name, (digest, until_ms, version));
+        }
+    }
+
+    /// Records a request under its digest. A request that is already there keeps its first entry.
+    pub fn record(&mut self, digest: [u8; 32], entry: Entry) {
+        self.entries.entry(digest).or_insert(entry);
+    }
+
+    /// The ledger as the request with this digest sees it: without its own entry.
+    #[must_use]
+    pub const fn view(&self, digest: [u8; 32]) -> View<'_> {
+        View { ledger: self, digest }
+    }
+}
+
+/// A [`Ledger`] without the entry of one request.
+#[derive(Clone, Copy, Debug)]
+pub struct View<'l> {
+    ledger: &'l Ledger,
+    digest: [u8; 32],
+}
+
+impl View<'_> {
+    fn others(&self) -> impl Iterator<Item = (&[u8; 32], &Entry)> {
+        self.ledger.entries.iter().filter(|(digest, _)| **digest != self.digest)
+    }
+}
+
+impl LedgerView for View<'_> {
+    fn sum(&self, scope: &ScopeKey, since_ms: u64) -> Amount {
+        let recent = self.others().filter(|(_, entry)| entry.at_ms >= since_ms);
+        let debits = recent.flat_map(|(_, entry)| &entry.debits).filter(|debit| debit.is_in(scope));
+        debits.fold(Amount::ZERO, |sum, debit| sum.saturating_add(debit.amount))
+    }
+
+    fn count(&self, scope: &ScopeKey, since_ms: u64) -> u64 {
+        let recent = self.others().filter(|(_, entry)| entry.at_ms >= since_ms);
+        let touched: BTreeSet<&[u8; 32]> = recent
+            .filter(|(_, entry)| entry.debits.iter().any(|debit| debit.is_in(scope)))
+            .map(|(digest, _)| digest)
+            .collect();
+        u64::try_from(touched.len()).unwrap_or(u64::MAX)
+    }
+
+    fn conflict(&self, raw_digest: &[u8; 32]) -> Option<[u8; 32]> {
+        self.duplicate(raw_digest, &[])
+    }
+
+    fn duplicate(&self, raw_digest: &[u8; 32], uses: &[ConflictKey]) -> Option<[u8; 32]> {
+        let nonce = conflict::account_nonce(uses);
+        let same_sender = |digest: &[u8; 32]| {
+            let both = nonce.as_ref().zip(self.ledger.nonces.get(digest));
+            both.is_none_or(|(own, other)| own == other)
+        };
+        self.others()
+            .find(|(digest, entry)| entry.raw_digest == *raw_digest && same_sender(digest))
+            .map(|(digest, _)| *digest)
+    }
+
+    fn holder(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]> {
+        let (digest, expires_ms, _) = self.ledger.held.get(key)?;
+        (*digest != self.digest && is_held(*expires_ms, now_ms)).then_some(*digest)
+    }
+
+    fn held_version(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]> {
+        self.holder(key, now_ms)?;
+        self.ledger.held.get(key)?.2
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn debit(amount: u64) -> Debit {
+        Debit {
+            wallet: WalletId::parse("hot").unwrap(),
+            chain: Chain::SolanaDevnet,
+            destination: Some(Address::from_bytes([9; 32])),
+            asset: Asset::Native,
+            amount: Amount::from_u64(amount),
+        }
+    }
+
+    #[test]
+    fn a87_a_window_never_looks_back_less_than_it_says() {
+        let day = Period::parse("24h").unwrap();
+        let step = bucket_ms(day);
+        assert_eq!(step, 24 * 60 * 1000);
+        let now = 1_796_083_200_000 + 17 * 60_000;
+        // One second inside the window, one second outside it but in the step that the window
+        // begins in, and just before.
+        let begin = now - day.as_ms();
+        let start = window_start(now, day);
+        assert_eq!(start, begin - begin % step);
+        let mut ledger = Ledger::new();
+        for (n, at_ms) in
+            [begin + 1_000, begin, begin - 1_000, start, start - 1].into_iter().enumerate()
+        {
+            let n = u8::try_from(n).unwrap();
+            ledger
+                .record([n; 32], Entry { at_ms, raw_digest: [n; 32], debits: vec![debit(1 << n)] });
+        }
+        let scope = debit(0).scopes().remove(0);
+        assert_eq!(ledger.view([99; 32]).sum(&scope, start), Amount::from_u64(0b01111));
+        assert_eq!(ledger.view([99; 32]).count(&scope, start), 4);
+    }
+
+    #[test]
+    fn the_own_entry_is_left_out_and_a_second_entry_changes_nothing() {
+        let mut ledger = Ledger::new();
+        ledger.record(
+            [1; 32],
+            Entry { at_ms: 5, raw_digest: [7; 32], debits: vec![debit(3), debit(4)] },
+        );
+        ledger.record([1; 32], Entry { at_ms: 5, raw_digest: [7; 32], debits: vec![debit(9)] });
+        for scope in debit(0).scopes() {
+            assert_eq!(ledger.view([1; 32]).sum(&scope, 0), Amount::ZERO);
+            assert_eq!(ledger.view([2; 32]).sum(&scope, 0), Amount::from_u64(7), "{scope}");
+            assert_eq!(ledger.view([2; 32]).count(&scope, 0), 1, "{scope}");
+        }
+        assert_eq!(ledger.view([2; 32]).conflict(&[7; 32]), Some([1; 32]));
+        assert_eq!(ledger.view([1; 32]).conflict(&[7; 32]), None);
+        assert_eq!(ledger.view([2; 32]).conflict(&[8; 32]), None);
+    }
+
+    #[test]
+    fn scopes_have_distinct_texts() {
+        let texts: BTreeSet<String> = debit(0).scopes().iter().map(ToString::to_string).collect();
+        assert_eq!(texts.len(), debit(0).scopes().len());
+        assert!(texts.contains("wallet/hot/native"), "{texts:?}");
+        let fee = Debit { destination: None, ..debit(1) };
+        assert_eq!(fee.scopes().len(), 3);
+    }
+
+    proptest! {
+        #[test]
+        fn a87_window_starts_are_conservative_and_monotone(now in 0u64..4_000_000_000_000, ms in 1u64..31_622_400_000, later in 0u64..100_000) {
+            let window = Period::from_ms(ms);
+            let start = window_start(now, window);
+            prop_assert!(start <= now.saturating_sub(ms));
+            prop_assert!(now.saturating_sub(ms).saturating_sub(start) < bucket_ms(window));
+            prop_assert!(window_start(now.saturating_add(later), window) >= start);
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! Limit counters for windowed limits, and a request's demand on them.
+
+mod standing;
+
+use core::fmt;
+
+pub use self::standing::standing;
+use crate::base::amount::Amount;
+use crate::base::digest::{Hasher, Tag};
+use crate::base::time::Period;
+use crate::rules::scope_key::ScopeKey;
+
+/// The longest text of a [`ScopeKey`], in bytes.
+pub const MAX_SCOPE: usize = 512;
+
+/// The quantity that a counter sums.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Counted {
+    /// The amounts of an asset.
+    Amounts,
+    /// The number of requests.
+    Requests,
+}
+
+/// A limit counter: a scope, a window and the quantity summed. Limits with the same counter share
+/// their reservations.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Meter {
+    scope: String,
+    window: Period,
+    counted: Counted,
+}
+
+impl Meter {
+    /// Creates the counter for a scope.
+    #[must_use]
+    pub fn new(scope: &ScopeKey, window: Period, counted: Counted) -> Self {
+        Self { scope: scope.to_string(), window, counted }
+    }
+
+    /// Returns a scope's first counter in sort order, for range queries.
+    pub(crate) fn first_of(scope: &str) -> Self {
+        Self { scope: scope.to_owned(), window: Period::ZERO, counted: Counted::Amounts }
+    }
+
+    /// Creates a counter from untrusted input. Returns `None` if the scope is empty, longer than
+    /// [`MAX_SCOPE`] bytes or not printable ASCII, or if no policy can have the window. Does not
+    /// check that any limit uses the counter.
+    #[must_use]
+    pub fn named(scope: &str, window: Period, counted: Counted) -> Option<Self> {
+        let plain = scope.bytes().all(|byte| byte.is_ascii_graphic());
+        let known = !scope.is_empty() && scope.len() <= MAX_SCOPE && plain;
+        let possible = window > Period::ZERO && window.as_ms() <= crate::base::time::MAX_PERIOD_MS;
+        (known && possible).then(|| Self { scope: scope.to_owned(), window, counted })
+    }
+
+    /// The counter's 32-byte id in statements signed by nodes.
+    #[must_use]
+    pub fn digest(&self) -> [u8; 32] {
+        Hasher::new(Tag::METER)
+            .field(self.scope.as_bytes())
+            .number(self.window.as_ms())
+            .number(u64::from(self.counted == Counted::Requests))
+            .finish()
+    }
+
+    /// The text of its [`ScopeKey`].
+    #[must_use]
+    pub fn scope(&self) -> &str {
+        &self.scope
+    }
+
+    /// The length of the window.
+    #[must_use]
+    pub const fn window(&self) -> Period {
+        self.window
+    }
+
+    /// The quantity summed.
+    #[must_use]
+    pub const fn counted(&self) -> Counted {
+        self.counted
+    }
+}
+
+impl fmt::Display for Meter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let what = match self.counted {
+            Counted::Amounts => "",
+            Counted::Requests => " (transactions)",
+        };
+        write!(f, "{} in {}{what}", self.scope, self.window)
+    }
+}
+
+/// A request's demand on the counter of one limit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Metered {
+    /// The counter.
+    pub meter: Meter,
+    /// A description of the limit.
+    pub name: String,
+    /// The demand: an amount, or 1 for a request count.
+    pub asked: Amount,
+    /// The limit.
+    pub limit: Amount,
+}
+
+/// The result of checking a request against a limit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Weighed {
+    /// The request is within the limit.
+    Fits,
+    /// The request exceeds the limit.
+    Exceeds {
+        /// A description of the violation.
+        message: String,
+        /// The smallest change that would pass, if there is one.
+        remedy: Option<String>,
+    },
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_field_of_a_counter_affects_its_digest() {
+        let meter = |scope: &str, ms, counted| Meter::named(scope, Period::from_ms(ms), counted);
+        let all = [
+            meter("wallet/hot/native", 60_000, Counted::Amounts),
+            meter("wallet/hot/native", 60_000, Counted::Requests),
+            meter("wallet/hot/native", 61_000, Counted::Amounts),
+            meter("wallet/hot/*", 60_000, Counted::Amounts),
+        ];
+        let names: std::collections::BTreeSet<_> =
+            all.iter().flatten().map(Meter::digest).collect();
+        assert_eq!(names.len(), all.len());
+        assert_eq!(meter("", 1, Counted::Amounts), None);
+        assert_eq!(meter("a b", 1, Counted::Amounts), None);
+        assert_eq!(meter("a", 0, Counted::Amounts), None);
+        assert_eq!(meter("a", u64::MAX, Counted::Amounts), None);
+        assert_eq!(meter(&"a".repeat(MAX_SCOPE + 1), 1, Counted::Amounts), None);
+    }
+}

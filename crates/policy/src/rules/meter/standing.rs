@@ -1,0 +1,43 @@
+//! The limit counters that a policy defines independently of any request.
+
+use std::collections::BTreeMap;
+
+use super::{Counted, Meter};
+use crate::base::amount::Amount;
+use crate::rules::document::{Document, Limit, Scope, Wallet};
+use crate::rules::scope_key::ScopeKey;
+
+/// Returns the counters of a policy's windowed limits, each with its lowest limit. Per-destination
+/// counters are excluded, because they depend on the request.
+#[must_use]
+pub fn standing(document: &Document) -> BTreeMap<Meter, Amount> {
+    let mut lowest = BTreeMap::new();
+    for rule in document.rules().iter().chain(document.bounds()) {
+        let named = rule.matches.wallets.as_ref();
+        let wallets = document.wallets().values();
+        for wallet in wallets.filter(|wallet| named.is_none_or(|ids| ids.contains(&wallet.id))) {
+            for (meter, most) in rule.limits.iter().flat_map(|it| meters_of(it, wallet)) {
+                let known = lowest.entry(meter).or_insert(most);
+                *known = most.min(*known);
+            }
+        }
+    }
+    lowest
+}
+
+/// Returns a limit's counters for one wallet, each with its maximum.
+fn meters_of(limit: &Limit, wallet: &Wallet) -> Vec<(Meter, Amount)> {
+    let scope = match (limit.scope, limit.asset) {
+        (Scope::Asset, Some(asset)) => ScopeKey::Asset { chain: wallet.chain, asset },
+        (Scope::Wallet, asset) => ScopeKey::Wallet { wallet: wallet.id.clone(), asset },
+        _ => return Vec::new(),
+    };
+    let Some(window) = limit.window else {
+        return Vec::new();
+    };
+    let amounts = limit.max.map(|max| (Counted::Amounts, max));
+    let count = limit.count.map(|count| Amount::from_u64(count.into()));
+    let requests = count.map(|count| (Counted::Requests, count));
+    let both = amounts.into_iter().chain(requests);
+    both.map(|(counted, most)| (Meter::new(&scope, window, counted), most)).collect()
+}

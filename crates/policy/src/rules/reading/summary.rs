@@ -1,0 +1,173 @@
+//! The two versions of a request's summary, and the rule by which approvals of either count.
+//!
+//! Version 2 describes the request as the policy evaluates it. Version 1 remains valid for
+//! approvals that are pending across an upgrade, come from an older client, or must also count at
+//! older nodes.
+
+use super::Lines;
+use super::headlines::Style;
+use crate::base::wallet_selector::wallet_id;
+use crate::chains::context::{DecodeContext, SummaryVersion};
+use crate::chains::family::WalletRef;
+use crate::chains::intent::Intent;
+use crate::chains::message::is_message;
+use crate::chains::refusal::DecodeError;
+use crate::chains::transaction::{Transaction, WalletKeys};
+use crate::chains::types::Chain;
+use crate::rules::decode;
+use crate::rules::decode::request::decode_request;
+use crate::rules::deposit::{Sender, SenderError, resolve_sender};
+use crate::rules::document::Document;
+use crate::rules::statement::approval::{Approval, Mismatch, details_on};
+
+/// The reason why a request has no summary.
+#[derive(Debug, thiserror::Error)]
+pub enum SummaryError {
+    /// The policy has no such wallet or deposit address.
+    #[error(transparent)]
+    Sender(#[from] SenderError),
+    /// The decoder refuses the payload.
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
+}
+
+/// Decodes a request as the policy evaluates it.
+///
+/// # Errors
+/// [`SummaryError`].
+pub fn decode_intent(
+    document: &Document,
+    intent: &Intent,
+    keys: &dyn WalletKeys,
+) -> Result<Transaction, SummaryError> {
+    let sender = resolve_sender(document, intent)?;
+    Ok(decode_request(document, sender.wallet, intent, keys, SummaryVersion::V2)?)
+}
+
+/// Renders only the details of one version, from a transaction decoded with that version.
+#[must_use]
+pub fn details(intent: &Intent, transaction: &Transaction, version: SummaryVersion) -> Lines {
+    let network = match (version, Chain::parse(&intent.chain)) {
+        (SummaryVersion::V2, Ok(chain)) => chain.implementation().network_name(chain),
+        _ => intent.chain.clone(),
+    };
+    Lines::join(version, Vec::new(), details_on(intent, &network, &transaction.rendering))
+}
+
+/// Returns the version of a summary's lines.
+#[must_use]
+pub const fn version_of(lines: &Lines) -> SummaryVersion {
+    lines.version
+}
+
+/// Returns whether approvals of the version 1 lines count for a request, given its transaction as
+/// the policy evaluates it. They do not if those lines would hide something that older builds
+/// could not sign.
+#[must_use]
+pub fn accepts_v1(intent: &Intent, transaction: &Transaction) -> bool {
+    !transaction.caveats.requires_v2 && wallet_id(&intent.wallet) == intent.wallet
+}
+
+/// Renders version 2 from the transaction as the policy evaluates it.
+pub(crate) fn lines_v2(
+    document: &Document,
+    intent: &Intent,
+    keys: &dyn WalletKeys,
+    transaction: &Transaction,
+) -> Lines {
+    // An approver's client gets the wallet's key from the coordinator. The signed details of a
+    // transaction expose a false key, but those of typed data need not name the wallet. There, a
+    // false key could make any recipient appear as the wallet's own address.
+    let is_bound = |sender: &Sender<'_>| !is_message(sender.wallet.chain.family(), &intent.raw_tx);
+    let own = resolve_sender(document, intent).ok().filter(is_bound).and_then(|sender| {
+        let context = DecodeContext::of_policy(document, sender.wallet);
+        let (chain, path) = (sender.wallet.chain, &sender.wallet.path);
+        WalletRef { chain, keys, path, context }.address().ok()
+    });
+    let lines = details(intent, transaction, SummaryVersion::V2);
+    lines.with_headlines(document, intent, transaction, Style::V2 { own })
+}
+
+/// One version of a request's summary.
+#[derive(Clone, Debug)]
+pub struct Summary {
+    /// The transaction as this version decodes it.
+    pub transaction: Transaction,
+    /// The headlines and details.
+    pub lines: Lines,
+}
+
+impl Summary {
+    /// Renders version 2.
+    ///
+    /// # Errors
+    /// [`SummaryError`].
+    pub fn v2(
+        document: &Document,
+        intent: &Intent,
+        keys: &dyn WalletKeys,
+    ) -> Result<Self, SummaryError> {
+        let transaction = decode_intent(document, intent, keys)?;
+        Ok(Self { lines: lines_v2(document, intent, keys, &transaction), transaction })
+    }
+
+    /// Renders version 1 as the released functions do, even if version 2 refuses the request.
+    /// Check [`accepts_v1`] before using it for an approval.
+    #[must_use]
+    pub fn v1(document: &Document, intent: &Intent, keys: &dyn WalletKeys) -> Option<Self> {
+        let sender = resolve_sender(document, intent).ok()?;
+        let decoded = decode::decode(sender.wallet.chain, &intent.raw_tx, keys, &sender.path);
+        let transaction = decoded.ok()?;
+        Some(Self { lines: Lines::new(document, intent, &transaction), transaction })
+    }
+}
+
+/// The versions of a request's summary whose approvals count.
+#[derive(Clone, Debug)]
+pub struct Summaries {
+    /// Version 1, unless it would hide an effect of the request.
+    pub v1: Option<Summary>,
+    /// Version 2.
+    pub v2: Summary,
+}
+
+impl Summaries {
+    /// Renders both versions.
+    ///
+    /// # Errors
+    /// [`SummaryError`] of version 2.
+    pub fn new(
+        document: &Document,
+        intent: &Intent,
+        keys: &dyn WalletKeys,
+    ) -> Result<Self, SummaryError> {
+        let v2 = Summary::v2(document, intent, keys)?;
+        let v1 = accepts_v1(intent, &v2.transaction).then(|| Summary::v1(document, intent, keys));
+        Ok(Self { v1: v1.flatten(), v2 })
+    }
+
+    /// Returns the preferred version, or version 2 if only that one counts.
+    #[must_use]
+    pub const fn get(&self, preferred: SummaryVersion) -> &Summary {
+        match (preferred, &self.v1) {
+            (SummaryVersion::V1, Some(v1)) => v1,
+            _ => &self.v2,
+        }
+    }
+
+    /// Like [`Lines::check`], for either version. Returns the version that the vote covers.
+    ///
+    /// # Errors
+    /// [`Mismatch`] names the first field that differs.
+    pub fn check(
+        &self,
+        approval: &Approval,
+        intent: &Intent,
+        policy: &[u8; 32],
+    ) -> Result<SummaryVersion, Mismatch> {
+        let check = |it: &Summary| it.lines.check(approval, intent, policy);
+        check(&self.v2).map(|()| SummaryVersion::V2).or_else(|mismatch| {
+            self.v1.as_ref().map_or(Err(mismatch), check).map(|()| SummaryVersion::V1)
+        })
+    }
+}

@@ -1,0 +1,9 @@
+//! The rules of transfers: who may initiate one, its terms, and when a round ends. Their encodings
+//! are in [`crate::chains::payload`].
+
+pub(crate) mod closing;
+pub(crate) mod initiation;
+pub(crate) mod initiator;
+pub(crate) mod report;
+pub(crate) mod rounds;
+pub(crate) mod terms;

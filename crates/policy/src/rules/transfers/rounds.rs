@@ -1,0 +1,122 @@
+//! The rules that keep each round to one conflict key, which nodes enforce together.
+
+use std::collections::BTreeSet;
+
+use crate::base::digest::{self, Tag};
+use crate::chains::intent::{Intent, SignedIntent};
+use crate::chains::payload::{
+    Attempt, Observation, RetryIntent, RoundEnd, SignedObservation, round_id,
+};
+use crate::chains::types::Chain;
+use crate::rules::document::Document;
+use crate::rules::document::relayer::{observer_key, relayer_of};
+
+/// A value that a node must store for a name before it supports an attempt. It must refuse any
+/// attempt with another value for that name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Binding {
+    /// A round id, or the hash of a round id and an attempt number.
+    pub name: [u8; 32],
+    /// The round's conflict key, or the hash of that attempt's transaction.
+    pub value: [u8; 32],
+    /// The round that it belongs to.
+    pub round_id: [u8; 32],
+    /// The expiry of the round's transfer, in Unix milliseconds.
+    pub expires_ms: u64,
+}
+
+/// The checks of an approved attempt that need more than the policy, and that a node must make
+/// before it releases a share.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Obligations {
+    /// Whether a matching rule demands strict acknowledgements; see [`acknowledgement_quorum`].
+    pub is_strict: bool,
+    /// The earlier rounds that end with waivers.
+    pub waived: Vec<WaivedRound>,
+}
+
+/// A round with the unverified waivers that an attempt presents for it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WaivedRound {
+    /// The transfer.
+    pub transfer: SignedIntent,
+    /// The round, from 0.
+    pub round: u8,
+    /// The id that the waivers must name.
+    pub round_id: [u8; 32],
+    /// The encoded waivers.
+    pub waivers: Vec<Vec<u8>>,
+}
+
+/// Returns the number of quota holders that must acknowledge an attempt, which may exceed
+/// `holders`. Two majorities share one node. Two strict quorums share `threshold` nodes, of which
+/// at least one is honest.
+#[must_use]
+pub const fn acknowledgement_quorum(holders: usize, threshold: u16, is_strict: bool) -> usize {
+    let hostile = if is_strict { threshold.saturating_sub(1) as usize } else { 0 };
+    (holders.saturating_add(hostile) / 2).saturating_add(1)
+}
+
+/// Returns the bindings of an attempt in sorted order, or none for any other intent. A name may
+/// occur with two values; such an attempt must be refused.
+#[must_use]
+pub fn bindings(intent: &Intent) -> Vec<Binding> {
+    let Ok(attempt) = Attempt::decode(&intent.raw_tx) else {
+        return Vec::new();
+    };
+    let hook = Chain::parse(&intent.chain).ok().and_then(|it| it.implementation().transfers());
+    let is_numbered = hook.is_some_and(|hook| hook.numbered_attempts().is_some());
+    let transaction =
+        is_numbered.then(|| digest::hash(Tag::RAW_TRANSACTION, &[&attempt.transaction]));
+    let mut all = BTreeSet::new();
+    for claim in &attempt.claims {
+        let expires_ms = claim.transfer.intent().expires_ms;
+        let of_round = |round_id, value| Binding { name: round_id, value, round_id, expires_ms };
+        let current = of_round(claim.round_id(), claim.conflict_key);
+        all.insert(current);
+        if let Some(value) = transaction {
+            let name = digest::hash(Tag::TRANSFER_ATTEMPT, &[&current.name, &[attempt.number]]);
+            all.insert(Binding { name, value, ..current });
+        }
+        for (round, end) in (0..=u8::MAX).zip(&claim.ended) {
+            let id = round_id(&claim.transfer.digest(), round);
+            all.extend(keys_named_by(end).into_iter().map(|key| of_round(id, key)));
+        }
+    }
+    all.into_iter().collect()
+}
+
+/// Returns the conflict keys that observers or approvers looked up before they ended a round.
+fn keys_named_by(end: &RoundEnd) -> Vec<[u8; 32]> {
+    match end {
+        RoundEnd::Observed(all) => all.iter().map(|it| it.observation.conflict_key).collect(),
+        RoundEnd::Retry(signed) => {
+            let retry = RetryIntent::decode(&signed.intent().raw_tx).ok();
+            retry.and_then(|retry| retry.conflict_digest()).into_iter().collect()
+        }
+        RoundEnd::Waived(_) => Vec::new(),
+    }
+}
+
+/// Returns the conflict key that observations name, if they end a round: all are about that round
+/// and name one key, and as many distinct observers have signed as the wallet's relayer requires.
+#[must_use]
+pub fn observations_end_round(
+    document: &Document,
+    transfer: &SignedIntent,
+    round: u8,
+    observations: &[SignedObservation],
+) -> Option<[u8; 32]> {
+    let required = relayer_of(document, &transfer.intent().wallet)?.observers?;
+    let conflict_key = observations.first()?.observation.conflict_key;
+    let agrees = |it: &Observation| {
+        it.transfer == transfer.digest() && it.round == round && it.conflict_key == conflict_key
+    };
+    let is_signed = |it: &&SignedObservation| {
+        observer_key(document, &it.observation.observer).is_some_and(|key| it.is_signed_by(&key))
+    };
+    let signers: BTreeSet<&str> =
+        observations.iter().filter(is_signed).map(|it| it.observation.observer.as_str()).collect();
+    let are_enough = u32::try_from(signers.len()).is_ok_and(|count| count >= required);
+    (are_enough && observations.iter().all(|it| agrees(&it.observation))).then_some(conflict_key)
+}

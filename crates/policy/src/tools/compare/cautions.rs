@@ -1,0 +1,81 @@
+//! Facts that signers cannot verify from a document alone and must confirm out of band.
+
+use std::collections::BTreeSet;
+
+use crate::base::cluster::ClusterFile;
+use crate::base::credential::CredentialKey;
+use crate::base::record_id::RecordId;
+use crate::rules::document::Document;
+
+/// The items to confirm before signing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Cautions {
+    /// Newly enrolled keys. The author could have entered any key under any name.
+    pub new_keys: Vec<NewKey>,
+    /// The suspensions that the document ends. Only their records show which keys become valid
+    /// again.
+    pub reinstated: Vec<RecordId>,
+    /// More than one quota holder is added, or more than one is removed. If some nodes miss the
+    /// update, the old and the new holders can each spend the quota that they do not share.
+    pub several_keepers_change: bool,
+}
+
+/// A key that its holder did not have before.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NewKey {
+    /// `person/credential`, or the name of a machine or another service.
+    pub name: String,
+    /// See [`CredentialKey::check_code`].
+    pub check_code: String,
+}
+
+/// Collects the cautions for a new document. Without `old`, every key is new. Without `cluster`,
+/// "all nodes" may be any set of nodes.
+#[must_use]
+pub fn cautions(old: Option<&Document>, new: &Document, cluster: Option<&ClusterFile>) -> Cautions {
+    let is_new = |record: &&RecordId| old.is_none_or(|old| !old.reinstates().contains(record));
+    Cautions {
+        new_keys: new_keys(old, new),
+        reinstated: new.reinstates().iter().filter(is_new).copied().collect(),
+        several_keepers_change: old.is_some_and(|old| several_keepers_change(old, new, cluster)),
+    }
+}
+
+fn new_keys(old: Option<&Document>, new: &Document) -> Vec<NewKey> {
+    let mut found = Vec::new();
+    let mut note = |name, key: &CredentialKey| {
+        let check_code = key.check_code();
+        found.push(NewKey { name, check_code });
+    };
+    for (name, person) in new.people() {
+        let before = old.and_then(|old| old.people().get(name));
+        for (id, key) in &person.credentials {
+            if before.is_none_or(|before| before.credentials.values().all(|own| own != key)) {
+                note(format!("{name}/{id}"), key);
+            }
+        }
+    }
+    for (name, machine) in new.machines() {
+        let before = old.and_then(|old| old.machines().get(name));
+        if before.is_none_or(|before| before.key != machine.key) {
+            note(name.to_string(), &CredentialKey::Ed25519(machine.key));
+        }
+    }
+    for (name, key) in new.service_keys() {
+        if old.is_none_or(|old| old.service_keys().all(|before| before != (name, key))) {
+            note(name.to_owned(), &CredentialKey::Ed25519(key));
+        }
+    }
+    found
+}
+
+fn several_keepers_change(old: &Document, new: &Document, cluster: Option<&ClusterFile>) -> bool {
+    let all: Option<BTreeSet<u16>> =
+        cluster.map(|cluster| cluster.nodes.iter().map(|node| node.index).collect());
+    match [old, new].map(|side| side.keepers().or(all.as_ref())) {
+        [Some(old), Some(new)] => old.difference(new).count().max(new.difference(old).count()) > 1,
+        [old, new] => old != new,
+    }
+}

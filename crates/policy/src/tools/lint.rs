@@ -1,0 +1,415 @@
+//! Warnings about a valid document that may not mean what its author intended.
+
+mod address_lists;
+mod calls;
+mod credentials;
+mod limits;
+pub(crate) mod semantics;
+mod smart_accounts;
+pub(crate) mod transfers;
+mod units;
+
+use core::fmt;
+use std::collections::BTreeSet;
+
+pub use self::credentials::{Advice, credentials};
+use crate::base::id::{GroupId, PrincipalId, RuleId};
+use crate::chains::types::{Asset, Chain, Family, Kind};
+use crate::governance::classify::rule_contains;
+use crate::rules::document::relayer::{relayer_of, relayers};
+use crate::rules::document::{
+    AddressEntry, Destinations, Document, Effect, Gate, Match, Rule, Scope, Wallet,
+};
+use crate::rules::evaluate::wrapped::covers_coins;
+
+/// The severity of a finding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Level {
+    /// Good to know; nothing has to be changed.
+    Note,
+    /// Probably unintended.
+    Warning,
+}
+
+impl Level {
+    /// Returns the level's name.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Note => "note",
+            Self::Warning => "warning",
+        }
+    }
+}
+
+/// The category of a finding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Lint {
+    /// No rule uses an address list, or the entries of the allow-list.
+    AllowlistUnused,
+    /// An asset that an allow rule moves and none of its limits counts.
+    AssetWithoutLimit,
+    /// Calls or typed data with an unknown effect are allowed, and no limit counts the tokens that
+    /// they move.
+    CallNotCounted,
+    /// A rule has a delay but requires no approval.
+    DelayWithoutApprovals,
+    /// A group that no rule and no governance clause names.
+    GroupUnused,
+    /// The document names no quota holders, so every node in the cluster file is one.
+    KeepersUnnamed,
+    /// The effective size of a limit that nodes share.
+    NodeShare,
+    /// An allow rule without limits.
+    NoLimit,
+    /// One person can loosen the document, or add to an address list.
+    OnePersonLoosens,
+    /// One person fulfils two requirements of one rule.
+    OnePersonTwoGroups,
+    /// A rule matches nothing, or only transfers that a deny rule stops.
+    RuleNeverMatches,
+    /// A per-transaction limit is above a windowed limit.
+    TxLimitAboveWindow,
+    /// A rule allows any destination without approval.
+    Unattended,
+    /// A group cannot reach the required number of approvals.
+    UnreachableGroup,
+    /// Solana payments may wait for longer than a blockhash is valid.
+    WaitsOnSolana,
+    /// A wallet that no allow rule lets move anything.
+    WalletUnused,
+}
+
+impl Lint {
+    /// Returns the severity.
+    #[must_use]
+    pub const fn level(self) -> Level {
+        match self {
+            Self::KeepersUnnamed | Self::NodeShare | Self::WaitsOnSolana => Level::Note,
+            _ => Level::Warning,
+        }
+    }
+}
+
+/// One finding.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Warning {
+    /// The category.
+    pub lint: Lint,
+    /// The rule, if it is about one.
+    pub rule: Option<RuleId>,
+    /// The finding, in one sentence.
+    pub message: String,
+    /// Its consequences, a short sentence each; usually empty.
+    pub details: Vec<String>,
+}
+
+impl Warning {
+    /// The first sentence, with the rule that it is about.
+    #[must_use]
+    pub fn headline(&self) -> String {
+        headline(self.rule.as_ref(), &self.message)
+    }
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write_remark(f, &self.headline(), &self.details)
+    }
+}
+
+fn headline(rule: Option<&RuleId>, message: &str) -> String {
+    match rule {
+        Some(rule) => format!("rule {rule}: {message}"),
+        None => message.to_owned(),
+    }
+}
+
+fn write_remark(f: &mut fmt::Formatter<'_>, headline: &str, details: &[String]) -> fmt::Result {
+    f.write_str(headline)?;
+    for (at, detail) in details.iter().enumerate() {
+        f.write_str(if at == 0 { ": " } else { "; " })?;
+        f.write_str(detail)?;
+    }
+    Ok(())
+}
+
+/// The size and threshold of the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Nodes {
+    /// The number of nodes that must sign.
+    pub threshold: u16,
+    /// The number of nodes.
+    pub parties: u16,
+}
+
+/// Returns every warning about a document. With `nodes`, also explains how the nodes share each
+/// limit.
+#[must_use]
+pub fn lint(document: &Document, nodes: Option<Nodes>) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    for rule in document.rules() {
+        let mut report = |lint, message: String| {
+            warnings.push(Warning {
+                lint,
+                rule: Some(rule.id.clone()),
+                message,
+                details: Vec::new(),
+            });
+        };
+        if let Some(why) = never_matches(document, rule) {
+            report(Lint::RuleNeverMatches, why);
+        }
+        if rule.effect == Effect::Allow {
+            limits::check(document, rule, &mut report);
+            calls::check(document, rule, &mut report);
+            lint_approvals(document, rule, &mut report);
+            if let Some(nodes) = nodes {
+                warnings.extend(limits::shares(document, rule, nodes));
+            }
+        }
+    }
+    lint_whole(document, &mut warnings);
+    if nodes.is_some() {
+        warnings.extend(keepers_unnamed(document));
+    }
+    warnings
+}
+
+/// Returns a note if Solana payments can wait for approvals or a delay, because an ordinary
+/// blockhash expires long before they are signed.
+#[must_use]
+pub fn waits_on_solana(document: &Document) -> Option<Warning> {
+    let waits = |rule: &&Rule| {
+        let on_solana = |wallet: &&Wallet| wallet.chain.family() == Family::Solana;
+        rule.effect == Effect::Allow
+            && (!rule.require.is_empty() || rule.delay.as_ms() > 0)
+            && wallets_of(document, &rule.matches).iter().any(on_solana)
+    };
+    let rules: Vec<&str> =
+        document.rules().iter().filter(waits).map(|rule| rule.id.as_str()).collect();
+    if rules.is_empty() {
+        return None;
+    }
+    Some(Warning {
+        lint: Lint::WaitsOnSolana,
+        rule: None,
+        message: format!(
+            "{} {} can delay Solana payments, but an ordinary blockhash expires after about a minute",
+            if rules.len() == 1 { "rule" } else { "rules" },
+            rules.join(", ")
+        ),
+        details: vec![
+            "build them on a durable nonce".to_owned(),
+            "or add the blockhash once all other conditions are met: quorate request submit --wait SECONDS --blockhash-from PROGRAM"
+                .to_owned(),
+        ],
+    })
+}
+
+/// Notes that without named quota holders, the quota shares change with the cluster file.
+fn keepers_unnamed(document: &Document) -> Option<Warning> {
+    let mut limits = document.rules().iter().flat_map(|rule| &rule.limits);
+    let windowed = limits.any(|limit| limit.scope != Scope::Tx);
+    (windowed && document.keepers().is_none()).then(|| Warning {
+        lint: Lint::KeepersUnnamed,
+        rule: None,
+        message: "no [ledger] nodes are named, so every node of the cluster file holds a quota share of each windowed limit".to_owned(),
+        details: vec![
+            "a newly enrolled node has no quota until a whole window has passed".to_owned(),
+            "name the nodes before another one is enrolled".to_owned(),
+        ],
+    })
+}
+
+fn never_matches(document: &Document, rule: &Rule) -> Option<String> {
+    let wallets = wallets_of(document, &rule.matches);
+    if wallets.is_empty() {
+        return Some("it matches no wallet".to_owned());
+    }
+    let kinds: BTreeSet<Kind> = wallets.iter().flat_map(|wallet| &wallet.kinds).copied().collect();
+    let possible = |kind: &Kind| {
+        let asset_fits = |asset: &Asset| kind.moves(asset);
+        // A rule with selectors matches only those calls, and one with types only typed data. An
+        // allow rule with neither matches everything else, but texts only if it names their kind.
+        let Match { contracts, types, kinds, .. } = &rule.matches;
+        let call_fits = match (contracts, types, rule.effect) {
+            (_, Some(_), _) => !matches!(kind, Kind::ContractCall | Kind::Message),
+            (Some(_), None, _) => {
+                *kind == Kind::ContractCall || calls::has_decoded_calls(document, rule)
+            }
+            (None, None, Effect::Allow) => match kind {
+                Kind::ContractCall | Kind::TypedData => false,
+                Kind::Message => kinds.is_some(),
+                _ => true,
+            },
+            (None, None, Effect::Deny) => true,
+        };
+        call_fits
+            && rule.matches.kinds.as_ref().is_none_or(|wanted| wanted.contains(kind))
+            && rule.matches.assets.as_ref().is_none_or(|assets| assets.iter().any(asset_fits))
+    };
+    let governs_wrapped = kinds.contains(&Kind::SplTransfer) && covers_coins(&rule.matches);
+    if !kinds.iter().any(possible) && !governs_wrapped {
+        return Some("none of its wallets makes a transfer of these kinds and assets".to_owned());
+    }
+    // A person can also initiate a transfer with a passkey.
+    let has_relayer = wallets.iter().any(|it| relayer_of(document, it.id.as_str()).is_some());
+    let can_initiate = |id: &PrincipalId| {
+        !document.initiator_keys(id.as_str()).is_empty()
+            || (has_relayer && !document.passkeys(id.as_str()).is_empty())
+    };
+    if rule.matches.initiators.as_ref().is_some_and(|all| !all.iter().any(can_initiate)) {
+        return Some("none of its initiators has an ed25519 key to sign a request with".to_owned());
+    }
+    // Sweeps match such a rule without any entry.
+    let can_sweep = wallets.iter().any(|wallet| document.children_of(&wallet.id).is_some());
+    if rule.matches.to == Destinations::Allowlist && !can_sweep {
+        let assets = rule.matches.assets.as_ref();
+        let usable = entries_for(document, &wallets)
+            .any(|entry| assets.is_none_or(|assets| !assets.is_disjoint(&entry.assets)));
+        if !usable {
+            return Some("the allow-list has no entry for its wallets and assets".to_owned());
+        }
+    }
+    if let Some(why) = address_lists::never_matches(document, rule).filter(|_| !can_sweep) {
+        return Some(why);
+    }
+    let deny = document.rules().iter().find(|other| {
+        other.effect == Effect::Deny && other.id != rule.id && rule_contains(document, other, rule)
+    });
+    match (rule.effect, deny) {
+        (Effect::Allow, Some(deny)) => {
+            Some(format!("deny rule {} stops everything it matches", deny.id))
+        }
+        _ => None,
+    }
+}
+
+fn wallets_of<'d>(document: &'d Document, matches: &Match) -> Vec<&'d Wallet> {
+    document.wallets_matching(matches).collect()
+}
+
+/// The allow-list entries on the chains of these wallets.
+fn entries_for<'d>(
+    document: &'d Document,
+    wallets: &[&Wallet],
+) -> impl Iterator<Item = &'d AddressEntry> + use<'d> {
+    let chains: BTreeSet<Chain> = wallets.iter().map(|wallet| wallet.chain).collect();
+    let entries = document.addresses().iter();
+    entries.filter(move |entry| chains.contains(&entry.chain))
+}
+
+/// Returns whether everything that a rule allows stays under the wallet's control.
+fn stays_in_wallet(rule: &Rule) -> bool {
+    let kinds = rule.matches.kinds.as_ref();
+    let keeps = |kind: &Kind| matches!(kind, Kind::Message | Kind::OwnAccount);
+    kinds.is_some_and(|kinds| kinds.iter().all(keeps))
+}
+
+fn lint_approvals(document: &Document, rule: &Rule, report: &mut impl FnMut(Lint, String)) {
+    if rule.require.is_empty() && rule.matches.to == Destinations::Any && !stays_in_wallet(rule) {
+        report(
+            Lint::Unattended,
+            "it lets transfers go to any address without an approval".to_owned(),
+        );
+    }
+    if rule.require.is_empty() && rule.delay.as_ms() > 0 {
+        report(
+            Lint::DelayWithoutApprovals,
+            format!(
+                "its delay of {} has no approval requirement, so nobody is asked to review",
+                rule.delay
+            ),
+        );
+    }
+    let initiators = rule.matches.initiators.as_ref();
+    for one in &rule.require {
+        let members = document.members(&one.group);
+        let size = u32::try_from(members.len()).unwrap_or(u32::MAX);
+        let may_ask = |id: &PrincipalId| initiators.is_none_or(|ids| ids.contains(id));
+        if size < one.min {
+            let message =
+                format!("{} of group {} must approve and it has {size}", one.min, one.group);
+            report(Lint::UnreachableGroup, message);
+        } else if size == one.min && members.iter().any(may_ask) {
+            let message = format!(
+                "all {size} of group {} must approve, so a request initiated by a member can never be signed",
+                one.group
+            );
+            report(Lint::UnreachableGroup, message);
+        }
+    }
+    for (index, one) in rule.require.iter().enumerate() {
+        for other in rule.require.iter().skip(index.saturating_add(1)) {
+            let both: Vec<String> = document
+                .members(&one.group)
+                .intersection(&document.members(&other.group))
+                .map(ToString::to_string)
+                .collect();
+            if !both.is_empty() {
+                let message = format!(
+                    "{} counts for {} and for {} at once",
+                    both.join(", "),
+                    one.group,
+                    other.group
+                );
+                report(Lint::OnePersonTwoGroups, message);
+            }
+        }
+    }
+}
+
+fn lint_whole(document: &Document, warnings: &mut Vec<Warning>) {
+    let mut report = |lint, message: String| {
+        warnings.push(Warning { lint, rule: None, message, details: Vec::new() });
+    };
+    for wallet in document.wallets().values() {
+        let mut allows = document.rules().iter().filter(|rule| rule.effect == Effect::Allow);
+        if !allows
+            .any(|rule| rule.matches.wallets.as_ref().is_none_or(|ids| ids.contains(&wallet.id)))
+        {
+            report(Lint::WalletUnused, format!("no rule lets wallet {} move anything", wallet.id));
+        }
+    }
+    let list_used = document.rules().iter().any(|rule| rule.matches.to == Destinations::Allowlist);
+    if !document.addresses().is_empty() && !list_used {
+        report(
+            Lint::AllowlistUnused,
+            "the allow-list has entries and no rule says to = \"allowlist\"".to_owned(),
+        );
+    }
+    let authority = document.authority();
+    let mut named: BTreeSet<&GroupId> = authority.freeze.iter().collect();
+    named.extend(authority.quorum_groups());
+    for list in document.address_lists().values() {
+        named.extend(list.remove.iter().flatten().chain([&list.add.group]));
+    }
+    address_lists::check(document, &mut report);
+    smart_accounts::check(document, &mut report);
+    named.extend(
+        document
+            .rules()
+            .iter()
+            .flat_map(|rule| &rule.require)
+            .chain(document.gate().into_iter().flat_map(Gate::ask))
+            .chain(relayers(document).flat_map(|relayer| &relayer.retry_approvals))
+            .map(|one| &one.group),
+    );
+    let people = document.people().values().flat_map(|person| &person.groups);
+    let groups: BTreeSet<&GroupId> =
+        people.chain(document.machines().values().flat_map(|machine| &machine.groups)).collect();
+    for group in groups.difference(&named) {
+        report(Lint::GroupUnused, format!("no rule or quorum uses group {group}"));
+    }
+    let alone = document.people().values().find(|person| {
+        authority.loosen.quorum.iter().all(|one| one.min == 1 && person.groups.contains(&one.group))
+    });
+    if let Some(person) = alone {
+        let delay = authority.loosen.delay;
+        report(
+            Lint::OnePersonLoosens,
+            format!("{} alone can loosen this document, after a delay of {delay}", person.id),
+        );
+    }
+}

@@ -1,0 +1,106 @@
+//! Findings about rules that name contract calls or typed data.
+
+use std::collections::BTreeSet;
+
+use super::Lint;
+use crate::chains::calls::definition::AssetSource;
+use crate::chains::types::{Address, Asset, Chain, Kind};
+use crate::chains::{family_of_address, token_at};
+use crate::rules::document::{Allowed, Document, Rule};
+
+/// Warns about an allow rule whose limits do not count what its calls or messages move.
+pub(super) fn check(document: &Document, rule: &Rule, report: &mut impl FnMut(Lint, String)) {
+    let (matches, target) = (&rule.matches, document.target_of(rule));
+    let mut uncounted = |message: &str| report(Lint::CallNotCounted, message.to_owned());
+    if matches.types.is_some() {
+        // Typed data of a named other kind is counted in full.
+        if matches.kinds.as_ref().is_none_or(|named| named.contains(&Kind::TypedData)) {
+            uncounted(
+                "the effect of typed data is known only for Safe transactions, permits, transfers and user operations of a [[smart_account]]: for any other, limits count only the number of requests",
+            );
+        }
+        return;
+    }
+    let functions = built_in_functions(document, rule);
+    let built_in = functions.iter().flatten().next();
+    if let Some(signature) = &target.signature {
+        if let Some(function) = built_in {
+            let message = format!(
+                "calls of {function} are decoded without a definition and never match one; allow their transfers with a rule without contract"
+            );
+            report(Lint::RuleNeverMatches, message);
+        } else if target.transfers.is_empty() {
+            uncounted(&format!(
+                "it names no transfers of {}: limits count only the native coin sent with a call; if the function moves tokens, add transfers",
+                signature.name()
+            ));
+        }
+        return;
+    }
+    if functions.contains(&None) {
+        uncounted(
+            "its contract calls are not decoded: limits count only the native coin sent with them, not the tokens that they move; replace selector by function and transfers",
+        );
+    }
+    if let Some(function) = built_in {
+        uncounted(&format!(
+            "calls of {function} are decoded, but naming their selector allows whatever they transfer; use a rule without contract to restrict recipients and assets"
+        ));
+    }
+}
+
+/// Returns the names of the built-in functions that a rule names by contract and selector, and
+/// `None` if it also names another.
+fn built_in_functions(document: &Document, rule: &Rule) -> BTreeSet<Option<&'static str>> {
+    let wallets = document.wallets_matching(&rule.matches);
+    let chains: BTreeSet<Chain> = wallets.map(|wallet| wallet.chain).collect();
+    let mut found = BTreeSet::new();
+    for contract in rule.matches.contracts.iter().flatten() {
+        let hook = family_of_address(contract).contracts();
+        for selector in rule.matches.selectors.iter().flatten() {
+            let mut chains = chains.iter();
+            found.insert(chains.find_map(|it| hook?.built_in_function(*it, contract, *selector)));
+        }
+    }
+    found
+}
+
+/// Returns whether the calls that a rule names can have transfers of other kinds than
+/// `contract_call`.
+pub(super) fn has_decoded_calls(document: &Document, rule: &Rule) -> bool {
+    !document.target_of(rule).transfers.is_empty()
+        || rule.matches.selectors.is_none()
+        || built_in_functions(document, rule).iter().any(Option::is_some)
+}
+
+/// Returns whether the function that a rule defines makes transfers of this kind.
+pub(super) fn defines_kind(document: &Document, rule: &Rule, kind: Kind) -> bool {
+    document.target_of(rule).transfers.iter().any(|template| match template.asset {
+        AssetSource::Constant(Asset::Native) => kind == Kind::Transfer,
+        _ => kind.class() == Kind::Erc20Transfer,
+    })
+}
+
+/// Returns the assets that a rule's function can move, if its definition and `fields` fix them.
+pub(super) fn defined_assets(document: &Document, rule: &Rule) -> Option<BTreeSet<Asset>> {
+    let definition = document.target_of(rule).definition()?;
+    // Coins can be attached to any call.
+    let mut assets = BTreeSet::from([Asset::Native]);
+    for template in definition.transfers {
+        let tokens: Vec<Address> = match &template.asset {
+            AssetSource::Argument(path) => match rule.matches.fields.get(path)? {
+                Allowed::OneOf(all) => {
+                    all.iter().filter_map(|it| Address::parse(it).ok()).collect()
+                }
+                Allowed::AtMost(_) => return None,
+            },
+            AssetSource::Constant(asset) => {
+                assets.insert(*asset);
+                continue;
+            }
+            AssetSource::Contract => rule.matches.contracts.iter().flatten().copied().collect(),
+        };
+        assets.extend(tokens.into_iter().filter_map(token_at));
+    }
+    Some(assets)
+}

@@ -1,0 +1,174 @@
+//! Findings about missing limits, and about limits that several nodes share.
+
+use std::collections::BTreeSet;
+
+use super::units::Units;
+use super::{Lint, Nodes, Warning, entries_for, wallets_of};
+use crate::base::amount::Amount;
+use crate::base::part::Part;
+use crate::chains::types::{Asset, Kind};
+use crate::governance::classify::rule_contains;
+use crate::rules::document::{Destinations, Document, Effect, Limit, Rule, Scope};
+
+/// Warns about outflow that an allow rule does not limit.
+pub(super) fn check(document: &Document, rule: &Rule, report: &mut impl FnMut(Lint, String)) {
+    // The limits of rules that match whenever this one does also apply.
+    let limits: Vec<&Limit> = document
+        .rules()
+        .iter()
+        .filter(|other| other.effect == Effect::Allow)
+        .filter(|other| other.id == rule.id || rule_contains(document, other, rule))
+        .flat_map(|other| &other.limits)
+        .collect();
+    let only_texts = rule.matches.kinds.as_ref();
+    let only_texts = only_texts.is_some_and(|kinds| kinds.iter().eq([&Kind::Message]));
+    if only_texts {
+        return; // nothing moves
+    }
+    if limits.is_empty() {
+        report(Lint::NoLimit, "it has no limit: one request can empty the wallet".to_owned());
+    } else {
+        check_assets(document, rule, &limits, report);
+    }
+    check_order(document, rule, report);
+}
+
+/// Warns about a per-transaction limit that a windowed limit makes unreachable.
+fn check_order(document: &Document, rule: &Rule, report: &mut impl FnMut(Lint, String)) {
+    for tx in rule.limits.iter().filter(|limit| limit.scope == Scope::Tx) {
+        let windows =
+            rule.limits.iter().filter(|limit| limit.scope != Scope::Tx && limit.asset == tx.asset);
+        for window in windows {
+            if let (Some(one), Some(all)) = (tx.max, window.max)
+                && one > all
+            {
+                let units = Units::of(document, &rule.matches, tx.asset);
+                let message = format!(
+                    "a transaction may move {}, its {} limit lets only {} through",
+                    units.write(one),
+                    describe(window),
+                    units.write(all)
+                );
+                report(Lint::TxLimitAboveWindow, message);
+            }
+        }
+    }
+}
+
+/// Warns about assets without a limit. A limit counts one asset, so every other token that the rule
+/// allows is unlimited (attack A87).
+fn check_assets(
+    document: &Document,
+    rule: &Rule,
+    limits: &[&Limit],
+    report: &mut impl FnMut(Lint, String),
+) {
+    let wallets = wallets_of(document, &rule.matches);
+    let makes = |kind: Kind| {
+        let wanted = rule.matches.kinds.as_ref();
+        let calls = rule.matches.contracts.is_some() && rule.matches.types.is_none();
+        ((kind == Kind::ContractCall) == calls || super::calls::defines_kind(document, rule, kind))
+            && !matches!(kind, Kind::Message | Kind::TypedData)
+            && wanted.is_none_or(|kinds| kinds.contains(&kind))
+            && wallets.iter().any(|wallet| wallet.kinds.contains(&kind))
+    };
+    let listed = || -> BTreeSet<Asset> {
+        let mut assets = BTreeSet::new();
+        for entry in entries_for(document, &wallets) {
+            assets.extend(&entry.assets);
+        }
+        assets
+    };
+    let defined = super::calls::defined_assets(document, rule);
+    let named = match (&rule.matches.assets, &rule.matches.to) {
+        (Some(assets), _) => Some(assets.clone()),
+        (None, _) if defined.is_some() => defined,
+        (None, Destinations::Allowlist) => Some(listed()),
+        (None, _) => document.list_of(rule).map(|list| list.assets.clone()),
+    };
+    let tokens = [Kind::Erc20Approve, Kind::Erc20Transfer, Kind::SplTransfer];
+    let any_token =
+        named.is_none() && Kind::all().any(|kind| tokens.contains(&kind.class()) && makes(kind));
+    let with_max = limits.iter().filter(|limit| limit.max.is_some());
+    let bounded: BTreeSet<Asset> = with_max.filter_map(|limit| limit.asset).collect();
+    let made: Vec<Kind> = Kind::all().filter(|kind| makes(*kind)).collect();
+    for asset in named.unwrap_or_else(|| BTreeSet::from([Asset::Native])) {
+        if made.iter().any(|kind| kind.moves(&asset)) && !bounded.contains(&asset) {
+            report(Lint::AssetWithoutLimit, format!("nothing limits how much of {asset} it moves"));
+        }
+    }
+    if any_token {
+        report(
+            Lint::AssetWithoutLimit,
+            "it allows any token, but each limit counts only one asset: list the assets in match.asset".to_owned(),
+        );
+    }
+}
+
+fn describe(limit: &Limit) -> String {
+    let window = limit.window.map_or_else(String::new, |window| format!("{window} "));
+    format!("{window}{}", limit.scope.as_str())
+}
+
+/// Explains the effective size of each windowed limit that several nodes share.
+pub(super) fn shares(document: &Document, rule: &Rule, nodes: Nodes) -> Vec<Warning> {
+    let named = document.keepers().map(BTreeSet::len);
+    let named = named.and_then(|count| u16::try_from(count).ok());
+    let keepers = named.unwrap_or(nodes.parties);
+    if keepers < nodes.threshold {
+        return Vec::new(); // no cluster accepts such a document
+    }
+    let mut notes = Vec::new();
+    for limit in rule.limits.iter().filter(|limit| limit.scope != Scope::Tx) {
+        let units = Units::of(document, &rule.matches, limit.asset);
+        let amounts = |amount| units.write(amount);
+        let counts = |count: Amount| format!("{count} transactions");
+        let mut note = |whole: Amount, write: &dyn Fn(Amount) -> String| {
+            notes.push(Warning {
+                lint: Lint::NodeShare,
+                rule: Some(rule.id.clone()),
+                message: format!(
+                    "{} limit of {}, shared among {keepers} nodes",
+                    describe(limit),
+                    write(whole)
+                ),
+                details: outcomes(whole, keepers, nodes.threshold, write),
+            });
+        };
+        if let Some(max) = limit.max {
+            note(max, &amounts);
+        }
+        if let Some(count) = limit.count {
+            note(Amount::from_u64(count.into()), &counts);
+        }
+    }
+    notes
+}
+
+/// Describes how much of a limit can be spent with all nodes up, with one down, and with hostile
+/// nodes.
+fn outcomes(
+    whole: Amount,
+    keepers: u16,
+    threshold: u16,
+    write: &dyn Fn(Amount) -> String,
+) -> Vec<String> {
+    let each = Part::of(whole, keepers);
+    let others = keepers.saturating_sub(1);
+    let without_one =
+        if others < threshold { "nothing".to_owned() } else { write(each.times(others).floor()) };
+    let mut outcomes = vec![
+        "the full limit is available while all are up".to_owned(),
+        format!("{without_one} with one of them down"),
+    ];
+    // An honest signer has seen reservations from all but the hostile nodes.
+    let hostile = threshold.saturating_sub(1);
+    let bound = each.times(keepers.saturating_sub(hostile)).times(threshold);
+    if bound.floor() > whole {
+        outcomes.push(format!(
+            "at most {} if {hostile} of them and the coordinator are hostile",
+            write(bound.floor())
+        ));
+    }
+    outcomes
+}
