@@ -10,7 +10,9 @@ use quorate_fuzz::wallet::Keys;
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Chain, Network};
 use quorate_policy::document::Document;
-use quorate_policy::internal::{DecodeContext, SummaryVersion, WalletRef, decode_payload};
+use quorate_policy::internal::{
+    DecodeContext, SummaryVersion, WalletRef, decode_context, decode_payload,
+};
 use quorate_policy::message::{is_message, typed};
 use quorate_policy::transaction::{RootKey, Scheme, WalletKeys, assemble, decode};
 
@@ -69,7 +71,7 @@ fn check_contexts(raw: &[u8], keys: &dyn WalletKeys) {
     let [v1, v2, evaluated] = [
         DecodeContext::without_policy(SummaryVersion::V1),
         DecodeContext::without_policy(SummaryVersion::V2),
-        DecodeContext::of_policy(document, wallet),
+        decode_context(document, wallet),
     ]
     .map(|context| decode_payload(&WalletRef { chain, keys, path: &[], context }, raw).ok());
     assert!(v2.is_some() || evaluated.is_none(), "only the policy makes it decode");

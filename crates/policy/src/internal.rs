@@ -35,6 +35,7 @@ pub use crate::chains::{
 };
 pub use crate::governance::classify::{UnsafeTightening, check_tightening};
 pub use crate::governance::records::book::stops::StopError;
+pub use crate::rules::decode::context::decode_context;
 pub use crate::rules::decode::request::{decode_payload, decode_request};
 pub use crate::rules::document::notation::{policy_needs_decoding, restriction_needs_decoding};
 pub use crate::rules::document::semantics::policy_needs_closing;

@@ -411,7 +411,9 @@ fn read_governor(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<G
         table.required("credential", problems, |v, p| v.parsed(p, CredentialId::parse));
     let kind = table.required("kind", problems, |v, p| v.text(p));
     let key = match kind {
-        Some(passkey::KIND) => passkey::table::read(&mut table, problems),
+        Some(passkey::KIND) => {
+            passkey::table::read(&mut table, problems).as_ref().map(CredentialKey::from)
+        }
         _ => table.required("key", problems, |v, p| {
             let kind = kind?;
             v.parsed(p, |text| CredentialKey::parse_governor(kind, text))

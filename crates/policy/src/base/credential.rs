@@ -23,6 +23,13 @@ pub enum CredentialKey {
     Ssh(String),
 }
 
+impl From<&Passkey> for CredentialKey {
+    /// The encoding includes every enrolled field, so comparing credentials detects any change.
+    fn from(passkey: &Passkey) -> Self {
+        Self::Ssh(passkey.to_line())
+    }
+}
+
 impl CredentialKey {
     /// Reads a key of the given kind. A passkey is read from the line that `Display` writes; a new
     /// one comes from [`Passkey::new`].

@@ -33,7 +33,6 @@ use self::key::PublicKey;
 pub(crate) use self::origin::is_within;
 #[cfg(feature = "passkey")]
 pub use self::software::SoftwareAuthenticator;
-use crate::base::credential::CredentialKey;
 use crate::base::id::CredentialId;
 
 /// The COSE numbers of the accepted algorithms, ES256 and EdDSA, for a browser's
@@ -183,20 +182,18 @@ impl Passkey {
             None => Some(passkey),
         }
     }
-}
 
-impl From<&Passkey> for CredentialKey {
-    /// The encoding includes every enrolled field, so comparing credentials detects any change.
-    fn from(passkey: &Passkey) -> Self {
-        let origins: Vec<&str> = passkey.origins.iter().map(String::as_str).collect();
+    /// Returns the one-line encoding of all enrolled fields.
+    pub(crate) fn to_line(&self) -> String {
+        let origins: Vec<&str> = self.origins.iter().map(String::as_str).collect();
         let mut words = vec![
             KIND.to_owned(),
-            BASE64URL.encode(passkey.key.to_spki()),
-            passkey.rp_id.clone(),
+            BASE64URL.encode(self.key.to_spki()),
+            self.rp_id.clone(),
             origins.join(","),
-            format!("synced={}", passkey.synced),
+            format!("synced={}", self.synced),
         ];
-        words.extend(passkey.credential_id().map(|id| BASE64URL.encode(id)));
-        Self::Ssh(words.join(" "))
+        words.extend(self.credential_id().map(|id| BASE64URL.encode(id)));
+        words.join(" ")
     }
 }

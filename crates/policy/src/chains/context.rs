@@ -2,7 +2,15 @@
 
 pub(crate) mod entries;
 
-use crate::rules::document::{Document, Wallet};
+use core::fmt;
+use std::collections::BTreeSet;
+
+use self::entries::{AssetEntry, SmartAccounts};
+use super::calls::definition::FunctionDefinition;
+use super::types::{Address, Asset, Kind, Selector};
+use crate::base::amount::Amount;
+use crate::base::child_range::ChildRange;
+use crate::base::id::{RuleId, WalletId};
 
 /// The version of a transaction summary. Approvers and nodes sign its lines, so a released version
 /// never changes.
@@ -24,20 +32,62 @@ pub enum SummaryVersion {
 pub struct DecodeContext<'a> {
     /// The version of the summary lines.
     pub version: SummaryVersion,
-    /// The policy and the wallet's entry in it, if the caller has them.
-    pub policy: Option<(&'a Document, &'a Wallet)>,
+    /// The wallet's policy, if the caller has one.
+    pub(crate) policy: Option<WalletPolicy<'a>>,
 }
 
-impl<'a> DecodeContext<'a> {
-    /// Returns the context in which requests are evaluated.
-    #[must_use]
-    pub const fn of_policy(document: &'a Document, wallet: &'a Wallet) -> Self {
-        Self { version: SummaryVersion::V2, policy: Some((document, wallet)) }
-    }
-
+impl DecodeContext<'_> {
     /// Returns the context of a caller that has no policy.
     #[must_use]
     pub const fn without_policy(version: SummaryVersion) -> Self {
         Self { version, policy: None }
     }
+}
+
+/// Everything that a decoder may know of the policy, for one wallet.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WalletPolicy<'a> {
+    pub(crate) id: &'a WalletId,
+    /// The path of the wallet's main address, even if a deposit address sends.
+    pub(crate) path: &'a [u32],
+    pub(crate) key_id: &'a [u8; 32],
+    /// The transfer kinds that the wallet allows.
+    pub(crate) kinds: &'a BTreeSet<Kind>,
+    /// The wallet's deposit addresses.
+    pub(crate) children: Option<&'a ChildRange>,
+    /// The amount counted for fees that a transaction does not bound.
+    #[cfg_attr(
+        all(feature = "bitcoin", not(feature = "tron")),
+        expect(dead_code, reason = "only optional families have such fees")
+    )]
+    pub(crate) fee_allowance: Option<Amount>,
+    /// The fee cap of a transfer that states none.
+    pub(crate) default_fee_cap: Amount,
+    pub(crate) assets: &'a [AssetEntry],
+    pub(crate) smart_accounts: &'a SmartAccounts,
+    pub(crate) queries: &'a dyn PolicyQueries,
+}
+
+/// The questions that need a search of the policy. Few payloads raise them, so they are answered on
+/// demand.
+pub(crate) trait PolicyQueries: fmt::Debug + Sync {
+    /// Returns the paths of all wallets of a key.
+    fn paths_of_key(&self, key_id: &[u8; 32]) -> Vec<&[u32]>;
+
+    /// Returns the definition that a wallet's rules give to a function of a contract.
+    fn function(
+        &self,
+        wallet: &WalletId,
+        contract: &Address,
+        selector: Selector,
+    ) -> Option<FunctionDefinition<'_>>;
+
+    /// Returns whether a rule or restriction of a wallet matches or limits the native coin by name.
+    fn names_coin(&self, wallet: &WalletId) -> bool;
+
+    /// Finds a rule or restriction of a wallet that restricts a token, but not the native coin.
+    fn restricts_token_only(&self, wallet: &WalletId, token: Asset) -> Option<&RuleId>;
+
+    /// Returns whether a rule or restriction of a wallet depends on the amount of an asset.
+    fn bounds_amount(&self, wallet: &WalletId, asset: Asset) -> bool;
 }

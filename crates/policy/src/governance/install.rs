@@ -153,7 +153,7 @@ fn succeed(
             if !is_other_branch {
                 follows?;
             }
-            current.check_list_ids(&document)?;
+            check_list_ids(current, &document)?;
             document.check_retirements_kept(before)?;
             let consent =
                 Consent::count(before, &signed.signatures, when, consents(&document, &hash));
@@ -429,7 +429,7 @@ impl Policies {
             return Err(GovernanceError::AlreadyInstalled { version: waiting.document.version() });
         }
         let next = install(Some(self.in_force(now_ms)), cluster, signed, now_ms)?;
-        waiting.map_or(Ok(()), |waiting| waiting.check_veto(&next))?;
+        waiting.map_or(Ok(()), |waiting| check_veto(waiting, &next))?;
         self.active = self.in_force(now_ms).clone();
         Ok(self.pending.insert(next))
     }
@@ -451,32 +451,30 @@ impl Policies {
     }
 }
 
-impl Installed {
-    /// Checks that `next` does not define a deleted address list again, which would revive its
-    /// entries.
-    fn check_list_ids(&self, next: &Document) -> Result<(), DocumentError> {
-        let is_deleted = |id: &&ListId| {
-            self.list_ids.contains(*id) && !self.document.address_lists().contains_key(*id)
-        };
-        next.address_lists().keys().find(is_deleted).map_or(Ok(()), |id| {
-            let message = format!("address list {id} was deleted; give the new list another id");
-            let problem = Problem { line: 1, column: 1, path: "address_list".to_owned(), message };
-            Err(DocumentError { problems: vec![problem] })
-        })
-    }
+/// Checks that `next` does not define a deleted address list again, which would revive its
+/// entries.
+fn check_list_ids(current: &Installed, next: &Document) -> Result<(), DocumentError> {
+    let is_deleted = |id: &&ListId| {
+        current.list_ids.contains(*id) && !current.document.address_lists().contains_key(*id)
+    };
+    next.address_lists().keys().find(is_deleted).map_or(Ok(()), |id| {
+        let message = format!("address list {id} was deleted; give the new list another id");
+        let problem = Problem { line: 1, column: 1, path: "address_list".to_owned(), message };
+        Err(DocumentError { problems: vec![problem] })
+    })
+}
 
-    /// Checks that `next` may replace this pending version; see [`Policies::install`].
-    pub(crate) fn check_veto(&self, next: &Self) -> Result<(), GovernanceError> {
-        let tighter_still = || {
-            next.effective_ms <= self.effective_ms
-                && classify(&self.document, &next.document).change == Change::Tighten
-        };
-        if next.change == Change::Tighten && (self.change == Change::Loosen || tighter_still()) {
-            return Ok(());
-        }
-        Err(GovernanceError::Pending {
-            version: self.document.version(),
-            effective_ms: self.effective_ms,
-        })
+/// Checks that `next` may replace a pending version; see [`Policies::install`].
+pub(crate) fn check_veto(pending: &Installed, next: &Installed) -> Result<(), GovernanceError> {
+    let tighter_still = || {
+        next.effective_ms <= pending.effective_ms
+            && classify(&pending.document, &next.document).change == Change::Tighten
+    };
+    if next.change == Change::Tighten && (pending.change == Change::Loosen || tighter_still()) {
+        return Ok(());
     }
+    Err(GovernanceError::Pending {
+        version: pending.document.version(),
+        effective_ms: pending.effective_ms,
+    })
 }

@@ -15,7 +15,7 @@
 //! signatures. Such a refresh cannot change the nodes or the threshold.
 
 use super::error::listed;
-use super::install;
+use super::install::governors;
 use super::quorum::{Consent, SignatureCheck};
 use crate::base::cluster::ClusterFile;
 use crate::base::time::{Period, format_utc};
@@ -178,7 +178,7 @@ pub(crate) fn authorise_under(
         if matches!(matter, Matter::Export(_)) {
             return Err(OrderError::Never);
         }
-        install::governors(cluster, signatures, when, about)
+        governors(cluster, signatures, when, about)
             .map_err(|(missing, ignored)| quorum(missing, ignored))?;
         return Ok(matter);
     };

@@ -1,5 +1,6 @@
 //! Passes the payload of a request to its decoder: that of a transaction, a message or a transfer.
 
+pub(crate) mod context;
 mod payload;
 pub(crate) mod request;
 

@@ -192,7 +192,7 @@ pub fn describe(document: &Document) -> Vec<Difference> {
 
 /// Returns the keys of an entry whose values differ.
 fn changed_fields<T>(part: &Section<T>, before: Option<&T>, after: Option<&T>) -> Vec<FieldChange> {
-    let fields = part.keys.iter().map(|key| key.compare(before, after));
+    let fields = part.keys.iter().map(|key| field_change(key, before, after));
     fields.filter(|field| field.before != field.after).collect()
 }
 
@@ -226,7 +226,7 @@ impl Visitor for DifferenceCollector<'_> {
                 (before, after) if before == after => {}
                 (Some(before), Some(after)) => {
                     for key in part.keys {
-                        let field = key.compare(Some(before), Some(after));
+                        let field = field_change(key, Some(before), Some(after));
                         if field.before == field.after {
                             continue;
                         }
@@ -282,7 +282,7 @@ impl DifferenceCollector<'_> {
 }
 
 /// Sets the formats of the amounts before and after each difference.
-pub(super) fn set_formats(differences: &mut [Difference], old: &Document, new: &Document) {
+fn set_formats(differences: &mut [Difference], old: &Document, new: &Document) {
     for Difference { part, name, fields, .. } in differences {
         for field in fields {
             field.formats = [
@@ -293,13 +293,11 @@ pub(super) fn set_formats(differences: &mut [Difference], old: &Document, new: &
     }
 }
 
-impl<T> Key<T> {
-    pub(super) fn compare(&self, before: Option<&T>, after: Option<&T>) -> FieldChange {
-        FieldChange {
-            key: self.name,
-            before: before.map(self.read).unwrap_or_default(),
-            after: after.map(self.read).unwrap_or_default(),
-            formats: Default::default(),
-        }
+fn field_change<T>(key: &Key<T>, before: Option<&T>, after: Option<&T>) -> FieldChange {
+    FieldChange {
+        key: key.name,
+        before: before.map(key.read).unwrap_or_default(),
+        after: after.map(key.read).unwrap_or_default(),
+        formats: Default::default(),
     }
 }

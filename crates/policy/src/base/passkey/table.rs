@@ -3,7 +3,6 @@
 use base64::Engine as _;
 
 use super::{BASE64URL, KIND, Passkey};
-use crate::base::credential::CredentialKey;
 use crate::base::problem::Problems;
 use crate::base::toml_reader::{Table, Value};
 
@@ -16,10 +15,7 @@ fn read_bytes(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Vec<
 }
 
 /// Reads the keys that go with `kind = "passkey"`.
-pub(crate) fn read(
-    table: &mut Table<'_, '_>,
-    problems: &mut Problems<'_>,
-) -> Option<CredentialKey> {
+pub(crate) fn read(table: &mut Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Passkey> {
     let key = table.required("key", problems, read_bytes);
     let rp_id = table.required("rp_id", problems, |v, p| v.text(p));
     let origins = table.required("origins", problems, |v, p| v.list(p, |item, p| item.text(p)));
@@ -30,7 +26,7 @@ pub(crate) fn read(
         passkey = passkey.and_then(|passkey| passkey.with_credential_id(&id));
     }
     match passkey {
-        Ok(passkey) => Some((&passkey.with_synced(synced?.unwrap_or(false))).into()),
+        Ok(passkey) => Some(passkey.with_synced(synced?.unwrap_or(false))),
         Err(error) => table.take(error.field())?.fault(error.to_string(), problems),
     }
 }

@@ -58,9 +58,9 @@ fn push_attached_value(reader: &mut CallReader<'_>, call: &Call<'_>) -> Result<(
 
 /// Returns the policy's entry for an account on the wallet's chain.
 fn named_account(reader: &CallReader<'_>, address: [u8; 20]) -> Option<SmartAccount> {
-    let (document, _) = reader.context.policy?;
+    let policy = reader.context.policy?;
     let key = (Chain::Ethereum(reader.chain_id), Address::Ethereum(address));
-    document.smart_accounts().get(&key).copied()
+    policy.smart_accounts.get(&key).copied()
 }
 
 /// Decodes the canonically encoded arguments of `function`.

@@ -34,7 +34,6 @@ use crate::chains::token_address;
 use crate::chains::transaction::wording::Wording;
 use crate::chains::transaction::{self, Caveats, Remarks, Scheme, Transfer};
 use crate::chains::types::{Address, Asset, Chain, Kind, Selector};
-use crate::rules::document::{Document, Rule, Wallet};
 
 /// The maximum nesting of calls, the outermost included.
 pub(crate) const MAX_DEPTH: usize = 8;
@@ -384,11 +383,4 @@ pub(crate) fn built_in_function(
         .or_else(|| {
             (selector == super::accounts::safe::EXEC_TRANSACTION).then_some("execTransaction")
         })
-}
-
-/// Returns the rules and restrictions that cover a wallet.
-fn rules_of<'d>(document: &'d Document, wallet: &Wallet) -> impl Iterator<Item = &'d Rule> {
-    let all = document.rules().iter().chain(document.bounds());
-    all.chain(document.restrictions().denies())
-        .filter(|rule| rule.matches.wallets.as_ref().is_none_or(|ids| ids.contains(&wallet.id)))
 }

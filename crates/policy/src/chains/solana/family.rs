@@ -238,7 +238,7 @@ fn wordings(effects: &MessageEffects) -> BTreeMap<usize, Wording> {
 fn is_main_address(wallet: &WalletRef<'_>, address: &Address) -> bool {
     let mut ancestors = (0..wallet.path.len()).filter_map(|len| wallet.path.get(..len));
     ancestors.any(|path| {
-        wallet.context.policy.is_none_or(|(_, entry)| entry.path == path)
+        wallet.context.policy.is_none_or(|policy| policy.path == path)
             && WalletRef { path, ..*wallet }.address().is_ok_and(|it| it == *address)
     })
 }

@@ -50,7 +50,7 @@ fn decode_for(wallet: &WalletRef<'_>, own: Address, bytes: &[u8]) -> Result<Deco
         (caveats.has_memo, caveats.memo) = (true, Some(memo.to_owned()));
         remarks.calls.mention("the memo", memo.as_bytes());
     }
-    let stated = wallet.context.policy.and_then(|(policy, it)| policy.fee_allowance_of(&it.id));
+    let stated = wallet.context.policy.and_then(|policy| policy.fee_allowance);
     caveats.requires_v2 |= stated.is_some();
     // The initiator chooses the size, so a fixed amount alone would not bound the bandwidth.
     let allowance =

@@ -7,7 +7,7 @@
 mod error;
 mod listing;
 mod past;
-mod record;
+pub(super) mod record;
 mod signatures;
 mod text;
 mod warnings;

@@ -16,8 +16,8 @@ use crate::chains::refusal::DecodeError;
 use crate::chains::transaction::wording::Wording;
 use crate::chains::transaction::{Caveats, Remarks, Transaction, Transfer};
 use crate::chains::types::{Asset, Chain};
-use crate::rules::document::units::format::format_amount;
-use crate::rules::transfers::terms::{TransferError, check_transfer, fee_cap};
+use crate::rules::document::units::format::{in_unit, network_unit_among};
+use crate::rules::transfers::terms::{TransferError, check_transfer};
 
 const MAY_BE_PAID: &str = "the transfer MAY ALREADY BE PAID; approve only if no earlier transaction has paid it or still can";
 
@@ -56,14 +56,14 @@ fn decode_transfer(
 ) -> Result<Decoded, DecodeError> {
     let (chain, policy) = (wallet.chain, wallet.context.policy);
     let (family, from) = (chain.implementation(), wallet.address()?);
-    let document = policy.map(|(document, _)| document);
-    let (kind, rent) = check_transfer(document, chain, transfer).map_err(malformed)?;
+    let assets = policy.map(|policy| policy.assets);
+    let (kind, rent) = check_transfer(assets, chain, transfer).map_err(malformed)?;
     let TransferIntent { asset, amount, recipient: to, ref memo, .. } = *transfer;
     // A wallet that owns child keys has one sending address for all of them.
     if to == from && !family.info().owns_child_keys {
         return Err(malformed(TransferError::SelfPayment));
     }
-    let cap = policy.map(|(_, entry)| fee_cap(entry, transfer)).or(transfer.fee_cap);
+    let cap = transfer.fee_cap.or_else(|| policy.map(|policy| policy.default_fee_cap));
     let cap_text = cap.map_or_else(|| "the wallet's default cap".to_owned(), |it| coins(chain, it));
     let mut rendering = vec![match asset {
         Asset::Native => format!("transfer {} from {from} to {to}", coins(chain, amount)),
@@ -82,7 +82,9 @@ fn decode_transfer(
     if !rent.is_zero() {
         rendering.push(format!("rent up to {} for new accounts", coins(chain, rent)));
     }
-    let in_units = document.zip(cap).map(|(it, cap)| format_amount(it, chain, Asset::Native, cap));
+    let in_units = assets.zip(cap).map(|(assets, cap)| {
+        in_unit(network_unit_among(assets, chain, Asset::Native), Asset::Native, cap)
+    });
     let headline = format!(
         "{warning}{{amount}} to {{to}}, on {}, fee up to {}",
         family.network_name(chain),

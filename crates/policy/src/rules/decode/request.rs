@@ -1,5 +1,6 @@
 //! Decodes the payload of a request, for parties that display or verify it.
 
+use super::context::decode_context;
 use super::decode_with_remarks;
 use crate::chains::context::{DecodeContext, SummaryVersion};
 use crate::chains::family::WalletRef;
@@ -24,7 +25,7 @@ pub fn decode_request(
         resolve_sender(document, intent).map_err(|cause| DecodeError::new(Refusal::Key, cause))?;
     let context = match version {
         SummaryVersion::V1 => DecodeContext::without_policy(version),
-        SummaryVersion::V2 => DecodeContext::of_policy(document, wallet),
+        SummaryVersion::V2 => decode_context(document, wallet),
     };
     decode_from(&sender, &intent.raw_tx, keys, context).map(|(transaction, _)| transaction)
 }

@@ -2,7 +2,7 @@
 //! fields bounds.
 
 use super::Document;
-use super::notation::AmountContext;
+use super::notation::{AmountContext, read_amount};
 use crate::base::amount::Amount;
 use crate::base::id::WalletId;
 use crate::base::problem::Problems;
@@ -35,6 +35,7 @@ pub(super) fn read(
         let message = format!("fee_allowance is not supported on {chain}; remove it");
         return allowance.fault(message, problems);
     }
-    let amount = allowance.amount(context.on([chain]).as_ref(), Some(Asset::Native), problems)?;
+    let amount =
+        read_amount(&allowance, context.on([chain]).as_ref(), Some(Asset::Native), problems)?;
     Some((wallet.take("id")?.parsed(problems, WalletId::parse)?, amount))
 }

@@ -78,37 +78,34 @@ impl AmountContext {
     }
 }
 
-impl Value<'_, '_> {
-    /// An amount, in base units. A unit is accepted only with `units`, and only if the amount is
-    /// known to be of one `asset`.
-    pub(super) fn amount(
-        &self,
-        units: Option<&Units<'_>>,
-        asset: Option<Asset>,
-        problems: &mut Problems<'_>,
-    ) -> Option<Amount> {
-        let written = self.parsed(problems, WrittenAmount::parse)?;
-        if let Some(amount) = written.base_units() {
-            return Some(amount);
-        }
-        problems.note_administration_syntax();
-        let Some(units) = units else {
-            let message = "amounts in a restriction are integers in base units; `quorate tighten` converts units";
-            return self.fault(message, problems);
-        };
-        let Some(asset) = asset else {
-            let message =
-                "an amount with a unit applies to exactly one asset; name it in `asset` beside it";
-            return self.fault(message, problems);
-        };
-        match units.resolve(&written, Some(asset)) {
-            Ok((_, amount)) => Some(amount),
-            // These may only be the consequence of an invalid wallet or asset, which is reported.
-            Err(UnitError::NoChain { .. } | UnitError::Unnamed { .. }) if !problems.is_empty() => {
-                None
-            }
-            Err(error) => self.fault(error.to_string(), problems),
-        }
+/// Reads an amount in base units. A unit is accepted only with `units`, and only if the amount is
+/// known to be of one `asset`.
+pub(super) fn read_amount(
+    value: &Value<'_, '_>,
+    units: Option<&Units<'_>>,
+    asset: Option<Asset>,
+    problems: &mut Problems<'_>,
+) -> Option<Amount> {
+    let written = value.parsed(problems, WrittenAmount::parse)?;
+    if let Some(amount) = written.base_units() {
+        return Some(amount);
+    }
+    problems.note_administration_syntax();
+    let Some(units) = units else {
+        let message =
+            "amounts in a restriction are integers in base units; `quorate tighten` converts units";
+        return value.fault(message, problems);
+    };
+    let Some(asset) = asset else {
+        let message =
+            "an amount with a unit applies to exactly one asset; name it in `asset` beside it";
+        return value.fault(message, problems);
+    };
+    match units.resolve(&written, Some(asset)) {
+        Ok((_, amount)) => Some(amount),
+        // These may only be the consequence of an invalid wallet or asset, which is reported.
+        Err(UnitError::NoChain { .. } | UnitError::Unnamed { .. }) if !problems.is_empty() => None,
+        Err(error) => value.fault(error.to_string(), problems),
     }
 }
 

@@ -91,7 +91,9 @@ fn read_credential(
         _ => v.fault(CredentialError::BadKind.to_string(), p),
     });
     let key = match kind {
-        Some(passkey::KIND) => passkey::table::read(&mut table, problems),
+        Some(passkey::KIND) => {
+            passkey::table::read(&mut table, problems).as_ref().map(CredentialKey::from)
+        }
         _ => table.required("key", problems, |v, p| {
             let kind = kind?;
             v.parsed(p, |text| CredentialKey::parse(kind, text))

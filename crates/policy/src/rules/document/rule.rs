@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::address_list::read_reference;
-use super::notation::{AmountContext, only};
+use super::notation::{AmountContext, only, read_amount};
 use super::target::{NO_TARGET, RuleTarget, add_transfers};
 use super::typed::{Allowed, parse_type, read_fields};
 use super::units::Units;
@@ -261,7 +261,7 @@ fn read_match_keys(
     let assets = table.optional("asset", problems, |v, p| v.one_or_more(p, Asset::read));
     let units = wallets.as_ref().map_or_else(|| context.on([]), |it| context.of(it.as_ref()));
     let asset = only(assets.as_ref().and_then(Option::as_ref));
-    let amount = |v: &Value<'_, '_>, p: &mut Problems<'_>| v.amount(units.as_ref(), asset, p);
+    let amount = |v: &Value<'_, '_>, p: &mut Problems<'_>| read_amount(v, units.as_ref(), asset, p);
     let fields = table.optional("fields", problems, |v, p| read_fields(v, amount, p));
     let amount_over = table.optional("amount_over", problems, amount);
     table.finish(problems);
@@ -407,7 +407,7 @@ pub(super) fn read_limit(
         }
     });
     let asset = table.optional("asset", problems, |v, p| v.parsed(p, Asset::read));
-    let max = table.optional("max", problems, |v, p| v.amount(units, asset.flatten(), p));
+    let max = table.optional("max", problems, |v, p| read_amount(v, units, asset.flatten(), p));
     let count = table.optional("count", problems, Value::number);
     table.finish(problems);
     let limit = Limit { scope: scope?, window: window?, asset: asset?, max: max?, count: count? };

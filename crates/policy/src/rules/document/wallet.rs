@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::chain_name::read_chain;
-use super::notation::AmountContext;
+use super::notation::{AmountContext, read_amount};
 use super::{Document, Match};
 use crate::base::amount::Amount;
 use crate::base::id::WalletId;
@@ -83,8 +83,9 @@ pub(super) fn read_wallet(
         if kinds.is_empty() { v.fault("a wallet needs at least one kind", p) } else { Some(kinds) }
     });
     let units = context.on(chain);
-    let fee =
-        |v: &Value<'_, '_>, p: &mut Problems<'_>| v.amount(units.as_ref(), Some(Asset::Native), p);
+    let fee = |v: &Value<'_, '_>, p: &mut Problems<'_>| {
+        read_amount(v, units.as_ref(), Some(Asset::Native), p)
+    };
     let max_fee = table.required("max_fee", problems, fee);
     let max_replacement_fee = table.optional("max_replacement_fee", problems, fee);
     let refresh_every = table.optional("refresh_every", problems, |v, p| {

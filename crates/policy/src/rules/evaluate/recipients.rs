@@ -13,7 +13,7 @@ use crate::rules::reach::Recipient;
 
 /// Every party that a transfer reaches, besides the [`field_addresses`] of its request. The sender
 /// and the token are not among them.
-pub(crate) fn recipients(request: &Request<'_>, transfer: &Transfer) -> Vec<Recipient> {
+pub(super) fn recipients(request: &Request<'_>, transfer: &Transfer) -> Vec<Recipient> {
     let mut all = vec![Recipient::Destination(transfer.to)];
     let family = family_of_address(&transfer.to);
     if let Some(token_accounts) = family.token_accounts()

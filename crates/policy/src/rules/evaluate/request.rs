@@ -14,6 +14,7 @@ use crate::chains::intent::SignedIntent;
 use crate::chains::payload::has_authorization;
 use crate::chains::transaction::{self, Remarks, Transaction, Transfer, Violation, WalletKeys};
 use crate::chains::types::{Address, Asset, Kind};
+use crate::rules::decode::context::decode_context;
 use crate::rules::decode::request::decode_from;
 use crate::rules::deposit::{Sender, resolve_sender};
 use crate::rules::document::units::Units;
@@ -298,7 +299,7 @@ fn decode(
 ) -> Result<(Transaction, Remarks), Reason> {
     let context = match version {
         SummaryVersion::V1 => DecodeContext::without_policy(version),
-        SummaryVersion::V2 => DecodeContext::of_policy(document, sender.wallet),
+        SummaryVersion::V2 => decode_context(document, sender.wallet),
     };
     decode_from(sender, raw, keys, context).map_err(|refusal| {
         let code = match refusal.released() {

@@ -7,7 +7,7 @@
 use super::Lines;
 use super::headlines::Style;
 use crate::base::wallet_selector::wallet_id;
-use crate::chains::context::{DecodeContext, SummaryVersion};
+use crate::chains::context::SummaryVersion;
 use crate::chains::family::WalletRef;
 use crate::chains::intent::Intent;
 use crate::chains::message::is_message;
@@ -15,6 +15,7 @@ use crate::chains::refusal::DecodeError;
 use crate::chains::transaction::{Transaction, WalletKeys};
 use crate::chains::types::Chain;
 use crate::rules::decode;
+use crate::rules::decode::context::decode_context;
 use crate::rules::decode::request::decode_request;
 use crate::rules::deposit::{Sender, SenderError, resolve_sender};
 use crate::rules::document::Document;
@@ -80,7 +81,7 @@ pub(crate) fn lines_v2(
     // false key could make any recipient appear as the wallet's own address.
     let is_bound = |sender: &Sender<'_>| !is_message(sender.wallet.chain.family(), &intent.raw_tx);
     let own = resolve_sender(document, intent).ok().filter(is_bound).and_then(|sender| {
-        let context = DecodeContext::of_policy(document, sender.wallet);
+        let context = decode_context(document, sender.wallet);
         let (chain, path) = (sender.wallet.chain, &sender.wallet.path);
         WalletRef { chain, keys, path, context }.address().ok()
     });

@@ -3,6 +3,7 @@
 
 use crate::base::amount::Amount;
 use crate::base::id::WalletId;
+use crate::chains::context::entries::AssetEntry;
 use crate::chains::payload::TransferIntent;
 use crate::chains::token_address;
 use crate::chains::types::{Address, Asset, Chain, Kind, Misspelt};
@@ -10,7 +11,7 @@ use crate::rules::deposit::sweep::is_payment;
 use crate::rules::deposit::{SenderError, resolve_selector};
 use crate::rules::document::relayer::relayer_of;
 use crate::rules::document::units::Units;
-use crate::rules::document::units::format::network_unit;
+use crate::rules::document::units::format::{network_unit, network_unit_among};
 use crate::rules::document::units::written::{UnitError, WrittenAmount};
 use crate::rules::document::{Document, Wallet};
 
@@ -93,7 +94,7 @@ pub fn prepare(
     let Wallet { ref id, chain, key_id, .. } = *resolve_selector(document, wallet, &[])?.wallet;
     relayer_of(document, wallet).ok_or_else(|| PrepareError::NoRelayer(id.clone()))?;
     let (asset, base_units) =
-        resolve_amount(document, chain, amount).map_err(PrepareError::Amount)?;
+        resolve_amount(document.assets(), chain, amount).map_err(PrepareError::Amount)?;
     let fee_cap = (!fee_cap.is_empty()).then(|| resolve_fee(document, chain, fee_cap));
     let transfer = TransferIntent {
         asset,
@@ -107,7 +108,7 @@ pub fn prepare(
         fee_cap: fee_cap.transpose().map_err(PrepareError::FeeCap)?,
         authorization: Vec::new(),
     };
-    check_transfer(Some(document), chain, &transfer)?;
+    check_transfer(Some(document.assets()), chain, &transfer)?;
     Ok(Prepared { chain, key_id, transfer })
 }
 
@@ -124,7 +125,7 @@ pub(crate) fn default_fee_cap(wallet: &Wallet) -> Amount {
 /// Checks a transfer against its chain and, if there is one, against the policy's units. Returns
 /// its kind and the most rent that it deposits.
 pub(crate) fn check_transfer(
-    document: Option<&Document>,
+    assets: Option<&[AssetEntry]>,
     chain: Chain,
     transfer: &TransferIntent,
 ) -> Result<(Kind, Amount), TransferError> {
@@ -146,8 +147,8 @@ pub(crate) fn check_transfer(
     if amount.is_zero() {
         return Err(TransferError::Amount("it must be above zero"));
     }
-    if let Some(document) = document.filter(|_| !stated_amount.is_empty())
-        && resolve_amount(document, chain, stated_amount) != Ok((asset, amount))
+    if let Some(assets) = assets.filter(|_| !stated_amount.is_empty())
+        && resolve_amount(assets, chain, stated_amount) != Ok((asset, amount))
     {
         return Err(TransferError::StatedAmount(stated_amount.clone()));
     }
@@ -156,7 +157,7 @@ pub(crate) fn check_transfer(
 
 /// Converts an amount with a symbol, or `N base units of ASSET`.
 fn resolve_amount(
-    document: &Document,
+    assets: &[AssetEntry],
     chain: Chain,
     text: &str,
 ) -> Result<(Asset, Amount), UnitError> {
@@ -165,9 +166,9 @@ fn resolve_amount(
         return parsed.ok_or(UnitError::Syntax);
     }
     let written = WrittenAmount::parse(text)?;
-    match Units::of_chain(document, chain).resolve(&written, None) {
+    match Units::new(assets, [chain]).resolve(&written, None) {
         Err(unknown @ UnitError::UnknownSymbol { .. }) => {
-            let coin = network_unit(document, chain, Asset::Native);
+            let coin = network_unit_among(assets, chain, Asset::Native);
             let is_coin = |(symbol, _): &(&str, u8)| {
                 written.symbol().is_some_and(|it| it.eq_ignore_ascii_case(symbol))
             };

@@ -86,7 +86,7 @@ impl TransferSupport for BitcoinTransfers {
 /// Returns whether a relayer may send change to this path. Change at a high index would be hard to
 /// find, and change at a deposit address would be credited to a customer.
 fn is_change_path(wallet: &WalletRef<'_>, path: &[u32]) -> bool {
-    let deposits = wallet.context.policy.and_then(|(policy, it)| policy.children_of(&it.id));
+    let deposits = wallet.context.policy.and_then(|policy| policy.children);
     matches!(path.strip_prefix(wallet.path), Some([] | [1, ..GAP_LIMIT]))
         && !deposits.is_some_and(|range| range.contains(path))
 }

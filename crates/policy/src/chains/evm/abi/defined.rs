@@ -129,12 +129,11 @@ pub(crate) fn decode_defined(
     context: &DecodeContext<'_>,
     site: &CallSite<'_>,
 ) -> Result<Option<DefinedCall>, DefinedCallError> {
-    let (Some((document, wallet)), Some((selector, data))) =
-        (context.policy, site.data.split_first_chunk())
+    let (Some(policy), Some((selector, data))) = (context.policy, site.data.split_first_chunk())
     else {
         return Ok(None);
     };
-    let definition = document.function_definition(&wallet.id, &site.contract, Selector(*selector));
+    let definition = policy.queries.function(policy.id, &site.contract, Selector(*selector));
     definition.map(|definition| decode(definition, site, data)).transpose()
 }
 

@@ -179,7 +179,7 @@ pub(super) fn read_execution(
         reader.remarks.violation = Some(nested_execution());
     }
     // Any contract can have a function with this selector.
-    if let Some((_, wallet)) = reader.context.policy
+    if let Some(wallet) = reader.context.policy
         && !wallet.kinds.contains(&Kind::ContractCall)
     {
         reader.remarks.violation = Some(Violation {

@@ -243,11 +243,11 @@ pub(super) fn check_bundle(reader: &CallReader<'_>, call: &Call<'_>) -> Result<(
         Some(HANDLE_AGGREGATED_OPS) => ("handleAggregatedOps", true),
         _ => return Ok(()),
     };
-    let Some((document, _)) = reader.context.policy else {
+    let Some(policy) = reader.context.policy else {
         return Ok(());
     };
     let on_chain = |address| (Chain::Ethereum(reader.chain_id), Address::Ethereum(address));
-    if document.smart_accounts().range(on_chain([0; 20])..=on_chain([0xff; 20])).next().is_none() {
+    if policy.smart_accounts.range(on_chain([0; 20])..=on_chain([0xff; 20])).next().is_none() {
         return Ok(());
     }
     let (limits, fees) = (FixedBytes(32), FixedBytes(32));

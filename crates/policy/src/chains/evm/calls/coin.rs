@@ -11,7 +11,6 @@ use crate::chains::refusal::DecodeError;
 use crate::chains::transaction::wording::Wording;
 use crate::chains::transaction::{Transfer, Violation};
 use crate::chains::types::{Address, Asset, Kind};
-use crate::rules::document::{Document, Effect, Rule, Wallet};
 
 /// `deposit()` and `withdraw(uint256)`.
 const WRAP: [u8; 4] = [0xd0, 0xe3, 0x0d, 0xb0];
@@ -84,14 +83,14 @@ impl CallReader<'_> {
             && self.pending.as_ref().is_some_and(|frame| {
                 frame.decoding == Decoding::Token && frame.caller == transfer.from
             });
-        if let Some((document, wallet)) = self.context.policy
-            && !(is_payment && super::rules_of(document, wallet).any(names_coin))
-            && let Some(rule) = restricts_token_only(document, wallet, token)
+        // No transfer has the token as its asset, so a rule that names only the token never applies.
+        if let Some(policy) = self.context.policy
+            && !(is_payment && policy.queries.names_coin(policy.id))
+            && let Some(rule) = policy.queries.restricts_token_only(policy.id, token)
         {
             self.remarks.violation = Some(Violation {
                 message: format!(
-                    "rule {} restricts {token}, but that token is the chain's coin and counts as native",
-                    rule.id
+                    "rule {rule} restricts {token}, but that token is the chain's coin and counts as native"
                 ),
                 remedy: "name the asset \"native\" in that rule".to_owned(),
             });
@@ -102,28 +101,4 @@ impl CallReader<'_> {
         };
         Some(format!("that token is the chain's coin; counted as {amount}"))
     }
-}
-
-fn names_coin(rule: &Rule) -> bool {
-    rule.limits.iter().any(|limit| limit.asset == Some(Asset::Native))
-        || rule.matches.assets.as_ref().is_some_and(|assets| assets.contains(&Asset::Native))
-}
-
-/// Finds a rule that restricts the coin only under its token's name, which no transfer has.
-fn restricts_token_only<'d>(
-    document: &'d Document,
-    wallet: &Wallet,
-    token: Asset,
-) -> Option<&'d Rule> {
-    super::rules_of(document, wallet).find(|rule| {
-        let limits = |asset| rule.limits.iter().any(|limit| limit.asset == Some(asset));
-        let assets = rule.matches.assets.as_ref();
-        let matches = |asset| assets.is_some_and(|assets| assets.contains(&asset));
-        let has_conditions = rule.effect == Effect::Deny
-            || !rule.require.is_empty()
-            || !rule.limits.is_empty()
-            || rule.delay.as_ms() > 0;
-        (limits(token) && !limits(Asset::Native))
-            || (has_conditions && matches(token) && !matches(Asset::Native))
-    })
 }

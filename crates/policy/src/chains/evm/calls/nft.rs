@@ -128,20 +128,14 @@ impl CallReader<'_> {
         if self.coin_contract(token).is_some() {
             return true;
         }
-        let Some((document, wallet)) = self.context.policy else {
+        let Some(policy) = self.context.policy else {
             return false;
         };
         let (chain, asset) = (Chain::Ethereum(self.chain_id), Asset::Erc20(token));
-        let mut entries = document.assets().iter();
+        let mut entries = policy.assets.iter();
         if let Some(entry) = entries.find(|it| it.chain == chain && it.asset == asset) {
             return entry.decimals > 0;
         }
-        super::rules_of(document, wallet).any(|rule| {
-            let assets = rule.matches.assets.as_ref();
-            let has_threshold = rule.matches.amount_over.is_some()
-                && assets.is_none_or(|assets| assets.contains(&asset));
-            has_threshold
-                || rule.limits.iter().any(|it| it.asset == Some(asset) && it.max.is_some())
-        })
+        policy.queries.bounds_amount(policy.id, asset)
     }
 }

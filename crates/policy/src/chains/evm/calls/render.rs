@@ -26,8 +26,8 @@ impl<'a> NativeUnit<'a> {
         if context.version == SummaryVersion::V1 {
             return Self(ETHER);
         }
-        let named = context.policy.and_then(|(document, _)| {
-            let mut entries = document.assets().iter();
+        let named = context.policy.and_then(|policy| {
+            let mut entries = policy.assets.iter();
             entries.find(|it| it.chain == Chain::Ethereum(chain_id) && it.asset == Asset::Native)
         });
         Self(named.map_or_else(|| networks::coin(chain_id), |entry| entry.name.as_str()))

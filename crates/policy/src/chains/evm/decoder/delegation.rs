@@ -61,13 +61,12 @@ pub(super) fn read(
 /// Returns the sender's address and those of the policy's other wallets on the same key.
 fn own_accounts(wallet: &WalletRef<'_>) -> Result<BTreeSet<Address>, DecodeError> {
     let mut paths = BTreeSet::from([wallet.path]);
-    if let Some((document, entry)) = wallet.context.policy {
+    if let Some(policy) = wallet.context.policy {
         // An address does not reveal its path, and a range can have billions of them.
-        if document.children_of(&entry.id).is_some() {
+        if policy.children.is_some() {
             return Err(TransactionError::PossibleOwnDelegation.into());
         }
-        let same_key = document.wallets().values().filter(|other| other.key_id == entry.key_id);
-        paths.extend(same_key.map(|other| other.path.as_slice()));
+        paths.extend(policy.queries.paths_of_key(policy.key_id));
     }
     Ok(paths.into_iter().filter_map(|path| WalletRef { path, ..*wallet }.address().ok()).collect())
 }

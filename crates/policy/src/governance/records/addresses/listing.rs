@@ -5,6 +5,7 @@ use core::fmt;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::record::{check_entries, named_list};
 use super::text::parse_id;
 use super::{AddressBookError, EntryWarning, warnings};
 use crate::base::id::PersonId;
@@ -262,9 +263,9 @@ impl Book {
     ) -> Result<Vec<Addition>, AddressBookError> {
         let policy = self.in_force(now).ok_or(RecordError::NoPolicy)?;
         let header = Header::new(policy.document(), list.clone(), now.wall_ms);
-        let defined = header.list_in(policy.document())?;
+        let defined = named_list(&header, policy.document())?;
         let whole = Addition { header, policy: *policy.hash(), restores: BTreeSet::new(), entries };
-        whole.check_entries(defined)?;
+        check_entries(&whole, defined)?;
         Ok(whole.split_restoring(|recipient| self.address_index().removals_of(list, recipient)))
     }
 

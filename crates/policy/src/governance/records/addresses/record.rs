@@ -76,12 +76,12 @@ impl AddressRecord {
     /// # Errors
     /// [`AddressBookError`].
     pub fn check(&self, document: &Document, policy: &PolicyHash) -> Result<(), AddressBookError> {
-        let list = self.header().list_in(document)?;
+        let list = named_list(self.header(), document)?;
         let Self::Addition(addition) = self else {
             return Ok(());
         };
-        addition.check_policy(policy)?;
-        addition.check_entries(list)
+        check_policy(addition, policy)?;
+        check_entries(addition, list)
     }
 
     /// Describes the record in one line.
@@ -124,35 +124,31 @@ impl AddressRecord {
     }
 }
 
-impl Header {
-    /// Returns the list that the header names in a policy.
-    pub(in crate::governance::records) fn list_in<'d>(
-        &self,
-        document: &'d Document,
-    ) -> Result<&'d AddressList, AddressBookError> {
-        check_chain(document, &self.cluster_id, &self.policy_id).map_err(RecordError::from)?;
-        let list = document.address_lists().get(&self.list);
-        list.ok_or_else(|| AddressBookError::UnknownList(self.list.clone()))
-    }
+/// Returns the list that the header names in a policy.
+pub(in crate::governance::records) fn named_list<'d>(
+    header: &Header,
+    document: &'d Document,
+) -> Result<&'d AddressList, AddressBookError> {
+    check_chain(document, &header.cluster_id, &header.policy_id).map_err(RecordError::from)?;
+    let list = document.address_lists().get(&header.list);
+    list.ok_or_else(|| AddressBookError::UnknownList(header.list.clone()))
 }
 
-impl Addition {
-    pub(in crate::governance::records) fn check_entries(
-        &self,
-        list: &AddressList,
-    ) -> Result<(), AddressBookError> {
-        (1..).zip(&self.entries).try_for_each(|(number, entry)| {
-            entry.check_list(list).map_err(|error| AddressBookError::Entry { number, error })
-        })
-    }
+pub(in crate::governance::records) fn check_entries(
+    addition: &Addition,
+    list: &AddressList,
+) -> Result<(), AddressBookError> {
+    (1..).zip(&addition.entries).try_for_each(|(number, entry)| {
+        entry.check_list(list).map_err(|error| AddressBookError::Entry { number, error })
+    })
+}
 
-    pub(in crate::governance::records) fn check_policy(
-        &self,
-        active: &PolicyHash,
-    ) -> Result<(), AddressBookError> {
-        if self.policy == *active {
-            return Ok(());
-        }
-        Err(AddressBookError::StalePolicy { named: self.policy, active: *active })
+pub(in crate::governance::records) fn check_policy(
+    addition: &Addition,
+    active: &PolicyHash,
+) -> Result<(), AddressBookError> {
+    if addition.policy == *active {
+        return Ok(());
     }
+    Err(AddressBookError::StalePolicy { named: addition.policy, active: *active })
 }

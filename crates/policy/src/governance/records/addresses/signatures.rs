@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use super::record::named_list;
 use super::{AddressBookError, AddressRecord};
 use crate::base::id::PersonId;
 use crate::base::record_id::RecordId;
@@ -46,7 +47,7 @@ pub(in crate::governance::records) fn count(
     signatures: &[SignedStatement],
     when: SignatureCheck,
 ) -> Result<SignatureCount, AddressBookError> {
-    let list = record.header().list_in(document)?;
+    let list = named_list(record.header(), document)?;
     let (mut candidates, min, group) = match record.kind() {
         RecordKind::Addition => (document.adders(list).people, list.add.min, Some(&list.add.group)),
         // As for a freeze, any credential suffices.

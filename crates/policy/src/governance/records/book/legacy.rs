@@ -13,7 +13,7 @@ use super::evaluate::{MAX_UNLIFTED_FREEZES, suspended_key, version_effect};
 use crate::base::moment::Moment;
 use crate::base::record_id::RecordId;
 use crate::governance::freeze::{check_freeze_group_member, check_freezer, check_unfreeze_quorum};
-use crate::governance::install::{SignedDocument, Succession, install_after};
+use crate::governance::install::{SignedDocument, Succession, check_veto, install_after};
 use crate::governance::key_operation::{OrderError, authorise_under};
 use crate::governance::quorum::SignatureCheck;
 use crate::governance::records::acceptance::Effect;
@@ -140,7 +140,7 @@ impl Book {
         let (succession, when) = (Succession::Any, SignatureCheck::Legacy(at.wall_ms));
         let next = install_after(current, &self.cluster, signed, succession, when, at.wall_ms)?;
         if let Some(waiting) = self.chain.pending(at.wall_ms) {
-            waiting.check_veto(&next)?;
+            check_veto(waiting, &next)?;
         }
         Ok(version_effect(current.map(|it| id_of(it.hash())), &next, Vec::new()))
     }

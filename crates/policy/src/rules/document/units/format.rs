@@ -1,14 +1,18 @@
 //! Formats amounts in the units defined by the policy or the chain.
 
 use crate::base::amount::{Amount, grouped};
+use crate::chains::context::entries::AssetEntry;
 use crate::chains::types::{Asset, Chain};
 use crate::rules::document::Document;
 
 /// The name and the decimals of an asset; `None` for a token that the policy does not name.
 #[must_use]
 pub fn unit(document: &Document, chain: Chain, asset: Asset) -> Option<(&str, u8)> {
-    let mut entries = document.assets().iter();
-    match entries.find(|entry| entry.chain == chain && entry.asset == asset) {
+    unit_among(document.assets(), chain, asset)
+}
+
+fn unit_among(assets: &[AssetEntry], chain: Chain, asset: Asset) -> Option<(&str, u8)> {
+    match assets.iter().find(|entry| entry.chain == chain && entry.asset == asset) {
         Some(entry) => Some((&entry.name, entry.decimals)),
         None => {
             let coin = chain.coin();
@@ -21,12 +25,21 @@ pub fn unit(document: &Document, chain: Chain, asset: Asset) -> Option<(&str, u8
 /// to a token. Version 2 of signed summaries uses it, so its results must not change.
 #[must_use]
 pub fn network_unit(document: &Document, chain: Chain, asset: Asset) -> Option<(&str, u8)> {
-    let (name, decimals) = unit(document, chain, asset)?;
+    network_unit_among(document.assets(), chain, asset)
+}
+
+/// Like [`network_unit`], given only the assets that the policy names.
+pub(crate) fn network_unit_among(
+    assets: &[AssetEntry],
+    chain: Chain,
+    asset: Asset,
+) -> Option<(&str, u8)> {
+    let (name, decimals) = unit_among(assets, chain, asset)?;
     if asset != Asset::Native {
         return Some((name, decimals));
     }
     let symbol = chain.implementation().coin_symbol(chain);
-    let mut entries = document.assets().iter().filter(|entry| entry.chain == chain);
+    let mut entries = assets.iter().filter(|entry| entry.chain == chain);
     let keeps_name =
         entries.any(|entry| entry.asset == asset || entry.name.eq_ignore_ascii_case(symbol));
     Some((if keeps_name { name } else { symbol }, decimals))

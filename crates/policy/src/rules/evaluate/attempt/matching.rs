@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use super::about;
 use crate::base::amount::Amount;
 use crate::chains::attempts::AttemptView;
-use crate::chains::context::DecodeContext;
 use crate::chains::family::WalletRef;
 use crate::chains::intent::SignedIntent;
 use crate::chains::payload::{Attempt, TransferIntent};
 use crate::chains::transaction::Transaction;
 use crate::chains::types::Asset;
+use crate::rules::decode::context::decode_context;
 use crate::rules::deposit::sweep::holds;
 use crate::rules::document::semantics::Semantics;
 use crate::rules::document::units::format::unit;
@@ -37,7 +37,7 @@ pub(super) fn check<'a>(
         claims.push((claim, payload.map_err(|error| mismatch(&error.to_string()))?));
     }
     let Request { wallet, transaction, remarks, path, .. } = request;
-    let context = DecodeContext::of_policy(evaluation.document, wallet);
+    let context = decode_context(evaluation.document, wallet);
     let view = AttemptView {
         wallet: WalletRef { chain: wallet.chain, keys: evaluation.keys, path, context },
         raw: &attempt.transaction,

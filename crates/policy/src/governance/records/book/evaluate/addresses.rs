@@ -12,6 +12,7 @@ use crate::base::id::PersonId;
 use crate::base::time::format_utc;
 use crate::governance::install::SignedDocument;
 use crate::governance::records::acceptance::Effect;
+use crate::governance::records::addresses::record::{check_entries, check_policy, named_list};
 use crate::governance::records::addresses::{AddressBookError, AddressRecord, count_under};
 use crate::rules::document::Document;
 use crate::rules::document::address_book::index::{RemovalUsage, derive_token_accounts};
@@ -34,7 +35,7 @@ impl Evaluation<'_> {
         match &record {
             AddressRecord::Addition(addition) => {
                 if self.basis.is_first_hand() {
-                    addition.check_policy(in_force.hash())?;
+                    check_policy(addition, in_force.hash())?;
                     self.check_follows_overridden_removals(addition)?;
                 }
                 self.addition(&record, addition)
@@ -71,8 +72,8 @@ impl Evaluation<'_> {
         let version = self.policy_for_addition(addition)?;
         let installed = self.with_suspensions(&self.book.chain.installed(&version)?);
         let policy = installed.document();
-        let list = addition.header.list_in(policy)?;
-        addition.check_entries(list)?;
+        let list = named_list(&addition.header, policy)?;
+        check_entries(addition, list)?;
         let signers = self.check_signers(policy, record)?;
         let effective_ms = self.delay_start().wall_ms.saturating_add(list.delay.as_ms());
         // Had the changing version arrived after the addition, it would have vetoed it.

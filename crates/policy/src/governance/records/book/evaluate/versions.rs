@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::Evaluation;
 use crate::base::record_id::RecordId;
 use crate::governance::error::GovernanceError;
-use crate::governance::install::{SignedDocument, install_after};
+use crate::governance::install::{SignedDocument, check_veto, install_after};
 use crate::governance::records::RecordError;
 use crate::governance::records::acceptance::Effect;
 use crate::governance::records::chain::id_of;
@@ -21,7 +21,7 @@ impl Evaluation<'_> {
         let in_force = self.book.chain.in_force(self.book.reached(&self.now));
         let next = self.successor(in_force, signed).map_err(|error| self.version_refusal(error))?;
         if let Some(pending) = self.book.pending(&self.now) {
-            pending.check_veto(&next).map_err(|error| self.version_refusal(error))?;
+            check_veto(pending, &next).map_err(|error| self.version_refusal(error))?;
         }
         Ok(self.effect_with_vetoes(in_force.map(|it| id_of(it.hash())), &next))
     }
