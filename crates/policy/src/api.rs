@@ -4,6 +4,7 @@
 pub mod approval;
 pub mod chain;
 #[cfg(feature = "bitcoin")]
+#[cfg(not(quorate_node_only))]
 pub mod descriptor;
 pub mod document;
 pub mod reading;

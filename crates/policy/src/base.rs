@@ -10,6 +10,7 @@ pub mod credential;
 pub mod digest;
 pub(crate) mod ed25519;
 pub mod id;
+#[cfg(not(quorate_node_only))]
 pub mod initiator;
 pub(crate) mod moment;
 pub mod part;

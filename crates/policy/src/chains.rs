@@ -24,7 +24,6 @@ pub mod solana;
 #[cfg(feature = "testchain")]
 mod testchain;
 pub(crate) mod transaction;
-pub mod transaction_hash;
 #[cfg(feature = "tron")]
 mod tron;
 pub(crate) mod types;

@@ -12,17 +12,25 @@
 pub(crate) mod classify;
 mod error;
 mod freeze;
+#[cfg(not(quorate_node_only))]
+mod freeze_state;
 mod install;
 mod key_operation;
+#[cfg(not(quorate_node_only))]
+mod policies;
 mod quorum;
 pub(crate) mod records;
 
 pub use self::classify::{Classification, classify};
 pub use self::error::{FreezeError, GovernanceError};
-pub use self::freeze::{FreezeState, Phase};
-pub use self::install::{MAX_SIGNATURES, Policies, SignedDocument, check_keepers, install};
+pub use self::freeze::Phase;
+#[cfg(not(quorate_node_only))]
+pub use self::freeze_state::FreezeState;
+pub use self::install::{MAX_SIGNATURES, SignedDocument, check_keepers};
 pub use self::key_operation::{
     MAX_STATEMENTS, Matter, NotDue, OrderError, REFRESH_SLACK_MS, STANDING_ATTEMPTS, authorise,
     refresh_every, standing_refresh,
 };
+#[cfg(not(quorate_node_only))]
+pub use self::policies::{Policies, install};
 pub use crate::rules::installed::{Change, Installed};

@@ -2,7 +2,9 @@
 //! change in any release.
 
 pub use crate::base::ed25519::use_ed25519_verifier;
-pub use crate::base::text::label::{LabelError, MAX_LABEL_CHARS, check_label, label_skeleton};
+pub use crate::base::text::label::{LabelError, MAX_LABEL_CHARS, check_label};
+#[cfg(not(quorate_node_only))]
+pub use crate::base::text::skeleton::label_skeleton;
 pub use crate::base::time::instant::{InstantError, parse_instant};
 pub use crate::chains::attempts::{AttemptView, TransferSupport};
 pub use crate::chains::calls::signature::{Leaf, Signature, SignatureError};
@@ -37,33 +39,43 @@ pub use crate::governance::classify::{UnsafeTightening, check_tightening};
 pub use crate::governance::records::book::stops::StopError;
 pub use crate::rules::decode::context::decode_context;
 pub use crate::rules::decode::request::{decode_payload, decode_request};
-pub use crate::rules::document::notation::{policy_needs_decoding, restriction_needs_decoding};
+pub use crate::rules::document::notation::policy_needs_decoding;
 pub use crate::rules::document::semantics::policy_needs_closing;
+#[cfg(not(quorate_node_only))]
+pub use crate::rules::document::support::restriction_needs_decoding;
 pub use crate::rules::document::units::Units;
 pub use crate::rules::document::units::format::{format_amount, network_unit};
 pub use crate::rules::document::units::written::{UnitError, WrittenAmount};
-pub use crate::rules::evaluate::entry::explain_as;
+#[cfg(not(quorate_node_only))]
+pub use crate::rules::evaluate::explanation::explain_as;
 pub use crate::rules::installed::senders::{check_sender_history, check_senders_kept};
 pub use crate::rules::optional_families::OptionalFamilies;
+#[cfg(not(quorate_node_only))]
 pub use crate::tools::compare::first_governors::{GovernorMismatch, governor_mismatches};
+#[cfg(not(quorate_node_only))]
 pub use crate::tools::lint::semantics::lint_semantics;
 
 /// Address lists, their additions and removals, and the replication of those records.
 pub mod address_book {
     pub use crate::governance::records::addresses::{
-        AddressBookError, AddressRecord, EntryId, EntryPage, EntryQuery, EntryState, EntryWarning,
-        ListedEntry, MAX_BOOK_ENTRIES, MAX_SEARCHED_DESTINATIONS, SignatureCount, WarningKind,
-        count_past_signatures, count_signatures, set_entries_in_force, warnings,
+        AddressBookError, AddressRecord, MAX_BOOK_ENTRIES, SignatureCount,
     };
-    pub use crate::governance::records::pages::{
-        AttestationSet, AttestedBatch, HistoryAnswer, export_cursor,
+    #[cfg(not(quorate_node_only))]
+    pub use crate::governance::records::addresses::{
+        EntryId, EntryPage, EntryQuery, EntryState, EntryWarning, ListedEntry,
+        MAX_SEARCHED_DESTINATIONS, WarningKind, count_past_signatures, count_signatures,
+        set_entries_in_force, warnings,
     };
+    #[cfg(not(quorate_node_only))]
+    pub use crate::governance::records::pages::AttestedBatch;
+    pub use crate::governance::records::pages::{AttestationSet, HistoryAnswer, export_cursor};
     pub use crate::rules::document::address_book::entry::{Entry, EntryError, Recipient};
     pub use crate::rules::document::address_book::index::AcceptedAddition;
     pub use crate::rules::document::address_book::labels::EntryLabel;
     pub use crate::rules::document::address_book::record::{Addition, Header, RecordKind, Removal};
     pub use crate::rules::document::address_book::{MAX_RECORD_BYTES, MAX_RECORD_ENTRIES};
     pub use crate::rules::document::address_list::{AddressList, ListId, vetoes_additions};
+    #[cfg(not(quorate_node_only))]
     pub use crate::rules::evaluate::destinations::{ListDestination, list_destinations};
 }
 
@@ -83,16 +95,21 @@ pub mod deposit {
 /// Offline evaluation of a request.
 pub mod dry_run {
     pub use crate::rules::document::restriction::in_force::with_restrictions;
-    pub use crate::rules::evaluate::request::{Outflow, outflow_of};
+    #[cfg(not(quorate_node_only))]
+    pub use crate::rules::evaluate::explanation::{Outflow, outflow_of};
 }
 
 /// Batch approvals, and transfers that a passkey initiates.
 pub mod passkeys {
     pub use crate::rules::statement::batch::{
-        MAX_BATCH, batch_challenge, challenge_of, is_batched, sign_batch,
+        MAX_BATCH, batch_challenge, challenge_of, is_batched,
     };
+    #[cfg(not(quorate_node_only))]
+    pub use crate::rules::statement::signing::sign_batch;
+    #[cfg(not(quorate_node_only))]
+    pub use crate::rules::transfers::initiation::authorize;
     pub use crate::rules::transfers::initiation::{
-        authorization, authorize, is_authorized, transfer_challenge,
+        authorization, is_authorized, transfer_challenge,
     };
 }
 
@@ -114,25 +131,31 @@ pub mod transfers {
         ClosingTerms, closing_terms, was_authentic,
     };
     pub use crate::rules::document::relayer::{
-        CancellationLimit, Relayer, is_top_up_machine, observer_key, policy_needs_transfers,
-        relayer_key, relayer_of, relayers,
+        CancellationLimit, Relayer, is_top_up_machine, observer_key, relayer_key, relayer_of,
+        relayers,
     };
+    #[cfg(not(quorate_node_only))]
+    pub use crate::rules::document::support::policy_needs_transfers;
     pub use crate::rules::evaluate::attempt::FirstSeen;
-    pub use crate::rules::evaluate::entry::{evaluate_with, explain_with, obligations};
+    pub use crate::rules::evaluate::entry::{evaluate_with, obligations};
+    #[cfg(not(quorate_node_only))]
+    pub use crate::rules::evaluate::explanation::explain_with;
     pub use crate::rules::evaluate::strict::may_be_strict;
     pub use crate::rules::evaluate::transfers::is_ready;
-    pub use crate::rules::transfers::closing::{
-        ClosingCommitment, HolderQuorum, MAX_COMMITMENTS, MAX_HOLDER_SETS, verify_closing,
-    };
+    pub use crate::rules::transfers::closing::{ClosingCommitment, HolderQuorum, MAX_HOLDER_SETS};
+    #[cfg(not(quorate_node_only))]
+    pub use crate::rules::transfers::closing::{MAX_COMMITMENTS, verify_closing};
     pub use crate::rules::transfers::initiator::{authenticate, embedded_intents};
-    pub use crate::rules::transfers::report::{is_report_signed_by, report_hash};
     pub use crate::rules::transfers::rounds::{
         Binding, Obligations, WaivedRound, acknowledgement_quorum, bindings, observations_end_round,
     };
-    pub use crate::rules::transfers::terms::{
-        PrepareError, Prepared, TransferError, fee_cap, prepare,
-    };
+    pub use crate::rules::transfers::terms::{TransferError, fee_cap};
+    #[cfg(not(quorate_node_only))]
     pub use crate::tools::lint::transfers::lint_transfers;
+    #[cfg(not(quorate_node_only))]
+    pub use crate::tools::prepare::{PrepareError, Prepared, prepare};
+    #[cfg(not(quorate_node_only))]
+    pub use crate::tools::report::{is_report_signed_by, report_hash};
 }
 
 /// The versions of a request's transaction summary.
@@ -147,7 +170,6 @@ pub mod watcher {
     #[cfg(feature = "ethereum")]
     pub use crate::chains::evm::calls::token::PERMIT2;
     pub use crate::chains::solana::signed::split as split_solana_transaction;
-    pub use crate::rules::transfers::report::{
-        allowance_report_hash, is_allowance_report_signed_by,
-    };
+    #[cfg(not(quorate_node_only))]
+    pub use crate::tools::report::{allowance_report_hash, is_allowance_report_signed_by};
 }

@@ -61,16 +61,19 @@ pub mod governance;
 #[doc(hidden)]
 pub mod internal;
 mod rules;
+#[cfg(not(quorate_node_only))]
 mod tools;
 
+#[cfg(not(quorate_node_only))]
 #[cfg(feature = "bitcoin")]
 pub use self::api::descriptor;
 pub use self::api::{approval, chain, document, reading, records, transaction};
+#[cfg(not(quorate_node_only))]
+pub use self::base::initiator;
 pub use self::base::{
-    amount, cluster, codec, credential, digest, id, initiator, part, passkey, sshsig, text, time,
+    amount, cluster, codec, credential, digest, id, part, passkey, sshsig, text, time,
 };
-pub use self::chains::{
-    address, bitcoin, conflict, evm as ethereum, intent, message, solana, transaction_hash,
-};
+pub use self::chains::{address, bitcoin, conflict, evm as ethereum, intent, message, solana};
 pub use self::rules::{bookings, division, evaluate, gate, keepers, ledger, meter, statement};
-pub use self::tools::{lint, token};
+#[cfg(not(quorate_node_only))]
+pub use self::tools::{lint, token, transaction_hash};

@@ -26,4 +26,5 @@ pub use crate::rules::document::{
     Guardian, Limit, MAX_DOCUMENT, MAX_GUARDIANS, MAX_RULES, Machine, Match, Person, Requirement,
     Rule, Scope, Voter, Wallet, restriction,
 };
+#[cfg(not(quorate_node_only))]
 pub use crate::tools::{compare, draft};

@@ -5,6 +5,10 @@
 //! summary. [`Readings`] compares the summaries of all nodes with the locally decoded one.
 
 pub use crate::rules::document::units::format::{amount_in_words, unit};
-pub use crate::rules::reading::{Lines, Reading, SignedReading};
+#[cfg(not(quorate_node_only))]
+pub use crate::rules::reading::SignedReading;
+pub use crate::rules::reading::{Lines, Reading};
+#[cfg(not(quorate_node_only))]
 pub use crate::tools::labels::Labels;
+#[cfg(not(quorate_node_only))]
 pub use crate::tools::tally::{NodeReading, Readings, Verdict};

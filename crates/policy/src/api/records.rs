@@ -12,10 +12,12 @@
 
 pub use crate::base::moment::Moment;
 pub use crate::base::record_id::RecordId;
+#[cfg(not(quorate_node_only))]
+pub use crate::governance::records::Learnt;
+#[cfg(not(quorate_node_only))]
 #[expect(deprecated, reason = "re-exported for compatibility with released programs")]
 pub use crate::governance::records::moment_of;
 pub use crate::governance::records::{
-    Acceptance, Book, Disagreement, Learnt, MAX_ENTRIES, Origin, ROOM, Record, RecordError,
-    Replication, Restricted, RestrictionError, Role, Room, Standing, Suspension, Testimony,
-    Version,
+    Acceptance, Book, Disagreement, MAX_ENTRIES, Origin, ROOM, Record, RecordError, Replication,
+    Restricted, RestrictionError, Role, Room, Standing, Suspension, Testimony, Version,
 };

@@ -19,6 +19,7 @@ mod es256;
 mod key;
 mod origin;
 #[cfg(feature = "passkey")]
+#[cfg(not(quorate_node_only))]
 mod software;
 pub(crate) mod table;
 
@@ -30,7 +31,9 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64URL;
 pub use self::assertion::{Assertion, MAX_AUTHENTICATOR_DATA, MAX_CLIENT_DATA, MAX_SIGNATURE};
 pub use self::error::{AssertionError, PasskeyError};
 use self::key::PublicKey;
+#[cfg(not(quorate_node_only))]
 pub(crate) use self::origin::is_within;
+#[cfg(not(quorate_node_only))]
 #[cfg(feature = "passkey")]
 pub use self::software::SoftwareAuthenticator;
 use crate::base::id::CredentialId;

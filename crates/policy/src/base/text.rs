@@ -18,6 +18,8 @@
 //! with older tables reject newer characters, so no text has two interpretations.
 
 pub(crate) mod label;
+#[cfg(not(quorate_node_only))]
+pub(crate) mod skeleton;
 
 use core::fmt;
 

@@ -26,12 +26,14 @@ pub(crate) mod address;
 #[cfg_attr(not(feature = "bitcoin"), path = "bitcoin/absent.rs")]
 mod decoder;
 #[cfg(feature = "bitcoin")]
+#[cfg(not(quorate_node_only))]
 pub(crate) mod descriptor;
 pub(super) mod family;
 mod message;
 
 pub use self::decoder::Refusal;
+#[cfg(not(quorate_node_only))]
 #[cfg(feature = "bitcoin")]
-pub use self::decoder::{
-    MAX_BELOW, MAX_CHANGE_NUMBER, MAX_DATA, MAX_ENDS, MAX_RATE, MAX_WEIGHT, slim,
-};
+pub use self::decoder::slim;
+#[cfg(feature = "bitcoin")]
+pub use self::decoder::{MAX_BELOW, MAX_CHANGE_NUMBER, MAX_DATA, MAX_ENDS, MAX_RATE, MAX_WEIGHT};

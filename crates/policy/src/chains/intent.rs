@@ -1,6 +1,7 @@
 //! An initiator's signed request to sign one raw transaction from one wallet.
 
-use ed25519_dalek::{Signer as _, SigningKey};
+#[cfg(not(quorate_node_only))]
+mod signing;
 
 use super::message::is_message;
 use super::payload::PayloadKind;
@@ -8,7 +9,6 @@ use super::types::Chain;
 use crate::base::codec::{CodecError, Reader, Writer, is_identifier, is_printable};
 use crate::base::digest::{self, Tag};
 use crate::base::ed25519::verify_ed25519;
-use crate::base::initiator::{self, InitiatorKey, SignError};
 use crate::base::text::check_line;
 use crate::base::wallet_selector::WalletSelector;
 
@@ -213,31 +213,6 @@ pub struct SignedIntent {
 }
 
 impl SignedIntent {
-    /// Signs as the initiator.
-    ///
-    /// # Errors
-    /// [`IntentError`] if a field is out of its bounds.
-    pub fn sign(intent: Intent, key: &SigningKey) -> Result<Self, IntentError> {
-        intent.check()?;
-        let digest = intent.digest();
-        let signature = key.sign(&signed_hash(&digest)).to_bytes();
-        Ok(Self { intent, digest, signature })
-    }
-
-    /// Like [`Self::sign`], with an external key.
-    ///
-    /// # Errors
-    /// [`SignError`].
-    pub async fn sign_with(
-        intent: Intent,
-        key: &dyn InitiatorKey,
-    ) -> Result<Self, SignError<IntentError>> {
-        intent.check().map_err(SignError::Invalid)?;
-        let digest = intent.digest();
-        let signature = initiator::sign(key, signed_hash(&digest)).await?;
-        Ok(Self { intent, digest, signature })
-    }
-
     /// Decodes. Never panics.
     ///
     /// # Errors

@@ -47,6 +47,7 @@ mod known;
 pub(crate) mod marker;
 mod message;
 mod names;
+#[cfg(not(quorate_node_only))]
 mod nonce;
 mod open;
 mod program;
@@ -60,6 +61,7 @@ use std::collections::BTreeSet;
 pub use self::derive::{TokenProgram, associated_token_account};
 use self::draft::MessageEffects;
 use self::error::MessageError;
+#[cfg(not(quorate_node_only))]
 pub use self::nonce::{NonceAccount, NonceAccountError};
 pub use self::open::{OPEN, blockhash_of, is_open, with_blockhash};
 pub use self::refusal::Refusal;

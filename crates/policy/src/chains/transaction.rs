@@ -6,6 +6,7 @@ pub(crate) mod deposit_use;
 pub(crate) mod hash;
 pub(crate) mod memory;
 mod terms;
+#[cfg(not(quorate_node_only))]
 mod verify;
 pub(crate) mod wording;
 

@@ -51,6 +51,7 @@ use self::address_lists::compare_address_lists;
 use self::allow_list::compare_addresses;
 use self::defence::compare_defence;
 use self::matches::Nesting;
+#[cfg(not(quorate_node_only))]
 pub(crate) use self::matches::rule_contains;
 use self::relayers::compare_relayers;
 use self::rules::compare_rules;

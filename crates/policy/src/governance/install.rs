@@ -1,26 +1,25 @@
 //! Installation of successive policy versions.
 
+#[cfg(not(quorate_node_only))]
+mod encoding;
+
 use std::collections::BTreeSet;
 
 use super::classify::classify;
 use super::error::GovernanceError;
 use super::quorum::{self, Consent, SignatureCheck, UNSUSPENDED_GOVERNOR};
 use crate::base::cluster::ClusterFile;
-use crate::base::codec::{CodecError, Reader, Writer};
 use crate::base::id::PersonId;
 use crate::base::problem::{DocumentError, Problem};
 use crate::base::record_id::PolicyHash;
+use crate::rules::document::Document;
 use crate::rules::document::address_list::ListId;
-use crate::rules::document::{Document, MAX_DOCUMENT};
 use crate::rules::installed::senders::check_sender_history;
 use crate::rules::installed::{Change, Installed};
-use crate::rules::statement::{self, SignedStatement, Statement, StatementError};
+use crate::rules::statement::{SignedStatement, Statement};
 
 /// The maximum number of signatures on one document.
 pub const MAX_SIGNATURES: usize = 64;
-
-/// The version byte of the encoding.
-const VERSION: u8 = 1;
 
 /// A document and its consent statements, not yet verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,51 +30,6 @@ pub struct SignedDocument {
     pub signatures: Vec<SignedStatement>,
 }
 
-impl SignedDocument {
-    /// Encodes: version 1, document, number of signatures, each as a byte string.
-    #[must_use]
-    pub fn encode(&self) -> Vec<u8> {
-        let count = u64::try_from(self.signatures.len()).unwrap_or(u64::MAX);
-        let writer = Writer::new().byte(VERSION).bytes(&self.document).number(count);
-        self.signatures
-            .iter()
-            .fold(writer, |writer, signed| writer.bytes(&signed.encode()))
-            .finish()
-    }
-
-    /// Decodes. Never panics.
-    ///
-    /// # Errors
-    /// [`StatementError`] for bytes that are not exactly one encoding, or too many or too long
-    /// parts.
-    pub fn decode(bytes: &[u8]) -> Result<Self, StatementError> {
-        let mut reader = Reader::new(bytes);
-        match reader.byte("version")? {
-            VERSION => {}
-            value => {
-                return Err(CodecError::UnknownValue { field: "version", value }.into());
-            }
-        }
-        let document = reader.bytes("document", MAX_DOCUMENT)?.to_vec();
-        let count = usize::try_from(reader.number("signatures")?).unwrap_or(usize::MAX);
-        if count > MAX_SIGNATURES {
-            return Err(CodecError::TooLong {
-                field: "signatures",
-                len: count,
-                max: MAX_SIGNATURES,
-            }
-            .into());
-        }
-        let mut signatures = Vec::with_capacity(count);
-        for _ in 0..count {
-            signatures
-                .push(SignedStatement::decode(reader.bytes("signature", statement::MAX_SIGNED)?)?);
-        }
-        reader.finish()?;
-        Ok(Self { document, signatures })
-    }
-}
-
 /// The required relation of a new document to the active one.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Succession {
@@ -84,23 +38,6 @@ pub(crate) enum Succession {
     /// Any higher version is accepted; one from another branch counts as a loosening. The active
     /// policy's governors decide, whatever they signed on that branch. This resolves forks.
     Any,
-}
-
-/// Installs the successor of `current`, or the first version.
-///
-/// It becomes active at the latest of: its `not_before`, the end of its clause's delay (counted
-/// from `now_ms`), and the activation of `current`.
-///
-/// # Errors
-/// [`GovernanceError`]; nothing changes.
-pub fn install(
-    current: Option<&Installed>,
-    cluster: &ClusterFile,
-    signed: &SignedDocument,
-    now_ms: u64,
-) -> Result<Installed, GovernanceError> {
-    let when = SignatureCheck::Fresh(now_ms);
-    succeed(current, cluster, signed, Succession::Next, when, now_ms)
 }
 
 /// Like [`install`], with explicit rules for succession and signatures. The delay starts at
@@ -122,7 +59,7 @@ pub(crate) fn install_after(
     Ok(next)
 }
 
-fn succeed(
+pub(super) fn succeed(
     current: Option<&Installed>,
     cluster: &ClusterFile,
     signed: &SignedDocument,
@@ -363,91 +300,6 @@ fn check_quorum(
             missing,
             ignored: consent.ignored_by(before, &clause.quorum),
         })
-    }
-}
-
-/// The active policy version and at most one pending version.
-///
-/// A party stores every accepted [`SignedDocument`] with its acceptance time and rebuilds this
-/// state with [`Policies::replay`], which verifies the documents again instead of trusting the
-/// store.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Policies {
-    active: Installed,
-    pending: Option<Installed>,
-}
-
-impl Policies {
-    /// Starts a chain with its first document.
-    ///
-    /// # Errors
-    /// [`GovernanceError`].
-    pub fn start(
-        cluster: &ClusterFile,
-        signed: &SignedDocument,
-        now_ms: u64,
-    ) -> Result<Self, GovernanceError> {
-        install(None, cluster, signed, now_ms).map(|active| Self { active, pending: None })
-    }
-
-    /// Rebuilds the state from the accepted documents, in acceptance order, each with its
-    /// acceptance time in Unix milliseconds. Returns `None` for an empty list.
-    ///
-    /// # Errors
-    /// The [`GovernanceError`] of the first document that cannot be installed.
-    pub fn replay(
-        cluster: &ClusterFile,
-        accepted: &[(SignedDocument, u64)],
-    ) -> Result<Option<Self>, GovernanceError> {
-        let Some(((first, at_ms), rest)) = accepted.split_first() else {
-            return Ok(None);
-        };
-        let mut policies = Self::start(cluster, first, *at_ms)?;
-        for (signed, at_ms) in rest {
-            policies.install(cluster, signed, *at_ms)?;
-        }
-        Ok(Some(policies))
-    }
-
-    /// Accepts the next document.
-    ///
-    /// While a version is pending, only a tightening of the active version is accepted, and
-    /// replaces it. If the pending version is itself a tightening, the replacement must be at least
-    /// as tight and become active no later, so that a tightening cannot be used to postpone
-    /// another.
-    ///
-    /// # Errors
-    /// [`GovernanceError`]; nothing changes.
-    pub fn install(
-        &mut self,
-        cluster: &ClusterFile,
-        signed: &SignedDocument,
-        now_ms: u64,
-    ) -> Result<&Installed, GovernanceError> {
-        let waiting = self.pending(now_ms);
-        if let Some(waiting) = waiting.filter(|it| it.hash == PolicyHash::of(&signed.document)) {
-            return Err(GovernanceError::AlreadyInstalled { version: waiting.document.version() });
-        }
-        let next = install(Some(self.in_force(now_ms)), cluster, signed, now_ms)?;
-        waiting.map_or(Ok(()), |waiting| check_veto(waiting, &next))?;
-        self.active = self.in_force(now_ms).clone();
-        Ok(self.pending.insert(next))
-    }
-
-    /// Returns the active version. The first version is returned even before its activation time,
-    /// but nothing is signed under it until then.
-    #[must_use]
-    pub fn in_force(&self, now_ms: u64) -> &Installed {
-        match &self.pending {
-            Some(pending) if now_ms >= pending.effective_ms => pending,
-            _ => &self.active,
-        }
-    }
-
-    /// Returns the pending version.
-    #[must_use]
-    pub fn pending(&self, now_ms: u64) -> Option<&Installed> {
-        self.pending.as_ref().filter(|pending| now_ms < pending.effective_ms)
     }
 }
 

@@ -13,10 +13,13 @@ pub(crate) mod pages;
 mod restrictions;
 
 pub use self::acceptance::Acceptance;
-#[expect(deprecated, reason = "re-exported for compatibility with released programs")]
-pub use self::attestation::moment_of;
 pub use self::attestation::{MAX_ENTRIES, Testimony};
-pub use self::book::{Book, Disagreement, Learnt, Origin, Replication, Role, Suspension};
+#[cfg(not(quorate_node_only))]
+pub use self::book::Learnt;
+#[cfg(not(quorate_node_only))]
+#[expect(deprecated, reason = "re-exported for compatibility with released programs")]
+pub use self::book::deprecated::moment_of;
+pub use self::book::{Book, Disagreement, Origin, Replication, Role, Suspension};
 pub use self::chain::Version;
 pub use self::error::RecordError;
 pub use self::freezes::Standing;

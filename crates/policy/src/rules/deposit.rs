@@ -6,5 +6,6 @@
 mod sender;
 pub(crate) mod sweep;
 
+#[cfg(not(quorate_node_only))]
 pub(crate) use self::sender::resolve_selector;
 pub use self::sender::{Sender, SenderError, resolve_sender};

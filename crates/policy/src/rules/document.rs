@@ -21,10 +21,13 @@ pub(crate) mod relayer;
 pub mod restriction;
 mod retired;
 mod rule;
+#[cfg(not(quorate_node_only))]
 pub(crate) mod sections;
 pub(crate) mod semantics;
 pub(crate) mod signers;
 pub(crate) mod smart_account;
+#[cfg(not(quorate_node_only))]
+pub(crate) mod support;
 mod suspension;
 pub(crate) mod target;
 mod typed;
@@ -57,7 +60,7 @@ use crate::base::credential::CredentialKey;
 use crate::base::id::{
     ClusterId, CredentialId, GroupId, MachineId, PersonId, PolicyId, PrincipalId, RuleId, WalletId,
 };
-use crate::base::passkey::{self, Passkey};
+use crate::base::passkey::Passkey;
 use crate::base::problem;
 use crate::base::problem::{DocumentError, Problem, Problems};
 use crate::base::record_id::{PolicyHash, RecordId};
@@ -335,14 +338,6 @@ impl Document {
         };
         let usable = person.credentials.iter().filter(|(_, key)| !self.is_suspended(key));
         usable.filter_map(|(id, key)| Some((id, key.passkey()?))).collect()
-    }
-
-    /// Returns whether the document has a passkey or a `[[group]]` table. Builds without passkey
-    /// support reject such a document.
-    #[must_use]
-    pub fn needs_passkey_support(&self) -> bool {
-        let mut keys = self.people.values().flat_map(|person| person.credentials.values());
-        !self.groups.is_empty() || keys.any(|key| key.kind() == passkey::KIND)
     }
 
     /// The Ed25519 keys with which that person or machine may sign a request.

@@ -25,9 +25,12 @@ pub(crate) mod attempt;
 mod blocked;
 mod calls;
 mod conditions;
+#[cfg(not(quorate_node_only))]
 pub(crate) mod destinations;
 mod earlier;
 pub(crate) mod entry;
+#[cfg(not(quorate_node_only))]
+pub(crate) mod explanation;
 pub(crate) mod explicit;
 mod gate;
 mod late;
@@ -51,6 +54,8 @@ use std::collections::BTreeSet;
 
 use self::attempt::FirstSeen;
 use self::conditions::Evaluation;
+#[cfg(not(quorate_node_only))]
+pub use self::explanation::{Explanation, explain};
 pub use self::late::late_blockhash;
 pub use self::reason::{Code, Reason};
 use self::request::Request;
@@ -64,7 +69,6 @@ use crate::chains::payload::{Payload, PayloadKind};
 use crate::chains::transaction::{AssembleError, Task, Transaction, WalletKeys};
 use crate::chains::types::Chain;
 use crate::rules::decode;
-use crate::rules::document::Document;
 use crate::rules::installed::Installed;
 use crate::rules::ledger::{Debit, LedgerView};
 use crate::rules::meter::Metered;
@@ -314,22 +318,6 @@ impl Approved {
     }
 }
 
-/// The result of [`explain`]: a verdict that does not authorise signing.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Explanation {
-    /// It could not be signed; see the reasons.
-    Denied(Denied),
-    /// It would wait.
-    Needs(Needs),
-    /// It would be signed.
-    WouldSign {
-        /// The findings.
-        outline: Box<Outline>,
-        /// The expiry, in Unix milliseconds.
-        expires_ms: u64,
-    },
-}
-
 /// Evaluates a request.
 ///
 /// `keys` is the evaluating party's own record of the wallet's key. `approvals` may be unverified;
@@ -349,21 +337,6 @@ pub fn evaluate(
         return Verdict::Denied(Denied { reasons: vec![reason] });
     }
     entry::evaluate_with(installed, keys, intent, approvals, facts, &FirstSeen::new())
-}
-
-/// Returns the verdict that [`evaluate`] would, for a document that need not be installed or
-/// signed. It cannot authorise a signature.
-#[must_use]
-pub fn explain(
-    document: &Document,
-    hash: &PolicyHash,
-    keys: &dyn WalletKeys,
-    intent: &SignedIntent,
-    approvals: &[SignedStatement],
-    facts: &Facts<'_>,
-) -> Explanation {
-    let evaluation = Evaluation::new((document, hash), keys, approvals, facts);
-    entry::explanation(decide(&evaluation, intent, &FirstSeen::new()))
 }
 
 enum Decision {

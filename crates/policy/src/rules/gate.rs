@@ -7,16 +7,16 @@
 //! is only an envelope: its signature is the gate's, over [`signed_bytes`], and only the answer in
 //! it is trusted.
 
+#[cfg(not(quorate_node_only))]
+mod envelope;
+
 use crate::base::ed25519::verify_ed25519;
 use crate::base::wallet_selector::wallet_id;
 use crate::chains::intent::Intent;
 use crate::chains::transaction::{Transaction, Transfer};
 use crate::rules::document::Gate;
 pub use crate::rules::document::gate_answer::Answer;
-use crate::rules::statement::approval::{Approval, Decision};
-use crate::rules::statement::{
-    Common, MACHINE_CREDENTIAL, Signature, SignedStatement, Statement, StatementError,
-};
+use crate::rules::statement::{Signature, SignedStatement, Statement};
 
 /// The first line of the message that a gate signs.
 const DOMAIN: &str = "quorate/gate/v1";
@@ -97,12 +97,6 @@ impl Said {
         Self { answer, reason: reason.trim().to_owned(), signature }
     }
 
-    /// Extracts this gate's answer to a request from an envelope.
-    #[must_use]
-    pub fn read(gate: &Gate, request: &[u8; 32], signed: &SignedStatement) -> Option<Self> {
-        Self::enclosed(request, signed).filter(|_| signed.person() == gate.id().as_str())
-    }
-
     /// Extracts the answer to a request from an envelope, whichever gate it names.
     pub(crate) fn enclosed(request: &[u8; 32], signed: &SignedStatement) -> Option<Self> {
         let (Statement::Approval(envelope), Signature::Ed25519(signature)) =
@@ -123,34 +117,5 @@ impl Said {
     pub fn verifies(&self, gate: &Gate, question: &str) -> bool {
         let bytes = signed_bytes(self.answer, question.as_bytes());
         verify_ed25519(gate.key(), &bytes, &self.signature)
-    }
-
-    /// Wraps the answer in an envelope. The result depends only on the answer and the request, so a
-    /// repeated answer yields the same statement.
-    ///
-    /// # Errors
-    /// [`StatementError`] if the request's identifiers or times are not valid in a statement.
-    pub fn statement(
-        &self,
-        gate: &Gate,
-        intent: &Intent,
-    ) -> Result<SignedStatement, StatementError> {
-        let common = Common {
-            cluster: intent.cluster_id.clone(),
-            person: gate.id().to_string(),
-            credential: MACHINE_CREDENTIAL.to_owned(),
-            nonce: [0; 16],
-            issued_ms: intent.created_ms,
-            expires_ms: intent.created_ms.saturating_add(1),
-        };
-        let decision = match self.answer {
-            Answer::Go | Answer::Ask => Decision::Approve,
-            Answer::Refuse => Decision::Reject,
-        };
-        let mut lines = vec![format!("{ANSWER}{}", self.answer)];
-        lines.extend((!self.reason.is_empty()).then(|| self.reason.clone()));
-        let envelope = Approval::new(common, intent, NO_POLICY, decision, lines);
-        let body = Statement::Approval(envelope).render();
-        SignedStatement::new(body, Signature::Ed25519(self.signature))
     }
 }

@@ -9,12 +9,15 @@
 //! The gross outflow counts: every transfer, and the highest possible fee in the native coin. Once
 //! a signer may have released its signature share, the amount is spent whatever happens later.
 
-use std::collections::{BTreeMap, BTreeSet};
+#[cfg(not(quorate_node_only))]
+mod in_memory;
 
+#[cfg(not(quorate_node_only))]
+pub use self::in_memory::{Entry, Ledger, View};
 use crate::base::amount::Amount;
 use crate::base::id::WalletId;
 use crate::base::time::Period;
-use crate::chains::conflict::{self, ConflictKey, is_held};
+use crate::chains::conflict::ConflictKey;
 use crate::chains::intent::SignedIntent;
 use crate::chains::types::{Address, Asset, Chain};
 use crate::rules::meter::{Metered, Weighed};
@@ -90,12 +93,6 @@ impl Debit {
             scopes.push(ScopeKey::Destination { chain: self.chain, to, asset: None });
         }
         scopes
-    }
-
-    /// Returns whether the debit counts in a scope.
-    #[must_use]
-    pub fn is_in(&self, scope: &ScopeKey) -> bool {
-        self.scopes().contains(scope)
     }
 }
 
@@ -185,121 +182,12 @@ pub trait LedgerView {
     }
 }
 
-/// One recorded request.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
-    /// The time of its reservation, in Unix milliseconds.
-    pub at_ms: u64,
-    /// The digest of its raw transaction, 32 bytes.
-    pub raw_digest: [u8; 32],
-    /// Its outflow.
-    pub debits: Vec<Debit>,
-}
-
-/// The holder of a conflict key: the request, its expiry, and its group of versions.
-type Held = ([u8; 32], u64, Option<[u8; 32]>);
-
-/// An in-memory ledger, for `policy eval`, audit log replays, and as the model that stored ledgers
-/// are tested against.
-#[derive(Clone, Debug, Default)]
-pub struct Ledger {
-    entries: BTreeMap<[u8; 32], Entry>,
-    /// The holders by conflict key.
-    held: BTreeMap<[u8; 32], Held>,
-    /// The account nonce of each request that has one.
-    nonces: BTreeMap<[u8; 32], [u8; 32]>,
-}
-
-impl Ledger {
-    /// A ledger without entries.
-    #[must_use]
-    pub const fn new() -> Self {
-        Self { entries: BTreeMap::new(), held: BTreeMap::new(), nonces: BTreeMap::new() }
-    }
-
-    /// Records the conflict keys of a request that can be signed until `expires_ms`.
-    pub fn hold(&mut self, digest: [u8; 32], conflicts: &[ConflictKey], expires_ms: u64) {
-        self.nonces.extend(conflict::account_nonce(conflicts).map(|nonce| (digest, nonce)));
-        let version = conflict::version(conflicts, |name| self.held.get(name)?.2);
-        for name in conflicts.iter().map(ConflictKey::digest) {
-            let other = self.held.get(&name).filter(|(_, _, of)| *of == version);
-            let until_ms = other.map_or(expires_ms, |(_, until_ms, _)| expires_ms.max(*until_ms));
-            self.held.insert(name, (digest, until_ms, version));
-        }
-    }
-
-    /// Records a request under its digest. A request that is already there keeps its first entry.
-    pub fn record(&mut self, digest: [u8; 32], entry: Entry) {
-        self.entries.entry(digest).or_insert(entry);
-    }
-
-    /// The ledger as the request with this digest sees it: without its own entry.
-    #[must_use]
-    pub const fn view(&self, digest: [u8; 32]) -> View<'_> {
-        View { ledger: self, digest }
-    }
-}
-
-/// A [`Ledger`] without the entry of one request.
-#[derive(Clone, Copy, Debug)]
-pub struct View<'l> {
-    ledger: &'l Ledger,
-    digest: [u8; 32],
-}
-
-impl View<'_> {
-    fn others(&self) -> impl Iterator<Item = (&[u8; 32], &Entry)> {
-        self.ledger.entries.iter().filter(|(digest, _)| **digest != self.digest)
-    }
-}
-
-impl LedgerView for View<'_> {
-    fn sum(&self, scope: &ScopeKey, since_ms: u64) -> Amount {
-        let recent = self.others().filter(|(_, entry)| entry.at_ms >= since_ms);
-        let debits = recent.flat_map(|(_, entry)| &entry.debits).filter(|debit| debit.is_in(scope));
-        debits.fold(Amount::ZERO, |sum, debit| sum.saturating_add(debit.amount))
-    }
-
-    fn count(&self, scope: &ScopeKey, since_ms: u64) -> u64 {
-        let recent = self.others().filter(|(_, entry)| entry.at_ms >= since_ms);
-        let touched: BTreeSet<&[u8; 32]> = recent
-            .filter(|(_, entry)| entry.debits.iter().any(|debit| debit.is_in(scope)))
-            .map(|(digest, _)| digest)
-            .collect();
-        u64::try_from(touched.len()).unwrap_or(u64::MAX)
-    }
-
-    fn conflict(&self, raw_digest: &[u8; 32]) -> Option<[u8; 32]> {
-        self.duplicate(raw_digest, &[])
-    }
-
-    fn duplicate(&self, raw_digest: &[u8; 32], uses: &[ConflictKey]) -> Option<[u8; 32]> {
-        let nonce = conflict::account_nonce(uses);
-        let same_sender = |digest: &[u8; 32]| {
-            let both = nonce.as_ref().zip(self.ledger.nonces.get(digest));
-            both.is_none_or(|(own, other)| own == other)
-        };
-        self.others()
-            .find(|(digest, entry)| entry.raw_digest == *raw_digest && same_sender(digest))
-            .map(|(digest, _)| *digest)
-    }
-
-    fn holder(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]> {
-        let (digest, expires_ms, _) = self.ledger.held.get(key)?;
-        (*digest != self.digest && is_held(*expires_ms, now_ms)).then_some(*digest)
-    }
-
-    fn held_version(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]> {
-        self.holder(key, now_ms)?;
-        self.ledger.held.get(key)?.2
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use std::collections::BTreeSet;
 
     fn debit(amount: u64) -> Debit {
         Debit {

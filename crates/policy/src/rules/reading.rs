@@ -7,7 +7,9 @@ mod signed;
 pub(crate) mod summary;
 
 use self::headlines::{HeadlineRenderer, Style};
-pub use self::signed::{Reading, SignedReading};
+pub use self::signed::Reading;
+#[cfg(not(quorate_node_only))]
+pub use self::signed::SignedReading;
 use crate::base::bounds::MAX_BODY;
 use crate::chains::context::SummaryVersion;
 use crate::chains::intent::Intent;

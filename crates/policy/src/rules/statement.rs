@@ -25,9 +25,9 @@ pub(crate) mod batch;
 mod keys;
 mod order;
 pub mod reshare;
+#[cfg(not(quorate_node_only))]
+pub(crate) mod signing;
 pub(crate) mod text;
-
-use ed25519_dalek::{Signer as _, SigningKey};
 
 use self::approval::Approval;
 pub use self::authenticate::AuthenticationError;
@@ -41,7 +41,6 @@ pub use crate::base::assurance::Assurance;
 pub use crate::base::bounds::MAX_BODY;
 use crate::base::codec::{CodecError, MAX_IDENTIFIER, Reader, Writer, is_identifier};
 use crate::base::digest::{self, Tag};
-use crate::base::initiator::{self, InitiatorKey, SignError};
 use crate::base::sshsig::{self, SshSigError};
 use crate::base::time::format_utc;
 
@@ -458,30 +457,6 @@ impl SignedStatement {
             return Err(StatementError::BadValue { key: "signature" });
         }
         Ok(Self { statement, body, signature })
-    }
-
-    /// Signs with an Ed25519 credential.
-    ///
-    /// # Errors
-    /// [`StatementError`] if a field has an invalid value.
-    pub fn sign(statement: &Statement, key: &SigningKey) -> Result<Self, StatementError> {
-        let body = statement.render();
-        let signature = key.sign(&signed_hash(&body)).to_bytes();
-        Self::new(body, Signature::Ed25519(signature))
-    }
-
-    /// Like [`Self::sign`], with an external key.
-    ///
-    /// # Errors
-    /// [`SignError`].
-    pub async fn sign_with(
-        statement: &Statement,
-        key: &dyn InitiatorKey,
-    ) -> Result<Self, SignError<StatementError>> {
-        let body = statement.render();
-        Statement::parse(&body).map_err(SignError::Invalid)?;
-        let signature = initiator::sign(key, signed_hash(&body)).await?;
-        Self::new(body, Signature::Ed25519(signature)).map_err(SignError::Invalid)
     }
 
     /// Decodes. Never panics.

@@ -4,6 +4,5 @@
 pub(crate) mod closing;
 pub(crate) mod initiation;
 pub(crate) mod initiator;
-pub(crate) mod report;
 pub(crate) mod rounds;
 pub(crate) mod terms;

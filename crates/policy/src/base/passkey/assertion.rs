@@ -1,5 +1,8 @@
 //! WebAuthn assertions.
 
+#[cfg(not(quorate_node_only))]
+mod encoding;
+
 use base64::Engine as _;
 
 use super::authenticator_data::AuthenticatorData;
@@ -24,22 +27,6 @@ pub struct Assertion {
 }
 
 impl Assertion {
-    /// Creates an assertion from the bytes that a browser returns. High-S and low-S ECDSA
-    /// signatures yield the same assertion.
-    ///
-    /// # Errors
-    /// [`AssertionError::TooLong`], [`AssertionError::AuthenticatorData`].
-    #[cfg(feature = "passkey")]
-    pub fn new(
-        authenticator_data: &[u8],
-        client_data_json: &[u8],
-        signature: &[u8],
-    ) -> Result<Self, AssertionError> {
-        let mut assertion = Self::bounded(authenticator_data, client_data_json, signature)?;
-        assertion.signature = super::es256::normalise(signature);
-        Ok(assertion)
-    }
-
     fn bounded(
         authenticator_data: &[u8],
         client_data_json: &[u8],
@@ -90,17 +77,6 @@ impl Assertion {
     #[must_use]
     pub const fn is_backup_eligible(&self) -> bool {
         self.authenticator.is_backup_eligible()
-    }
-
-    /// Encodes the assertion as one line for a signed statement.
-    pub(crate) fn to_line(&self) -> String {
-        format!("{PREFIX}{}", self.to_words())
-    }
-
-    /// Encodes the three parts, separated by spaces.
-    pub(crate) fn to_words(&self) -> String {
-        let parts = [self.authenticator_data(), self.client_data_json(), self.signature()];
-        parts.map(|part| BASE64URL.encode(part)).join(" ")
     }
 
     /// Parses the output of [`Self::to_line`]. Padding and non-zero spare bits are rejected, so the

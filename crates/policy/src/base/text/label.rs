@@ -1,7 +1,5 @@
 //! Labels: short free text in any script, such as the name of a recipient.
 
-use unicode_security::skeleton;
-
 use super::{LineError, LineKind, check};
 
 /// The maximum length of an address's label, in characters.
@@ -37,14 +35,4 @@ pub fn check_label(text: &str, max_chars: usize) -> Result<(), LabelError> {
         return Err(LabelError::Length { max: max_chars, found });
     }
     check(text, LineKind::Label).map_err(LabelError::Unsafe)
-}
-
-/// Returns a key that is equal for labels that look alike: their skeleton (UTS 39, section 4),
-/// ignoring case and spaces.
-#[must_use]
-pub fn label_skeleton(text: &str) -> String {
-    // Some letters are confusable only as capitals, so case is dropped between two passes. The
-    // first turns `I` into `l`, so `i` must become `l` as well.
-    let lower: String = skeleton(text).flat_map(char::to_lowercase).collect();
-    skeleton(&lower).filter(|c| *c != ' ').map(|c| if c == 'i' { 'l' } else { c }).collect()
 }

@@ -24,6 +24,7 @@ pub(crate) use self::bip322::Proof;
 use self::outputs::{Outputs, transfer};
 use self::owner::Wallet;
 use self::psbt::Psbt;
+#[cfg(not(quorate_node_only))]
 pub use self::psbt::slim;
 pub(crate) use self::psbt::split_advice;
 pub use self::refusal::Refusal;

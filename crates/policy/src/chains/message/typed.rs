@@ -9,4 +9,5 @@
 //! domain's fields.
 
 pub use super::bounds::{MAX_DEPTH, MAX_JSON, MAX_TYPES, MAX_VALUES};
+#[cfg(not(quorate_node_only))]
 pub use crate::chains::evm::message::typed::find;

@@ -3,17 +3,19 @@
 //! Accounts are ordered as by Solana's own compiler: the payer, then writable accounts, then
 //! read-only ones, each class in ascending byte order.
 
+#[cfg(not(quorate_node_only))]
+mod nonce;
+
 use std::collections::BTreeMap;
 
-use super::derive::{MAX_SEED, TokenProgram, associated_token_account, with_seed};
-use super::known::{Program, RECENT_BLOCKHASHES, RENT, SYSTEM};
+#[cfg(not(quorate_node_only))]
+pub use self::nonce::nonce_account;
+use super::derive::{TokenProgram, associated_token_account};
+use super::known::{Program, SYSTEM};
 use super::program::AccountType;
 use super::wire::{Compiled, Format, Message};
 use super::{MAX_MESSAGE, Version, rent};
 use crate::chains::types::Address;
-
-/// The rent-exempt balance of a nonce account, in lamports.
-pub const NONCE_ACCOUNT_LAMPORTS: u64 = rent(AccountType::Nonce.space());
 
 /// Error of building a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -88,50 +90,6 @@ impl Instruction {
         Some(Self::new(Program::AssociatedToken, accounts, vec![1]))
     }
 
-    /// System `AdvanceNonceAccount`. Put it first and use the nonce value as the blockhash; the
-    /// message then stays valid until the nonce changes.
-    #[must_use]
-    pub fn advance_nonce(account: Address, wallet: Address) -> Self {
-        let accounts = vec![writable(account), readonly(RECENT_BLOCKHASHES), readonly(wallet)];
-        Self::new(Program::System, accounts, vec![4, 0, 0, 0])
-    }
-
-    /// System `CreateAccountWithSeed` and `InitializeNonceAccount`: creates the [`nonce_account`]
-    /// of a wallet and a seed. Returns `None` if that cannot be derived.
-    #[must_use]
-    pub fn create_nonce_account(wallet: Address, seed: &str, lamports: u64) -> Option<[Self; 2]> {
-        let account = nonce_account(wallet, seed)?;
-        let authority = wallet.solana()?;
-        let data = [
-            [3, 0, 0, 0].as_slice(),
-            authority,
-            &u64::try_from(seed.len()).ok()?.to_le_bytes(),
-            seed.as_bytes(),
-            &lamports.to_le_bytes(),
-            &AccountType::Nonce.space().to_le_bytes(),
-            SYSTEM.solana()?,
-        ]
-        .concat();
-        let create = Self::new(Program::System, vec![writable(wallet), writable(account)], data);
-        let accounts = vec![writable(account), readonly(RECENT_BLOCKHASHES), readonly(RENT)];
-        let data = [&[6, 0, 0, 0], authority.as_slice()].concat();
-        Some([create, Self::new(Program::System, accounts, data)])
-    }
-
-    /// System `WithdrawNonceAccount`. Withdrawing the whole balance closes the account.
-    #[must_use]
-    pub fn withdraw_nonce(account: Address, to: Address, wallet: Address, lamports: u64) -> Self {
-        let accounts = vec![
-            writable(account),
-            writable(to),
-            readonly(RECENT_BLOCKHASHES),
-            readonly(RENT),
-            readonly(wallet),
-        ];
-        let data = [&[5, 0, 0, 0], lamports.to_le_bytes().as_slice()].concat();
-        Self::new(Program::System, accounts, data)
-    }
-
     /// Memo, version 2, without accounts.
     #[must_use]
     pub fn memo(text: &str) -> Self {
@@ -172,14 +130,6 @@ pub struct TokenTransfer {
     pub authority: Address,
     /// The mint's decimals; the chain refuses a wrong number.
     pub decimals: u8,
-}
-
-/// Derives a nonce account from a wallet and a seed of at most 32 bytes. It needs no key of its
-/// own.
-#[must_use]
-pub fn nonce_account(wallet: Address, seed: &str) -> Option<Address> {
-    let seed = Some(seed.as_bytes()).filter(|seed| seed.len() <= MAX_SEED)?;
-    with_seed(&wallet, seed, AccountType::Nonce.program())
 }
 
 const fn writable(address: Address) -> Account {
@@ -262,3 +212,6 @@ pub fn message(
     let bytes = message.encode();
     if bytes.len() > MAX_MESSAGE { Err(BuildError::TooLong) } else { Ok(bytes) }
 }
+
+/// The rent-exempt balance of a nonce account, in lamports.
+pub const NONCE_ACCOUNT_LAMPORTS: u64 = rent(AccountType::Nonce.space());

@@ -6,7 +6,8 @@
 
 pub(crate) mod catch_up;
 pub(crate) mod closing_terms;
-mod deprecated;
+#[cfg(not(quorate_node_only))]
+pub(super) mod deprecated;
 mod evaluate;
 mod legacy;
 mod replicate;
@@ -16,6 +17,7 @@ pub(crate) mod stops;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
+#[cfg(not(quorate_node_only))]
 pub use self::deprecated::Learnt;
 pub use self::evaluate::Origin;
 use self::evaluate::basis::Basis;

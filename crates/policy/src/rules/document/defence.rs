@@ -143,13 +143,6 @@ impl Document {
         let services = machines.chain(self.service_keys().map(|(_, key)| key));
         people.chain(services.map(CredentialKey::Ed25519)).any(|key| key.material() == material)
     }
-
-    /// Returns whether the document has a guardian, a gate or `lift`. Builds that predate them
-    /// reject such a document.
-    #[must_use]
-    pub fn needs_defence_support(&self) -> bool {
-        !self.guardians.is_empty() || self.gate.is_some() || !self.lifts.is_empty()
-    }
 }
 
 /// The parsed `[[guardian]]` and `[gate]` tables, before validation.

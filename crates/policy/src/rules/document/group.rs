@@ -57,13 +57,6 @@ impl Document {
         self.groups.keys()
     }
 
-    /// Returns whether a `[[group]]` table has the key `passkeys`. Builds that predate the key
-    /// reject such a document.
-    #[must_use]
-    pub const fn needs_passkey_option_support(&self) -> bool {
-        self.has_passkeys_key
-    }
-
     /// Returns the reason why a valid signature does not count in a group, if any.
     pub(crate) fn objection(&self, group: &GroupId, assurance: Assurance) -> Option<String> {
         let options = self.group_options(group);

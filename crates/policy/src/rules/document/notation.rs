@@ -5,10 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::check::Placed;
-use super::restriction::Restriction;
 use super::units::Units;
 use super::units::written::{UnitError, WrittenAmount};
-use super::{Document, Match, Wallet};
+use super::{Document, Wallet};
 use crate::base::amount::Amount;
 use crate::base::id::WalletId;
 use crate::base::problem::Problems;
@@ -16,25 +15,10 @@ use crate::base::toml_reader::Value;
 use crate::chains::context::entries::AssetEntry;
 use crate::chains::types::{Asset, Chain};
 
-impl Document {
-    /// Returns whether builds before frame version 7 refuse this document.
-    #[doc(hidden)]
-    #[must_use]
-    pub const fn needs_administration_support(&self) -> bool {
-        self.has_administration_syntax
-    }
-}
-
 /// Returns whether builds before frame version 8 refuse a document.
 #[must_use]
 pub const fn policy_needs_decoding(document: &Document) -> bool {
     document.has_decoding_syntax
-}
-
-/// Returns whether builds before frame version 8 refuse a restriction.
-#[must_use]
-pub const fn restriction_needs_decoding(restriction: &Restriction) -> bool {
-    restriction.has_decoding_syntax
 }
 
 /// The parts of a document that define the units of its amounts.
@@ -106,13 +90,6 @@ pub(super) fn read_amount(
         // These may only be the consequence of an invalid wallet or asset, which is reported.
         Err(UnitError::NoChain { .. } | UnitError::Unnamed { .. }) if !problems.is_empty() => None,
         Err(error) => value.fault(error.to_string(), problems),
-    }
-}
-
-impl Match {
-    /// The asset, if the match names exactly one.
-    pub(super) fn only_asset(&self) -> Option<Asset> {
-        only(self.assets.as_ref())
     }
 }
 

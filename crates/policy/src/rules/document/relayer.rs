@@ -61,7 +61,7 @@ pub(crate) struct TransferSettings {
     /// The machines with `top_ups_only = true`.
     pub(crate) top_up_machines: BTreeSet<MachineId>,
     /// Whether the text has any of these keys, even with an empty or default value.
-    is_written: bool,
+    pub(super) is_written: bool,
 }
 
 impl Document {
@@ -110,12 +110,6 @@ pub fn observer_key(document: &Document, id: &str) -> Option<[u8; 32]> {
 pub fn is_top_up_machine(document: &Document, id: &str) -> bool {
     let machines = &document.transfer_settings.top_up_machines;
     MachineId::parse(id).is_ok_and(|id| machines.contains(&id))
-}
-
-/// Returns whether builds before frame version 9 refuse a document.
-#[must_use]
-pub const fn policy_needs_transfers(document: &Document) -> bool {
-    document.transfer_settings.is_written
 }
 
 impl TransferSettings {

@@ -16,6 +16,8 @@
 //! stored and replicated under the hash of its bytes.
 
 pub(crate) mod in_force;
+#[cfg(not(quorate_node_only))]
+mod signing;
 
 use core::fmt;
 use std::collections::BTreeSet;
@@ -23,9 +25,9 @@ use std::collections::BTreeSet;
 pub(crate) use self::in_force::{Blocked, InForce};
 use super::amount_format::AmountFormat;
 use super::notation::AmountContext;
+use super::parse_toml;
 use super::rule::{Destinations, Effect, Limit, Match, Rule, read_limit, read_match};
 use super::words::Value as Words;
-use super::{Document, parse_toml};
 use crate::base::id::{ClusterId, PolicyId, RuleId, WalletId};
 use crate::base::problem::{DocumentError, Problems};
 use crate::base::record_id::RecordId;
@@ -33,7 +35,6 @@ use crate::base::text::shown;
 use crate::base::time::{Period, parse_utc};
 use crate::base::toml_reader::{Table, Value};
 use crate::chains::types::Address;
-use crate::rules::statement::{Common, PolicyConsent};
 
 /// The prefix that distinguishes a restriction from a policy.
 const BEGINNING: &str = "restriction = ";
@@ -118,25 +119,6 @@ impl Restriction {
     /// Every problem with its line and path.
     pub fn parse(bytes: &[u8]) -> Result<Self, DocumentError> {
         parse_toml(bytes, MAX_LIST_BYTES, |table, problems| read(table, bytes, problems))
-    }
-
-    /// Returns whether builds before frame version 7 refuse this restriction.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn needs_administration_support(&self) -> bool {
-        let source = self.block_list().map(|list| &list.source);
-        self.reason.iter().chain(source).any(|text| !text.is_ascii())
-    }
-
-    /// Builds the consent statement for this restriction.
-    #[must_use]
-    pub fn consent(&self, common: Common) -> PolicyConsent {
-        PolicyConsent {
-            common,
-            policy_id: self.policy_id.to_string(),
-            version: VERSION,
-            policy: *self.record.as_bytes(),
-        }
     }
 
     /// The addresses, if it is a block list.
@@ -289,18 +271,6 @@ impl fmt::Display for Measure {
 }
 
 impl Measure {
-    /// Describes the measure like `Display`, with amounts in the units of a policy.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn describe(&self, policy: &Document) -> String {
-        let (Self::Bound(rule) | Self::Deny(rule)) = self else {
-            return self.to_string();
-        };
-        let limits: Vec<Words> = rule.limits.iter().cloned().map(Words::Limit).collect();
-        let format = AmountFormat::of_rule([policy, policy], &rule.matches, &limits);
-        fmt::from_fn(|f| self.write(&format, f)).to_string()
-    }
-
     fn write(&self, format: &AmountFormat, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let matches = match self {
             Self::BlockList(list) => {

@@ -1,18 +1,14 @@
-//! The variants of [`evaluate`](super::evaluate) and [`explain`](super::explain) for other crates
-//! of this workspace.
+//! The variant of [`evaluate`](super::evaluate) for other crates of this workspace.
 
 use super::attempt::FirstSeen;
 use super::conditions::Evaluation;
 use super::reason::{Code, Reason};
-use super::{Approved, Decision, Denied, Explanation, Facts, Verdict, decide};
-use crate::base::record_id::PolicyHash;
+use super::{Approved, Decision, Denied, Facts, Verdict, decide};
 use crate::base::time::format_utc;
 use crate::base::wallet_selector::wallet_id;
-use crate::chains::context::SummaryVersion;
 use crate::chains::intent::SignedIntent;
 use crate::chains::payload::PayloadKind;
 use crate::chains::transaction::WalletKeys;
-use crate::rules::document::Document;
 use crate::rules::installed::Installed;
 use crate::rules::statement::SignedStatement;
 use crate::rules::transfers::initiator::embedded_intents;
@@ -87,58 +83,4 @@ fn check_sender(installed: &Installed, signed: &SignedIntent) -> Result<(), Reas
 #[must_use]
 pub const fn obligations(approved: &Approved) -> Option<&Obligations> {
     approved.pass.obligations.as_ref()
-}
-
-/// Like [`explain_as`], for the receipt of an attempt, with the first-seen times of its transfers.
-#[must_use]
-pub fn explain_with(
-    policy: (&Document, &PolicyHash),
-    keys: &dyn WalletKeys,
-    intent: &SignedIntent,
-    approvals: &[SignedStatement],
-    facts: &Facts<'_>,
-    first_seen: &FirstSeen,
-) -> Explanation {
-    explain_signed(&Evaluation::new(policy, keys, approvals, facts), intent, first_seen)
-}
-
-/// Like [`explain`](super::explain), for the receipt of a payment that an older build may have
-/// signed, with the decoders of one summary version.
-#[must_use]
-pub fn explain_as(
-    version: SummaryVersion,
-    policy: (&Document, &PolicyHash),
-    keys: &dyn WalletKeys,
-    intent: &SignedIntent,
-    approvals: &[SignedStatement],
-    facts: &Facts<'_>,
-) -> Explanation {
-    let evaluation = Evaluation { version, ..Evaluation::new(policy, keys, approvals, facts) };
-    explain_signed(&evaluation, intent, &FirstSeen::new())
-}
-
-/// Accepts a request that any build which reads the policy would sign, because a receipt does not
-/// name the build.
-fn explain_signed(
-    evaluation: &Evaluation<'_>,
-    intent: &SignedIntent,
-    first_seen: &FirstSeen,
-) -> Explanation {
-    let semantics = evaluation.document.oldest_semantics();
-    explanation(match decide(evaluation, intent, first_seen) {
-        Decision::Denied(_) | Decision::Needs(_) if semantics != evaluation.semantics => {
-            decide(&Evaluation { semantics, ..*evaluation }, intent, first_seen)
-        }
-        decision => decision,
-    })
-}
-
-pub(super) fn explanation(decision: Decision) -> Explanation {
-    match decision {
-        Decision::Denied(reasons) => Explanation::Denied(Denied { reasons }),
-        Decision::Needs(needs) => Explanation::Needs(needs),
-        Decision::Pass(pass) => {
-            Explanation::WouldSign { expires_ms: pass.expires_ms, outline: Box::new(pass.outline) }
-        }
-    }
 }

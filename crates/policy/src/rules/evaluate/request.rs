@@ -20,38 +20,7 @@ use crate::rules::deposit::{Sender, resolve_sender};
 use crate::rules::document::units::Units;
 use crate::rules::document::{Document, Wallet};
 use crate::rules::ledger::Debit;
-use crate::rules::reading::Lines;
-use crate::rules::reading::summary::lines_v2;
 use crate::rules::transfers::initiator::check_initiator;
-
-/// A request's transaction and the amounts that limits count for it.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct Outflow {
-    /// The decoded transaction.
-    pub transaction: Transaction,
-    /// The counted transfers, then the highest possible fee plus rent.
-    pub debits: Vec<Debit>,
-    /// The indices of the transfers that stay within the wallet.
-    pub sweeps: Vec<usize>,
-    /// The transaction summary.
-    pub lines: Lines,
-}
-
-/// Returns the outflow of a request whatever the rules say, or `None` if the request is invalid.
-#[must_use]
-pub fn outflow_of(
-    document: &Document,
-    keys: &dyn WalletKeys,
-    signed: &SignedIntent,
-    now_ms: u64,
-) -> Option<Outflow> {
-    let Request { transaction, debits, .. } =
-        Request::check(document, keys, signed, now_ms, SummaryVersion::V2).ok()?;
-    let sweeps = transaction.caveats.deposit.sweeps.keys().copied().collect();
-    let lines = lines_v2(document, signed.intent(), keys, &transaction);
-    Some(Outflow { transaction, debits, sweeps, lines })
-}
 
 /// A request with valid names, signature and transaction.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! Verifies a statement's signature and determines its assurance level.
 
-use super::{Signature, SignatureError, SignedStatement, StatementError, batch, signed_hash};
+use super::{Signature, SignatureError, SignedStatement, batch, signed_hash};
 use crate::base::assurance::Assurance;
 use crate::base::credential::CredentialKey;
 use crate::base::ed25519::verify_ed25519;
@@ -20,14 +20,6 @@ pub enum AuthenticationError {
 }
 
 impl SignedStatement {
-    /// Combines a text with a passkey assertion over its [`signed_hash`].
-    ///
-    /// # Errors
-    /// [`StatementError`] if the text is not a valid statement.
-    pub fn with_assertion(body: Vec<u8>, assertion: &Assertion) -> Result<Self, StatementError> {
-        Self::new(body, Signature::Ssh(assertion.to_line()))
-    }
-
     /// Returns the unverified passkey assertion, if the signature is one. One assertion may cover
     /// several approvals, so verify it with [`Self::authenticate`].
     #[must_use]

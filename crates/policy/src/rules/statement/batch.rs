@@ -14,39 +14,19 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64URL;
 
 use super::approval::Decision;
-use super::{Signature, SignedStatement, Statement, StatementError, signed_hash};
+use super::{Signature, SignedStatement, Statement, signed_hash};
 use crate::base::digest::{self, Tag};
 use crate::base::passkey::Assertion;
 
 /// The most approvals in one batch.
 pub const MAX_BATCH: usize = 32;
 
-const PREFIX: &str = "webauthn-batch ";
+pub(super) const PREFIX: &str = "webauthn-batch ";
 
 /// Returns the challenge for the statements with these [hashes](signed_hash).
 #[must_use]
 pub fn batch_challenge(hashes: &[[u8; 32]]) -> [u8; 32] {
     digest::hash_list(Tag::STATEMENT_BATCH, hashes)
-}
-
-/// Combines the texts of approvals with an assertion over their [`batch_challenge`].
-///
-/// # Errors
-/// [`StatementError`] unless there are 2 to [`MAX_BATCH`] texts and each approves a request.
-pub fn sign_batch(
-    bodies: Vec<Vec<u8>>,
-    assertion: &Assertion,
-) -> Result<Vec<SignedStatement>, StatementError> {
-    if !is_valid_size(bodies.len()) {
-        return Err(StatementError::BadValue { key: "signature" });
-    }
-    let hashes: Vec<u8> = bodies.iter().flat_map(|body| signed_hash(body)).collect();
-    let line = format!("{PREFIX}{} {}", BASE64URL.encode(hashes), assertion.to_words());
-    let sign = |body| {
-        let signed = SignedStatement::new(body, Signature::Ssh(line.clone()))?;
-        approves(&signed).then_some(signed).ok_or(StatementError::BadValue { key: "decision" })
-    };
-    bodies.into_iter().map(sign).collect()
 }
 
 /// Returns whether a statement's signature has the form of a batch approval.
@@ -80,11 +60,11 @@ pub(crate) fn parse(line: &str) -> Option<(Vec<[u8; 32]>, Assertion)> {
     Some((hashes.to_vec(), Assertion::from_words(words)?))
 }
 
-fn is_valid_size(count: usize) -> bool {
+pub(super) fn is_valid_size(count: usize) -> bool {
     (2..=MAX_BATCH).contains(&count)
 }
 
 /// Governance statements are excluded, because each of them deserves a prompt of its own.
-fn approves(signed: &SignedStatement) -> bool {
+pub(super) fn approves(signed: &SignedStatement) -> bool {
     matches!(signed.statement(), Statement::Approval(vote) if vote.decision == Decision::Approve)
 }

@@ -8,21 +8,20 @@
 //! Every signed attempt was acknowledged by a quorum of each set of quota holders since the transfer
 //! was made. A commitment lists those sets, so that its verifier needs no history.
 
+#[cfg(not(quorate_node_only))]
+mod verify;
+
 use std::collections::BTreeSet;
 
-use crate::base::codec::{Reader, Writer};
+#[cfg(not(quorate_node_only))]
+pub use self::verify::{MAX_COMMITMENTS, verify_closing};
+use crate::base::codec::Writer;
 use crate::base::digest::{self, Tag};
-use crate::base::ed25519::verify_ed25519;
-use crate::chains::payload::{PayloadError, read_list};
 
 const VERSION: u8 = 1;
 
 /// The most sets of quota holders in one commitment.
 pub const MAX_HOLDER_SETS: u8 = 32;
-/// The most nodes in one set, as in a cluster file.
-const MAX_HOLDERS: u8 = 32;
-/// The most commitments that a verifier reads.
-pub const MAX_COMMITMENTS: usize = 64;
 
 /// One set of quota holders, and the number of them that must commit.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,22 +47,9 @@ pub struct ClosingCommitment {
 }
 
 impl HolderQuorum {
-    fn is_reached_by(&self, signers: &BTreeSet<[u8; 32]>) -> bool {
-        self.holders.intersection(signers).count() >= usize::from(self.needed)
-    }
-
     fn write(writer: Writer, quorum: &Self) -> Writer {
         let count = u8::try_from(quorum.holders.len()).unwrap_or(u8::MAX);
         quorum.holders.iter().fold(writer.byte(quorum.needed).byte(count), |it, key| it.array(key))
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<Self, PayloadError> {
-        let needed = reader.byte("needed")?;
-        let holders = read_list(reader, ("holders", MAX_HOLDERS), |it| Ok(it.array("holder")?))?;
-        if !holders.is_sorted_by(|one, next| one < next) {
-            return Err(PayloadError::Invalid("the quota holders are not in ascending order"));
-        }
-        Ok(Self { needed, holders: holders.into_iter().collect() })
     }
 }
 
@@ -81,45 +67,4 @@ impl ClosingCommitment {
         bytes.extend(sign(&digest::hash(Tag::CLOSING, &[&bytes])));
         bytes
     }
-
-    /// Decodes a commitment and verifies that the key which it names has signed it.
-    ///
-    /// # Errors
-    /// [`PayloadError`].
-    pub fn verify(bytes: &[u8]) -> Result<Self, PayloadError> {
-        const INVALID: PayloadError = PayloadError::Invalid("invalid closing commitment");
-        let (body, signature) = bytes.split_last_chunk().ok_or(INVALID)?;
-        let mut reader = Reader::new(body);
-        let version = reader.byte("version")?;
-        let (transfer, signer) = (reader.array("transfer")?, reader.array("signer")?);
-        let observed = reader.byte("is_observed")?;
-        let quorums = read_list(&mut reader, ("quorums", MAX_HOLDER_SETS), HolderQuorum::read)?;
-        reader.finish()?;
-        let hash = digest::hash(Tag::CLOSING, &[body]);
-        if version != VERSION || observed > 1 || !verify_ed25519(&signer, &hash, signature) {
-            return Err(INVALID);
-        }
-        Ok(Self { transfer, signer, is_observed: observed == 1, quorums })
-    }
-}
-
-/// Returns whether commitments close a transfer: at least one, and `needed`, of the verifier's own
-/// `holders` have given a commitment whose quorums are all reached. Invalid ones are ignored.
-#[must_use]
-pub fn verify_closing(
-    transfer: &[u8; 32],
-    commitments: &[impl AsRef<[u8]>],
-    holders: &BTreeSet<[u8; 32]>,
-    needed: usize,
-) -> bool {
-    let valid: Vec<ClosingCommitment> = commitments
-        .iter()
-        .take(MAX_COMMITMENTS)
-        .filter_map(|bytes| ClosingCommitment::verify(bytes.as_ref()).ok())
-        .filter(|it| it.transfer == *transfer)
-        .collect();
-    let signers = valid.iter().map(|it| it.signer).collect();
-    let counting = valid.iter().filter(|it| it.quorums.iter().all(|it| it.is_reached_by(&signers)));
-    let counting: BTreeSet<[u8; 32]> = counting.map(|it| it.signer).collect();
-    holders.intersection(&counting).count() >= needed.max(1)
 }

@@ -22,6 +22,7 @@ pub fn transfer_challenge(unauthorized: &Intent) -> [u8; 32] {
 /// Adds an assertion over its [`transfer_challenge`] to an intent, without verifying it. Returns
 /// `None` unless the intent is a valid transfer or retry with an empty authorization.
 #[must_use]
+#[cfg(not(quorate_node_only))]
 pub fn authorize(unauthorized: Intent, assertion: &Assertion) -> Option<SignedIntent> {
     let replaced = replace_authorization(&unauthorized.raw_tx, assertion.to_line().into_bytes());
     let (raw_tx, _) = replaced.filter(|(_, earlier)| earlier.is_empty())?;

@@ -1,19 +1,15 @@
-//! The asset, amount, recipient and fee cap of a transfer: their conversion from text and their
-//! validation.
+//! Validates the asset, amount, recipient and fee cap of a transfer.
 
 use crate::base::amount::Amount;
-use crate::base::id::WalletId;
 use crate::chains::context::entries::AssetEntry;
 use crate::chains::payload::TransferIntent;
 use crate::chains::token_address;
-use crate::chains::types::{Address, Asset, Chain, Kind, Misspelt};
+use crate::chains::types::{Asset, Chain, Kind};
 use crate::rules::deposit::sweep::is_payment;
-use crate::rules::deposit::{SenderError, resolve_selector};
-use crate::rules::document::relayer::relayer_of;
+use crate::rules::document::Wallet;
 use crate::rules::document::units::Units;
-use crate::rules::document::units::format::{network_unit, network_unit_among};
+use crate::rules::document::units::format::network_unit_among;
 use crate::rules::document::units::written::{UnitError, WrittenAmount};
-use crate::rules::document::{Document, Wallet};
 
 /// Error for a transfer that its wallet's chain cannot pay.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -42,74 +38,6 @@ pub enum TransferError {
         "the amount {0:?} does not match the transfer's asset and base units under this policy; check the asset's name and decimals"
     )]
     StatedAmount(String),
-}
-
-/// Error converting text into a transfer.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum PrepareError {
-    /// The policy has no such wallet or deposit address.
-    #[error(transparent)]
-    Wallet(#[from] SenderError),
-    /// The wallet has no relayer.
-    #[error("wallet {0} has no relayer; add it to a [[relayer]] of the policy")]
-    NoRelayer(WalletId),
-    /// The amount has no single meaning.
-    #[error("invalid amount: {0}")]
-    Amount(UnitError),
-    /// The fee cap is not an amount of the native coin.
-    #[error("invalid fee cap: {0}")]
-    FeeCap(UnitError),
-    /// The recipient is not an address.
-    #[error("invalid recipient: {0}")]
-    Recipient(Misspelt<Address>),
-    /// The wallet's chain cannot pay the transfer.
-    #[error(transparent)]
-    Invalid(#[from] TransferError),
-}
-
-/// A transfer with the fields that its intent takes from the wallet.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Prepared {
-    /// The wallet's chain.
-    pub chain: Chain,
-    /// The wallet's key.
-    pub key_id: [u8; 32],
-    /// The transfer, without a memo or an authorization.
-    pub transfer: TransferIntent,
-}
-
-/// Converts a wallet selector, an amount such as `25 USDC`, a recipient and a fee cap (empty for
-/// the default) into a transfer.
-///
-/// # Errors
-/// [`PrepareError`].
-pub fn prepare(
-    document: &Document,
-    wallet: &str,
-    amount: &str,
-    recipient: &str,
-    fee_cap: &str,
-) -> Result<Prepared, PrepareError> {
-    let Wallet { ref id, chain, key_id, .. } = *resolve_selector(document, wallet, &[])?.wallet;
-    relayer_of(document, wallet).ok_or_else(|| PrepareError::NoRelayer(id.clone()))?;
-    let (asset, base_units) =
-        resolve_amount(document.assets(), chain, amount).map_err(PrepareError::Amount)?;
-    let fee_cap = (!fee_cap.is_empty()).then(|| resolve_fee(document, chain, fee_cap));
-    let transfer = TransferIntent {
-        asset,
-        amount: base_units,
-        stated_amount: amount.to_owned(),
-        recipient: match Address::read(recipient) {
-            Ok(address) | Err(Misspelt::Case(address)) => address,
-            Err(error) => return Err(PrepareError::Recipient(error)),
-        },
-        memo: String::new(),
-        fee_cap: fee_cap.transpose().map_err(PrepareError::FeeCap)?,
-        authorization: Vec::new(),
-    };
-    check_transfer(Some(document.assets()), chain, &transfer)?;
-    Ok(Prepared { chain, key_id, transfer })
 }
 
 /// Returns the highest fee of one attempt, in base units of the native coin.
@@ -156,7 +84,7 @@ pub(crate) fn check_transfer(
 }
 
 /// Converts an amount with a symbol, or `N base units of ASSET`.
-fn resolve_amount(
+pub(crate) fn resolve_amount(
     assets: &[AssetEntry],
     chain: Chain,
     text: &str,
@@ -177,12 +105,4 @@ fn resolve_amount(
         }
         result => result,
     }
-}
-
-/// Converts an amount of the native coin; a plain integer is in base units.
-fn resolve_fee(document: &Document, chain: Chain, text: &str) -> Result<Amount, UnitError> {
-    let asset = Asset::Native;
-    let unit = network_unit(document, chain, asset);
-    let (symbol, decimals) = unit.ok_or(UnitError::Unnamed { asset, chain })?;
-    WrittenAmount::parse(text)?.in_unit(symbol, decimals)
 }

@@ -6,19 +6,22 @@
 
 mod fields;
 mod lock_time;
+#[cfg(not(quorate_node_only))]
 mod slim;
+mod split;
 
+use bitcoin::consensus::{self, Decodable};
+use bitcoin::hashes::Hash as _;
 use bitcoin::{
     Amount, OutPoint, ScriptBuf, Sequence, Transaction, TxIn, TxOut, Txid, Witness, absolute,
-    consensus::{self, Decodable},
-    hashes::Hash as _,
     transaction,
 };
 
 use self::fields::{Fields, compact};
 use self::lock_time::RequiredLockTime;
+#[cfg(not(quorate_node_only))]
 pub use self::slim::slim;
-pub(crate) use self::slim::split_advice;
+pub(crate) use self::split::split_advice;
 use super::Refusal;
 
 /// The first bytes of every PSBT.

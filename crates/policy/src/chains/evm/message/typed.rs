@@ -1,6 +1,7 @@
 //! The strict reader of typed data. [`crate::message::typed`] lists what it refuses.
 
 mod domain;
+#[cfg(not(quorate_node_only))]
 mod find;
 mod json;
 mod types;
@@ -8,6 +9,7 @@ mod value;
 
 pub(super) use self::domain::ChainBinding;
 use self::domain::Domain;
+#[cfg(not(quorate_node_only))]
 pub use self::find::find;
 use self::json::Json;
 use self::types::{DOMAIN, Type, Types};

@@ -212,20 +212,6 @@ impl Book {
         (state, removed_by)
     }
 
-    /// Returns an accepted addition, whatever its state.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn accepted_addition(&self, id: &RecordId) -> Option<Arc<AcceptedAddition>> {
-        self.address_index().addition(id).cloned()
-    }
-
-    /// Returns the waiting additions that still have an entry, oldest first.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn waiting_additions(&self, now: &Moment) -> Vec<Arc<AcceptedAddition>> {
-        self.with_entries(self.address_index().waiting(*now))
-    }
-
     /// Returns those of the [waiting additions](Self::waiting_additions) that accepting this policy
     /// version would veto.
     #[doc(hidden)]
@@ -236,17 +222,6 @@ impl Book {
         now: &Moment,
     ) -> Vec<Arc<AcceptedAddition>> {
         self.with_entries(self.vetoes(candidate, *now))
-    }
-
-    fn with_entries<'a>(
-        &self,
-        additions: impl IntoIterator<Item = &'a Arc<AcceptedAddition>>,
-    ) -> Vec<Arc<AcceptedAddition>> {
-        let has_entry = |accepted: &&Arc<AcceptedAddition>| {
-            let mut entries = accepted.addition.entries.iter();
-            entries.any(|entry| self.address_index().is_live(FoundEntry { accepted, entry }))
-        };
-        additions.into_iter().filter(has_entry).cloned().collect()
     }
 
     /// Drafts the additions that put these entries into a list under the policy in force. They

@@ -1,14 +1,12 @@
 //! An addition or a removal as a governance record, and its checks against a policy.
 
 use super::{AddressBookError, text};
-use crate::base::record_id::{PolicyHash, RecordId};
+use crate::base::record_id::PolicyHash;
 use crate::governance::records::RecordError;
 use crate::governance::records::restrictions::check_chain;
-use crate::rules::document::address_book::entry::{Entry, Recipient};
+use crate::rules::document::Document;
 use crate::rules::document::address_book::record::{Addition, Header, RecordKind, Removal};
 use crate::rules::document::address_list::AddressList;
-use crate::rules::document::{Document, restriction};
-use crate::rules::statement::{Common, PolicyConsent};
 
 /// A parsed addition or removal. A [`Book`](crate::records::Book) checks its signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,12 +35,6 @@ impl AddressRecord {
         }
     }
 
-    /// The hash of its text.
-    #[must_use]
-    pub fn id(&self) -> RecordId {
-        RecordId::of_text(&self.render())
-    }
-
     /// The cluster, policy and list.
     #[must_use]
     pub const fn header(&self) -> &Header {
@@ -58,30 +50,6 @@ impl AddressRecord {
             Self::Addition(_) => RecordKind::Addition,
             Self::Removal(_) => RecordKind::Removal,
         }
-    }
-
-    /// Builds the consent statement for this record.
-    #[must_use]
-    pub fn consent(&self, common: Common) -> PolicyConsent {
-        PolicyConsent {
-            common,
-            policy_id: self.header().policy_id.to_string(),
-            version: restriction::VERSION,
-            policy: *self.id().as_bytes(),
-        }
-    }
-
-    /// Checks everything except signatures and quotas against the policy in force.
-    ///
-    /// # Errors
-    /// [`AddressBookError`].
-    pub fn check(&self, document: &Document, policy: &PolicyHash) -> Result<(), AddressBookError> {
-        let list = named_list(self.header(), document)?;
-        let Self::Addition(addition) = self else {
-            return Ok(());
-        };
-        check_policy(addition, policy)?;
-        check_entries(addition, list)
     }
 
     /// Describes the record in one line.
@@ -102,25 +70,6 @@ impl AddressRecord {
         let what = Vec::from_iter(parts.into_iter().flatten()).join(" and ");
         let what = if what.is_empty() { "nothing" } else { &what };
         format!("{verb} {what} {preposition} address list {}", self.header().list)
-    }
-
-    /// Describes everything that a signer consents to: the summary, then one line for each item.
-    #[must_use]
-    pub fn describe(&self) -> Vec<String> {
-        let mut lines = vec![self.summary()];
-        match self {
-            Self::Addition(Addition { restores, entries, .. }) => {
-                let restored = |id| format!("override removal {id} for these recipients");
-                lines.extend(restores.iter().map(restored));
-                lines.extend(entries.iter().map(Entry::to_string));
-            }
-            Self::Removal(removal) => {
-                let additions = removal.named_additions();
-                lines.extend(additions.map(|id| format!("every entry of addition {id}")));
-                lines.extend(removal.recipients.iter().map(Recipient::to_string));
-            }
-        }
-        lines
     }
 }
 

@@ -28,19 +28,6 @@ pub struct SignatureCount {
     pub ignored: Vec<String>,
 }
 
-/// Counts the signatures that are valid now under a policy.
-///
-/// # Errors
-/// [`AddressBookError`] if the policy does not have the record's list.
-pub fn count_signatures(
-    document: &Document,
-    record: &AddressRecord,
-    signatures: &[SignedStatement],
-    now_ms: u64,
-) -> Result<SignatureCount, AddressBookError> {
-    count(document, (record.id(), record), signatures, SignatureCheck::Fresh(now_ms))
-}
-
 pub(in crate::governance::records) fn count(
     document: &Document,
     (id, record): (RecordId, &AddressRecord),

@@ -3,7 +3,7 @@
 use core::fmt;
 use std::collections::BTreeMap;
 
-use crate::base::text::label::label_skeleton;
+use crate::base::text::skeleton::label_skeleton;
 use crate::chains::types::Address;
 use crate::rules::document::address_book::entry::{Entry, Quoted};
 

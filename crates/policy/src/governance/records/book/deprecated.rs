@@ -99,3 +99,33 @@ impl Book {
         self.index();
     }
 }
+
+/// Returns the time from which a replicated record applies, in Unix milliseconds: the `needed`-th
+/// earliest time attested by distinct nodes. At most `needed - 1` of them lie, so an honest node
+/// had evaluated the record by then. A lying node can attest a time in the future or after the
+/// signatures expired, so the result is clamped to the plausible range. A freeze or suspension with
+/// fewer attestations applies from now.
+///
+/// The attestations must be verified, and each must be its node's newest.
+#[must_use]
+#[deprecated(note = "signers' dates can shorten a wait; use `Book::replicate`")]
+pub fn moment_of(
+    record: &Record,
+    id: &RecordId,
+    testimonies: &BTreeMap<u16, Testimony>,
+    needed: usize,
+    now_ms: u64,
+) -> Option<u64> {
+    let named = testimonies.values().filter_map(|one| one.entries.get(id));
+    let mut named: Vec<u64> = named.copied().collect();
+    named.sort_unstable();
+    let at_ms = match named.get(needed.saturating_sub(1)) {
+        Some(at_ms) => *at_ms,
+        None if record.only_stops() && !named.is_empty() => return Some(now_ms),
+        None => return None,
+    };
+    let (first_ms, last_ms) = (record.signed_ms(), record.last_ms());
+    // If there are surplus signatures, they may never have been valid all at once.
+    let at_ms = if first_ms <= last_ms { at_ms.clamp(first_ms, last_ms) } else { at_ms };
+    Some(at_ms.min(now_ms))
+}

@@ -16,21 +16,15 @@ fn render_header(kind: RecordKind, header: &Header) -> String {
     )
 }
 
-fn restores_line(removal: &RecordId) -> String {
+pub(super) fn restores_line(removal: &RecordId) -> String {
     format!("restores: {removal}\n")
 }
 
-fn entry_line(entry: &Entry) -> String {
+pub(super) fn entry_line(entry: &Entry) -> String {
     let Entry { recipient: Recipient { chain, address, tag }, assets, label } = entry;
     let assets = Vec::from_iter(assets.iter().map(Asset::to_string)).join(",");
     let tag = tag.as_deref().unwrap_or_default();
     format!("entry: {chain}\t{address}\t{assets}\t{tag}\t{label}\n")
-}
-
-/// Returns the bytes that an entry and its restored removals add to an addition.
-pub(super) fn added_size<'a>(entry: &Entry, restores: impl Iterator<Item = &'a RecordId>) -> usize {
-    let restores = restores.map(|id| restores_line(id).len());
-    restores.fold(entry_line(entry).len(), usize::saturating_add)
 }
 
 pub(super) fn render_addition(addition: &Addition) -> Vec<u8> {

@@ -3,11 +3,9 @@
 use bitcoin::{Transaction, TxIn, TxOut, VarInt, Witness, consensus};
 
 use super::super::Refusal;
-use super::super::weight::SignedWeight;
 use super::fields::Fields;
 use super::{Input, MAGIC, Psbt};
 use crate::chains::intent::MAX_RAW_TX;
-use crate::chains::transaction::Scheme;
 
 /// Shrinks a PSBT before it is sent to every node. The result decodes to the same transaction.
 ///
@@ -25,35 +23,6 @@ pub fn slim(raw: &[u8]) -> Result<Vec<u8>, Refusal> {
     // Clients derive idempotency keys from the result, so it must not change for a PSBT that fits.
     let slim = rewrite(raw, &parsed, |_, _| None)?;
     if slim.len() <= MAX_RAW_TX { Ok(slim) } else { rewrite(raw, &parsed, taproot_output) }
-}
-
-/// Says how many inputs of a PSBT that is too large for a request fit in one.
-pub(crate) fn split_advice(raw: &[u8]) -> Option<String> {
-    let parsed = Psbt::parse(raw).ok()?;
-    let mut rest = raw.get(MAGIC.len()..)?;
-    Fields::read(&mut rest).ok()?;
-    let mut sizes = Vec::new();
-    for input in &parsed.tx.input {
-        let before = rest.len();
-        Fields::read(&mut rest).ok()?;
-        // In version 0 an input is also part of the global transaction.
-        let shared = if parsed.version == 0 { input.base_size() } else { 0 };
-        sizes.push(before.saturating_sub(rest.len()).saturating_add(shared));
-    }
-    let mut size = raw.len();
-    while size > MAX_RAW_TX {
-        size = size.saturating_sub(sizes.pop()?);
-    }
-    let mut inputs = parsed.tx.input.iter().zip(&parsed.inputs);
-    let is_taproot = inputs.any(|(outer, claims)| {
-        claims.claimed_output(outer).is_some_and(|it| it.script_pubkey.is_p2tr())
-    });
-    let scheme = if is_taproot { Scheme::Bip340 } else { Scheme::Ecdsa };
-    let relayable = SignedWeight::of(&parsed.tx, scheme, 0).relayable_inputs();
-    Some(match sizes.len().min(usize::try_from(relayable).ok()?) {
-        0 => "not even its first input fits with these outputs".to_owned(),
-        fit => format!("split it: the first {fit} of its {} inputs fit", parsed.inputs.len()),
-    })
 }
 
 /// Returns the P2TR output that an input spends, if the previous transaction proves it. Taproot

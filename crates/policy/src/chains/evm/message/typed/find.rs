@@ -1,5 +1,6 @@
 //! Extracts typed data from the output of libraries and wallets, on the client's side.
 
+use core::fmt;
 use std::collections::BTreeMap;
 
 use super::PARTS;
@@ -89,5 +90,31 @@ fn remove_surplus(value: &mut Json, type_name: &str, types: &FieldTypes<'_>) {
             field_type.inspect(|element| remove_surplus(member, element, types)).is_some()
         }),
         _ => {}
+    }
+}
+
+/// Writes canonical JSON: sorted keys and no white space.
+impl fmt::Display for Json {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = |text: &str| serde_json::Value::from(text);
+        match self {
+            Self::Bool(value) => write!(f, "{value}"),
+            Self::List(items) => {
+                for (index, item) in items.iter().enumerate() {
+                    write!(f, "{}{item}", if index == 0 { '[' } else { ',' })?;
+                }
+                f.write_str(if items.is_empty() { "[]" } else { "]" })
+            }
+            Self::Null => f.write_str("null"),
+            Self::Number(value) => write!(f, "{value}"),
+            Self::Object(members) => {
+                for (index, (name, value)) in members.iter().enumerate() {
+                    let before = if index == 0 { '{' } else { ',' };
+                    write!(f, "{before}{}:{value}", text(name))?;
+                }
+                f.write_str(if members.is_empty() { "{}" } else { "}" })
+            }
+            Self::Text(value) => write!(f, "{}", text(value)),
+        }
     }
 }

@@ -120,29 +120,3 @@ impl<'de> Visitor<'de> for Reader {
         Ok(Json::Object(all))
     }
 }
-
-/// Writes canonical JSON: sorted keys and no white space.
-impl fmt::Display for Json {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = |text: &str| serde_json::Value::from(text);
-        match self {
-            Self::Bool(value) => write!(f, "{value}"),
-            Self::List(items) => {
-                for (index, item) in items.iter().enumerate() {
-                    write!(f, "{}{item}", if index == 0 { '[' } else { ',' })?;
-                }
-                f.write_str(if items.is_empty() { "[]" } else { "]" })
-            }
-            Self::Null => f.write_str("null"),
-            Self::Number(value) => write!(f, "{value}"),
-            Self::Object(members) => {
-                for (index, (name, value)) in members.iter().enumerate() {
-                    let before = if index == 0 { '{' } else { ',' };
-                    write!(f, "{before}{}:{value}", text(name))?;
-                }
-                f.write_str(if members.is_empty() { "{}" } else { "}" })
-            }
-            Self::Text(value) => write!(f, "{}", text(value)),
-        }
-    }
-}

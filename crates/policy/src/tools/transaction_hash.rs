@@ -1,6 +1,6 @@
 //! The hash by which a chain and its explorers identify a signed transaction.
 
-use super::types::Chain;
+use crate::chains::types::Chain;
 
 /// Returns the hash of a signed transaction in the notation of its chain.
 ///

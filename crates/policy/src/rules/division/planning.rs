@@ -1,0 +1,278 @@
+//! Chooses the signers of a request and the quota share of each holder.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::most_believed;
+use crate::base::amount::Amount;
+use crate::base::part::Part;
+
+/// The available signers and their thresholds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Quorum {
+    /// The reachable members of the key's committee, by node index.
+    pub members: BTreeSet<u16>,
+    /// The number of members that sign.
+    pub threshold: u16,
+    /// The higher of the key's and the cluster's threshold.
+    pub highest: u16,
+}
+
+/// A request's demand on one limit counter, and each quota holder's remaining quota there.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rooms {
+    /// The requested amount.
+    pub asked: Amount,
+    /// The remaining quota of each reachable quota holder, by node index.
+    pub rooms: BTreeMap<u16, Part>,
+}
+
+/// A plan for reserving quota for a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Division {
+    /// The eligible signers, those with the most remaining quota first.
+    pub signers: Vec<u16>,
+    /// For each counter, the shares that quota holders must reserve and prove before signing;
+    /// `None` if the signers' own reservations suffice.
+    pub parts: Option<Vec<BTreeMap<u16, Part>>>,
+}
+
+/// Returns the largest amount that holders with these remaining quotas can cover, if none
+/// contributes more than `1 / highest` of it.
+#[must_use]
+pub fn passes(rooms: impl IntoIterator<Item = Part>, highest: u16) -> Amount {
+    let mut rooms: Vec<Part> = rooms.into_iter().collect();
+    rooms.sort_unstable_by(|one, other| other.cmp(one));
+    // If `full` holders contribute the maximum share, the others must cover the rest.
+    let most = (0..highest.max(1)).map(|full| {
+        let rest = rooms.iter().skip(full.into());
+        let rest = rest.fold(Part::ZERO, |sum, room| sum.saturating_add(*room));
+        let others = highest.max(1).saturating_sub(full);
+        rest.times(highest.max(1)).divided(others).floor()
+    });
+    most.min().unwrap_or(Amount::ZERO)
+}
+
+/// Chooses the signers and, if necessary, explicit shares. Returns `None` if fewer members than the
+/// threshold are reachable, or if the remaining quota is insufficient.
+#[must_use]
+pub fn divide(quorum: &Quorum, meters: &[Rooms]) -> Option<Division> {
+    let threshold = usize::from(quorum.threshold);
+    if quorum.members.len() < threshold {
+        return None;
+    }
+    let mut signers: Vec<(u64, u16)> = quorum
+        .members
+        .iter()
+        .map(|member| (min_quota_ratio(*member, quorum.threshold, meters), *member))
+        .collect();
+    signers.sort_by(|(one, _), (other, _)| other.cmp(one));
+    let signers: Vec<u16> = signers.into_iter().map(|(_, member)| member).collect();
+    let first: BTreeSet<u16> = signers.iter().copied().take(threshold).collect();
+    let alone =
+        |even: bool| meters.iter().all(|meter| own_shares_suffice(&first, quorum, meter, even));
+    if alone(true) {
+        return Some(Division { signers, parts: None });
+    }
+    let parts: Option<Vec<_>> = meters
+        .iter()
+        .map(|meter| level_quotas(&meter.rooms, meter.asked, quorum.highest))
+        .collect();
+    match parts {
+        Some(parts) => Some(Division { signers, parts: Some(parts) }),
+        // Unbalanced but sufficient. This happens if the key's threshold differs from the
+        // cluster's.
+        None => alone(false).then_some(Division { signers, parts: None }),
+    }
+}
+
+/// Returns a member's remaining quota in thousandths of its share of the request, on its tightest
+/// counter.
+fn min_quota_ratio(member: u16, threshold: u16, meters: &[Rooms]) -> u64 {
+    let room = |meter: &Rooms| {
+        let room = meter.rooms.get(&member).copied().unwrap_or(Part::ZERO);
+        room.thousandths_of(Part::of(meter.asked, threshold))
+    };
+    meters.iter().map(room).min().unwrap_or(u64::MAX)
+}
+
+/// Returns whether these signers have quota for their own shares and, if `even`, whether the
+/// remaining quota stays balanced.
+fn own_shares_suffice(signers: &BTreeSet<u16>, quorum: &Quorum, meter: &Rooms, even: bool) -> bool {
+    let part = Part::of(meter.asked, quorum.threshold);
+    if part.is_zero() {
+        return true;
+    }
+    let has_room = |signer: &u16| meter.rooms.get(signer).is_some_and(|room| part <= *room);
+    if !signers.iter().all(has_room) {
+        return false;
+    }
+    let left = meter.rooms.iter().map(|(keeper, room)| {
+        if signers.contains(keeper) { room.saturating_sub(part) } else { *room }
+    });
+    let (most, all) = left.fold((Part::ZERO, Part::ZERO), |(most, all), left| {
+        (most.max(left), all.saturating_add(left))
+    });
+    !even || most.times(quorum.highest) <= all
+}
+
+/// Takes an amount from the holders with the most remaining quota, at most `1 / highest` of it from
+/// each, and leaves the quotas as balanced as possible. Returns `None` if the quota is
+/// insufficient.
+fn level_quotas(
+    rooms: &BTreeMap<u16, Part>,
+    asked: Amount,
+    highest: u16,
+) -> Option<BTreeMap<u16, Part>> {
+    let (whole, most) = (Part::of(asked, 1), most_believed(asked, highest));
+    let taken = |line: Part| -> BTreeMap<u16, Part> {
+        let above = |room: &Part| room.saturating_sub(line).min(most);
+        rooms.iter().map(|(keeper, room)| (*keeper, above(room))).collect()
+    };
+    let sum = |parts: &BTreeMap<u16, Part>| {
+        parts.values().fold(Part::ZERO, |sum, part| sum.saturating_add(*part))
+    };
+    if whole == Part::ENDLESS || sum(&taken(Part::ZERO)) < whole {
+        return None;
+    }
+    // Binary search for the highest level above which there is enough quota. Unlimited quotas do
+    // not bound the search.
+    let finite = rooms.values().filter(|room| **room < Part::ENDLESS);
+    let (mut low, mut high) = (Part::ZERO, Part::LEAST);
+    high = finite.fold(high, |high, room| high.max(room.saturating_add(Part::LEAST)));
+    while low.saturating_add(Part::LEAST) < high {
+        let middle = low.midpoint(high);
+        if sum(&taken(middle)) >= whole {
+            low = middle;
+        } else {
+            high = middle;
+        }
+    }
+    let mut parts = taken(low);
+    // The next level would give too little, so the excess is at most one unit per holder, unless a
+    // quota is unlimited.
+    let mut over = sum(&parts).saturating_sub(whole);
+    for step in [Part::LEAST, over] {
+        for part in parts.values_mut() {
+            let less = over.min(step).min(*part);
+            *part = part.saturating_sub(less);
+            over = over.saturating_sub(less);
+        }
+    }
+    parts.retain(|_, part| !part.is_zero());
+    Some(parts)
+}
+
+#[cfg(test)]
+#[expect(clippy::arithmetic_side_effects, reason = "test values are small")]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn quorum(members: impl IntoIterator<Item = u16>, threshold: u16, highest: u16) -> Quorum {
+        Quorum { members: members.into_iter().collect(), threshold, highest }
+    }
+
+    fn share(limit: u64, nodes: u16) -> Part {
+        Part::of(Amount::from_u64(limit), nodes)
+    }
+
+    fn rooms(asked: u64, rooms: &[Part]) -> Rooms {
+        Rooms { asked: Amount::from_u64(asked), rooms: (1..).zip(rooms.iter().copied()).collect() }
+    }
+
+    /// Reserves a payment. Returns `None` if it is refused, otherwise whether it needed reservation
+    /// proofs.
+    fn pay(quorum: &Quorum, left: &mut [Part], asked: u64) -> Option<bool> {
+        let division = divide(quorum, &[rooms(asked, left)])?;
+        let own = Part::of(Amount::from_u64(asked), quorum.threshold);
+        let signers = division.signers.iter().take(quorum.threshold.into());
+        let parts = match &division.parts {
+            Some(parts) => parts[0].clone(),
+            None => signers.map(|signer| (*signer, own)).collect(),
+        };
+        let most = Part::of(Amount::from_u64(asked), quorum.highest);
+        let mut sum = Part::ZERO;
+        for (keeper, part) in parts {
+            let room = &mut left[usize::from(keeper) - 1];
+            assert!(part <= *room && (division.parts.is_none() || part <= most));
+            *room = room.saturating_sub(part);
+            sum = sum.saturating_add(part);
+        }
+        assert_eq!(sum, Part::of(Amount::from_u64(asked), 1));
+        Some(division.parts.is_some())
+    }
+
+    #[test]
+    fn a_whole_limit_passes_in_one_payment_and_nothing_after_it() {
+        for (threshold, nodes) in [(2, 2), (2, 3), (3, 3), (3, 5), (4, 7), (17, 32)] {
+            let quorum = quorum(1..=nodes, threshold, threshold);
+            let mut left = vec![share(1_000, nodes); nodes.into()];
+            assert_eq!(passes(left.iter().copied(), threshold), Amount::from_u64(1_000));
+            assert!(pay(&quorum, &mut left, 1_001).is_none());
+            assert!(pay(&quorum, &mut left, 1_000).is_some(), "{threshold} of {nodes}");
+            assert!(pay(&quorum, &mut left, 1).is_none());
+        }
+    }
+
+    #[test]
+    fn with_one_of_three_offline_two_thirds_pass() {
+        let left = [share(60, 3); 2];
+        assert_eq!(passes(left, 2), Amount::from_u64(40));
+        assert!(divide(&quorum([1, 2], 2, 2), &[rooms(40, &left)]).is_some());
+        assert!(divide(&quorum([1, 2], 2, 2), &[rooms(41, &left)]).is_none());
+        assert_eq!(passes([share(60, 3)], 2), Amount::ZERO);
+        assert!(divide(&quorum([1], 2, 2), &[]).is_none());
+    }
+
+    #[test]
+    fn quota_holders_without_a_key_share_cover_the_rest() {
+        // Nodes 1 and 2 hold the key; their own quotas cover half of the limit.
+        let mut left = vec![share(100, 4); 4];
+        let quorum = quorum([1, 2], 2, 2);
+        assert_eq!(pay(&quorum, &mut left, 100), Some(true));
+        assert!(left.iter().all(|room| room.is_zero()));
+    }
+
+    #[test]
+    fn unlimited_quotas_can_be_levelled() {
+        let unlike = rooms(5, &[Part::ENDLESS, Part::ENDLESS, share(1, 3)]);
+        let parts = level_quotas(&unlike.rooms, unlike.asked, 2).unwrap();
+        let all = parts.values().fold(Part::ZERO, |sum, part| sum.saturating_add(*part));
+        assert_eq!(all, Part::of(Amount::from_u64(5), 1));
+    }
+
+    proptest! {
+        /// While all quota holders are up, any payment within the remaining limit passes, whatever
+        /// was paid before.
+        #[test]
+        fn any_payment_up_to_what_is_left_passes(
+            nodes in 2_u16..6, threshold in 2_u16..6, limit in 1_u64..2_000, shares in proptest::collection::vec(1_u64..=40, 1..40),
+        ) {
+            let threshold = threshold.min(nodes);
+            let quorum = quorum(1..=nodes, threshold, threshold);
+            let (mut left, mut rest) = (vec![share(limit, nodes); nodes.into()], limit);
+            for divisor in shares {
+                let asked = (rest / divisor).max(1);
+                if rest == 0 {
+                    break;
+                }
+                prop_assert_eq!(passes(left.iter().copied(), threshold), Amount::from_u64(rest));
+                prop_assert!(pay(&quorum, &mut left, asked).is_some(), "{} of {}, {:?}", asked, rest, left);
+                rest -= asked;
+            }
+        }
+
+        /// The amount reported by `passes` can be divided, and one unit more cannot.
+        #[test]
+        fn passes_returns_the_exact_maximum(
+            units in proptest::collection::vec(0_u64..500, 2..7), highest in 2_u16..5,
+        ) {
+            let all: Vec<Part> = units.iter().map(|unit| share(*unit, 7)).collect();
+            let most = passes(all.iter().copied(), highest).to_u64().unwrap();
+            let level_quotas = |asked| level_quotas(&rooms(asked, &all).rooms, Amount::from_u64(asked), highest);
+            prop_assert!(level_quotas(most).is_some());
+            prop_assert!(level_quotas(most + 1).is_none());
+        }
+    }
+}
