@@ -16,6 +16,7 @@ pub(super) mod gate_answer;
 mod group;
 mod ledger;
 pub(crate) mod notation;
+mod parse;
 mod people;
 pub(crate) mod relayer;
 pub mod restriction;
@@ -43,17 +44,14 @@ use toml::de::DeTable;
 use self::address_book::index::AddressIndex;
 use self::address_list::{AddressList, ListId};
 pub use self::authority::{Authority, Clause};
-use self::check::{Parts, Placed};
-use self::defence::Defence;
 pub use self::defence::{Gate, Guardian, MAX_GUARDIANS};
 pub use self::group::GroupOptions;
 use self::ledger::Ledger;
-use self::notation::AmountContext;
+use self::parse::{by_name, parse_toml, read, read_all};
 pub use self::people::{Machine, Person};
 use self::restriction::InForce;
 pub use self::rule::{Destinations, Effect, Limit, Match, Requirement, Rule, Scope};
 pub use self::typed::Allowed;
-use self::wallet::parse_hex32;
 pub use self::wallet::{AddressEntry, Wallet};
 use crate::base::child_range::ChildRange;
 use crate::base::credential::CredentialKey;
@@ -62,10 +60,9 @@ use crate::base::id::{
 };
 use crate::base::passkey::Passkey;
 use crate::base::problem;
-use crate::base::problem::{DocumentError, Problem, Problems};
+use crate::base::problem::{DocumentError, Problem};
 use crate::base::record_id::{PolicyHash, RecordId};
 use crate::base::time::Period;
-use crate::base::toml_reader::{Table, Value};
 use crate::chains::context::entries::{AssetEntry, SmartAccounts};
 use crate::rules::statement::MACHINE_CREDENTIAL;
 
@@ -384,188 +381,4 @@ impl Document {
         let people = self.people.values().filter(|person| person.groups.contains(group));
         people.map(|person| person.id.clone()).collect()
     }
-}
-
-/// Strictly parses a TOML text of at most `max` bytes.
-fn parse_toml<T>(
-    bytes: &[u8],
-    max: usize,
-    read: impl FnOnce(Table<'_, '_>, &mut Problems<'_>) -> Option<T>,
-) -> Result<T, DocumentError> {
-    let whole = |message: String| DocumentError {
-        problems: vec![Problem { line: 1, column: 1, path: String::new(), message }],
-    };
-    if bytes.len() > max {
-        return Err(whole(format!(
-            "document has {} bytes; at most {max} are allowed",
-            bytes.len()
-        )));
-    }
-    let text = problem::decode(bytes).map_err(|cause| whole(format!("document {cause}")))?;
-    let mut problems = Problems::new(text);
-    problems.add_deceptive();
-    let (root, errors) = DeTable::parse_recoverable(text);
-    for error in errors {
-        let offset = error.span().map_or(0, |span| span.start);
-        problems.add(offset, "", format!("not valid TOML: {}", error.message()));
-    }
-    if !problems.is_empty() {
-        // A partial parse of invalid TOML would only produce spurious problems.
-        return Err(problems.into_error());
-    }
-    let document = read(Table::root(root.get_ref()), &mut problems);
-    match document {
-        Some(document) if problems.is_empty() => Ok(document),
-        _ => Err(problems.into_error()),
-    }
-}
-
-fn read(mut table: Table<'_, '_>, problems: &mut Problems<'_>) -> Option<Document> {
-    let schema = table.required("schema", problems, |v, p| match v.number(p)? {
-        1 => Some(1),
-        // The same syntax. Older builds refuse them, so changes need not be classified as they did.
-        schema @ (2 | 3) => {
-            p.note_decoding_syntax();
-            u8::try_from(schema).ok()
-        }
-        other => v.fault(format!("unsupported schema {other}; use schema 1, 2 or 3"), p),
-    });
-    let policy_id = table.required("policy_id", problems, |v, p| v.parsed(p, PolicyId::parse));
-    let version = table.required("version", problems, |v, p| match v.number(p)? {
-        0 => v.fault("versions start at 1", p),
-        version => Some(version),
-    });
-    let prev_value = table.take("prev_hash");
-    let prev_hash = match (&prev_value, version) {
-        (None, Some(2..)) => {
-            problems.add(
-                0,
-                "prev_hash",
-                "this key is missing: from version 2 on it must hold the hash of the previous version",
-            );
-            None
-        }
-        (Some(value), Some(1)) => {
-            value.fault("version 1 has no predecessor; remove this key", problems)
-        }
-        (Some(value), _) => value.parsed(problems, parse_hex32).map(PolicyHash::from_bytes),
-        (None, _) => None,
-    };
-    let cluster_id = table.required("cluster_id", problems, |v, p| v.parsed(p, ClusterId::parse));
-    let not_before = table.required("not_before", problems, Value::instant);
-    let authority = table.required("governance", problems, |v, p| {
-        let value = authority::read_authority(v, p)?;
-        Some(Placed { value, offset: v.offset, path: v.path.clone() })
-    });
-    let reinstates = table.optional("reinstate", problems, read_records);
-    let lifts = table.optional("lift", problems, read_records);
-    let ledger = table.optional("ledger", problems, ledger::read_ledger);
-    let retired_nodes =
-        table.optional("retired_nodes", problems, |v, p| retired::read(v, ledger.as_ref(), p));
-    // Assets and wallets define the units of amounts.
-    let assets = read_all(&mut table, "asset", problems, asset::read_asset);
-    let mut context = AmountContext::new(&assets);
-    let wallets =
-        read_all(&mut table, "wallet", problems, |v, p| wallet::read_wallet(v, &context, p));
-    context.add_wallets(&wallets);
-    let fee_allowances =
-        read_all(&mut table, "wallet", problems, |v, p| fee_allowance::read(v, &context, p));
-    let rules = read_all(&mut table, "rule", problems, |v, p| rule::read_rule(v, &context, p));
-    let (rules, rule_targets) = target::split(rules);
-    let parts = Parts {
-        authority,
-        people: read_all(&mut table, "person", problems, people::read_person),
-        machines: read_all(&mut table, "machine", problems, people::read_machine),
-        groups: read_all(&mut table, "group", problems, group::read_group),
-        wallets,
-        child_ranges: read_all(&mut table, "wallet", problems, children::read_children),
-        addresses: read_all(&mut table, "address", problems, wallet::read_address),
-        assets,
-        rules,
-        rule_targets,
-        address_lists: read_all(&mut table, "address_list", problems, address_list::read_list),
-        rule_lists: read_all(&mut table, "rule", problems, address_list::read_rule_list),
-        defence: Defence::read(&mut table, problems),
-        transfers: relayer::TransferTables::read(&mut table, problems),
-    };
-    if table.take("smart_account").is_some() {
-        problems.note_decoding_syntax();
-    }
-    let smart_accounts = read_all(&mut table, "smart_account", problems, smart_account::read);
-    let smart_accounts = smart_account::index(smart_accounts, problems);
-    if parts.rules.len() > MAX_RULES {
-        let message =
-            format!("document has {} rules; at most {MAX_RULES} are allowed", parts.rules.len());
-        problems.add(0, "rule", message);
-    }
-    table.finish(problems);
-    if problems.is_empty() {
-        // Cross-references are checked last, because a name with an invalid definition would also
-        // be reported as undefined.
-        check::check(&parts, problems);
-    }
-    Some(Document {
-        schema: schema?,
-        policy_id: policy_id?,
-        version: version?.into(),
-        prev_hash,
-        cluster_id: cluster_id?,
-        not_before_ms: not_before?,
-        has_administration_syntax: problems.has_administration_syntax(),
-        has_decoding_syntax: problems.has_decoding_syntax(),
-        retired_nodes: retired_nodes?.unwrap_or_default(),
-        authority: parts.authority?.value,
-        people: by_name(parts.people, |person| person.id.clone()),
-        machines: by_name(parts.machines, |machine| machine.id.clone()),
-        has_passkeys_key: parts.groups.iter().any(|it| it.value.has_passkeys_key),
-        groups: parts
-            .groups
-            .into_iter()
-            .map(|placed| (placed.value.id, placed.value.options))
-            .collect(),
-        wallets: by_name(parts.wallets, |wallet| wallet.id.clone()),
-        child_ranges: parts.child_ranges.into_iter().map(|placed| placed.value).collect(),
-        addresses: parts.addresses.into_iter().map(|placed| placed.value).collect(),
-        assets: parts.assets.into_iter().map(|placed| placed.value).collect(),
-        rules: parts.rules.into_iter().map(|placed| placed.value).collect(),
-        ledger: ledger?.unwrap_or_default(),
-        reinstates: reinstates?.unwrap_or_default(),
-        lifts: lifts?.unwrap_or_default(),
-        guardians: by_name(parts.defence.guardians, |guardian| guardian.id.clone()),
-        gate: parts.defence.gate.map(|placed| placed.value),
-        transfer_settings: parts.transfers.into_settings(),
-        address_lists: by_name(parts.address_lists, |list| list.id.clone()),
-        rule_lists: parts.rule_lists.into_iter().map(|placed| placed.value).collect(),
-        rule_targets: parts.rule_targets,
-        address_index: Arc::default(),
-        fee_allowances: fee_allowances.into_iter().map(|placed| placed.value).collect(),
-        smart_accounts,
-        restrictions: Arc::default(),
-        suspended: BTreeSet::new(),
-    })
-}
-
-fn read_records(list: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<BTreeSet<RecordId>> {
-    list.set(problems, |item, p| item.parsed(p, |text| parse_hex32(text).map(RecordId::from_bytes)))
-}
-
-/// Reads an optional array of tables. Invalid entries are reported and skipped.
-fn read_all<T>(
-    table: &mut Table<'_, '_>,
-    key: &'static str,
-    problems: &mut Problems<'_>,
-    read: impl Fn(&Value<'_, '_>, &mut Problems<'_>) -> Option<T>,
-) -> Vec<Placed<T>> {
-    let items = table.take(key).and_then(|list| list.items(problems)).unwrap_or_default();
-    let mut all = Vec::with_capacity(items.len());
-    for item in items {
-        if let Some(value) = read(&item, problems) {
-            all.push(Placed { value, offset: item.offset, path: item.path });
-        }
-    }
-    all
-}
-
-fn by_name<K: Ord, T>(list: Vec<Placed<T>>, name: impl Fn(&T) -> K) -> BTreeMap<K, T> {
-    list.into_iter().map(|placed| (name(&placed.value), placed.value)).collect()
 }
