@@ -127,16 +127,16 @@ pub(super) fn succeed(
 /// [`GovernanceError::Document`].
 pub fn check_keepers(document: &Document, cluster: &ClusterFile) -> Result<(), GovernanceError> {
     document.check_retired_exist(cluster)?;
-    let Some(keepers) = document.keepers() else {
+    let Some(holders) = document.keepers() else {
         return Ok(());
     };
-    let has = |keeper: &u16| cluster.nodes.iter().any(|node| node.index == *keeper);
-    let unknown_node = keepers.iter().find(|keeper| !has(keeper));
+    let has = |holder: &u16| cluster.nodes.iter().any(|node| node.index == *holder);
+    let unknown_node = holders.iter().find(|holder| !has(holder));
     let message = match unknown_node {
         Some(unknown_node) => format!("the cluster has no node {unknown_node}"),
-        None if keepers.len() < usize::from(cluster.threshold) => format!(
+        None if holders.len() < usize::from(cluster.threshold) => format!(
             "there are {} quota holders, but {} nodes must sign; list at least that many",
-            keepers.len(),
+            holders.len(),
             cluster.threshold
         ),
         None => return Ok(()),

@@ -71,16 +71,16 @@ impl Booking {
 
     /// Returns the share reserved on a counter.
     #[must_use]
-    pub fn part(&self, meter: &Meter) -> Part {
-        let named = self.parts.get(meter).copied();
-        named.unwrap_or_else(|| self.share_for_new_limit(meter.scope(), meter.counted()))
+    pub fn part(&self, counter: &Meter) -> Part {
+        let named = self.parts.get(counter).copied();
+        named.unwrap_or_else(|| self.share_for_new_limit(counter.scope(), counter.counted()))
     }
 
     /// Returns the share that counts for a limit that was added, or given another window, later:
     /// the larger of the default share and the explicit shares in the same scope.
     fn share_for_new_limit(&self, scope: &str, counted: Counted) -> Part {
         let share = self.shares.get(scope).copied().unwrap_or_default();
-        let beside = windows(&self.parts, scope, counted).map(|(_, part)| *part);
+        let beside = windows(&self.parts, scope, counted).map(|(_, quota_share)| *quota_share);
         beside.fold(share.of(counted), Part::max)
     }
 
@@ -100,8 +100,9 @@ impl Booking {
             known.requests = known.requests.max(share.requests);
         }
         let named = self.parts.keys().chain(other.parts.keys());
-        let parts = named.map(|meter| (meter.clone(), self.part(meter).max(other.part(meter))));
-        Self { at_ms: self.at_ms.max(other.at_ms), parts: parts.collect(), shares }
+        let quota_shares =
+            named.map(|counter| (counter.clone(), self.part(counter).max(other.part(counter))));
+        Self { at_ms: self.at_ms.max(other.at_ms), parts: quota_shares.collect(), shares }
     }
 }
 
@@ -138,8 +139,8 @@ fn windows<'a, T>(
     counted: Counted,
 ) -> impl Iterator<Item = (&'a Meter, &'a T)> {
     let beside = all.range(Meter::first_of(scope)..);
-    let beside = beside.take_while(move |(meter, _)| meter.scope() == scope);
-    beside.filter(move |(meter, _)| meter.counted() == counted)
+    let beside = beside.take_while(move |(counter, _)| counter.scope() == scope);
+    beside.filter(move |(counter, _)| counter.counted() == counted)
 }
 
 /// Returns the last millisecond of the step that contains `at_ms`.
@@ -161,12 +162,12 @@ impl Bookings {
     /// Reserves quota for a request, replacing its previous reservation. Requests that conflict on
     /// their chain share a `version` and count once, with the largest share and the latest time.
     /// Any other request is its own version.
-    pub fn book(&mut self, request: [u8; 32], version: [u8; 32], booking: Booking) {
+    pub fn book(&mut self, request: [u8; 32], version: [u8; 32], reservation: Booking) {
         let known = self.live.get(&request);
         if known.is_some_and(|(before, _)| *before != version) {
             self.give_back(&request);
         }
-        self.live.insert(request, (version, booking));
+        self.live.insert(request, (version, reservation));
         let versions = self.versions.entry(version).or_default();
         versions.requests.insert(request);
         self.count(&version);
@@ -175,7 +176,7 @@ impl Bookings {
     /// Returns the reservation of an unsettled request.
     #[must_use]
     pub fn booking(&self, request: &[u8; 32]) -> Option<&Booking> {
-        self.live.get(request).map(|(_, booking)| booking)
+        self.live.get(request).map(|(_, reservation)| reservation)
     }
 
     /// Refunds a request's reservation in full.
@@ -190,7 +191,7 @@ impl Bookings {
 
     /// Finalises a request's reservation. It counts until it has left every window.
     pub fn settle(&mut self, request: &[u8; 32]) {
-        let Some((version, booking)) = self.live.remove(request) else {
+        let Some((version, reservation)) = self.live.remove(request) else {
             return;
         };
         let Some(versions) = self.versions.get_mut(&version) else {
@@ -204,8 +205,8 @@ impl Bookings {
         } else {
             let settled = versions.settled.take();
             versions.settled = Some(match settled {
-                Some(known) => known.merge_max(&booking),
-                None => booking,
+                Some(known) => known.merge_max(&reservation),
+                None => reservation,
             });
         }
     }
@@ -226,16 +227,16 @@ impl Bookings {
     /// them elsewhere.
     pub fn hand_over<'a>(&mut self, closed: impl IntoIterator<Item = &'a Booking>) {
         let mut scopes = BTreeSet::new();
-        for booking in closed {
-            self.change(booking, Sums::remove);
-            scopes.extend(booking.scopes());
+        for reservation in closed {
+            self.change(reservation, Sums::remove);
+            scopes.extend(reservation.scopes());
         }
         for scope in scopes {
             let unnamed = self.unnamed.get_mut(scope);
             let unnamed = unnamed.into_iter().flatten();
             unnamed.for_each(Sums::drop_empty);
             let named = self.named.range_mut(Meter::first_of(scope)..);
-            let named = named.take_while(|(meter, _)| meter.scope() == scope);
+            let named = named.take_while(|(counter, _)| counter.scope() == scope);
             named.for_each(|(_, sums)| sums.drop_empty());
             let unnamed = self.unnamed.get(scope);
             if unnamed.is_some_and(|sums| sums.iter().all(Sums::is_empty)) {
@@ -245,8 +246,8 @@ impl Bookings {
                     scope,
                     Counted::Requests,
                 ));
-                let named: Vec<Meter> = named.map(|(meter, _)| meter.clone()).collect();
-                named.iter().for_each(|meter| drop(self.named.remove(meter)));
+                let named: Vec<Meter> = named.map(|(counter, _)| counter.clone()).collect();
+                named.iter().for_each(|counter| drop(self.named.remove(counter)));
             }
         }
     }
@@ -259,7 +260,7 @@ impl Bookings {
         let all = versions.requests.iter();
         let all = all.filter_map(|request| self.live.get(request));
         let counted = all
-            .map(|(_, booking)| booking.clone())
+            .map(|(_, reservation)| reservation.clone())
             .chain(versions.settled.clone())
             .reduce(|one, other| one.merge_max(&other));
         let before = core::mem::take(&mut versions.counted);
@@ -276,36 +277,36 @@ impl Bookings {
         }
     }
 
-    fn change(&mut self, booking: &Booking, change: fn(&mut Sums, u64, Part)) {
-        let at_ms = booking.at_ms;
-        for meter in booking.parts.keys() {
-            if !self.named.contains_key(meter) {
-                let before = self.unnamed.get(meter.scope());
-                let before = before.and_then(|sums| sums.get(index_of(meter.counted())));
+    fn change(&mut self, reservation: &Booking, change: fn(&mut Sums, u64, Part)) {
+        let at_ms = reservation.at_ms;
+        for counter in reservation.parts.keys() {
+            if !self.named.contains_key(counter) {
+                let before = self.unnamed.get(counter.scope());
+                let before = before.and_then(|sums| sums.get(index_of(counter.counted())));
                 let before = before.cloned().unwrap_or_default();
-                self.named.insert(meter.clone(), before);
+                self.named.insert(counter.clone(), before);
             }
         }
-        for scope in booking.scopes() {
+        for scope in reservation.scopes() {
             let unnamed = self.unnamed.entry(scope.to_owned()).or_default();
             for (sums, counted) in unnamed.iter_mut().zip([Counted::Amounts, Counted::Requests]) {
-                change(sums, at_ms, booking.share_for_new_limit(scope, counted));
+                change(sums, at_ms, reservation.share_for_new_limit(scope, counted));
             }
             let named = self.named.range_mut(Meter::first_of(scope)..);
-            for (meter, sums) in named.take_while(|(meter, _)| meter.scope() == scope) {
-                change(sums, at_ms, booking.part(meter));
+            for (counter, sums) in named.take_while(|(counter, _)| counter.scope() == scope) {
+                change(sums, at_ms, reservation.part(counter));
             }
         }
     }
 
     /// Returns the usage of a counter since `since_ms`.
     #[must_use]
-    pub fn used(&self, meter: &Meter, since_ms: u64) -> Part {
+    pub fn used(&self, counter: &Meter, since_ms: u64) -> Part {
         let unnamed = || {
-            let all = self.unnamed.get(meter.scope());
-            all.and_then(|sums| sums.get(index_of(meter.counted())))
+            let all = self.unnamed.get(counter.scope());
+            all.and_then(|sums| sums.get(index_of(counter.counted())))
         };
-        let sums = self.named.get(meter).or_else(unnamed);
+        let sums = self.named.get(counter).or_else(unnamed);
         sums.map_or(Part::ZERO, |sums| sums.since(since_ms))
     }
 
@@ -314,31 +315,31 @@ impl Bookings {
     #[must_use]
     pub fn used_beside(
         &self,
-        meter: &Meter,
+        counter: &Meter,
         request: &[u8; 32],
         version: &[u8; 32],
         since_ms: u64,
     ) -> (Part, Part) {
-        let used = self.used(meter, since_ms);
+        let used = self.used(counter, since_ms);
         let Some(versions) = self.versions.get(version) else {
             return (used, Part::ZERO);
         };
         let own = Some(&versions.counted).filter(|counted| sums::counts(counted.at_ms, since_ms));
-        let own = own.map_or(Part::ZERO, |counted| counted.part(meter));
+        let own = own.map_or(Part::ZERO, |counted| counted.part(counter));
         let others = versions.requests.iter().filter(|other| *other != request);
         let others = others.filter_map(|other| self.booking(other));
         let others = others.chain(&versions.settled);
-        let others = others.filter(|booking| sums::counts(booking.at_ms, since_ms));
-        let largest = others.map(|booking| booking.part(meter)).max();
+        let others = others.filter(|reservation| sums::counts(reservation.at_ms, since_ms));
+        let largest = others.map(|reservation| reservation.part(counter)).max();
         (used.saturating_sub(own), largest.unwrap_or(Part::ZERO))
     }
 
     /// Returns the usage of a counter since `since_ms` in steps of `step_ms`: each step's last
     /// millisecond and its sum.
     #[must_use]
-    pub fn steps(&self, meter: &Meter, since_ms: u64, step_ms: u64) -> Vec<(u64, Part)> {
+    pub fn steps(&self, counter: &Meter, since_ms: u64, step_ms: u64) -> Vec<(u64, Part)> {
         let mut times = BTreeSet::new();
-        if let Some(sums) = self.unnamed.get(meter.scope()) {
+        if let Some(sums) = self.unnamed.get(counter.scope()) {
             times.extend(sums.iter().flat_map(|sums| sums.times(since_ms)));
         }
         let ends = times.into_iter().map(|at_ms| last_of_step(at_ms, step_ms));
@@ -347,11 +348,11 @@ impl Bookings {
         let mut found = Vec::with_capacity(ends.len());
         for end in ends.into_iter().rev() {
             let begin = end.saturating_add(1).saturating_sub(step_ms.max(1));
-            let all = self.used(meter, begin.max(since_ms));
+            let all = self.used(counter, begin.max(since_ms));
             found.push((end, all.saturating_sub(later)));
             later = all;
         }
-        found.retain(|(_, part)| !part.is_zero());
+        found.retain(|(_, quota_share)| !quota_share.is_zero());
         found.reverse();
         found
     }
@@ -366,7 +367,7 @@ impl Bookings {
             sums.forget_before(at_ms);
         }
         let unnamed = &self.unnamed;
-        self.named.retain(|meter, _| unnamed.contains_key(meter.scope()));
+        self.named.retain(|counter, _| unnamed.contains_key(counter.scope()));
     }
 }
 

@@ -252,14 +252,14 @@ impl Document {
     /// The indices of the quota holders for windowed limits; `None` means all nodes of the cluster.
     #[must_use]
     pub const fn keepers(&self) -> Option<&BTreeSet<u16>> {
-        self.ledger.keepers.as_ref()
+        self.ledger.quota_holders.as_ref()
     }
 
     /// The retention period of idempotency keys. A key stays bound to its request for this long,
     /// whatever the outcome.
     #[must_use]
     pub const fn names(&self) -> Period {
-        self.ledger.names
+        self.ledger.key_retention
     }
 
     /// The person or machine of that name.

@@ -65,39 +65,39 @@ mod tests {
 
     #[test]
     fn a_window_uses_its_largest_number_of_holders() {
-        let mut keepers = Keepers::default();
-        keepers.change(50, nodes(&[1, 2, 3, 4]));
-        keepers.change(100, nodes(&[1, 2, 3]));
-        keepers.change(200, nodes(&[1, 2]));
-        assert_eq!(keepers.most(0, 99), 4);
-        assert_eq!(keepers.most(99, 250), 4);
-        assert_eq!(keepers.most(100, 250), 3);
-        assert_eq!(keepers.most(199, 250), 3);
-        assert_eq!(keepers.most(200, 250), 2);
+        let mut holders = Keepers::default();
+        holders.change(50, nodes(&[1, 2, 3, 4]));
+        holders.change(100, nodes(&[1, 2, 3]));
+        holders.change(200, nodes(&[1, 2]));
+        assert_eq!(holders.most(0, 99), 4);
+        assert_eq!(holders.most(99, 250), 4);
+        assert_eq!(holders.most(100, 250), 3);
+        assert_eq!(holders.most(199, 250), 3);
+        assert_eq!(holders.most(200, 250), 2);
         assert_eq!(Keepers::default().most(0, 0), 1);
     }
 
     #[test]
     fn a_new_holder_counts_from_its_addition() {
-        let mut keepers = Keepers::default();
-        keepers.change(50, nodes(&[1, 2]));
-        keepers.change(100, nodes(&[1, 3]));
-        keepers.change(200, nodes(&[1, 2, 3]));
-        assert_eq!(keepers.since(1, 250), Some(0));
-        assert_eq!(keepers.since(2, 250), Some(200));
-        assert_eq!(keepers.since(2, 150), None);
-        assert_eq!(keepers.since(3, 250), Some(100));
-        assert_eq!(keepers.since(4, 250), None);
+        let mut holders = Keepers::default();
+        holders.change(50, nodes(&[1, 2]));
+        holders.change(100, nodes(&[1, 3]));
+        holders.change(200, nodes(&[1, 2, 3]));
+        assert_eq!(holders.since(1, 250), Some(0));
+        assert_eq!(holders.since(2, 250), Some(200));
+        assert_eq!(holders.since(2, 150), None);
+        assert_eq!(holders.since(3, 250), Some(100));
+        assert_eq!(holders.since(4, 250), None);
     }
 
     #[test]
     fn a_vetoed_change_is_discarded() {
-        let mut keepers = Keepers::default();
-        keepers.change(0, nodes(&[1, 2]));
-        keepers.change(500, nodes(&[3, 4]));
+        let mut holders = Keepers::default();
+        holders.change(0, nodes(&[1, 2]));
+        holders.change(500, nodes(&[3, 4]));
         // A tightening replaced the pending version.
-        keepers.change(100, nodes(&[1, 2]));
-        assert_eq!(keepers.at(600), Some(&nodes(&[1, 2])));
-        assert_eq!(keepers.since(1, 600), Some(0));
+        holders.change(100, nodes(&[1, 2]));
+        assert_eq!(holders.at(600), Some(&nodes(&[1, 2])));
+        assert_eq!(holders.since(1, 600), Some(0));
     }
 }

@@ -126,20 +126,20 @@ mod tests {
 
     #[test]
     fn every_field_of_a_counter_affects_its_digest() {
-        let meter = |scope: &str, ms, counted| Meter::named(scope, Period::from_ms(ms), counted);
+        let counter = |scope: &str, ms, counted| Meter::named(scope, Period::from_ms(ms), counted);
         let all = [
-            meter("wallet/hot/native", 60_000, Counted::Amounts),
-            meter("wallet/hot/native", 60_000, Counted::Requests),
-            meter("wallet/hot/native", 61_000, Counted::Amounts),
-            meter("wallet/hot/*", 60_000, Counted::Amounts),
+            counter("wallet/hot/native", 60_000, Counted::Amounts),
+            counter("wallet/hot/native", 60_000, Counted::Requests),
+            counter("wallet/hot/native", 61_000, Counted::Amounts),
+            counter("wallet/hot/*", 60_000, Counted::Amounts),
         ];
         let names: std::collections::BTreeSet<_> =
             all.iter().flatten().map(Meter::digest).collect();
         assert_eq!(names.len(), all.len());
-        assert_eq!(meter("", 1, Counted::Amounts), None);
-        assert_eq!(meter("a b", 1, Counted::Amounts), None);
-        assert_eq!(meter("a", 0, Counted::Amounts), None);
-        assert_eq!(meter("a", u64::MAX, Counted::Amounts), None);
-        assert_eq!(meter(&"a".repeat(MAX_SCOPE + 1), 1, Counted::Amounts), None);
+        assert_eq!(counter("", 1, Counted::Amounts), None);
+        assert_eq!(counter("a b", 1, Counted::Amounts), None);
+        assert_eq!(counter("a", 0, Counted::Amounts), None);
+        assert_eq!(counter("a", u64::MAX, Counted::Amounts), None);
+        assert_eq!(counter(&"a".repeat(MAX_SCOPE + 1), 1, Counted::Amounts), None);
     }
 }

@@ -135,7 +135,7 @@ pub fn compare(old: &Document, new: &Document) -> Comparison {
         old,
         new,
         change: whole.change,
-        per_part: WORK_BUDGET.checked_div(size).unwrap_or(WORK_BUDGET).max(1),
+        per_section: WORK_BUDGET.checked_div(size).unwrap_or(WORK_BUDGET).max(1),
         classifications_left: 0,
         found: Vec::new(),
     };
@@ -173,13 +173,13 @@ pub fn compare(old: &Document, new: &Document) -> Comparison {
 pub fn describe(document: &Document) -> Vec<Difference> {
     struct All<'d>(&'d Document, Vec<Difference>);
     impl Visitor for All<'_> {
-        fn part<T: Clone + PartialEq>(&mut self, part: &Section<T>) {
-            let entries = (part.entries)(self.0).into_iter();
+        fn section<T: Clone + PartialEq>(&mut self, section: &Section<T>) {
+            let entries = (section.entries)(self.0).into_iter();
             self.1.extend(entries.map(|(name, entry)| Difference {
-                part: part.name,
+                part: section.name,
                 name,
                 action: Action::Added,
-                fields: changed_fields(part, None, Some(&entry)),
+                fields: changed_fields(section, None, Some(&entry)),
                 direction: Direction::Loosens,
             }));
         }
@@ -191,8 +191,12 @@ pub fn describe(document: &Document) -> Vec<Difference> {
 }
 
 /// Returns the keys of an entry whose values differ.
-fn changed_fields<T>(part: &Section<T>, before: Option<&T>, after: Option<&T>) -> Vec<FieldChange> {
-    let fields = part.keys.iter().map(|key| field_change(key, before, after));
+fn changed_fields<T>(
+    section: &Section<T>,
+    before: Option<&T>,
+    after: Option<&T>,
+) -> Vec<FieldChange> {
+    let fields = section.keys.iter().map(|key| field_change(key, before, after));
     fields.filter(|field| field.before != field.after).collect()
 }
 
@@ -201,21 +205,21 @@ struct DifferenceCollector<'d> {
     new: &'d Document,
     change: Change,
     /// The number of differences per section that are classified individually.
-    per_part: usize,
+    per_section: usize,
     /// The number of classifications left for the current section.
     classifications_left: usize,
     found: Vec<Difference>,
 }
 
 impl Visitor for DifferenceCollector<'_> {
-    fn part<T: Clone + PartialEq>(&mut self, part: &Section<T>) {
-        self.classifications_left = self.per_part;
-        let (old, new) = ((part.entries)(self.old), (part.entries)(self.new));
+    fn section<T: Clone + PartialEq>(&mut self, section: &Section<T>) {
+        self.classifications_left = self.per_section;
+        let (old, new) = ((section.entries)(self.old), (section.entries)(self.new));
         for name in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
             let mut note = |action, fields, applied, reverted| {
-                let direction = self.direction(part, name, applied, reverted);
+                let direction = self.direction(section, name, applied, reverted);
                 self.found.push(Difference {
-                    part: part.name,
+                    part: section.name,
                     name: name.clone(),
                     action,
                     fields,
@@ -225,7 +229,7 @@ impl Visitor for DifferenceCollector<'_> {
             match (old.get(name), new.get(name)) {
                 (before, after) if before == after => {}
                 (Some(before), Some(after)) => {
-                    for key in part.keys {
+                    for key in section.keys {
                         let field = field_change(key, Some(before), Some(after));
                         if field.before == field.after {
                             continue;
@@ -239,7 +243,7 @@ impl Visitor for DifferenceCollector<'_> {
                     let action = before.map_or(Action::Added, |_| Action::Removed);
                     note(
                         action,
-                        changed_fields(part, before, after),
+                        changed_fields(section, before, after),
                         after.cloned(),
                         before.cloned(),
                     );
@@ -254,7 +258,7 @@ impl DifferenceCollector<'_> {
     /// new entry without it.
     fn direction<T>(
         &mut self,
-        part: &Section<T>,
+        section: &Section<T>,
         name: &str,
         applied: Option<T>,
         reverted: Option<T>,
@@ -267,8 +271,8 @@ impl DifferenceCollector<'_> {
         };
         self.classifications_left = left;
         let (mut first, mut all_others) = (self.old.clone(), self.new.clone());
-        (part.put)(&mut first, name, applied);
-        (part.put)(&mut all_others, name, reverted);
+        (section.put)(&mut first, name, applied);
+        (section.put)(&mut all_others, name, reverted);
         let loosens = |from, to| classify(from, to).change == Change::Loosen;
         let loosens_last = loosens(&all_others, self.new);
         if self.change == Change::Loosen && (loosens_last || loosens(self.old, &first)) {

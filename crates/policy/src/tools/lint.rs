@@ -171,7 +171,7 @@ pub fn lint(document: &Document, nodes: Option<Nodes>) -> Vec<Warning> {
     }
     lint_whole(document, &mut warnings);
     if nodes.is_some() {
-        warnings.extend(keepers_unnamed(document));
+        warnings.extend(quota_holders_unnamed(document));
     }
     warnings
 }
@@ -208,7 +208,7 @@ pub fn waits_on_solana(document: &Document) -> Option<Warning> {
 }
 
 /// Notes that without named quota holders, the quota shares change with the cluster file.
-fn keepers_unnamed(document: &Document) -> Option<Warning> {
+fn quota_holders_unnamed(document: &Document) -> Option<Warning> {
     let mut limits = document.rules().iter().flat_map(|rule| &rule.limits);
     let windowed = limits.any(|limit| limit.scope != Scope::Tx);
     (windowed && document.keepers().is_none()).then(|| Warning {

@@ -3,7 +3,7 @@
 //! ```text
 //! "\0quorate/attempt/v1\0" | transaction | u8 number | u8 count | claims
 //! claim      signed transfer | conflict key 32 | u8 count | round ends
-//! round end  0 | signed retry        1 | u8 count | observations        2 | u8 count | waivers
+//! round end  0 | signed retry        1 | u8 count | observations        2 | u8 count | commitments
 //! ```
 
 use super::observation::{self, SignedObservation};
@@ -15,10 +15,10 @@ use crate::chains::intent::{MAX_RAW_TX, SignedIntent};
 pub const MAX_CLAIMS: u8 = 50;
 /// The most rounds of one transfer.
 pub const MAX_ROUNDS: u8 = 16;
-/// The most observations or waivers that end one round.
+/// The most observations or non-signing commitments that end one round.
 const MAX_SIGNERS: u8 = 64;
-/// The longest waiver, in bytes.
-const MAX_WAIVER: usize = 512;
+/// The longest non-signing commitment, in bytes.
+const MAX_COMMITMENT: usize = 512;
 
 /// A relayer's transaction, with the transfers that it pays.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -131,7 +131,7 @@ impl RoundEnd {
             Self::Observed(all) => {
                 list(1, &all.iter().map(SignedObservation::encode).collect::<Vec<_>>())
             }
-            Self::Waived(waivers) => list(2, waivers),
+            Self::Waived(commitments) => list(2, commitments),
         }
         .finish()
     }
@@ -155,7 +155,7 @@ impl RoundEnd {
             })
             .map(Self::Observed),
             2 => read_list(reader, ("waivers", MAX_SIGNERS), |reader| {
-                Ok(reader.bytes("waiver", MAX_WAIVER)?.to_vec())
+                Ok(reader.bytes("waiver", MAX_COMMITMENT)?.to_vec())
             })
             .map(Self::Waived),
             value => Err(CodecError::UnknownValue { field: "round_end", value }.into()),

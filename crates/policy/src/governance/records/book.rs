@@ -437,9 +437,9 @@ fn parse_address_record(record: &Record) -> Result<AddressRecord, RecordError> {
     }
 }
 
-fn hash_ids<'a>(names: impl Iterator<Item = &'a RecordId>) -> [u8; 32] {
-    let names: Vec<&[u8; 32]> = names.map(RecordId::as_bytes).collect();
-    digest::hash_list(Tag::RECORDS, &names)
+fn hash_ids<'a>(ids: impl Iterator<Item = &'a RecordId>) -> [u8; 32] {
+    let ids: Vec<&[u8; 32]> = ids.map(RecordId::as_bytes).collect();
+    digest::hash_list(Tag::RECORDS, &ids)
 }
 
 /// Returns the keys that are suspended under a version, counting suspensions applied up to `by_ms`.

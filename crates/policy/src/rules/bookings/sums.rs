@@ -54,23 +54,23 @@ impl Sums {
         }
     }
 
-    pub(super) fn add(&mut self, at_ms: u64, part: Part) {
-        if !part.is_zero() {
-            self.change(at_ms, |sum| sum.saturating_add(part));
+    pub(super) fn add(&mut self, at_ms: u64, quota_share: Part) {
+        if !quota_share.is_zero() {
+            self.change(at_ms, |sum| sum.saturating_add(quota_share));
         }
     }
 
     /// Removes a previously added share. A saturated sum stays saturated.
-    pub(super) fn remove(&mut self, at_ms: u64, part: Part) {
-        if !part.is_zero() {
-            self.change(at_ms, |sum| sum.saturating_sub(part));
+    pub(super) fn remove(&mut self, at_ms: u64, quota_share: Part) {
+        if !quota_share.is_zero() {
+            self.change(at_ms, |sum| sum.saturating_sub(quota_share));
         }
     }
 
     /// Drops empty buckets.
     pub(super) fn drop_empty(&mut self) {
-        self.seconds.retain(|(_, part)| !part.is_zero());
-        self.hours.retain(|(_, part)| !part.is_zero());
+        self.seconds.retain(|(_, quota_share)| !quota_share.is_zero());
+        self.hours.retain(|(_, quota_share)| !quota_share.is_zero());
     }
 
     /// Returns the total since `since_ms`, including the whole second that contains it.
@@ -82,7 +82,7 @@ impl Sums {
         let seconds = seconds.take_while(|(at, _)| hour(*at) < whole);
         let hours = self.hours.partition_point(|(at, _)| *at < whole);
         let hours = self.hours.iter().skip(hours);
-        let all = seconds.chain(hours).map(|(_, part)| *part);
+        let all = seconds.chain(hours).map(|(_, quota_share)| *quota_share);
         all.fold(Part::ZERO, Part::saturating_add)
     }
 
@@ -91,7 +91,7 @@ impl Sums {
         let first = second(since_ms);
         let place = self.seconds.partition_point(|(at, _)| *at < first);
         let all = self.seconds.iter().skip(place);
-        let all = all.filter(|(_, part)| !part.is_zero());
+        let all = all.filter(|(_, quota_share)| !quota_share.is_zero());
         all.map(|(at, _)| at.saturating_mul(SECOND_MS))
     }
 

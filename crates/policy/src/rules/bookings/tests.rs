@@ -32,18 +32,18 @@ fn units(amount: u64) -> Part {
 
 #[test]
 fn a_signer_reserves_its_share_in_every_scope_even_without_a_limit() {
-    let mut bookings = Bookings::default();
-    let booking = Booking::of_signer(5_000, &[debit(9, 60), debit(8, 40)], 2);
-    bookings.book([1; 32], [1; 32], booking);
-    assert_eq!(bookings.used(&wallet(Counted::Amounts), 0), units(50));
-    assert_eq!(bookings.used(&wallet(Counted::Requests), 0), Part::of(Amount::from_u64(1), 2));
+    let mut reservations = Bookings::default();
+    let reservation = Booking::of_signer(5_000, &[debit(9, 60), debit(8, 40)], 2);
+    reservations.book([1; 32], [1; 32], reservation);
+    assert_eq!(reservations.used(&wallet(Counted::Amounts), 0), units(50));
+    assert_eq!(reservations.used(&wallet(Counted::Requests), 0), Part::of(Amount::from_u64(1), 2));
     let to = |byte| ScopeKey::Destination {
         chain: Chain::SolanaDevnet,
         to: Address::from_bytes([byte; 32]),
         asset: Some(Asset::Native),
     };
-    assert_eq!(bookings.used(&Meter::new(&to(9), DAY, Counted::Amounts), 0), units(30));
-    assert_eq!(bookings.used(&Meter::new(&to(7), DAY, Counted::Amounts), 0), Part::ZERO);
+    assert_eq!(reservations.used(&Meter::new(&to(9), DAY, Counted::Amounts), 0), units(30));
+    assert_eq!(reservations.used(&Meter::new(&to(7), DAY, Counted::Amounts), 0), Part::ZERO);
 }
 
 #[test]
@@ -51,75 +51,75 @@ fn a_limit_with_another_window_counts_explicit_shares() {
     let day = wallet(Counted::Amounts);
     let two = Meter::named(day.scope(), Period::from_ms(2 * DAY.as_ms()), Counted::Amounts);
     let two = two.unwrap();
-    let vouched = |at_ms: u64, meter: &Meter, amount: u64| Booking {
+    let vouched = |at_ms: u64, counter: &Meter, amount: u64| Booking {
         at_ms,
-        parts: BTreeMap::from([(meter.clone(), units(amount))]),
+        parts: BTreeMap::from([(counter.clone(), units(amount))]),
         ..Booking::default()
     };
-    let mut bookings = Bookings::default();
-    bookings.book([1; 32], [1; 32], vouched(5_000, &day, 30));
-    assert_eq!(bookings.used(&two, 0), units(30));
-    bookings.book([2; 32], [2; 32], vouched(6_000, &two, 4));
-    assert_eq!(bookings.used(&two, 0), units(34));
-    bookings.give_back(&[1; 32]);
-    assert_eq!(bookings.used(&two, 0), units(4));
+    let mut reservations = Bookings::default();
+    reservations.book([1; 32], [1; 32], vouched(5_000, &day, 30));
+    assert_eq!(reservations.used(&two, 0), units(30));
+    reservations.book([2; 32], [2; 32], vouched(6_000, &two, 4));
+    assert_eq!(reservations.used(&two, 0), units(34));
+    reservations.give_back(&[1; 32]);
+    assert_eq!(reservations.used(&two, 0), units(4));
 }
 
 #[test]
 fn an_explicit_share_replaces_the_default_only_on_its_counter() {
-    let mut bookings = Bookings::default();
-    let meter = wallet(Counted::Amounts);
-    let mut booking = Booking::of_signer(5_000, &[debit(9, 100)], 2);
-    booking.parts.insert(meter.clone(), units(7));
-    bookings.book([1; 32], [1; 32], booking.clone());
-    bookings.book([2; 32], [2; 32], Booking::of_signer(6_000, &[debit(9, 10)], 2));
-    assert_eq!(bookings.used(&meter, 0), units(12));
-    let hour = Meter::named(meter.scope(), Period::from_ms(3_600_000), Counted::Amounts).unwrap();
-    assert_eq!(bookings.used(&hour, 0), units(55));
-    assert_eq!(bookings.used_beside(&meter, &[1; 32], &[1; 32], 0), (units(5), Part::ZERO));
-    assert_eq!(bookings.steps(&meter, 0, 1_000), [(5_999, units(7)), (6_999, units(5))]);
-    bookings.give_back(&[1; 32]);
-    assert_eq!((bookings.used(&meter, 0), bookings.used(&hour, 0)), (units(5), units(5)));
+    let mut reservations = Bookings::default();
+    let counter = wallet(Counted::Amounts);
+    let mut reservation = Booking::of_signer(5_000, &[debit(9, 100)], 2);
+    reservation.parts.insert(counter.clone(), units(7));
+    reservations.book([1; 32], [1; 32], reservation.clone());
+    reservations.book([2; 32], [2; 32], Booking::of_signer(6_000, &[debit(9, 10)], 2));
+    assert_eq!(reservations.used(&counter, 0), units(12));
+    let hour = Meter::named(counter.scope(), Period::from_ms(3_600_000), Counted::Amounts).unwrap();
+    assert_eq!(reservations.used(&hour, 0), units(55));
+    assert_eq!(reservations.used_beside(&counter, &[1; 32], &[1; 32], 0), (units(5), Part::ZERO));
+    assert_eq!(reservations.steps(&counter, 0, 1_000), [(5_999, units(7)), (6_999, units(5))]);
+    reservations.give_back(&[1; 32]);
+    assert_eq!((reservations.used(&counter, 0), reservations.used(&hour, 0)), (units(5), units(5)));
 }
 
 #[test]
 fn conflicting_requests_count_as_the_largest_at_the_latest_time() {
-    let mut bookings = Bookings::default();
-    let meter = wallet(Counted::Amounts);
+    let mut reservations = Bookings::default();
+    let counter = wallet(Counted::Amounts);
     let pay = |at_ms, amount| Booking::of_signer(at_ms, &[debit(9, amount)], 2);
-    bookings.book([1; 32], [9; 32], pay(5_000, 100));
-    bookings.book([2; 32], [9; 32], pay(90_000, 60));
-    assert_eq!(bookings.used(&meter, 80_000), units(50));
-    assert_eq!(bookings.used_beside(&meter, &[2; 32], &[9; 32], 0), (Part::ZERO, units(50)));
-    bookings.give_back(&[1; 32]);
-    assert_eq!(bookings.used(&meter, 0), units(30));
-    bookings.settle(&[2; 32]);
-    assert_eq!(bookings.used(&meter, 0), units(30));
-    bookings.give_back(&[2; 32]);
-    assert_eq!(bookings.used(&meter, 0), units(30));
-    bookings.forget_before(90_000 + 3_600_000);
+    reservations.book([1; 32], [9; 32], pay(5_000, 100));
+    reservations.book([2; 32], [9; 32], pay(90_000, 60));
+    assert_eq!(reservations.used(&counter, 80_000), units(50));
+    assert_eq!(reservations.used_beside(&counter, &[2; 32], &[9; 32], 0), (Part::ZERO, units(50)));
+    reservations.give_back(&[1; 32]);
+    assert_eq!(reservations.used(&counter, 0), units(30));
+    reservations.settle(&[2; 32]);
+    assert_eq!(reservations.used(&counter, 0), units(30));
+    reservations.give_back(&[2; 32]);
+    assert_eq!(reservations.used(&counter, 0), units(30));
+    reservations.forget_before(90_000 + 3_600_000);
     assert!(
-        bookings.unnamed.is_empty()
-            && bookings.named.is_empty()
-            && bookings.used(&meter, 0) == Part::ZERO
+        reservations.unnamed.is_empty()
+            && reservations.named.is_empty()
+            && reservations.used(&counter, 0) == Part::ZERO
     );
 }
 
 #[test]
 fn a_settled_request_still_counts_after_conflicting_ones_are_refunded() {
-    let mut bookings = Bookings::default();
-    let meter = wallet(Counted::Amounts);
+    let mut reservations = Bookings::default();
+    let counter = wallet(Counted::Amounts);
     let pay = |at_ms, amount| Booking::of_signer(at_ms, &[debit(9, amount)], 2);
-    bookings.book([1; 32], [9; 32], pay(5_000, 100));
-    bookings.book([2; 32], [9; 32], pay(6_000, 60));
+    reservations.book([1; 32], [9; 32], pay(5_000, 100));
+    reservations.book([2; 32], [9; 32], pay(6_000, 60));
     // The first request may have been signed, and the chain may accept it.
-    bookings.settle(&[1; 32]);
-    bookings.book([2; 32], [9; 32], pay(7_000, 60));
-    assert_eq!(bookings.used(&meter, 0), units(50));
-    assert_eq!(bookings.used_beside(&meter, &[2; 32], &[9; 32], 0), (Part::ZERO, units(50)));
-    bookings.give_back(&[2; 32]);
-    assert_eq!(bookings.used(&meter, 0), units(50));
-    assert!(bookings.versions.is_empty() && bookings.live.is_empty());
+    reservations.settle(&[1; 32]);
+    reservations.book([2; 32], [9; 32], pay(7_000, 60));
+    assert_eq!(reservations.used(&counter, 0), units(50));
+    assert_eq!(reservations.used_beside(&counter, &[2; 32], &[9; 32], 0), (Part::ZERO, units(50)));
+    reservations.give_back(&[2; 32]);
+    assert_eq!(reservations.used(&counter, 0), units(50));
+    assert!(reservations.versions.is_empty() && reservations.live.is_empty());
 }
 
 proptest! {

@@ -40,30 +40,30 @@ fn bucket_time(at_ms: u64, now_ms: u64) -> u64 {
     last_of_step(at_ms, step_ms)
 }
 
-fn add(steps: &mut Steps, at_ms: u64, part: Part) {
-    if !part.is_zero() {
+fn add(steps: &mut Steps, at_ms: u64, quota_share: Part) {
+    if !quota_share.is_zero() {
         let sum = steps.entry(at_ms).or_default();
-        *sum = sum.saturating_add(part);
+        *sum = sum.saturating_add(quota_share);
     }
 }
 
 impl Totals {
     /// Adds a reservation's shares in this scope.
-    pub fn add(&mut self, scope: &str, booking: &Booking) {
-        let parts = booking.parts.keys();
-        for meter in parts.filter(|meter| meter.scope() == scope) {
-            if !self.named.contains_key(meter) {
-                let before = self.unnamed.get(index_of(meter.counted()));
+    pub fn add(&mut self, scope: &str, reservation: &Booking) {
+        let quota_shares = reservation.parts.keys();
+        for counter in quota_shares.filter(|counter| counter.scope() == scope) {
+            if !self.named.contains_key(counter) {
+                let before = self.unnamed.get(index_of(counter.counted()));
                 let before = before.cloned().unwrap_or_default();
-                self.named.insert(meter.clone(), before);
+                self.named.insert(counter.clone(), before);
             }
         }
         let counted = [Counted::Amounts, Counted::Requests];
         for (steps, counted) in self.unnamed.iter_mut().zip(counted) {
-            add(steps, booking.at_ms, booking.share_for_new_limit(scope, counted));
+            add(steps, reservation.at_ms, reservation.share_for_new_limit(scope, counted));
         }
-        for (meter, steps) in &mut self.named {
-            add(steps, booking.at_ms, booking.part(meter));
+        for (counter, steps) in &mut self.named {
+            add(steps, reservation.at_ms, reservation.part(counter));
         }
     }
 
@@ -71,35 +71,35 @@ impl Totals {
     /// `forget_ms`.
     pub fn age(&mut self, now_ms: u64, forget_ms: u64) {
         for steps in self.unnamed.iter_mut().chain(self.named.values_mut()) {
-            for (at_ms, part) in core::mem::take(steps) {
+            for (at_ms, quota_share) in core::mem::take(steps) {
                 let at_ms = bucket_time(at_ms, now_ms);
                 if at_ms >= forget_ms {
-                    add(steps, at_ms, part);
+                    add(steps, at_ms, quota_share);
                 }
             }
         }
     }
 
-    fn of(&self, meter: &Meter) -> Option<&Steps> {
-        let unnamed = || self.unnamed.get(index_of(meter.counted()));
-        self.named.get(meter).or_else(unnamed)
+    fn of(&self, counter: &Meter) -> Option<&Steps> {
+        let unnamed = || self.unnamed.get(index_of(counter.counted()));
+        self.named.get(counter).or_else(unnamed)
     }
 
     /// Returns the usage of a counter of this scope since `since_ms`.
     #[must_use]
-    pub fn used(&self, meter: &Meter, since_ms: u64) -> Part {
-        let steps = self.of(meter).into_iter().flatten();
+    pub fn used(&self, counter: &Meter, since_ms: u64) -> Part {
+        let steps = self.of(counter).into_iter().flatten();
         let counted = steps.filter(|(at_ms, _)| sums::counts(**at_ms, since_ms));
-        counted.fold(Part::ZERO, |all, (_, part)| all.saturating_add(*part))
+        counted.fold(Part::ZERO, |all, (_, quota_share)| all.saturating_add(*quota_share))
     }
 
     /// Returns the usage in steps of `step_ms`, like [`super::Bookings::steps`].
     #[must_use]
-    pub fn steps(&self, meter: &Meter, since_ms: u64, step_ms: u64) -> Steps {
+    pub fn steps(&self, counter: &Meter, since_ms: u64, step_ms: u64) -> Steps {
         let mut found = Steps::new();
-        for (at_ms, part) in self.of(meter).into_iter().flatten() {
+        for (at_ms, quota_share) in self.of(counter).into_iter().flatten() {
             if sums::counts(*at_ms, since_ms) {
-                add(&mut found, last_of_step(*at_ms, step_ms), *part);
+                add(&mut found, last_of_step(*at_ms, step_ms), *quota_share);
             }
         }
         found

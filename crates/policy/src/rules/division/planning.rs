@@ -39,13 +39,13 @@ pub struct Division {
 /// Returns the largest amount that holders with these remaining quotas can cover, if none
 /// contributes more than `1 / highest` of it.
 #[must_use]
-pub fn passes(rooms: impl IntoIterator<Item = Part>, highest: u16) -> Amount {
-    let mut rooms: Vec<Part> = rooms.into_iter().collect();
-    rooms.sort_unstable_by(|one, other| other.cmp(one));
+pub fn passes(quotas: impl IntoIterator<Item = Part>, highest: u16) -> Amount {
+    let mut quotas: Vec<Part> = quotas.into_iter().collect();
+    quotas.sort_unstable_by(|one, other| other.cmp(one));
     // If `full` holders contribute the maximum share, the others must cover the rest.
     let most = (0..highest.max(1)).map(|full| {
-        let rest = rooms.iter().skip(full.into());
-        let rest = rest.fold(Part::ZERO, |sum, room| sum.saturating_add(*room));
+        let rest = quotas.iter().skip(full.into());
+        let rest = rest.fold(Part::ZERO, |sum, quota| sum.saturating_add(*quota));
         let others = highest.max(1).saturating_sub(full);
         rest.times(highest.max(1)).divided(others).floor()
     });
@@ -55,7 +55,7 @@ pub fn passes(rooms: impl IntoIterator<Item = Part>, highest: u16) -> Amount {
 /// Chooses the signers and, if necessary, explicit shares. Returns `None` if fewer members than the
 /// threshold are reachable, or if the remaining quota is insufficient.
 #[must_use]
-pub fn divide(quorum: &Quorum, meters: &[Rooms]) -> Option<Division> {
+pub fn divide(quorum: &Quorum, counters: &[Rooms]) -> Option<Division> {
     let threshold = usize::from(quorum.threshold);
     if quorum.members.len() < threshold {
         return None;
@@ -63,22 +63,23 @@ pub fn divide(quorum: &Quorum, meters: &[Rooms]) -> Option<Division> {
     let mut signers: Vec<(u64, u16)> = quorum
         .members
         .iter()
-        .map(|member| (min_quota_ratio(*member, quorum.threshold, meters), *member))
+        .map(|member| (min_quota_ratio(*member, quorum.threshold, counters), *member))
         .collect();
     signers.sort_by(|(one, _), (other, _)| other.cmp(one));
     let signers: Vec<u16> = signers.into_iter().map(|(_, member)| member).collect();
     let first: BTreeSet<u16> = signers.iter().copied().take(threshold).collect();
-    let alone =
-        |even: bool| meters.iter().all(|meter| own_shares_suffice(&first, quorum, meter, even));
+    let alone = |even: bool| {
+        counters.iter().all(|counter| own_shares_suffice(&first, quorum, counter, even))
+    };
     if alone(true) {
         return Some(Division { signers, parts: None });
     }
-    let parts: Option<Vec<_>> = meters
+    let quota_shares: Option<Vec<_>> = counters
         .iter()
-        .map(|meter| level_quotas(&meter.rooms, meter.asked, quorum.highest))
+        .map(|counter| level_quotas(&counter.rooms, counter.asked, quorum.highest))
         .collect();
-    match parts {
-        Some(parts) => Some(Division { signers, parts: Some(parts) }),
+    match quota_shares {
+        Some(quota_shares) => Some(Division { signers, parts: Some(quota_shares) }),
         // Unbalanced but sufficient. This happens if the key's threshold differs from the
         // cluster's.
         None => alone(false).then_some(Division { signers, parts: None }),
@@ -87,27 +88,33 @@ pub fn divide(quorum: &Quorum, meters: &[Rooms]) -> Option<Division> {
 
 /// Returns a member's remaining quota in thousandths of its share of the request, on its tightest
 /// counter.
-fn min_quota_ratio(member: u16, threshold: u16, meters: &[Rooms]) -> u64 {
-    let room = |meter: &Rooms| {
-        let room = meter.rooms.get(&member).copied().unwrap_or(Part::ZERO);
-        room.thousandths_of(Part::of(meter.asked, threshold))
+fn min_quota_ratio(member: u16, threshold: u16, counters: &[Rooms]) -> u64 {
+    let quota = |counter: &Rooms| {
+        let quota = counter.rooms.get(&member).copied().unwrap_or(Part::ZERO);
+        quota.thousandths_of(Part::of(counter.asked, threshold))
     };
-    meters.iter().map(room).min().unwrap_or(u64::MAX)
+    counters.iter().map(quota).min().unwrap_or(u64::MAX)
 }
 
 /// Returns whether these signers have quota for their own shares and, if `even`, whether the
 /// remaining quota stays balanced.
-fn own_shares_suffice(signers: &BTreeSet<u16>, quorum: &Quorum, meter: &Rooms, even: bool) -> bool {
-    let part = Part::of(meter.asked, quorum.threshold);
-    if part.is_zero() {
+fn own_shares_suffice(
+    signers: &BTreeSet<u16>,
+    quorum: &Quorum,
+    counter: &Rooms,
+    even: bool,
+) -> bool {
+    let quota_share = Part::of(counter.asked, quorum.threshold);
+    if quota_share.is_zero() {
         return true;
     }
-    let has_room = |signer: &u16| meter.rooms.get(signer).is_some_and(|room| part <= *room);
-    if !signers.iter().all(has_room) {
+    let has_quota =
+        |signer: &u16| counter.rooms.get(signer).is_some_and(|quota| quota_share <= *quota);
+    if !signers.iter().all(has_quota) {
         return false;
     }
-    let left = meter.rooms.iter().map(|(keeper, room)| {
-        if signers.contains(keeper) { room.saturating_sub(part) } else { *room }
+    let left = counter.rooms.iter().map(|(holder, quota)| {
+        if signers.contains(holder) { quota.saturating_sub(quota_share) } else { *quota }
     });
     let (most, all) = left.fold((Part::ZERO, Part::ZERO), |(most, all), left| {
         (most.max(left), all.saturating_add(left))
@@ -119,26 +126,26 @@ fn own_shares_suffice(signers: &BTreeSet<u16>, quorum: &Quorum, meter: &Rooms, e
 /// each, and leaves the quotas as balanced as possible. Returns `None` if the quota is
 /// insufficient.
 fn level_quotas(
-    rooms: &BTreeMap<u16, Part>,
+    quotas: &BTreeMap<u16, Part>,
     asked: Amount,
     highest: u16,
 ) -> Option<BTreeMap<u16, Part>> {
     let (whole, most) = (Part::of(asked, 1), most_believed(asked, highest));
     let taken = |line: Part| -> BTreeMap<u16, Part> {
-        let above = |room: &Part| room.saturating_sub(line).min(most);
-        rooms.iter().map(|(keeper, room)| (*keeper, above(room))).collect()
+        let above = |quota: &Part| quota.saturating_sub(line).min(most);
+        quotas.iter().map(|(holder, quota)| (*holder, above(quota))).collect()
     };
-    let sum = |parts: &BTreeMap<u16, Part>| {
-        parts.values().fold(Part::ZERO, |sum, part| sum.saturating_add(*part))
+    let sum = |quota_shares: &BTreeMap<u16, Part>| {
+        quota_shares.values().fold(Part::ZERO, |sum, quota_share| sum.saturating_add(*quota_share))
     };
     if whole == Part::ENDLESS || sum(&taken(Part::ZERO)) < whole {
         return None;
     }
     // Binary search for the highest level above which there is enough quota. Unlimited quotas do
     // not bound the search.
-    let finite = rooms.values().filter(|room| **room < Part::ENDLESS);
+    let finite = quotas.values().filter(|quota| **quota < Part::ENDLESS);
     let (mut low, mut high) = (Part::ZERO, Part::LEAST);
-    high = finite.fold(high, |high, room| high.max(room.saturating_add(Part::LEAST)));
+    high = finite.fold(high, |high, quota| high.max(quota.saturating_add(Part::LEAST)));
     while low.saturating_add(Part::LEAST) < high {
         let middle = low.midpoint(high);
         if sum(&taken(middle)) >= whole {
@@ -147,19 +154,19 @@ fn level_quotas(
             high = middle;
         }
     }
-    let mut parts = taken(low);
+    let mut quota_shares = taken(low);
     // The next level would give too little, so the excess is at most one unit per holder, unless a
     // quota is unlimited.
-    let mut over = sum(&parts).saturating_sub(whole);
+    let mut over = sum(&quota_shares).saturating_sub(whole);
     for step in [Part::LEAST, over] {
-        for part in parts.values_mut() {
-            let less = over.min(step).min(*part);
-            *part = part.saturating_sub(less);
+        for quota_share in quota_shares.values_mut() {
+            let less = over.min(step).min(*quota_share);
+            *quota_share = quota_share.saturating_sub(less);
             over = over.saturating_sub(less);
         }
     }
-    parts.retain(|_, part| !part.is_zero());
-    Some(parts)
+    quota_shares.retain(|_, quota_share| !quota_share.is_zero());
+    Some(quota_shares)
 }
 
 #[cfg(test)]
@@ -187,17 +194,17 @@ mod tests {
         let division = divide(quorum, &[rooms(asked, left)])?;
         let own = Part::of(Amount::from_u64(asked), quorum.threshold);
         let signers = division.signers.iter().take(quorum.threshold.into());
-        let parts = match &division.parts {
-            Some(parts) => parts[0].clone(),
+        let quota_shares = match &division.parts {
+            Some(quota_shares) => quota_shares[0].clone(),
             None => signers.map(|signer| (*signer, own)).collect(),
         };
         let most = Part::of(Amount::from_u64(asked), quorum.highest);
         let mut sum = Part::ZERO;
-        for (keeper, part) in parts {
-            let room = &mut left[usize::from(keeper) - 1];
-            assert!(part <= *room && (division.parts.is_none() || part <= most));
-            *room = room.saturating_sub(part);
-            sum = sum.saturating_add(part);
+        for (holder, quota_share) in quota_shares {
+            let quota = &mut left[usize::from(holder) - 1];
+            assert!(quota_share <= *quota && (division.parts.is_none() || quota_share <= most));
+            *quota = quota.saturating_sub(quota_share);
+            sum = sum.saturating_add(quota_share);
         }
         assert_eq!(sum, Part::of(Amount::from_u64(asked), 1));
         Some(division.parts.is_some())
@@ -231,14 +238,16 @@ mod tests {
         let mut left = vec![share(100, 4); 4];
         let quorum = quorum([1, 2], 2, 2);
         assert_eq!(pay(&quorum, &mut left, 100), Some(true));
-        assert!(left.iter().all(|room| room.is_zero()));
+        assert!(left.iter().all(|quota| quota.is_zero()));
     }
 
     #[test]
     fn unlimited_quotas_can_be_levelled() {
         let unlike = rooms(5, &[Part::ENDLESS, Part::ENDLESS, share(1, 3)]);
-        let parts = level_quotas(&unlike.rooms, unlike.asked, 2).unwrap();
-        let all = parts.values().fold(Part::ZERO, |sum, part| sum.saturating_add(*part));
+        let quota_shares = level_quotas(&unlike.rooms, unlike.asked, 2).unwrap();
+        let all = quota_shares
+            .values()
+            .fold(Part::ZERO, |sum, quota_share| sum.saturating_add(*quota_share));
         assert_eq!(all, Part::of(Amount::from_u64(5), 1));
     }
 

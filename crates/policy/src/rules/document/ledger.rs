@@ -15,14 +15,17 @@ const DEFAULT_KEY_RETENTION: &str = "365d";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Ledger {
     /// The node indices of the quota holders, at least two; `None` means all nodes.
-    pub(super) keepers: Option<BTreeSet<u16>>,
+    pub(super) quota_holders: Option<BTreeSet<u16>>,
     /// The retention period of idempotency keys.
-    pub(super) names: Period,
+    pub(super) key_retention: Period,
 }
 
 impl Default for Ledger {
     fn default() -> Self {
-        Self { keepers: None, names: Period::parse(DEFAULT_KEY_RETENTION).unwrap_or_default() }
+        Self {
+            quota_holders: None,
+            key_retention: Period::parse(DEFAULT_KEY_RETENTION).unwrap_or_default(),
+        }
     }
 }
 
@@ -30,16 +33,19 @@ impl Default for Ledger {
 /// has these nodes.
 pub(super) fn read_ledger(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> Option<Ledger> {
     let mut table = value.table(problems)?;
-    let keepers = table.optional("nodes", problems, |list, problems| {
+    let holders = table.optional("nodes", problems, |list, problems| {
         let nodes = read_nodes(list, problems)?;
         if nodes.len() < usize::from(MIN_THRESHOLD) {
             return list.fault(format!("name at least {MIN_THRESHOLD} nodes"), problems);
         }
         Some(nodes)
     });
-    let names = table.optional("names", problems, |v, p| v.parsed(p, Period::parse));
+    let key_retention = table.optional("names", problems, |v, p| v.parsed(p, Period::parse));
     table.finish(problems);
-    Some(Ledger { keepers: keepers?, names: names?.unwrap_or_else(|| Ledger::default().names) })
+    Some(Ledger {
+        quota_holders: holders?,
+        key_retention: key_retention?.unwrap_or_else(|| Ledger::default().key_retention),
+    })
 }
 
 /// Reads a list of node indices.

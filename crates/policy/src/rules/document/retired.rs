@@ -22,7 +22,7 @@ pub(super) fn read(
 ) -> Option<BTreeSet<u16>> {
     problems.note_administration_syntax();
     let retired = read_nodes(value, problems)?;
-    let holders = ledger?.as_ref().and_then(|ledger| ledger.keepers.as_ref());
+    let holders = ledger?.as_ref().and_then(|ledger| ledger.quota_holders.as_ref());
     match retired.iter().find(|node| holders.is_none_or(|holders| holders.contains(node))) {
         Some(node) => value.fault(
             format!(

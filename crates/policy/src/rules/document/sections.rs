@@ -37,28 +37,28 @@ pub(crate) struct Key<T> {
 }
 
 pub(crate) trait Visitor {
-    fn part<T: Clone + PartialEq>(&mut self, part: &Section<T>);
+    fn section<T: Clone + PartialEq>(&mut self, section: &Section<T>);
 }
 
 /// Visits the sections in their usual document order.
 pub(crate) fn visit(visitor: &mut impl Visitor) {
-    visitor.part(&DOCUMENT);
-    visitor.part(&GOVERNANCE);
-    visitor.part(&LEDGER);
-    visitor.part(&GROUP);
-    visitor.part(&PERSON);
-    visitor.part(&CREDENTIAL);
-    visitor.part(&MACHINE);
-    visitor.part(&GUARDIAN);
-    visitor.part(&GATE);
-    visitor.part(&RELAYER);
-    visitor.part(&OBSERVER);
-    visitor.part(&WALLET);
-    visitor.part(&SMART_ACCOUNT);
-    visitor.part(&TOKEN);
-    visitor.part(&ADDRESS);
-    visitor.part(&ADDRESS_LIST);
-    visitor.part(&RULE);
+    visitor.section(&DOCUMENT);
+    visitor.section(&GOVERNANCE);
+    visitor.section(&LEDGER);
+    visitor.section(&GROUP);
+    visitor.section(&PERSON);
+    visitor.section(&CREDENTIAL);
+    visitor.section(&MACHINE);
+    visitor.section(&GUARDIAN);
+    visitor.section(&GATE);
+    visitor.section(&RELAYER);
+    visitor.section(&OBSERVER);
+    visitor.section(&WALLET);
+    visitor.section(&SMART_ACCOUNT);
+    visitor.section(&TOKEN);
+    visitor.section(&ADDRESS);
+    visitor.section(&ADDRESS_LIST);
+    visitor.section(&RULE);
 }
 
 /// Declares keys, each with its field and the function that renders it.
@@ -121,8 +121,8 @@ const GOVERNANCE: Section<Document> = single(
 const LEDGER: Section<Document> = single(
     "ledger",
     keys![
-        "nodes": ledger.keepers => named_or_any,
-        "names": ledger.names => period,
+        "nodes": ledger.quota_holders => named_or_any,
+        "names": ledger.key_retention => period,
     ],
 );
 

@@ -185,12 +185,12 @@ impl Findings<'_> {
         let transfer = &claim.transfer;
         for (round, end) in (0..=u8::MAX).zip(&claim.ended) {
             let problem = match end {
-                RoundEnd::Waived(waivers) => {
+                RoundEnd::Waived(commitments) => {
                     self.obligations.waived.push(WaivedRound {
                         transfer: transfer.clone(),
                         round,
                         round_id: round_id(&transfer.digest(), round),
-                        waivers: waivers.clone(),
+                        waivers: commitments.clone(),
                     });
                     continue;
                 }

@@ -124,7 +124,7 @@ fn check_window(
         let metered = metered(Counted::Amounts, asked, max);
         note(&metered);
         match facts.ledger.weigh_in_units(&metered, uses, &format) {
-            Some(weighed) => reasons.extend(exceeds(weighed)),
+            Some(outcome) => reasons.extend(exceeds(outcome)),
             None => reasons.extend(check_sum(scope, &metered, start, facts, &format)),
         }
     }
@@ -146,13 +146,13 @@ pub(super) fn check_requests(
 ) -> Option<Reason> {
     let start = window_start(facts.now_ms, metered.meter.window());
     match facts.ledger.weigh(metered, &request.transaction.conflicts) {
-        Some(weighed) => exceeds(weighed),
+        Some(outcome) => exceeds(outcome),
         None => check_count(scope, metered, start, facts),
     }
 }
 
-fn exceeds(weighed: Weighed) -> Option<Reason> {
-    match weighed {
+fn exceeds(outcome: Weighed) -> Option<Reason> {
+    match outcome {
         Weighed::Fits => None,
         Weighed::Exceeds { message, remedy } => {
             Some(Reason { remedy, ..Reason::new(Code::Limit, message) })

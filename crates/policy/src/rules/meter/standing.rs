@@ -16,8 +16,8 @@ pub fn standing(document: &Document) -> BTreeMap<Meter, Amount> {
         let named = rule.matches.wallets.as_ref();
         let wallets = document.wallets().values();
         for wallet in wallets.filter(|wallet| named.is_none_or(|ids| ids.contains(&wallet.id))) {
-            for (meter, most) in rule.limits.iter().flat_map(|it| meters_of(it, wallet)) {
-                let known = lowest.entry(meter).or_insert(most);
+            for (counter, most) in rule.limits.iter().flat_map(|it| counters_of(it, wallet)) {
+                let known = lowest.entry(counter).or_insert(most);
                 *known = most.min(*known);
             }
         }
@@ -26,7 +26,7 @@ pub fn standing(document: &Document) -> BTreeMap<Meter, Amount> {
 }
 
 /// Returns a limit's counters for one wallet, each with its maximum.
-fn meters_of(limit: &Limit, wallet: &Wallet) -> Vec<(Meter, Amount)> {
+fn counters_of(limit: &Limit, wallet: &Wallet) -> Vec<(Meter, Amount)> {
     let scope = match (limit.scope, limit.asset) {
         (Scope::Asset, Some(asset)) => ScopeKey::Asset { chain: wallet.chain, asset },
         (Scope::Wallet, asset) => ScopeKey::Wallet { wallet: wallet.id.clone(), asset },

@@ -31,20 +31,20 @@ pub struct Binding {
 pub struct Obligations {
     /// Whether a matching rule demands strict acknowledgements; see [`acknowledgement_quorum`].
     pub is_strict: bool,
-    /// The earlier rounds that end with waivers.
+    /// The earlier rounds that end with non-signing commitments.
     pub waived: Vec<WaivedRound>,
 }
 
-/// A round with the unverified waivers that an attempt presents for it.
+/// A round with the unverified non-signing commitments that an attempt presents for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WaivedRound {
     /// The transfer.
     pub transfer: SignedIntent,
     /// The round, from 0.
     pub round: u8,
-    /// The id that the waivers must name.
+    /// The id that the non-signing commitments must name.
     pub round_id: [u8; 32],
-    /// The encoded waivers.
+    /// The encoded non-signing commitments.
     pub waivers: Vec<Vec<u8>>,
 }
 

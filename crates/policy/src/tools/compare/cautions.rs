@@ -39,7 +39,7 @@ pub fn cautions(old: Option<&Document>, new: &Document, cluster: Option<&Cluster
     Cautions {
         new_keys: new_keys(old, new),
         reinstated: new.reinstates().iter().filter(is_new).copied().collect(),
-        several_keepers_change: old.is_some_and(|old| several_keepers_change(old, new, cluster)),
+        several_keepers_change: old.is_some_and(|old| several_holders_change(old, new, cluster)),
     }
 }
 
@@ -71,7 +71,7 @@ fn new_keys(old: Option<&Document>, new: &Document) -> Vec<NewKey> {
     found
 }
 
-fn several_keepers_change(old: &Document, new: &Document, cluster: Option<&ClusterFile>) -> bool {
+fn several_holders_change(old: &Document, new: &Document, cluster: Option<&ClusterFile>) -> bool {
     let all: Option<BTreeSet<u16>> =
         cluster.map(|cluster| cluster.nodes.iter().map(|node| node.index).collect());
     match [old, new].map(|side| side.keepers().or(all.as_ref())) {

@@ -114,8 +114,8 @@ fn describe(limit: &Limit) -> String {
 pub(super) fn shares(document: &Document, rule: &Rule, nodes: Nodes) -> Vec<Warning> {
     let named = document.keepers().map(BTreeSet::len);
     let named = named.and_then(|count| u16::try_from(count).ok());
-    let keepers = named.unwrap_or(nodes.parties);
-    if keepers < nodes.threshold {
+    let holders = named.unwrap_or(nodes.parties);
+    if holders < nodes.threshold {
         return Vec::new(); // no cluster accepts such a document
     }
     let mut notes = Vec::new();
@@ -128,11 +128,11 @@ pub(super) fn shares(document: &Document, rule: &Rule, nodes: Nodes) -> Vec<Warn
                 lint: Lint::NodeShare,
                 rule: Some(rule.id.clone()),
                 message: format!(
-                    "{} limit of {}, shared among {keepers} nodes",
+                    "{} limit of {}, shared among {holders} nodes",
                     describe(limit),
                     write(whole)
                 ),
-                details: outcomes(whole, keepers, nodes.threshold, write),
+                details: outcomes(whole, holders, nodes.threshold, write),
             });
         };
         if let Some(max) = limit.max {
@@ -149,12 +149,12 @@ pub(super) fn shares(document: &Document, rule: &Rule, nodes: Nodes) -> Vec<Warn
 /// nodes.
 fn outcomes(
     whole: Amount,
-    keepers: u16,
+    holders: u16,
     threshold: u16,
     write: &dyn Fn(Amount) -> String,
 ) -> Vec<String> {
-    let each = Part::of(whole, keepers);
-    let others = keepers.saturating_sub(1);
+    let each = Part::of(whole, holders);
+    let others = holders.saturating_sub(1);
     let without_one =
         if others < threshold { "nothing".to_owned() } else { write(each.times(others).floor()) };
     let mut outcomes = vec![
@@ -163,7 +163,7 @@ fn outcomes(
     ];
     // An honest signer has seen reservations from all but the hostile nodes.
     let hostile = threshold.saturating_sub(1);
-    let bound = each.times(keepers.saturating_sub(hostile)).times(threshold);
+    let bound = each.times(holders.saturating_sub(hostile)).times(threshold);
     if bound.floor() > whole {
         outcomes.push(format!(
             "at most {} if {hostile} of them and the coordinator are hostile",

@@ -57,17 +57,17 @@ pub(super) fn lines(entries: &[Entry], whole: &[String]) -> Vec<String> {
         }
     }
     let hidden = [Role::Payment, Role::Change, Role::Input];
-    let mut room = MAX_LINES.saturating_sub(size(&shown(&hidden, &none)));
+    let mut free_bytes = MAX_LINES.saturating_sub(size(&shown(&hidden, &none)));
     let away = entries.iter().enumerate().filter(|(_, entry)| entry.role == Role::Payment);
     let mut payments: Vec<(usize, &Entry)> = away.collect();
     payments.sort_by_key(|(index, entry)| (Reverse(entry.satoshi), *index));
     let mut largest = BTreeSet::new();
     for (index, entry) in payments {
         let needed = entry.line.len().saturating_add(LINE_OVERHEAD);
-        let Some(left) = room.checked_sub(needed) else {
+        let Some(left) = free_bytes.checked_sub(needed) else {
             break;
         };
-        room = left;
+        free_bytes = left;
         largest.insert(index);
     }
     shown(&hidden, &largest)

@@ -41,7 +41,7 @@ impl Book {
     pub fn learn_from_nodes(
         &self,
         records: impl IntoIterator<Item = (Record, Moment)>,
-        testimonies: &[&BTreeMap<u16, Testimony>],
+        attestations: &[&BTreeMap<u16, Testimony>],
         needed: usize,
         now: &Moment,
     ) -> Learnt {
@@ -49,7 +49,7 @@ impl Book {
             let count = |attestation: &&BTreeMap<u16, Testimony>| {
                 attestation.values().filter(|one| one.entries.contains_key(id)).count()
             };
-            testimonies.iter().map(count).any(|count| count >= needed)
+            attestations.iter().map(count).any(|count| count >= needed)
         };
         let (mut unconfirmed, attested): (Vec<_>, Vec<_>) = records
             .into_iter()
@@ -112,11 +112,11 @@ impl Book {
 pub fn moment_of(
     record: &Record,
     id: &RecordId,
-    testimonies: &BTreeMap<u16, Testimony>,
+    attestations: &BTreeMap<u16, Testimony>,
     needed: usize,
     now_ms: u64,
 ) -> Option<u64> {
-    let named = testimonies.values().filter_map(|one| one.entries.get(id));
+    let named = attestations.values().filter_map(|one| one.entries.get(id));
     let mut named: Vec<u64> = named.copied().collect();
     named.sort_unstable();
     let at_ms = match named.get(needed.saturating_sub(1)) {

@@ -23,15 +23,15 @@ pub struct AttestedBatch<'a> {
     available: Vec<&'a Testimony>,
     selected: Vec<&'a Testimony>,
     records: usize,
-    room: usize,
+    free_bytes: usize,
 }
 
 impl<'a> AttestedBatch<'a> {
-    /// Starts a message with `room` bytes for records and pages.
+    /// Starts a message with `free_bytes` for records and pages.
     #[must_use]
-    pub fn new(attestations: &'a AttestationSet, room: usize) -> Self {
+    pub fn new(attestations: &'a AttestationSet, free_bytes: usize) -> Self {
         let pages = PageKind::ALL.into_iter().flat_map(|kind| attestations.pages(kind));
-        Self { available: pages.collect(), selected: Vec::new(), records: 0, room }
+        Self { available: pages.collect(), selected: Vec::new(), records: 0, free_bytes }
     }
 
     /// Adds a record of `size` bytes and the pages that mention it, if they fit. The first record
@@ -43,13 +43,13 @@ impl<'a> AttestedBatch<'a> {
         let mentions = |page: &&Testimony| names.iter().any(|id| page.entries.contains_key(id));
         let (needed, rest): (Vec<_>, Vec<_>) = self.available.iter().copied().partition(mentions);
         let size = needed.iter().map(page_size).fold(size, usize::saturating_add);
-        if self.records >= PAGE_RECORDS || self.records > 0 && size > self.room {
+        if self.records >= PAGE_RECORDS || self.records > 0 && size > self.free_bytes {
             return false;
         }
         self.selected.extend(needed);
         self.available = rest;
         self.records = self.records.saturating_add(1);
-        self.room = self.room.saturating_sub(size);
+        self.free_bytes = self.free_bytes.saturating_sub(size);
         true
     }
 

@@ -23,12 +23,12 @@ fn meter(days: u64) -> Meter {
 }
 
 /// A default share of `amount`, plus an optional explicit share on the one-day counter.
-fn booking(at_ms: u64, amount: u64, part: Option<u64>) -> Booking {
+fn booking(at_ms: u64, amount: u64, quota_share: Option<u64>) -> Booking {
     let share = Share { amounts: units(amount), requests: units(1) };
     Booking {
         at_ms,
         shares: BTreeMap::from([(SCOPE.to_owned(), share)]),
-        parts: part.map(|part| (meter(1), units(part))).into_iter().collect(),
+        parts: quota_share.map(|quota_share| (meter(1), units(quota_share))).into_iter().collect(),
     }
 }
 

@@ -103,8 +103,9 @@ impl Entry {
             return Err(EntryError::AssetCount);
         }
         let chain = recipient.chain;
-        let is_foreign = |asset: &&Asset| token_address(**asset).is_some_and(|it| !it.is_on(chain));
-        if let Some(asset) = assets.iter().find(is_foreign) {
+        let is_on_other_chain =
+            |asset: &&Asset| token_address(**asset).is_some_and(|it| !it.is_on(chain));
+        if let Some(asset) = assets.iter().find(is_on_other_chain) {
             return Err(EntryError::AssetChain(Box::new(*asset), chain));
         }
         let label = composed(label);

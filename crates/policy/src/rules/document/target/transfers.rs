@@ -128,10 +128,10 @@ fn check_template(
     };
     let token =
         if let AssetSource::Constant(it) = template.asset { token_address(it) } else { None };
-    let is_foreign = |address: Address| {
+    let is_on_other_chain = |address: Address| {
         matches.contracts.iter().flatten().any(|contract| contract.family() != address.family())
     };
-    if constant.into_iter().chain(token).any(is_foreign) {
+    if constant.into_iter().chain(token).any(is_on_other_chain) {
         return Err("to and asset must belong to the same chain family as the contract");
     }
     let is_plain = template.asset == AssetSource::Constant(Asset::Native)

@@ -305,7 +305,7 @@ impl<'a> Rebuild<'a> {
             }
         }
         // A suspension stays with the key that had the name when it was signed and applied. Only if
-        // it cannot apply to a present key is an earlier time believed.
+        // it cannot apply to a present key is an earlier time trusted.
         let times = self.times(&id);
         let as_of = |at_ms| self.suspension_of_removed_key(id, record, at_ms);
         if let Some(acceptance) = times.last().and_then(|it| as_of(record.signed_ms().max(*it))) {
