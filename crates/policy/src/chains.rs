@@ -1,4 +1,4 @@
-//! The registry of chain families.
+//! The second layer: the chain families, their registry, and the types that their interface names.
 //!
 //! Everything that is specific to a family lives in its folder, behind [`ChainFamily`]. The rest of
 //! the workspace reaches it through this registry. See `docs/internals/adding-a-chain.md`.

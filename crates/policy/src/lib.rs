@@ -5,6 +5,8 @@
 //! milliseconds, so signer nodes, the coordinator and the CLI reach the same verdict from the same
 //! facts.
 //!
+//! # Modules
+//!
 //! | module | contents |
 //! |---|---|
 //! | [`address`] | the address of a public key on each chain |
@@ -44,6 +46,79 @@
 //! | [`transaction`] | decoded transactions and their signing tasks |
 //! | [`transaction_hash`] | the hash of a signed transaction on its chain |
 //! | [`time`] | durations and UTC instants as text |
+//!
+//! # Layers
+//!
+//! The modules above are re-exports. The source has five layers, and each imports only those
+//! before it in this table. `tests/decisions/layers.rs` checks that.
+//!
+//! | folder in `src/` | contents |
+//! |---|---|
+//! | `base/` | amounts, ids, time, text, hashes, encodings, credentials, the cluster file |
+//! | `chains/` | the chain families; the intents that they read and the transactions that they return |
+//! | `rules/` | the policy document, statements, summaries, limits and the evaluation of a request |
+//! | `governance/` | policy changes, freezes, key operations and the replicated records |
+//! | `tools/` | lint, comparison, drafts, HTTP tokens and other code that no node runs |
+//!
+//! The modules of a layer form no cycle, except in `chains/`: a chain or an address is parsed
+//! through the registry of the families that use it. `api/` and `internal.rs` only re-export.
+//!
+//! The packaged node is built with `--cfg quorate_node_only`. That leaves out `tools/`, and the
+//! modules of other layers that only other programs run. Those stay beside the types whose private
+//! fields or released paths they need.
+//!
+//! # Where to find a rule
+//!
+//! | subject | in `src/base/` |
+//! |---|---|
+//! | hashing; cache of verified signatures | `digest.rs`; `verified.rs` |
+//! | verifying the signatures of approvers | `ed25519.rs`, `sshsig/`, `passkey/` |
+//! | strict TOML; safe text and labels | `toml_reader.rs`; `text.rs`, `text/label.rs` |
+//! | quota shares | `part.rs` |
+//!
+//! | subject | in `src/chains/` |
+//! |---|---|
+//! | decoding transactions and messages; signing tasks | each family's folder; `transaction.rs` |
+//! | what a decoder knows of the policy | `context.rs` |
+//! | nested calls; Safes and smart accounts; strict ABI | `evm/calls.rs`; `evm/accounts/`; `evm/abi/` |
+//! | function definitions | `calls/` |
+//! | payloads of transfers, attempts and retries; a family's checks of them | `payload/`; `attempts.rs` |
+//!
+//! | subject | in `src/rules/` |
+//! |---|---|
+//! | allowing a request: the only source of `Approved` | `evaluate.rs`, `evaluate/entry.rs` |
+//! | choosing a payload's decoder | `decode.rs` |
+//! | matching rules against transfers; nested calls | `evaluate/rules.rs`; `evaluate/calls.rs` |
+//! | deposit addresses and sweeps; their ranges | `deposit/`; `document/children.rs` |
+//! | rounds and their bindings; closing commitments | `transfers/rounds.rs`; `transfers/closing.rs` |
+//! | matching an attempt to its transfers | `evaluate/attempt/` |
+//! | relayers and observers; fixed sending addresses | `document/relayer.rs`; `installed/senders.rs` |
+//! | block lists; addresses in unknown data | `evaluate/blocked.rs`; `evaluate/mentions.rs` |
+//! | risk gate answers | `gate.rs`, `evaluate/gate.rs` |
+//! | passkey transfers and stake merges | `transfers/initiation.rs`, `evaluate/explicit.rs` |
+//! | what older builds allowed | `document/semantics.rs` |
+//! | wrapped coins; a transaction's own expiration | `evaluate/wrapped.rs`; `evaluate/validity.rs` |
+//! | counting approvals; batch approvals | `statement.rs`, `evaluate/votes.rs`; `statement/batch.rs` |
+//! | address lists; their entries and index | `document/address_list.rs`; `document/address_book/` |
+//! | matching a transfer against a list | `evaluate/lists.rs` |
+//! | amounts with units; retired nodes | `document/units/`; `document/retired.rs` |
+//! | transaction summaries; the version of an approval | `reading/`; `reading/summary.rs` |
+//! | dividing a limit among nodes; quota reservations | `division.rs`; `bookings.rs` |
+//!
+//! | subject | in `src/governance/` |
+//! |---|---|
+//! | replacing a policy; tightening or loosening | `install.rs`; `classify/` |
+//! | who may order a key operation | `key_operation.rs` |
+//! | accepting a record; replicating it | `records/book/evaluate.rs`; `records/book/replicate.rs` |
+//! | guardians; whether a stop is in force | `records/restrictions.rs`; `records/book/stops.rs` |
+//! | the history with which a restored or joining node begins | `records/book/catch_up/` |
+//! | accepting additions and removals | `records/addresses/`, `records/book/evaluate/addresses.rs` |
+//! | attesting records in pages | `records/pages.rs` |
+//!
+//! | subject | in `src/tools/` |
+//! |---|---|
+//! | describing a policy change; warnings | `compare/`; `lint/` |
+//! | comparing the summaries of all nodes; API tokens | `tally.rs`; `token.rs` |
 
 #![forbid(unsafe_code)]
 #![cfg_attr(

@@ -5,9 +5,10 @@
 //! Checking the signature counter needs state and is left to the party that receives new
 //! assertions.
 //!
-//! [`CredentialKey`] and [`Signature`](crate::statement::Signature) are released exhaustive enums,
-//! so their `Ssh` variants also carry passkeys and assertions, with a prefix that OpenSSH never
-//! writes. A build without passkey support decodes such a statement but does not count it.
+//! [`CredentialKey`](crate::credential::CredentialKey) and
+//! [`Signature`](crate::statement::Signature) are released exhaustive enums, so their `Ssh`
+//! variants also carry passkeys and assertions, with a prefix that OpenSSH never writes. A build
+//! without passkey support decodes such a statement but does not count it.
 
 mod assertion;
 pub(crate) mod authenticator_data;
@@ -166,12 +167,13 @@ impl Passkey {
         Err(AssertionError::Signature)
     }
 
-    /// See [`CredentialKey::material`].
+    /// See [`CredentialKey::material`](crate::credential::CredentialKey::material).
     pub(crate) fn material(&self) -> String {
         self.key.material()
     }
 
-    /// Parses the one-line encoding stored in a [`CredentialKey`].
+    /// Parses the one-line encoding stored in a
+    /// [`CredentialKey`](crate::credential::CredentialKey).
     pub(crate) fn from_line(line: &str) -> Option<Self> {
         let words: Vec<&str> = line.splitn(6, ' ').collect();
         let [KIND, key, rp_id, origins, synced, id @ ..] = words.as_slice() else {

@@ -58,7 +58,8 @@ pub enum Tweak {
     TaprootKeyPath,
 }
 
-/// One signature that a transaction needs. Only [`decode`] constructs one.
+/// One signature that a transaction needs. Only [`decode`](crate::transaction::decode) constructs
+/// one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Task {
@@ -119,8 +120,8 @@ pub(crate) struct Remarks {
     pub(crate) terms: Terms,
     /// Whether its recent blockhash is supplied after all other conditions are met.
     pub(crate) is_open: bool,
-    /// Whether it is a single coin or token transfer without any other contract call. On chains with
-    /// contracts, nothing else can be a sweep.
+    /// Whether it is a single coin or token transfer without any other contract call. On chains
+    /// with contracts, nothing else can be a sweep.
     pub(crate) is_plain_transfer: bool,
     /// Whether its transfers name the owners of token accounts instead of the accounts.
     pub(crate) names_owners: bool,
@@ -131,7 +132,8 @@ pub(crate) struct Remarks {
     /// The account that pays the fee, on a chain where it can differ from the sender.
     pub(crate) fee_payer: Option<Address>,
     /// Transfers, by [`Transfer::instruction`], that pay the rent of a new account of their
-    /// recipient. They are never sweeps: a token's issuer can prevent that account from being closed.
+    /// recipient. They are never sweeps: a token's issuer can prevent that account from being
+    /// closed.
     pub(crate) rent_transfers: BTreeSet<usize>,
     /// Transfers, by [`Transfer::instruction`], that merge one stake account into another.
     pub(crate) stake_merges: BTreeSet<usize>,
@@ -175,7 +177,7 @@ pub(crate) struct Caveats {
     pub(crate) deposit: DepositUse,
 }
 
-/// A decoded transaction. Only [`decode`] constructs one.
+/// A decoded transaction. Only [`decode`](crate::transaction::decode) constructs one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Transaction {

@@ -40,9 +40,10 @@ pub(crate) enum Succession {
     Any,
 }
 
-/// Like [`install`], with explicit rules for succession and signatures. The delay starts at
-/// `from_ms`. A newly submitted document must also keep the schema and the sending addresses;
-/// [`install`] cannot ask for that, because it also replays stored histories.
+/// Like [`install`](crate::governance::install()), with explicit rules for succession and
+/// signatures. The delay starts at `from_ms`. A newly submitted document must also keep the schema
+/// and the sending addresses; [`install`](crate::governance::install()) cannot ask for that,
+/// because it also replays stored histories.
 pub(crate) fn install_after(
     current: Option<&Installed>,
     cluster: &ClusterFile,
@@ -316,7 +317,8 @@ fn check_list_ids(current: &Installed, next: &Document) -> Result<(), DocumentEr
     })
 }
 
-/// Checks that `next` may replace a pending version; see [`Policies::install`].
+/// Checks that `next` may replace a pending version; see
+/// [`Policies::install`](crate::governance::Policies::install).
 pub(crate) fn check_veto(pending: &Installed, next: &Installed) -> Result<(), GovernanceError> {
     let tighter_still = || {
         next.effective_ms <= pending.effective_ms

@@ -28,7 +28,8 @@ impl fmt::Display for Change {
     }
 }
 
-/// A document with a verified quorum, and its activation time. Only [`install`] creates one.
+/// A document with a verified quorum, and its activation time. Only
+/// [`install`](crate::governance::install()) creates one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Installed {
     pub(crate) document: Document,

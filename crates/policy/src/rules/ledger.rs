@@ -125,7 +125,7 @@ pub trait LedgerView {
     fn conflict(&self, raw_digest: &[u8; 32]) -> Option<[u8; 32]>;
 
     /// Returns another request for the same raw transaction from the same sender. `uses` identifies
-    /// the sender, see [`conflict::account_nonce`].
+    /// the sender, see [`account_nonce`](crate::conflict::account_nonce).
     ///
     /// The default ignores the sender, so it may refuse too much but never too little.
     fn duplicate(&self, raw_digest: &[u8; 32], _uses: &[ConflictKey]) -> Option<[u8; 32]> {
@@ -134,7 +134,7 @@ pub trait LedgerView {
 
     /// Returns another request that holds the conflict key with this
     /// [digest](crate::conflict::ConflictKey::digest) and may still be signed at `now_ms`; see
-    /// [`is_held`].
+    /// [`is_held`](crate::conflict::is_held).
     fn holder(&self, key: &[u8; 32], now_ms: u64) -> Option<[u8; 32]>;
 
     /// Returns the [group of versions](crate::conflict::version) of the request that

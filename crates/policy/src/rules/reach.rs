@@ -26,7 +26,7 @@ impl Reach {
             })
     }
 
-    /// Returns whether a transfer to `to` with these [`recipients`] reaches one of the addresses.
+    /// Returns whether a transfer to `to` with these `recipients` reaches one of the addresses.
     pub(super) fn reaches(
         &self,
         addresses: &BTreeSet<Address>,

@@ -6,18 +6,16 @@ use std::path::{Path, PathBuf};
 use quorate_policy::internal::families;
 
 /// The files that may name a family, each with its reason.
-const EXCEPTIONS: [(&str, &str); 11] = [
-    ("chain.rs", "re-exports released paths"),
-    ("descriptor.rs", "re-exports released paths"),
-    ("document/restriction.rs", "released: `BlockList::solana`"),
+const EXCEPTIONS: [(&str, &str); 9] = [
+    ("api/chain.rs", "re-exports released paths"),
+    ("api/descriptor.rs", "re-exports released paths"),
+    ("governance/records/restrictions.rs", "released: `Room::solana_addresses`"),
     ("internal.rs", "re-exports the error types of decoders"),
     ("lib.rs", "re-exports released paths"),
-    ("lint.rs", "released: `waits_on_solana`"),
-    ("message/typed.rs", "re-exports released paths"),
-    ("reading/headlines.rs", "warns about approvals of unnamed ERC-20 tokens"),
-    ("records/restrictions.rs", "released: `Room::solana_addresses`"),
-    ("statement/order.rs", "the signed blockhash statement uses Solana's notation"),
-    ("transaction/verify/secp256k1.rs", "gets libsecp256k1 from the `bitcoin` crate"),
+    ("rules/document/restriction.rs", "released: `BlockList::solana`"),
+    ("rules/reading/headlines.rs", "warns about approvals of unnamed ERC-20 tokens"),
+    ("rules/statement/order.rs", "the signed blockhash statement uses Solana's notation"),
+    ("tools/lint.rs", "released: `waits_on_solana`"),
 ];
 
 fn sources(folder: &Path, found: &mut Vec<PathBuf>) {

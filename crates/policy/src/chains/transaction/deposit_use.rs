@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 pub(crate) struct DepositUse {
     /// The child that sends.
     pub(crate) child: Option<u32>,
-    /// The recipient of each sweep, by index in [`Transaction::transfers`].
+    /// The recipient of each sweep, by index in
+    /// [`Transaction::transfers`](crate::transaction::Transaction::transfers).
     pub(crate) sweeps: BTreeMap<usize, OwnAddress>,
     /// Whether sweeps to a deposit address count against limits. They do in a transfer, because a
     /// relayer initiates top-ups, and what arrives there may be credited to a customer.

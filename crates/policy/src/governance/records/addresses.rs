@@ -1,6 +1,6 @@
-//! The address book: the entries of a policy's address lists.
+//! The records of the address book: parsing them, counting their signatures, and queries.
 //!
-//! An [`Addition`] and a [`Removal`] are governance records. Like restrictions, they are signed,
+//! An `Addition` and a `Removal` are governance records. Like restrictions, they are signed,
 //! stored and replicated under the hash of their bytes, and are not policy versions. The state of
 //! an entry depends only on the set of accepted records, never on their order.
 

@@ -30,8 +30,8 @@ pub enum Explanation {
     },
 }
 
-/// Returns the verdict that [`evaluate`] would, for a document that need not be installed or
-/// signed. It cannot authorise a signature.
+/// Returns the verdict that [`evaluate`](crate::evaluate::evaluate) would, for a document that need
+/// not be installed or signed. It cannot authorise a signature.
 #[must_use]
 pub fn explain(
     document: &Document,
@@ -58,8 +58,8 @@ pub fn explain_with(
     explain_signed(&Evaluation::new(policy, keys, approvals, facts), intent, first_seen)
 }
 
-/// Like [`explain`](crate::rules::evaluate::explain), for the receipt of a payment that an older build may have
-/// signed, with the decoders of one summary version.
+/// Like [`explain`](crate::rules::evaluate::explain), for the receipt of a payment that an older
+/// build may have signed, with the decoders of one summary version.
 #[must_use]
 pub fn explain_as(
     version: SummaryVersion,

@@ -46,10 +46,10 @@ impl SignedStatement {
     }
 }
 
-/// Combines the texts of approvals with an assertion over their [`batch_challenge`].
+/// Combines the texts of approvals with an assertion over their `batch_challenge`.
 ///
 /// # Errors
-/// [`StatementError`] unless there are 2 to [`MAX_BATCH`] texts and each approves a request.
+/// [`StatementError`] unless there are 2 to `MAX_BATCH` texts and each approves a request.
 pub fn sign_batch(
     bodies: Vec<Vec<u8>>,
     assertion: &Assertion,
