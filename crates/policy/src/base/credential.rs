@@ -95,6 +95,7 @@ impl CredentialKey {
     }
 
     /// Returns whether the key is neither a passkey nor a security key.
+    #[cfg(not(quorate_node_only))]
     pub(crate) fn is_plain(&self) -> bool {
         let is_security_key = matches!(self, Self::Ssh(line) if line.starts_with("sk-"));
         !is_security_key && self.kind() != passkey::KIND

@@ -58,6 +58,7 @@ impl Tag {
     /// The raw bytes of a transaction, to detect duplicate intents.
     pub const RAW_TRANSACTION: Self = Self("raw-transaction");
     /// The message that a relayer signs for a report.
+    #[cfg(not(quorate_node_only))]
     pub(crate) const RELAYER_REPORT: Self = Self("transfer/report");
     /// The message that an Ed25519 credential signs for a statement.
     pub const STATEMENT: Self = Self("statement");
@@ -78,6 +79,7 @@ impl Tag {
     /// A verified key, message and signature. The hash never leaves the process.
     pub(crate) const VERIFIED: Self = Self("verified");
     /// The message that a guardian signs for a report of allowances.
+    #[cfg(not(quorate_node_only))]
     pub(crate) const ALLOWANCE_REPORT: Self = Self("allowance/report");
     /// The entry under which a governance attestation reports a pending record.
     pub(crate) const WAITING: Self = Self("testimony/waiting");

@@ -26,6 +26,7 @@ pub struct Part(U256);
 
 impl Part {
     /// The smallest non-zero share.
+    #[cfg(not(quorate_node_only))]
     pub(crate) const LEAST: Self = Self(U256::ONE);
     /// The saturated value, which exceeds every limit.
     pub const ENDLESS: Self = Self(U256::MAX);
@@ -88,6 +89,7 @@ impl Part {
     }
 
     /// Returns the midpoint between this share and a higher one, rounded down.
+    #[cfg(not(quorate_node_only))]
     pub(crate) fn midpoint(self, higher: Self) -> Self {
         let half = higher.0.saturating_sub(self.0).wrapping_shr(1);
         Self(self.0.saturating_add(half))

@@ -39,6 +39,7 @@ pub(crate) mod words;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+#[cfg(not(quorate_node_only))]
 use toml::de::DeTable;
 
 use self::address_book::index::AddressIndex;
@@ -59,6 +60,7 @@ use crate::base::id::{
     ClusterId, CredentialId, GroupId, MachineId, PersonId, PolicyId, PrincipalId, RuleId, WalletId,
 };
 use crate::base::passkey::Passkey;
+#[cfg(not(quorate_node_only))]
 use crate::base::problem;
 use crate::base::problem::{DocumentError, Problem};
 use crate::base::record_id::{PolicyHash, RecordId};

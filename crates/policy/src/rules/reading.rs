@@ -107,6 +107,7 @@ impl Lines {
 
     /// Returns whether another party's lines equal these. Headlines are compared only if they were
     /// rendered locally.
+    #[cfg(not(quorate_node_only))]
     pub(crate) fn confirm(&self, theirs: &Self) -> bool {
         self.version == theirs.version
             && self.details() == theirs.details()

@@ -13,6 +13,7 @@ pub(super) fn is_point(point: &[u8; 65]) -> bool {
 }
 
 /// Normalises a signature to low-S. Anything other than an ES256 signature is returned unchanged.
+#[cfg(not(quorate_node_only))]
 pub(super) fn normalise(signature: &[u8]) -> Vec<u8> {
     match Signature::from_der(signature) {
         // An Ed25519 signature may happen to parse as DER.

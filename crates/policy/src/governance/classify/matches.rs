@@ -112,6 +112,7 @@ fn names_messages(matches: &Match) -> bool {
 }
 
 /// Returns whether one rule of a document matches every transfer that another one matches.
+#[cfg(not(quorate_node_only))]
 pub(crate) fn rule_contains(document: &Document, wide: &Rule, narrow: &Rule) -> bool {
     Selection::of(document, wide).contains(&Selection::of(document, narrow))
 }

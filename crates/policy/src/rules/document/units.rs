@@ -46,6 +46,7 @@ impl<'d> Units<'d> {
     }
 
     /// The units that another policy version defines on the same chains.
+    #[cfg(not(quorate_node_only))]
     pub(crate) fn with_assets<'o>(&self, assets: &'o [AssetEntry]) -> Units<'o> {
         Units { assets, chains: self.chains.clone() }
     }

@@ -10,6 +10,10 @@ use crate::chains::types::Asset;
 /// One value of a key. `Display` writes it in English.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
+#[cfg_attr(
+    quorate_node_only,
+    expect(dead_code, unreachable_pub, reason = "a node writes only amounts and limits")
+)]
 pub enum Value {
     /// The entries of the allow-list.
     Allowlist,

@@ -79,6 +79,7 @@ impl EntryLabel {
         format!("{addition} {list} {to} {address} {}", hex::encode(label))
     }
 
+    #[cfg(not(quorate_node_only))]
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let fields: Vec<&str> = text.splitn(5, ' ').collect();
         let [addition, list, to, address, label] = fields.as_slice() else {
