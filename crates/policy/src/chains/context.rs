@@ -1,16 +1,18 @@
 //! The inputs of a decoder besides the payload and the wallet's key.
 
 pub(crate) mod entries;
+#[cfg(feature = "ethereum")]
+pub(crate) mod queries;
 
-use core::fmt;
 use std::collections::BTreeSet;
 
 use self::entries::{AssetEntry, SmartAccounts};
-use super::calls::definition::FunctionDefinition;
-use super::types::{Address, Asset, Kind, Selector};
+#[cfg(feature = "ethereum")]
+use self::queries::PolicyQueries;
+use super::types::Kind;
 use crate::base::amount::Amount;
 use crate::base::child_range::ChildRange;
-use crate::base::id::{RuleId, WalletId};
+use crate::base::id::WalletId;
 
 /// The version of a transaction summary. Approvers and nodes sign its lines, so a released version
 /// never changes.
@@ -46,6 +48,7 @@ impl DecodeContext<'_> {
 
 /// Everything that a decoder may know of the policy, for one wallet.
 #[derive(Clone, Copy, Debug)]
+#[cfg_attr(not(feature = "tron"), expect(dead_code, reason = "disabled decoders read some fields"))]
 pub(crate) struct WalletPolicy<'a> {
     pub(crate) id: &'a WalletId,
     /// The path of the wallet's main address, even if a deposit address sends.
@@ -56,38 +59,11 @@ pub(crate) struct WalletPolicy<'a> {
     /// The wallet's deposit addresses.
     pub(crate) children: Option<&'a ChildRange>,
     /// The amount counted for fees that a transaction does not bound.
-    #[cfg_attr(
-        all(feature = "bitcoin", not(feature = "tron")),
-        expect(dead_code, reason = "only optional families have such fees")
-    )]
     pub(crate) fee_allowance: Option<Amount>,
     /// The fee cap of a transfer that states none.
     pub(crate) default_fee_cap: Amount,
     pub(crate) assets: &'a [AssetEntry],
     pub(crate) smart_accounts: &'a SmartAccounts,
+    #[cfg(feature = "ethereum")]
     pub(crate) queries: &'a dyn PolicyQueries,
-}
-
-/// The questions that need a search of the policy. Few payloads raise them, so they are answered on
-/// demand.
-pub(crate) trait PolicyQueries: fmt::Debug + Sync {
-    /// Returns the paths of all wallets of a key.
-    fn paths_of_key(&self, key_id: &[u8; 32]) -> Vec<&[u32]>;
-
-    /// Returns the definition that a wallet's rules give to a function of a contract.
-    fn function(
-        &self,
-        wallet: &WalletId,
-        contract: &Address,
-        selector: Selector,
-    ) -> Option<FunctionDefinition<'_>>;
-
-    /// Returns whether a rule or restriction of a wallet matches or limits the native coin by name.
-    fn names_coin(&self, wallet: &WalletId) -> bool;
-
-    /// Finds a rule or restriction of a wallet that restricts a token, but not the native coin.
-    fn restricts_token_only(&self, wallet: &WalletId, token: Asset) -> Option<&RuleId>;
-
-    /// Returns whether a rule or restriction of a wallet depends on the amount of an asset.
-    fn bounds_amount(&self, wallet: &WalletId, asset: Asset) -> bool;
 }

@@ -4,8 +4,7 @@ use core::error::Error;
 use core::fmt;
 use std::sync::Arc;
 
-use super::message;
-use crate::{bitcoin, ethereum, solana};
+use super::{bitcoin, evm, message, solana};
 
 /// The reason for refusing a transaction or message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -16,7 +15,7 @@ pub enum Refusal {
     Bitcoin(#[from] bitcoin::Refusal),
     /// Refused by the Ethereum decoder.
     #[error(transparent)]
-    Ethereum(#[from] ethereum::Refusal),
+    Ethereum(#[from] evm::Refusal),
     /// The chain does not use the scheme of the wallet's key, or there is no key at the wallet's
     /// path.
     #[error("the wallet's key does not fit this chain, or has no child at the wallet's path")]

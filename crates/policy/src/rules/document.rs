@@ -39,9 +39,6 @@ pub(crate) mod words;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-#[cfg(not(quorate_node_only))]
-use toml::de::DeTable;
-
 use self::address_book::index::AddressIndex;
 use self::address_list::{AddressList, ListId};
 pub use self::authority::{Authority, Clause};
@@ -60,8 +57,6 @@ use crate::base::id::{
     ClusterId, CredentialId, GroupId, MachineId, PersonId, PolicyId, PrincipalId, RuleId, WalletId,
 };
 use crate::base::passkey::Passkey;
-#[cfg(not(quorate_node_only))]
-use crate::base::problem;
 use crate::base::problem::{DocumentError, Problem};
 use crate::base::record_id::{PolicyHash, RecordId};
 use crate::base::time::Period;

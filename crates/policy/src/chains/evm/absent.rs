@@ -1,6 +1,6 @@
 //! Replaces the decoder in builds without the feature `ethereum`.
 
-use crate::chain::{Address, Chain, Selector};
+use crate::chains::types::{Address, Chain, Selector};
 
 /// The refusal of every Ethereum transaction in this build.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -1,10 +1,10 @@
 //! Gives decoders the parts of a policy that they may know.
 
-use crate::base::id::{RuleId, WalletId};
-use crate::chains::calls::definition::FunctionDefinition;
-use crate::chains::context::{DecodeContext, PolicyQueries, SummaryVersion, WalletPolicy};
-use crate::chains::types::{Address, Asset, Selector};
-use crate::rules::document::{Document, Effect, Rule, Wallet};
+#[cfg(feature = "ethereum")]
+mod queries;
+
+use crate::chains::context::{DecodeContext, SummaryVersion, WalletPolicy};
+use crate::rules::document::{Document, Wallet};
 use crate::rules::transfers::terms::default_fee_cap;
 
 /// Returns the context in which the requests of a wallet are evaluated.
@@ -20,66 +20,8 @@ pub fn decode_context<'a>(document: &'a Document, wallet: &'a Wallet) -> DecodeC
         default_fee_cap: default_fee_cap(wallet),
         assets: document.assets(),
         smart_accounts: document.smart_accounts(),
+        #[cfg(feature = "ethereum")]
         queries: document,
     };
     DecodeContext { version: SummaryVersion::V2, policy: Some(policy) }
-}
-
-impl PolicyQueries for Document {
-    fn paths_of_key(&self, key_id: &[u8; 32]) -> Vec<&[u32]> {
-        let wallets = self.wallets().values().filter(|wallet| wallet.key_id == *key_id);
-        wallets.map(|wallet| wallet.path.as_slice()).collect()
-    }
-
-    fn function(
-        &self,
-        wallet: &WalletId,
-        contract: &Address,
-        selector: Selector,
-    ) -> Option<FunctionDefinition<'_>> {
-        self.function_definition(wallet, contract, selector)
-    }
-
-    fn names_coin(&self, wallet: &WalletId) -> bool {
-        rules_of(self, wallet)
-            .any(|rule| limits(rule, Asset::Native) || matches(rule, Asset::Native))
-    }
-
-    fn restricts_token_only(&self, wallet: &WalletId, token: Asset) -> Option<&RuleId> {
-        let rule = rules_of(self, wallet).find(|rule| {
-            let has_conditions = rule.effect == Effect::Deny
-                || !rule.require.is_empty()
-                || !rule.limits.is_empty()
-                || rule.delay.as_ms() > 0;
-            (limits(rule, token) && !limits(rule, Asset::Native))
-                || (has_conditions && matches(rule, token) && !matches(rule, Asset::Native))
-        });
-        rule.map(|rule| &rule.id)
-    }
-
-    fn bounds_amount(&self, wallet: &WalletId, asset: Asset) -> bool {
-        rules_of(self, wallet).any(|rule| {
-            let assets = rule.matches.assets.as_ref();
-            let has_threshold = rule.matches.amount_over.is_some()
-                && assets.is_none_or(|assets| assets.contains(&asset));
-            has_threshold
-                || rule.limits.iter().any(|it| it.asset == Some(asset) && it.max.is_some())
-        })
-    }
-}
-
-/// Returns the rules and restrictions that cover a wallet.
-fn rules_of<'d>(document: &'d Document, wallet: &WalletId) -> impl Iterator<Item = &'d Rule> {
-    let all = document.rules().iter().chain(document.bounds());
-    all.chain(document.restrictions().denies())
-        .filter(|rule| rule.matches.wallets.as_ref().is_none_or(|ids| ids.contains(wallet)))
-}
-
-fn limits(rule: &Rule, asset: Asset) -> bool {
-    rule.limits.iter().any(|limit| limit.asset == Some(asset))
-}
-
-/// Returns whether a rule matches an asset by name.
-fn matches(rule: &Rule, asset: Asset) -> bool {
-    rule.matches.assets.as_ref().is_some_and(|assets| assets.contains(&asset))
 }

@@ -3,8 +3,8 @@
 use super::text::{TextReader, TextWriter, parse_hex};
 use super::{Common, StatementError, identifier};
 use crate::base::record_id::RecordId;
+use crate::chains::solana::OPEN;
 use crate::chains::types::Address;
-use crate::solana::OPEN;
 
 /// Cancels an intent. Valid only from its initiator, and only before a signature share may have
 /// been released.

@@ -3,7 +3,9 @@
 use base64::Engine as _;
 
 use super::{Assertion, PREFIX};
-use crate::base::passkey::{AssertionError, BASE64URL};
+#[cfg(feature = "passkey")]
+use crate::base::passkey::AssertionError;
+use crate::base::passkey::BASE64URL;
 
 impl Assertion {
     /// Creates an assertion from the bytes that a browser returns. High-S and low-S ECDSA

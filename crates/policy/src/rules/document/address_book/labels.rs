@@ -6,6 +6,9 @@
 //!
 //! [`Lines`]: crate::reading::Lines
 
+#[cfg(not(quorate_node_only))]
+mod parse;
+
 use core::fmt;
 use std::collections::BTreeSet;
 
@@ -13,12 +16,10 @@ use super::entry::Quoted;
 use super::index::FoundEntry;
 use crate::base::moment::Moment;
 use crate::base::record_id::RecordId;
-use crate::base::text::{MAX_LABEL_CHARS, check_label};
 use crate::chains::transaction::Transaction;
 use crate::chains::types::{Address, Asset, Chain};
 use crate::rules::document::Document;
 use crate::rules::document::address_list::ListId;
-use crate::rules::statement::text::parse_hex;
 
 /// The entry of the address book that covers a transfer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -77,23 +78,6 @@ impl EntryLabel {
     pub(crate) fn render(&self) -> String {
         let Self { addition, list, to, address, label } = self;
         format!("{addition} {list} {to} {address} {}", hex::encode(label))
-    }
-
-    #[cfg(not(quorate_node_only))]
-    pub(crate) fn parse(text: &str) -> Option<Self> {
-        let fields: Vec<&str> = text.splitn(5, ' ').collect();
-        let [addition, list, to, address, label] = fields.as_slice() else {
-            return None;
-        };
-        let label = String::from_utf8(hex::decode(label).ok()?).ok()?;
-        check_label(&label, MAX_LABEL_CHARS).ok()?;
-        Some(Self {
-            addition: RecordId::from_bytes(parse_hex("entry", addition).ok()?),
-            list: ListId::parse(list).ok()?,
-            to: Address::parse(to).ok()?,
-            address: Address::parse(address).ok()?,
-            label,
-        })
     }
 }
 

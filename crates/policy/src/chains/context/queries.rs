@@ -1,0 +1,31 @@
+//! The questions that decoders of contract calls ask about the policy.
+
+use core::fmt;
+
+use crate::base::id::{RuleId, WalletId};
+use crate::chains::calls::definition::FunctionDefinition;
+use crate::chains::types::{Address, Asset, Selector};
+
+/// The questions that need a search of the policy. Few payloads raise them, so they are answered on
+/// demand.
+pub(crate) trait PolicyQueries: fmt::Debug + Sync {
+    /// Returns the paths of all wallets of a key.
+    fn paths_of_key(&self, key_id: &[u8; 32]) -> Vec<&[u32]>;
+
+    /// Returns the definition that a wallet's rules give to a function of a contract.
+    fn function(
+        &self,
+        wallet: &WalletId,
+        contract: &Address,
+        selector: Selector,
+    ) -> Option<FunctionDefinition<'_>>;
+
+    /// Returns whether a rule or restriction of a wallet matches or limits the native coin by name.
+    fn names_coin(&self, wallet: &WalletId) -> bool;
+
+    /// Finds a rule or restriction of a wallet that restricts a token, but not the native coin.
+    fn restricts_token_only(&self, wallet: &WalletId, token: Asset) -> Option<&RuleId>;
+
+    /// Returns whether a rule or restriction of a wallet depends on the amount of an asset.
+    fn bounds_amount(&self, wallet: &WalletId, asset: Asset) -> bool;
+}
