@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use libfuzzer_sys::fuzz_target;
 use quorate_policy::part::Part;
-use quorate_proto::internal::waivers::WaiverSubject;
+use quorate_proto::internal::non_signing::NonSigningSubject;
 use quorate_proto::link::{MAX_PARTS, Voucher, Waiver};
 
 /// An arbitrary cluster ID.
@@ -36,7 +36,7 @@ fuzz_target!(|bytes: &[u8]| {
         other.sharing.1 ^= 1;
         assert_ne!(other.digest(CLUSTER), waiver.digest(CLUSTER));
     }
-    if let Ok(subject) = WaiverSubject::decode(bytes) {
+    if let Ok(subject) = NonSigningSubject::decode(bytes) {
         assert_eq!(subject.encode(), bytes);
         assert_eq!(subject.id() == subject.signed.digest(), subject.round.is_none());
     }

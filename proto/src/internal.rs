@@ -12,10 +12,10 @@ pub mod key_holder;
 pub mod link;
 #[cfg(not(quorate_node_only))]
 pub mod members;
+pub mod non_signing;
 #[cfg(not(quorate_node_only))]
 pub mod receipts;
 pub mod summary_version;
-pub mod waivers;
 
 /// The metadata key in the response to a freeze or a suspension. Its value has the numbers of the
 /// nodes that lack the stop, separated by commas.

@@ -14,7 +14,7 @@ use quorate_policy::{
     part::Part,
 };
 use quorate_proto::{
-    internal::waivers::WaiverSubject,
+    internal::non_signing::NonSigningSubject,
     link::{Voucher, Waiver},
     v1::{self, Failure, FailureCode},
 };
@@ -146,7 +146,7 @@ impl QuotaLedger {
         key: &PublicKeyPackage,
         waive: &v1::Waive,
     ) -> Result<Vec<u8>, Failure> {
-        let id = WaiverSubject::decode(&waive.signed_intent).expect("decodes").id();
+        let id = NonSigningSubject::decode(&waive.signed_intent).expect("decodes").id();
         if self.signed.contains(&id) {
             let message = "a share for this request may have been released";
             return Err(Failure::new(FailureCode::Conflict, message));

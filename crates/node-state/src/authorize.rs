@@ -25,7 +25,7 @@ use quorate_policy::statement::SignedStatement;
 use quorate_proto::clock::Now;
 use quorate_proto::convert::wallet_keys::PackageKeys;
 use quorate_proto::internal::cause::Cause;
-use quorate_proto::internal::waivers::MAX_ATTEMPT_EVIDENCE;
+use quorate_proto::internal::non_signing::MAX_ATTEMPT_EVIDENCE;
 use quorate_proto::v1::{self, FailureCode};
 
 use self::late_blockhash::check_late_blockhash;

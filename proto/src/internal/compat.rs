@@ -24,7 +24,7 @@ use quorate_policy::internal::transfers::PayloadError;
 pub(crate) use self::text::key_holder_text;
 #[cfg(not(quorate_node_only))]
 pub(super) use self::text::{cause_of, families_of, key_holder_of};
-use super::waivers::WaiverSubject;
+use super::non_signing::NonSigningSubject;
 
 /// The message of a node that refuses a non-signing commitment because it may have signed.
 pub const MAY_BE_SIGNED: &str = "a share for this request may have been released";
@@ -42,7 +42,7 @@ pub(super) fn software_with_families(software: &str, families: &OptionalFamilies
     families.prefixes().fold(software.to_owned(), |name, it| format!("{name}.{FAMILY_MARKER}{it}"))
 }
 
-impl WaiverSubject {
+impl NonSigningSubject {
     /// Encodes it for `Waive.signed_intent`: the signed intent or, for a round,
     /// `0 | u8 round | signed transfer`.
     #[must_use]

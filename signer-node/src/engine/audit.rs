@@ -10,7 +10,7 @@ use std::sync::Arc;
 use quorate_audit::{Entry, Kind, LogKey, Trust};
 use quorate_core::id::NodeId;
 use quorate_node_state::refusal::Refusal;
-use quorate_proto::internal::waivers::WaiverSubject;
+use quorate_proto::internal::non_signing::NonSigningSubject;
 use quorate_proto::v1::coordinator_frame::Body;
 use quorate_service::record::{OpenError, Recorder, Start};
 use tonic::codegen::Bytes;
@@ -103,7 +103,7 @@ impl AuditLog {
     pub(crate) fn note_refusal(&self, called: &CallSummary, refusal: &Refusal) {
         let mut entry = self.recorder().refusal(refusal.failure());
         let signed = called.signed_intent.as_deref();
-        let signed = signed.and_then(|bytes| WaiverSubject::decode(bytes).ok());
+        let signed = signed.and_then(|bytes| NonSigningSubject::decode(bytes).ok());
         entry.request = signed.map(|subject| subject.signed.digest());
         self.recorder().note_folded(entry.with("call", called.name));
     }
@@ -115,7 +115,7 @@ impl AuditLog {
     }
 
     /// Logs a non-signing commitment.
-    pub(crate) fn note_non_signing(&self, subject: &WaiverSubject) {
+    pub(crate) fn note_non_signing(&self, subject: &NonSigningSubject) {
         let entry = self.recorder().entry(Kind::REQUEST, "waived");
         self.recorder().note(entry.request(subject.signed.digest()).with("round", subject.round));
     }

@@ -8,7 +8,7 @@ use quorate_node_state::refusal::Refusal;
 use quorate_node_state::requests::sync::wire::{is_key_page, is_key_query};
 use quorate_policy::records::{Origin, Role};
 use quorate_proto::internal::link::{self as wire, transfer_call};
-use quorate_proto::internal::waivers::WaiverSubject;
+use quorate_proto::internal::non_signing::NonSigningSubject;
 use quorate_proto::v1::{Tunnel, coordinator_frame, node_frame};
 use quorate_proto::versions::{GREETING, Versions};
 
@@ -119,7 +119,7 @@ impl Components {
                 wire::Answer::Closing(reservations.close(&call).await?)
             }
             transfer_call::Kind::WaiveRound(call) => {
-                let subject = WaiverSubject::of_round(&call.signed_transfer, call.round)
+                let subject = NonSigningSubject::of_round(&call.signed_transfer, call.round)
                     .map_err(Refusal::malformed)?;
                 let commitment =
                     reservations.commit_not_to_sign(&subject, call.sharing.as_ref()).await?;
@@ -190,7 +190,7 @@ impl Components {
             }
             Call::Waive(call) => {
                 let subject =
-                    WaiverSubject::decode(&call.signed_intent).map_err(Refusal::malformed)?;
+                    NonSigningSubject::decode(&call.signed_intent).map_err(Refusal::malformed)?;
                 let commitment =
                     Box::pin(self.reservations.commit_not_to_sign(&subject, call.sharing.as_ref()));
                 Answer::Waiver(commitment.await?)

@@ -17,7 +17,7 @@ use quorate_policy::intent::SignedIntent;
 use quorate_policy::internal::transfers::{MAX_ROUNDS, RoundEnd};
 use quorate_proto::convert::array;
 use quorate_proto::internal::link::{Close, Closing, RoundEvidence};
-use quorate_proto::internal::waivers::WaiverSubject;
+use quorate_proto::internal::non_signing::NonSigningSubject;
 use quorate_proto::link;
 use quorate_proto::v1::{
     self, Announce, Booked, GiveBack, Kept, Receipt as ReceiptFrame, RoomQuery,
@@ -122,7 +122,7 @@ impl Reservations {
     /// a round, and never will.
     pub(crate) async fn commit_not_to_sign(
         &self,
-        subject: &WaiverSubject,
+        subject: &NonSigningSubject,
         sharing: Option<&v1::Sharing>,
     ) -> Result<v1::Waiver, Refusal> {
         let sharing = sharing.ok_or_else(|| Refusal::malformed("the call names no sharing"))?;
@@ -195,7 +195,7 @@ impl Reservations {
     /// Stops signing a request and queues the row that says so; `None` if that is durable already.
     fn queue_non_signing(
         &self,
-        subject: &WaiverSubject,
+        subject: &NonSigningSubject,
         sharing: &v1::Sharing,
     ) -> Result<Option<(LedgerRow, Pending)>, Refusal> {
         let mut state = self.state.lock();

@@ -23,7 +23,7 @@ use quorate_policy::governance::SignedDocument;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::records::{Origin, RecordId};
 use quorate_proto::clock::ClockLimits;
-use quorate_proto::internal::waivers::WaiverSubject;
+use quorate_proto::internal::non_signing::NonSigningSubject;
 use quorate_proto::v1;
 use tonic::codegen::Bytes;
 
@@ -179,7 +179,7 @@ impl StateNode {
     /// Handles the request for a non-signing commitment, up to its signature.
     pub(crate) fn commit_not_to_sign(
         &mut self,
-        subject: &WaiverSubject,
+        subject: &NonSigningSubject,
         sharing: &v1::Sharing,
         now: Now,
     ) -> Result<(), Refusal> {

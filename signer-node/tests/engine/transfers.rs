@@ -12,7 +12,7 @@ use quorate_policy::internal::transfers::{
 };
 use quorate_proto::internal::cause::Cause;
 use quorate_proto::internal::link::{self, Close, RoundEvidence, transfer_call};
-use quorate_proto::internal::waivers::{MAX_ATTEMPT_EVIDENCE, WaiverSubject};
+use quorate_proto::internal::non_signing::{MAX_ATTEMPT_EVIDENCE, NonSigningSubject};
 use quorate_proto::v1::{
     self, Failure, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
@@ -104,7 +104,7 @@ impl Cluster {
         transfer: &SignedIntent,
         round: Option<u8>,
     ) -> Result<Vec<u8>, Failure> {
-        let signed_intent = WaiverSubject { signed: transfer.clone(), round }.encode().into();
+        let signed_intent = NonSigningSubject { signed: transfer.clone(), round }.encode().into();
         let sharing = self.key_state(node, "hot").sharing;
         match self.call(node, Call::Waive(v1::Waive { signed_intent, sharing })).await? {
             Answer::Waiver(answer) => Ok(answer.waiver.to_vec()),

@@ -16,7 +16,7 @@ use quorate_proto::{
             Answer, Call, Close, Closing, NodeFrame, node_link_client::NodeLinkClient,
             transfer_call::Kind,
         },
-        waivers::WaiverSubject,
+        non_signing::NonSigningSubject,
     },
     link::hello_digest,
     v1::{self, Failure, FailureCode, RequestState, coordinator_frame, node_frame},
@@ -87,7 +87,7 @@ impl ClosingNode {
             (Call::Transfer(Kind::Close(call)), _) => return Some(self.close(&call)),
             (Call::Transfer(Kind::WaiveRound(call)), _) => {
                 let signed = SignedIntent::decode(&call.signed_transfer).ok()?;
-                let subject = WaiverSubject { signed, round: call.round.try_into().ok() };
+                let subject = NonSigningSubject { signed, round: call.round.try_into().ok() };
                 let call = v1::Waive { signed_intent: subject.encode().into(), sharing: None };
                 let commitment =
                     QuotaLedger::default().waive(&self.identity, self.share.public(), &call);

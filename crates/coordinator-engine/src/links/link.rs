@@ -19,7 +19,7 @@ use quorate_proto::{
     internal::{
         cause::Cause,
         link::{Answer, Call, Close, CoordinatorFrame, transfer_call},
-        waivers::WaiverSubject,
+        non_signing::NonSigningSubject,
     },
     v1::{self, coordinator_frame, node_frame},
     versions::{CLOSING, SIGNING_BATCHES, Versions},
@@ -343,7 +343,7 @@ impl Link {
     /// Those of [`Self::call`].
     pub(crate) async fn request_non_signing_commitment(
         &self,
-        subject: &WaiverSubject,
+        subject: &NonSigningSubject,
         sharing: v1::Sharing,
         deadline: Duration,
     ) -> Result<Bytes, CallError> {

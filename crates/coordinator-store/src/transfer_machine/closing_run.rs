@@ -10,7 +10,7 @@ use prost::bytes::Bytes;
 use quorate_policy::internal::transfers::{
     ClosingCommitment, MAX_ROUNDS, RoundEnd, verify_closing,
 };
-use quorate_proto::internal::{cause::Cause, waivers::WaiverSubject};
+use quorate_proto::internal::{cause::Cause, non_signing::NonSigningSubject};
 
 use super::{
     ClosingObstacle, ClosingOutcome, TransferRecord, UnknownReason,
@@ -98,8 +98,8 @@ impl ClosingRun {
     }
 
     #[must_use]
-    pub fn subject(&self, round: Option<u8>) -> WaiverSubject {
-        WaiverSubject { signed: self.transfer.signed.clone(), round }
+    pub fn subject(&self, round: Option<u8>) -> NonSigningSubject {
+        NonSigningSubject { signed: self.transfer.signed.clone(), round }
     }
 
     /// Adds the nodes' answer about an open round, and returns whether it proves the round unsigned.

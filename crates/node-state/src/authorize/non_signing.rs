@@ -14,7 +14,7 @@ use quorate_policy::internal::transfers::WaivedRound;
 use quorate_proto::clock::Now;
 use quorate_proto::internal::cause::Cause;
 use quorate_proto::internal::compat::MAY_BE_SIGNED;
-use quorate_proto::internal::waivers::{WaiverSubject, signer_of};
+use quorate_proto::internal::non_signing::{NonSigningSubject, signer_of};
 use quorate_proto::link::Waiver;
 use quorate_proto::v1::{self, FailureCode};
 
@@ -32,7 +32,7 @@ impl<S> State<S> {
     /// the row to record once the effects are durable; `None` if it is already durable.
     pub fn begin_non_signing(
         &mut self,
-        subject: &WaiverSubject,
+        subject: &NonSigningSubject,
         sharing: &v1::Sharing,
         now: Now,
         capacity: &Capacity<'_>,
@@ -82,7 +82,7 @@ impl<S> State<S> {
     }
 
     /// Checks that this node has released no share for the subject, and would remember one.
-    fn check_unsigned(&self, subject: &WaiverSubject, now: Now) -> Result<(), Refusal> {
+    fn check_unsigned(&self, subject: &NonSigningSubject, now: Now) -> Result<(), Refusal> {
         let (intent, id) = (subject.signed.intent(), subject.id());
         let is_round = subject.round.is_some();
         let is_forgotten = intent.expires_ms.saturating_add(ENTRY_RETENTION_MS) <= now.wall_ms
@@ -103,7 +103,7 @@ impl<S> State<S> {
     /// Refuses a commitment for a whole transfer whose idempotency key belongs to another request.
     /// A void transfer may be sent again under a new key, so its own key must never pay. Repeat the
     /// check after the write, during which another request can take the key.
-    pub fn check_non_signing_key(&self, subject: &WaiverSubject) -> Result<(), Refusal> {
+    pub fn check_non_signing_key(&self, subject: &NonSigningSubject) -> Result<(), Refusal> {
         if is_whole_transfer(subject) {
             self.requests.unused_key(&self.limits, &subject.signed)?;
         }
@@ -153,7 +153,7 @@ impl<S> State<S> {
     }
 }
 
-fn is_whole_transfer(subject: &WaiverSubject) -> bool {
+fn is_whole_transfer(subject: &NonSigningSubject) -> bool {
     subject.is_transfer() && subject.round.is_none()
 }
 

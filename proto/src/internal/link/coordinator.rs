@@ -4,7 +4,7 @@ use prost::Message as _;
 use quorate_policy::internal::OptionalFamilies;
 
 use super::{Answer, Call, CoordinatorFrame, NodeFrame, TransferCall, WaiveRound, transfer_call};
-use crate::internal::{cause::Cause, compat, waivers::WaiverSubject};
+use crate::internal::{cause::Cause, compat, non_signing::NonSigningSubject};
 use crate::limits::{self, FrameError};
 use crate::v1::{self, coordinator_frame, node_frame};
 use crate::versions::CLOSING;
@@ -15,7 +15,7 @@ const MAX_CLOSING: usize = 256 << 10;
 impl Call {
     /// Builds the call for a non-signing commitment, in the form of a frame version.
     #[must_use]
-    pub fn waive(version: u32, subject: &WaiverSubject, sharing: v1::Sharing) -> Self {
+    pub fn waive(version: u32, subject: &NonSigningSubject, sharing: v1::Sharing) -> Self {
         let sharing = Some(sharing);
         match subject.round {
             Some(round) if version >= CLOSING => {

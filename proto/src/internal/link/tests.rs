@@ -5,7 +5,7 @@ use quorate_policy::intent::{Intent, SignedIntent};
 use tonic::Status;
 
 use super::*;
-use crate::internal::{key_holder, waivers::WaiverSubject};
+use crate::internal::{key_holder, non_signing::NonSigningSubject};
 use crate::v1::{Failure, FailureCode};
 
 const KEY_TAKEN: &str = "check that request: it may have been signed whatever its state, so a payment that is submitted again may be paid twice";
@@ -103,21 +103,21 @@ fn a_keys_holder_comes_from_the_metadata_or_an_older_coordinators_text() {
 
 #[test]
 fn a_round_has_its_own_call_from_version_12() {
-    let subject = WaiverSubject { signed: signed(b"\0quorate/transfer/v1\0"), round: Some(3) };
+    let subject = NonSigningSubject { signed: signed(b"\0quorate/transfer/v1\0"), round: Some(3) };
     let waive = |version| Call::waive(version, &subject, v1::Sharing::default());
     let Call::Body(coordinator_frame::Body::Waive(older)) = waive(11) else { panic!() };
     assert_eq!(older.signed_intent, [vec![0, 3], subject.signed.encode()].concat());
-    assert_eq!(WaiverSubject::decode(&older.signed_intent).as_ref(), Ok(&subject));
+    assert_eq!(NonSigningSubject::decode(&older.signed_intent).as_ref(), Ok(&subject));
 
     let frame = CoordinatorFrame::new(12, 1, waive(12));
     assert_eq!(received::<v1::CoordinatorFrame>(&frame).body, None, "never the whole transfer");
     let call = received::<CoordinatorFrame>(&frame).into_call();
     let Some(Call::Transfer(transfer_call::Kind::WaiveRound(call))) = call else { panic!() };
-    assert_eq!(WaiverSubject::of_round(&call.signed_transfer, call.round), Ok(subject));
+    assert_eq!(NonSigningSubject::of_round(&call.signed_transfer, call.round), Ok(subject));
     for round in [16, 256] {
-        WaiverSubject::of_round(&call.signed_transfer, round).unwrap_err();
+        NonSigningSubject::of_round(&call.signed_transfer, round).unwrap_err();
     }
-    WaiverSubject::of_round(&signed(b"a transaction").encode(), 0).unwrap_err();
+    NonSigningSubject::of_round(&signed(b"a transaction").encode(), 0).unwrap_err();
 }
 
 #[test]

@@ -17,7 +17,7 @@ use quorate_policy::document::PolicyHash;
 use quorate_policy::meter::Meter;
 use quorate_policy::part::Part;
 use quorate_policy::records::Origin;
-use quorate_proto::internal::waivers::WaiverSubject;
+use quorate_proto::internal::non_signing::NonSigningSubject;
 use quorate_proto::link::{Voucher, Waiver};
 use rand_chacha::ChaCha20Rng;
 use tonic::codegen::Bytes;
@@ -310,7 +310,7 @@ impl Cluster {
         let sharing = sharing_of(&self.active(request.payment.key).public);
         let (real, now) = self.node(node);
         real.commit_not_to_sign(
-            &WaiverSubject { signed: request.intent.clone(), round: None },
+            &NonSigningSubject { signed: request.intent.clone(), round: None },
             &sharing,
             now,
         )

@@ -17,7 +17,7 @@ use quorate_node_state::requests::idempotency::sign_acknowledgement;
 use quorate_node_state::requests::intents::SeenIntent;
 use quorate_policy::internal::transfers::{ClosingCommitment, verify_closing};
 use quorate_policy::records::Origin;
-use quorate_proto::internal::waivers::WaiverSubject;
+use quorate_proto::internal::non_signing::NonSigningSubject;
 use quorate_proto::link::Waiver;
 use tonic::codegen::Bytes;
 
@@ -322,7 +322,7 @@ impl Cluster {
     pub(super) fn commit_not_to_sign(
         &mut self,
         node: usize,
-        subject: &WaiverSubject,
+        subject: &NonSigningSubject,
     ) -> Result<Vec<u8>, Refusal> {
         self.check_running(node)?;
         let mut public = self.sharing.public.clone();

@@ -1,6 +1,6 @@
 //! Scenarios for changes of a key's members, in which two sharings can sign at the same time.
 
-use quorate_proto::internal::waivers::WaiverSubject;
+use quorate_proto::internal::non_signing::NonSigningSubject;
 
 use super::rule::Rule;
 use super::script::{ScriptedRun, assert_needed, assert_violates};
@@ -94,7 +94,9 @@ fn a_pending_refresh_does_not_prevent_non_signing_commitments() {
     let ScriptedRun { mut cluster, transfer, .. } = ScriptedRun::new(Setting::of(2, 3));
     cluster.reshare(&[0, 1, 2], &[]);
     cluster.prepare_sharing(0);
-    cluster.commit_not_to_sign(0, &WaiverSubject { signed: transfer.signed, round: None }).unwrap();
+    cluster
+        .commit_not_to_sign(0, &NonSigningSubject { signed: transfer.signed, round: None })
+        .unwrap();
 }
 
 #[test]

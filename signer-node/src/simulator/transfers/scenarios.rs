@@ -5,7 +5,7 @@ use quorate_node_state::requests::sync::wire::{KeyPage, KeyQuery};
 use quorate_node_state::requests::sync::{decode_bindings, merge_keys};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_proto::internal::cause::Cause;
-use quorate_proto::internal::waivers::WaiverSubject;
+use quorate_proto::internal::non_signing::NonSigningSubject;
 use quorate_proto::v1::FailureCode;
 use tonic::codegen::Bytes;
 
@@ -74,7 +74,7 @@ fn a_share_prevents_non_signing_commitments_for_as_long_as_they_can_be_given() {
     // The attempt has left the ledger, and the transfer expired 23 hours ago.
     cluster.wait(2 * DAY_MS - HOUR_MS);
     cluster.restart(0);
-    let subject = |round| WaiverSubject { signed: transfer.signed.clone(), round };
+    let subject = |round| NonSigningSubject { signed: transfer.signed.clone(), round };
     for (node, round) in [(0, None), (0, Some(0)), (1, None), (1, Some(0))] {
         assert_eq!(
             cluster.commit_not_to_sign(node, &subject(round)).unwrap_err().cause(),
@@ -136,7 +136,7 @@ fn a_repeated_transfer_is_told_which_request_has_its_key_and_is_not_void() {
     sign(&mut cluster, (&first, 1), &[0, 1]).unwrap();
     let repeated = Transfer::new(1, NOW - 1);
     let request = attempt(&mut cluster, &repeated, 2);
-    let subject = WaiverSubject { signed: repeated.signed, round: None };
+    let subject = NonSigningSubject { signed: repeated.signed, round: None };
     for refusal in [
         cluster.announce(0, &request).unwrap_err(),
         cluster.commit_not_to_sign(0, &subject).unwrap_err(),

@@ -2,7 +2,7 @@
 
 use quorate_node_state::refusal::Refusal;
 use quorate_policy::internal::transfers::RoundEnd;
-use quorate_proto::internal::waivers::WaiverSubject;
+use quorate_proto::internal::non_signing::NonSigningSubject;
 use tonic::codegen::Bytes;
 
 use super::chain::ModelChain;
@@ -74,7 +74,7 @@ impl ScriptedRun {
     /// Ends the current round with the non-signing commitments that these nodes give.
     pub(super) fn end_round_unsigned(&mut self, nodes: &[usize]) {
         let round = Some(self.transfer.ended.len() as u8);
-        let subject = WaiverSubject { signed: self.transfer.signed.clone(), round };
+        let subject = NonSigningSubject { signed: self.transfer.signed.clone(), round };
         let commitments =
             self.ask(nodes, |cluster, node| cluster.commit_not_to_sign(node, &subject));
         self.transfer.ended.push(RoundEnd::Waived(commitments));

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use quorate_policy::amount::Amount;
 use quorate_policy::internal::transfers::RoundEnd;
 use quorate_policy::part::Part;
-use quorate_proto::internal::waivers::WaiverSubject;
+use quorate_proto::internal::non_signing::NonSigningSubject;
 use tonic::codegen::Bytes;
 
 use super::chain::ModelChain;
@@ -271,7 +271,7 @@ impl World {
     /// at times. Also returns whether all did.
     fn collect_commitments(&mut self, index: usize, round: Option<u8>) -> (Vec<Vec<u8>>, bool) {
         let Transfer { signed, key, .. } = self.transfers[index].transfer.clone();
-        let subject = WaiverSubject { signed, round };
+        let subject = NonSigningSubject { signed, round };
         let nodes =
             if round.is_some() { self.everybody() } else { self.cluster.sharing.members.clone() };
         let count = nodes.len() - usize::from(self.dice.chance(200));

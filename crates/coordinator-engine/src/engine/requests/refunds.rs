@@ -15,7 +15,7 @@ use quorate_coordinator_store::{
 use quorate_policy::intent::SignedIntent;
 use quorate_proto::{
     convert::reshare::{sharing_of, sharing_to_wire},
-    internal::{cause::Cause, waivers::WaiverSubject},
+    internal::{cause::Cause, non_signing::NonSigningSubject},
     link::Waiver,
     v1::{self, FailureCode, coordinator_frame, node_frame},
 };
@@ -67,7 +67,7 @@ impl Requests {
         let Some(key) = self.key_lifecycle.keys().get(&signed.intent().key_id) else {
             return Ok(());
         };
-        let subject = WaiverSubject { signed, round: None };
+        let subject = NonSigningSubject { signed, round: None };
         match self.collect_non_signing_commitments(&key, &subject).await {
             NonSigningOutcome::Unknown => Ok(()),
             NonSigningOutcome::MayBeSigned { refusals } => {
@@ -90,7 +90,7 @@ impl Requests {
     pub(super) async fn collect_non_signing_commitments(
         &self,
         key: &Key,
-        subject: &WaiverSubject,
+        subject: &NonSigningSubject,
     ) -> NonSigningOutcome {
         let is_member = |link: &Link| key.package.index_of(&link.node()).is_some();
         let mut members = key.package.nodes().values();

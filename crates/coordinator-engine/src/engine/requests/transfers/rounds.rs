@@ -16,7 +16,7 @@ use quorate_policy::{
     },
 };
 use quorate_proto::{
-    internal::waivers::WaiverSubject,
+    internal::non_signing::NonSigningSubject,
     link::Waiver,
     v1::{self, Failure, FailureCode},
     versions::CLOSING,
@@ -122,7 +122,7 @@ impl Requests {
         if transfer.round_signing(round) != RoundSigning::Unsigned {
             return Err(may_be_signed());
         }
-        let subject = WaiverSubject { signed: transfer.signed, round: Some(round) };
+        let subject = NonSigningSubject { signed: transfer.signed, round: Some(round) };
         let commitments =
             match self.prove_unsigned(&subject, self.may_be_strict(&subject.signed)).await {
                 NonSigningOutcome::Committed(commitments) => commitments,
@@ -146,7 +146,7 @@ impl Requests {
     /// one is disconnected.
     pub(super) async fn prove_unsigned(
         &self,
-        subject: &WaiverSubject,
+        subject: &NonSigningSubject,
         needs_all_nodes: bool,
     ) -> NonSigningOutcome {
         let key = self.key_lifecycle.keys().get(&subject.signed.intent().key_id);

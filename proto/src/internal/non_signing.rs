@@ -12,14 +12,14 @@ pub const MAX_ATTEMPT_EVIDENCE: usize = 4_096;
 
 /// The request, transfer or round that a non-signing commitment is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WaiverSubject {
+pub struct NonSigningSubject {
     /// The request or transfer.
     pub signed: SignedIntent,
     /// One round of a transfer, from 0; `None` for the whole request or transfer.
     pub round: Option<u8>,
 }
 
-impl WaiverSubject {
+impl NonSigningSubject {
     /// Decodes the subject for one round of a signed transfer.
     ///
     /// # Errors
