@@ -2,7 +2,7 @@
 
 use std::{
     fs::{self, File, OpenOptions},
-    io::{self, Write as _},
+    io::Write as _,
     os::unix::fs::OpenOptionsExt as _,
     path::Path,
 };
@@ -10,10 +10,6 @@ use std::{
 use quorate_policy::cluster::ClusterFile;
 pub(crate) use quorate_proto::internal::bounded::{CONFIG_FILE, KEY_FILE, POLICY_FILE};
 use quorate_proto::{internal::bounded, settings::sync_folder_of};
-use rustix::{
-    fs::{CWD, RenameFlags, renameat_with},
-    io::Errno,
-};
 
 use crate::{fail::Fail, interrupt};
 
@@ -47,22 +43,6 @@ pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
             sync_folder_of(path)
         })
         .map_err(|e| Fail::write(path, &e))
-}
-
-/// Writes a new file that appears whole or not at all, and syncs it to disk.
-pub(crate) fn write_new_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let suffix = getrandom::u64().map_err(io::Error::other)?;
-    let draft = path.with_file_name(format!(".tmp{suffix:016x}"));
-    let mut file = File::create_new(&draft)?;
-    let written = file.write_all(bytes).and_then(|()| file.sync_all()).and_then(|()| {
-        match renameat_with(CWD, &draft, CWD, path, RenameFlags::NOREPLACE) {
-            // Some file systems, such as NFS, lack the flag. A link replaces no file either.
-            Err(Errno::INVAL | Errno::NOSYS) => fs::hard_link(&draft, path),
-            renamed => Ok(renamed?),
-        }
-    });
-    let _already_renamed = fs::remove_file(&draft);
-    written.and_then(|()| sync_folder_of(path))
 }
 
 /// Writes a new file that only its owner can read, and syncs it to disk.
