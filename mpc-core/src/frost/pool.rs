@@ -22,8 +22,9 @@ use crate::keys::KeyShare;
 #[derive(Default)]
 pub struct Pool {
     unused: BTreeMap<Vec<u8>, Nonces>,
-    /// Counts removals, and hedges new nonces. A repeated pair was therefore made since the last
-    /// removal, and is detected in `unused`.
+    /// The number of removals, which is hashed into new nonces. Even if the generator repeats, a
+    /// new pair can only equal one made since the last removal. That one is still in `unused`,
+    /// where `generate` detects it.
     removals: u64,
 }
 

@@ -1,4 +1,8 @@
-//! The stored form of a lineage.
+//! The stored form of a lineage: a node's history of one key's sharings.
+//!
+//! The *chain* leads from the first sharing (the base) to the active one, and *side branches* are
+//! certified sharings off it. `held` lists the sharings of which this node has a share, and
+//! `signed` those that it has signed.
 //!
 //! ```text
 //! u8 1 | u32be length, base package | u32 count | as many certificates, each with u32be length: the chain

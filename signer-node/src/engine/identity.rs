@@ -10,7 +10,7 @@ use quorate_node_state::keyring::known_key::PreparedSharing;
 
 /// The node's identity, fixed while it runs. It dereferences to its public half.
 pub(crate) struct NodeIdentity {
-    /// The only field that the decision state receives.
+    /// The public half: the only field that `quorate-node-state` receives.
     pub(crate) public: Arc<LocalNode>,
     pub(crate) identity: Arc<IdentityKey>,
     /// Random at every start. Nonce commitments from another start are invalid.
@@ -18,8 +18,9 @@ pub(crate) struct NodeIdentity {
 }
 
 impl NodeIdentity {
-    /// Returns this node's vote for a sharing in a form that other nodes can verify. A draft is
-    /// signed individually, because the batch in which it was sent is not kept.
+    /// Returns this node's vote for a sharing in a form that other nodes can verify. The stored
+    /// vote may be a *draft*: a message without its signature. It was sent under a batch signature
+    /// that is not kept, so it is signed again here.
     pub(crate) fn signed_vote(&self, prepared: &PreparedSharing) -> Vec<u8> {
         let mut vote = prepared.part.clone();
         sign_drafts(&self.identity, [&mut vote]);

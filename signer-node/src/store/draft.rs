@@ -1,4 +1,8 @@
 //! Applies the changes of one transaction and updates the head record.
+//!
+//! The head authenticates every log and keyed table, so it is written in the same transaction as
+//! their rows. A keyed table's rows are hashed into *buckets*, each with a *tag* (a MAC) over its
+//! rows. A `Place` names a table and a bucket.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -19,6 +23,7 @@ pub(super) struct Draft<'a> {
     pub(super) head: Head,
     /// The time recorded for its rows, in witnessed milliseconds.
     pub(super) at_ms: u64,
+    /// The new tags of the buckets that this transaction has changed.
     buckets: BTreeMap<Place, Tag>,
 }
 
@@ -152,6 +157,7 @@ impl<'a> Draft<'a> {
         self.tagged(place, &rows)
     }
 
+    /// Records the tag of a bucket's new rows.
     fn tagged(&mut self, place: Place, rows: &[BucketRow]) -> Result<(), StoreError> {
         let tag = keyed::tag(self.vault, place, rows)?;
         self.buckets.insert(place, tag);
@@ -182,6 +188,7 @@ impl<'a> Draft<'a> {
         self.tagged(place, &kept)
     }
 
+    /// Removes older rows from the next few buckets only. Repeated calls cover the table.
     fn expire(&mut self, table: Table, before_ms: u64) -> Result<(), StoreError> {
         if !table.is_keyed() {
             return Err(StoreError::NotKeyed { table: table.name() });

@@ -1,8 +1,13 @@
 //! Copies earlier idempotency keys to a node that is a new quota holder or has lost its store.
 //!
-//! Such a node has seen every request since some witnessed time, the *cutoff*. It copies the keys
-//! from before the cutoff, page by page, from its *sources*: the other quota holders of that time.
-//! Its acknowledgements do not count until the sync is complete.
+//! An idempotency key must serve only one request. The *quota holders*, the nodes that enforce the
+//! rolling limits, ensure this by storing each key with its request in `Table::Names`. A *bucket*
+//! is a hash partition of that table. *Witnessed time* is a node's clock that never goes back and
+//! never runs faster than real time.
+//!
+//! The copying node has seen every request since some witnessed time, the *cutoff*. It copies the
+//! keys from before the cutoff, page by page, from its *sources*: the other quota holders of that
+//! time. Its acknowledgements do not count until the sync is complete.
 //!
 //! # Invariants
 //!
@@ -60,8 +65,8 @@ impl KeySource {
     /// it copied. It can now send a full copy, so it is asked again from the first page, once.
     fn advance(&mut self, page: &KeyPage<'_>) {
         let earlier_pages_lack_keys = self.next_bucket > 0 && !self.knew_all_keys;
-        // Pages of an older release do not name their query. After a restart, a duplicate of the
-        // last page would be taken for the whole copy.
+        // Pages of an older release do not name their query. If the copy started again, a duplicate
+        // of the last page would be taken for the whole copy.
         let can_restart = page.query.is_some() && !self.is_restarted;
         if page.knows_all_keys && earlier_pages_lack_keys && can_restart {
             *self = Self { is_restarted: true, ..Self::default() };
@@ -92,8 +97,8 @@ impl KeySyncProgress {
         let is_majority = |count: usize| count.saturating_mul(2) > self.sources.len();
         let is_removed = |index: &u16| holders.is_some_and(|holders| !holders.contains(index));
 
-        // A majority of the quota holders recorded the key of every signed request, so one of a
-        // majority of full copies has it.
+        // A majority of the quota holders recorded the key of every signed request, so any majority
+        // of the sources includes one that recorded it.
         let full_copies = self.sources.values().filter(|it| it.has_sent_full_copy()).count();
         if is_majority(full_copies) {
             return true;

@@ -1,5 +1,8 @@
 //! A strict reader over parsed TOML. Keys are requested by name, and any other key is an error.
 //! Reading continues after an error so that all problems are reported at once.
+//!
+//! `note_administration_syntax` reports no problem: it marks valid syntax that builds before frame
+//! version 7 cannot read.
 
 use core::fmt::Display;
 use std::collections::BTreeSet;

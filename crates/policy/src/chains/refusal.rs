@@ -32,8 +32,11 @@ pub enum Refusal {
     Extension(String),
 }
 
-/// A decoder's refusal. The released error enums are exhaustive, so a newer cause is a separate
-/// error type, paired with the closest released variant for callers of the released functions.
+/// A decoder's refusal.
+///
+/// The error enums of the released API are exhaustive, so a new variant would break its callers. A
+/// newer cause therefore has its own error type, and those callers get the closest existing
+/// variant.
 #[derive(Clone, Debug)]
 pub struct DecodeError {
     released: Box<Refusal>,

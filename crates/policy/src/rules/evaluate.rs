@@ -1,7 +1,8 @@
 //! Policy evaluation: decides whether a request may be signed now, given a policy and approvals.
 //!
-//! [`evaluate`] is a pure function and the only constructor of [`Approved`]. Signer nodes, the
-//! coordinator and the CLI each call it with their own facts and trust no other party's result. It
+//! [`evaluate`] is a pure function. Only it and its variant `evaluate_with` construct [`Approved`].
+//! Signer nodes, the coordinator and the CLI each call it with their own facts and trust no other
+//! party's result. It
 //!
 //! 1. checks the request against the policy: cluster, wallet, key, chain, times and the initiator's
 //!    signature;
@@ -14,10 +15,13 @@
 //! 6. applies the longest delay and the shortest expiry.
 //!
 //! A fee bump inherits the approvals and first-seen time of the request that it replaces, up to the
-//! wallet's `max_replacement_fee`. A Solana message with an open blockhash is asked for it last.
+//! wallet's `max_replacement_fee`. If a Solana message was submitted without a blockhash, that is
+//! filled in last.
 //!
-//! A transfer passes the same steps but is never approved. A relayer's attempt is approved if its
-//! transaction matches transfers that pass them.
+//! In step 3, a transfer is one movement of an asset. A transfer *request* states a payment without
+//! a transaction: it passes the same steps, but has nothing to sign and never yields `Approved`.
+//! The relayer submits its transaction as an *attempt*, which only `evaluate_with` approves, if it
+//! matches transfer requests that pass these steps.
 //!
 //! A denial lists every reason found, with the smallest change that would pass.
 
@@ -148,7 +152,7 @@ pub enum Verdict {
     Needs(Needs),
 }
 
-/// A request that may be signed now. Only [`evaluate`] constructs one, and it cannot be cloned.
+/// A request that may be signed now. Only an evaluation constructs one, and it cannot be cloned.
 #[derive(Debug)]
 pub struct Approved {
     signed: SignedIntent,
@@ -324,6 +328,7 @@ impl Approved {
 /// those that do not count are listed in the verdict and have no other effect.
 ///
 /// A relayer's attempt is always denied, because signing one takes further checks by the nodes.
+/// They call `evaluate_with`.
 #[must_use]
 pub fn evaluate(
     installed: &Installed,

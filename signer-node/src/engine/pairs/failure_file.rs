@@ -1,8 +1,12 @@
 //! The fallback record of failed pairs: a small preallocated file beside the store, which can be
 //! overwritten in place when the disk is full.
 //!
-//! It holds only failures that could not be written to the pair log. The next start reads it before
-//! any contact with a peer, and a failure is cleared once it is in the log.
+//! A *pair setup* holds the secrets that two nodes reuse for ECDSA. Each failed check can leak a
+//! bit of them, so the first *poisons* the setup: it must never be used again, even after a
+//! restart.
+//!
+//! The file holds only failures that could not be written to the pair log. The next start reads it
+//! before any contact with a peer, and a failure is cleared once it is in the log.
 //!
 //! ```text
 //! 32 slots of 128 bytes, by the peer's number:

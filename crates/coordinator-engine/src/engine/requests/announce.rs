@@ -3,6 +3,11 @@
 //! A node that gets an announcement binds the request's idempotency key and, for an attempt, its
 //! conflict keys. It answers with a signed first-seen acknowledgement (`Receipt` on the wire).
 //!
+//! To *bind* a key is to record what it is used for and to refuse any conflicting use. An *attempt*
+//! is the relayer's request to sign a transaction for transfers. *Quota holders* are the nodes that
+//! enforce the rolling limits. A *quorum* is a majority of them, or more under a strict rule. The
+//! type `Key` is unrelated to these keys: it is the signing key.
+//!
 //! # Invariants
 //!
 //! 1. **A request is signed only if a quorum of quota holders has bound its keys**, by signing or
@@ -12,7 +17,8 @@
 //! 3. **A node's first stored acknowledgement stays**, and is in the store before it is in memory.
 //!    Announcing twice is therefore harmless.
 //!
-//! A transfer needs its majority before any attempt is made; see [`super::transfers::announce`].
+//! A transfer needs acknowledgements from a majority before any attempt is made; see
+//! [`super::transfers::announce`].
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 

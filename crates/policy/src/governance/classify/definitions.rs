@@ -1,5 +1,5 @@
-//! Compares the functions that two documents define. A definition decides what approvers see and
-//! what limits count, so no other definition is provably tighter.
+//! Finds the changes to contract function definitions that loosen a policy. A definition decides
+//! what approvers see and what limits count, so every new or changed one counts as a loosening.
 
 use super::matches::{set_contains, set_disjoint};
 use super::rules::reach;
@@ -14,7 +14,8 @@ pub(super) fn compare_definitions(old: &Document, new: &Document, loosened: &mut
                 .push(format!("rule {}: the definition of {function} is new or changed", rule.id));
         }
     }
-    // Without its definition, a call that a selector still allows moves tokens uncounted.
+    // Removing a definition loosens the policy if a rule still allows the call by its selector:
+    // limits would no longer count the tokens that it moves.
     let by_selector = new.rules().iter().filter(|rule| {
         rule.effect == Effect::Allow
             && rule.matches.contracts.is_some()

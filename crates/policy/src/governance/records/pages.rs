@@ -1,9 +1,13 @@
 //! Attestation and replication of governance records in pages.
 //!
-//! Additions and removals are not listed in a node's *main* attestation, and neither is a long
-//! [`history`]. They are listed in further attestations, *pages*, in the order in which the node
-//! accepted them, so that old pages do not change. Marker entries give each page its number, and
-//! the main attestation the number of pages.
+//! An *attestation* (`Testimony`) is a node's signed map from record ids to acceptance times. A
+//! *query* is a list of ids. Both carry other data under derived ids that name no record. A
+//! *marker* is such an id with a fixed meaning.
+//!
+//! Address book additions and removals are not listed in a node's *main* attestation, and neither
+//! is a long [`history`] (all other records). They are listed in further attestations, *pages*, in
+//! the order in which the node accepted them, so that old pages do not change. Marker entries give
+//! each page its number, and the main attestation the number of pages.
 //!
 //! A query cannot list every record that its sender has. It lists the pages that the sender holds,
 //! and the records from them that it wants; see [`Book::query`].
@@ -53,7 +57,8 @@ impl PageKind {
     const HISTORY: [Self; 2] = [Self::Versions, Self::Actions];
     const REMOVALS: Self = Self::Address(RecordKind::Removal);
     const ADDITIONS: Self = Self::Address(RecordKind::Addition);
-    /// The history comes first, because its pages also have the number marker of additions.
+    /// The order in which a page's kind is tested. The history must come first: its pages also have
+    /// the number marker of additions, with an invalid number, so that older builds discard them.
     const ALL: [Self; 4] = [Self::Versions, Self::Actions, Self::REMOVALS, Self::ADDITIONS];
 
     const fn name(self) -> &'static str {
@@ -69,6 +74,7 @@ impl PageKind {
         [marker(), number_marker(self), number_marker(Self::ADDITIONS), history::floor_marker()]
     }
 
+    /// Checks a page's number and size. The small constants leave space for markers.
     const fn is_valid(self, number: u64, entries: usize) -> bool {
         match self {
             // Each version may come with its parent.
@@ -235,6 +241,7 @@ impl AttestationSet {
             }
             let mut counts: Vec<u64> = counts.into_values().collect();
             counts.sort_unstable();
+            // At least one of the `threshold` nodes with the most pages is honest.
             let rank = usize::from(book.cluster().threshold).saturating_sub(1);
             let honest = counts.into_iter().nth_back(rank).unwrap_or_default();
             (kind, honest.max(book.page_count(kind)).saturating_add(PAGES_AHEAD))

@@ -73,9 +73,10 @@ pub(super) fn read_wallet(
     let id = table.required("id", problems, |v, p| v.parsed(p, WalletId::parse));
     let key_id = table.required("key_id", problems, |v, p| v.parsed(p, parse_hex32));
     let path = table.optional("path", problems, |v, p| v.parsed(p, parse_path));
-    // `read_children` reads this key, because `Wallet` cannot gain a field.
+    // `read_children` reads this key, because `Wallet` cannot gain a field without breaking the
+    // released API.
     table.take("children");
-    // So does `fee_allowance::read`.
+    // `fee_allowance::read` reads this key, for the same reason.
     table.take("fee_allowance");
     let chain = table.required("chain", problems, |v, p| read_chain(v, p));
     let kinds = table.required("kinds", problems, |v, p| {

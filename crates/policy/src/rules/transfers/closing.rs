@@ -1,4 +1,9 @@
-//! Closing commitments: the proof that nothing pays under a transfer's idempotency key.
+//! Closing commitments: the proof that no payment was or will be made under a transfer's
+//! idempotency key.
+//!
+//! An *attempt* is a request to sign a transaction for a transfer. A *round* is a group of attempts
+//! of which the chain confirms at most one. *Quota holders* are the nodes that enforce the rolling
+//! limits; their set can change.
 //!
 //! ```text
 //! commitment  u8 1 | transfer 32 | signer 32 | u8 is observed | u8 count | quorums | signature 64
@@ -40,7 +45,8 @@ pub struct ClosingCommitment {
     pub transfer: [u8; 32],
     /// The node's Ed25519 identity key.
     pub signer: [u8; 32],
-    /// Whether observers ended one of those rounds.
+    /// Whether one of those rounds was ended by *observers*: services in the policy that confirm
+    /// from the chain that a round is unpaid.
     pub is_observed: bool,
     /// The quorums that the node requires.
     pub quorums: Vec<HolderQuorum>,

@@ -1,4 +1,7 @@
 //! Applies the results of a key generation session.
+//!
+//! A share becomes active only with its *certificate*, which has one signed *part* from each
+//! member. Until then, it is stored as pending.
 
 use quorate_core::dkg::{DkgCertificate, DkgOutput, Session as DkgSession};
 use quorate_core::lineage::Lineage;
@@ -52,7 +55,8 @@ impl Ceremony for DkgRequest {
         }
     }
 
-    /// By the time the session ends, writing the certificate has activated the key.
+    /// Sends the session's messages, reports its progress, and returns whether it has ended. By the
+    /// time the session ends, writing the certificate has activated the key.
     async fn take(
         &self,
         generator: &KeyGenerator,

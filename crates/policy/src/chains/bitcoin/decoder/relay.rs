@@ -16,8 +16,8 @@ const MAX_TRUC_CHILD_VBYTES: u64 = 1_000;
 
 /// Returns the reason why the default relay policy of Bitcoin Core rejects the transaction.
 ///
-/// Nodes do not see the chain. They assume that a parent is unconfirmed only if its anchor is
-/// spent.
+/// Signer nodes do not see the chain. They assume that a parent is unconfirmed only if this
+/// transaction spends its anchor (P2A) output. Only such an input has no `Source::spend`.
 pub(super) fn violation(
     parsed: &Psbt,
     sources: &[Source],
@@ -34,7 +34,8 @@ pub(super) const fn is_truc(tx: &Transaction) -> bool {
     tx.version.0 == 3
 }
 
-/// Signature operations never raise the virtual size of the script types that are decoded.
+/// Checks the virtual size. Signature operations never raise it for the script types that are
+/// decoded.
 fn size(tx: &Transaction, weight: SignedWeight, is_child: bool) -> Option<Violation> {
     let (what, limit, source, remedy) = match (is_truc(tx), is_child) {
         (false, _) => ("", u64::from(MAX_WEIGHT / 4), "", "split the transaction"),

@@ -1,4 +1,5 @@
-//! The System instructions that create and reclaim a marker.
+//! The System instructions that create and reclaim a *marker*: an empty account that every attempt
+//! of a transfer creates, so that at most one attempt succeeds.
 
 use super::system::read_seed;
 use super::{Action, Context, address, number};

@@ -1,8 +1,12 @@
 //! The rules for accepting a governance record.
 //!
-//! An evaluation reads the book and returns an [`Acceptance`] or a refusal. It changes nothing. Its
-//! [`Basis`] says how the record reached this party: first-hand, or through other nodes. A record
-//! is *attested* if a threshold of nodes state that they accepted it; an honest node then has.
+//! An evaluation reads the *book*, this party's set of governance records, and returns an
+//! [`Acceptance`] or a refusal. It changes nothing. Its [`Basis`] says how the record reached this
+//! party: first-hand, or through other nodes. A record is *attested* if a threshold of nodes state
+//! that they accepted it; at least one of them is honest.
+//!
+//! A *version* is a policy version. An *addition* extends an address list after a wait. The list's
+//! *terms* include its definition and the credentials of those who may add to it.
 //!
 //! # Invariants
 //!
@@ -157,6 +161,7 @@ impl Evaluation<'_> {
     fn effect(&self) -> Result<Effect, RecordError> {
         let record = self.record;
         match record {
+            // `Policy` holds any signed document: a version, an address record or a restriction.
             Record::Policy(signed) if record.version().is_some() => self.version(signed),
             Record::Policy(signed) if record.address_kind().is_some() => {
                 Ok(self.address_record(signed)?)

@@ -21,8 +21,9 @@ fn unit_among(assets: &[AssetEntry], chain: Chain, asset: Asset) -> Option<(&str
     }
 }
 
-/// Like [`unit()`], but also knows the coins of other networks, unless the policy gives their symbol
-/// to a token. Version 2 of signed summaries uses it, so its results must not change.
+/// Like [`unit()`], but gives a native coin its own network's symbol, which differs between EVM
+/// chains, unless the policy names the coin or gives that symbol to a token. Version 2 of signed
+/// summaries uses it, so its results must not change.
 #[must_use]
 pub fn network_unit(document: &Document, chain: Chain, asset: Asset) -> Option<(&str, u8)> {
     network_unit_among(document.assets(), chain, asset)
