@@ -1,6 +1,9 @@
-//! Bounds on the number of third-party dependencies; docs/internals/dependencies.md explains the
-//! count.
+//! Bounds on the number of third-party dependencies and on the size of the packaged node;
+//! docs/internals/dependencies.md explains the counts.
 #![cfg(test)]
+
+mod lines;
+mod packaged_node;
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -46,7 +49,7 @@ fn the_libraries_stay_within_their_bounds() {
         ("quorate-core", COMPILED, 50),
         ("quorate-client", LINKED, 122),
         ("quorate-client", COMPILED, 154),
-        ("quorate-node-cli", LINKED, 232),
+        ("quorate-node-cli", LINKED, 230),
     ] {
         let crates = third_party_crates(package, edges);
         assert!(crates.contains("sha2"), "the tree was read: {crates:?}");

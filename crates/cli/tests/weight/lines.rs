@@ -1,0 +1,100 @@
+//! Counts the handwritten lines that a build compiles.
+//!
+//! Every line of a compiled file counts, including comments and blank lines, unless it belongs to
+//! an item whose `cfg` is false. Items are recognised by rustfmt's layout.
+
+use std::fs;
+use std::path::Path;
+
+use cargo_metadata::cargo_platform::{Cfg, CfgExpr};
+
+/// Counts the lines of a crate root and of all modules below it.
+pub(super) fn count_crate(root: &Path, cfgs: &[Cfg]) -> usize {
+    count_module(root, root.parent().expect("a folder"), cfgs)
+}
+
+fn count_module(file: &Path, submodules: &Path, cfgs: &[Cfg]) -> usize {
+    let text = fs::read_to_string(file).unwrap_or_else(|e| panic!("{}: {e}", file.display()));
+    let lines = compiled_lines(&text, cfgs);
+    for line in lines.iter().map(|line| line.trim_start()) {
+        let is_included = line.starts_with("include!") && !line.contains("generated/");
+        assert!(
+            !is_included && !line.starts_with("#[path"),
+            "{}: `{line}` is not counted; use a plain `mod` declaration",
+            file.display()
+        );
+    }
+    let below = lines.iter().filter_map(|line| declared_module(line)).map(|name| {
+        let folder = submodules.join(name);
+        count_module(&folder.with_extension("rs"), &folder, cfgs)
+    });
+    below.chain([lines.len()]).sum()
+}
+
+/// Returns the name in a `mod name;` line.
+fn declared_module(line: &str) -> Option<&str> {
+    let (visibility, name) = line.trim_start().strip_suffix(';')?.split_once("mod ")?;
+    (visibility.is_empty() || visibility.starts_with("pub")).then_some(name)
+}
+
+/// Returns the lines without the disabled items and their documentation.
+fn compiled_lines<'a>(text: &'a str, cfgs: &[Cfg]) -> Vec<&'a str> {
+    let mut kept: Vec<&str> = Vec::new();
+    let mut lines = text.lines();
+    while let Some(line) = lines.next() {
+        let condition = line.trim().strip_prefix("#[cfg(").and_then(|it| it.strip_suffix(")]"));
+        let condition = condition.and_then(|it| it.parse::<CfgExpr>().ok());
+        if condition.is_none_or(|it| it.matches(cfgs)) {
+            kept.push(line);
+        } else {
+            while kept.pop_if(|line| line.trim_start().starts_with("///")).is_some() {}
+            skip_item(&mut lines);
+        }
+    }
+    kept
+}
+
+/// Consumes the lines of one item, field, match arm or statement.
+fn skip_item<'a>(lines: impl Iterator<Item = &'a str>) {
+    // The contents of a bracket are indented further than the line that closes it.
+    let mut open_at = None;
+    for line in lines {
+        let code = line.trim();
+        let closes = |at| indentation(line) == at && code.starts_with([')', ']', '}', '>', '{']);
+        if code.starts_with("//") || !open_at.is_none_or(closes) {
+            continue;
+        }
+        let opens = code.ends_with(['(', '[', '{', '<']) || code == "where";
+        open_at = opens.then(|| indentation(line));
+        if code.ends_with([';', ',', '}']) {
+            return;
+        }
+    }
+    panic!("the end of a disabled item was not found; run rustfmt");
+}
+
+fn indentation(line: &str) -> usize {
+    line.bytes().take_while(|byte| *byte == b' ').count()
+}
+
+#[test]
+fn only_disabled_items_are_left_out() {
+    let cfgs = ["unix", "feature = \"on\""].map(|it| it.parse().expect("a cfg"));
+    for item in [
+        "mod other;",
+        "const TEXT: &str =\n    \"text\";",
+        "#[expect(\n    unused,\n)]\nfn f<T>(\n    t: T,\n)\nwhere\n    T: Copy,\n{\n    g();\n}",
+        "mod tests {\n    const TEXT: &str = \"\nunindented;\n\";\n\n    fn f() {}\n}",
+    ] {
+        let text = |cfg| format!("// before\n/// Its text.\n#[cfg({cfg})]\n{item}\nmod after;");
+        let (enabled, disabled) = (text("any(test, feature = \"on\")"), text("not(unix)"));
+        assert_eq!(compiled_lines(&enabled, &cfgs).join("\n"), enabled);
+        assert_eq!(compiled_lines(&disabled, &cfgs), ["// before", "mod after;"]);
+    }
+}
+
+#[test]
+fn only_modules_in_other_files_are_followed() {
+    let lines = ["mod a;", "pub(crate) mod b;", "mod c {", "// mod d;"];
+    assert_eq!(lines.map(declared_module), [Some("a"), Some("b"), None, None]);
+}

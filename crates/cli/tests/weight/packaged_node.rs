@@ -1,0 +1,109 @@
+//! Bounds on `quorate-node` as deploy/build.sh builds it: the code that must be audited.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::process::Command;
+
+use cargo_metadata::cargo_platform::Cfg;
+
+use super::{LINKED, lines};
+
+const MAX_LINES: usize = 116_000;
+const MAX_THIRD_PARTY_CRATES: usize = 229;
+
+const NODE_ONLY: &str = "--cfg=quorate_node_only";
+
+/// One version of a crate in a build.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct LinkedCrate {
+    name: String,
+    version: String,
+    /// Its folder in this workspace; `None` for a third-party crate.
+    folder: Option<PathBuf>,
+    features: BTreeSet<String>,
+}
+
+impl LinkedCrate {
+    /// Parses `FEATURES NAME VERSION (FOLDER)`.
+    fn parse(line: &str) -> Option<Self> {
+        let mut fields = line.trim_end_matches(" (*)").splitn(4, ' ');
+        Some(Self {
+            features: fields.next()?.split_terminator(',').map(str::to_owned).collect(),
+            name: fields.next()?.to_owned(),
+            version: fields.next()?.to_owned(),
+            folder: fields.next().map(|it| it.trim_matches(['(', ')']).into()),
+        })
+    }
+
+    /// Counts the lines of its library and binary, unless it is a third-party crate.
+    fn handwritten_lines(&self, rustc_cfgs: &str) -> Option<usize> {
+        let folder = self.folder.as_ref()?;
+        let features = self.features.iter().map(|name| format!("feature = \"{name}\""));
+        let cfgs = rustc_cfgs.lines().map(str::to_owned).chain(features);
+        let cfgs: Vec<Cfg> = cfgs.map(|it| it.parse().expect("a cfg")).collect();
+        let binary = Some(folder.join("src/main.rs")).filter(|it| it.exists());
+        let roots = binary.into_iter().chain([folder.join("src/lib.rs")]);
+        Some(roots.map(|root| lines::count_crate(&root, &cfgs)).sum())
+    }
+}
+
+fn output_of(command: &mut Command) -> String {
+    let output = command.current_dir(env!("CARGO_MANIFEST_DIR")).output().expect("it runs");
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).expect("text")
+}
+
+/// Returns the crates that a package links with all its features and the node's flag.
+fn linked_crates(package: &str) -> BTreeSet<LinkedCrate> {
+    let tree = output_of(
+        Command::new(env!("CARGO"))
+            .env("CARGO_ENCODED_RUSTFLAGS", NODE_ONLY)
+            .args(["tree", "--locked", "--all-features", "--package", package, "--edges", LINKED])
+            .args(["--prefix=none", "--color=never", "--format={f} {p}"]),
+    );
+    tree.lines().map(|line| LinkedCrate::parse(line).expect("a crate")).collect()
+}
+
+#[test]
+fn handwritten_lines_stay_within_their_bound() {
+    let cfgs = output_of(Command::new("rustc").args(["--print=cfg", "-O", NODE_ONLY]));
+    let crates = linked_crates("quorate-node-cli");
+    let counts: BTreeMap<&str, usize> = crates
+        .iter()
+        .filter_map(|it| Some((it.name.as_str(), it.handwritten_lines(&cfgs)?)))
+        .collect();
+    let total: usize = counts.values().sum();
+    for (name, count) in &counts {
+        println!("{count:>7} {name}");
+    }
+    println!("{total:>7} in total");
+    assert!(counts.get("quorate-core") > Some(&10_000), "the modules were followed");
+    assert!(
+        total <= MAX_LINES,
+        "the packaged node has {total} lines, more than {MAX_LINES}; put code that it never runs \
+         behind `#[cfg(not(quorate_node_only))]`"
+    );
+}
+
+#[test]
+fn third_party_crates_stay_within_their_bound() {
+    let crates = linked_crates("quorate-node-cli");
+    let third_party = crates.iter().filter(|it| it.folder.is_none());
+    let names: Vec<&str> = third_party.map(|it| it.name.as_str()).collect();
+    assert!(names.contains(&"rustls"), "the tree was read: {names:?}");
+    assert!(names.len() <= MAX_THIRD_PARTY_CRATES, "{} crates: {names:?}", names.len());
+}
+
+/// A node without a chain family refuses every policy that names it.
+#[test]
+fn every_chain_family_is_included() {
+    let policy_features = |package| {
+        let policy = linked_crates(package).into_iter().find(|it| it.name == "quorate-policy");
+        policy.expect("the policy crate").features
+    };
+    assert_eq!(
+        policy_features("quorate-node-cli"),
+        policy_features("all-chains"),
+        "the node's chain families differ; give crates/node-cli a feature for each"
+    );
+}
