@@ -55,3 +55,52 @@ fn secret_files_must_be_private_and_stay_out_of_messages() {
     let credentials = &rpc.endpoints.first().expect("an endpoint").credentials;
     assert_eq!(credentials.redact(&format!("bad key {KEY}")), "bad key (withheld)");
 }
+
+/// Joins the two example files, from which the manual's reference is generated.
+fn full_example() -> String {
+    const CHAIN: &str = "[chain.mainnet]";
+    let (_, watcher) = include_str!("../../../watcher.full.toml").split_once(CHAIN).unwrap();
+    let (chain_keys, tables) = watcher.split_once("[watch]").unwrap();
+    let relayer = include_str!("../../../relayer.full.toml");
+    format!("{}[watch]{tables}", relayer.replace(CHAIN, &format!("{CHAIN}{chain_keys}")))
+}
+
+#[test]
+fn the_examples_show_the_defaults() {
+    let parse = |lines: Vec<&str>| {
+        let (config, problems) = Config::examine_text(Path::new("r.toml"), &lines.join("\n"));
+        assert!(problems.is_empty(), "{problems:?}");
+        format!("{:?}", config.unwrap())
+    };
+    let example = full_example();
+    let required = example.lines().zip(example.lines().skip(1)).filter_map(|(comment, line)| {
+        (line.starts_with('[') || comment.contains("Required")).then_some(line)
+    });
+    assert_eq!(parse(example.lines().collect()), parse(required.collect()));
+
+    // The settings that are commented out are valid too.
+    let settings = example.lines().filter(|line| !line.starts_with("# "));
+    parse(settings.map(|line| line.trim_start_matches('#')).collect());
+}
+
+#[test]
+fn the_examples_name_every_key_and_table() {
+    const OTHER_LITERALS: [&str; 3] = ["", "authorization", "info"];
+    let parsers = [
+        include_str!("../settings.rs"),
+        include_str!("../watcher/settings.rs"),
+        include_str!("../../chains/settings.rs"),
+        include_str!("../../chains/settings/endpoint.rs"),
+    ];
+    let example = full_example();
+    let named: Vec<&str> = example
+        .lines()
+        .filter_map(|line| line.trim_start_matches(['#', '[']).split([' ', '.', ']']).next())
+        .collect();
+    for literal in parsers.iter().flat_map(|source| source.split('"')) {
+        let is_key = literal.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
+        if is_key && !OTHER_LITERALS.contains(&literal) {
+            assert!(named.contains(&literal), "{literal} is in neither example file");
+        }
+    }
+}
