@@ -13,7 +13,7 @@ fn root() -> PathBuf {
 
 /// Returns the name of the function declared on this line if it is an attack test (`aNN_...`).
 fn attack_test(line: &str) -> Option<&str> {
-    let line = line.trim_start();
+    let line = line.trim_start().trim_start_matches("pub(super) ");
     let rest = line.strip_prefix("async ").unwrap_or(line);
     let (name, _) = rest.strip_prefix("fn ")?.split_once('(')?;
     let number = name.strip_prefix('a')?.split('_').next()?;
