@@ -40,11 +40,17 @@ impl Planner {
             (is_dead || is_released || has_waited(*since_ms)) && !taken.contains(nonce)
         });
         let mut nonces: Vec<u64> = gaps.map(|(nonce, _)| nonce).collect();
-        if !nonces.is_empty() {
+        // The attempt of a stopped transfer may be withheld, so a refused cancellation can leave a gap.
+        let uncancelled = step.slots.iter().filter(|(_, slot)| {
+            slot.is_stopped() && !slot.is_cancelled() && slot.cancellations().next().is_some()
+        });
+        let mut uncancelled: Vec<u64> = uncancelled.map(|(nonce, _)| *nonce).collect();
+        if !nonces.is_empty() || !uncancelled.is_empty() {
             let pending = step.reader.nonce(BlockNumberOrTag::Pending).await?;
             nonces.retain(|nonce| *nonce >= pending);
+            uncancelled.retain(|nonce| *nonce >= pending);
         }
-        let first_gap = nonces.first().copied();
+        let first_gap = nonces.iter().copied().chain(uncancelled).min();
         for (nonce, slot) in &step.slots {
             let newest_ms = slot.job.and_then(|job| job.attempts.last()).map(|it| it.created_ms);
             let is_abandoned = slot.job.is_some_and(|job| job.is_abandoned);
@@ -64,11 +70,6 @@ impl Planner {
         for nonce in nonces {
             self.cancel_nonce(step, nonce).await?;
         }
-        // The attempt of a stopped transfer is not sent again, so a refused cancellation leaves a gap.
-        let uncancelled = step.slots.iter().find(|(_, slot)| {
-            slot.is_stopped() && !slot.is_cancelled() && slot.cancellations().next().is_some()
-        });
-        let first_gap = first_gap.into_iter().chain(uncancelled.map(|(nonce, _)| *nonce)).min();
         // A nonce beyond the window comes from an earlier or hostile instance.
         let gap = first_gap.unwrap_or(window_end);
         for (nonce, slot) in step.slots.range(gap..) {

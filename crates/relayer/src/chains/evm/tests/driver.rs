@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 use super::{PAYEE, SENDER, TOKEN, event};
 use crate::chains::{
     driver::{
-        AttemptState, Draft, Driver, Job, Plan, Problem, Progress, SignedTransaction, Workload,
+        AttemptRecord, AttemptState, Draft, Driver, Job, Plan, Problem, Progress,
+        SignedTransaction, Workload,
     },
     evm::{
         FACTORY,
@@ -294,5 +295,33 @@ async fn a_round_that_will_not_pay_does_not_wait_for_cancel_after() {
         let plan = plan_after(&mut *driver(growing()).await, &jobs, minutes * MINUTE_MS).await;
         assert_eq!(plan.drafts.len(), cancellations, "{case}");
         assert!(plan.drafts.iter().all(|draft| draft.claims.is_empty()), "{case}");
+    }
+}
+
+#[tokio::test]
+async fn a_refused_cancellation_leaves_a_gap_only_until_the_attempt_is_sent() {
+    for (pending, is_gap) in [("0x0", true), ("0x1", false)] {
+        let mut driver = driver(move |method, params| {
+            (method == "eth_getTransactionCount" && params[1] == "pending").then(|| json!(pending))
+        })
+        .await;
+        let job = Job {
+            may_attempt: false,
+            is_abandoned: true,
+            is_stopped: true,
+            ..attempted(Asset::Native, 0, signed())
+        };
+        let (call, fees) = (Call::cancelling(SENDER), Fees { max: 6, tip: Some(2) });
+        let cancellations = vec![Arc::new(AttemptRecord {
+            id: [4; 32],
+            transaction: UnsignedTransaction { nonce: 0, gas: 21_000, fees, call }.encode(1),
+            number: 0,
+            claims: Vec::new(),
+            created_ms: job.created_ms,
+            state: AttemptState::Refused { is_conflict: false },
+        })];
+        let work = Workload { cancellations, ..scripted_chain::workload(vec![job]) };
+        let plan = driver.plan(&work).await.expect("a plan");
+        assert_eq!(problems(&plan).contains(&Problem::NonceGap), is_gap, "{plan:?}");
     }
 }
