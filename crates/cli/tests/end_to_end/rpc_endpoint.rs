@@ -211,3 +211,21 @@ async fn the_rpc_endpoint_pays_each_call_once_without_nonce_gaps() {
         assert_eq!(balance(&backend, 3).await, total);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_call_that_is_rejected_after_its_caller_left_is_reported_once() {
+    let Some(backend) = Backend::start().await else { return };
+    let rpc = Endpoint::start(&backend, 2).await;
+    let large = rpc.payment(3, LARGE, None);
+    let request = rpc.pending(&large).await;
+    backend.decide("reject", text(&request), "alice");
+    let other = call("eth_signTransaction", &rpc.payment(5, 1, Some(0))["params"]);
+    rpc.result(&call("eth_sendRawTransaction", &json!([rpc.result(&other).await]))).await;
+    assert_eq!(balance(&backend, 5).await, 1);
+    drop(rpc);
+
+    let rpc = Endpoint::start(&backend, 2).await;
+    rpc.upstream.set(Fault::Pruned);
+    assert_eq!(rpc.until(&large, "/error/code").await, -32003);
+    assert_ne!(rpc.pending(&large).await, request);
+}

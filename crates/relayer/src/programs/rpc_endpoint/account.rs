@@ -19,8 +19,8 @@ use tokio::{
 use super::{
     calls::{CallHandle, Calls, REPEAT},
     journal::Submission,
-    protocol::{CallError, REJECTED, RESOURCE_UNAVAILABLE, TRANSACTION_REJECTED},
-    signing::{DERIVED_KEYS, Signer, call_digest, lock},
+    protocol::{CallError, RESOURCE_UNAVAILABLE, TRANSACTION_REJECTED},
+    signing::{CallDigest, DERIVED_KEYS, Signer, call_digest, lock},
     transaction::{SignedTransaction, TransactionCall},
     upstream::Upstream,
 };
@@ -92,19 +92,13 @@ impl Account {
         call: &TransactionCall,
     ) -> Result<(B256, CallHandle), CallError> {
         let key = (call.effect.digest(), call.nonce);
-        // Before joining, because a lost call with a waiting caller is hidden from its repetition.
-        let next = if self.calls.needs_next_nonce(key) {
-            self.turn(upstream, None).await?.1
-        } else {
-            *self.next_nonce.borrow()
-        };
-        let handle = self.calls.join(key, next, signer.lifetime)?;
+        let handle = self.calls.join(key, signer.lifetime, self.turn(upstream, None)).await?;
         let _exclusive = handle.exclusive().await;
         if let Some(hash) = handle.hash() {
             return Ok((hash, handle));
         }
         let (mut recent, next) = self.turn(upstream, call.nonce).await?;
-        let sent = match resume((upstream, signer), call, next, &handle).await? {
+        let sent = match resume((upstream, signer), &self.wallet, call, next, &handle).await? {
             Some(sent) => sent,
             None => SentTransaction::Accepted(
                 self.sign_and_broadcast((upstream, signer), call, next, &handle).await?,
@@ -193,18 +187,17 @@ impl Account {
         // Tools estimate gas and fees again when they repeat a call, so these identify only the
         // replacement of a transaction that is already broadcast.
         let replacement: &[u8] = if nonce < next { &raw } else { &[] };
-        let fields = [effect.as_slice(), &nonce.to_be_bytes(), replacement];
-        let digest = call_digest(&self.wallet, "send", &fields);
+        let digest = send_digest(&self.wallet, effect, nonce, replacement);
         let reserve = |request| {
             let created = Instant::now();
             *lock(&self.reservation) = Some(Reservation { nonce, effect, request, created });
         };
-        let new = Submission { nonce, digest, signed: None, successor: None, is_refused: false };
+        let new = Submission { nonce, digest, signed: None, successor: None };
         let earlier = handle.submission();
         // A failed replacement is not kept: the next equal payment would take the transaction that
         // it was to replace for its own. Its caller has chosen the nonce, so a repetition is safe.
         let is_replacement = nonce < next && earlier.is_none();
-        let mut submission = Submission { digest, is_refused: false, ..earlier.unwrap_or(new) };
+        let mut submission = Submission { digest, ..earlier.unwrap_or(new) };
         if !is_replacement {
             handle.store(Some(submission.clone())).await?;
         }
@@ -213,11 +206,6 @@ impl Account {
             let outcome = signer.sign(&self.wallet, digest, &raw, &rejected, reserve).await;
             if signer.open_request(&digest).is_none() {
                 lock(&self.reservation).take_if(|it| it.nonce == nonce);
-                if !is_replacement && outcome.as_ref().is_err_and(|error| error.code == REJECTED) {
-                    handle
-                        .store(Some(Submission { is_refused: true, ..submission.clone() }))
-                        .await?;
-                }
             }
             let released = outcome?;
             let id = released.status().id;
@@ -279,10 +267,16 @@ impl Account {
     }
 }
 
+/// `replacement` is the unsigned transaction if it replaces a pending one, and otherwise empty.
+fn send_digest(wallet: &Wallet, effect: B256, nonce: u64, replacement: &[u8]) -> CallDigest {
+    call_digest(wallet, "send", &[effect.as_slice(), &nonce.to_be_bytes(), replacement])
+}
+
 /// Returns the transaction that an equal call has caused. Returns `None` only if there was no such
 /// call, or if it had the nonce that this one will use.
 async fn resume(
     (upstream, signer): (&Upstream, &Signer),
+    wallet: &Wallet,
     call: &TransactionCall,
     next: u64,
     handle: &CallHandle,
@@ -306,7 +300,13 @@ async fn resume(
         if let Some(signed) = sent_by_others((upstream, signer), call, &earlier).await? {
             return Ok(Some(SentTransaction::Accepted(signed)));
         }
-        match upstream.nonce_use(call, &earlier).await {
+        let nonce_use = upstream.nonce_use(call, &earlier).await;
+        let is_refused = matches!(nonce_use, Err(RpcError::Rejected { .. }))
+            && earlier.signed.is_none()
+            // A call that became a replacement also has requests under other digests.
+            && earlier.digest == send_digest(wallet, call.effect.digest(), nonce, &[])
+            && signer.is_refused(wallet, &earlier.digest).await?;
+        match nonce_use {
             Ok(Some(NonceUse::SameCall(hash))) => {
                 return Ok(Some(SentTransaction::Mined { hash, nonce }));
             }
@@ -318,7 +318,7 @@ async fn resume(
                 return Err(CallError::new(TRANSACTION_REJECTED, message));
             }
             // A pruned node never answers, and a refused call must not block its payment for ever.
-            Err(RpcError::Rejected { .. }) if earlier.is_refused && earlier.signed.is_none() => {
+            Err(_) if is_refused => {
                 handle.store(None).await?;
                 let message = format!(
                     "an equal call was submitted with nonce {nonce}, which another sender has used since; check that the transaction with that nonce is not this payment before you repeat the call"

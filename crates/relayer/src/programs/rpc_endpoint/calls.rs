@@ -1,5 +1,8 @@
 //! Joins equal calls until a caller has the transaction's hash.
 //!
+//! Invariant: identical calls share one record, and so one transaction, if each arrives before the
+//! hash is written to any of them. That also holds when they repeat a lost call with another nonce.
+//!
 //! A call is in the journal from before its request is submitted until after its hash is written to
 //! a caller's socket. A crash can therefore merge two equal payments, but not repeat one.
 
@@ -49,6 +52,12 @@ struct CallTable {
 /// The state that equal calls share.
 struct CallRecord {
     key: CallKey,
+    /// The other keys under which callers have shared this call. They do not match an abandoned
+    /// call, so the journal does not need them.
+    aliases: BTreeSet<CallKey>,
+    /// Each caller that has arrived and waits to join has a reference. It keeps the record after its
+    /// answer, without hiding a lost call from other callers.
+    arrivals: Arc<()>,
     /// Each caller has a reference, and one at a time has the lock.
     callers: Arc<AsyncMutex<()>>,
     last_used: Instant,
@@ -63,6 +72,8 @@ impl CallRecord {
     fn new(key: CallKey, submission: Option<Submission>) -> Self {
         Self {
             key,
+            aliases: BTreeSet::new(),
+            arrivals: Arc::default(),
             callers: Arc::default(),
             last_used: Instant::now(),
             submission,
@@ -73,6 +84,12 @@ impl CallRecord {
 
     fn is_abandoned(&self) -> bool {
         Arc::strong_count(&self.callers) == 1
+    }
+
+    /// Returns whether a caller with this key may join without a check of its nonce.
+    fn matches(&self, key: CallKey) -> bool {
+        let is_in_use = !self.is_abandoned() || self.responses > 0;
+        self.key == key || (is_in_use && self.aliases.contains(&key))
     }
 
     fn is_unsent(&self) -> bool {
@@ -100,6 +117,15 @@ impl CallRecord {
 }
 
 impl CallTable {
+    /// Returns the calls whose hash no caller has.
+    fn unanswered(&self) -> impl Iterator<Item = (&i64, &CallRecord)> {
+        self.records.iter().filter(|(_, it)| it.responses == 0)
+    }
+
+    fn find_lost(&self, effect: B256) -> Option<(&i64, &CallRecord)> {
+        self.unanswered().find(|(_, it)| it.is_lost(effect))
+    }
+
     /// Removes the abandoned calls that have no nonce or have expired.
     fn prune(&mut self, lifetime: Duration) {
         self.records.retain(|id, record| {
@@ -110,7 +136,8 @@ impl CallTable {
                 self.changed.insert(*id);
                 return false;
             }
-            !record.is_abandoned() || record.submission.is_some()
+            let is_awaited = record.hash.is_some() && Arc::strong_count(&record.arrivals) > 1;
+            is_awaited || !record.is_abandoned() || record.submission.is_some()
         });
     }
 
@@ -141,36 +168,64 @@ impl Calls {
         &self.path
     }
 
-    /// Returns whether [`Self::join`] may compare a call's nonce with the account's next one.
-    pub(super) fn needs_next_nonce(&self, key: CallKey) -> bool {
-        key.1.is_some() && lock(&self.table).records.values().any(|it| it.is_lost(key.0))
-    }
-
-    /// Joins an equal call whose answer nobody has received, or starts a new one. `lifetime` is that
-    /// of requests.
-    pub(super) fn join(
+    /// Joins an equal call whose answer nobody had received on arrival, or starts a new one.
+    /// `lifetime` is that of requests.
+    ///
+    /// `turn` gives the account's lock and next nonce. It is awaited only to tell the repetition of a
+    /// lost call with another nonce from a replacement. The lock is held until the caller has joined.
+    pub(super) async fn join<Guard>(
         self: &Arc<Self>,
         key: CallKey,
-        next_nonce: u64,
         lifetime: Duration,
+        turn: impl Future<Output = Result<(Guard, u64), CallError>>,
     ) -> Result<CallHandle, CallError> {
+        let unanswered_on_arrival: BTreeMap<i64, Arc<()>> = {
+            let mut table = lock(&self.table);
+            table.prune(lifetime);
+            let identical = table.unanswered().find(|(_, it)| it.matches(key)).map(|(id, _)| *id);
+            let lost = table.find_lost(key.0).map(|(id, _)| *id);
+            if identical.is_some() || lost.is_none() || key.1.is_none() {
+                return self.attach(&mut table, identical.or(lost), key);
+            }
+            let equal = table.unanswered().filter(|(_, it)| it.key.0 == key.0);
+            equal.map(|(id, it)| (*id, Arc::clone(&it.arrivals))).collect()
+        };
+        let (_guard, next_nonce) = turn.await?;
         let mut table = lock(&self.table);
-        table.prune(lifetime);
-        let open = || table.records.iter().filter(|(_, it)| it.responses == 0);
-        // A tool that chooses nonces itself repeats a lost call with the next one.
-        let lost = || open().find(|(_, it)| it.is_lost(key.0));
-        let equal = open().find(|(_, it)| it.key == key).or_else(lost);
-        if let Some((_, lost)) = equal.filter(|(_, it)| it.key != key) {
-            lost.check_nonce(key.1, next_nonce)?;
-        }
-        let id = equal.map(|(id, _)| *id).or_else(|| table.add(key));
-        let (id, record) = id.and_then(|id| table.records.get_key_value(&id)).ok_or_else(|| {
+        let identical = table.records.iter().find(|(id, it)| {
+            it.matches(key) && (it.responses == 0 || unanswered_on_arrival.contains_key(*id))
+        });
+        let id = match (identical, table.find_lost(key.0)) {
+            (Some((id, _)), _) => Some(*id),
+            // A tool that chooses nonces itself repeats a lost call with the next one.
+            (None, Some((id, lost))) => {
+                lost.check_nonce(key.1, next_nonce)?;
+                Some(*id)
+            }
+            (None, None) => None,
+        };
+        self.attach(&mut table, id, key)
+    }
+
+    /// Adds a caller to the call `id`, or to a new one.
+    fn attach(
+        self: &Arc<Self>,
+        table: &mut CallTable,
+        id: Option<i64>,
+        key: CallKey,
+    ) -> Result<CallHandle, CallError> {
+        let id = id.or_else(|| table.add(key));
+        let record = id.and_then(|id| table.records.get_mut(&id));
+        let (id, record) = id.zip(record).ok_or_else(|| {
             let message =
                 format!("{MAX_CALLS} transactions are in progress; repeat the same call later");
             CallError::new(RESOURCE_UNAVAILABLE, message)
         })?;
+        if record.key != key {
+            record.aliases.insert(key);
+        }
         let callers = Arc::clone(&record.callers);
-        Ok(CallHandle { calls: Arc::clone(self), id: *id, callers, is_responding: false })
+        Ok(CallHandle { calls: Arc::clone(self), id, callers, is_responding: false })
     }
 
     /// Writes the changed calls to the journal. After an error, the next write includes them.
@@ -226,10 +281,13 @@ impl CallHandle {
         let (effect, _) = records.get(&self.id)?.key;
         let equal = records.iter_mut().filter(|(_, it)| it.key.0 == effect);
         let mut unsent = equal.filter(|(_, it)| it.is_abandoned() && it.is_unsent());
-        let (id, submission) = unsent
-            .find_map(|(id, it)| Some((*id, it.submission.take_if(|it| it.nonce <= nonce)?)))?;
+        let (id, key, submission) = unsent.find_map(|(id, it)| {
+            Some((*id, it.key, it.submission.take_if(|it| it.nonce <= nonce)?))
+        })?;
         changed.extend([id, self.id]);
-        Some(records.get_mut(&self.id)?.submission.insert(submission).clone())
+        let record = records.get_mut(&self.id)?;
+        record.aliases.insert(key);
+        Some(record.submission.insert(submission).clone())
     }
 
     fn set(&self, submission: Option<Submission>) {

@@ -13,6 +13,7 @@ use rusqlite::{Row, params};
 use super::{signing::CallDigest, transaction::SignedTransaction};
 use crate::programs::journal::{Database, JournalError, storage};
 
+/// `is_refused` is not read, because existing journals also set it for calls that may be signed.
 const SCHEMA: &str = "
     CREATE TABLE calls (
         id INTEGER PRIMARY KEY, effect BLOB NOT NULL, given_nonce BLOB, nonce BLOB NOT NULL,
@@ -31,8 +32,6 @@ pub(super) struct Submission {
     pub(super) signed: Option<SignedTransaction>,
     /// The hash of the latest transaction that another call has sent with this nonce.
     pub(super) successor: Option<B256>,
-    /// Whether the coordinator reports that its latest request ended without a signature.
-    pub(super) is_refused: bool,
 }
 
 /// The contents of a row.
@@ -89,7 +88,7 @@ impl CallJournal {
             for (id, call) in changes {
                 tx.prepare_cached("DELETE FROM calls WHERE id = ?1")?.execute([id])?;
                 let Some(((effect, given_nonce), submission)) = call else { continue };
-                let insert = "INSERT INTO calls VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)";
+                let insert = "INSERT INTO calls VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, 0)";
                 tx.prepare_cached(insert)?.execute(params![
                     id,
                     effect.0,
@@ -98,7 +97,6 @@ impl CallJournal {
                     submission.digest,
                     submission.signed.as_ref().map(|it| it.bytes.to_vec()),
                     submission.successor.map(|hash| hash.0),
-                    submission.is_refused,
                 ])?;
             }
             Ok(())
@@ -126,7 +124,6 @@ fn read(row: &Row<'_>) -> Result<(i64, StoredCall), JournalError> {
         digest: row.get("digest")?,
         signed: row.get::<_, Option<_>>("signed_tx")?.map(decode).transpose()?,
         successor: row.get::<_, Option<_>>("successor")?.map(B256::new),
-        is_refused: row.get("is_refused")?,
     };
     Ok((row.get("id")?, ((B256::new(row.get("effect")?), given_nonce), submission)))
 }

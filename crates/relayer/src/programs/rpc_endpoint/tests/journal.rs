@@ -1,16 +1,27 @@
 //! The calls that a restart finds.
 
-use std::{fs, path::Path, sync::Arc, time::Duration};
+use std::{
+    fs,
+    future::{pending, ready},
+    path::Path,
+    pin::pin,
+    sync::Arc,
+    time::Duration,
+};
 
 use alloy_primitives::{Address, B256, U256};
+use futures_util::FutureExt as _;
 use hyper::body::Buf as _;
+use tokio::sync::Notify;
 
 use crate::programs::rpc_endpoint::{
     body::ResponseBody,
     calls::{CallHandle, Calls, MAX_CALLS},
-    journal::{CallJournal, Submission},
+    journal::{CallJournal, CallKey, Submission},
+    protocol::CallError,
 };
 
+const EFFECT: B256 = B256::repeat_byte(1);
 const HASH: B256 = B256::repeat_byte(7);
 
 fn open(dirs: &[&Path]) -> Result<Arc<Calls>, String> {
@@ -18,12 +29,25 @@ fn open(dirs: &[&Path]) -> Result<Arc<Calls>, String> {
     CallJournal::open(&dirs, 1, Address::ZERO).and_then(Calls::load)
 }
 
+fn try_join(calls: &Arc<Calls>, key: CallKey, next_nonce: u64) -> Option<CallHandle> {
+    calls.join(key, Duration::ZERO, ready(Ok(((), next_nonce)))).now_or_never()?.ok()
+}
+
+/// Returns calls of which one was sent with nonce 5, and has lost its answer.
+async fn with_lost_call(dir: &Path) -> Arc<Calls> {
+    let calls = open(&[dir]).unwrap();
+    let lost = join(&calls, Some(5));
+    lost.store(Some(submission(5))).await.unwrap();
+    lost.accept(HASH, 5, true);
+    calls
+}
+
 fn join(calls: &Arc<Calls>, nonce: Option<u64>) -> CallHandle {
-    calls.join((B256::repeat_byte(1), nonce), 0, Duration::ZERO).unwrap()
+    try_join(calls, (EFFECT, nonce), 0).unwrap()
 }
 
 const fn submission(nonce: u64) -> Submission {
-    Submission { nonce, digest: [2; 32], signed: None, successor: None, is_refused: false }
+    Submission { nonce, digest: [2; 32], signed: None, successor: None }
 }
 
 #[tokio::test]
@@ -62,7 +86,7 @@ fn a_full_journal_drops_its_oldest_abandoned_unsent_call() {
     let rows = (0..).take(MAX_CALLS).map(|id| (id, Some((key(id), submission(0)))));
     journal.write(&Vec::from_iter(rows)).unwrap();
     let calls = Calls::load(journal).unwrap();
-    let stored = |id| calls.join(key(id), 0, Duration::ZERO).unwrap();
+    let stored = |id| try_join(&calls, key(id), 0).unwrap();
     let _running = stored(0);
     drop(join(&calls, None));
     assert_eq!([0, 1, 2].map(|id| stored(id).submission().is_some()), [true, false, true]);
@@ -91,10 +115,45 @@ async fn a_fee_bump_does_not_take_the_answer_of_another_equal_call() {
     lost.store(Some(submission(1))).await.unwrap();
     lost.accept(HASH, 1, true);
     drop(lost);
-    let is_joined = |nonce| calls.join((B256::repeat_byte(1), nonce), 3, Duration::ZERO).is_ok();
+    let is_joined = |nonce| try_join(&calls, (EFFECT, nonce), 3).is_some();
     assert_eq!(
         [Some(0), Some(1), Some(2), Some(3), None].map(is_joined),
         [false, true, false, true, true]
     );
     assert_eq!(join(&calls, None).hash(), Some(HASH));
+}
+
+#[tokio::test]
+async fn overlapping_repetitions_of_a_lost_call_share_its_transaction() {
+    for nonce in [Some(6), None] {
+        let dir = tempfile::tempdir().unwrap();
+        let calls = with_lost_call(dir.path()).await;
+        let (first, second) = (join(&calls, nonce), join(&calls, nonce));
+        assert_eq!([first.hash(), second.hash()], [Some(HASH); 2]);
+        assert_eq!(join(&calls, Some(7)).hash(), None, "another nonce is another payment");
+    }
+}
+
+#[tokio::test]
+async fn a_waiting_repetition_shares_an_answer_that_is_written_meanwhile() {
+    let dir = tempfile::tempdir().unwrap();
+    let (calls, free) = (with_lost_call(dir.path()).await, Notify::new());
+    let turn = free.notified().map(|()| Ok(((), 6)));
+    let mut second = pin!(calls.join((EFFECT, Some(6)), Duration::ZERO, turn));
+    assert!(second.as_mut().now_or_never().is_none());
+    let mut first = join(&calls, Some(6));
+    first.start_response();
+    CallHandle::confirm(vec![first]);
+    assert_eq!(join(&calls, Some(6)).hash(), None, "a later call is a new payment");
+    free.notify_one();
+    assert_eq!(second.await.unwrap().hash(), Some(HASH));
+}
+
+#[tokio::test]
+async fn an_exact_repetition_does_not_wait_for_the_account() {
+    let dir = tempfile::tempdir().unwrap();
+    let calls = with_lost_call(dir.path()).await;
+    let turn = pending::<Result<((), u64), CallError>>();
+    let joined = calls.join((EFFECT, Some(5)), Duration::ZERO, turn).now_or_never();
+    assert_eq!(joined.unwrap().unwrap().hash(), Some(HASH));
 }
