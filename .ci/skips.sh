@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Reports and checks skipped tests. .ci/skip.rs writes the same log for Rust tests.
+# Reports and checks skipped tests. The testkit writes the same log for Rust tests.
 #
 #   .ci/skips.sh report STEP PREREQUISITE REMEDY   reports that a script skips a step; fails if QUORATE_REQUIRE_ALL=1
 #   .ci/skips.sh summary TEST_OUTPUT               lists the skips in $QUORATE_SKIP_LOG and prints the totals as the last line;
 #                                                  fails on a failed test or a skip that allowed-skips.txt does not list
 #
-# TEST_OUTPUT has the output of `cargo test`, and lines of the form `N passed, N failed`.
+# TEST_OUTPUT has the output of `cargo test` and nextest, and lines of the form `N passed, N failed`.
 set -euo pipefail
 
 report() {
@@ -35,10 +35,17 @@ summary() {
       while ((getline line < output) > 0) {
         split(line, word, " ")
         if (line ~ /^test result:/) { passed += word[4]; failed += word[6]; ignored += word[8] }
+        if (line ~ /^test .* \.\.\. ignored, slow/) slow++
+        if (line ~ /^ +Summary .* tests? run: /) {
+          has_run_slow = 1
+          if (match(line, /[0-9]+ passed/)) passed += substr(line, RSTART, RLENGTH)
+        }
         if (line ~ /^[0-9]+ passed, [0-9]+ failed$/) { passed += word[1]; failed += word[3] }
       }
       if (unexpected) print "install what is missing, or list it with a reason in .ci/allowed-skips.txt"
-      if (ignored) print "UNEXPECTED SKIP: tests marked #[ignore]; report a skip with .ci/skip.rs instead"
+      ignored -= slow
+      if (ignored) print "UNEXPECTED SKIP: only slow tests may be ignored; report a missing prerequisite with `skip::report` instead"
+      if (slow && !has_run_slow) { print slow " slow tests run only with --full"; skipped += slow }
       printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped + ignored
       exit (failed > 0 || passed <= 0 || unexpected > 0 || ignored > 0)
     }'

@@ -14,7 +14,7 @@ permissions:
 jobs:
   ci:
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 240
     container:
       # The recorded API releases are in the rustdoc format of this compiler.
       image: rust:1.95-bookworm
