@@ -153,6 +153,8 @@ impl Receipt {
         self.sealed.contains(label)
     }
 
+    // The wildcard is required because `Change` is non-exhaustive; it must match no variant.
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn of(changes: &[Change]) -> Self {
         let mut receipt = Self { appended: Vec::new(), sealed: Vec::new() };
         for change in changes {
@@ -161,6 +163,7 @@ impl Receipt {
                     receipt.appended.push((*table, key.clone()));
                 }
                 Change::Seal { label, .. } => receipt.sealed.push(*label),
+                Change::Erase { .. } | Change::Prune { .. } | Change::Remove { .. } | Change::Expire { .. } => {}
                 _ => {}
             }
         }

@@ -145,3 +145,20 @@ fn no_module_of_the_cli_depends_on_the_subcommands() {
     }
     assert_eq!(users, ["lib.rs"]);
 }
+
+/// Where tests/main.rs gathers a package's tests, cargo ignores a file that it does not declare.
+#[test]
+fn every_test_file_is_compiled() {
+    let workspace = MetadataCommand::new().no_deps().exec().expect("the workspace");
+    for package in &workspace.packages {
+        let folder = package.manifest_path.with_file_name("tests");
+        let Ok(main) = std::fs::read_to_string(folder.join("main.rs")) else { continue };
+        for entry in folder.read_dir_utf8().expect("a folder") {
+            let entry = entry.expect("a file");
+            let Some(name) = entry.file_name().strip_suffix(".rs") else { continue };
+            let is_target = package.targets.iter().any(|it| it.src_path == entry.path());
+            let is_module = main.contains(&format!("mod {name};"));
+            assert!(is_target || is_module, "add `mod {name};` to {folder}/main.rs");
+        }
+    }
+}

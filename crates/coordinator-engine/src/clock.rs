@@ -191,6 +191,7 @@ fn write(path: &Path, mark: &Mark) -> io::Result<()> {
 }
 
 /// Saves the checkpoint periodically and at shutdown.
+#[must_use]
 pub fn save_periodically(store: PathBuf, stopping: CancellationToken) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         loop {

@@ -52,7 +52,7 @@ pub fn unknown() -> Failure {
 #[must_use]
 pub fn from_store(error: StoreError) -> Failure {
     if matches!(error, StoreError::Unavailable(_) | StoreError::Damaged(_)) {
-        log::error!(%error, "store operation failed");
+        log::error!(target: "coordinator::error", %error, "store operation failed");
     }
     store_failure(&error)
 }

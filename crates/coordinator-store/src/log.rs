@@ -1,7 +1,8 @@
 //! Logging under the coordinator's released targets.
 //!
 //! An event's target is `coordinator::` and its module path, whichever crate has the module: log
-//! lines and operators' filters contain these targets. The macros otherwise equal `tracing`'s.
+//! lines and operators' filters contain these targets. A warning or an error that was released in
+//! another module names its target. The macros otherwise equal `tracing`'s.
 
 const ROOT: &[u8] = b"coordinator";
 
@@ -65,6 +66,7 @@ macro_rules! log_info {
 #[doc(hidden)]
 #[macro_export]
 macro_rules! log_warn {
+    (target: $($event:tt)+) => { ::tracing::warn!(target: $($event)+) };
     ($($event:tt)+) => { ::tracing::warn!(target: $crate::log_target!(), $($event)+) };
 }
 
@@ -72,6 +74,7 @@ macro_rules! log_warn {
 #[doc(hidden)]
 #[macro_export]
 macro_rules! log_error {
+    (target: $($event:tt)+) => { ::tracing::error!(target: $($event)+) };
     ($($event:tt)+) => { ::tracing::error!(target: $crate::log_target!(), $($event)+) };
 }
 

@@ -36,6 +36,13 @@ fn the_state_names_no_secret() {
     );
     // A trait bound or a downcast would open a share handle.
     assert_absent("S: Any");
+    for file in sources() {
+        for [name, bracket, argument] in file.tokens.array_windows() {
+            if bracket == "<" && ["Keyring", "ShareHandle", "State"].contains(&name.as_str()) {
+                assert_eq!(argument, "S", "the argument of {name} in {}", file.module);
+            }
+        }
+    }
 }
 
 #[test]

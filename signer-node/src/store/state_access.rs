@@ -25,7 +25,7 @@ impl Lookup for Store {
             StoreError::Damaged { table, row, what } => RowError::Damaged { table, row, what },
             StoreError::Unavailable { reason } => RowError::Unavailable { reason },
             // A lookup in a keyed table of an open store has no other error.
-            other => RowError::Damaged { table: table.name(), row: 0, what: other.to_string() },
+            other => RowError::Unavailable { reason: other.to_string() },
         })
     }
 }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use cargo_metadata::cargo_platform::Cfg;
+use quorate_testkit::sources::rust_files;
 
 use super::{LINKED, lines};
 
@@ -106,4 +107,31 @@ fn every_chain_family_is_included() {
         policy_features("all-chains"),
         "the node's chain families differ; give crates/node-cli a feature for each"
     );
+}
+
+/// Tests run without the flag. On a statement or a match arm, it could remove a check from the
+/// packaged node alone, whereas a missing item fails that node's build.
+#[test]
+fn the_flag_only_removes_whole_items() {
+    const ITEMS: [&str; 7] = ["const", "enum", "fn", "impl", "mod", "struct", "use"];
+    let folders = linked_crates("quorate-node-cli").into_iter().filter_map(|it| it.folder);
+    for path in folders.flat_map(|folder| rust_files(&folder.join("src"))) {
+        let text = std::fs::read_to_string(&path).expect("a source file");
+        let code: Vec<&str> = text.lines().map(str::trim).filter(|it| !it.starts_with("//")).collect();
+        let code = code.join(" ");
+        for (at, flag) in code.match_indices("quorate_node_only") {
+            let (before, after) = (code.split_at(at).0, code.split_at(at + flag.len()).1);
+            if before.trim_end().ends_with("cfg_attr(") && after.starts_with(", expect(") {
+                continue;
+            }
+            let (_, condition) = before.rsplit_once('#').expect("an attribute");
+            let is_removal = ["[cfg(not(", "[cfg(all("].iter().any(|it| condition.starts_with(it))
+                && condition.ends_with("not(")
+                && !condition.contains(']');
+            let subject = after.split("] ").skip(1).find(|it| !it.starts_with('#'));
+            let keyword = subject.and_then(|it| it.split(' ').find(|it| !it.starts_with("pub")));
+            let is_item = keyword.is_some_and(|it| ITEMS.contains(&it));
+            assert!(is_removal && is_item, "{}: the flag is on {keyword:?}", path.display());
+        }
+    }
 }

@@ -110,6 +110,7 @@ impl Calls {
         self.run_address_work(move || work(&book, &Moment::of_wall(clock::now_ms()))).await
     }
 
+    #[must_use]
     pub fn address_entries(&self, query: EntryQuery) -> BoxFuture<'_, Result<EntryPage, Failure>> {
         Box::pin(async move {
             if query.search.len() > MAX_SEARCH {
@@ -121,6 +122,7 @@ impl Calls {
     }
 
     /// Drafts the additions for the entries that a list lacks. Stores nothing.
+    #[must_use]
     pub fn draft_additions(
         &self,
         list: ListId,
@@ -144,6 +146,7 @@ impl Calls {
 
     /// Finds the entries that resemble another one, in the book, the policy or among themselves.
     /// Lookalike addresses come first.
+    #[must_use]
     pub fn address_warnings(
         &self,
         entries: Vec<Entry>,

@@ -244,6 +244,7 @@ impl Calls {
     }
 
     /// Returns the transfers among these requests.
+    #[must_use]
     pub fn transfers_by_id(
         &self,
         ids: Vec<RequestId>,
@@ -314,6 +315,7 @@ impl Calls {
 
     /// Returns the reported balances of a wallet and its deposit addresses, or for an empty name
     /// those of every wallet's main address.
+    #[must_use]
     pub fn balances<'a>(
         &'a self,
         wallet: &'a str,

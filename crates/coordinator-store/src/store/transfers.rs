@@ -121,21 +121,25 @@ impl TransferStore {
     }
 
     /// Returns a transfer by its id or by the id of one of its retries.
+    #[must_use]
     pub fn transfer(&self, id: RequestId) -> Answer<'_, TransferRecord> {
         self.runner().read(move |db| lists::by_id(db, id))
     }
 
     /// Returns the transfer that has an idempotency key.
+    #[must_use]
     pub fn transfer_by_key(&self, initiator: String, key: String) -> Answer<'_, TransferRecord> {
         self.runner().read(move |db| lists::by_key(db, &initiator, &key))
     }
 
     /// Returns the transfers among these requests.
+    #[must_use]
     pub fn transfers(&self, ids: Vec<RequestId>) -> Answer<'_, Vec<TransferRecord>> {
         self.runner().read(move |db| lists::among(db, &ids))
     }
 
     /// Returns one page of transfers, newest first.
+    #[must_use]
     pub fn list(
         &self,
         filter: TransferFilter,
@@ -147,6 +151,7 @@ impl TransferStore {
 
     /// Returns one page of these wallets' transfers, with the intents of their attempts: those that
     /// changed after the counter `since`, or for zero all open ones.
+    #[must_use]
     pub fn poll(
         &self,
         wallets: BTreeSet<String>,
@@ -163,17 +168,20 @@ impl TransferStore {
     }
 
     /// Returns the changes after the counter `since`, and the current counter.
+    #[must_use]
     pub fn changes(&self, since: u64) -> Answer<'_, (Vec<Change>, u64)> {
         self.runner().read(move |db| lists::changes(db, since))
     }
 
     /// Counts the open transfers by state.
+    #[must_use]
     pub fn open_counts(&self, now_ms: u64) -> Answer<'_, Vec<OpenCount>> {
         self.runner().read(move |db| lists::open_counts(db, now_ms))
     }
 
     /// Gives an instance the relayer's lease until at least `until_ms`. Returns false while another
     /// instance holds it.
+    #[must_use]
     pub fn lease(
         &self,
         relayer: String,
@@ -192,12 +200,14 @@ impl TransferStore {
     }
 
     /// Stores a report. Returns the ids of the transfers whose entry was ignored.
+    #[must_use]
     pub fn report(&self, report: NewReport, now_ms: u64) -> Answer<'_, Vec<Bytes>> {
         self.runner().write(move |db| reports::store(db, &report, now_ms))
     }
 
     /// Returns the balances of a wallet and its funded deposit addresses, or for `None` those of
     /// every main address.
+    #[must_use]
     pub fn balances(&self, wallet: Option<String>) -> Answer<'_, Vec<v1::Balance>> {
         self.runner().read(move |db| balances::list(db, wallet.as_deref()))
     }
@@ -222,6 +232,7 @@ impl TransferStore {
 
     /// Ends the current round with the verified non-signing commitments of all members. Does
     /// nothing if `round` has already ended.
+    #[must_use]
     pub fn waive_round(
         &self,
         id: RequestId,
@@ -236,12 +247,14 @@ impl TransferStore {
     }
 
     /// Records that a majority of quota holders has bound a transfer's idempotency key.
+    #[must_use]
     pub fn confirm_announcement(&self, id: RequestId, now_ms: u64) -> Answer<'_, ()> {
         self.runner()
             .write(move |db| steps::on_event(db, id, TransferEvent::Announced, now_ms).map(drop))
     }
 
     /// Stops a transfer that the nodes refuse for good.
+    #[must_use]
     pub fn stop_refused(&self, id: RequestId, now_ms: u64) -> Answer<'_, ()> {
         self.runner().write(move |db| {
             steps::on_event(db, id, TransferEvent::RefusedByNodes, now_ms).map(drop)
@@ -249,16 +262,19 @@ impl TransferStore {
     }
 
     /// Returns at most `limit` transfers whose closing is due by `until_ms`.
+    #[must_use]
     pub fn due_closings(&self, until_ms: u64, limit: u32) -> Answer<'_, Vec<RequestId>> {
         self.runner().read(move |db| steps::closing::due(db, until_ms, limit))
     }
 
     /// Makes every scheduled closing due.
+    #[must_use]
     pub fn reset_closing_back_off(&self, now_ms: u64) -> Answer<'_, ()> {
         self.runner().write(move |db| steps::closing::reset_back_off(db, now_ms))
     }
 
     /// Takes a stopped transfer off the schedule, unless it needs closing.
+    #[must_use]
     pub fn unschedule_closing(&self, id: RequestId, now_ms: u64) -> Answer<'_, ()> {
         self.runner().write(move |db| {
             steps::on_event(db, id, TransferEvent::ClosingSkipped, now_ms).map(drop)
@@ -267,6 +283,7 @@ impl TransferStore {
 
     /// Stores the result of a try to close a transfer. Does nothing unless it has stopped and no
     /// stored signature can pay it.
+    #[must_use]
     pub fn record_closing(
         &self,
         id: RequestId,

@@ -159,6 +159,7 @@ impl KeyLifecycle {
         let row = KeyOrderRow { request_id: id, status: status.clone() };
         self.store.put_key_order(row).await.map_err(from_store)?;
         log::warn!(
+            target: "coordinator::engine::key_lifecycle::operations",
             order = hex::encode(id),
             kind = matter.word(),
             state = status.state,
