@@ -163,7 +163,10 @@ impl Receipt {
                     receipt.appended.push((*table, key.clone()));
                 }
                 Change::Seal { label, .. } => receipt.sealed.push(*label),
-                Change::Erase { .. } | Change::Prune { .. } | Change::Remove { .. } | Change::Expire { .. } => {}
+                Change::Erase { .. }
+                | Change::Prune { .. }
+                | Change::Remove { .. }
+                | Change::Expire { .. } => {}
                 _ => {}
             }
         }

@@ -117,7 +117,8 @@ fn the_flag_only_removes_whole_items() {
     let folders = linked_crates("quorate-node-cli").into_iter().filter_map(|it| it.folder);
     for path in folders.flat_map(|folder| rust_files(&folder.join("src"))) {
         let text = std::fs::read_to_string(&path).expect("a source file");
-        let code: Vec<&str> = text.lines().map(str::trim).filter(|it| !it.starts_with("//")).collect();
+        let code: Vec<&str> =
+            text.lines().map(str::trim).filter(|it| !it.starts_with("//")).collect();
         let code = code.join(" ");
         for (at, flag) in code.match_indices("quorate_node_only") {
             let (before, after) = (code.split_at(at).0, code.split_at(at + flag.len()).1);

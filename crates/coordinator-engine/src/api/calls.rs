@@ -26,6 +26,8 @@ use super::{Api, SignatureAccess};
 use crate::engine::Submitter;
 use crate::error::SubmitError;
 
+type NodeNumbers = Vec<u32>;
+
 /// The calls available to an admitted client or operator.
 #[derive(Clone, Debug)]
 pub struct Calls {
@@ -213,7 +215,7 @@ impl Calls {
     pub fn freeze(
         &self,
         statements: Vec<Bytes>,
-    ) -> BoxFuture<'_, Result<(v1::FreezeState, Vec<u32>), Failure>> {
+    ) -> BoxFuture<'_, Result<(v1::FreezeState, NodeNumbers), Failure>> {
         Box::pin(async move {
             let lacking = self.order(statements, &[StatementKind::Freeze]).await?;
             Ok((self.api.engine.governance.freeze_state(), lacking))
@@ -237,7 +239,7 @@ impl Calls {
     pub fn suspend(
         &self,
         statements: Vec<Bytes>,
-    ) -> BoxFuture<'_, Result<(Vec<v1::Suspended>, Vec<u32>), Failure>> {
+    ) -> BoxFuture<'_, Result<(Vec<v1::Suspended>, NodeNumbers), Failure>> {
         Box::pin(async move {
             let lacking = self.order(statements, &[StatementKind::Suspend]).await?;
             Ok((self.api.engine.governance.suspended(), lacking))
