@@ -20,7 +20,13 @@ ROOT = Path(__file__).resolve().parent.parent
 LIST = ".ci/mutants_node.toml"
 STATE, NODE = "crates/node-state", "signer-node"
 SIMULATOR = f"{NODE}/src/simulator"
-TRUSTED = [STATE, NODE, "mpc-core", "proto", *(f"crates/{name}" for name in ("audit", "keystore", "node-cli", "policy", "service"))]
+TRUSTED = [
+    STATE,
+    NODE,
+    "mpc-core",
+    "proto",
+    *(f"crates/{name}" for name in ("audit", "keystore", "node-cli", "policy", "service")),
+]
 SWITCH = "quorate_node_state::switch"
 # Marks a function of the simulator that is a test only in the woven copy.
 WOVEN_TEST = '#[expect(dead_code, reason = "a test of the woven copy")]'
@@ -59,7 +65,8 @@ class Mutant:
         """Returns the span of the quoted code. White space and trailing commas, which rustfmt changes, are ignored."""
         quoted = self.replace or self.before
         tokens = (
-            rf"\b{word}\b" if word else r",?\s*" * (sign in ")]}") + re.escape(sign) for word, sign in re.findall(r"(\w+)|(\S)", quoted)
+            rf"\b{word}\b" if word else r",?\s*" * (sign in ")]}") + re.escape(sign)
+            for word, sign in re.findall(r"(\w+)|(\S)", quoted)
         )
         pattern = re.compile(r"\s*".join(tokens))
         code = without_comments(source)
@@ -67,7 +74,9 @@ class Mutant:
         bodies = re.finditer(rf"(?ms)^( *+)[\w() ]*?\bfn {self.function}\b.*?\{{$(.*?)^\1\}}", code)
         spans = [found.span() for body in bodies for found in pattern.finditer(code, *body.span(2))]
         if len(spans) != 1:
-            raise StaleMutantError(f"{self.rule}: `{quoted}` occurs {len(spans)} times in `{self.function}` of {self.file}, not once")
+            raise StaleMutantError(
+                f"{self.rule}: `{quoted}` occurs {len(spans)} times in `{self.function}` of {self.file}, not once"
+            )
         return spans[0]
 
 
@@ -99,7 +108,11 @@ def weave(source: str, mutants: list[Mutant]) -> str:
 
 def declared_rules(files: str) -> set[str]:
     """Returns the variants of the enums in some of the simulator's files."""
-    return {rule for file in (ROOT / SIMULATOR).glob(files) for rule in re.findall(r"(?m)^    ([A-Z]\w+),$", file.read_text())}
+    return {
+        rule
+        for file in (ROOT / SIMULATOR).glob(files)
+        for rule in re.findall(r"(?m)^    ([A-Z]\w+),$", file.read_text())
+    }
 
 
 def list_problems(mutants: list[Mutant]) -> Iterator[str]:
@@ -145,7 +158,9 @@ def woven_files(mutants: list[Mutant]) -> dict[str, str]:
 
     # Connect the simulator to the switch.
     files[f"{STATE}/src/switch.rs"] = (ROOT / ".ci/mutants_node_switch.rs").read_text()
-    files[f"{STATE}/src/lib.rs"] = (ROOT / STATE / "src/lib.rs").read_text() + "extern crate self as quorate_node_state;\npub mod switch;\n"
+    files[f"{STATE}/src/lib.rs"] = (
+        ROOT / STATE / "src/lib.rs"
+    ).read_text() + "extern crate self as quorate_node_state;\npub mod switch;\n"
     select = f"{SWITCH}::select(mutant.map(Mutant::name), super::treasury::permissive_policy);"
     edit(f"{SIMULATOR}/mutant.rs", "ACTIVE.replace(mutant)", f"{select} ACTIVE.replace(mutant)")
     edit(f"{SIMULATOR}/mutant.rs", "IS_WOVEN: bool = false", "IS_WOVEN: bool = true")
@@ -160,7 +175,9 @@ def woven_files(mutants: list[Mutant]) -> dict[str, str]:
         edit(manifest, "[lints]\nworkspace = true", '[lints.rust]\nwarnings = "allow"')
     # Dependencies have the main build's features only with --workspace, where only a name selects one crate's tests.
     # So the node's source becomes a named test target, beside an empty library.
-    edit(f"{NODE}/Cargo.toml", "[lib]\n", '[[test]]\nname = "mutants"\npath = "src/lib.rs"\n\n[lib]\npath = "empty.rs"\n')
+    edit(
+        f"{NODE}/Cargo.toml", "[lib]\n", '[[test]]\nname = "mutants"\npath = "src/lib.rs"\n\n[lib]\npath = "empty.rs"\n'
+    )
     files[f"{NODE}/empty.rs"] = ""
     return files
 
@@ -196,7 +213,14 @@ def run(files: dict[str, str]) -> None:
     target = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
     copy = target / "node-mutants"
     write_copy(copy, files)
-    command = ["cargo", "test", f"--manifest-path={copy}/Cargo.toml", f"--target-dir={target}", "--workspace", "--test=mutants"]
+    command = [
+        "cargo",
+        "test",
+        f"--manifest-path={copy}/Cargo.toml",
+        f"--target-dir={target}",
+        "--workspace",
+        "--test=mutants",
+    ]
     detected: set[str] = set()
     # In the repository, cargo reads the same configuration as for the main build.
     with subprocess.Popen([*command, "--", *test_filters()], cwd=ROOT, stderr=subprocess.PIPE, text=True) as cargo:
