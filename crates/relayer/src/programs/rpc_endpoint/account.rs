@@ -97,6 +97,9 @@ impl Account {
         if let Some(hash) = handle.hash() {
             return Ok((hash, handle));
         }
+        if let Some(error) = handle.rejection() {
+            return Err(error);
+        }
         let (mut recent, next) = self.turn(upstream, call.nonce).await?;
         let sent = match resume((upstream, signer), &self.wallet, call, next, &handle).await? {
             Some(sent) => sent,
@@ -311,19 +314,17 @@ async fn resume(
                 return Ok(Some(SentTransaction::Mined { hash, nonce }));
             }
             Ok(Some(NonceUse::OtherCall(hash))) => {
-                handle.store(None).await?;
                 let message = format!(
                     "an equal call had nonce {nonce}, which transaction {hash} has used for something else; wait until that transaction is final before you send this payment again"
                 );
-                return Err(CallError::new(TRANSACTION_REJECTED, message));
+                return Err(handle.reject(message).await);
             }
             // A pruned node never answers, and a refused call must not block its payment for ever.
             Err(_) if is_refused => {
-                handle.store(None).await?;
                 let message = format!(
                     "an equal call was submitted with nonce {nonce}, which another sender has used since; check that the transaction with that nonce is not this payment before you repeat the call"
                 );
-                return Err(CallError::new(TRANSACTION_REJECTED, message));
+                return Err(handle.reject(message).await);
             }
             Ok(None) => "the upstream node shows no mined transaction with that nonce".to_owned(),
             Err(error) => format!("looking it up failed, and may need an archive node ({error})"),

@@ -21,7 +21,7 @@ use tokio::{
 
 use super::{
     journal::{CallJournal, CallKey, Submission},
-    protocol::{CallError, RESOURCE_UNAVAILABLE},
+    protocol::{CallError, RESOURCE_UNAVAILABLE, TRANSACTION_REJECTED},
     signing::lock,
 };
 
@@ -52,8 +52,8 @@ struct CallTable {
 /// The state that equal calls share.
 struct CallRecord {
     key: CallKey,
-    /// The other keys under which callers have shared this call. They do not match an abandoned
-    /// call, so the journal does not need them.
+    /// The other keys under which callers have shared this call. They lapse when all callers leave
+    /// without an answer, so the journal does not need them.
     aliases: BTreeSet<CallKey>,
     /// Each caller that has arrived and waits to join has a reference. It keeps the record after its
     /// answer, without hiding a lost call from other callers.
@@ -66,6 +66,8 @@ struct CallRecord {
     hash: Option<B256>,
     /// The number of responses with that hash that are written or being written.
     responses: usize,
+    /// The error message for all callers of a call whose nonce another transaction has used.
+    rejection: Option<String>,
 }
 
 impl CallRecord {
@@ -79,6 +81,7 @@ impl CallRecord {
             submission,
             hash: None,
             responses: 0,
+            rejection: None,
         }
     }
 
@@ -86,10 +89,17 @@ impl CallRecord {
         Arc::strong_count(&self.callers) == 1
     }
 
+    const fn is_answered(&self) -> bool {
+        self.responses > 0 || self.rejection.is_some()
+    }
+
+    fn are_aliases_valid(&self) -> bool {
+        !self.is_abandoned() || self.is_answered()
+    }
+
     /// Returns whether a caller with this key may join without a check of its nonce.
     fn matches(&self, key: CallKey) -> bool {
-        let is_in_use = !self.is_abandoned() || self.responses > 0;
-        self.key == key || (is_in_use && self.aliases.contains(&key))
+        self.key == key || (self.are_aliases_valid() && self.aliases.contains(&key))
     }
 
     fn is_unsent(&self) -> bool {
@@ -117,9 +127,9 @@ impl CallRecord {
 }
 
 impl CallTable {
-    /// Returns the calls whose hash no caller has.
+    /// Returns the calls whose hash or rejection no caller has.
     fn unanswered(&self) -> impl Iterator<Item = (&i64, &CallRecord)> {
-        self.records.iter().filter(|(_, it)| it.responses == 0)
+        self.records.iter().filter(|(_, it)| !it.is_answered())
     }
 
     fn find_lost(&self, effect: B256) -> Option<(&i64, &CallRecord)> {
@@ -136,7 +146,7 @@ impl CallTable {
                 self.changed.insert(*id);
                 return false;
             }
-            let is_awaited = record.hash.is_some() && Arc::strong_count(&record.arrivals) > 1;
+            let is_awaited = record.is_answered() && Arc::strong_count(&record.arrivals) > 1;
             is_awaited || !record.is_abandoned() || record.submission.is_some()
         });
     }
@@ -193,7 +203,7 @@ impl Calls {
         let (_guard, next_nonce) = turn.await?;
         let mut table = lock(&self.table);
         let identical = table.records.iter().find(|(id, it)| {
-            it.matches(key) && (it.responses == 0 || unanswered_on_arrival.contains_key(*id))
+            it.matches(key) && (!it.is_answered() || unanswered_on_arrival.contains_key(*id))
         });
         let id = match (identical, table.find_lost(key.0)) {
             (Some((id, _)), _) => Some(*id),
@@ -221,6 +231,9 @@ impl Calls {
                 format!("{MAX_CALLS} transactions are in progress; repeat the same call later");
             CallError::new(RESOURCE_UNAVAILABLE, message)
         })?;
+        if !record.are_aliases_valid() {
+            record.aliases.clear();
+        }
         if record.key != key {
             record.aliases.insert(key);
         }
@@ -269,6 +282,11 @@ impl CallHandle {
         self.with_record(|record| record.hash)
     }
 
+    pub(super) fn rejection(&self) -> Option<CallError> {
+        let message = self.with_record(|record| record.rejection.clone())?;
+        Some(CallError::new(TRANSACTION_REJECTED, message))
+    }
+
     pub(super) fn submission(&self) -> Option<Submission> {
         self.with_record(|record| record.submission.clone())
     }
@@ -301,6 +319,14 @@ impl CallHandle {
         let calls = Arc::clone(&self.calls);
         let flushed = tokio::task::spawn_blocking(move || calls.flush()).await;
         flushed.map_err(CallError::internal)?.map_err(CallError::internal)
+    }
+
+    /// Ends a call whose nonce another transaction has used. Every caller that has arrived gets the
+    /// error, because none of them can have checked that transaction.
+    pub(super) async fn reject(&self, message: String) -> CallError {
+        let stored = self.store(None).await;
+        self.with_record(|record| record.rejection = Some(message.clone()));
+        stored.err().unwrap_or_else(|| CallError::new(TRANSACTION_REJECTED, message))
     }
 
     /// Notes that the chain has accepted the call's transaction with this nonce. If the nonce was

@@ -23,7 +23,7 @@ const INTERNAL_ERROR: i64 = -32603;
 pub(super) const RESOURCE_UNAVAILABLE: i64 = -32002;
 pub(super) const TRANSACTION_REJECTED: i64 = -32003;
 // EIP-1193
-pub(super) const REJECTED: i64 = 4001;
+const REJECTED: i64 = 4001;
 pub(super) const UNAUTHORIZED: i64 = 4100;
 pub(super) const UNSUPPORTED: i64 = 4200;
 

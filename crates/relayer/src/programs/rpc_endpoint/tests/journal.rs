@@ -157,3 +157,28 @@ async fn an_exact_repetition_does_not_wait_for_the_account() {
     let joined = calls.join((EFFECT, Some(5)), Duration::ZERO, turn).now_or_never();
     assert_eq!(joined.unwrap().unwrap().hash(), Some(HASH));
 }
+
+#[tokio::test]
+async fn a_failed_repetition_does_not_merge_later_calls_with_different_nonces() {
+    let dir = tempfile::tempdir().unwrap();
+    let calls = with_lost_call(dir.path()).await;
+    drop(join(&calls, Some(6)));
+    let (first, second) = (join(&calls, Some(5)), join(&calls, Some(6)));
+    assert_eq!([first.hash(), second.hash()], [Some(HASH), None]);
+}
+
+#[tokio::test]
+async fn overlapping_repetitions_share_a_rejection() {
+    let dir = tempfile::tempdir().unwrap();
+    let (calls, free) = (with_lost_call(dir.path()).await, Notify::new());
+    let turn = free.notified().map(|()| Ok(((), 6)));
+    let mut waiting = pin!(calls.join((EFFECT, Some(6)), Duration::ZERO, turn));
+    assert!(waiting.as_mut().now_or_never().is_none());
+    let (first, second) = (join(&calls, Some(6)), join(&calls, Some(6)));
+    let error = first.reject("nonce 5 is used".to_owned()).await;
+    assert_eq!(second.rejection().unwrap().message, error.message);
+    drop((first, second));
+    assert!(join(&calls, Some(6)).rejection().is_none(), "a later call is a new payment");
+    free.notify_one();
+    assert_eq!(waiting.await.unwrap().rejection().unwrap().message, error.message);
+}
