@@ -1,12 +1,6 @@
 //! Tests the key lifecycle with a coordinator and real signer nodes. They run in one process, each
 //! in its own runtime, over real TLS with real stores.
-#![expect(
-    clippy::expect_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::arithmetic_side_effects,
-    reason = "tests"
-)]
+#![expect(clippy::expect_used, clippy::panic, clippy::arithmetic_side_effects, reason = "tests")]
 
 mod closing;
 mod limits;
