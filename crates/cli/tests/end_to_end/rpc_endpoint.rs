@@ -133,16 +133,17 @@ async fn the_rpc_endpoint_pays_each_call_once_without_nonce_gaps() {
     backend.chain.anvil.set_mining(true).await.expect("anvil");
     assert_ne!(rpc.result(&rpc.payment(4, 3, None)).await, first);
 
-    // A denied call is reported once if a pruned node cannot show what has used its nonce.
+    // A denial does not prove a call unpaid, so it waits until the chain shows what used its nonce.
     let denied = rpc.payment(250, 2, None);
     assert_eq!(rpc.call(&denied).await["error"]["code"], 4001);
     let other = call("eth_signTransaction", &rpc.payment(5, 1, Some(7))["params"]);
     rpc.result(&call("eth_sendRawTransaction", &json!([rpc.result(&other).await]))).await;
     rpc.upstream.set(Fault::Pruned);
-    for code in [-32003, 4001] {
-        assert_eq!(rpc.call(&denied).await["error"]["code"], code);
-    }
+    assert_eq!(rpc.call(&denied).await["error"]["code"], -32002);
     rpc.upstream.set(Fault::None);
+    for code in [-32003, 4001] {
+        assert_eq!(rpc.until(&denied, "/error/code").await, code);
+    }
 
     let unknown_party = ChainCluster::customer(9);
     for (body, code) in [
@@ -225,7 +226,6 @@ async fn a_call_that_is_rejected_after_its_caller_left_is_reported_once() {
     drop(rpc);
 
     let rpc = Endpoint::start(&backend, 2).await;
-    rpc.upstream.set(Fault::Pruned);
     assert_eq!(rpc.until(&large, "/error/code").await, -32003);
     assert_ne!(rpc.pending(&large).await, request);
 }

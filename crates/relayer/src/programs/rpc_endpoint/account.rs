@@ -101,7 +101,7 @@ impl Account {
             return Err(error);
         }
         let (mut recent, next) = self.turn(upstream, call.nonce).await?;
-        let sent = match resume((upstream, signer), &self.wallet, call, next, &handle).await? {
+        let sent = match resume((upstream, signer), call, next, &handle).await? {
             Some(sent) => sent,
             None => SentTransaction::Accepted(
                 self.sign_and_broadcast((upstream, signer), call, next, &handle).await?,
@@ -279,7 +279,6 @@ fn send_digest(wallet: &Wallet, effect: B256, nonce: u64, replacement: &[u8]) ->
 /// call, or if it had the nonce that this one will use.
 async fn resume(
     (upstream, signer): (&Upstream, &Signer),
-    wallet: &Wallet,
     call: &TransactionCall,
     next: u64,
     handle: &CallHandle,
@@ -303,26 +302,15 @@ async fn resume(
         if let Some(signed) = sent_by_others((upstream, signer), call, &earlier).await? {
             return Ok(Some(SentTransaction::Accepted(signed)));
         }
-        let nonce_use = upstream.nonce_use(call, &earlier).await;
-        let is_refused = matches!(nonce_use, Err(RpcError::Rejected { .. }))
-            && earlier.signed.is_none()
-            // A call that became a replacement also has requests under other digests.
-            && earlier.digest == send_digest(wallet, call.effect.digest(), nonce, &[])
-            && signer.is_refused(wallet, &earlier.digest).await?;
-        match nonce_use {
+        // Only the chain shows that the call is unpaid: a coordinator can report a denial and keep
+        // the signature.
+        match upstream.nonce_use(call, &earlier).await {
             Ok(Some(NonceUse::SameCall(hash))) => {
                 return Ok(Some(SentTransaction::Mined { hash, nonce }));
             }
             Ok(Some(NonceUse::OtherCall(hash))) => {
                 let message = format!(
                     "an equal call had nonce {nonce}, which transaction {hash} has used for something else; wait until that transaction is final before you send this payment again"
-                );
-                return Err(handle.reject(message).await);
-            }
-            // A pruned node never answers, and a refused call must not block its payment for ever.
-            Err(_) if is_refused => {
-                let message = format!(
-                    "an equal call was submitted with nonce {nonce}, which another sender has used since; check that the transaction with that nonce is not this payment before you repeat the call"
                 );
                 return Err(handle.reject(message).await);
             }

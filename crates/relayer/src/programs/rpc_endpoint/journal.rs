@@ -13,7 +13,7 @@ use rusqlite::{Row, params};
 use super::{signing::CallDigest, transaction::SignedTransaction};
 use crate::programs::journal::{Database, JournalError, storage};
 
-/// `is_refused` is not read, because existing journals also set it for calls that may be signed.
+/// `is_refused` is unused; existing journals have that column.
 const SCHEMA: &str = "
     CREATE TABLE calls (
         id INTEGER PRIMARY KEY, effect BLOB NOT NULL, given_nonce BLOB, nonce BLOB NOT NULL,

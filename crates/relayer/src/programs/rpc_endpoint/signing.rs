@@ -10,7 +10,6 @@ use quorate_client::{
     Client, Error, Fix, Order, Released, RequestId, State, Status,
     admin::Wallet,
     internal::{self, KeyConflict},
-    list::Query,
 };
 use quorate_policy::{
     digest::{Tag, hash},
@@ -38,22 +37,6 @@ pub(super) type CallDigest = [u8; 32];
 pub(super) fn call_digest(wallet: &Wallet, purpose: &str, fields: &[&[u8]]) -> CallDigest {
     let head = [purpose, &wallet.chain, &wallet.id, &wallet.address].map(str::as_bytes);
     hash(Tag::RAW_TRANSACTION, &[&head[..], fields].concat())
-}
-
-/// Returns the start of the idempotency keys of a call's requests.
-fn key_prefix(digest: &CallDigest) -> String {
-    format!("rpc/{}/", hex::encode(digest))
-}
-
-/// Returns whether all requests with a key prefix were refused, given idempotency keys and states,
-/// newest first. Returns `None` if that depends on older requests.
-pub(super) fn are_all_refused(prefix: &str, requests: &[(String, State)]) -> Option<bool> {
-    requests.iter().find_map(|(key, state)| {
-        let is_first = key.strip_prefix(prefix)? == "0";
-        // A failed request may have been signed.
-        let is_refused = matches!(state, State::Denied | State::Cancelled | State::Expired);
-        (is_first || !is_refused).then_some(is_refused)
-    })
 }
 
 /// Locks a mutex whose value is valid after any panic.
@@ -132,27 +115,6 @@ impl Signer {
         checked.map_err(|error| CallError::from(error).of_request(id))
     }
 
-    /// Returns whether the coordinator shows that every request of a call was denied or cancelled, or
-    /// has expired. A request that it does not list may be signed and archived.
-    pub(super) async fn is_refused(
-        &self,
-        wallet: &Wallet,
-        digest: &CallDigest,
-    ) -> Result<bool, Error> {
-        let (prefix, mut query) = (key_prefix(digest), Query::default());
-        query.wallet.clone_from(&wallet.id);
-        loop {
-            let page = self.client.list_page(&query).await?;
-            let requests =
-                Vec::from_iter(page.requests.into_iter().map(|it| (it.idempotency_key, it.state)));
-            match are_all_refused(&prefix, &requests) {
-                Some(is_refused) => return Ok(is_refused),
-                None if page.next.is_empty() => return Ok(false),
-                None => query.page = page.next,
-            }
-        }
-    }
-
     fn remember(&self, digest: CallDigest, id: RequestId) {
         let mut open = lock(&self.open);
         if open.len() >= MAX_OPEN {
@@ -168,7 +130,7 @@ impl Signer {
         raw: &[u8],
         unusable: &[RequestId],
     ) -> Result<RequestId, Error> {
-        let key = |suffix: String| format!("{}{suffix}", key_prefix(digest));
+        let key = |suffix: String| format!("rpc/{}/{suffix}", hex::encode(digest));
         for index in 0..DERIVED_KEYS {
             let holder = match self.submit_as(wallet, raw, key(index.to_string())).await? {
                 Ok(id) => return Ok(id),

@@ -3,13 +3,11 @@
 mod journal;
 
 use hyper::{Request, body::Buf as _};
-use quorate_client::State;
 use serde_json::{Value, json};
 
 use super::{
     http::{admit, check_settings},
     protocol::{Answer, Call, respond},
-    signing::are_all_refused,
     transaction::TransactionCall,
 };
 
@@ -87,23 +85,4 @@ fn unsupported_and_contradictory_transactions_are_refused() {
     ] {
         assert_eq!(code(invalid), Some(-32602));
     }
-}
-
-#[test]
-fn a_call_is_refused_only_if_none_of_its_requests_may_be_signed() {
-    for (state, expected) in [
-        (State::Denied, true),
-        (State::Cancelled, true),
-        (State::Expired, true),
-        (State::Failed, false),
-        (State::Released, false),
-        (State::Announced, false),
-    ] {
-        for (second, first) in [(state, State::Denied), (State::Denied, state)] {
-            let requests = [("a/1", second), ("b/0", State::Released), ("a/0", first)];
-            let requests = requests.map(|(key, state)| (key.to_owned(), state));
-            assert_eq!(are_all_refused("a/", &requests), Some(expected), "{requests:?}");
-        }
-    }
-    assert_eq!(are_all_refused("a/", &[("a/1".to_owned(), State::Denied)]), None);
 }
