@@ -25,7 +25,7 @@ install_semver_checks() {
 # rustdoc. With the examples, third-party crates have the features that they have in tests, so the lints have already checked them.
 describe() {
   RUSTDOC=$api/rustdoc RUSTDOCFLAGS="-Zunstable-options --output-format=json --document-hidden-items ${*:2}" \
-    cargo doc --quiet --workspace --exclude all-chains --no-deps --lib --examples 2>"$work/$1.log" || { cat "$work/$1.log" >&2 && exit 1; }
+    cargo doc --quiet --keep-going --workspace --exclude all-chains --no-deps --lib --examples 2>"$work/$1.log" || { cat "$work/$1.log" >&2 && exit 1; }
   mkdir "$work/$1"
   cargo metadata --no-deps --format-version 1 | python3 "$api/collect.py" "$work/$1"
 }

@@ -184,7 +184,7 @@ fn legacy(mut bytes: &[u8]) -> Result<TxLegacy, Refusal> {
 }
 
 /// Decodes the signing payload of a transaction from the account of `key` (SEC1, 33 bytes), as
-/// version 1 of the transaction summary does. [`transaction::decode`] also accepts batches, contract
+/// version 1 of the transaction summary does. `transaction::decode` also accepts batches, contract
 /// creation and EIP-7702.
 ///
 /// Does not panic on any input. An accepted payload re-encodes to exactly the same bytes, and their
