@@ -1,7 +1,7 @@
 """Prints the public API in a file of rustdoc's JSON: every item under its public path, with its types.
 
 Types are named without their modules, and arguments not at all, so that moving or renaming what no program can name changes nothing.
-Nothing depends on the module that defines an item. --without-hidden-members treats `#[doc(hidden)]` impls, methods and fields as private.
+Nothing depends on the module that defines an item. --without-hidden-members treats `#[doc(hidden)]` modules, impls, methods and fields as private.
 """
 
 import json
@@ -132,7 +132,7 @@ class Crate:
                     self.walk(item, path)
                     continue
             if "module" in item["inner"]:
-                if name != INTERNAL:
+                if name != INTERNAL and not is_omitted(item):
                     self.walk(item, (*path, name))
             else:
                 self.paths.setdefault(item["id"], set()).add((*path, name))
