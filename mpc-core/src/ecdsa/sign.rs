@@ -10,6 +10,7 @@ mod checks;
 mod early;
 
 use core::fmt;
+#[cfg(feature = "blame")]
 use std::collections::BTreeMap;
 
 use rand_core::CryptoRng;
