@@ -146,7 +146,7 @@ fn no_module_of_the_cli_depends_on_the_subcommands() {
     assert_eq!(users, ["lib.rs"]);
 }
 
-/// Where tests/main.rs gathers a package's tests, cargo ignores a file that it does not declare.
+/// Checks that tests/main.rs declares every test file, because cargo ignores an undeclared one.
 #[test]
 fn every_test_file_is_compiled() {
     let workspace = MetadataCommand::new().no_deps().exec().expect("the workspace");
