@@ -2,6 +2,8 @@
 //! change in any release.
 
 pub mod batch;
+#[cfg(not(quorate_node_only))]
+pub mod books;
 pub mod bounded;
 pub mod cause;
 #[cfg(not(quorate_node_only))]
@@ -13,6 +15,8 @@ pub mod link;
 #[cfg(not(quorate_node_only))]
 pub mod members;
 pub mod non_signing;
+#[cfg(not(quorate_node_only))]
+pub mod quotes;
 #[cfg(not(quorate_node_only))]
 pub mod receipts;
 pub mod summary_version;

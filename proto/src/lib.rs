@@ -2,6 +2,7 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | `books` | the rows and signed pages of a watcher's books; needs the feature `books` |
 //! | [`channel`] | mutual-TLS channels to the coordinator, and the nested channel between two nodes |
 //! | [`clock`] | trusted time for a service |
 //! | [`convert`] | conversions between wire values and domain types; failures and gRPC statuses |
@@ -29,6 +30,8 @@
 //! the certificate authority, and the conversions of coordinators and clients.
 #![forbid(unsafe_code)]
 
+#[cfg(all(feature = "books", not(quorate_node_only)))]
+pub mod books;
 pub mod channel;
 pub mod clock;
 pub mod convert;

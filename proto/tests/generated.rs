@@ -17,7 +17,7 @@ use prost_types::FileDescriptorSet;
 const HASHED: [&str; 6] =
     ["Announce", "CoordinatorFrame", "FreezeState", "KeyRecord", "Records", "RoomQuery"];
 
-const FILES: [&str; 14] = [
+const FILES: [&str; 16] = [
     "link.proto",
     "api.proto",
     "readings.proto",
@@ -32,10 +32,12 @@ const FILES: [&str; 14] = [
     "receipts.proto",
     "closings.proto",
     "members.proto",
+    "books.proto",
+    "quotes.proto",
 ];
 
 /// The modules of `internal` that each have one whole file, which `v1` omits.
-const INTERNAL_FILES: [&str; 3] = ["receipts", "closings", "members"];
+const INTERNAL_FILES: [&str; 5] = ["receipts", "closings", "members", "books", "quotes"];
 
 /// The items of `link.proto` that both `v1` and `internal::link` have.
 const LINK_COPIES: [&str; 3] = ["NodeLink", "CoordinatorFrame", "NodeFrame"];

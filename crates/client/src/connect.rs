@@ -23,6 +23,7 @@ use quorate_proto::{
         event::Refusal,
         identity::SpkiPin,
     },
+    internal::{books::books_client::BooksClient, quotes::quotes_client::QuotesClient},
     internal::{
         bounded,
         closings::{TransferClosing, closings_client::ClosingsClient},
@@ -185,6 +186,14 @@ impl Client {
 
     pub(crate) fn allowances_api(&self) -> AllowancesClient<Channel> {
         AllowancesClient::new(self.channel.clone())
+    }
+
+    pub(crate) fn books_api(&self) -> BooksClient<Channel> {
+        BooksClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
+    }
+
+    pub(crate) fn quotes_api(&self) -> QuotesClient<Channel> {
+        QuotesClient::new(self.channel.clone())
     }
 
     /// Calls the transfers service, with the timeout.

@@ -3,7 +3,9 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use quorate_proto::internal::books::books_client::BooksClient;
 use quorate_proto::internal::members::FormerMembers;
+use quorate_proto::internal::quotes::quotes_client::QuotesClient;
 use quorate_proto::internal::receipts::receipts_client::ReceiptsClient;
 use quorate_proto::v1::{allowances_client::AllowancesClient, transfers_client::TransfersClient};
 use tonic::transport::Channel;
@@ -42,6 +44,18 @@ pub fn allowances(client: &Client) -> AllowancesClient<Channel> {
 #[must_use]
 pub fn receipts(client: &Client) -> ReceiptsClient<Channel> {
     client.receipts_api()
+}
+
+/// Returns the gRPC client of the books service, on the client's failover channel.
+#[must_use]
+pub fn books(client: &Client) -> BooksClient<Channel> {
+    client.books_api()
+}
+
+/// Returns the gRPC client of the quotes service, on the client's failover channel.
+#[must_use]
+pub fn quotes(client: &Client) -> QuotesClient<Channel> {
+    client.quotes_api()
 }
 
 /// Fetches only the state that an offline approver needs for one request. `recipients` are the

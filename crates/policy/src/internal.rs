@@ -171,5 +171,7 @@ pub mod watcher {
     pub use crate::chains::evm::calls::token::PERMIT2;
     pub use crate::chains::solana::signed::split as split_solana_transaction;
     #[cfg(not(quorate_node_only))]
-    pub use crate::tools::report::{allowance_report_hash, is_allowance_report_signed_by};
+    pub use crate::tools::report::{
+        allowance_report_hash, is_allowance_report_signed_by, is_page_hash_signed_by, page_hash,
+    };
 }

@@ -7,6 +7,7 @@ pub(crate) mod access;
 mod agreement;
 pub(crate) mod bitcoin;
 pub(crate) mod capabilities;
+pub(crate) mod changes;
 pub(crate) mod configured;
 pub(crate) mod directory;
 pub(crate) mod driver;

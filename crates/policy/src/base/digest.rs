@@ -81,6 +81,9 @@ impl Tag {
     /// The message that a guardian signs for a report of allowances.
     #[cfg(not(quorate_node_only))]
     pub(crate) const ALLOWANCE_REPORT: Self = Self("allowance/report");
+    /// A page of a watcher's books.
+    #[cfg(not(quorate_node_only))]
+    pub(crate) const BOOKS_PAGE: Self = Self("books/page");
     /// The entry under which a governance attestation reports a pending record.
     pub(crate) const WAITING: Self = Self("testimony/waiting");
 

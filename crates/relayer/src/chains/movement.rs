@@ -7,7 +7,10 @@ use quorate_policy::{
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use crate::chains::driver::Digest;
+use crate::chains::{
+    changes::{BalanceChange, Mention},
+    driver::Digest,
+};
 
 /// The newest block of an endpoint.
 #[derive(Clone, Debug)]
@@ -45,13 +48,17 @@ impl Head {
 }
 
 /// A block with the movements that concern watched addresses.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Block {
     pub(crate) height: u64,
     pub(crate) hash: String,
     pub(crate) parent: String,
     pub(crate) parent_height: u64,
+    pub(crate) time_ms: u64,
     pub(crate) movements: Vec<Movement>,
+    pub(crate) changes: Vec<BalanceChange>,
+    /// Sorted, without repeats.
+    pub(crate) mentions: Vec<Mention>,
 }
 
 /// The way in which an address gained or lost funds, or its control.

@@ -31,7 +31,7 @@ const fn event_type(
 
 const SUBMIT: &str = "submit";
 
-static EVENT_TYPES: [EventType; 20] = [
+static EVENT_TYPES: [EventType; 24] = [
     event_type("request.needs_approval", SUBMIT, "Request needs approval", true),
     event_type(
         "transfer.needs_approval",
@@ -54,18 +54,27 @@ static EVENT_TYPES: [EventType; 20] = [
     event_type("deposit.seen", "deposit-seen", "Deposit seen; not final yet", false),
     event_type("deposit.confirmed", "deposit-confirmed", "Deposit confirmed", false),
     event_type("deposit.reverted", "deposit-reverted", "Deposit removed by a reorg", false),
+    event_type("deposit.found", "deposit-found", "Deposit found by its balance", false),
+    event_type("deposit.held", "deposit-held", "Deposit cannot be spent; do not credit it", true),
+    event_type(
+        "balance.unexplained",
+        "balance-unexplained",
+        "Balance differs from the books",
+        true,
+    ),
     event_type("outflow.unsigned", "outflow-unsigned", "Outflow not signed by the cluster", true),
     event_type("outflow.unverified", "outflow-unverified", "Outflow not verified", true),
     event_type("outflow.verified", "outflow-verified", "Outflow verified after a delay", true),
     event_type("watcher.froze", "watcher-froze", "Signing frozen by the watcher", true),
     event_type("watcher.stalled", "watcher-stalled", "Watcher gets no new blocks", true),
     event_type("watcher.recovered", "watcher-recovered", "Watcher gets new blocks again", true),
+    event_type("watcher.silent", "watcher-silent", "Watcher sends no pages of the books", true),
     event_type("account.delegated", "account-delegated", "Wallet runs delegated code", true),
     event_type("endpoints.disagree", "endpoints-disagree", "RPC endpoints disagree", true),
 ];
 
 /// The members of an event's `data`, each with the detail of the audit entry that it comes from.
-const MEMBERS: [(&str, &str); 32] = [
+const MEMBERS: [(&str, &str); 35] = [
     ("idempotency_key", "key"),
     ("initiator", "initiator"),
     ("wallet", "wallet"),
@@ -73,6 +82,8 @@ const MEMBERS: [(&str, &str); 32] = [
     ("asset", "asset"),
     ("amount", "amount"),
     ("amount_text", "amount_text"),
+    ("amount_received", "amount_received"),
+    ("amount_received_text", "amount_received_text"),
     ("recipient", "recipient"),
     ("note", "note"),
     ("lines", "lines"),
@@ -90,6 +101,7 @@ const MEMBERS: [(&str, &str); 32] = [
     ("groups", "groups"),
     ("retry_id", "retry"),
     ("movement_id", "movement"),
+    ("row_id", "row"),
     ("address", "address"),
     ("sender", "sender"),
     ("block_hash", "block_hash"),

@@ -256,6 +256,7 @@ impl BitcoinBlock {
             parent: self.content.header.prev_blockhash.to_string(),
             parent_height: self.height.saturating_sub(1),
             movements: transactions.flat_map(|tx| movements_of(directory, tx, spent)).collect(),
+            ..Block::default()
         }
     }
 }

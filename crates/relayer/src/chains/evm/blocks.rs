@@ -205,7 +205,14 @@ impl EvmBlocks {
                 .extend(tokens.iter().flat_map(|it| token_movements(directory, hash, None, it)));
         }
         let (hash, parent) = (block.hash.to_string(), block.parent_hash.to_string());
-        Ok(Block { height, hash, parent, parent_height: height.saturating_sub(1), movements })
+        Ok(Block {
+            height,
+            hash,
+            parent,
+            parent_height: height.saturating_sub(1),
+            movements,
+            ..Block::default()
+        })
     }
 
     async fn coin_deposit(

@@ -192,6 +192,7 @@ impl SolanaBlocks {
             parent: parent.to_string(),
             parent_height: block.parent_slot,
             movements,
+            ..Block::default()
         })
     }
 

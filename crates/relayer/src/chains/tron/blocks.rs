@@ -171,7 +171,14 @@ impl TronBlocks {
             }
         }
         let [hash, parent] = [block.id, header.parent_hash].map(hex::encode);
-        Ok(Block { height, hash, parent, parent_height: height.saturating_sub(1), movements })
+        Ok(Block {
+            height,
+            hash,
+            parent,
+            parent_height: height.saturating_sub(1),
+            movements,
+            ..Block::default()
+        })
     }
 
     async fn download(&self, query: Value) -> Result<FullBlock, RpcError> {

@@ -67,7 +67,14 @@ impl Journal<'_> {
     fn add(&self, follower: i64, height: u64, movements: &[&Movement]) {
         let (hash, parent_height) = (height.to_string(), height.saturating_sub(1));
         let movements = movements.iter().copied().cloned().collect();
-        let block = Block { height, hash, parent: String::new(), parent_height, movements };
+        let block = Block {
+            height,
+            hash,
+            parent: String::new(),
+            parent_height,
+            movements,
+            ..Block::default()
+        };
         let head = Head {
             height,
             hash: None,
@@ -388,7 +395,8 @@ fn final_head(height: u64, hash: &str) -> Head {
 fn add_under(journal: &Journal<'_>, height: u64, head: &Head) -> String {
     let (hash, parent_height) = (height.to_string(), height.saturating_sub(1));
     let movements = Vec::from_iter((height == 5).then(|| movement(MovementKind::Deposit, "paid")));
-    let block = Block { height, hash, parent: String::new(), parent_height, movements };
+    let block =
+        Block { height, hash, parent: String::new(), parent_height, movements, ..Block::default() };
     for follower in [HONEST, LIAR] {
         blocks::apply(&journal.tx, journal.view(follower), &block, head).unwrap();
     }
