@@ -45,7 +45,7 @@ impl Process {
     }
 
     /// Like [`Self::start`], with another subcommand in place of `run`.
-    pub(super) fn spawn(
+    pub(crate) fn spawn(
         executable: &Path,
         [role, subcommand]: [&str; 2],
         config: &Path,
