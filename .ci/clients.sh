@@ -102,7 +102,7 @@ check_python() {
     ruff check --isolated --no-cache "$script"
     mypy --config-file '' --cache-dir /dev/null --strict --ignore-missing-imports "$script"
   done
-  ruff check --isolated --no-cache "$root"/.ci/{evm_world,solana_world,policy_eval}.py "$root"/vectors/client/{closings,deposits}.py
+  ruff check --isolated --no-cache "$root"/.ci/{evm_world,solana_world,policy_eval}.py "$root"/vectors/client/{books,closings,deposits}.py
   pytest --quiet
   pays_once python "$example"
   run_exchange python "$exchange"

@@ -29,6 +29,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`transfer`] | transfers: send an amount to an address, and a relayer does the rest |
+//! | `books` | verified rows of the watcher's books, for crediting deposits; needs the feature `books` |
 //! | [`error`] | errors, grouped by what the caller should do next |
 //! | [`status`] | the status of a request, as the coordinator reports it |
 //! | [`order`] | payment requests, signed once and stored for retries |
@@ -52,12 +53,15 @@
 //! |---|---|
 //! | released signatures | `verify.rs` |
 //! | results of ceremonies | `ceremony.rs` |
+//! | pages of the books | `books/verifier.rs` |
 //! | a transfer's status; proof that it is unpaid | `transfer/verify.rs`; `transfer/pins.rs` |
 //!
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
 pub mod admin;
+#[cfg(feature = "books")]
+pub mod books;
 pub mod ceremony;
 pub mod connect;
 pub mod deposit;
