@@ -31,7 +31,7 @@ use quorate_policy::{
 };
 use quorate_proto::{
     convert::protocol,
-    internal::closings::TransferClosing,
+    internal::{closings::TransferClosing, quotes::ReceivedAmount},
     v1::{self, Failure, FailureCode},
 };
 
@@ -44,6 +44,7 @@ use super::{
 use crate::{error::SubmitError, intake};
 
 mod grpc;
+mod quotes;
 mod relayers;
 mod status;
 
@@ -254,6 +255,19 @@ impl Calls {
             let show =
                 |it: &TransferRecord| (it.request.id, self.show_transfer(it, Audience::Client));
             Ok(transfers.iter().map(show).collect())
+        })
+    }
+
+    /// Returns the amounts that the recipients of these transfers got, where they differ from the
+    /// amounts sent.
+    #[must_use]
+    pub fn received_amounts(
+        &self,
+        ids: Vec<RequestId>,
+    ) -> BoxFuture<'_, Result<BTreeMap<RequestId, ReceivedAmount>, Failure>> {
+        Box::pin(async move {
+            let transfers = self.api.engine.queries.transfers_among(ids).await?.into_iter();
+            Ok(transfers.filter_map(|it| Some((it.request.id, it.progress.received?))).collect())
         })
     }
 

@@ -1,4 +1,5 @@
-//! The store of transfers: their rounds, attempts, retries and reports, and reported balances.
+//! The store of transfers: their rounds, attempts, retries and reports, and reported balances and
+//! quotes.
 //!
 //! Transfers, attempts and retries are also requests. The steps of [`Store`] that
 //! change such a request update its transfers in the same transaction.
@@ -7,14 +8,17 @@ use std::{collections::BTreeSet, fmt, sync::Arc};
 
 use prost::bytes::Bytes;
 use quorate_policy::internal::transfers::SignedObservation;
-use quorate_proto::v1;
+use quorate_proto::{
+    internal::quotes::{Quote, QuoteQuery},
+    v1,
+};
 
 use super::{
     Answer, Decided, Judge, NewRequest, Reach, RequestId, Store,
     runner::{AnyDatabase, Runs},
     steps::{
         requests, transfers as steps,
-        transfers::{balances, lists, reports},
+        transfers::{balances, lists, quotes, reports},
     },
 };
 
@@ -75,6 +79,15 @@ pub struct OpenCount {
     pub count: u64,
     /// The earliest time at which one of them entered the state, Unix milliseconds.
     pub oldest_ms: u64,
+}
+
+/// The state of one address's quote for one asset.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredQuote {
+    /// The latest quote, if it is recent.
+    pub quote: Option<Quote>,
+    /// The time since which a newer one is wanted, Unix milliseconds.
+    pub wanted_ms: Option<u64>,
 }
 
 /// Access to the transfers of a store. Every method is one atomic, durable step.
@@ -210,6 +223,29 @@ impl TransferStore {
     #[must_use]
     pub fn balances(&self, wallet: Option<String>) -> Answer<'_, Vec<v1::Balance>> {
         self.runner().read(move |db| balances::list(db, wallet.as_deref()))
+    }
+
+    /// Returns a recent quote, and marks a newer one as wanted unless it has just been reported.
+    #[must_use]
+    pub fn quote(&self, query: QuoteQuery, now_ms: u64) -> Answer<'_, StoredQuote> {
+        Box::pin(async move {
+            let request = quotes::QuoteRequest { query, now_ms };
+            let (runner, known) = (self.runner(), request.clone());
+            match runner.read(move |db| known.check(db)).await? {
+                Some(stored) => Ok(stored),
+                None => runner.write(move |db| request.store(db)).await,
+            }
+        })
+    }
+
+    /// Returns at most 256 quotes of these wallets that callers wait for.
+    #[must_use]
+    pub fn wanted_quotes(
+        &self,
+        wallets: BTreeSet<String>,
+        now_ms: u64,
+    ) -> Answer<'_, Vec<QuoteQuery>> {
+        self.runner().read(move |db| quotes::wanted(db, &wallets, now_ms))
     }
 
     /// Stores a verified observation, and ends its round if `is_enough` says so. `is_valid` selects

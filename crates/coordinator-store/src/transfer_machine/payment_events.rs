@@ -84,6 +84,7 @@ impl Transition {
 /// Returns the details of an event, without empty ones. Those in `extra` take precedence.
 fn detail(transfer: &TransferRecord, before: TransferState, extra: Value) -> Value {
     let (intent, inclusion) = (transfer.signed.intent(), transfer.inclusion());
+    let received = transfer.progress.received.as_ref();
     let mut detail = json!({
         "transfer": transfer.request.id.to_string(),
         "key": intent.idempotency_key,
@@ -94,6 +95,8 @@ fn detail(transfer: &TransferRecord, before: TransferState, extra: Value) -> Val
         "asset": transfer.payment.asset.to_string(),
         "amount": transfer.payment.amount.to_string(),
         "amount_text": transfer.progress.amount_text,
+        "amount_received": received.map(|it| &it.amount),
+        "amount_received_text": received.map(|it| &it.amount_text),
         "recipient": transfer.payment.recipient.to_string(),
         "state": transfer.state.as_str(),
         "previous_state": before.as_str(),

@@ -5,7 +5,10 @@ use quorate_policy::{
     intent::SignedIntent,
     internal::transfers::{Payload, PayloadKind, SignedObservation, TransferIntent},
 };
-use quorate_proto::v1::{self, RequestState};
+use quorate_proto::{
+    internal::quotes::ReceivedAmount,
+    v1::{self, RequestState},
+};
 
 use super::{Closing, Outcome, TransferState};
 use crate::{
@@ -105,6 +108,9 @@ pub struct Progress {
     /// Whether a majority of quota holders has yet to bind its idempotency key.
     #[prost(bool, tag = "13")]
     pub is_unannounced: bool,
+    /// The amount that the recipient of a final transfer got, if it differs from the amount sent.
+    #[prost(message, optional, tag = "14")]
+    pub received: Option<ReceivedAmount>,
 }
 
 /// An attempt or a retry of a transfer.

@@ -6,7 +6,10 @@
 use std::collections::BTreeSet;
 
 use quorate_policy::{evaluate::MAX_SKEW_MS, internal::deposit::wallet_id};
-use quorate_proto::v1;
+use quorate_proto::{
+    internal::quotes::{Quote, ReceivedAmount},
+    v1,
+};
 use serde_json::json;
 
 use super::{Outcome, Refusal, TransferRecord, Transition, Write, payment_events::MAX_REPORTED};
@@ -24,6 +27,10 @@ pub struct NewReport {
     pub transfers: Vec<v1::ChainReport>,
     /// Balances.
     pub balances: Vec<v1::Balance>,
+    /// Quotes.
+    pub quotes: Vec<Quote>,
+    /// The amounts that recipients got, where they differ from the amounts sent.
+    pub received: Vec<ReceivedAmount>,
 }
 
 impl NewReport {
@@ -80,6 +87,12 @@ impl Transition {
         progress.reported_by.clone_from(&report.relayer);
         if outcome != Outcome::Blocked {
             progress.chain_state = Some(entry.clone());
+        }
+        if outcome == Outcome::Final {
+            let is_about_entry = |it: &&ReceivedAmount| {
+                it.transfer_id == entry.transfer_id && it.transaction_hash == entry.transaction_hash
+            };
+            progress.received = report.received.iter().find(is_about_entry).cloned();
         }
         progress.report = Some(entry);
         self.update_state(None)

@@ -15,6 +15,10 @@ fn describe_problem(problem: &str) -> (&'static str, &'static str) {
     match problem {
         "no_gas" => ("the sending address cannot pay the fee", "Fund the sending address"),
         "no_funds" => ("the sending address holds too little", "Fund the sending address"),
+        "top_up_failed" => (
+            "the gas top-up of the sending address failed",
+            "Read the relayer's reason, and check the top-up rule and the main address's balance",
+        ),
         "fee_above_cap" => ("the network fee is above the fee cap", "Wait until fees fall"),
         "would_revert" => ("the transaction would revert", "Check the token and the recipient"),
         "rpc_unavailable" => ("its RPC endpoints are unavailable", "Check the relayer's endpoints"),

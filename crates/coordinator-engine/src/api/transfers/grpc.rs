@@ -1,8 +1,11 @@
-//! The gRPC services `Transfers` and `Closings`.
+//! The gRPC services `Transfers`, `Closings` and `Quotes`.
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
 use quorate_proto::{
-    internal::closings::{TransferClosing, closings_server::Closings},
+    internal::{
+        closings::{TransferClosing, closings_server::Closings},
+        quotes::{self, quotes_server::Quotes},
+    },
     v1::{self, transfers_server::Transfers},
 };
 use tonic::{Request, Response, Status};
@@ -94,6 +97,33 @@ impl Transfers for Api {
     ) -> Result<Response<v1::TransferStatus>, Status> {
         let calls = self.admit_caller(request.extensions())?;
         Ok(Response::new(calls.submit_observation(request.into_inner().signed_observation).await?))
+    }
+}
+
+#[tonic::async_trait]
+impl Quotes for Api {
+    async fn get_quote(
+        &self,
+        request: Request<quotes::QuoteQuery>,
+    ) -> Result<Response<quotes::QuoteAnswer>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        Ok(Response::new(calls.quote(request.get_ref()).await?))
+    }
+
+    async fn list_wanted_quotes(
+        &self,
+        request: Request<quotes::WantedQuotesQuery>,
+    ) -> Result<Response<quotes::WantedQuotes>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        Ok(Response::new(calls.wanted_quotes(request.get_ref()).await?))
+    }
+
+    async fn get_received_amount(
+        &self,
+        request: Request<quotes::ReceivedAmountQuery>,
+    ) -> Result<Response<quotes::ReceivedAmount>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        Ok(Response::new(calls.received_amount(request.into_inner()).await?))
     }
 }
 

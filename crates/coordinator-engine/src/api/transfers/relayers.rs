@@ -9,6 +9,7 @@ use quorate_proto::{
     convert::protocol,
     v1::{self, Failure, FailureCode},
 };
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::{is_printable, malformed, read_cursor, status::Audience, write_cursor};
 use crate::{
@@ -24,6 +25,15 @@ const MAX_INSTANCE: usize = 64;
 const WORK_PAGE: u32 = 256;
 
 impl Calls {
+    /// Takes a watcher slot, and returns it with the time for which a call may wait. Without a slot
+    /// the call returns at once. It must also end before its timeout.
+    pub(super) fn wait_slot(&self, wanted: Duration) -> (Option<OwnedSemaphorePermit>, Duration) {
+        let Ok(slot) = self.api.watcher() else { return (None, Duration::ZERO) };
+        let timeout = self.api.config().limits.call_timeout;
+        let longest = MAX_WAIT.min(timeout.saturating_sub(Duration::from_millis(750)));
+        (Some(slot), wanted.min(longest))
+    }
+
     pub(super) async fn poll_transfers(
         &self,
         query: v1::PollTransfersQuery,
@@ -50,16 +60,12 @@ impl Calls {
         let is_relayer = audience == Audience::Relayer;
         let served = relayers(document)
             .filter(|it| if is_relayer { it.id.as_str() == name } else { it.observers.is_some() });
-        // Without a watcher slot the poll returns at once. It must also end before the call's timeout.
-        let slot = self.api.watcher().ok();
-        let timeout = self.api.config().limits.call_timeout;
-        let longest = MAX_WAIT.min(timeout.saturating_sub(Duration::from_millis(750)));
-        let wait = Duration::from_millis(query.wait_ms.into()).min(longest);
+        let (_slot, wait) = self.wait_slot(Duration::from_millis(query.wait_ms.into()));
         let poll = Poll {
             wallets: served.flat_map(|it| &it.wallets).map(ToString::to_string).collect(),
             is_observer: !is_relayer,
             since: query.changed_since_ms,
-            wait: if slot.is_some() { wait } else { Duration::ZERO },
+            wait,
             bounds: PageBounds {
                 after: read_cursor(&query.page)?,
                 limit: WORK_PAGE,

@@ -8,7 +8,7 @@ use quorate_policy::{
     chain::Chain,
     internal::{implementation, transfers::fee_cap},
 };
-use quorate_proto::v1;
+use quorate_proto::{internal::quotes::ReceivedAmount, v1};
 
 use crate::{api::Calls, intake};
 
@@ -28,6 +28,8 @@ pub(super) enum Audience {
 pub struct ShownTransfer {
     pub status: v1::TransferStatus,
     pub unknown_reason: Option<&'static str>,
+    /// The amount that the recipient got, if it differs from the amount sent.
+    pub received: Option<ReceivedAmount>,
 }
 
 /// Returns the reasons against an attempt. Relayers and observers are also told that a transfer was
@@ -51,6 +53,7 @@ impl Calls {
         ShownTransfer {
             status: self.show_transfer(transfer, Audience::Client),
             unknown_reason: transfer.unknown_reason().map(UnknownReason::as_str),
+            received: transfer.progress.received.clone(),
         }
     }
 

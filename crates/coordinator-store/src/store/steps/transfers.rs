@@ -22,6 +22,7 @@ pub(super) mod admission;
 pub(in crate::store) mod balances;
 pub(in crate::store) mod closing;
 pub(in crate::store) mod lists;
+pub(in crate::store) mod quotes;
 pub(in crate::store) mod reports;
 pub(super) mod stopping;
 mod writes;

@@ -3,27 +3,29 @@
 use prost::Message as _;
 use quorate_coordinator_store::{
     failure::from_store,
+    store::RequestId,
     transfer_machine::{NewReport, Outcome, is_transaction_hash},
 };
 use quorate_policy::{
     amount::Amount,
-    chain::Asset,
+    chain::{Asset, Chain},
     document::Document,
     evaluate::MAX_SKEW_MS,
     internal::{
         deposit::WalletSelector,
-        network_unit,
+        format_amount, network_unit,
         transfers::{MAX_ROUNDS, is_report_signed_by, relayer_key, relayers},
     },
 };
 use quorate_proto::{
-    convert::at_most,
+    convert::{at_most, protocol},
+    internal::quotes::{Quote, ReceivedAmount, RelayerReportAdditions},
     v1::{self, Failure, FailureCode},
 };
 
 use crate::{clock, engine::requests::Requests, intake};
 
-/// The most transfers, and the most balances, in one report.
+/// The most entries of each list in one report.
 const MAX_ITEMS: usize = 256;
 /// The longest problem code and the longest detail, in bytes.
 const MAX_PROBLEM: usize = 32;
@@ -75,6 +77,14 @@ fn check_balance(
     }))
 }
 
+fn check_quote(quote: &Quote) -> Result<(), Failure> {
+    let amounts = [&quote.balance, &quote.fee, &quote.reserve];
+    let is_valid = amounts.into_iter().all(|amount| Amount::parse(amount).is_ok())
+        && WalletSelector::parse(&quote.wallet).is_ok()
+        && Asset::parse(&quote.asset).is_ok();
+    is_valid.then_some(()).ok_or_else(|| malformed("quote"))
+}
+
 impl Requests {
     /// Stores a relayer's report.
     ///
@@ -85,10 +95,35 @@ impl Requests {
         signed: &v1::SignedRelayerReport,
     ) -> Result<v1::ReportAccepted, Failure> {
         let now_ms = clock::now_ms();
-        let report = self.verify_report(signed, now_ms)?;
+        let mut report = self.verify_report(signed, now_ms)?;
+        if !report.received.is_empty() {
+            report.received = self.with_units(report.received, now_ms).await?;
+        }
         let ignored = self.transfers.report(report, now_ms).await.map_err(from_store)?;
         self.feed.notify();
         Ok(v1::ReportAccepted { ignored })
+    }
+
+    /// Adds the units to received amounts, and drops those that equal the amount sent.
+    async fn with_units(
+        &self,
+        received: Vec<ReceivedAmount>,
+        now_ms: u64,
+    ) -> Result<Vec<ReceivedAmount>, Failure> {
+        let ids = received.iter().map(|it| protocol::request_id("transfer_id", &it.transfer_id));
+        let ids: Vec<RequestId> = ids.collect::<Result<_, _>>()?;
+        let transfers = self.transfers.transfers(ids).await.map_err(from_store)?;
+        let policy = self.governance.policy_at(now_ms)?;
+        let with_unit = |entry: ReceivedAmount| {
+            let transfer =
+                transfers.iter().find(|it| it.request.status.request_id == entry.transfer_id)?;
+            let (payment, chain) = (&transfer.payment, &transfer.signed.intent().chain);
+            let amount = Amount::parse(&entry.amount).ok().filter(|it| *it != payment.amount)?;
+            let amount_text =
+                format_amount(policy.document(), Chain::parse(chain).ok()?, payment.asset, amount);
+            Some(ReceivedAmount { amount_text, ..entry })
+        };
+        Ok(received.into_iter().filter_map(with_unit).collect())
     }
 
     /// Verifies and validates a report.
@@ -125,12 +160,20 @@ impl Requests {
         at_most("transfers", &report.transfers, MAX_ITEMS)?;
         at_most("balances", &report.balances, MAX_ITEMS)?;
         report.transfers.iter().try_for_each(check_transfer)?;
+        let RelayerReportAdditions { quotes, received } =
+            RelayerReportAdditions::decode(signed.report.clone())
+                .map_err(|_| malformed("encoding"))?;
+        at_most("quotes", &quotes, MAX_ITEMS)?;
+        at_most("received", &received, MAX_ITEMS)?;
+        quotes.iter().try_for_each(check_quote)?;
         let mut verified = NewReport {
             relayer: report.relayer,
             wallets: relayer.wallets.iter().map(ToString::to_string).collect(),
             issued_ms: report.issued_ms,
             transfers: report.transfers,
             balances: Vec::new(),
+            quotes,
+            received,
         };
         for balance in &report.balances {
             let balance = check_balance(document, &verified, balance)?;

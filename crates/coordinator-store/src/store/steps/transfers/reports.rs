@@ -3,7 +3,7 @@
 use prost::bytes::Bytes;
 use quorate_proto::v1;
 
-use super::{Database, RequestId, StoreError, apply, balances, find, params, to_sql};
+use super::{Database, RequestId, StoreError, apply, balances, find, params, quotes, to_sql};
 use crate::transfer_machine::{NewReport, TransferEvent};
 
 /// Time by which a renewed lease outlasts the need, so that not every poll writes, in milliseconds.
@@ -22,6 +22,7 @@ pub(in crate::store) fn store(
         }
     }
     balances::store(db, report)?;
+    quotes::store(db, report, now_ms)?;
     Ok(ignored)
 }
 

@@ -1,0 +1,122 @@
+//! Passes callers' requests for quotes to relayers, and the quotes back. They go through the store
+//! because a caller and a relayer may be connected to different coordinators.
+
+use std::collections::BTreeSet;
+
+use prost::{Message as _, bytes::Bytes};
+use quorate_policy::internal::deposit::wallet_id;
+use quorate_proto::internal::quotes::{Quote, QuoteQuery};
+
+use super::{Database, Row, StoreError, params, to_sql};
+use crate::{store::transfers::StoredQuote, transfer_machine::NewReport};
+
+/// The age from which a request asks the relayer for a newer quote.
+const REFRESH_MS: u64 = 1_000;
+/// The age from which a quote is not returned.
+const MAX_AGE_MS: u64 = 30_000;
+/// The time after a caller's last request for which relayers are asked.
+const WANTED_MS: u64 = 30_000;
+/// The interval at which repeated requests are stored, so that not each of them writes.
+const RENEWAL_MS: u64 = 5_000;
+/// The time after a caller's last request for which a row is kept.
+const RETENTION_MS: u64 = 60_000;
+/// The most rows.
+const MAX_STORED: u32 = 20_000;
+/// The most queries in a list.
+const MAX_LISTED: usize = 256;
+
+/// A caller's request for a quote. Its wallet selector and asset have their canonical spelling.
+#[derive(Clone)]
+pub(in crate::store) struct QuoteRequest {
+    pub(in crate::store) query: QuoteQuery,
+    pub(in crate::store) now_ms: u64,
+}
+
+impl QuoteRequest {
+    /// Returns the stored quote; `None` if the request must be stored first.
+    pub(in crate::store) fn check(
+        &self,
+        db: &dyn Database,
+    ) -> Result<Option<StoredQuote>, StoreError> {
+        let Some((stored, touched_ms)) = self.read(db)? else { return Ok(None) };
+        let is_current = match (stored.wanted_ms, &stored.quote) {
+            (Some(_), _) => self.age_ms(touched_ms) < RENEWAL_MS,
+            (None, quote) => {
+                quote.as_ref().is_some_and(|it| self.age_ms(it.reported_ms) < REFRESH_MS)
+            }
+        };
+        Ok(is_current.then_some(stored))
+    }
+
+    /// Stores the request, and returns the stored quote.
+    pub(in crate::store) fn store(&self, db: &dyn Database) -> Result<StoredQuote, StoreError> {
+        let QuoteQuery { wallet: account, asset } = &self.query;
+        let (now, oldest) =
+            (to_sql(self.now_ms)?, to_sql(self.now_ms.saturating_sub(RETENTION_MS))?);
+        db.change("DELETE FROM quote WHERE touched_ms < ?", params![oldest])?;
+        let changed = db.change(
+            "UPDATE quote SET wanted_ms = coalesce(wanted_ms, ?), touched_ms = ? WHERE account = ? AND asset = ?",
+            params![now, now, account, asset],
+        )?;
+        if changed == 0 {
+            let count = db.row("SELECT count(*) FROM quote", params![])?;
+            if count.ok_or(StoreError::NotFound)?.count(0)? >= MAX_STORED.into() {
+                let bound = usize::try_from(MAX_STORED).unwrap_or(usize::MAX);
+                return Err(StoreError::Full { what: "the number of recent quotes", bound });
+            }
+            db.change(
+                "INSERT INTO quote (account, asset, wallet, wanted_ms, touched_ms, issued_ms, quote) VALUES (?, ?, ?, ?, ?, 0, ?)",
+                params![account, asset, wallet_id(account), now, now, Vec::<u8>::new()],
+            )?;
+        }
+        Ok(self.read(db)?.ok_or(StoreError::NotFound)?.0)
+    }
+
+    /// Returns the stored quote, and the time of the last stored request.
+    fn read(&self, db: &dyn Database) -> Result<Option<(StoredQuote, u64)>, StoreError> {
+        let sql = "SELECT wanted_ms, touched_ms, quote FROM quote WHERE account = ? AND asset = ?";
+        let Some(mut row) = db.row(sql, params![self.query.wallet, self.query.asset])? else {
+            return Ok(None);
+        };
+        let wanted_ms = row.take::<Option<i64>>(0)?.map(i64::unsigned_abs);
+        let quote = Quote::decode(row.take::<Bytes>(2)?).ok();
+        let quote =
+            quote.filter(|it| it.reported_ms > 0 && self.age_ms(it.reported_ms) < MAX_AGE_MS);
+        Ok(Some((StoredQuote { quote, wanted_ms }, row.count(1)?)))
+    }
+
+    const fn age_ms(&self, time_ms: u64) -> u64 {
+        self.now_ms.saturating_sub(time_ms)
+    }
+}
+
+/// Returns the quotes of these wallets that callers wait for. The newest come first, so that those
+/// which a relayer cannot make hold up no others.
+pub(in crate::store) fn wanted(
+    db: &dyn Database,
+    wallets: &BTreeSet<String>,
+    now_ms: u64,
+) -> Result<Vec<QuoteQuery>, StoreError> {
+    let rows = db.rows(
+        "SELECT account, asset, wallet FROM quote INDEXED BY quote_wanted WHERE wanted_ms IS NOT NULL AND touched_ms > ? ORDER BY wanted_ms DESC",
+        params![to_sql(now_ms.saturating_sub(WANTED_MS))?],
+    )?;
+    let read = |mut row: Row| {
+        let query = QuoteQuery { wallet: row.take(0)?, asset: row.take(1)? };
+        Ok(wallets.contains(&row.take::<String>(2)?).then_some(query))
+    };
+    rows.into_iter().map(read).filter_map(Result::transpose).take(MAX_LISTED).collect()
+}
+
+/// Stores the quotes of a report that a caller has asked for.
+pub(super) fn store(db: &dyn Database, report: &NewReport, now_ms: u64) -> Result<(), StoreError> {
+    let issued = to_sql(report.issued_ms)?;
+    for quote in report.quotes.iter().filter(|it| report.wallets.contains(wallet_id(&it.wallet))) {
+        let encoded = Quote { reported_ms: now_ms, ..quote.clone() }.encode_to_vec();
+        db.change(
+            "UPDATE quote SET wanted_ms = NULL, issued_ms = ?, quote = ? WHERE account = ? AND asset = ? AND issued_ms < ?",
+            params![issued, encoded, quote.wallet, quote.asset, issued],
+        )?;
+    }
+    Ok(())
+}
