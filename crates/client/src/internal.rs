@@ -19,6 +19,11 @@ use crate::{
 
 pub use crate::pay_once::{KeyConflict, submit};
 pub use crate::stops::{DeliveredStop, deliver_freeze, deliver_suspension, unfrozen_nodes};
+pub use crate::transfer::funded::{FundedAddress, funded_addresses};
+pub use crate::transfer::quotes::{Quote, default_fee_cap, new_quote, policy_wallet, recent_quote};
+pub use crate::transfer::sweeps::{
+    MAX_CONSOLIDATED_COINS, consolidation_key, consolidation_threshold, unit_of_all, written_amount,
+};
 
 /// Returns the gRPC client of the transfers service, on the client's failover channel.
 #[must_use]

@@ -31,8 +31,11 @@
 
 mod closing;
 mod follow;
+pub(crate) mod funded;
 mod pins;
+pub(crate) mod quotes;
 mod status;
+pub(crate) mod sweeps;
 mod verify;
 
 use std::time::Duration;
@@ -82,6 +85,9 @@ pub struct Transfer {
     /// The wallet's id in the policy, or a [selector](crate::deposit) such as `deposits/7`.
     pub wallet: String,
     /// The amount with its unit, such as `25 USDC`. Every node checks its conversion to base units.
+    ///
+    /// `all` stands for the sender's coins less the fee cap and required deposits, and `all USDC`
+    /// for its balance of that asset. The relayer reports the balance, and the number is signed.
     pub amount: String,
     /// The recipient's address. If it is empty, `deposits/7` pays the wallet's main address and
     /// `deposits/to/7` pays that deposit address.
@@ -92,7 +98,9 @@ pub struct Transfer {
     pub initiator: String,
     /// The memo or destination tag that goes on the chain; empty for none.
     pub memo: String,
-    /// The highest fee with its unit, such as `0.002 ETH`; empty for the wallet's default.
+    /// The highest fee with its unit, such as `0.002 ETH`; empty for the wallet's default. For a
+    /// sweep from a deposit address to the main address, the default is lowered to five times the
+    /// fee that the relayer reports.
     pub fee_cap: String,
     /// An optional one-line note for the approvers.
     pub note: String,
@@ -121,6 +129,11 @@ impl Transfer {
             note: String::new(),
             lifetime: DEFAULT_LIFETIME,
         }
+    }
+
+    fn may_have_quoted_terms(&self) -> bool {
+        let is_from_child = WalletSelector::parse(&self.wallet).is_ok_and(|it| it.child.is_some());
+        (is_from_child && self.fee_cap.is_empty()) || sweeps::unit_of_all(&self.amount).is_some()
     }
 
     /// Builds the payload from the caller's own input. Only the asset and the base units come from
@@ -185,14 +198,30 @@ impl Client {
         transfer: &Transfer,
         key: &dyn InitiatorKey,
     ) -> Result<TransferStatus, Error> {
-        match self.prepare_transfer(transfer, key).await {
-            Ok(prepared) => self.submit_transfer(&prepared).await,
-            Err(refusal) => {
-                let (initiator, key) = (&transfer.initiator, &transfer.idempotency_key);
-                let earlier = self.earlier_transfer(initiator, key, &refusal).await?;
-                Err(key_conflict(&earlier, &refusal))
+        match self.send_transfer_once(transfer, key).await {
+            // A concurrent call may have signed other quoted terms, which this one now takes over.
+            Err(Error::Fix(Fix::Conflict { .. })) if transfer.may_have_quoted_terms() => {
+                self.send_transfer_once(transfer, key).await
             }
+            result => result,
         }
+    }
+
+    fn send_transfer_once<'a>(
+        &'a self,
+        transfer: &'a Transfer,
+        key: &'a dyn InitiatorKey,
+    ) -> BoxedCall<'a, TransferStatus> {
+        Box::pin(async move {
+            match self.prepare_transfer(transfer, key).await {
+                Ok(prepared) => self.submit_transfer(&prepared).await,
+                Err(refusal) => {
+                    let (initiator, key) = (&transfer.initiator, &transfer.idempotency_key);
+                    let earlier = self.earlier_transfer(initiator, key, &refusal).await?;
+                    Err(key_conflict(&earlier, &refusal))
+                }
+            }
+        })
     }
 
     /// Returns the transfer that has the key of a refused call, or else the refusal. A repeated call
@@ -230,6 +259,8 @@ impl Client {
         }
         let wallet = self.wallet(&transfer.wallet).await?;
         let recipient = self.recipient_of(transfer).await?;
+        let completed = Box::pin(self.complete_transfer(transfer, recipient)).await?;
+        let transfer = completed.as_ref().map_or(transfer, |it| &it.transfer);
         let draft = v1::TransferDraft {
             wallet: transfer.wallet.clone(),
             amount: transfer.amount.clone(),
@@ -241,6 +272,11 @@ impl Client {
             self.call_transfers(|mut api| async move { api.prepare_transfer(draft).await })
         })
         .await?;
+        if let Some((asset, amount)) = completed.as_ref().and_then(|it| it.payment)
+            && (asset.to_string() != prepared.asset || amount.to_string() != prepared.amount)
+        {
+            return Err(Error::wrong_answer("the prepared transfer has another asset or amount"));
+        }
         let payload = transfer.payload(&wallet, recipient, &prepared)?;
         let mut order =
             Order::new(&transfer.wallet, payload, &transfer.idempotency_key, &transfer.initiator);

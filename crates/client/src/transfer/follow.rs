@@ -212,7 +212,9 @@ impl Client {
             status.is_transaction_verified = last.is_some_and(|last| {
                 last.is_transaction_verified && last.transaction_hash == status.transaction_hash
             });
-            if !status.is_transaction_verified {
+            if status.is_transaction_verified {
+                self.add_received_amount(&mut status).await?;
+            } else {
                 status = self.with_verified_transaction(status).await?;
             }
             Ok(Some(status))

@@ -120,6 +120,12 @@ pub struct TransferStatus {
     pub amount: String,
     /// The amount with its unit, as the initiator stated it or else as the coordinator formats it.
     pub amount_text: String,
+    /// The amount in base units that the recipient of a final transfer got, according to the
+    /// relayer, if it differs from [`amount`](Self::amount) because the token takes a fee. `None` in
+    /// lists.
+    pub amount_received: Option<String>,
+    /// That amount with its unit.
+    pub amount_received_text: Option<String>,
     /// The recipient's address.
     pub recipient: String,
     /// The memo or destination tag; may be empty.
@@ -206,6 +212,8 @@ impl TransferStatus {
             asset: payment.asset.to_string(),
             amount: payment.amount.to_string(),
             amount_text: given(payment.stated_amount).unwrap_or(wire.amount_text),
+            amount_received: None,
+            amount_received_text: None,
             recipient: payment.recipient.to_string(),
             memo: payment.memo,
             note: intent.note.clone(),

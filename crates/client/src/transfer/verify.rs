@@ -55,11 +55,13 @@ impl Client {
         })
     }
 
-    /// Fetches and verifies the transaction that a status names, if it is still available.
+    /// Fetches and verifies the transaction that a status names, if it is still available. Also
+    /// fetches the amount that it delivered.
     pub(super) async fn with_verified_transaction(
         &self,
         mut status: TransferStatus,
     ) -> Result<TransferStatus, Error> {
+        self.add_received_amount(&mut status).await?;
         let hash = &status.transaction_hash;
         let mut signed = status.attempts.iter().filter(|it| it.state == State::Released);
         let named = signed.find(|it| it.transaction_hash == *hash);
