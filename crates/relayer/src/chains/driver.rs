@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
-use quorate_client::admin::Wallet;
+use quorate_client::{admin::Wallet, internal::consolidation_threshold};
 use quorate_policy::{
     amount::Amount,
     chain::{Asset, Chain},
@@ -61,14 +61,49 @@ impl Account {
         intent.chain == self.wallet.chain && intent.key_id == self.wallet.key_id
     }
 
+    /// Returns the balance above which a job sweeps the wallet's deposit addresses, if it is a
+    /// consolidation.
+    pub(crate) fn consolidation_threshold(&self, job: &Job) -> Option<Amount> {
+        let intent = job.transfer.intent();
+        let threshold = consolidation_threshold(&intent.idempotency_key)?;
+        let pays_itself =
+            intent.wallet == self.main.id && job.payment.recipient.to_string() == self.main.address;
+        pays_itself.then_some(threshold)
+    }
+
     /// Returns the pause up to which the intervals between its polls double.
     pub(crate) fn longest_pause(&self) -> Duration {
         self.settings.replace_after.min(MAX_POLL_PAUSE).max(self.settings.poll_interval)
     }
 }
 
+/// The terms on which an account can send an asset now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Quote {
+    pub(crate) balance: Amount,
+    /// The lowest fee cap with which a transfer of the balance to the main address starts at the
+    /// market's price.
+    pub(crate) fee: Amount,
+    /// The coins that a transfer must leave or deposit besides its fee.
+    pub(crate) reserve: Amount,
+    pub(crate) block: u64,
+}
+
+/// Reads amounts that the relayer only reports. None of its decisions depends on them.
+pub(crate) trait AmountReader {
+    fn quote<'a>(&'a mut self, asset: &'a Asset) -> BoxFuture<'a, Result<Quote, RpcError>>;
+
+    /// Returns the amount of a token that a job's recipient got in the transaction with this hash,
+    /// if the chain shows it. It follows the [`Driver::inspect`] that found the job final.
+    fn received<'a>(
+        &'a self,
+        job: &'a Job,
+        hash: &'a str,
+    ) -> BoxFuture<'a, Result<Option<Amount>, RpcError>>;
+}
+
 /// Reads the chain and builds transactions for one [`Account`].
-pub(crate) trait Driver: Send {
+pub(crate) trait Driver: AmountReader + Send {
     /// Returns the progress of each job, in order. Every job has an attempt in its own round or in
     /// an earlier one.
     ///
@@ -233,6 +268,7 @@ pub(crate) enum Problem {
     RateLimited,
     ChainStalled,
     Queued,
+    TopUpFailed,
 }
 
 impl Problem {
@@ -266,6 +302,7 @@ impl Problem {
             Self::RateLimited => "rate_limited",
             Self::ChainStalled => "chain_stalled",
             Self::Queued => "queued",
+            Self::TopUpFailed => "top_up_failed",
         }
     }
 }
@@ -286,7 +323,18 @@ pub(crate) struct Workload {
     pub(crate) may_batch: bool,
     /// Some of the [cleanups](Plan::cleanups) that are due, oldest first.
     pub(crate) due_cleanups: Vec<Vec<u8>>,
+    /// The sources of the next consolidation, once they are read.
+    pub(crate) deposit_sources: Option<Arc<DepositSources>>,
     pub(crate) now_ms: u64,
+}
+
+/// The deposit addresses whose coins a consolidation may spend.
+#[derive(Debug)]
+pub(crate) struct DepositSources {
+    /// The consolidation's transfer id.
+    pub(crate) transfer: Digest,
+    /// Each address, with the height through which the watcher has screened its deposits.
+    pub(crate) addresses: Vec<(Wallet, u64)>,
 }
 
 /// A driver's decisions for one step.
@@ -297,6 +345,8 @@ pub(crate) struct Plan {
     pub(crate) blocked: Vec<Blocked>,
     /// The amount of the native coin that the account should receive to pay its fees.
     pub(crate) top_up: Option<Amount>,
+    /// The blocked jobs that wait for that amount.
+    pub(crate) unfunded: Vec<Digest>,
     /// The ids of cancellations whose nonce is used at a final block.
     pub(crate) finished_cancellations: Vec<Digest>,
     /// Work that outlasts its job, such as reclaiming a deposit: the time at which it is due, and

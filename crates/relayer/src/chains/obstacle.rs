@@ -1,6 +1,6 @@
 //! The reason that a driver cannot build an attempt.
 
-use quorate_policy::amount::Amount;
+use quorate_policy::{amount::Amount, chain::Asset};
 
 use crate::chains::{
     driver::{Blocked, Job, Plan, Problem},
@@ -27,6 +27,14 @@ impl Obstacle {
             problem: self.problem,
             detail: self.detail.clone(),
         });
+    }
+
+    /// Lists the job as blocked, on a chain where only token transfers get a top-up.
+    pub(crate) fn report_for_token_top_up(&self, job: &Job, plan: &mut Plan) {
+        self.report(job, plan);
+        if self.problem == Problem::NoGas && job.payment.asset != Asset::Native {
+            plan.unfunded.push(job.id);
+        }
     }
 }
 

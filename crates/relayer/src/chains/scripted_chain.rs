@@ -161,6 +161,7 @@ pub(crate) fn workload(jobs: Vec<Job>) -> Workload {
         max_fee,
         may_batch: true,
         due_cleanups: Vec::new(),
+        deposit_sources: None,
         now_ms: now_ms(),
     }
 }

@@ -14,7 +14,7 @@ use quorate_policy::{
     document::Document, evaluate::Code, initiator::InitiatorKey, intent::SignedIntent,
     internal::transfers::report_hash,
 };
-use quorate_proto::v1;
+use quorate_proto::{internal::quotes::RelayerReportAdditions, v1};
 use tokio::sync::Semaphore;
 
 use crate::{
@@ -186,8 +186,9 @@ impl Cluster {
         &self,
         transfers: Vec<v1::ChainReport>,
         balances: Vec<v1::Balance>,
+        additions: &RelayerReportAdditions,
     ) -> Result<(), Error> {
-        let report = self.signed_report(transfers, balances).await?;
+        let report = self.signed_report(transfers, balances, additions).await?;
         let mut service = internal::transfers(&self.client);
         let call = service.report_chain_state(report);
         let ignored = internal::call(&self.client, Duration::ZERO, call).await?.ignored.len();
@@ -207,11 +208,10 @@ impl Cluster {
         let is_signed = |it: &v1::TransferAttempt| {
             it.round == round && it.state() == v1::RequestState::Released
         };
-        let request = v1::WaiveRoundRequest {
-            transfer_id: blocked.transfer_id.clone(),
-            round,
-            authorization: Some(self.signed_report(vec![blocked], Vec::new()).await?),
-        };
+        let (transfer_id, additions) =
+            (blocked.transfer_id.clone(), RelayerReportAdditions::default());
+        let authorization = Some(self.signed_report(vec![blocked], Vec::new(), &additions).await?);
+        let request = v1::WaiveRoundRequest { transfer_id, round, authorization };
         let mut service = internal::transfers(&self.client);
         match internal::call(&self.client, Duration::ZERO, service.waive_round(request)).await {
             Ok(status) if status.attempts.iter().any(is_signed) => {
@@ -228,11 +228,12 @@ impl Cluster {
         &self,
         transfers: Vec<v1::ChainReport>,
         balances: Vec<v1::Balance>,
+        additions: &RelayerReportAdditions,
     ) -> Result<v1::SignedRelayerReport, Error> {
         // The coordinator ignores a report that is not later than the one it has.
         let now = now_ms();
         self.last_report_ms.fetch_max(now, Ordering::Relaxed);
-        let report = v1::RelayerReport {
+        let mut report = v1::RelayerReport {
             cluster_id: self.client.cluster_id().to_owned(),
             relayer: self.id.clone(),
             issued_ms: self.last_report_ms.fetch_add(1, Ordering::Relaxed),
@@ -240,6 +241,7 @@ impl Cluster {
             balances,
         }
         .encode_to_vec();
+        report.extend(additions.encode_to_vec());
         let signature = self.sign_hash(report_hash(&report)).await?;
         Ok(v1::SignedRelayerReport { report: report.into(), signature: signature.to_vec().into() })
     }

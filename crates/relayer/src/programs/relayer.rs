@@ -1,5 +1,6 @@
 //! The relayer: routes each transfer to the worker of its sending address.
 
+mod quotes;
 mod reports;
 mod top_up;
 pub(super) mod worker;
@@ -15,10 +16,13 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
-use quorate_policy::{initiator::InitiatorKey, internal::transfers::relayers};
-use tokio::{sync::Notify, task::JoinSet};
+use quorate_policy::{chain::Asset, initiator::InitiatorKey, internal::transfers::relayers};
+use tokio::{
+    sync::{Notify, mpsc},
+    task::JoinSet,
+};
 
-use self::{reports::ReportQueue, top_up::GasStation};
+use self::{quotes::MAX_WANTED, reports::ReportQueue, top_up::GasStation};
 use crate::{
     chains::{configured::Chains, driver::Digest},
     programs::{
@@ -35,6 +39,8 @@ use crate::{
 const LOG_TARGET: &str = "quorate_relayer::relayer";
 
 const PRUNE_INTERVAL: Duration = Duration::from_secs(3_600);
+/// The time for which a worker tries to make a quote after the coordinator last listed it.
+const QUOTE_PATIENCE: Duration = Duration::from_secs(30);
 /// The time allowed for the last reports at shutdown.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -57,7 +63,16 @@ struct Inbox {
     updates: BTreeMap<Digest, TransferUpdate>,
     /// Whether a top-up of the account has been mined or blocked.
     has_top_up_news: bool,
+    /// The assets for which a quote is wanted, each with the time at which it was last listed.
+    wanted_quotes: BTreeMap<Asset, Instant>,
     filled: Arc<Notify>,
+}
+
+impl Inbox {
+    fn wanted_quotes(&mut self) -> Vec<Asset> {
+        self.wanted_quotes.retain(|_, listed| listed.elapsed() < QUOTE_PATIENCE);
+        self.wanted_quotes.keys().copied().collect()
+    }
 }
 
 type Workers = JoinSet<Result<(), JournalError>>;
@@ -106,9 +121,11 @@ async fn run_relayer(
             instance = relayer.journal.instance(),
             "relayer started"
         );
+        let (want_quote, wanted_quotes) = mpsc::channel(MAX_WANTED);
         // Every step is journalled before it takes effect, so workers can stop anywhere.
         tokio::select! {
-            error = relayer.route() => return Err(error),
+            error = relayer.route(wanted_quotes) => return Err(error),
+            never = relayer.poll_wanted_quotes(want_quote) => match never {},
             never = relayer.reports.deliver(&relayer.cluster) => match never {},
             () = stop => {}
         }
@@ -128,7 +145,10 @@ async fn run_relayer(
 
 impl Relayer {
     /// Polls and routes until a worker fails.
-    async fn route(self: &Arc<Self>) -> RunError {
+    async fn route(
+        self: &Arc<Self>,
+        mut wanted_quotes: mpsc::Receiver<(String, Asset)>,
+    ) -> RunError {
         let mut workers = Workers::new();
         let mut feed = Feed::new(&self.cluster.id, self.journal.instance());
         let mut pruned: Option<Instant> = None;
@@ -138,6 +158,9 @@ impl Relayer {
                 loop {
                     tokio::select! {
                         page = &mut next => break page,
+                        Some((account, asset)) = wanted_quotes.recv() => {
+                            self.request_quote(account, asset, &mut workers);
+                        }
                         Some(end) = workers.join_next() => match end {
                             Ok(Ok(())) => {}
                             Ok(Err(error)) => return error.into(),
@@ -184,7 +207,35 @@ impl Relayer {
         workers: &mut Workers,
     ) {
         let mut inboxes = self.inboxes();
-        let inbox = inboxes.entry(account).or_insert_with_key(|account| {
+        let inbox = self.inbox(&mut inboxes, account, workers);
+        if let Some(update) = update {
+            inbox.updates.insert(update.transfer.digest(), update);
+            inbox.filled.notify_one();
+        }
+    }
+
+    /// Asks an account's worker for a quote, unless too many are waiting for one.
+    fn request_quote(self: &Arc<Self>, account: String, asset: Asset, workers: &mut Workers) {
+        let mut inboxes = self.inboxes();
+        let waiting = || inboxes.values().map(|inbox| inbox.wanted_quotes.len()).sum::<usize>();
+        let is_known =
+            inboxes.get(&account).is_some_and(|it| it.wanted_quotes.contains_key(&asset));
+        if is_known || waiting() < MAX_WANTED {
+            let inbox = self.inbox(&mut inboxes, account, workers);
+            if inbox.wanted_quotes.insert(asset, Instant::now()).is_none() {
+                inbox.filled.notify_one();
+            }
+        }
+    }
+
+    /// Returns an account's inbox, and starts its worker if it has none.
+    fn inbox<'a>(
+        self: &Arc<Self>,
+        inboxes: &'a mut HashMap<String, Inbox>,
+        account: String,
+        workers: &mut Workers,
+    ) -> &'a mut Inbox {
+        inboxes.entry(account).or_insert_with_key(|account| {
             let inbox = Inbox::default();
             workers.spawn(worker::run(
                 Arc::clone(self),
@@ -192,10 +243,20 @@ impl Relayer {
                 Arc::clone(&inbox.filled),
             ));
             inbox
-        });
-        if let Some(update) = update {
-            inbox.updates.insert(update.transfer.digest(), update);
-            inbox.filled.notify_one();
+        })
+    }
+
+    pub(crate) fn has_worker(&self, account: &str) -> bool {
+        self.inboxes().contains_key(account)
+    }
+
+    pub(crate) fn wanted_quotes(&self, account: &str) -> Vec<Asset> {
+        self.inboxes().get_mut(account).map(Inbox::wanted_quotes).unwrap_or_default()
+    }
+
+    pub(crate) fn finish_quote(&self, account: &str, asset: Asset) {
+        if let Some(inbox) = self.inboxes().get_mut(account) {
+            inbox.wanted_quotes.remove(&asset);
         }
     }
 
@@ -219,7 +280,9 @@ impl Relayer {
     /// Removes an idle worker's inbox if it is empty. The worker must then end.
     pub(crate) fn retire(&self, account: &str) -> bool {
         let mut inboxes = self.inboxes();
-        let is_empty = inboxes.get(account).is_none_or(|inbox| inbox.updates.is_empty());
+        let is_empty = inboxes
+            .get_mut(account)
+            .is_none_or(|inbox| inbox.updates.is_empty() && inbox.wanted_quotes().is_empty());
         if is_empty {
             inboxes.remove(account);
             self.cluster.metrics.set_load(account, None);

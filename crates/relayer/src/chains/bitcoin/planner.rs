@@ -1,5 +1,7 @@
 //! Decides which batches to start, to replace and to cancel.
 
+mod amounts;
+mod consolidation;
 mod drafting;
 mod replacement;
 
@@ -11,6 +13,7 @@ use std::{
 
 use ::bitcoin::{OutPoint, TxOut};
 
+use self::consolidation::DepositScan;
 use super::{
     BitcoinDriver,
     coins::{COINBASE_MATURITY, Coin, total},
@@ -50,6 +53,7 @@ pub(super) struct PlannerState {
     first_heights: BTreeMap<Digest, u64>,
     /// The sizes of the transactions that created coins, so that no step downloads them in vain.
     funding_sizes: BTreeMap<OutPoint, usize>,
+    deposit_scan: Option<DepositScan>,
 }
 
 /// The facts of one planning step.
@@ -129,8 +133,7 @@ impl BitcoinDriver {
             return Ok(Plan { next_plan_ms: Some(work.now_ms), ..plan });
         }
         self.planner.funding_sizes.retain(|coin, _| self.coins.get(coin).is_some());
-        let mut rates = self.chain.fee_rates(tip).await?;
-        rates.market = rates.market.max(self.account.settings.min_fee_rate.saturating_mul(1_000));
+        let rates = self.fee_rates(tip).await?;
         let coins = self.unreserved_coins(&batches, work.now_ms).into_iter();
         let (free, awaited) = coins.partition(|coin| {
             tip.confirmations_of(coin.height) >= self.coin_depth()
@@ -148,8 +151,21 @@ impl BitcoinDriver {
         }
         let pending = batches.iter().filter(|batch| batch.is_pending()).count();
         let capacity = self.account.settings.max_in_flight.saturating_sub(pending);
-        self.start_batches(&ready, capacity, &mut step).await;
+        let (consolidations, payments): (Vec<&Job>, Vec<&Job>) =
+            ready.into_iter().partition(|job| self.is_consolidation(job));
+        self.start_batches(&payments, capacity, &mut step).await;
+        for job in consolidations {
+            if let Err(obstacle) = self.start_consolidation(job, &batches, &mut step).await {
+                step.block(&[job], &obstacle);
+            }
+        }
         Ok(step.plan)
+    }
+
+    async fn fee_rates(&self, tip: BlockId) -> Result<FeeRates, RpcError> {
+        let mut rates = self.chain.fee_rates(tip).await?;
+        rates.market = rates.market.max(self.account.settings.min_fee_rate.saturating_mul(1_000));
+        Ok(rates)
     }
 
     /// Returns the batches whose conflict key is unspent, and reports those that need an operator.

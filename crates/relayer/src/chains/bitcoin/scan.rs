@@ -29,7 +29,7 @@ const BUSY_PAUSE: Duration = Duration::from_secs(2);
 const MAX_BUSY_WAIT: Duration = Duration::from_secs(15 * 60);
 
 /// The block at which a scan read the confirmed coins, and those of each script.
-type ScannedCoins = (BlockId, BTreeMap<ScriptBuf, Vec<Coin>>);
+pub(super) type ScannedCoins = (BlockId, BTreeMap<ScriptBuf, Vec<Coin>>);
 
 #[derive(Deserialize)]
 struct ScanReply {

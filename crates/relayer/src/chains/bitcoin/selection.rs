@@ -11,7 +11,7 @@ use super::coins::{Coin, total};
 use crate::chains::{driver::Problem, obstacle::Obstacle};
 
 /// The most inputs of one attempt. Each takes a threshold signature.
-const MAX_INPUTS: usize = 200;
+pub(super) const MAX_INPUTS: usize = 200;
 /// Bitcoin Core's traditional minimum relay rate and incremental rate. Many peers still apply them.
 const MIN_RATE_PER_KVB: u64 = 1_000;
 
@@ -54,6 +54,16 @@ pub(super) fn rate_of(fee: u64, weight: u64) -> u64 {
 
 fn fee_rate(per_kvb: u64) -> FeeRate {
     FeeRate::from_vb(per_kvb.clamp(MIN_RATE_PER_KVB, MAX_RATE.saturating_mul(900)), 1_000)
+}
+
+/// Returns the fee of a transaction with this many inputs and two outputs to `script`.
+pub(super) fn estimate_fee(inputs: usize, witness_weight: u64, script: &Script, rate: u64) -> u64 {
+    let candidates = vec![Candidate::new(0, witness_weight, true); inputs];
+    let mut selector = CoinSelector::new(&candidates);
+    selector.select_all();
+    let output = TxOut::minimal_non_dust(script.to_owned()).weight().to_wu();
+    let weight = selector.weight(TargetOutputs::fund_outputs([(output, 0); 2]), DrainWeights::NONE);
+    weight.div_ceil(4).saturating_mul(rate.max(MIN_RATE_PER_KVB)).div_ceil(1_000)
 }
 
 impl Spending<'_> {
@@ -237,6 +247,13 @@ mod tests {
         assert_eq!(first(&[10_100]), Err(Problem::NoGas));
         assert_eq!(first(&[u64::MAX, u64::MAX]), Err(Problem::NoFunds));
         assert_eq!(select((&[], &[20_000]), 1_000, None), Err(Problem::FeeAboveCap));
+    }
+
+    #[test]
+    fn an_estimate_counts_each_input() {
+        let script = ScriptBuf::from_bytes([&[0, 20][..], &[7; 20]].concat());
+        let fee = |inputs| estimate_fee(inputs, 108, &script, 10_000);
+        assert_eq!([fee(1), fee(3)], [10 * VBYTES, 10 * (VBYTES + 2 * 68)]);
     }
 
     #[test]

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use ::bitcoin::{
-    Amount, OutPoint, Psbt, ScriptBuf, Sequence, Transaction, TxIn, TxOut, Txid,
+    Amount, OutPoint, Psbt, ScriptBuf, Sequence, TapLeafHash, Transaction, TxIn, TxOut, Txid,
+    XOnlyPublicKey,
     absolute::LockTime,
     bip32::{ChildNumber, Fingerprint, KeySource},
+    psbt::Input,
     secp256k1::PublicKey,
     transaction::Version,
 };
@@ -15,7 +17,7 @@ use quorate_policy::{
     conflict::ConflictKey,
 };
 
-use super::{script_of, selection::Selection};
+use super::{coins::Coin, script_of, selection::Selection};
 use crate::chains::{
     driver::{Account, Digest},
     rpc::RpcError,
@@ -47,6 +49,8 @@ pub(super) struct Keys {
 pub(super) struct AttemptTransaction {
     pub(super) txid: Txid,
     pub(super) inputs: Vec<OutPoint>,
+    /// The PSBT's description of each input.
+    pub(super) details: BTreeMap<OutPoint, Input>,
     pub(super) outputs: Vec<TxOut>,
     pub(super) fee: u64,
     /// The weight without witnesses.
@@ -58,7 +62,7 @@ pub(super) fn conflict_key(chain: Chain, OutPoint { txid, vout }: OutPoint) -> D
 }
 
 impl WalletKey {
-    fn of(wallet: &Wallet) -> Option<Self> {
+    pub(super) fn of(wallet: &Wallet) -> Option<Self> {
         let steps = wallet.path.indices().iter().map(|step| ChildNumber::from(*step));
         Some(Self {
             script: script_of(&Address::parse(&wallet.address).ok()?)?,
@@ -66,6 +70,27 @@ impl WalletKey {
             // Nodes compare keys and ignore the fingerprint.
             origin: (Fingerprint::default(), steps.collect()),
         })
+    }
+
+    fn output(&self, value: u64) -> TxOut {
+        TxOut { value: Amount::from_sat(value), script_pubkey: self.script.clone() }
+    }
+
+    fn taproot_origin(&self) -> (XOnlyPublicKey, (Vec<TapLeafHash>, KeySource)) {
+        (self.key.x_only_public_key().0, (Vec::new(), self.origin.clone()))
+    }
+
+    /// Describes an input that spends one of this key's coins. A P2WPKH key needs `funding`, the
+    /// transaction that created the coin.
+    pub(super) fn input(&self, value: u64, funding: Option<Transaction>) -> Input {
+        let mut input = Input { witness_utxo: Some(self.output(value)), ..Input::default() };
+        if self.script.is_p2tr() {
+            input.tap_key_origins.extend([self.taproot_origin()]);
+        } else {
+            input.non_witness_utxo = funding;
+            input.bip32_derivation.insert(self.key, self.origin.clone());
+        }
+        input
     }
 
     pub(super) fn witness_weight(&self) -> u64 {
@@ -89,17 +114,25 @@ impl Keys {
         payments: &[TxOut],
         selection: &Selection,
     ) -> Result<Vec<u8>, RpcError> {
-        let Self { sender, change } = self;
-        let output = |key: &WalletKey, value| TxOut {
-            value: Amount::from_sat(value),
-            script_pubkey: key.script.clone(),
-        };
+        let input =
+            |coin: &Coin| self.sender.input(coin.value, funding.get(&coin.outpoint.txid).cloned());
+        self.psbt_with(input, payments, selection)
+    }
+
+    /// Like [`Self::psbt`], for coins of any of the wallet's keys. `input` describes each.
+    pub(super) fn psbt_with(
+        &self,
+        input: impl Fn(&Coin) -> Input,
+        payments: &[TxOut],
+        selection: &Selection,
+    ) -> Result<Vec<u8>, RpcError> {
+        let change = &self.change;
         let inputs = selection.coins.iter().map(|coin| TxIn {
             previous_output: coin.outpoint,
             sequence: Sequence::ENABLE_RBF_NO_LOCKTIME,
             ..TxIn::default()
         });
-        let change_output = selection.change.map(|value| output(change, value));
+        let change_output = selection.change.map(|value| change.output(value));
         let unsigned = Transaction {
             version: Version::TWO,
             lock_time: LockTime::ZERO,
@@ -108,20 +141,10 @@ impl Keys {
         };
         let mut psbt =
             Psbt::from_unsigned_tx(unsigned).map_err(|it| RpcError::Invalid(it.to_string()))?;
-        let taproot_origin =
-            |key: &WalletKey| (key.key.x_only_public_key().0, (Vec::new(), key.origin.clone()));
-        for (input, coin) in psbt.inputs.iter_mut().zip(&selection.coins) {
-            input.witness_utxo = Some(output(sender, coin.value));
-            if sender.script.is_p2tr() {
-                input.tap_key_origins.extend([taproot_origin(sender)]);
-            } else {
-                input.non_witness_utxo = funding.get(&coin.outpoint.txid).cloned();
-                input.bip32_derivation.insert(sender.key, sender.origin.clone());
-            }
-        }
+        psbt.inputs = selection.coins.iter().map(input).collect();
         match psbt.outputs.get_mut(payments.len()) {
             Some(output) if change.script.is_p2tr() => {
-                output.tap_key_origins.extend([taproot_origin(change)]);
+                output.tap_key_origins.extend([change.taproot_origin()]);
             }
             Some(output) => output.bip32_derivation.extend([(change.key, change.origin.clone())]),
             None => {}
@@ -145,6 +168,7 @@ impl AttemptTransaction {
         let fee = unsigned_tx.output.iter().try_fold(fee, |rest, it| rest.checked_sub(it.value))?;
         Some(Self {
             txid: unsigned_tx.compute_txid(),
+            details: outpoints.iter().copied().zip(inputs).collect(),
             inputs: outpoints,
             fee: fee.to_sat(),
             base_weight: unsigned_tx.weight().to_wu(),

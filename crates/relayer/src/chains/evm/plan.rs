@@ -1,5 +1,6 @@
 //! Decides the first attempts and replacements of one step.
 
+mod amounts;
 mod budget;
 mod cancel;
 mod gas;
@@ -11,6 +12,8 @@ use std::{
     sync::Arc,
     time::Duration,
 };
+
+use alloy_primitives::Address;
 
 use self::{budget::Budget, start::LastSimulation};
 use super::{
@@ -34,6 +37,8 @@ type Slots<'a> = BTreeMap<u64, Slot<'a>>;
 #[derive(Debug)]
 pub(super) struct Planner {
     sender: Sender,
+    /// The wallet's main address, if the sender is one of its deposit addresses.
+    main: Option<Address>,
     settings: Arc<ChainSettings>,
     history: NonceHistory,
     longest_pause: Duration,
@@ -86,6 +91,7 @@ impl Planner {
     pub(super) fn new(sender: Sender, account: &Account) -> Self {
         Self {
             sender,
+            main: account.main.address.parse().ok().filter(|main| *main != sender.address),
             settings: Arc::clone(&account.settings),
             history: NonceHistory::default(),
             longest_pause: account.longest_pause(),

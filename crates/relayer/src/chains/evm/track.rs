@@ -108,6 +108,19 @@ impl RoundReceipts {
         (hashes(job).len() == mined.known_attempts).then(|| mined.progress(is_final))
     }
 
+    /// Returns the rise of an account's token balance according to the events of a job's receipt. A
+    /// token may withhold its fee, or take it back from the recipient.
+    pub(super) fn token_gain(&self, job: &Job, token: Address, account: Address) -> Option<U256> {
+        let (mined, _) = self.mined.get(&(job.id, job.round))?;
+        let logs = mined.receipt.logs.iter().filter(|log| log.address == token);
+        let events = logs.filter_map(|log| Transfer::decode_raw_log(&log.topics, &log.data).ok());
+        let sum = |party: fn(&Transfer) -> Address| {
+            let own = events.clone().filter(|event| party(event) == account);
+            own.fold(U256::ZERO, |sum, event| sum.saturating_add(event.amount))
+        };
+        sum(|event| event.to).checked_sub(sum(|event| event.from))
+    }
+
     /// Fetches the missing receipts of the jobs whose nonce is used.
     pub(super) async fn fetch(
         &mut self,

@@ -65,8 +65,12 @@ impl Call {
     /// Returns the call that makes a payment, or `None` if it is not one of an EVM chain.
     pub(super) fn paying(payment: &TransferIntent) -> Option<Self> {
         let ChainAddress::Ethereum(recipient) = payment.recipient else { return None };
-        let (to, amount) = (Address::from(recipient), to_u256(payment.amount));
-        match payment.asset {
+        Self::sending(payment.asset, payment.amount, recipient.into())
+    }
+
+    pub(super) fn sending(asset: Asset, amount: Amount, to: Address) -> Option<Self> {
+        let amount = to_u256(amount);
+        match asset {
             Asset::Native => Some(Self { to, value: amount, input: Bytes::new() }),
             Asset::Erc20(token) => {
                 let input = transferCall { to, amount }.abi_encode().into();

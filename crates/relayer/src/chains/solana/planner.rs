@@ -1,5 +1,7 @@
 //! Builds the next attempt of each round.
 
+mod amounts;
+
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use quorate_policy::{
@@ -127,7 +129,7 @@ impl SolanaDriver {
             }
             match self.check(job, number, price, &mut budget).await {
                 Ok(attempt) => checked.push(attempt),
-                Err(obstacle) => obstacle.report(job, &mut plan),
+                Err(obstacle) => obstacle.report_for_token_top_up(job, &mut plan),
             }
         }
         let top_up = Amount::from_u64(budget.shortfall.saturating_add(RECLAIM_FEE));

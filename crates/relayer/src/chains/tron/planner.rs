@@ -1,5 +1,7 @@
 //! Builds the transaction of each round. It cannot be replaced, so everything is checked first.
 
+mod amounts;
+
 use std::collections::{BTreeMap, btree_map::Entry};
 
 use quorate_policy::{amount::Amount, chain::Asset};
@@ -161,7 +163,7 @@ impl TronDriver {
                     plan.drafts.push(draft(job, transaction));
                     capacity = rest;
                 }
-                Err(obstacle) => obstacle.report(job, &mut plan),
+                Err(obstacle) => obstacle.report_for_token_top_up(job, &mut plan),
             }
         }
         plan.top_up = (budget.shortfall > 0).then(|| Amount::from_u64(budget.shortfall));

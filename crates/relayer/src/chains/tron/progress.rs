@@ -62,7 +62,11 @@ pub(super) async fn view(
     })
 }
 
-async fn receipt(endpoint: &Endpoint, api: &str, id: &str) -> Result<Option<Receipt>, RpcError> {
+pub(super) async fn receipt(
+    endpoint: &Endpoint,
+    api: &str,
+    id: &str,
+) -> Result<Option<Receipt>, RpcError> {
     let found: Map<String, Value> =
         post(endpoint, (api, "gettransactioninfobyid"), json!({"value": id})).await?;
     // Only an empty object means an unknown transaction. Proxies send errors in other forms.

@@ -1,4 +1,5 @@
-//! Sends the latest report of each transfer and balance, in batches and until it is delivered.
+//! Sends the latest report of each transfer, balance and quote, in batches and until it is
+//! delivered.
 
 use std::{
     collections::BTreeMap,
@@ -8,14 +9,18 @@ use std::{
 };
 
 use quorate_client::Error;
-use quorate_proto::v1;
+use quorate_proto::{
+    internal::quotes::{Quote, RelayerReportAdditions},
+    v1,
+};
 use tokio::sync::Notify;
 
+use super::worker::take_received;
 use crate::programs::cluster::{Cluster, RETRY_PAUSE};
 
 const LOG_TARGET: &str = "quorate_relayer::reports";
 
-/// The most transfers, and the most balances, in one report.
+/// The most entries of each list in one report.
 const MAX_BATCH: usize = 256;
 /// The pause between reports, in which a batch builds up.
 const BATCH_PAUSE: Duration = Duration::from_millis(50);
@@ -31,6 +36,7 @@ pub(crate) struct ReportQueue {
 struct Pending {
     transfers: BTreeMap<Vec<u8>, v1::ChainReport>,
     balances: BTreeMap<(String, String), v1::Balance>,
+    quotes: BTreeMap<(String, String), Quote>,
 }
 
 impl ReportQueue {
@@ -41,6 +47,11 @@ impl ReportQueue {
 
     pub(crate) fn add_balance(&self, balance: v1::Balance) {
         self.pending().balances.insert((balance.wallet.clone(), balance.asset.clone()), balance);
+        self.added.notify_one();
+    }
+
+    pub(crate) fn add_quote(&self, quote: Quote) {
+        self.pending().quotes.insert((quote.wallet.clone(), quote.asset.clone()), quote);
         self.added.notify_one();
     }
 
@@ -63,10 +74,18 @@ impl ReportQueue {
                 let transfers = pending.transfers.values().take(MAX_BATCH).cloned().collect();
                 (transfers, pending.balances.values().take(MAX_BATCH).cloned().collect())
             };
-            if transfers.is_empty() && balances.is_empty() {
+            // A quote that is delivered late would pass for a new one, so it is sent only once.
+            let quotes: Vec<_> = {
+                let mut pending = self.pending();
+                std::iter::from_fn(|| Some(pending.quotes.pop_first()?.1)).take(MAX_BATCH).collect()
+            };
+            if transfers.is_empty() && balances.is_empty() && quotes.is_empty() {
                 return Ok(());
             }
-            match cluster.report(transfers.clone(), balances.clone()).await {
+            let mut entries = transfers.clone();
+            let received = entries.iter_mut().filter_map(take_received).collect();
+            let additions = RelayerReportAdditions { quotes, received };
+            match cluster.report(entries, balances.clone(), &additions).await {
                 Ok(()) => {}
                 Err(error @ Error::Retry(_)) => return Err(error),
                 // The next full poll shows which reports the coordinator lacks.

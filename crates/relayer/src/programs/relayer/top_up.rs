@@ -1,14 +1,23 @@
 //! Sends gas from a wallet's main address to a deposit address, as an ordinary transfer.
 
-use quorate_client::{Client, Error, Fix, Transfer, TransferState};
-use quorate_policy::{amount::Amount, initiator::InitiatorKey, internal::deposit::WalletSelector};
+use quorate_client::{
+    Client, Error, Fix, RequestId, Transfer, TransferState, TransferStatus,
+    internal::{default_fee_cap, policy_wallet, recent_quote},
+};
+use quorate_policy::{
+    amount::Amount, chain::Asset, document::Document, initiator::InitiatorKey,
+    internal::deposit::WalletSelector,
+};
 
 use crate::{
     chains::driver::{Digest, Problem},
+    programs::cluster::Cluster,
     time::now_ms,
 };
 
-/// The most paid top-ups for one transfer. More than one is needed only if fees rise.
+const LOG_TARGET: &str = "quorate_relayer::top_up";
+
+/// The most paid or outpriced top-ups for one transfer. More than one is needed only if fees rise.
 const MAX_PAID: usize = 4;
 /// The most top-ups for one transfer, including those that ended unpaid.
 const MAX_TOP_UPS: u8 = 16;
@@ -35,7 +44,7 @@ impl GasStation {
     /// keys follow from that transfer's id, so a restart or a second instance adds none.
     pub(crate) async fn top_up(
         &self,
-        client: &Client,
+        cluster: &Cluster,
         account: &str,
         transfer: Digest,
         amount: Amount,
@@ -44,14 +53,32 @@ impl GasStation {
         else {
             return Ok(TopUp::Unavailable("only deposit addresses are topped up".to_owned()));
         };
+        let (client, policy) = (&cluster.client, cluster.policy());
+        let is_outpriced = |status: &TransferStatus| {
+            let cap = Amount::parse(&status.fee_cap);
+            has_problem(status, Problem::FeeAboveCap)
+                && cap.is_ok_and(|cap| can_raise_cap(&policy, wallet, cap))
+        };
         let (mut earlier, mut last) = (Vec::new(), String::new());
         for number in 0..MAX_TOP_UPS {
             let key = format!("gas:{}:{number}", hex::encode(transfer));
             match client.transfer_by_key(&self.initiator, &key).await {
-                Ok(status) if is_over(status.state, &status.transaction_hash) => {
-                    earlier.push((status.state == TransferState::Final, status.updated_ms));
+                // Its nonce was cancelled, and a final block shows that.
+                Ok(status)
+                    if status.state == TransferState::Unknown
+                        && has_problem(&status, Problem::ConflictKeyUsed) =>
+                {
+                    earlier.push((true, status.updated_ms));
                     last = status.detail;
                 }
+                Ok(status) if is_over(status.state, &status.transaction_hash) => {
+                    let has_no_pause = status.state == TransferState::Final
+                        || is_outpriced(&status)
+                        || has_problem(&status, Problem::ConflictKeyUsed);
+                    earlier.push((has_no_pause, status.updated_ms));
+                    last = status.detail;
+                }
+                Ok(status) if is_outpriced(&status) => return Ok(TopUp::Pending),
                 Ok(status) => {
                     let needs_help = status.problem.as_deref().is_some_and(|it| !is_delay(it))
                         || matches!(status.state, TransferState::Waiting | TransferState::Unknown);
@@ -66,6 +93,10 @@ impl GasStation {
                     let amount = format!("{amount} base units of native");
                     let mut request = Transfer::new(selector, amount, "", key, &self.initiator);
                     request.note = format!("Gas for transfer {}", hex::encode(transfer));
+                    if let Some(quote) = recent_quote(client, wallet, Asset::Native).await {
+                        request.fee_cap =
+                            quote.fee_cap(policy_wallet(&policy, wallet)?, 1).to_string();
+                    }
                     let status = client.send_transfer(&request, &*self.key).await?;
                     return Ok(match status.state {
                         TransferState::Void | TransferState::Unknown => {
@@ -80,6 +111,29 @@ impl GasStation {
         }
         Ok(TopUp::Unavailable(format!("{} were made; the last: {last}", earlier.len())))
     }
+
+    /// Cancels a top-up. The caller repeats that for as long as the top-up is open.
+    pub(crate) async fn cancel(&self, client: &Client, id: Digest) {
+        let id = RequestId::from_bytes(id);
+        match client.cancel_transfer(id, &self.initiator, &*self.key).await {
+            // A signed top-up is stopped, but not closed.
+            Ok(_) | Err(Error::Fix(Fix::Conflict { .. })) => {
+                tracing::info!(target: LOG_TARGET, transfer = %id, "cancelled a top-up whose fee cap is too low");
+            }
+            Err(error) => {
+                tracing::warn!(target: LOG_TARGET, transfer = %id, %error, "failed to cancel a top-up; retrying");
+            }
+        }
+    }
+}
+
+/// Returns whether a new top-up of a wallet could have a higher fee cap than this one.
+pub(crate) fn can_raise_cap(policy: &Document, wallet: &str, fee_cap: Amount) -> bool {
+    policy_wallet(policy, wallet).is_ok_and(|wallet| fee_cap < default_fee_cap(wallet))
+}
+
+fn has_problem(status: &TransferStatus, problem: Problem) -> bool {
+    status.problem.as_deref() == Some(problem.as_str())
 }
 
 /// Returns whether a top-up's problem delays all transfers of the chain, and so is no failure.
@@ -95,8 +149,8 @@ fn is_over(state: TransferState, transaction_hash: &str) -> bool {
     state.has_ended() || (state == TransferState::Unknown && transaction_hash.is_empty())
 }
 
-/// Returns whether another top-up may follow these, each given as whether it was paid and the time
-/// of its end. A limit that denies one has quota again later, so unpaid ones are spread out.
+/// Returns whether another top-up may follow these, each given as whether it was paid or outpriced,
+/// and the time of its end. A limit that denies one has quota again later, so unpaid ones are spread out.
 fn is_due(earlier: &[(bool, u64)], now_ms: u64) -> bool {
     let paid = earlier.iter().filter(|(is_paid, _)| *is_paid).count();
     let pause_ms = (paid..earlier.len()).skip(1).fold(FIRST_PAUSE_MS, |ms, _| ms.saturating_mul(2));

@@ -6,6 +6,7 @@
 
 mod admission;
 mod broadcast;
+mod consolidation;
 mod funding;
 mod report;
 mod schedule;
@@ -26,6 +27,7 @@ use std::{
 
 use quorate_policy::{
     amount::Amount,
+    chain::Asset,
     id::WalletId,
     internal::{deposit::wallet_id, transfers::relayer_of},
 };
@@ -35,13 +37,17 @@ use tokio::{sync::Notify, task::JoinSet, time::sleep};
 use self::{
     admission::Admission,
     broadcast::LastBroadcast,
+    consolidation::Consolidation,
     funding::{Funding, funded_account},
     schedule::PollSchedule,
     state::AccountState,
     tasks::TaskResult,
     throttle::Throttle,
 };
-pub(crate) use self::{report::UNPAID, state::record_of};
+pub(crate) use self::{
+    report::{UNPAID, take_received},
+    state::record_of,
+};
 use crate::{
     chains::{
         configured::OpenAccount,
@@ -79,6 +85,7 @@ struct Worker {
     schedule: PollSchedule,
     admission: Admission,
     funding: Funding,
+    consolidation: Consolidation,
     broadcasts: HashMap<Digest, LastBroadcast>,
     skipped_broadcasts: Vec<Digest>,
     /// The jobs that the last poll found blocked.
@@ -133,6 +140,7 @@ pub(crate) async fn run(
         tasks: JoinSet::new(),
         admission: Admission::None,
         funding: Funding::default(),
+        consolidation: Consolidation::default(),
         broadcasts: HashMap::new(),
         skipped_broadcasts: Vec::new(),
         blocked: Vec::new(),
@@ -219,6 +227,7 @@ impl Worker {
         if self.is_main_address() && self.balances.fire(self.steps(BALANCE_STEPS)) {
             self.report_balances().await;
         }
+        self.report_quotes().await;
         Ok(())
     }
 
@@ -307,9 +316,31 @@ impl Worker {
             {
                 self.relayer.send_top_up_news(&account);
             }
-            settled.extend(self.state.set_progress(job, progress));
+            let received = self.received(&job, &progress).await;
+            let outcome = self.state.set_progress(job, progress);
+            settled.extend(outcome.map(|outcome| report::with_received(outcome, received)));
         }
         Ok(settled)
+    }
+
+    /// Returns the amount that a final job's recipient got, if it differs from the amount sent. The
+    /// transfer is reported as final even if the amount cannot be read.
+    async fn received(&mut self, job: &Job, progress: &Progress) -> Option<Amount> {
+        let Progress::Final(inclusion) = progress else { return None };
+        let tries = if job.payment.asset == Asset::Native { 0 } else { TOLERATED_FAILURES };
+        for number in 1..=tries {
+            match self.open.driver.received(job, &inclusion.hash).await {
+                Ok(amount) => return amount.filter(|amount| *amount != job.payment.amount),
+                Err(_) if number < tries => sleep(MIN_STEP_INTERVAL).await,
+                Err(error) => tracing::warn!(
+                    target: LOG_TARGET,
+                    transfer = hex::encode(job.id),
+                    %error,
+                    "failed to read the amount received; look it up on the chain"
+                ),
+            }
+        }
+        None
     }
 
     async fn close(&mut self, outcomes: Vec<v1::ChainReport>) -> Result<(), JournalError> {
@@ -353,6 +384,7 @@ impl Worker {
         self.request_permit(&jobs);
         jobs.retain(|job| !self.is_queued(job));
         jobs.sort_by_cached_key(|job| funded_account(job).is_some());
+        self.request_sources(&jobs);
         let work = Workload {
             jobs,
             cancellations: self.state.records(&self.state.cancellations),
@@ -360,6 +392,7 @@ impl Worker {
             max_fee: max_fee.unwrap_or(Amount::ZERO),
             may_batch,
             due_cleanups: self.due_cleanups.clone(),
+            deposit_sources: self.consolidation.sources.clone(),
             now_ms,
         };
         self.open.driver.plan(&work).await
@@ -370,6 +403,7 @@ impl Worker {
             mut drafts,
             mut blocked,
             top_up,
+            unfunded,
             finished_cancellations,
             cleanups,
             finished_cleanups,
@@ -395,7 +429,7 @@ impl Worker {
         }
         blocked.extend(self.submit(drafts).await?);
         (self.blocked, self.skipped_broadcasts) = (blocked, skipped_broadcasts);
-        self.fund(top_up);
+        self.fund(top_up, unfunded);
         Ok(())
     }
 

@@ -13,7 +13,7 @@ use crate::chains::{
 };
 
 /// The longest PSBT, which leaves room for the transfers in the same request.
-const MAX_PSBT: usize = MAX_RAW_TX / 4 * 3;
+pub(super) const MAX_PSBT: usize = MAX_RAW_TX / 4 * 3;
 
 impl BitcoinDriver {
     /// Drafts an attempt whose first `reused` coins are reserved already. If another coin proves

@@ -1,6 +1,8 @@
 //! Replaces or cancels the transaction of a batch that has started.
 
-use super::{AVOID_MS, Batch, Step, payments};
+use ::bitcoin::OutPoint;
+
+use super::{AVOID_MS, Batch, Step, consolidation::spent_coin, payments};
 use crate::{
     chains::{
         bitcoin::{
@@ -35,19 +37,20 @@ impl BitcoinDriver {
         if is_busy {
             return Ok(());
         }
-        let (Some(key_coin), Some((_, newest))) =
-            (self.coins.get(&batch.key), batch.attempts.last())
-        else {
-            return Ok(());
-        };
+        let Some((_, newest)) = batch.attempts.last() else { return Ok(()) };
         let sent = batch.attempts.iter().rfind(|(record, _)| record.signed().is_some());
         let base = sent.map_or(newest, |(_, attempt)| attempt);
+        let is_consolidation = batch.jobs.iter().any(|job| self.is_consolidation(job));
+        let coin = |input: &OutPoint| {
+            if is_consolidation { spent_coin(base, *input) } else { self.coins.get(input) }
+        };
+        let Some(key_coin) = coin(&batch.key) else { return Ok(()) };
         let others = base.inputs.iter().filter(|input| **input != batch.key);
         let mut required = vec![key_coin];
-        required.extend(others.filter_map(|input| self.coins.get(input)));
+        required.extend(others.filter_map(coin));
         let is_cancelled = batch.jobs.iter().all(|job| job.is_abandoned);
         let mut rate = step.rates.market;
-        let mut replaces = None;
+        let (mut replaces, mut is_pooled) = (None, false);
         // If something else has spent one of its inputs, the sent attempt is invalid.
         if let Some((record, attempt)) = sent.filter(|_| required.len() == base.inputs.len()) {
             let starts_cancellation = is_cancelled && !record.claims.is_empty();
@@ -63,10 +66,17 @@ impl BitcoinDriver {
             if !(is_due || is_stopped || is_underpriced) {
                 return self.check_estimate(record, paid, step);
             }
-            let fees = self.fees_to_outbid(batch).await?.max(attempt.fee);
+            let evicted = self.fees_to_outbid(batch).await?;
+            let fees = evicted.max(attempt.fee);
+            is_pooled = evicted > 0;
             replaces =
                 Some(Replaced { rate: paid, fees, incremental_rate: step.rates.incremental });
             rate = rate.max(paid.saturating_add(paid / 4));
+        }
+        // No coin set follows the deposit addresses, so the endpoints are asked about their coins.
+        if is_consolidation && !is_pooled {
+            self.remove_spent(&mut required).await?;
+            replaces = replaces.filter(|_| required.len() == base.inputs.len());
         }
         let (jobs, fee_cap) = match (is_cancelled, step.work.cancellation_fee_cap) {
             (true, Some(cap)) if sent.is_some() || self.may_cancel_refused(batch, step).await? => {
@@ -84,6 +94,11 @@ impl BitcoinDriver {
         let payments = payments(&jobs)?;
         let spending = self.spending(&payments, fee_cap, step);
         let spending = Spending { required: &required, rate, replaces, ..spending };
+        if is_consolidation {
+            let selection =
+                Spending { available: &[], ..spending }.select_above(self.fee_floor())?;
+            return self.draft_consolidation(&jobs, &selection, &base.details, step);
+        }
         let selection = spending.select_above(self.fee_floor())?;
         self.draft(&jobs, &payments, (&selection, required.len()), step).await
     }

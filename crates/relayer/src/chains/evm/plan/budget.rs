@@ -36,6 +36,7 @@ impl Obstacle {
     pub(super) fn report(self, job: &Job, plan: &mut Plan) {
         plan.blocked.push(Blocked { id: job.id, problem: self.problem, detail: self.detail });
         plan.top_up = plan.top_up.or(self.top_up);
+        plan.unfunded.extend(self.top_up.map(|_| job.id));
     }
 
     fn no_gas(missing: U256) -> Self {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use alloy_rpc_types_eth::BlockNumberOrTag;
-use quorate_policy::internal::transfers::MIN_COIN_GAS;
+use quorate_policy::{chain::Address, internal::transfers::MIN_COIN_GAS};
 
 use super::{
     Planner, Step,
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     chains::{
-        driver::{AttemptState, Blocked, Problem},
+        driver::{AttemptState, Blocked, Job, Problem, Progress},
         evm::{
             nonces::Slot,
             transaction::{Call, UnsignedTransaction, to_u256},
@@ -55,7 +55,8 @@ impl Planner {
         let first_gap = nonces.iter().copied().chain(uncancelled).min();
         for (nonce, slot) in step.slots {
             let newest_ms = slot.job.and_then(|job| job.attempts.last()).map(|it| it.created_ms);
-            let is_abandoned = slot.job.is_some_and(|job| job.is_abandoned);
+            let is_abandoned =
+                slot.job.is_some_and(|job| job.is_abandoned || self.is_outpriced_sweep(job, step));
             // Non-signing commitments end an unsigned round without a fee, so they get some time.
             let is_old = |ms| now_ms.saturating_sub(ms) >= to_ms(self.settings.replace_after);
             let is_due =
@@ -85,6 +86,16 @@ impl Planner {
             step.plan.blocked.push(Blocked { id: job.id, problem: Problem::NonceGap, detail });
         }
         Ok(())
+    }
+
+    /// Returns whether a job is a sweep whose own fee cap holds up another transfer. Such a cap
+    /// follows the fees of the moment, which may not return before the sweep expires.
+    fn is_outpriced_sweep(&self, job: &Job, step: &Step<'_>) -> bool {
+        let is_outpriced = |it: &Blocked| it.id == job.id && it.problem == Problem::FeeAboveCap;
+        self.main.is_some_and(|main| job.payment.recipient == Address::Ethereum(main.into_array()))
+            && job.payment.fee_cap.is_some()
+            && step.plan.blocked.iter().any(is_outpriced)
+            && step.work.jobs.iter().any(|it| it.id != job.id && it.progress == Progress::Pending)
     }
 
     async fn cancel_nonce(&self, step: &mut Step<'_>, nonce: u64) -> Result<(), RpcError> {
@@ -124,6 +135,12 @@ impl Planner {
         }
         match priced {
             Ok(priced) => step.plan.drafts.push(self.draft(None, &priced.at(nonce))),
+            // A deposit address has only the gas for its payment, at the price of that time.
+            Err(obstacle @ Obstacle { top_up: Some(_), .. }) if self.main.is_some() => {
+                if let Some(job) = slot.and_then(|slot| slot.job) {
+                    obstacle.report(job, &mut step.plan);
+                }
+            }
             Err(Obstacle { detail, .. }) => tracing::debug!(
                 target: LOG_TARGET,
                 nonce,

@@ -7,8 +7,12 @@ use quorate_policy::{amount::Amount, internal::deposit::WalletSelector};
 
 use super::{SLOW_STEPS, Timer, Worker, tasks::TaskResult};
 use crate::{
-    chains::driver::{Blocked, Job, Problem},
-    programs::{cluster::RETRY_PAUSE, metrics::Event, relayer::top_up::TopUp},
+    chains::driver::{Blocked, Digest, Job, Problem},
+    programs::{
+        cluster::RETRY_PAUSE,
+        metrics::Event,
+        relayer::top_up::{TopUp, can_raise_cap},
+    },
     text::printable,
 };
 
@@ -16,24 +20,47 @@ const LOG_TARGET: &str = "quorate_relayer::worker::tasks";
 
 /// The pause after a top-up that failed.
 const FAILURE_PAUSE: Duration = Duration::from_secs(30);
+/// The pause between cancellations of top-ups.
+const CANCELLATION_PAUSE: Duration = Duration::from_secs(5);
 
 /// The state of a deposit address's top-ups.
 #[derive(Debug, Default)]
 pub(super) struct Funding {
-    /// Whether the last plan asked for a top-up.
-    pub(super) is_needed: bool,
+    /// The jobs for which the last plan asked for a top-up, oldest first.
+    unfunded: Vec<Digest>,
     is_requesting: bool,
     /// Whether a top-up is submitted, and the main address's worker has yet to report on it.
     pub(super) is_under_way: bool,
     /// The reason that the last top-up failed.
-    pub(super) failure: Option<String>,
+    failure: Option<String>,
     timer: Timer,
+    /// Paces a main address's cancellations of top-ups.
+    cancellations: Timer,
 }
 
 impl Funding {
+    pub(super) const fn is_needed(&self) -> bool {
+        !self.unfunded.is_empty()
+    }
+
+    /// Replaces the driver's request for gas with the state of the top-up, if the job gets one.
+    pub(super) fn describe(&self, blocked: Blocked) -> Blocked {
+        if blocked.problem != Problem::NoGas || !self.unfunded.contains(&blocked.id) {
+            return blocked;
+        }
+        let (problem, detail) = match &self.failure {
+            Some(failure) => (Problem::TopUpFailed, format!("the gas top-up failed: {failure}")),
+            None => (
+                Problem::Queued,
+                "waiting for a gas top-up from the wallet's main address".to_owned(),
+            ),
+        };
+        Blocked { problem, detail, ..blocked }
+    }
+
     /// Returns whether a poll can wait for news of a top-up.
     pub(super) const fn is_waiting(&self) -> bool {
-        self.is_needed && (self.is_requesting || self.is_under_way)
+        self.is_needed() && (self.is_requesting || self.is_under_way)
     }
 }
 
@@ -45,15 +72,14 @@ pub(super) fn funded_account(job: &Job) -> Option<String> {
 
 impl Worker {
     pub(super) const fn expects_top_up(&self) -> bool {
-        self.funding.is_needed && self.funding.failure.is_none()
+        self.funding.is_needed() && self.funding.failure.is_none()
     }
 
     /// Starts a top-up for the oldest job without gas.
-    pub(super) fn fund(&mut self, amount: Option<Amount>) {
+    pub(super) fn fund(&mut self, amount: Option<Amount>, unfunded: Vec<Digest>) {
         let may_top_up = !self.is_main_address() && self.relayer.gas_station.is_some();
-        let first = self.blocked.iter().find(|it| it.problem == Problem::NoGas).map(|it| it.id);
-        let needed = first.zip(amount).filter(|_| may_top_up);
-        self.funding.is_needed = needed.is_some();
+        let needed = unfunded.first().copied().zip(amount).filter(|_| may_top_up);
+        self.funding.unfunded = if needed.is_some() { unfunded } else { Vec::new() };
         let Some((transfer, amount)) = needed else { return };
         let pause = if self.funding.failure.is_some() { FAILURE_PAUSE } else { RETRY_PAUSE };
         if self.funding.is_requesting || !self.funding.timer.fire(self.steps(SLOW_STEPS).max(pause))
@@ -64,21 +90,41 @@ impl Worker {
         let (relayer, account) = (Arc::clone(&self.relayer), self.name.clone());
         self.tasks.spawn(async move {
             TaskResult::TopUp(match &relayer.gas_station {
-                Some(it) => it.top_up(&relayer.cluster.client, &account, transfer, amount).await,
+                Some(it) => it.top_up(&relayer.cluster, &account, transfer, amount).await,
                 None => Ok(TopUp::Pending),
             })
         });
     }
 
-    /// Replaces the driver's request for gas with the state of the top-up, if there is one.
-    pub(super) fn describe_top_up(&self, mut blocked: Blocked) -> Blocked {
-        if self.funding.is_needed && blocked.problem == Problem::NoGas {
-            blocked.detail = match &self.funding.failure {
-                Some(failure) => format!("the gas top-up failed: {failure}"),
-                None => "waiting for a gas top-up from the wallet's main address".to_owned(),
-            };
+    /// Cancels the relayer's own top-ups whose quoted cap the fees have outgrown. A signed one holds
+    /// up the main address's withdrawals, and the next one gets a new quote.
+    pub(super) fn cancel_outpriced_top_ups(&mut self, jobs: &[(Job, Option<Problem>)]) {
+        let (Some(station), policy) = (&self.relayer.gas_station, self.relayer.cluster.policy())
+        else {
+            return;
+        };
+        let outpriced = jobs.iter().filter(|(job, problem)| {
+            *problem == Some(Problem::FeeAboveCap)
+                && job.transfer.intent().initiator == station.initiator
+                && !job.is_abandoned
+                && can_raise_cap(&policy, &self.name, job.fee_cap)
+                && (job.attempts.is_empty() || self.may_cancel())
+        });
+        let outpriced =
+            Vec::from_iter(outpriced.filter_map(|(job, _)| Some((job.id, funded_account(job)?))));
+        if outpriced.is_empty() || !self.funding.cancellations.fire(CANCELLATION_PAUSE) {
+            return;
         }
-        blocked
+        let relayer = Arc::clone(&self.relayer);
+        self.tasks.spawn(async move {
+            for (id, account) in outpriced {
+                if let Some(station) = &relayer.gas_station {
+                    station.cancel(&relayer.cluster.client, id).await;
+                }
+                relayer.send_top_up_news(&account);
+            }
+            TaskResult::TopUpCancelled
+        });
     }
 
     pub(super) fn on_top_up(&mut self, result: Result<TopUp, Error>) {

@@ -1,6 +1,7 @@
 //! Turns the state of a round into a report for the coordinator.
 
-use quorate_proto::v1;
+use quorate_policy::amount::Amount;
+use quorate_proto::{internal::quotes::ReceivedAmount, v1};
 
 use super::state::{Delivery, MAX_ATTEMPTS};
 use crate::{
@@ -55,6 +56,25 @@ pub(super) fn settled(job: &Job) -> Option<v1::ChainReport> {
         }),
         Progress::Pending | Progress::Used | Progress::Included(_) => None,
     }
+}
+
+/// Adds the amount received to a final report. It is kept in `detail`, which such a report does not
+/// use, so that the journal stores both and an older build can still read it.
+pub(super) fn with_received(report: v1::ChainReport, received: Option<Amount>) -> v1::ChainReport {
+    match received {
+        Some(amount) => v1::ChainReport { detail: amount.to_string(), ..report },
+        None => report,
+    }
+}
+
+/// Removes the amount that [`with_received`] has added, and returns it in the form that is sent.
+pub(crate) fn take_received(report: &mut v1::ChainReport) -> Option<ReceivedAmount> {
+    (report.outcome == FINAL && !report.detail.is_empty()).then(|| ReceivedAmount {
+        transfer_id: report.transfer_id.clone(),
+        transaction_hash: report.transaction_hash.clone(),
+        amount: std::mem::take(&mut report.detail),
+        amount_text: String::new(),
+    })
 }
 
 /// Returns the obstacle of an open round.

@@ -1,16 +1,20 @@
-//! Tells the coordinator and the metrics the state of an account's transfers and balances.
+//! Tells the coordinator and the metrics the state of an account's transfers, and its balances
+//! and quotes.
 
 use std::collections::HashMap;
 
 use quorate_policy::chain::Asset;
-use quorate_proto::v1;
+use quorate_proto::{internal::quotes, v1};
 
 use super::{
     TOLERATED_FAILURES, Worker, admission::MAX_ACTIVE_ADDRESSES, funding::funded_account, report,
     state::Delivery,
 };
 use crate::{
-    chains::driver::{Blocked, Digest, Job, Problem, Progress},
+    chains::{
+        driver::{Blocked, Digest, Job, Problem, Progress, Quote},
+        rpc::RpcError,
+    },
     programs::metrics::AccountLoad,
     time::{now_ms, to_ms},
 };
@@ -59,7 +63,7 @@ impl Worker {
     /// Queues every report that the coordinator lacks, and updates the metrics.
     pub(super) fn report(&mut self, jobs: Vec<Job>, stalled_at: Option<u64>) {
         self.report_outcomes();
-        let blocked = self.blocked.iter().map(|it| (it.id, self.describe_top_up(it.clone())));
+        let blocked = self.blocked.iter().map(|it| (it.id, it.clone()));
         let blocked: HashMap<Digest, Blocked> = blocked.collect();
         let mut load = AccountLoad { open: jobs.len(), ..AccountLoad::default() };
         let mut problems = Vec::new();
@@ -69,6 +73,8 @@ impl Worker {
             let round = transfer.rounds.get(&job.round);
             let delivery = round.map_or(&Delivery::NotSent, |round| &round.delivery);
             let obstacle = report::obstacle(&job, delivery, blocked.get(&job.id)).or(wait_reason);
+            let problem = obstacle.as_ref().map(|it| it.problem);
+            let obstacle = obstacle.map(|it| self.funding.describe(it));
             if let Some(obstacle) = &obstacle {
                 let count = load.blocked.entry(obstacle.problem).or_default();
                 *count = count.saturating_add(1);
@@ -78,7 +84,7 @@ impl Worker {
             // After a restart, nothing is known about a round until a poll succeeds.
             let news = news.filter(|_| !(1..TOLERATED_FAILURES).contains(&self.failures));
             let is_reworded = |it: &v1::ChainReport| {
-                self.funding.failure.is_some() && last.is_some_and(|last| last.detail != it.detail)
+                self.funding.is_needed() && last.is_some_and(|last| last.detail != it.detail)
             };
             if let Some(news) = news.filter(|it| report::is_news(it, last) || is_reworded(it)) {
                 if let v1::ChainReport { problem, detail, .. } = &news
@@ -99,10 +105,39 @@ impl Worker {
                 }
                 self.relayer.reports.add_transfer(transfer.reported.insert(news).clone());
             }
-            problems.push((job, obstacle.map(|it| it.problem)));
+            problems.push((job, problem));
         }
+        self.cancel_outpriced_top_ups(&problems);
         self.release_permit(&problems);
         self.relayer.cluster.metrics.set_load(&self.name, Some(load));
+    }
+
+    /// Makes the quotes that callers want. One that fails is tried again in the next step.
+    pub(super) async fn report_quotes(&mut self) {
+        for asset in self.relayer.wanted_quotes(&self.name) {
+            match self.open.driver.quote(&asset).await {
+                Ok(Quote { balance, fee, reserve, block }) => {
+                    self.relayer.finish_quote(&self.name, asset);
+                    self.relayer.reports.add_quote(quotes::Quote {
+                        wallet: self.name.clone(),
+                        asset: asset.to_string(),
+                        balance: balance.to_string(),
+                        fee: fee.to_string(),
+                        reserve: reserve.to_string(),
+                        block,
+                        reported_ms: 0,
+                    });
+                }
+                Err(error) => {
+                    tracing::debug!(target: LOG_TARGET, account = self.name, %asset, %error, "no quote");
+                    // Other quotes would probably fail too, and would delay the account's transfers.
+                    if !matches!(error, RpcError::Invalid(_) | RpcError::Rejected { .. }) {
+                        return;
+                    }
+                    self.relayer.finish_quote(&self.name, asset);
+                }
+            }
+        }
     }
 
     pub(super) async fn report_balances(&mut self) {

@@ -22,7 +22,9 @@ use super::{
     state::{CommitmentRequest, pause_ms},
 };
 use crate::{
-    chains::driver::{AttemptState, Blocked, Digest, Draft, Job, Problem, SignedTransaction},
+    chains::driver::{
+        AttemptState, Blocked, DepositSources, Digest, Draft, Job, Problem, SignedTransaction,
+    },
     programs::{
         cluster::{Refusal, RefusalKind},
         journal::{JournalError, SignedAttempt},
@@ -45,6 +47,8 @@ pub(super) enum TaskResult {
     Broadcast(Digest, BroadcastOutcome),
     Commitments(Digest, u8, Result<bool, Error>),
     TopUp(Result<TopUp, Error>),
+    TopUpCancelled,
+    Sources(Result<DepositSources, Error>),
     Permit(Option<OwnedSemaphorePermit>),
 }
 
@@ -173,6 +177,8 @@ impl Worker {
                     self.on_commitments(id, round, &result);
                 }
                 TaskResult::TopUp(result) => self.on_top_up(result),
+                TaskResult::TopUpCancelled => {}
+                TaskResult::Sources(result) => self.on_sources(result),
                 TaskResult::Permit(permit) => {
                     self.admission = Admission::of(permit);
                     self.schedule.poll_now();

@@ -27,7 +27,7 @@ impl Worker {
 
     /// Applies the waiting updates, and takes over the attempts of other instances.
     pub(super) async fn apply_updates(&mut self) -> Result<(), JournalError> {
-        if self.relayer.take_top_up_news(&self.name) && self.funding.is_needed {
+        if self.relayer.take_top_up_news(&self.name) && self.funding.is_needed() {
             self.funding.is_under_way = false;
             self.blocked.clear();
             self.schedule.restart();

@@ -1,0 +1,90 @@
+//! Quotes, and the amount that a token delivers.
+
+use futures_util::future::BoxFuture;
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset},
+    internal::transfers::{MARKER_LAMPORTS, MIN_COMPUTE_UNITS},
+    solana::TokenProgram,
+};
+use serde_json::{Value, json};
+
+use crate::chains::{
+    driver::{AmountReader, Driver as _, Job, Quote},
+    rpc::{Endpoint, RpcError},
+    solana::{MIN_BALANCE, SolanaDriver, message::fee, node::FINALIZED},
+};
+
+/// Returns the rise of an owner's balance of a mint in a transaction; `None` if the answer does not
+/// show one.
+fn token_gain(transaction: &Value, mint: Address, owner: Address) -> Option<u64> {
+    let (mint, owner) = (mint.to_string(), owner.to_string());
+    let balance = |list: &str| {
+        let mut accounts = transaction.get("meta")?.get(list)?.as_array()?.iter().filter(|it| {
+            it.get("mint").is_some_and(|it| *it == mint)
+                && it.get("owner").is_some_and(|it| *it == owner)
+        });
+        accounts.try_fold(None, |sum: Option<u64>, account| {
+            let amount = account.pointer("/uiTokenAmount/amount")?.as_str()?.parse().ok()?;
+            sum.unwrap_or(0).checked_add(amount).map(Some)
+        })
+    };
+    // An account that the transaction creates has no earlier balance.
+    balance("postTokenBalances")??.checked_sub(balance("preTokenBalances")?.unwrap_or(0))
+}
+
+impl AmountReader for SolanaDriver {
+    fn quote<'a>(&'a mut self, asset: &'a Asset) -> BoxFuture<'a, Result<Quote, RpcError>> {
+        Box::pin(async move {
+            let (balance, block) = self.balance(asset).await?;
+            let fee = Amount::from_u64(fee(MIN_COMPUTE_UNITS, self.market_price().await?.offer));
+            let reserve = Amount::from_u64(MARKER_LAMPORTS.saturating_add(MIN_BALANCE));
+            Ok(Quote { balance, fee, reserve, block })
+        })
+    }
+
+    /// Only Token-2022 has transfer fees.
+    fn received<'a>(
+        &'a self,
+        job: &'a Job,
+        signature: &'a str,
+    ) -> BoxFuture<'a, Result<Option<Amount>, RpcError>> {
+        Box::pin(async move {
+            let Asset::SplMint(mint) = job.payment.asset else { return Ok(None) };
+            let mint = Address::from_bytes(mint);
+            if self.node.mint(mint).await?.is_none_or(|it| it.program != TokenProgram::Token2022) {
+                return Ok(None);
+            }
+            let read = |it: Endpoint| async move {
+                let config = json!({"commitment": FINALIZED, "encoding": "json", "maxSupportedTransactionVersion": 1});
+                let found: Value = it.call("getTransaction", json!([signature, config])).await?;
+                Ok(token_gain(&found, mint, job.payment.recipient))
+            };
+            Ok(self.account.endpoints.agreed(read).await?.map(Amount::from_u64))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_gain_is_that_of_the_recipient_and_the_mint() {
+        let [mint, owner, other] = [1, 2, 3].map(|byte| Address::from_bytes([byte; 32]));
+        let account = |mint: Address, owner: Address, amount: &str| json!({"mint": mint.to_string(), "owner": owner.to_string(), "uiTokenAmount": {"amount": amount}});
+        let gain = |before: Value, after: Value| {
+            let found = json!({"meta": {"preTokenBalances": before, "postTokenBalances": after}});
+            token_gain(&found, mint, owner)
+        };
+        let after = json!([
+            account(mint, other, "0"),
+            account(mint, owner, "99"),
+            account(other, owner, "5")
+        ]);
+        assert_eq!(gain(json!([account(mint, other, "100")]), after.clone()), Some(99));
+        assert_eq!(gain(json!([account(mint, owner, "9")]), after.clone()), Some(90));
+        assert_eq!(gain(Value::Null, after), None);
+        assert_eq!(gain(json!([]), json!([])), None);
+    }
+}

@@ -1,0 +1,72 @@
+//! Polls the coordinator for the quotes that callers want.
+
+use std::{convert::Infallible, time::Duration};
+
+use quorate_client::{Error, Fix, internal};
+use quorate_policy::{
+    chain::Asset,
+    internal::{
+        deposit::{WalletSelector, children_of},
+        transfers::relayer_of,
+    },
+};
+use quorate_proto::internal::quotes::{QuoteQuery, WantedQuotesQuery};
+use tokio::{sync::mpsc, time::sleep};
+
+use super::Relayer;
+use crate::programs::cluster::RETRY_PAUSE;
+
+/// The most quotes that workers are asked for at once.
+pub(super) const MAX_WANTED: usize = 256;
+const WAIT_MS: u32 = 10_000;
+/// The pause between polls. A poll returns at once while a quote is wanted.
+const PAUSE: Duration = Duration::from_millis(200);
+/// The pause after the answer of a coordinator that passes on no quotes.
+const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(60);
+
+impl Relayer {
+    /// Sends the account and asset of each wanted quote, for as long as it is wanted.
+    pub(super) async fn poll_wanted_quotes(
+        &self,
+        wanted: mpsc::Sender<(String, Asset)>,
+    ) -> Infallible {
+        let (client, wait) = (&self.cluster.client, Duration::from_millis(WAIT_MS.into()));
+        loop {
+            sleep(PAUSE).await;
+            if self.is_standby() {
+                continue;
+            }
+            let mut service = internal::quotes(client);
+            let query = WantedQuotesQuery { relayer: self.cluster.id.clone(), wait_ms: WAIT_MS };
+            match internal::call(client, wait, service.list_wanted_quotes(query)).await {
+                Ok(list) => {
+                    let queries = list.queries.iter().take(MAX_WANTED);
+                    for query in queries.filter_map(|it| self.check_query(it)) {
+                        // The next poll lists it again.
+                        let _full = wanted.try_send(query);
+                    }
+                }
+                Err(Error::Fix(Fix::Malformed { .. })) => sleep(UNSUPPORTED_PAUSE).await,
+                // The poll for transfers logs the same failure.
+                Err(_) => sleep(RETRY_PAUSE).await,
+            }
+        }
+    }
+
+    /// Returns a query's account and asset, if a worker can open that account.
+    fn check_query(&self, query: &QuoteQuery) -> Option<(String, Asset)> {
+        let (policy, selector) =
+            (self.cluster.policy(), WalletSelector::parse(&query.wallet).ok()?);
+        let wallet = internal::policy_wallet(&policy, selector.wallet).ok()?;
+        relayer_of(&policy, selector.wallet).filter(|it| it.id.as_str() == self.cluster.id)?;
+        self.chains.get(wallet.chain)?;
+        let account = match selector.child {
+            Some(child) => {
+                children_of(&policy, &wallet.id).filter(|it| it.indices().contains(&child))?;
+                format!("{}/{child}", wallet.id)
+            }
+            None => wallet.id.to_string(),
+        };
+        Some((account, Asset::parse(&query.asset).ok()?))
+    }
+}
