@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
+use quorate_policy::time::Period;
 
 use super::InitiatorArgs;
 
@@ -16,12 +17,19 @@ pub(crate) struct TransferArgs {
     pub(crate) send: TransferSendArgs,
 }
 
+impl TransferArgs {
+    /// Returns whether the subcommand runs until it is stopped.
+    pub(crate) const fn is_service(&self) -> bool {
+        matches!(&self.command, Some(TransferCommand::Sweep(args)) if args.every.is_some())
+    }
+}
+
 /// The subcommands of `quorate transfer`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum TransferCommand {
     /// Send an amount to an address; repeating the command never pays twice
     #[command(
-        after_help = "Examples:\n  quorate transfer send --wallet eth-hot --amount \"25 USDC\" --to 0x5aAe… --idempotency-key wd-777\n  quorate transfer send --wallet deposits/7 --amount \"900 USDC\" --idempotency-key sweep-7-1 --wait 0"
+        after_help = "Examples:\n  quorate transfer send --wallet eth-hot --amount \"25 USDC\" --to 0x5aAe… --idempotency-key wd-777\n  quorate transfer send --wallet deposits/7 --amount \"900 USDC\" --idempotency-key sweep-7-1 --wait 0\n  quorate transfer send --wallet deposits/7 --amount all --idempotency-key sweep-7-2"
     )]
     Send(TransferSendArgs),
     /// Show a transfer, or wait for it
@@ -49,7 +57,12 @@ pub(crate) enum TransferCommand {
         after_help = "Examples:\n  quorate transfer import payouts.csv --wallet eth-hot --dry-run\n  quorate transfer import payroll.csv --wallet eth-hot --asset USDC --batch payroll-2026-12 --out results.csv\nThe columns are recipient and amount, and optionally asset, reference, memo, name, note, wallet and chain."
     )]
     Import(TransferImportArgs),
-    /// Show the balances that the relayer last reported
+    /// Move deposits above a threshold to their wallet's main address; needs a watcher's books
+    #[command(
+        after_help = "Examples:\n  quorate transfer sweep --over \"0.05 ETH\" --over \"100 USDC\" --dry-run\n  quorate transfer sweep --wallet deposits --over \"0.001 BTC\" --every 10m\nIt does not wait for the sweeps, and running it again repeats none. The exit code is 4 if the policy denies one."
+    )]
+    Sweep(TransferSweepArgs),
+    /// Show the balances that the relayer last reported, and the totals with deposit addresses
     #[command(
         after_help = "Examples:\n  quorate transfer balances\n  quorate transfer balances --wallet deposits"
     )]
@@ -69,7 +82,8 @@ pub(crate) enum TargetState {
 /// The flags that all transfers of a command share.
 #[derive(Debug, Args)]
 pub(crate) struct TransferOptions {
-    /// The highest fee per transfer, such as "0.002 ETH" [default: the wallet's]
+    /// The highest fee per transfer, such as "0.002 ETH" [default: the wallet's; for a sweep, at
+    /// most five times the current fee]
     #[arg(long, value_name = "AMOUNT")]
     pub(crate) fee_cap: Option<String>,
     /// Time in which a transfer must be approved and signed, in seconds
@@ -95,7 +109,8 @@ pub(crate) struct TransferSendArgs {
     /// The wallet that pays; ID/7 pays from its deposit address 7
     #[arg(long, required = true)]
     pub(crate) wallet: Option<String>,
-    /// The amount with its unit, such as "25 USDC"
+    /// The amount with its unit, such as "25 USDC"; "all USDC" is the whole balance, and "all" is
+    /// all coins less the fee cap
     #[arg(long, required = true)]
     pub(crate) amount: Option<String>,
     /// The recipient; without it, ID/7 pays the wallet's main address and ID/to/7 pays deposit
@@ -224,6 +239,34 @@ pub(crate) struct TransferImportArgs {
     pub(crate) out: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) options: TransferOptions,
+}
+
+/// `quorate transfer sweep`.
+#[derive(Debug, Args)]
+pub(crate) struct TransferSweepArgs {
+    /// Sweep an address that holds more than this, such as "100 USDC"; repeat it for each asset
+    #[arg(long, required = true, num_args = 1.., value_name = "AMOUNT")]
+    pub(crate) over: Vec<String>,
+    /// Only this wallet; can be repeated [default: all with deposit addresses and a relayer]
+    #[arg(long)]
+    pub(crate) wallet: Vec<String>,
+    /// Repeat after this pause, such as 10m, until interrupted [default: one pass]
+    #[arg(long, value_name = "DURATION", value_parser = positive_period)]
+    pub(crate) every: Option<Period>,
+    /// Time in which a sweep must be approved and signed, in seconds [default: an hour, or six on
+    /// Bitcoin]
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=2_592_000))]
+    pub(crate) valid_for: Option<u64>,
+    /// Show the sweeps, but send nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    #[command(flatten)]
+    pub(crate) initiator: InitiatorArgs,
+}
+
+fn positive_period(text: &str) -> Result<Period, String> {
+    let period = Period::parse(text).map_err(|error| error.to_string())?;
+    Some(period).filter(|it| it.as_ms() > 0).ok_or_else(|| "it must be above zero".to_owned())
 }
 
 /// `quorate transfer balances`.

@@ -1,15 +1,17 @@
 //! `quorate transfer`.
 
+mod balances;
 mod import;
 mod repeats;
 pub(super) mod report;
 mod results;
+mod sweep;
 
 use std::time::Duration;
 
 use quorate_client::{
     Client, Error, Fix, RequestId, Retry, State, Transfer, TransferState, TransferStatus,
-    transfer::TransferQuery,
+    internal::unit_of_all, transfer::TransferQuery,
 };
 use quorate_coordinator::internal::read_address;
 use quorate_policy::{
@@ -65,8 +67,9 @@ async fn dispatch(context: &Context, command: TransferCommand) -> Result<Reply, 
         TransferCommand::Status(args) => status(context, &args).await,
         TransferCommand::List(args) => list(context, args).await,
         TransferCommand::Import(args) => import::run(context, &args).await,
+        TransferCommand::Sweep(args) => sweep::run(context, &args).await,
         TransferCommand::Balances(args) => {
-            balances(context, &args.wallet.unwrap_or_default()).await
+            balances::run(context, &args.wallet.unwrap_or_default()).await
         }
         TransferCommand::Cancel(args) => {
             let (id, (initiator, key)) = (parse_id(&args.id)?, open_initiator(&args.initiator)?);
@@ -174,6 +177,9 @@ async fn send(context: &Context, args: TransferSendArgs) -> Result<Reply, Fail> 
             )
         });
     }
+    if earlier.is_none() && unit_of_all(&transfer.amount).is_some() {
+        context.output.note("asking the relayer for the balance; on Bitcoin this can take minutes");
+    }
     let status = client.send_transfer(&transfer, &*key).await.map_err(failure)?;
     let reply = follow(context, &client, status, options.wait, options.until).await?;
     Ok(reply.field("sent_earlier", earlier.is_some().into()))
@@ -185,6 +191,8 @@ fn default_key(transfer: &Transfer) -> String {
         let symbol = amount.symbol()?;
         Some(format!("{} {}", amount.in_unit(symbol, KEY_DECIMALS).ok()?, symbol.to_uppercase()))
     });
+    let amount =
+        amount.or_else(|| Some(format!("all {}", unit_of_all(&transfer.amount)?.to_uppercase())));
     let recipient = read_address(&transfer.recipient).map(|it| it.to_string()).unwrap_or_default();
     let amount = amount.as_ref().unwrap_or(&transfer.amount);
     derived_key("payment", &[&transfer.wallet, amount, &recipient, &transfer.memo])
@@ -298,26 +306,4 @@ async fn list(context: &Context, args: TransferListArgs) -> Result<Reply, Fail> 
     lines.extend(next.iter().map(|next| format!("more transfers match: add --page {next}")));
     let objects = Vec::from_iter(transfers.iter().map(report::object));
     Ok(Reply::new(lines.join("\n"), json!({"transfers": objects, "next_page": next})))
-}
-
-async fn balances(context: &Context, wallet: &str) -> Result<Reply, Fail> {
-    let balances = context.connect("client").await?.balances(wallet).await?;
-    let lines = balances.iter().map(|it| {
-        let (amount, at) = (&it.amount_text, format_utc(it.reported_ms));
-        printable(&format!(
-            "{:<16} {amount:>28}  reported by {} at {at}, block {}",
-            it.wallet, it.reported_by, it.block
-        ))
-    });
-    let mut lines = Vec::from_iter(lines);
-    if lines.is_empty() {
-        lines.push("no relayer has reported a balance".to_owned());
-    }
-    let objects = balances.iter().map(|it| {
-        json!({
-            "wallet": it.wallet, "asset": it.asset, "amount": it.amount, "amount_text": it.amount_text,
-            "block": it.block, "reported_by": it.reported_by, "reported_ms": it.reported_ms,
-        })
-    });
-    Ok(Reply::new(lines.join("\n"), json!({"balances": Vec::from_iter(objects)})))
 }

@@ -13,16 +13,20 @@ use serde_json::{Value, json};
 use super::active_policy;
 use crate::{
     output::{Reply, printable},
-    verbs::request::{needs_object, reason_objects},
+    verbs::{
+        policy::change::unlisted,
+        request::{needs_object, reason_objects},
+    },
 };
 
 pub(super) async fn reply(client: &Client, status: &TransferStatus) -> Reply {
     Reply::new(text(client, status).await, object(status))
 }
 
-/// Describes a transfer. The policy is fetched only for the unit of a fee.
+/// Describes a transfer. The policy is fetched only for the unit of a fee, or to explain a denial.
 pub(in crate::verbs) async fn text(client: &Client, status: &TransferStatus) -> String {
-    let policy = if status.fee.is_some() { active_policy(client).await.ok() } else { None };
+    let needs_policy = status.fee.is_some() || !status.reasons.is_empty();
+    let policy = if needs_policy { active_policy(client).await.ok() } else { None };
     let mut rows = Vec::new();
     let mut row = |name: &str, text: &str| {
         if !text.is_empty() {
@@ -42,6 +46,9 @@ pub(in crate::verbs) async fn text(client: &Client, status: &TransferStatus) -> 
         row("warning", "it may be paid, now or later; do not refund it or use a new key");
     }
     row("payment", &format!("{} to {}", status.amount_text, status.recipient));
+    if let Some(received) = &status.amount_received_text {
+        row("received", &format!("{}, according to the relayer", printable(received)));
+    }
     row("memo", &status.memo);
     row("wallet", &format!("{} on {}", status.wallet, status.chain));
     row("key", &format!("{} of {}", status.idempotency_key, status.initiator));
@@ -52,6 +59,7 @@ pub(in crate::verbs) async fn text(client: &Client, status: &TransferStatus) -> 
         }
         row("remedy", &reason.remedy);
     }
+    row("remedy", &policy.as_ref().and_then(|it| unlisted::advice(it, status)).unwrap_or_default());
     let hash = &status.transaction_hash;
     if !hash.is_empty() {
         let check =
@@ -105,7 +113,7 @@ pub(in crate::verbs) fn object(status: &TransferStatus) -> Value {
             "transaction_hash": given(&it.transaction_hash),
         })
     });
-    json!({
+    let mut object = json!({
         "transfer_id": status.id.to_string(), "state": status.state.as_str(), "vouched_by": status.vouched_by,
         "detail": status.detail, "next_step": given(&status.next_step),
         "unknown_reason": status.unknown_reason, "closing_verified": status.is_closing_verified,
@@ -119,5 +127,10 @@ pub(in crate::verbs) fn object(status: &TransferStatus) -> Value {
         "explorer_url": given(&status.explorer_url), "block": status.block, "fee": status.fee, "problem": status.problem,
         "problem_detail": status.problem_detail,
         "reported_by": given(&status.reported_by), "retry_id": status.retry_id.map(|id| id.to_string()),
-    })
+    });
+    if let (Some(fields), Some(amount)) = (object.as_object_mut(), &status.amount_received) {
+        fields.insert("amount_received".to_owned(), json!(amount));
+        fields.insert("amount_received_text".to_owned(), json!(status.amount_received_text));
+    }
+    object
 }

@@ -1,0 +1,70 @@
+//! `quorate transfer balances`.
+
+use std::time::Duration;
+
+use quorate_client::{Client, Error, Fix, internal};
+use quorate_policy::time::format_utc;
+use quorate_proto::internal::books::{WalletTotal, WalletTotalsQuery};
+use serde_json::json;
+
+use crate::{
+    context::Context,
+    fail::Fail,
+    output::{Reply, printable},
+};
+
+/// Returns the totals of one wallet, or for an empty name of all, according to the books.
+pub(super) async fn wallet_totals(
+    client: &Client,
+    wallet: &str,
+) -> Result<Vec<WalletTotal>, Error> {
+    let (mut books, query) =
+        (internal::books(client), WalletTotalsQuery { wallet: wallet.to_owned() });
+    Ok(internal::call(client, Duration::ZERO, books.list_wallet_totals(query)).await?.totals)
+}
+
+pub(super) async fn run(context: &Context, wallet: &str) -> Result<Reply, Fail> {
+    let client = context.connect("client").await?;
+    let balances = client.balances(wallet).await?;
+    let totals = match wallet_totals(&client, wallet).await {
+        // An older coordinator keeps no books.
+        Err(Error::Fix(Fix::Malformed { .. })) => Vec::new(),
+        totals => totals?,
+    };
+    let lines = balances.iter().map(|it| {
+        let (amount, at) = (&it.amount_text, format_utc(it.reported_ms));
+        printable(&format!(
+            "{:<16} {amount:>28}  reported by {} at {at}, block {}",
+            it.wallet, it.reported_by, it.block
+        ))
+    });
+    let mut lines = Vec::from_iter(lines);
+    if lines.is_empty() {
+        lines.push("no relayer has reported a balance".to_owned());
+    }
+    if !totals.is_empty() {
+        lines.push("\nTotals with deposit addresses, according to the books:".to_owned());
+    }
+    lines.extend(totals.iter().map(|it| {
+        printable(&format!(
+            "{:<16} {:>28}  of which {} at deposit addresses, block {}",
+            it.wallet, it.amount_text, it.at_deposit_addresses_text, it.block
+        ))
+    }));
+    let balances = balances.iter().map(|it| {
+        json!({
+            "wallet": it.wallet, "asset": it.asset, "amount": it.amount, "amount_text": it.amount_text,
+            "block": it.block, "reported_by": it.reported_by, "reported_ms": it.reported_ms,
+        })
+    });
+    let totals = totals.iter().map(|it| {
+        json!({
+            "wallet": it.wallet, "asset": it.asset, "amount": it.amount, "amount_text": it.amount_text,
+            "at_deposit_addresses": it.at_deposit_addresses,
+            "at_deposit_addresses_text": it.at_deposit_addresses_text, "held": it.held,
+            "block": it.block, "reconciled_ms": Some(it.reconciled_ms).filter(|ms| *ms > 0),
+        })
+    });
+    let json = json!({"balances": Vec::from_iter(balances), "totals": Vec::from_iter(totals)});
+    Ok(Reply::new(lines.join("\n"), json))
+}

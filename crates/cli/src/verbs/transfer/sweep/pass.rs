@@ -1,0 +1,302 @@
+//! One pass over the books: finds the addresses that are due, and submits their sweeps.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use quorate_client::{
+    Client, Transfer,
+    internal::{
+        FundedAddress, MAX_CONSOLIDATED_COINS, Quote, consolidation_key, consolidation_threshold,
+        funded_addresses, new_quote, policy_wallet, written_amount,
+    },
+    transfer::TransferQuery,
+};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    document::Document,
+    internal::deposit::WalletSelector,
+};
+use tokio::task::JoinSet;
+
+use super::{
+    Initiator, SweptWallet,
+    keys::{base_key, is_open, next_key},
+    summary::{SkipReason, Summary, Sweep},
+};
+use crate::{
+    clock::now_ms,
+    fail::Fail,
+    verbs::transfer::{balances::wallet_totals, read_pages},
+};
+
+/// The most addresses of one wallet that have an open transfer after a pass.
+const MAX_OPEN: usize = 500;
+/// The most open transfers of one wallet that a pass reads.
+const MAX_LISTED: u32 = 20_000;
+/// The number of sweeps that are prepared at once.
+const CONCURRENCY: usize = 16;
+/// The longest wait for a quote.
+const QUOTE_WAIT: Duration = Duration::from_secs(20);
+/// The default lifetimes. They are short because a fee cap follows the fees of its time; one on
+/// Bitcoin must still outlast the gaps between blocks.
+const LIFETIME: Duration = Duration::from_secs(60 * 60);
+const CONSOLIDATION_LIFETIME: Duration = Duration::from_secs(6 * 60 * 60);
+/// The payment of a consolidation, in satoshi: the dust limit of P2PKH, which is above those of the
+/// wallets' own address types.
+const CONSOLIDATION_AMOUNT: u64 = 546;
+
+/// The connection and the settings of a pass.
+pub(super) struct Pass {
+    pub(super) client: Client,
+    pub(super) policy: Document,
+    pub(super) initiator: Arc<Initiator>,
+    pub(super) lifetime: Option<Duration>,
+    pub(super) is_dry_run: bool,
+}
+
+/// One asset of one wallet.
+#[derive(Clone)]
+struct Target {
+    wallet: String,
+    chain: Chain,
+    asset: Asset,
+    threshold: Amount,
+}
+
+/// The open transfers of a wallet.
+#[derive(Default)]
+struct OpenTransfers {
+    /// The deposit addresses that send.
+    senders: BTreeSet<u32>,
+    has_consolidation: bool,
+}
+
+impl Pass {
+    pub(super) async fn sweep_wallet(
+        self: &Arc<Self>,
+        wallet: &SweptWallet,
+        summary: &mut Summary,
+    ) -> Result<(), Fail> {
+        if wallet_totals(&self.client, &wallet.id).await?.is_empty() {
+            summary.add_wallet_without_rows(&wallet.id);
+            return Ok(());
+        }
+        let open = self.open_transfers(&wallet.id).await?;
+        let is_bitcoin = matches!(wallet.chain, Chain::Bitcoin(_));
+        let mut room = if is_bitcoin {
+            MAX_CONSOLIDATED_COINS
+        } else {
+            MAX_OPEN.saturating_sub(open.senders.len())
+        };
+        // The coins of these addresses pay for their tokens. Sweeping them would only cause top-ups.
+        let mut with_tokens = BTreeSet::new();
+        for &(asset, threshold) in &wallet.thresholds {
+            let mut due = 0_usize;
+            let select = |it: &FundedAddress| {
+                if it.amount <= threshold {
+                    return false;
+                }
+                if asset != Asset::Native {
+                    with_tokens.insert(it.child);
+                }
+                if it.is_marked {
+                    summary.skip(SkipReason::Marked, 1);
+                } else if open.has_consolidation || open.senders.contains(&it.child) {
+                    summary.skip(SkipReason::OpenTransfer, 1);
+                } else if asset == Asset::Native && with_tokens.contains(&it.child) {
+                    summary.skip(SkipReason::TokensFirst, 1);
+                } else {
+                    due = due.saturating_add(1);
+                    return true;
+                }
+                false
+            };
+            let addresses =
+                funded_addresses(&self.client, (&wallet.id, asset), room, select).await?;
+            summary.skip(SkipReason::Deferred, due.saturating_sub(addresses.len()));
+            if addresses.is_empty() {
+                continue;
+            }
+            let target =
+                Target { wallet: wallet.id.clone(), chain: wallet.chain, asset, threshold };
+            // One quote shows that the relayer answers, and rules out amounts that are far too low.
+            let quote = new_quote(&self.client, &wallet.id, asset, QUOTE_WAIT).await?;
+            if is_bitcoin {
+                self.consolidate(&target, &addresses, quote, summary).await?;
+            } else {
+                room =
+                    room.saturating_sub(self.sweep_each(&target, addresses, quote, summary).await?);
+            }
+        }
+        Ok(())
+    }
+
+    async fn open_transfers(&self, wallet: &str) -> Result<OpenTransfers, Fail> {
+        let mut query = TransferQuery::default();
+        (query.state, query.wallet, query.limit) =
+            ("open".to_owned(), wallet.to_owned(), MAX_LISTED);
+        let mut open = OpenTransfers::default();
+        for status in read_pages(&self.client, query).await?.0.iter().filter(|it| is_open(it)) {
+            open.senders.extend(WalletSelector::parse(&status.wallet).ok().and_then(|it| it.child));
+            open.has_consolidation |= consolidation_threshold(&status.idempotency_key).is_some()
+                && status.initiator == self.initiator.id;
+        }
+        Ok(open)
+    }
+
+    /// Returns the amount and the fee cap for sweeping a balance, unless the amount of a coin is
+    /// below its cap. The remainder of a sweep is below that cap too, so it is not swept again.
+    fn terms(&self, target: &Target, quote: Quote) -> Result<Option<(Amount, Amount)>, Fail> {
+        let fee_cap = quote.fee_cap(policy_wallet(&self.policy, &target.wallet)?, 1);
+        let amount = quote.spendable(target.asset, fee_cap);
+        Ok((target.asset != Asset::Native || amount >= fee_cap).then_some((amount, fee_cap)))
+    }
+
+    /// Sweeps each address by itself, and returns the number of new transfers.
+    async fn sweep_each(
+        self: &Arc<Self>,
+        target: &Target,
+        mut addresses: Vec<FundedAddress>,
+        quote: Quote,
+        summary: &mut Summary,
+    ) -> Result<usize, Fail> {
+        let count = addresses.len();
+        addresses.retain(|it| {
+            matches!(self.terms(target, Quote { balance: it.amount, ..quote }), Ok(Some(_)))
+        });
+        summary.skip(SkipReason::FeeTooHigh, count.saturating_sub(addresses.len()));
+        let (mut sent, mut left) = (0_usize, addresses.len());
+        for chunk in addresses.chunks(CONCURRENCY) {
+            let mut tasks = JoinSet::new();
+            for address in chunk.iter().cloned() {
+                let (pass, target) = (Arc::clone(self), target.clone());
+                tasks.spawn(async move {
+                    let account = format!("{}/{}", target.wallet, address.child);
+                    let result = pass.sweep_address(&target, &account, &address).await;
+                    (address.child, account, result)
+                });
+            }
+            let (mut results, mut failures) = (tasks.join_all().await, 0_usize);
+            results.sort_by_key(|(child, ..)| *child);
+            for (_, account, result) in results {
+                match result {
+                    Ok(Ok(sweep)) => {
+                        let counter = if sweep.is_denied() { &mut failures } else { &mut sent };
+                        *counter = counter.saturating_add(1);
+                        summary.add(sweep);
+                    }
+                    Ok(Err(reason)) => summary.skip(reason, 1),
+                    Err(fail) => {
+                        failures = failures.saturating_add(1);
+                        summary.add_failure(&account, fail);
+                    }
+                }
+            }
+            left = left.saturating_sub(chunk.len());
+            // The others would meet the same missing rule or outage.
+            if failures == CONCURRENCY {
+                summary.skip(SkipReason::Deferred, left);
+                break;
+            }
+        }
+        Ok(sent)
+    }
+
+    async fn sweep_address(
+        &self,
+        target: &Target,
+        account: &str,
+        address: &FundedAddress,
+    ) -> Result<Result<Sweep, SkipReason>, Fail> {
+        let now_ms = now_ms()?;
+        let base = base_key(account, &target.asset.to_string(), &address.latest_row, now_ms);
+        let key = match next_key(&self.client, &self.initiator.id, &base, now_ms).await? {
+            Ok(key) => key,
+            Err(reason) => return Ok(Err(reason)),
+        };
+        // The books lack the latest spending, and the chain has deposits that are not screened yet.
+        let quote = new_quote(&self.client, account, target.asset, QUOTE_WAIT).await?;
+        let balance = quote.balance.min(address.amount);
+        if balance <= target.threshold {
+            return Ok(Err(SkipReason::AlreadySwept));
+        }
+        let Some((amount, fee_cap)) = self.terms(target, Quote { balance, ..quote })? else {
+            return Ok(Err(SkipReason::FeeTooHigh));
+        };
+        let mut transfer = self.transfer(target, account, (amount, fee_cap), key).await?;
+        transfer.lifetime = self.lifetime.unwrap_or(LIFETIME);
+        self.submit(target, &transfer, (amount, 1)).await.map(Ok)
+    }
+
+    /// Submits the one transfer to which the relayer adds the coins of all these addresses.
+    async fn consolidate(
+        &self,
+        target: &Target,
+        addresses: &[FundedAddress],
+        quote: Quote,
+        summary: &mut Summary,
+    ) -> Result<(), Fail> {
+        let wallet = policy_wallet(&self.policy, &target.wallet)?;
+        let worthwhile = addresses.iter().filter(|it| it.amount > quote.fee_cap(wallet, 1));
+        let (count, total) = worthwhile.fold((0_usize, Amount::ZERO), |(count, total), it| {
+            (count.saturating_add(1), total.saturating_add(it.amount))
+        });
+        summary.skip(SkipReason::FeeTooHigh, addresses.len().saturating_sub(count));
+        if count == 0 {
+            return Ok(());
+        }
+        let (rows, now_ms) =
+            (Vec::from_iter(addresses.iter().map(|it| it.latest_row.as_str())), now_ms()?);
+        let name = base_key(&target.wallet, &target.asset.to_string(), &rows.join(","), now_ms);
+        let base = consolidation_key(target.threshold, &name);
+        match next_key(&self.client, &self.initiator.id, &base, now_ms).await? {
+            Ok(key) => {
+                let terms = (Amount::from_u64(CONSOLIDATION_AMOUNT), quote.fee_cap(wallet, count));
+                let mut transfer = self.transfer(target, &target.wallet, terms, key).await?;
+                transfer.lifetime = self.lifetime.unwrap_or(CONSOLIDATION_LIFETIME);
+                "Sweep: the relayer adds deposit coins, which return as change"
+                    .clone_into(&mut transfer.note);
+                summary.add(self.submit(target, &transfer, (total, count)).await?);
+            }
+            Err(reason) => summary.skip(reason, count),
+        }
+        Ok(())
+    }
+
+    /// Describes a transfer to the wallet's main address.
+    async fn transfer(
+        &self,
+        target: &Target,
+        account: &str,
+        (amount, fee_cap): (Amount, Amount),
+        key: String,
+    ) -> Result<Transfer, Fail> {
+        let main = self.client.wallet(&target.wallet).await?.address;
+        let amount = written_amount(&self.policy, target.chain, target.asset, amount);
+        let mut transfer = Transfer::new(account, amount, main, key, &self.initiator.id);
+        transfer.fee_cap = fee_cap.to_string();
+        Ok(transfer)
+    }
+
+    /// Sends a transfer that sweeps an amount from a number of addresses, unless this is a dry run.
+    async fn submit(
+        &self,
+        target: &Target,
+        transfer: &Transfer,
+        (amount, addresses): (Amount, usize),
+    ) -> Result<Sweep, Fail> {
+        let status = if self.is_dry_run {
+            None
+        } else {
+            Some(self.client.send_transfer(transfer, &*self.initiator.key).await?)
+        };
+        Ok(Sweep {
+            wallet: transfer.wallet.clone(),
+            asset: target.asset,
+            amount,
+            amount_text: written_amount(&self.policy, target.chain, target.asset, amount),
+            addresses,
+            status,
+        })
+    }
+}
