@@ -3,7 +3,7 @@
 use std::{future::Future, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
 use quorate_coordinator_engine::{
-    api::{Api, allowances},
+    api::{Api, allowances, books},
     clock,
     engine::Engine,
     error::RunError,
@@ -25,8 +25,9 @@ use quorate_proto::{
     },
     convert::reshare::roster_of,
     internal::{
-        bounded, closings::closings_server::ClosingsServer, link::node_link_server::NodeLinkServer,
-        members::members_server::MembersServer, receipts::receipts_server::ReceiptsServer,
+        books::books_server::BooksServer, bounded, closings::closings_server::ClosingsServer,
+        link::node_link_server::NodeLinkServer, members::members_server::MembersServer,
+        quotes::quotes_server::QuotesServer, receipts::receipts_server::ReceiptsServer,
     },
     limits,
     v1::{
@@ -200,6 +201,16 @@ async fn serve(
         )
         .add_service(
             ClosingsServer::new(api.clone())
+                .max_decoding_message_size(limits::SMALL)
+                .max_encoding_message_size(limits::ANSWER),
+        )
+        .add_service(
+            BooksServer::new(api.clone())
+                .max_decoding_message_size(books::MAX_CALL)
+                .max_encoding_message_size(limits::ANSWER),
+        )
+        .add_service(
+            QuotesServer::new(api.clone())
                 .max_decoding_message_size(limits::SMALL)
                 .max_encoding_message_size(limits::ANSWER),
         )

@@ -40,6 +40,7 @@ use crate::{
 pub mod addresses;
 pub mod allowances;
 mod audit;
+pub mod books;
 mod calls;
 mod console;
 mod info;

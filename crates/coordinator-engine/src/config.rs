@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_coordinator_store::store::postgres::Address;
+use quorate_coordinator_store::store::{books::BookChoice, postgres::Address};
 use quorate_policy::time::parse_utc;
 pub use quorate_proto::settings::{ConfigError, Problem};
 use quorate_proto::{
@@ -20,9 +20,11 @@ use quorate_proto::{
 };
 use quorate_service::internal::{SecretOwner, check_secret};
 
+pub(crate) use self::books::is_book_id;
 pub use self::http::is_this_machine;
 pub use self::http::{Http, HttpTls, Origin, Proxies};
 
+mod books;
 mod explorers;
 mod http;
 
@@ -197,6 +199,8 @@ pub struct Config {
     pub(crate) gate: Option<quorate_service::outbound::Target>,
     /// The URL templates of block explorers, by chain.
     pub(crate) explorers: BTreeMap<String, String>,
+    /// The watcher and the book whose pages are stored.
+    pub(crate) books: BookChoice,
 }
 
 impl Default for Limits {
@@ -379,6 +383,7 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
         .has_table("gate")
         .then(|| quorate_service::outbound::Target::read(reader, "gate", base));
     let explorers = explorers::read(reader);
+    let books = books::read(reader);
     schema?;
     Some(Config {
         cluster: cluster?,
@@ -400,6 +405,7 @@ fn read(reader: &mut Reader<'_>, base: &Path) -> Option<Config> {
         metrics,
         gate: gate.flatten(),
         explorers,
+        books,
     })
 }
 

@@ -34,6 +34,7 @@
 //! | several coordinators on one database | `engine/supervisor/peers.rs` |
 //! | collecting signatures | `collection.rs`, `engine/governance/proposals/` |
 //! | listing what waits | `api/proposals.rs` |
+//! | verifying pages of the books; reporting a silent watcher | `api/books/pages.rs`; `engine/queries/silence.rs` |
 //! | bounding unread responses | `intake/unread.rs` |
 //! | copying each event into the audit log once | `engine/audit/event_copy.rs` |
 #![forbid(unsafe_code)]

@@ -25,6 +25,7 @@
 //! | answering only after a durable commit | `store/runner.rs`, `store/writer.rs` |
 //! | quota reservations; refunds | `store/steps/reservations.rs`; `store/steps/refunds.rs` |
 //! | lists and search | `store/steps/pages.rs`, `store/steps/search/` |
+//! | which pages join the books; forks; running sums | `store/steps/books/{append,sums}.rs` |
 //! | several coordinators on one database | `store/postgres/`, `store/steps/ownership.rs` |
 //! | authenticating the database server | `store/postgres/address.rs`, `store/postgres/tls.rs` |
 #![forbid(unsafe_code)]

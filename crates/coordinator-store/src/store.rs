@@ -26,6 +26,8 @@ use crate::state::{Event, State};
 #[doc(hidden)]
 pub mod allowances;
 pub mod bookings;
+#[doc(hidden)]
+pub mod books;
 pub mod lists;
 pub mod postgres;
 pub mod proposals;

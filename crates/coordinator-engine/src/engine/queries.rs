@@ -1,6 +1,6 @@
 //! Lists, search and retention of stored requests and events.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::AtomicU64};
 
 use quorate_coordinator_store::{
     failure::from_store,
@@ -23,6 +23,7 @@ mod conflict_warnings;
 mod limits;
 mod retention;
 mod search;
+mod silence;
 mod spending;
 mod transfers;
 
@@ -41,6 +42,8 @@ pub struct Queries {
     requests: Arc<Requests>,
     /// Serialises batches of the payment index.
     indexing: tokio::sync::Mutex<()>,
+    /// The time in the newest page of the books when it was last read; zero without books.
+    newest_page_ms: AtomicU64,
 }
 
 impl core::fmt::Debug for Queries {
@@ -67,6 +70,7 @@ impl Queries {
             key_lifecycle,
             requests,
             indexing: tokio::sync::Mutex::default(),
+            newest_page_ms: AtomicU64::default(),
         }
     }
 

@@ -42,6 +42,7 @@ const MIGRATIONS: &[&str] = &[
     include_str!("sqlite/transfers.sql"),
     include_str!("sqlite/allowances.sql"),
     include_str!("sqlite/closing.sql"),
+    include_str!("sqlite/books.sql"),
 ];
 
 /// Size of the writer's page cache. It holds the inner pages of all indexes of a large store.

@@ -25,6 +25,7 @@ use super::{
 };
 
 pub(super) mod archive;
+pub(super) mod books;
 mod conflicts;
 mod debit_versions;
 mod duplicates;

@@ -31,6 +31,7 @@ fn kind(word: &str) -> Kind {
         "freeze" | "unfreeze" | "suspend" => Kind::FREEZE,
         "retire" | "key-order" | "node-drained" | "node-resumed" => Kind::ORDER,
         "alert" | "reading-differs" | "sign-count-behind" => Kind::EVIDENCE,
+        "watcher-silent" | "books-forked" | "books-replaced" => Kind::ALERT,
         _ if word.starts_with("key-") => Kind::CEREMONY,
         _ if word.starts_with("payment-") || word.starts_with("transfer-") => Kind::REQUEST,
         _ => Kind::STORE,

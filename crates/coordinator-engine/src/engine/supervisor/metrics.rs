@@ -66,6 +66,7 @@ impl Supervisor {
         self.report_readiness(scrape);
         self.governance.report_restrictions(scrape);
         self.requests.report_risk_gate(scrape);
+        self.queries.report_books(scrape);
     }
 
     fn report_nodes(&self, scrape: &mut Scrape) {

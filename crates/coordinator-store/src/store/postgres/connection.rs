@@ -37,6 +37,7 @@ const ADDITIONS: &[(&str, &str)] = &[
     ("transfer", include_str!("transfers.sql")),
     ("allowance_report", include_str!("allowances.sql")),
     ("transfer_closing", include_str!("closing.sql")),
+    ("book", include_str!("books.sql")),
 ];
 
 /// The advisory lock held by the writing coordinator: `quorate1` in ASCII.

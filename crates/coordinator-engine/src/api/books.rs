@@ -1,0 +1,186 @@
+//! The calls about the watcher's books, for gRPC, HTTP and the console.
+
+use futures_util::future::BoxFuture;
+pub use quorate_coordinator_store::store::books::{
+    BooksStatus, KindSum, ListedRow, PaymentReference, RowFilter, RowList, RowPosition, SILENCE_MS,
+    Statement, StatementQuery, WalletTotal,
+};
+use quorate_coordinator_store::{
+    failure::from_store,
+    store::{
+        books::{BalanceQuery, StatementCursor},
+        transfers::TransferStore,
+    },
+};
+use quorate_policy::{chain::Asset, id::WalletId, internal::deposit::WalletSelector};
+use quorate_proto::{
+    books::{MAX_BATCH_BYTES, MAX_BATCH_PAGES, PageHash},
+    internal::books::{AddressBalances, AddressBalancesQuery, SignedPages},
+    v1::{Failure, FailureCode},
+};
+
+use super::Calls;
+use crate::intake;
+
+mod grpc;
+mod pages;
+
+/// The most rows or balances in one list.
+pub const MAX_ROWS: u32 = 1_000;
+/// The longest call, in bytes: the pages, each with its signature and framing.
+pub const MAX_CALL: usize = MAX_BATCH_BYTES + MAX_BATCH_PAGES * 128;
+
+fn malformed(message: impl Into<String>, hint: &str) -> Failure {
+    Failure::new(FailureCode::Malformed, message).hint(hint)
+}
+
+fn invalid_cursor() -> Failure {
+    malformed("invalid cursor", "send the cursor of the previous answer unchanged, or start again")
+}
+
+/// Applies a bound to a limit. Zero means the most.
+fn bounded(limit: u32, most: u32) -> u32 {
+    if limit == 0 { most } else { limit.min(most) }
+}
+
+/// Parses `ID` or `ID/7`, and returns the wallet's id.
+fn read_selector(text: &str) -> Result<&str, Failure> {
+    let selector = WalletSelector::parse(text).ok().filter(|it| it.to_child.is_none());
+    let hint = "write a wallet's id, or ID/7 for its deposit address 7";
+    selector.map(|it| it.wallet).ok_or_else(|| malformed("invalid wallet", hint))
+}
+
+fn check_asset(text: &str) -> Result<(), Failure> {
+    Asset::parse(text).map(drop).map_err(|error| malformed("invalid asset", &error.to_string()))
+}
+
+/// Checks a statement's scope, and returns the wallet's id.
+fn check_statement(query: &StatementQuery) -> Result<&str, Failure> {
+    check_asset(&query.asset)?;
+    if query.from_ms > query.to_ms {
+        return Err(malformed("the period ends before it starts", "check its two times"));
+    }
+    read_selector(&query.wallet)
+}
+
+impl Calls {
+    fn books(&self) -> &TransferStore {
+        self.api.engine.queries.transfer_store()
+    }
+
+    /// Returns the chain that a wallet has in the policy.
+    fn chain_of(&self, wallet: &str) -> Option<String> {
+        Some(intake::wallet(self.active_policy().ok()?.document(), wallet)?.chain.to_string())
+    }
+
+    /// Returns the pages after one, oldest first. A limit of 0 means the most.
+    #[must_use]
+    pub fn book_pages(
+        &self,
+        after: Option<PageHash>,
+        limit: u32,
+    ) -> BoxFuture<'_, Result<SignedPages, Failure>> {
+        Box::pin(async move {
+            let limit = bounded(limit, u32::try_from(MAX_BATCH_PAGES).unwrap_or(u32::MAX));
+            self.books().book_pages(after, limit).await.map_err(from_store)?.ok_or_else(|| {
+                Failure::new(FailureCode::Unknown, "the current book has no page with this hash")
+                    .hint("continue from an earlier page, and credit each row id only once")
+            })
+        })
+    }
+
+    /// Returns the newest page; `None` while no page is stored.
+    #[must_use]
+    pub fn books_status(&self) -> BoxFuture<'_, Result<Option<BooksStatus>, Failure>> {
+        Box::pin(async move { self.books().books_status().await.map_err(from_store) })
+    }
+
+    /// Returns the totals of one wallet or of all, ordered by wallet and asset.
+    #[must_use]
+    pub fn wallet_totals(
+        &self,
+        wallet: Option<String>,
+    ) -> BoxFuture<'_, Result<Vec<WalletTotal>, Failure>> {
+        Box::pin(async move {
+            if wallet.as_ref().is_some_and(|id| WalletId::parse(id).is_err()) {
+                let hint = "give a wallet's id, without a deposit address";
+                return Err(malformed("invalid wallet", hint));
+            }
+            self.books().wallet_totals(wallet).await.map_err(from_store)
+        })
+    }
+
+    /// Returns the balances that a wallet of the policy can spend, ordered by address.
+    #[must_use]
+    pub fn address_balances(
+        &self,
+        query: AddressBalancesQuery,
+    ) -> BoxFuture<'_, Result<AddressBalances, Failure>> {
+        Box::pin(async move {
+            let AddressBalancesQuery { wallet, asset, page } = query;
+            let asset = (!asset.is_empty()).then_some(asset);
+            asset.as_deref().map(check_asset).transpose()?;
+            let chain = self.chain_of(read_selector(&wallet)?).ok_or_else(|| {
+                Failure::new(FailureCode::Unknown, "the policy has no such wallet")
+                    .hint("list the wallets")
+            })?;
+            let query = BalanceQuery { wallet, chain, asset, page };
+            let balances = self.books().address_balances(query, MAX_ROWS).await;
+            balances.map_err(from_store)?.ok_or_else(invalid_cursor)
+        })
+    }
+
+    /// Returns the summary of a period and its first rows. A limit of 0 means the most.
+    #[must_use]
+    pub fn statement(
+        &self,
+        query: StatementQuery,
+        limit: u32,
+    ) -> BoxFuture<'_, Result<Statement, Failure>> {
+        Box::pin(async move {
+            let chain = self.chain_of(check_statement(&query)?);
+            let statement = self.books().statement(query, chain, bounded(limit, MAX_ROWS)).await;
+            statement.map_err(from_store)?.ok_or_else(|| {
+                Failure::new(FailureCode::Unknown, "the coordinator has no books")
+                    .hint("run a watcher; see docs/guides/books.md")
+            })
+        })
+    }
+
+    /// Returns further rows of a statement. Rows that came after its summary are left out.
+    #[must_use]
+    pub fn statement_rows(
+        &self,
+        query: StatementQuery,
+        cursor: String,
+        limit: u32,
+    ) -> BoxFuture<'_, Result<RowList, Failure>> {
+        Box::pin(async move {
+            check_statement(&query)?;
+            let cursor = StatementCursor::parse(&cursor).ok_or_else(invalid_cursor)?;
+            let rows = self.books().statement_rows(query, cursor, bounded(limit, MAX_ROWS)).await;
+            rows.map_err(from_store)?.ok_or_else(|| {
+                let message = "the books no longer have the pages that this statement counted";
+                Failure::new(FailureCode::Conflict, message).hint("start the statement again")
+            })
+        })
+    }
+
+    /// Returns rows, newest block time first. A limit of 0 means the most.
+    #[must_use]
+    pub fn book_rows(
+        &self,
+        filter: RowFilter,
+        cursor: Option<String>,
+        limit: u32,
+    ) -> BoxFuture<'_, Result<RowList, Failure>> {
+        Box::pin(async move {
+            filter.wallet.as_deref().map(read_selector).transpose()?;
+            filter.asset.as_deref().map(check_asset).transpose()?;
+            let before = cursor.map(|text| RowPosition::parse(&text).ok_or_else(invalid_cursor));
+            let rows =
+                self.books().book_rows(filter, before.transpose()?, bounded(limit, MAX_ROWS));
+            rows.await.map_err(from_store)
+        })
+    }
+}

@@ -1,0 +1,83 @@
+//! The gRPC service `Books`.
+
+use quorate_policy::{
+    chain::{Asset, Chain},
+    document::Document,
+    internal::format_amount,
+};
+use quorate_proto::{
+    books::{PageHash, SignedAmount},
+    internal::books::{self as wire, books_server::Books},
+};
+use tonic::{Request, Response, Status};
+
+use super::{WalletTotal, malformed};
+use crate::api::Api;
+
+fn show_total(document: &Document, total: WalletTotal) -> wire::WalletTotal {
+    let unit = Chain::parse(&total.chain).ok().zip(Asset::parse(&total.asset).ok());
+    let text = |amount: SignedAmount| {
+        let Some((chain, asset)) = unit else { return amount.to_string() };
+        let sign = if amount.is_negative() { "-" } else { "" };
+        format!("{sign}{}", format_amount(document, chain, asset, amount.magnitude()))
+    };
+    let progress = total.progress.unwrap_or_default();
+    wire::WalletTotal {
+        wallet: total.wallet,
+        chain: total.chain,
+        asset: total.asset,
+        amount: total.amount.to_string(),
+        amount_text: text(total.amount),
+        at_deposit_addresses: total.at_deposit_addresses.to_string(),
+        at_deposit_addresses_text: text(total.at_deposit_addresses),
+        held: total.held.to_string(),
+        block: progress.block,
+        reconciled_ms: progress.reconciled_ms.unwrap_or(0),
+    }
+}
+
+#[tonic::async_trait]
+impl Books for Api {
+    async fn append_pages(
+        &self,
+        request: Request<wire::SignedPages>,
+    ) -> Result<Response<wire::NewestPage>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        let newest = calls.append_pages(request.into_inner().pages).await?;
+        let newest = newest.map(|newest| wire::NewestPage {
+            hash: newest.hash.to_bytes().to_vec().into(),
+            number: newest.number,
+        });
+        Ok(Response::new(newest.unwrap_or_default()))
+    }
+
+    async fn list_pages(
+        &self,
+        request: Request<wire::PagesQuery>,
+    ) -> Result<Response<wire::SignedPages>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        let wire::PagesQuery { after, limit } = request.into_inner();
+        let after = (!after.is_empty()).then(|| <[u8; 32]>::try_from(after.as_ref())).transpose();
+        let after = after.map_err(|_| malformed("invalid page hash", "send 32 bytes, or none"))?;
+        Ok(Response::new(calls.book_pages(after.map(PageHash::from), limit).await?))
+    }
+
+    async fn list_address_balances(
+        &self,
+        request: Request<wire::AddressBalancesQuery>,
+    ) -> Result<Response<wire::AddressBalances>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        Ok(Response::new(calls.address_balances(request.into_inner()).await?))
+    }
+
+    async fn list_wallet_totals(
+        &self,
+        request: Request<wire::WalletTotalsQuery>,
+    ) -> Result<Response<wire::WalletTotals>, Status> {
+        let calls = self.admit_caller(request.extensions())?;
+        let (policy, wallet) = (calls.active_policy()?, request.into_inner().wallet);
+        let totals = calls.wallet_totals((!wallet.is_empty()).then_some(wallet)).await?;
+        let totals = totals.into_iter().map(|total| show_total(policy.document(), total));
+        Ok(Response::new(wire::WalletTotals { totals: totals.collect() }))
+    }
+}

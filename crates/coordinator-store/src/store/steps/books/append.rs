@@ -1,0 +1,203 @@
+//! Decides which pages join the current book.
+//!
+//! The current pages always form one chain from page 0. A page that takes a stored page's place
+//! first has the stored pages abandoned, newest first and over as many steps as that needs, so every
+//! step leaves a shorter chain with a matching index.
+
+use std::collections::BTreeSet;
+
+use quorate_proto::books::Page;
+use serde_json::json;
+
+use super::{UNREADABLE, batch, first_row, head, index, pages};
+use crate::store::{
+    StoreError,
+    books::{BookChoice, BooksStatus, PageRefusal, VerifiedPage},
+    sql::Database,
+    steps::event_table,
+};
+
+/// The bytes of pages after which a step ends, so that other writes get their turn.
+const STEP_BYTES: u64 = 64 << 10;
+
+/// The result of one step.
+pub(in crate::store) enum Step {
+    /// Another step is needed, for the pages after the first `stored` ones.
+    Continue { stored: usize },
+    /// The newest stored page of the pages' book, or the reason why one was refused.
+    Done(Result<Option<BooksStatus>, PageRefusal>),
+}
+
+/// The relation of a page to the stored ones.
+enum Fit {
+    /// The page before it is not stored.
+    Gap,
+    Repeated,
+    Next,
+    /// It takes the place of the stored page with its number, and of all later ones.
+    Replacement,
+    Refused(PageRefusal),
+}
+
+pub(in crate::store) fn step(
+    db: &dyn Database,
+    batch: &[VerifiedPage],
+    choice: &BookChoice,
+    now_ms: u64,
+) -> Result<Step, StoreError> {
+    let mut budget = STEP_BYTES;
+    for (stored, new) in batch.iter().enumerate() {
+        if budget == 0 {
+            return Ok(Step::Continue { stored });
+        }
+        let newest = head::read(db)?;
+        match (fit(db, new, newest.as_ref(), choice)?, newest) {
+            (Fit::Refused(refusal), _) => return Ok(Step::Done(Err(refusal))),
+            (Fit::Gap, newest) => {
+                return Ok(Step::Done(Ok(newest.filter(|it| it.book == new.page.book))));
+            }
+            (Fit::Repeated, _) => pages::update_signature(db, new)?,
+            (Fit::Replacement, Some(newest)) => {
+                if !head::is_replacement(db, new.hash)? {
+                    log_replacement(db, &new.page, &newest, now_ms)?;
+                }
+                if !abandon_for(db, new, newest.number, &mut budget, now_ms)? {
+                    return Ok(Step::Continue { stored });
+                }
+                store(db, new, now_ms)?;
+            }
+            (Fit::Next, Some(_)) => store(db, new, now_ms)?,
+            (Fit::Next | Fit::Replacement, None) => {
+                let detail = json!({ "watcher": new.page.watcher, "book": new.page.book });
+                event_table::append(db, "books-opened", None, &detail, now_ms)?;
+                store(db, new, now_ms)?;
+            }
+        }
+        budget = budget.saturating_sub(new.signed.page.len() as u64);
+    }
+    Ok(Step::Done(Ok(head::read(db)?)))
+}
+
+/// Refuses a page unless it is of the stored book, or of a book that may take its place.
+fn check_book(
+    page: &Page,
+    newest: Option<&BooksStatus>,
+    choice: &BookChoice,
+) -> Result<(), PageRefusal> {
+    let is_stored = newest.is_some_and(|newest| newest.book == page.book);
+    let is_chosen = !is_stored && choice.id.as_ref() == Some(&page.book);
+    let stored_watcher = newest.filter(|_| !is_chosen).map(|newest| &newest.watcher);
+    let watcher = choice.watcher.as_ref().or(stored_watcher);
+    if let Some(watcher) = watcher.filter(|watcher| **watcher != page.watcher) {
+        return Err(PageRefusal::OtherWatcher(watcher.clone()));
+    }
+    match newest.map(|newest| &newest.book).or(choice.id.as_ref()) {
+        Some(book) if !is_stored && !is_chosen => Err(PageRefusal::OtherBook(book.clone())),
+        _ => Ok(()),
+    }
+}
+
+fn fit(
+    db: &dyn Database,
+    new: &VerifiedPage,
+    newest: Option<&BooksStatus>,
+    choice: &BookChoice,
+) -> Result<Fit, StoreError> {
+    let page = &new.page;
+    if let Err(refusal) = check_book(page, newest, choice) {
+        return Ok(Fit::Refused(refusal));
+    }
+    let is_same_book = newest.is_some_and(|newest| newest.book == page.book);
+    let rival = pages::at(db, page.number)?;
+    if rival.is_some_and(|rival| rival.hash == new.hash) {
+        return Ok(Fit::Repeated);
+    }
+    if let Some(number) = page.number.checked_sub(1) {
+        let previous = pages::at(db, number)?;
+        let Some(previous) = previous.filter(|it| is_same_book && Some(it.hash) == page.previous)
+        else {
+            return Ok(Fit::Gap);
+        };
+        if page.issued_ms <= previous.issued_ms {
+            return Ok(Fit::Refused(PageRefusal::NotLater(page.number)));
+        }
+    }
+    // Anybody can send an abandoned page again. Its time keeps it from returning.
+    if is_same_book && rival.is_some_and(|rival| page.issued_ms <= rival.issued_ms) {
+        return Ok(Fit::Refused(PageRefusal::StaleFork(page.number)));
+    }
+    Ok(match duplicate_row(db, page)? {
+        Some(id) => Fit::Refused(PageRefusal::DuplicateRow(id)),
+        None if rival.is_some() => Fit::Replacement,
+        None => Fit::Next,
+    })
+}
+
+/// Returns an id that the page has twice, or shares with an earlier page.
+fn duplicate_row(db: &dyn Database, page: &Page) -> Result<Option<String>, StoreError> {
+    let mut ids = BTreeSet::new();
+    for row in &page.rows {
+        if !ids.insert(index::id_bytes(&row.id)?) {
+            return Ok(Some(row.id.clone()));
+        }
+    }
+    let sql = "SELECT id, number FROM book_row WHERE id IN ({keys})";
+    for mut row in batch::select(db, sql, &Vec::from_iter(ids))? {
+        if row.take::<i64>(1)? < first_row(page.number) {
+            return Ok(Some(hex::encode(row.take::<[u8; 32]>(0)?)));
+        }
+    }
+    Ok(None)
+}
+
+fn store(db: &dyn Database, new: &VerifiedPage, now_ms: u64) -> Result<(), StoreError> {
+    pages::insert(db, new)?;
+    index::add(db, &new.page)?;
+    head::write(db, (&new.page, new.hash), None, now_ms)
+}
+
+/// Abandons the pages from `newest` down to the new page's number. Returns false if the budget ended
+/// first.
+fn abandon_for(
+    db: &dyn Database,
+    new: &VerifiedPage,
+    newest: u64,
+    budget: &mut u64,
+    now_ms: u64,
+) -> Result<bool, StoreError> {
+    for number in (new.page.number..=newest).rev() {
+        let entry = pages::at(db, number)?.ok_or(UNREADABLE)?;
+        if *budget == 0 {
+            let page = pages::decode(db, entry.hash)?;
+            head::write(db, (&page, entry.hash), Some(new.hash), now_ms)?;
+            return Ok(false);
+        }
+        index::remove(db, number)?;
+        pages::abandon(db, entry.hash)?;
+        *budget = budget.saturating_sub(entry.size);
+    }
+    Ok(true)
+}
+
+fn log_replacement(
+    db: &dyn Database,
+    page: &Page,
+    newest: &BooksStatus,
+    now_ms: u64,
+) -> Result<(), StoreError> {
+    let (event, why) = if page.book == newest.book {
+        ("books-forked", format!("the watcher replaced the pages from number {}", page.number))
+    } else {
+        ("books-replaced", "a new book replaced the stored one; the books have a gap".to_owned())
+    };
+    let detail = json!({
+        "watcher": page.watcher,
+        "book": page.book,
+        "page": page.number,
+        "abandoned_book": newest.book,
+        "abandoned_page": newest.number,
+        "abandoned_hash": newest.hash,
+        "why": why,
+    });
+    event_table::append(db, event, None, &detail, now_ms)
+}

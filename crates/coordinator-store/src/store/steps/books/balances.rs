@@ -1,0 +1,115 @@
+//! Reads the balances of wallets and of addresses.
+
+use prost::bytes::Bytes;
+use quorate_proto::internal::books::{AddressBalance, AddressBalances};
+
+use super::{NO_CHILD, head, join_selector, split_selector, take_amount};
+use crate::store::{
+    StoreError,
+    books::{BalanceQuery, WalletTotal},
+    sql::{AsParam as _, Database, Row, params},
+};
+
+/// Selects the funded accounts after a child, address and asset. `?7` is an asset, or empty for all.
+pub(in crate::store) const FUNDED: &str = "SELECT id, child, address, asset, spendable, (SELECT id FROM book_row WHERE number = latest), \
+     CASE WHEN EXISTS (SELECT 1 FROM book_account other WHERE other.address_key = own.address_key AND other.chain = own.chain \
+     AND (other.block_listed_rows > 0 OR other.unexplained <> '0')) THEN 1 ELSE 0 END \
+     FROM book_account own INDEXED BY book_account_funded WHERE spendable <> '0' AND wallet = ?1 AND chain = ?2 \
+     AND (child, address, asset) > (?3, ?4, ?5) AND child <= ?6 AND ?7 IN ('', asset) ORDER BY child, address, asset LIMIT ?8";
+
+/// Returns totals with their ids, and without their chains' progress.
+pub(super) fn find_totals(
+    db: &dyn Database,
+    wallet: Option<&str>,
+    asset: Option<&str>,
+) -> Result<Vec<(i64, WalletTotal)>, StoreError> {
+    let conditions = [(" AND wallet = ?", &wallet), (" AND asset = ?", &asset)].into_iter();
+    let given = conditions.filter(|(_, value)| value.is_some());
+    let (conditions, values): (String, Vec<_>) = given.map(|(sql, it)| (sql, it.param())).unzip();
+    let sql = format!(
+        "SELECT id, wallet, chain, asset, amount, at_deposit_addresses, held, unexplained, unexplained_addresses \
+         FROM book_total WHERE 1 = 1{conditions}"
+    );
+    let read = |mut row: Row| {
+        let total = WalletTotal {
+            wallet: row.take(1)?,
+            chain: row.take(2)?,
+            asset: row.take(3)?,
+            amount: take_amount(&mut row, 4)?,
+            at_deposit_addresses: take_amount(&mut row, 5)?,
+            held: take_amount(&mut row, 6)?,
+            unexplained: take_amount(&mut row, 7)?,
+            unexplained_addresses: row.count(8)?,
+            progress: None,
+        };
+        Ok((row.take(0)?, total))
+    };
+    db.rows(&sql, &values)?.into_iter().map(read).collect()
+}
+
+pub(in crate::store) fn totals(
+    db: &dyn Database,
+    wallet: Option<&str>,
+) -> Result<Vec<WalletTotal>, StoreError> {
+    let Some(newest) = head::read(db)? else { return Ok(Vec::new()) };
+    let with_progress = |(_, total): (i64, WalletTotal)| WalletTotal {
+        progress: newest.chain(&total.chain).cloned(),
+        ..total
+    };
+    let mut totals: Vec<_> =
+        find_totals(db, wallet, None)?.into_iter().map(with_progress).collect();
+    // PostgreSQL would order text by its locale.
+    totals.sort_by(|a, b| (&a.wallet, &a.asset, &a.chain).cmp(&(&b.wallet, &b.asset, &b.chain)));
+    Ok(totals)
+}
+
+/// Returns the child, address and asset of the account that a page token names.
+fn read_token(
+    db: &dyn Database,
+    token: &[u8],
+) -> Result<Option<(i64, String, String)>, StoreError> {
+    let Ok(id) = token.try_into().map(i64::from_be_bytes) else { return Ok(None) };
+    let sql = "SELECT child, address, asset FROM book_account WHERE id = ?";
+    let Some(mut row) = db.row(sql, params![id])? else { return Ok(None) };
+    Ok(Some((row.take(0)?, row.take(1)?, row.take(2)?)))
+}
+
+pub(in crate::store) fn of_addresses(
+    db: &dyn Database,
+    query: &BalanceQuery,
+    limit: u32,
+) -> Result<Option<AddressBalances>, StoreError> {
+    let (wallet, child) = split_selector(&query.wallet);
+    let last_child = if child == NO_CHILD { i64::MAX } else { child };
+    let after = if query.page.is_empty() {
+        Some((child, String::new(), String::new()))
+    } else {
+        read_token(db, &query.page)?.filter(|after| after.0 >= child)
+    };
+    let Some(after) = after else { return Ok(None) };
+    let newest = head::read(db)?;
+    let block = newest.as_ref().and_then(|it| it.chain(&query.chain)).map_or(0, |it| it.block);
+    let (asset, most) = (query.asset.as_deref().unwrap_or_default(), limit.saturating_add(1));
+    let rows = db.rows(
+        FUNDED,
+        params![wallet, query.chain, after.0, after.1, after.2, last_child, asset, most],
+    )?;
+    let (mut list, mut last) = (AddressBalances::default(), 0_i64);
+    for (count, mut row) in (0..).zip(rows) {
+        if count == limit {
+            list.next_page = Bytes::copy_from_slice(&last.to_be_bytes());
+            break;
+        }
+        last = row.take(0)?;
+        list.balances.push(AddressBalance {
+            wallet: join_selector(wallet.to_owned(), row.take(1)?),
+            address: row.take(2)?,
+            asset: row.take(3)?,
+            amount: row.take(4)?,
+            block,
+            latest_row: hex::encode(row.take::<[u8; 32]>(5)?),
+            is_marked: row.take(6)?,
+        });
+    }
+    Ok(Some(list))
+}

@@ -1,0 +1,79 @@
+//! The newest page of the current book, and the watcher's silence since then.
+
+use quorate_proto::books::{Page, PageHash};
+use serde_json::json;
+
+use super::UNREADABLE;
+use crate::store::{
+    StoreError,
+    books::BooksStatus,
+    sql::{Database, params, to_sql},
+    steps::{event_table, exists},
+};
+
+pub(in crate::store) fn read(db: &dyn Database) -> Result<Option<BooksStatus>, StoreError> {
+    let sql = "SELECT watcher, id, number, hash, issued_ms, received_ms, chains FROM book";
+    let Some(mut row) = db.row(sql, params![])? else { return Ok(None) };
+    Ok(Some(BooksStatus {
+        watcher: row.take(0)?,
+        book: row.take(1)?,
+        number: row.count(2)?,
+        hash: row.take::<[u8; 32]>(3)?.into(),
+        issued_ms: row.count(4)?,
+        received_ms: row.count(5)?,
+        chains: serde_json::from_str(&row.take::<String>(6)?).or(Err(UNREADABLE))?,
+    }))
+}
+
+/// Makes a page the newest. `replacement` is the page for which it is about to be abandoned.
+pub(super) fn write(
+    db: &dyn Database,
+    (page, hash): (&Page, PageHash),
+    replacement: Option<PageHash>,
+    now_ms: u64,
+) -> Result<(), StoreError> {
+    db.run("DELETE FROM book")?;
+    db.change(
+        "INSERT INTO book (slot, watcher, id, number, hash, issued_ms, received_ms, chains, is_silence_reported, replacement) \
+         VALUES (1, ?, ?, ?, ?, ?, ?, ?, 0, ?)",
+        params![
+            page.watcher,
+            page.book,
+            to_sql(page.number)?,
+            hash.to_bytes(),
+            to_sql(page.issued_ms)?,
+            to_sql(now_ms)?,
+            json!(page.chains).to_string(),
+            replacement.map(PageHash::to_bytes)
+        ],
+    )?;
+    Ok(())
+}
+
+/// Returns whether an earlier step has begun to abandon pages for this one.
+pub(super) fn is_replacement(db: &dyn Database, hash: PageHash) -> Result<bool, StoreError> {
+    exists(db, "SELECT 1 FROM book WHERE replacement = ?", params![hash.to_bytes()])
+}
+
+/// Returns the newest page if the watcher is silent and no event says so yet.
+pub(in crate::store) fn unreported_silence(
+    db: &dyn Database,
+    now_ms: u64,
+) -> Result<Option<BooksStatus>, StoreError> {
+    let is_reported = exists(db, "SELECT 1 FROM book WHERE is_silence_reported = 1", params![])?;
+    Ok(read(db)?.filter(|newest| !is_reported && newest.is_silent(now_ms)))
+}
+
+pub(in crate::store) fn report_silence(db: &dyn Database, now_ms: u64) -> Result<(), StoreError> {
+    let Some(newest) = unreported_silence(db, now_ms)? else { return Ok(()) };
+    db.run("UPDATE book SET is_silence_reported = 1")?;
+    let detail = json!({
+        "watcher": newest.watcher,
+        "book": newest.book,
+        "page": newest.number,
+        "received_ms": newest.received_ms,
+        "why": format!("watcher {} has sent no page of the books for five minutes", newest.watcher),
+        "next_step": "check that the watcher runs and reaches the coordinator; until then the books lack new deposits",
+    });
+    event_table::append(db, "watcher-silent", None, &detail, now_ms)
+}

@@ -1,0 +1,216 @@
+//! Lists rows in the order of block time.
+//!
+//! Each index orders the rows of one kind. A list merges the first rows of every kind and owner that
+//! it covers, so a rare kind is found without reading the others.
+
+use quorate_proto::books::RowKind;
+
+use super::{NO_CHILD, balances, join_selector, lookup_key, rows, split_selector};
+use crate::store::{
+    StoreError,
+    books::{RowFilter, RowList, RowPosition},
+    sql::{Database, Param, Row, params},
+    steps::pages::bound,
+};
+
+/// A row's block time and number.
+pub(super) type Key = (i64, i64);
+
+/// The rows that one index holds together.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::store) enum Owner {
+    Book,
+    Total(i64),
+    Account(i64),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::store) enum Order {
+    OldestFirst,
+    NewestFirst,
+}
+
+/// The rows between two keys, without those keys.
+#[derive(Clone, Copy)]
+pub(super) struct Window {
+    pub(super) after: Key,
+    pub(super) before: Key,
+    /// The first row number that is excluded.
+    pub(super) end: i64,
+}
+
+impl Window {
+    pub(super) fn of_period(from_ms: u64, to_ms: u64) -> Self {
+        Self { after: (bound(from_ms), -1), before: (bound(to_ms), 0), end: i64::MAX }
+    }
+}
+
+pub(super) fn key_of(position: RowPosition) -> Key {
+    (bound(position.time_ms), bound(position.number))
+}
+
+pub(super) fn take_key(row: &mut Row) -> Result<Key, StoreError> {
+    Ok((row.take(0)?, row.take(1)?))
+}
+
+/// Returns every kind that the index can hold.
+pub(super) fn all_kinds() -> impl Iterator<Item = RowKind> {
+    RowKind::ALL.iter().copied().chain([RowKind::Unknown])
+}
+
+/// Returns the query of [`scan`].
+pub(in crate::store) fn scan_sql(owner: Owner, order: Order, further_columns: &str) -> String {
+    let (index, condition) = match owner {
+        Owner::Book => ("kind", ""),
+        Owner::Total(_) => ("total", "total = ?8 AND"),
+        Owner::Account(_) => ("account", "account = ?8 AND"),
+    };
+    let order = if order == Order::NewestFirst { "DESC" } else { "ASC" };
+    format!(
+        "SELECT time_ms, number{further_columns} FROM book_row INDEXED BY book_row_{index} WHERE {condition} kind = ?1 \
+         AND (time_ms, number) > (?2, ?3) AND (time_ms, number) < (?4, ?5) AND number < ?6 \
+         ORDER BY time_ms {order}, number {order} LIMIT ?7"
+    )
+}
+
+/// Returns the keys of an owner's first rows of one kind, each followed by the further columns.
+pub(super) fn scan(
+    db: &dyn Database,
+    (owner, kind): (Owner, RowKind),
+    Window { after, before, end }: Window,
+    (order, limit): (Order, u32),
+    further_columns: &str,
+) -> Result<Vec<Row>, StoreError> {
+    let kind = kind.as_str();
+    let mut values = params![kind, after.0, after.1, before.0, before.1, end, limit].to_vec();
+    if let Owner::Total(id) | Owner::Account(id) = owner {
+        values.push(Param::Number(id));
+    }
+    db.rows(&scan_sql(owner, order, further_columns), &values)
+}
+
+/// Returns the keys of the first `limit` rows, and of one more if there is one.
+pub(super) fn merge(
+    db: &dyn Database,
+    (owners, kinds): (&[Owner], &[RowKind]),
+    mut window: Window,
+    (order, limit): (Order, u32),
+) -> Result<Vec<Key>, StoreError> {
+    let mut keys = Vec::new();
+    for series in owners.iter().flat_map(|owner| kinds.iter().map(|kind| (*owner, *kind))) {
+        for mut row in scan(db, series, window, (order, limit.saturating_add(1)), "")? {
+            keys.push(take_key(&mut row)?);
+        }
+        // Rows beyond a full list need not be read.
+        match (keep_first(&mut keys, order, limit), order) {
+            (Some(last), Order::OldestFirst) => window.before = last,
+            (Some(last), Order::NewestFirst) => window.after = last,
+            (None, _) => {}
+        }
+    }
+    Ok(keys)
+}
+
+/// Sorts keys and keeps one more than `limit`. Returns that one.
+fn keep_first(keys: &mut Vec<Key>, order: Order, limit: u32) -> Option<Key> {
+    keys.sort_by(|a, b| if order == Order::OldestFirst { a.cmp(b) } else { b.cmp(a) });
+    keys.truncate((limit as usize).saturating_add(1));
+    keys.get(limit as usize).copied()
+}
+
+/// Reads the rows of a result of [`merge`]. `cursor` returns the cursor that follows a row.
+pub(super) fn read(
+    db: &dyn Database,
+    keys: &[Key],
+    (order, limit): (Order, u32),
+    cursor: impl Fn(RowPosition) -> String,
+) -> Result<RowList, StoreError> {
+    let numbers: Vec<_> = keys.iter().take(limit as usize).map(|key| key.1).collect();
+    let mut rows = rows::listed(db, &numbers)?;
+    if order == Order::NewestFirst {
+        rows.reverse();
+    }
+    let next = rows.last().filter(|_| keys.len() > numbers.len()).map(|it| cursor(it.position));
+    Ok(RowList { rows, next })
+}
+
+/// Returns the owners of the rows that have a filter's wallet, asset and address, and this chain.
+pub(super) fn owners(
+    db: &dyn Database,
+    filter: &RowFilter,
+    chain: Option<&str>,
+) -> Result<Vec<Owner>, StoreError> {
+    const ACCOUNTS: &str = "SELECT id, wallet, child, asset, chain FROM book_account WHERE";
+    let (selector, asset) = (filter.wallet.as_deref(), filter.asset.as_deref());
+    let is_on_chain = |other: &str| chain.is_none_or(|chain| chain == other);
+    let accounts = match (&filter.address, selector.map(split_selector)) {
+        (Some(address), _) => {
+            db.rows(&format!("{ACCOUNTS} address_key = ?"), params![lookup_key(address)])?
+        }
+        (None, Some((wallet, child))) if child != NO_CHILD => {
+            db.rows(&format!("{ACCOUNTS} wallet = ? AND child = ?"), params![wallet, child])?
+        }
+        (None, None) if asset.is_none() => return Ok(vec![Owner::Book]),
+        (None, _) => {
+            let totals = balances::find_totals(db, selector, asset)?.into_iter();
+            let totals = totals.filter(|(_, total)| is_on_chain(&total.chain));
+            return Ok(totals.map(|(id, _)| Owner::Total(id)).collect());
+        }
+    };
+    let mut owners = Vec::new();
+    for mut row in accounts {
+        let (wallet, child, its_asset): (String, i64, String) =
+            (row.take(1)?, row.take(2)?, row.take(3)?);
+        if selector.is_none_or(|it| it == wallet || it == join_selector(wallet, child))
+            && asset.is_none_or(|asset| asset == its_asset)
+            && is_on_chain(&row.take::<String>(4)?)
+        {
+            owners.push(Owner::Account(row.take(0)?));
+        }
+    }
+    Ok(owners)
+}
+
+/// Returns the keys of a transaction's rows, of which there are few.
+fn of_transaction(
+    db: &dyn Database,
+    hash: &str,
+    (owners, kinds): (&[Owner], &[RowKind]),
+    window: Window,
+) -> Result<Vec<Key>, StoreError> {
+    let sql =
+        "SELECT time_ms, number, kind, total, account FROM book_row WHERE transaction_key = ?";
+    let mut keys = Vec::new();
+    for mut row in db.rows(sql, params![lookup_key(hash)])? {
+        let key = take_key(&mut row)?;
+        let its_owners = [Owner::Book, Owner::Total(row.take(3)?), Owner::Account(row.take(4)?)];
+        if window.after < key
+            && key < window.before
+            && kinds.contains(&RowKind::from_name(&row.take::<String>(2)?))
+            && its_owners.iter().any(|owner| owners.contains(owner))
+        {
+            keys.push(key);
+        }
+    }
+    Ok(keys)
+}
+
+pub(in crate::store) fn newest(
+    db: &dyn Database,
+    filter: &RowFilter,
+    before: Option<RowPosition>,
+    limit: u32,
+) -> Result<RowList, StoreError> {
+    let mut window =
+        Window::of_period(filter.from_ms.unwrap_or(0), filter.to_ms.unwrap_or(u64::MAX));
+    window.before = before.map_or(window.before, |before| key_of(before).min(window.before));
+    let is_wanted = |kind: &RowKind| filter.kinds.is_empty() || filter.kinds.contains(kind);
+    let kinds: Vec<_> = all_kinds().filter(is_wanted).collect();
+    let (owners, part) = (owners(db, filter, None)?, (Order::NewestFirst, limit));
+    let mut keys = match &filter.transaction_hash {
+        Some(hash) => of_transaction(db, hash, (&owners, &kinds), window)?,
+        None => merge(db, (&owners, &kinds), window, part)?,
+    };
+    keep_first(&mut keys, Order::NewestFirst, limit);
+    read(db, &keys, part, |position| position.to_string())
+}

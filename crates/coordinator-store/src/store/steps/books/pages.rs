@@ -1,0 +1,101 @@
+//! The table of pages.
+
+use prost::bytes::Bytes;
+use quorate_proto::{
+    books::{MAX_BATCH_BYTES, Page, PageHash},
+    internal::books::{SignedPage, SignedPages},
+};
+
+use super::UNREADABLE;
+use crate::store::{
+    StoreError,
+    books::VerifiedPage,
+    sql::{Database, Row, params, to_sql},
+    steps::pages::bound,
+};
+
+/// A page of the current book, without its text.
+#[derive(Clone, Copy)]
+pub(super) struct PageEntry {
+    pub(super) hash: PageHash,
+    pub(super) issued_ms: u64,
+    pub(super) size: u64,
+}
+
+pub(super) fn at(db: &dyn Database, number: u64) -> Result<Option<PageEntry>, StoreError> {
+    let sql = "SELECT hash, issued_ms, size FROM book_page WHERE number = ? AND is_abandoned = 0";
+    let Some(mut row) = db.row(sql, params![bound(number)])? else { return Ok(None) };
+    let hash = row.take::<[u8; 32]>(0)?.into();
+    Ok(Some(PageEntry { hash, issued_ms: row.count(1)?, size: row.count(2)? }))
+}
+
+/// Returns the number of a page of the current book.
+pub(super) fn number_of(db: &dyn Database, hash: PageHash) -> Result<Option<u64>, StoreError> {
+    let sql = "SELECT number FROM book_page WHERE hash = ? AND is_abandoned = 0";
+    db.row(sql, params![hash.to_bytes()])?.map(|mut row| row.count(0)).transpose()
+}
+
+pub(super) fn decode(db: &dyn Database, hash: PageHash) -> Result<Page, StoreError> {
+    let row = db.row("SELECT page FROM book_page WHERE hash = ?", params![hash.to_bytes()])?;
+    Page::decode(&row.ok_or(UNREADABLE)?.take::<Bytes>(0)?).or(Err(UNREADABLE))
+}
+
+/// Adds a page to the current book. It may have been abandoned before.
+pub(super) fn insert(db: &dyn Database, new: &VerifiedPage) -> Result<(), StoreError> {
+    let VerifiedPage { page, hash, signed } = new;
+    db.change(
+        "INSERT INTO book_page (hash, number, is_abandoned, issued_ms, size, signature, page) VALUES (?, ?, 0, ?, ?, ?, ?) \
+         ON CONFLICT (hash) DO UPDATE SET is_abandoned = 0, signature = excluded.signature",
+        params![
+            hash.to_bytes(),
+            to_sql(page.number)?,
+            to_sql(page.issued_ms)?,
+            to_sql(signed.page.len() as u64)?,
+            signed.signature.as_ref(),
+            signed.page.as_ref()
+        ],
+    )?;
+    Ok(())
+}
+
+/// Keeps the signature by the guardian's current key, which is the one that readers pin.
+pub(super) fn update_signature(db: &dyn Database, new: &VerifiedPage) -> Result<(), StoreError> {
+    let sql = "UPDATE book_page SET signature = ?1 WHERE hash = ?2 AND signature <> ?1";
+    db.change(sql, params![new.signed.signature.as_ref(), new.hash.to_bytes()]).map(drop)
+}
+
+pub(super) fn abandon(db: &dyn Database, hash: PageHash) -> Result<(), StoreError> {
+    let sql = "UPDATE book_page SET is_abandoned = 1 WHERE hash = ?";
+    db.change(sql, params![hash.to_bytes()]).map(drop)
+}
+
+pub(in crate::store) fn list(
+    db: &dyn Database,
+    after: Option<PageHash>,
+    limit: u32,
+) -> Result<Option<SignedPages>, StoreError> {
+    let first = match after.map(|hash| number_of(db, hash)).transpose()? {
+        Some(None) => return Ok(None),
+        Some(Some(number)) => to_sql(number.saturating_add(1))?,
+        None => 0,
+    };
+    let select = |columns: &str, limit: u32| {
+        let sql = format!(
+            "SELECT {columns} FROM book_page WHERE number >= ? AND is_abandoned = 0 ORDER BY number LIMIT ?"
+        );
+        db.rows(&sql, params![first, limit])
+    };
+    // The sizes come first, because `limit` full pages would take a gigabyte.
+    let (mut count, mut bytes, mut has_more) = (0_u32, 0_u64, false);
+    for mut row in select("size", limit.saturating_add(1))? {
+        bytes = bytes.saturating_add(row.count(0)?);
+        if count == limit || bytes > MAX_BATCH_BYTES as u64 {
+            has_more = true;
+            break;
+        }
+        count = count.saturating_add(1);
+    }
+    let read = |mut row: Row| Ok(SignedPage { page: row.take(0)?, signature: row.take(1)? });
+    let pages = select("page, signature", count)?.into_iter().map(read);
+    Ok(Some(SignedPages { pages: pages.collect::<Result<_, StoreError>>()?, has_more }))
+}
