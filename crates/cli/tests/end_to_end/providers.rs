@@ -2,8 +2,8 @@
 //! deposit is confirmed once, and no wait is given a false reason.
 
 mod call_counts;
-mod chain;
-mod deployment;
+pub(crate) mod chain;
+pub(crate) mod deployment;
 mod workload;
 
 use std::{fs, process::Output};
@@ -161,7 +161,8 @@ async fn a_stall_and_an_outage_of_more_than_128_states_only_delay() {
         let mut active = 0;
         for id in &workload.sweeps {
             let status = deployment.client.transfer(*id).await.expect("a status");
-            active += u32::from(status.problem.as_deref() != Some("queued"));
+            let detail = status.problem_detail.unwrap_or_default();
+            active += u32::from(!detail.contains("deposit addresses are sending"));
         }
         active == deployment.sweeps.min(64)
     };
@@ -195,6 +196,7 @@ async fn empty_logs_hide_no_deposit() {
 #[ignore = "slow: many transfers"]
 async fn a_minimum_tip_is_learnt() {
     let Some(mut deployment) = Deployment::create(LOCAL, 1).await else { return };
+    deployment.raise_fee_caps();
     let mut workload = run_behind(&mut deployment, Profile::MinimumTip, &["rejected"]).await;
     let next = workload.withdraw(&deployment).await;
     let paid = deployment.until(next, |status| status.state == TransferState::Final).await;

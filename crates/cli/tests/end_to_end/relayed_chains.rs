@@ -1,9 +1,10 @@
 //! Transfers on Bitcoin, Solana and Tron, through one cluster, relayer and observer.
 
-mod bitcoin;
+pub(crate) mod bitcoin;
+mod books;
 mod reserves;
 pub(crate) mod server;
-mod solana;
+pub(crate) mod solana;
 mod tron;
 mod watcher;
 
@@ -30,7 +31,7 @@ use self::server::Server;
 use crate::end_to_end::world::{QUORATE, WAIT_TIMEOUT, start_cluster};
 
 /// Debian's wrapper in `/usr/bin` writes to the home directory.
-const LITECOIND: &str = "/usr/lib/litecoin/litecoind";
+pub(crate) const LITECOIND: &str = "/usr/lib/litecoin/litecoind";
 
 /// The initiator of all transfers.
 struct Backend {

@@ -1,6 +1,8 @@
 //! The archived clusters in `../shared/compat`: each opens and signs, and the backups of the latest
 //! release restore. Each archive from 69b2c29 on has a README that lists its contents.
 
+mod journals;
+
 use std::{
     collections::BTreeMap,
     fs::{self, File},

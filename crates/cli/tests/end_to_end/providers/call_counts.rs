@@ -16,6 +16,8 @@ use crate::end_to_end::relayer::proxy::{CallCounts, Profile};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
+/// The watcher's bounds are without reconciliation, which has a budget of its own.
+const NO_RECONCILIATION: &str = "[books]\ncalls_per_day = 0\n";
 
 /// Returns the most calls that do not depend on the number of transfers: the tracker's two per poll
 /// interval, chain checks, and reports of two balances of two wallets.
@@ -102,6 +104,7 @@ async fn on_ethereum_a_watcher_takes_30000_calls_a_day_and_a_stuck_account_10_a_
     deployment.wait_for_blocks(1).await;
     deployment.chain.call("evm_setIntervalMining", json!([12])).await;
     deployment.providers[0].relayer.set(Profile::DroppingBroadcasts);
+    NO_RECONCILIATION.clone_into(&mut deployment.watcher_tables);
     deployment.start("", "").await;
     for group in sweeps.chunks(3) {
         deployment.has_problem(group[0], "no_funds").await;
@@ -124,6 +127,7 @@ async fn on_ethereum_a_watcher_takes_30000_calls_a_day_and_a_stuck_account_10_a_
 #[ignore = "slow: runs at Tron's pace"]
 async fn on_tron_a_watcher_takes_65000_calls_a_day() {
     let Some(mut deployment) = Deployment::create(TRON, 1).await else { return };
+    NO_RECONCILIATION.clone_into(&mut deployment.watcher_tables);
     deployment.start("", "").await;
     watcher_stays_within(&deployment, 65_000, 30, 3).await;
 }

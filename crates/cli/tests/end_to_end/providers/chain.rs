@@ -13,24 +13,24 @@ use serde_json::{Value, json};
 
 use crate::end_to_end::relayed_chains::server::Server;
 
-pub(super) const LOCAL: &str = "ethereum:31337";
-pub(super) const ETHEREUM: &str = "ethereum:1";
-pub(super) const TRON: &str = "tron:nile";
+pub(crate) const LOCAL: &str = "ethereum:31337";
+pub(crate) const ETHEREUM: &str = "ethereum:1";
+pub(crate) const TRON: &str = "tron:nile";
 
-const ERC20: &str = "0x7070707070707070707070707070707070707070";
+pub(crate) const ERC20: &str = "0x7070707070707070707070707070707070707070";
 const TRC20: &str = "TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t";
-const EVM_PAYER: &str = "0x1111111111111111111111111111111111111111";
+pub(crate) const EVM_PAYER: &str = "0x1111111111111111111111111111111111111111";
 const TRON_PAYER: &str = "TCLBgkbfVkJroVBJVqBEsxtPNQEQMTQCLQ";
-const TRON_PAYER_SECRET: [u8; 32] = [0x11; 32];
+pub(crate) const TRON_PAYER_SECRET: [u8; 32] = [0x11; 32];
 
-pub(super) enum TestChain {
+pub(crate) enum TestChain {
     Evm(Anvil),
     Tron(Server),
 }
 
 impl TestChain {
     /// Returns `None` if the test has to be skipped.
-    pub(super) async fn start(id: &str, dir: &Path) -> Option<Self> {
+    pub(crate) async fn start(id: &str, dir: &Path) -> Option<Self> {
         if let Chain::Ethereum(number) = Chain::parse(id).ok()? {
             let Some(executable) = find_anvil() else {
                 skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
@@ -57,7 +57,12 @@ impl TestChain {
         self
     }
 
-    pub(super) fn url(&self) -> String {
+    pub(crate) fn anvil(&self) -> &Anvil {
+        let anvil = if let Self::Evm(anvil) = self { Some(anvil) } else { None };
+        anvil.expect("an EVM chain")
+    }
+
+    pub(crate) fn url(&self) -> String {
         match self {
             Self::Evm(anvil) => anvil.url().to_owned(),
             Self::Tron(server) => server.url(),
@@ -65,7 +70,7 @@ impl TestChain {
     }
 
     /// Returns the token's standard and address.
-    pub(super) const fn token(&self) -> (&str, &str) {
+    pub(crate) const fn token(&self) -> (&str, &str) {
         match self {
             Self::Evm(_) => ("erc20", ERC20),
             Self::Tron(_) => ("trc20", TRC20),
@@ -73,7 +78,7 @@ impl TestChain {
     }
 
     /// Returns the wallets' fee cap in base units: 0.02 ETH or 20 TRX.
-    pub(super) const fn max_fee(&self) -> u128 {
+    pub(crate) const fn max_fee(&self) -> u128 {
         match self {
             Self::Evm(_) => 20_000_000_000_000_000,
             Self::Tron(_) => 20_000_000,
@@ -81,7 +86,7 @@ impl TestChain {
     }
 
     /// Gives a new account the coins for a number of fees, and tokens, without a transaction.
-    pub(super) async fn fund(&self, address: &str, fees: u32, tokens: u64) {
+    pub(crate) async fn fund(&self, address: &str, fees: u32, tokens: u64) {
         let coins = self.max_fee() * u128::from(fees);
         match self {
             Self::Evm(anvil) => {
@@ -95,14 +100,14 @@ impl TestChain {
         }
     }
 
-    pub(super) async fn tokens(&self, address: &str) -> u64 {
+    pub(crate) async fn tokens(&self, address: &str) -> u64 {
         match self {
             Self::Evm(anvil) => anvil.tokens(ERC20, address).await.expect("anvil"),
             Self::Tron(server) => add_balance(server, TRC20, address, 0),
         }
     }
 
-    pub(super) async fn height(&self) -> u64 {
+    pub(crate) async fn height(&self) -> u64 {
         match self {
             Self::Evm(anvil) => {
                 anvil.number("eth_blockNumber", json!([])).await.expect("anvil").to()
@@ -114,7 +119,7 @@ impl TestChain {
         }
     }
 
-    pub(super) async fn call(&self, method: &str, params: Value) -> Value {
+    pub(crate) async fn call(&self, method: &str, params: Value) -> Value {
         match self {
             Self::Evm(anvil) => anvil.call(method, params).await.expect("anvil"),
             Self::Tron(server) => server.post(method, &params),
@@ -122,7 +127,7 @@ impl TestChain {
     }
 
     /// Sends tokens from outside the cluster, and returns the transaction's hash.
-    pub(super) async fn pay(&self, to: &str, amount: u64) -> Value {
+    pub(crate) async fn pay(&self, to: &str, amount: u64) -> Value {
         match self {
             Self::Evm(_) => {
                 let to = to.parse::<Address>().expect("an address").into_array();
@@ -137,7 +142,7 @@ impl TestChain {
     }
 
     /// Sends a transaction of any account to the ERC-20 token, and returns its hash.
-    pub(super) async fn call_token(&self, from: &str, data: &[u8]) -> Value {
+    pub(crate) async fn call_token(&self, from: &str, data: &[u8]) -> Value {
         let call = json!({"from": from, "to": ERC20, "gas": "0x20000", "data": hex::encode(data)});
         self.call("eth_sendTransaction", json!([call])).await
     }

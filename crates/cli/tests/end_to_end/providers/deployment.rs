@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, env, fs, path::Path, time::Duration};
 
+use alloy_primitives::keccak256;
 use cli::{
     internal::{LocalRelayer, install_policy},
     local::LocalCluster,
@@ -9,13 +10,15 @@ use cli::{
     sample::INITIATOR,
 };
 use ed25519_dalek::SigningKey;
-use quorate_client::{Client, DepositAddresses, RequestId, Transfer, TransferStatus};
+use quorate_client::{
+    Client, DepositAddresses, Order, PublicKey, RequestId, Transfer, TransferStatus,
+};
 use serde_json::Value;
 
 use super::chain::TestChain;
 use crate::end_to_end::{
     relayer::proxy::{Profile, Proxy},
-    watched::Watched,
+    watched::{Watched, import_leaked_key},
     world::{QUORATE, start_cluster_with},
 };
 
@@ -27,35 +30,47 @@ const COORDINATOR: &str = "[limits]\nrequests_per_second = 100000\nburst = 10000
     [signing]\nanswer_timeout = \"60s\"\nlate_after = \"60s\"\n[links]\nheartbeat_timeout = \"2m\"\n";
 
 /// Returns the number in `QUORATE_SWEEPS`, or else the default.
-pub(super) fn sweep_count(default: u32) -> u32 {
+pub(crate) fn sweep_count(default: u32) -> u32 {
     env::var("QUORATE_SWEEPS").map_or(default, |text| text.parse().expect("a number"))
 }
 
+/// The source of the wallets' key.
+#[derive(Clone, Copy)]
+pub(crate) enum KeyOrigin {
+    Generated,
+    /// It is imported, and a thief has it too.
+    Leaked,
+}
+
 /// One provider, at which each service has an API key of its own.
-pub(super) struct Provider {
-    pub(super) relayer: Proxy,
-    pub(super) watcher: Proxy,
+pub(crate) struct Provider {
+    pub(crate) relayer: Proxy,
+    pub(crate) watcher: Proxy,
 }
 
 impl Provider {
-    pub(super) fn set(&self, profile: Profile) {
+    pub(crate) fn set(&self, profile: Profile) {
         self.relayer.set(profile);
         self.watcher.set(profile);
     }
 }
 
 /// It has the wallets `hot` and `deposits`. Dropping it kills all processes.
-pub(super) struct Deployment {
-    pub(super) relayer: LocalRelayer,
-    pub(super) watcher: Watched,
-    pub(super) providers: Vec<Provider>,
-    pub(super) chain: TestChain,
-    pub(super) cluster: LocalCluster,
-    pub(super) client: Client,
+pub(crate) struct Deployment {
+    pub(crate) relayer: LocalRelayer,
+    pub(crate) watcher: Watched,
+    pub(crate) providers: Vec<Provider>,
+    pub(crate) chain: TestChain,
+    pub(crate) cluster: LocalCluster,
+    pub(crate) client: Client,
     /// Addresses that belong to no wallet.
-    pub(super) customers: DepositAddresses,
+    pub(crate) customers: DepositAddresses,
     /// The size of the workload.
-    pub(super) sweeps: u32,
+    pub(crate) sweeps: u32,
+    /// The fee cap of transfers that name none; empty for the default.
+    fee_cap: String,
+    /// Further tables of the watcher's configuration.
+    pub(crate) watcher_tables: String,
     chain_id: &'static str,
     initiator: SigningKey,
     _dirs: [tempfile::TempDir; 2],
@@ -63,11 +78,32 @@ pub(super) struct Deployment {
 
 impl Deployment {
     /// Starts the chain, the cluster and the proxies. Returns `None` if the test has to be skipped.
-    pub(super) async fn create(chain_id: &'static str, provider_count: usize) -> Option<Self> {
+    pub(crate) async fn create(chain_id: &'static str, provider_count: usize) -> Option<Self> {
+        Self::create_with(chain_id, provider_count, KeyOrigin::Generated, |policy| policy).await
+    }
+
+    /// Like [`Self::create`], with a function that edits the policy.
+    pub(crate) async fn create_with(
+        chain_id: &'static str,
+        provider_count: usize,
+        origin: KeyOrigin,
+        edit: impl FnOnce(String) -> String,
+    ) -> Option<Self> {
         let chain_dir = tempfile::tempdir().expect("a directory");
         let chain = TestChain::start(chain_id, chain_dir.path()).await?;
-        let (cluster, cluster_dir) = start_cluster_with(COORDINATOR).await;
-        let key = cluster.create_key_of("ecdsa", "ecdsa").await.expect("a key");
+        let (mut cluster, cluster_dir) = start_cluster_with(COORDINATOR).await;
+        let key = match origin {
+            KeyOrigin::Generated => {
+                cluster.create_key_of("ecdsa", "ecdsa").await.expect("a key").public
+            }
+            KeyOrigin::Leaked => {
+                import_leaked_key(&mut cluster, "ecdsa").await;
+                let operator = cluster.client("operator").await.expect("an operator");
+                let key = operator.key("leaked").await.expect("the key");
+                PublicKey::decode(&key.public_package).expect("a public key")
+            }
+        };
+        let key_id = hex::encode(key.id());
         let mut providers = Vec::new();
         for url in vec![chain.url(); provider_count] {
             let (relayer, watcher) = (Proxy::start(&url).await, Proxy::start(&url).await);
@@ -78,22 +114,26 @@ impl Deployment {
                 .expect("files"),
             watcher: Watched::create(&cluster).await,
             client: cluster.client("client").await.expect("a client"),
-            customers: DepositAddresses::new(key.public, chain_id, "m/9/*").expect("a range"),
+            customers: DepositAddresses::new(key, chain_id, "m/9/*").expect("a range"),
             initiator: people::read_key(&cluster.layout().initiator_key()).expect("a key"),
             providers,
             chain,
             cluster,
             chain_id,
             sweeps: sweep_count(10),
+            fee_cap: String::new(),
+            watcher_tables: String::new(),
             _dirs: [chain_dir, cluster_dir],
         };
-        deployment.install_policy(&hex::encode(key.id)).await;
+        let policy = edit(deployment.policy(&key_id)).replace('\'', "\"");
+        install_policy(&deployment.cluster, &policy).await.expect("the policy");
         deployment.chain.fund(&deployment.address("hot").await, 10_000, 1 << 50).await;
         deployment.chain.fund(&deployment.address("deposits").await, 10_000, 0).await;
         Some(deployment)
     }
 
-    async fn install_policy(&self, key_id: &str) {
+    /// Creates the gas station's key, and returns the policy with single quotes.
+    fn policy(&self, key_id: &str) -> String {
         let gas_key = people::generate_key().expect("a key");
         people::write_key(&self.relayer.dir().join("gas.key"), &gas_key).expect("written");
         let (chain, (standard, token)) = (self.chain_id, self.chain.token());
@@ -109,7 +149,7 @@ impl Deployment {
                 self.chain.max_fee()
             );
         }
-        text += &format!(
+        text + &format!(
             "[[asset]]\nchain = '{chain}'\nasset = '{standard}:{token}'\nname = 'USDT'\ndecimals = 6\n\
              [[relayer]]\nid = 'relayer-1'\nkey = '{}'\nwallets = ['hot', 'deposits']\n\
              [[machine]]\nid = 'gas'\nkey = '{}'\ntop_ups_only = true\n\
@@ -117,12 +157,11 @@ impl Deployment {
              match = {{ wallet = 'deposits', kind = 'transfer', to = 'allowlist', initiator = 'gas' }}\n",
             self.relayer.public_key(),
             hex::encode(gas_key.verifying_key().to_bytes())
-        );
-        install_policy(&self.cluster, &text.replace('\'', "\"")).await.expect("the policy");
+        )
     }
 
     /// Starts the relayer and the watcher, with further keys for the chain and for each endpoint.
-    pub(super) async fn start(&mut self, chain_keys: &str, endpoint_keys: &str) {
+    pub(crate) async fn start(&mut self, chain_keys: &str, endpoint_keys: &str) {
         let tables = |proxy: fn(&Provider) -> &Proxy| {
             // A slow machine must not look like an outage.
             let mut text = format!(
@@ -141,19 +180,37 @@ impl Deployment {
         self.relayer.configure(&(tables(|it| &it.relayer) + top_up)).expect("written");
         self.relayer.start().expect("a process");
         let watch = format!("patience = \"1h\"\nlookahead = {}\n", self.sweeps);
-        self.watcher.start(&(watch + &tables(|it| &it.watcher))).await;
+        self.watcher.start(&(watch + &tables(|it| &it.watcher) + &self.watcher_tables)).await;
     }
 
-    pub(super) async fn address(&self, wallet: &str) -> String {
+    pub(crate) async fn address(&self, wallet: &str) -> String {
         self.client.wallet(wallet).await.expect("a wallet").address
     }
 
-    pub(super) fn send(&self, transfer: Transfer) -> impl Future<Output = RequestId> + use<> {
+    /// Lets later transfers pay the wallet's `max_fee`. A sweep's default cap follows the fee that
+    /// the endpoint suggests, and cannot cover a far higher one.
+    pub(crate) fn raise_fee_caps(&mut self) {
+        self.fee_cap = self.chain.max_fee().to_string();
+    }
+
+    pub(crate) fn send(&self, mut transfer: Transfer) -> impl Future<Output = RequestId> + use<> {
+        if transfer.fee_cap.is_empty() {
+            transfer.fee_cap.clone_from(&self.fee_cap);
+        }
         let (client, key) = (self.client.clone(), self.initiator.clone());
         async move { client.send_transfer(&transfer, &key).await.expect("a transfer").id }
     }
 
-    pub(super) async fn until(
+    /// Has the cluster sign a raw transaction.
+    pub(crate) async fn sign(&self, wallet: &str, raw: Vec<u8>) -> Vec<u8> {
+        let idempotency_key = keccak256(&raw).to_string();
+        let order = Order::new(wallet, raw, idempotency_key, INITIATOR);
+        let prepared = self.client.prepare(&order, &self.initiator).await.expect("a request");
+        self.client.submit(&prepared).await.expect("accepted");
+        self.client.wait(prepared.id(), TIMEOUT).await.expect("signed").signed_tx().to_vec()
+    }
+
+    pub(crate) async fn until(
         &self,
         id: RequestId,
         condition: impl Fn(&TransferStatus) -> bool,
@@ -163,18 +220,18 @@ impl Deployment {
         status
     }
 
-    pub(super) async fn has_problem(&self, id: RequestId, problem: &str) {
+    pub(crate) async fn has_problem(&self, id: RequestId, problem: &str) {
         self.until(id, |status| status.problem.as_deref() == Some(problem)).await;
     }
 
-    pub(super) async fn wait_for_blocks(&self, count: u64) {
+    pub(crate) async fn wait_for_blocks(&self, count: u64) {
         let last = self.chain.height().await + count;
         while self.chain.height().await < last {
             tokio::time::sleep(Duration::from_millis(250)).await;
         }
     }
 
-    pub(super) async fn wait_for_watcher(&self) {
+    pub(crate) async fn wait_for_watcher(&self) {
         let height = self.chain.height().await as f64;
         let has_read = async || self.watcher.metric("block_height").await >= height;
         self.watcher.until("the blocks are read", has_read).await;
@@ -182,11 +239,12 @@ impl Deployment {
 
     /// Checks that the relayer has reported only these problems, apart from the wait for a top-up.
     /// The log has them all, however briefly a status showed them.
-    pub(super) fn reported_only(&self, expected: &[&str]) {
+    pub(crate) fn reported_only(&self, expected: &[&str]) {
         let (log, mut unexpected) = (self.relayer_log(), BTreeSet::new());
         for entry in log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok()) {
             if let Some(problem) = entry["fields"]["problem"].as_str()
-                && !["", "no_gas"].contains(&problem)
+                && !problem.is_empty()
+                && !entry["fields"]["detail"].to_string().contains("waiting for a gas top-up")
                 && !expected.contains(&problem)
                 // While it mines, anvil can show a used nonce before the receipt.
                 && !entry["fields"]["detail"].to_string().contains("no receipt")

@@ -19,13 +19,13 @@ use super::{
     transfer,
 };
 
-pub(super) const CHAIN: &str = "bitcoin:regtest";
+pub(crate) const CHAIN: &str = "bitcoin:regtest";
 /// A new node has no fee estimate.
 pub(super) const SETTINGS: &str = "confirmations = 2\nreplace_after = \"1s\"\nbatch_wait = \"3s\"\nmax_batch = 3\nmin_fee_rate = 2";
 const SUBSIDY: u64 = 50 * 100_000_000;
 /// The payee whose coins anybody can spend, and its witness script.
-const OPEN_PAYEE: u8 = 3;
-const OPEN_SCRIPT: [u8; 1] = [OP_PUSHNUM_1.to_u8()];
+pub(super) const OPEN_PAYEE: u8 = 3;
+pub(super) const OPEN_SCRIPT: [u8; 1] = [OP_PUSHNUM_1.to_u8()];
 
 pub(super) fn wallets() -> [TestWallet<'static>; 2] {
     [("p2wpkh", "ecdsa"), ("taproot", "bip340")].map(|(id, scheme)| TestWallet {
@@ -45,7 +45,7 @@ pub(super) fn payee(number: u8) -> String {
     Address::from_script(&script, Network::Regtest).expect("an address").to_string()
 }
 
-pub(super) fn script(address: &str) -> ScriptBuf {
+pub(crate) fn script(address: &str) -> ScriptBuf {
     address
         .parse::<Address<NetworkUnchecked>>()
         .expect("an address")
@@ -54,21 +54,21 @@ pub(super) fn script(address: &str) -> ScriptBuf {
 }
 
 /// litecoind knows no Bitcoin addresses.
-pub(super) fn descriptor(address: &str) -> String {
+pub(crate) fn descriptor(address: &str) -> String {
     format!("raw({})", script(address).to_hex_string())
 }
 
-pub(super) fn mine(node: &Server, blocks: u32) {
+pub(crate) fn mine(node: &Server, blocks: u32) {
     node.call("generatetodescriptor", &json!([blocks, descriptor(&payee(0))]));
 }
 
-fn mine_empty(node: &Server, blocks: u32) {
+pub(crate) fn mine_empty(node: &Server, blocks: u32) {
     for _ in 0..blocks {
         node.call("generateblock", &json!([descriptor(&payee(255)), []]));
     }
 }
 
-fn mempool(node: &Server) -> Vec<String> {
+pub(crate) fn mempool(node: &Server) -> Vec<String> {
     serde_json::from_value(node.call("getrawmempool", &json!([]))).expect("txids")
 }
 

@@ -15,11 +15,11 @@ use super::{
     transfer,
 };
 
-pub(super) const CHAIN: &str = "solana:localnet";
-const SOL: u64 = 1_000_000_000;
-const MARKER_LAMPORTS: u64 = 890_880;
+pub(crate) const CHAIN: &str = "solana:localnet";
+pub(super) const SOL: u64 = 1_000_000_000;
+pub(super) const MARKER_LAMPORTS: u64 = 890_880;
 /// The name, mint and program of each token.
-pub(super) const TOKENS: [(&str, u8, &str); 2] = [
+pub(crate) const TOKENS: [(&str, u8, &str); 2] = [
     ("USDC", 0x70, "TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA"),
     ("PYUSD", 0x71, "TokenzQdBNbLqP5VEhdkAS6EPFLC1PHnBqCXEpPxuEb"),
 ];

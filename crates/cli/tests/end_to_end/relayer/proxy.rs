@@ -60,6 +60,10 @@ pub(crate) enum Profile {
     WrongChain,
     /// It says that every transaction has reverted, and inflates nonces, heights and fees.
     Lying,
+    /// It inflates every balance, and every amount in a trace.
+    ForgingBalances,
+    /// It has no method that returns traces.
+    NoTraces,
     /// It removes all logs, also from receipts and bloom filters.
     HidingLogs,
     /// It has no block receipts, and its first answer to each log query is empty.
@@ -70,7 +74,7 @@ pub(crate) enum Profile {
     LogRangeCap(u64),
     /// It has no nonces of numbered blocks.
     Pruned,
-    /// It has the state of the newest 128 blocks.
+    /// It has the state of the newest 128 blocks, and can trace only those.
     RecentStates,
     /// It has no blocks, receipts or logs below this height.
     PrunedHistory(u64),

@@ -49,16 +49,17 @@ pub(super) async fn altered_answer(
         }
         (Profile::LaggingBalancer, _) => lag(proxy, method, params.clone()).await,
         (Profile::Lying, _) => lie(proxy, method, params).await,
+        (Profile::ForgingBalances, _) => forge(proxy, method, params).await,
         (Profile::HidingLogs, "eth_getLogs") => result(json!([])),
         (Profile::HidingLogs, _) => {
             let answer = replace(proxy.call(method, params).await?, "logs", &json!([]));
             result(replace(answer, "logsBloom", &Bloom::ZERO.to_string().into()))
         }
-        // rpc/errors.go
         (Profile::EmptyLogs | Profile::RefusingLogs, "eth_getBlockReceipts")
         | (Profile::LegacyGas, "eth_maxPriorityFeePerGas" | "eth_feeHistory") => {
-            error(-32601, &format!("the method {method} does not exist/is not available"))
+            unknown_method(method)
         }
+        (Profile::NoTraces, _) if reads_traces(method) => unknown_method(method),
         (Profile::EmptyLogs, "eth_getLogs") => {
             let is_first = proxy.state().history.log_queries.insert(params.to_string());
             result(json!([])).filter(|_| is_first)
@@ -76,8 +77,9 @@ pub(super) async fn altered_answer(
             error(-32000, "missing trie node")
         }
         // triedb/pathdb/reader.go
-        (Profile::RecentStates, _) if reads_state(method) => {
-            let is_old = height(proxy, &params[1]).await? + 128 <= head(proxy).await?;
+        (Profile::RecentStates, _) if reads_state(method) || reads_traces(method) => {
+            let block = &params[usize::from(reads_state(method))];
+            let is_old = height(proxy, block).await? + 128 <= head(proxy).await?;
             let message = format!("historical state {:x} is not available", B256::ZERO);
             error(-32000, &message).filter(|_| is_old)
         }
@@ -147,6 +149,38 @@ async fn lie(proxy: &Proxy, method: &str, params: &Value) -> Option<Value> {
     })
 }
 
+async fn forge(proxy: &Proxy, method: &str, params: &Value) -> Option<Value> {
+    /// Appends a digit to every amount.
+    fn inflate(trace: &mut Value) {
+        match trace {
+            Value::Array(items) => items.iter_mut().for_each(inflate),
+            Value::Object(fields) => {
+                for (name, field) in fields {
+                    match (name.as_str(), field) {
+                        ("value" | "balance", Value::String(amount)) => amount.push('1'),
+                        (_, other) => inflate(other),
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+    let mut answer = proxy.call(method, params).await?;
+    match method {
+        "eth_getBalance" => answer = format!("{}1", answer.as_str()?).into(),
+        "eth_call" => {
+            let mut output = alloy_primitives::hex::decode(answer.as_str()?).ok()?;
+            // The output of a batch has a flag before each word.
+            let size = if output.len() == 32 { 32 } else { 33 };
+            output.chunks_exact_mut(size).for_each(|word| word[22] |= 1);
+            answer = alloy_primitives::hex::encode_prefixed(output).into();
+        }
+        _ if reads_traces(method) => inflate(&mut answer),
+        _ => return None,
+    }
+    result(answer)
+}
+
 async fn lag(proxy: &Proxy, method: &str, mut params: Value) -> Option<Value> {
     if !proxy.state().history.next_call_lags() {
         return None;
@@ -176,7 +210,11 @@ fn reads_state(method: &str) -> bool {
 
 /// Returns whether a method reads the block that its first parameter names.
 fn reads_block(method: &str) -> bool {
-    method.starts_with("eth_getBlock") || method == "eth_getLogs"
+    method.starts_with("eth_getBlock") || method == "eth_getLogs" || reads_traces(method)
+}
+
+fn reads_traces(method: &str) -> bool {
+    method.starts_with("debug_trace") || method.starts_with("trace_")
 }
 
 /// Resolves a block number, tag or hash, or the first block of a log filter.
@@ -215,6 +253,11 @@ fn quantity(number: u64) -> Value {
 
 fn result(result: Value) -> Option<Value> {
     Some(Value::from_iter([("result", result)]))
+}
+
+/// Refuses a method: `rpc/errors.go`.
+fn unknown_method(method: &str) -> Option<Value> {
+    error(-32601, &format!("the method {method} does not exist/is not available"))
 }
 
 fn error(code: i32, message: &str) -> Option<Value> {

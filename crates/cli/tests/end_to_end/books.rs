@@ -1,0 +1,139 @@
+//! The books under a seeded workload, behind each provider profile. Their rows equal the
+//! generator's record, their balances equal the chain's, and backends credit each deposit once.
+
+mod backend;
+mod contracts;
+mod exchange;
+pub(crate) mod expected;
+mod generator;
+mod tron;
+
+use serde_json::json;
+
+use self::exchange::Exchange;
+use crate::end_to_end::{providers::deployment::KeyOrigin, relayer::proxy::Profile};
+
+/// Runs the workload behind the only provider.
+async fn run_behind(seed: u64, profile: Profile) -> Option<Exchange> {
+    let mut exchange = Exchange::create(seed, 1, KeyOrigin::Leaked).await?;
+    exchange.generator.has_traces = profile != Profile::NoTraces;
+    if profile == Profile::MinimumTip {
+        exchange.deployment.raise_fee_caps();
+    }
+    exchange.set(profile);
+    exchange.open_books("").await;
+    exchange.run().await;
+    Some(exchange)
+}
+
+/// Runs the workload while one of three providers misbehaves.
+async fn run_with_faulty_minority(seed: u64, profile: Profile) {
+    let Some(mut exchange) = Exchange::create(seed, 3, KeyOrigin::Leaked).await else { return };
+    exchange.open_books("").await;
+    exchange.set(profile);
+    exchange.run().await;
+    assert!(exchange.deployment.providers[2].watcher.altered() > 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_kind_of_deposit_is_booked_once() {
+    let Some(mut exchange) = Exchange::create(1, 1, KeyOrigin::Generated).await else { return };
+    exchange.open_books("").await;
+    exchange.generator.receive_all_kinds(&exchange.deployment).await;
+    exchange.settle().await;
+    exchange.webhooks_report_each_deposit().await;
+    exchange.equals_the_chain().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: the whole workload"]
+async fn add_up_behind_an_honest_endpoint() {
+    run_behind(2, Profile::Honest).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: the whole workload"]
+async fn add_up_without_traces() {
+    run_behind(3, Profile::NoTraces).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: the whole workload"]
+async fn add_up_under_a_credit_quota() {
+    let Some(mut exchange) = Exchange::create(4, 1, KeyOrigin::Leaked).await else { return };
+    exchange.set(Profile::CreditQuota);
+    exchange.open_books("calls_per_second = 60").await;
+    exchange.run().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: the whole workload"]
+async fn add_up_under_a_log_range_cap() {
+    run_behind(5, Profile::LogRangeCap(20)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: the whole workload"]
+async fn add_up_with_pruned_history() {
+    let Some(mut exchange) = Exchange::create(6, 1, KeyOrigin::Leaked).await else { return };
+    let chain = &exchange.deployment.chain;
+    exchange.set(Profile::PrunedHistory(chain.height().await));
+    chain.call("anvil_mine", json!([8])).await;
+    exchange.open_books("").await;
+    exchange.run().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: the whole workload"]
+async fn add_up_with_128_states_and_report_a_deposit_before_them() {
+    let Some(mut exchange) = run_behind(7, Profile::RecentStates).await else { return };
+    exchange.reports_what_it_cannot_explain().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: the whole workload"]
+async fn add_up_behind_a_lagging_balancer() {
+    run_behind(8, Profile::LaggingBalancer).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: the whole workload"]
+async fn add_up_despite_empty_logs() {
+    run_behind(9, Profile::EmptyLogs).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: the whole workload"]
+async fn add_up_under_a_minimum_tip() {
+    run_behind(10, Profile::MinimumTip).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: the whole workload"]
+async fn add_up_with_rising_gas() {
+    run_behind(11, Profile::RisingGas).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: the whole workload"]
+async fn add_up_with_legacy_gas() {
+    run_behind(12, Profile::LegacyGas).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: the whole workload"]
+async fn add_up_despite_a_lying_endpoint() {
+    run_with_faulty_minority(13, Profile::Lying).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: the whole workload"]
+async fn add_up_despite_forged_balances_and_traces() {
+    run_with_faulty_minority(14, Profile::ForgingBalances).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: the whole workload"]
+async fn add_up_despite_oversized_gzip() {
+    run_with_faulty_minority(15, Profile::OversizedGzip).await;
+}

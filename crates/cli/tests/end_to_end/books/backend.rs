@@ -1,0 +1,120 @@
+//! A model of an exchange's backend, which credits deposits as the manual says.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+};
+
+use quorate_client::books::RowKind;
+use serde_json::{Value, json};
+use tokio::{
+    io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
+    net::{TcpListener, TcpStream},
+};
+
+use super::expected::{ExpectedBooks, VerifiedRows, amount};
+use crate::end_to_end::{
+    verbs::{ok, quorate},
+    watched::Watched,
+};
+
+/// An address, an asset and an amount.
+type Credit = (String, String, i128);
+
+#[derive(Default)]
+pub(super) struct Backend {
+    /// By `movement_id` or row id.
+    credits: BTreeMap<String, Credit>,
+    cursor: Option<String>,
+}
+
+impl Backend {
+    fn credit(&mut self, id: &str, credit: &Credit) {
+        let first = self.credits.entry(id.to_owned()).or_insert_with(|| credit.clone());
+        assert_eq!(first, credit, "two deposits have the id {id}");
+    }
+
+    /// Credits the rows after its cursor. Returns whether the book has forked.
+    pub(super) async fn take_rows(&mut self, watcher: &Watched) -> bool {
+        let read = VerifiedRows::read(&watcher.into(), self.cursor.as_deref()).await;
+        for row in read.rows.iter().filter(|row| row.is_creditable()) {
+            self.credit(&row.id, &(row.address.clone(), row.asset.clone(), amount(row)));
+        }
+        self.cursor = read.cursor;
+        read.is_rewound
+    }
+
+    pub(super) fn take_webhooks(&mut self, webhooks: &WebhookReceiver) {
+        for data in [webhooks.of("deposit.confirmed"), webhooks.of("deposit.found")].concat() {
+            let text = |field: &str| data[field].as_str().expect("text").to_owned();
+            if !data["marks"].as_array().is_some_and(|it| it.contains(&json!("internal"))) {
+                let amount = text("amount").parse().expect("an amount");
+                self.credit(&text("movement_id"), &(text("address"), text("asset"), amount));
+            }
+        }
+    }
+
+    /// Returns its credits and the expected ones, in the same order.
+    pub(super) fn compare(&self, expected: &ExpectedBooks) -> [Vec<Credit>; 2] {
+        let deposits = expected.0.iter().filter(|row| row.kind == RowKind::Deposit);
+        let deposits = deposits.map(|row| (row.address.clone(), row.asset.clone(), row.amount));
+        [Vec::from_iter(self.credits.values().cloned()), Vec::from_iter(deposits)].map(
+            |mut list| {
+                list.sort();
+                list
+            },
+        )
+    }
+}
+
+/// An HTTP server that keeps the webhooks that it receives.
+#[derive(Clone)]
+pub(super) struct WebhookReceiver {
+    /// The watcher's table for it.
+    pub(super) sink: String,
+    events: Arc<Mutex<Vec<Value>>>,
+}
+
+impl WebhookReceiver {
+    pub(super) async fn start(watcher: &Watched) -> Self {
+        ok(&quorate(watcher.process.dir(), &["sink", "keygen", "--out", "backend.key", "--json"]));
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let sink = format!(
+            "[sink.backend]\nkind = \"webhook\"\nformat = \"payments\"\nurl = \"http://{}\"\n\
+             key = \"backend.key\"\nendpoint_id = \"shop\"\n",
+            listener.local_addr().expect("an address")
+        );
+        let receiver = Self { sink, events: Arc::default() };
+        let shared = receiver.clone();
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                tokio::spawn(shared.clone().serve(stream));
+            }
+        });
+        receiver
+    }
+
+    /// Returns the data of the events of one type.
+    pub(super) fn of(&self, event_type: &str) -> Vec<Value> {
+        let events = self.events.lock().expect("the lock");
+        events.iter().filter(|it| it["type"] == event_type).map(|it| it["data"].clone()).collect()
+    }
+
+    async fn serve(self, stream: TcpStream) -> Option<()> {
+        let mut stream = BufReader::new(stream);
+        loop {
+            let (mut line, mut length) = (String::new(), 0);
+            while line != "\r\n" {
+                line.clear();
+                stream.read_line(&mut line).await.ok().filter(|read| *read > 0)?;
+                if let Some(value) = line.strip_prefix("content-length: ") {
+                    length = value.trim().parse().ok()?;
+                }
+            }
+            let mut body = vec![0; length];
+            stream.read_exact(&mut body).await.ok()?;
+            self.events.lock().expect("the lock").push(serde_json::from_slice(&body).ok()?);
+            stream.write_all(b"HTTP/1.1 204 \r\n\r\n").await.ok()?;
+        }
+    }
+}

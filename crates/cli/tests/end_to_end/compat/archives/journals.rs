@@ -1,0 +1,117 @@
+//! The archived journals of the relayer and the watcher, on their archived chain.
+
+use std::{
+    fs::{self, File},
+    os::unix::fs::PermissionsExt as _,
+    path::Path,
+    process::Stdio,
+};
+
+use cli::{
+    internal::{Anvil, find_anvil},
+    people,
+};
+use quorate_client::{Client, Options, books::RowKind};
+use quorate_testkit::skip;
+use serde_json::{Value, json};
+
+use super::{ArchivedCluster, EXCHANGE, INITIATOR, Service};
+use crate::end_to_end::books::expected::{BookSource, COIN, ExpectedBooks, ExpectedRow};
+
+/// The main address of the wallet `eth`, and its deposit address 3, which has received 2 ETH.
+const MAIN: &str = "0xE857398aBD8548bA784cF733a5f9F310887aE12E";
+const CUSTOMER: &str = "0xb211C04be68C3eb74E2CDAF9B72436F77dbA02eb";
+const ETHER: i128 = 1_000_000_000_000_000_000;
+
+async fn start_chain(anvil: &Path, archive: &Path) -> Anvil {
+    let (script, state) = (archive.join("anvil.sh"), archive.join("anvil-state.json"));
+    let command = format!("exec '{}' --load-state '{}' \"$@\"", anvil.display(), state.display());
+    fs::write(&script, format!("#!/bin/sh\n{command}\n")).expect("written");
+    fs::set_permissions(&script, fs::Permissions::from_mode(0o700)).expect("a program");
+    Anvil::start(&script, &archive.join("anvil.log")).await.expect("anvil")
+}
+
+/// Starts the relayer or the watcher with the chain's new URL and a reissued certificate.
+fn start(cluster: &mut ArchivedCluster, role: &'static str, subcommand: &str, chain: &Anvil) {
+    let path = cluster.root.join(format!("../{role}.toml"));
+    let text = fs::read_to_string(&path).expect("a configuration");
+    let text = text.replace("http://127.0.0.1:18744", chain.url());
+    fs::write(&path, text.replace(&format!("clients/{role}/"), "")).expect("written");
+    let log = File::create(path.with_extension("log")).expect("a log");
+    let mut command =
+        cluster.command(&format!("relayer {subcommand} --config ../{role}.toml --stop-on-eof"));
+    let child = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).spawn();
+    cluster.services.insert(role, Service(child.expect("the service starts")));
+}
+
+/// Returns the name and the transaction of each event about a deposit or an outflow.
+fn events(archive: &Path) -> Vec<Value> {
+    let text = fs::read_to_string(archive.join("events.jsonl")).expect("a file");
+    let entries = text.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    let events =
+        entries.map(|it| json!([it["details"]["event"], it["details"]["transaction_hash"]]));
+    events.filter(|event| event[1].is_string()).collect()
+}
+
+/// Returns the block and the fee of a transaction.
+async fn receipt(chain: &Anvil, hash: &Value) -> (u64, i128) {
+    let receipt = chain.call("eth_getTransactionReceipt", json!([hash])).await.expect("anvil");
+    let [block, gas, price] = ["blockNumber", "gasUsed", "effectiveGasPrice"].map(|field| {
+        u64::from_str_radix(&receipt[field].as_str().expect("a quantity")[2..], 16)
+            .expect("a number")
+    });
+    (block, i128::from(gas) * i128::from(price))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: starts a cluster and waits for finality"]
+async fn the_journals_of_a45eb382_migrate_and_repeat_no_deposit_or_payment() {
+    let Some(anvil) = find_anvil() else {
+        return skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
+    };
+    let Some(mut cluster) = ArchivedCluster::open("a45eb382") else { return };
+    let archive = cluster.root.join("..");
+    let chain = start_chain(&anvil, &archive).await;
+    let (mut expected, mut expected_events) = (ExpectedBooks::default(), events(&archive));
+    let coins = chain.number("eth_getBalance", json!([MAIN, "latest"])).await.expect("anvil");
+    expected.add(ExpectedRow::new(RowKind::Opening, MAIN, COIN, coins.to::<i128>()));
+    expected.add(ExpectedRow::new(RowKind::Opening, CUSTOMER, COIN, 2 * ETHER));
+    cluster.await_archived_decisions();
+    start(&mut cluster, "relayer", "run", &chain);
+    start(&mut cluster, "watcher", "watch", &chain);
+
+    // An upgraded watcher reads only the balances of addresses that transactions touch.
+    let payer = &chain.call("eth_accounts", json!([])).await.expect("anvil")[0];
+    let payment = json!({"from": payer, "to": CUSTOMER, "value": "0x7"});
+    let deposit = chain.call("eth_sendTransaction", json!([payment])).await.expect("anvil");
+    let to = alloy_primitives::Address::from(EXCHANGE);
+    let send = format!("transfer send --wallet eth --to {to} --amount 1ETH --idempotency-key w2");
+    cluster.run(&format!("{send} {INITIATOR}"));
+    let status = "transfer status --idempotency-key w2 --initiator backend";
+    cluster.until(status, |transfer| transfer["state"] == "final");
+    let withdrawal = &cluster.run(status)["transaction_hash"];
+
+    let row = ExpectedRow::new(RowKind::Deposit, CUSTOMER, COIN, 7);
+    expected.add_mined(&deposit, receipt(&chain, &deposit).await.0, [row]);
+    let (block, fee) = receipt(&chain, withdrawal).await;
+    let losses = [(RowKind::Withdrawal, ETHER), (RowKind::Fee, fee)];
+    let rows = losses.map(|(kind, loss)| ExpectedRow::new(kind, MAIN, COIN, -loss));
+    expected.add_mined(withdrawal, block, rows);
+    let options = Options::beside(&cluster.root.join("cluster.toml"), "client");
+    let source = BookSource {
+        client: Client::connect(&options).await.expect("a client"),
+        key: people::read_key(&archive.join("watcher.key"))
+            .expect("a key")
+            .verifying_key()
+            .to_bytes(),
+        log: archive.join("watcher.log"),
+    };
+    expected.are_booked(source).await;
+
+    expected_events
+        .extend(["deposit-seen", "deposit-confirmed"].map(|name| json!([name, deposit])));
+    cluster.until("cluster status", |_| events(&archive).len() >= expected_events.len());
+    assert_eq!(events(&archive), expected_events);
+    let paid = chain.number("eth_getBalance", json!([to, "latest"])).await.expect("anvil");
+    assert_eq!(paid.to::<i128>(), 2 * ETHER, "the archived transfer and the new one");
+}
