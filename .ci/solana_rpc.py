@@ -1,13 +1,14 @@
 """Solana's JSON-RPC API in front of LiteSVM, with the methods that the relayer and the watcher call.
 
-The runtime verifies and executes every transaction. Slots advance with time, and the blockhash changes only on request. Accounts are
-always read at the latest slot. Methods that start with `test` set up the chain.
+The runtime verifies and executes every transaction. Slots advance with time, and the blockhash changes only on request. Finalized
+accounts lack the effects of later transactions. Methods that start with `test` set up the chain; `testSetTokens` is final at once.
 """
 
 import base64
 import struct
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from itertools import takewhile
 
 from json_server import Json, serve
 from solana_world import TOKEN_2022, TOKEN_RENT, token_account, token_state
@@ -20,7 +21,7 @@ from solders.token.state import Mint, TokenAccount, TokenAccountState
 from solders.transaction import VersionedTransaction
 from solders.transaction_metadata import FailedTransactionMetadata
 
-SLOT_SECONDS = 0.1
+FIRST_SLOT, SLOT_SECONDS = 100, 0.1
 FINALITY_SLOTS = 5
 PREFLIGHT_FAILURE, BLOCK_NOT_AVAILABLE, METHOD_NOT_FOUND = -32002, -32004, -32601
 
@@ -39,12 +40,13 @@ class Executed:
     signers: int = 1
     wire: bytes = b""
     tokens: tuple[Json, Json] = (None, None)
+    states_before: dict[Pubkey, Account | None] = field(default_factory=dict)
 
 
 class Chain:
     def __init__(self) -> None:
         self.svm = LiteSVM()
-        self.started = time.monotonic()
+        self.started, self.started_at = time.monotonic(), time.time()
         self.executed: dict[str, Executed] = {}
         self.priority_fee = 0
         self.skipped_seconds = 0
@@ -52,7 +54,7 @@ class Chain:
         self.held: list[VersionedTransaction] | None = None
 
     def slot(self, commitment: str = "confirmed") -> int:
-        latest = 100 + int((time.monotonic() - self.started) / SLOT_SECONDS)
+        latest = FIRST_SLOT + int((time.monotonic() - self.started) / SLOT_SECONDS)
         return latest - FINALITY_SLOTS if commitment == "finalized" else latest
 
     def value(self, value: Json, config: Json = None) -> Json:
@@ -63,8 +65,21 @@ class Chain:
         clock.unix_timestamp = int(time.time()) + self.skipped_seconds
         self.svm.set_clock(clock)
 
-    def account(self, address: str) -> Json:
-        account = self.svm.get_account(Pubkey.from_string(address))
+    def accounts(self, addresses: list[str], commitment: str) -> Json:
+        slot = self.slot(commitment)
+        earlier: dict[Pubkey, Account | None] = {}
+        for it in takewhile(lambda it: it.slot > slot, reversed(self.executed.values())):
+            earlier |= it.states_before
+        states = (earlier.get(it, self.svm.get_account(it)) for it in map(Pubkey.from_string, addresses))
+        return {"context": {"slot": slot}, "value": [self.account(it) for it in states]}
+
+    def set_account(self, address: Pubkey, account: Account) -> None:
+        self.svm.set_account(address, account)
+        for it in self.executed.values():
+            it.states_before.pop(address, None)
+
+    @staticmethod
+    def account(account: Account | None) -> Json:
         if account is None or account.lamports == 0:
             return None
         return {"lamports": account.lamports, "owner": str(account.owner), "data": [base64.b64encode(account.data).decode(), "base64"]}
@@ -82,7 +97,7 @@ class Chain:
     def execute(self, transaction: VersionedTransaction) -> None:
         accounts = list(transaction.message.account_keys)
         before = [self.svm.get_balance(it) or 0 for it in accounts]
-        tokens_before = self.token_balances(accounts)
+        tokens_before, states = self.token_balances(accounts), {it: self.svm.get_account(it) for it in accounts}
         result = self.svm.send_transaction(transaction)
         error = str(result.err()) if isinstance(result, FailedTransactionMetadata) else None
         after = [self.svm.get_balance(it) or 0 for it in accounts]
@@ -90,12 +105,16 @@ class Chain:
         if after[0] != before[0]:
             tokens = (tokens_before, self.token_balances(accounts))
             self.executed[str(transaction.signatures[0])] = Executed(
-                self.slot(), error, accounts, before, after, len(transaction.signatures), bytes(transaction), tokens
+                self.slot(), error, accounts, before, after, len(transaction.signatures), bytes(transaction), tokens, states
             )
 
     def token_balances(self, accounts: list[Pubkey]) -> Json:
         states = (token_state(self.svm.get_account(it)) for it in accounts)
-        return [{"mint": str(it.mint), "owner": str(it.owner), "uiTokenAmount": {"amount": str(it.amount)}} for it in states if it]
+        return [
+            {"accountIndex": index, "mint": str(it.mint), "owner": str(it.owner), "uiTokenAmount": {"amount": str(it.amount)}}
+            for index, it in enumerate(states)
+            if it
+        ]
 
     def block(self, slot: int) -> Json:
         """Returns the block with `transactionDetails` set to `accounts`."""
@@ -105,11 +124,13 @@ class Chain:
         for signature, it in self.executed.items():
             if it.slot == slot:
                 keys = [{"pubkey": str(key), "signer": index < it.signers, "writable": True} for index, key in enumerate(it.accounts)]
-                meta = {"err": it.error, "preBalances": it.balances_before, "postBalances": it.balances_after}
+                meta: Json = {"err": it.error, "preBalances": it.balances_before, "postBalances": it.balances_after}
+                meta |= {"fee": sum(it.balances_before) - sum(it.balances_after)}
                 meta |= {"preTokenBalances": it.tokens[0], "postTokenBalances": it.tokens[1]}
                 transactions.append({"transaction": {"signatures": [signature], "accountKeys": keys}, "meta": meta})
         own, parent = (str(Hash.hash(str(it).encode())) for it in (slot, slot - 1))
-        return {"blockhash": own, "previousBlockhash": parent, "parentSlot": slot - 1, "transactions": transactions}
+        seconds = int(self.started_at + (slot - FIRST_SLOT) * SLOT_SECONDS)
+        return {"blockhash": own, "previousBlockhash": parent, "parentSlot": slot - 1, "blockTime": seconds, "transactions": transactions}
 
     def simulate(self, transaction: VersionedTransaction) -> Json:
         """Ignores signatures and the blockhash, as `replaceRecentBlockhash` does."""
@@ -131,9 +152,9 @@ class Chain:
         return str(transaction.signatures[0])
 
     def set_tokens(self, owner: Pubkey, mint: Pubkey, program: Pubkey, amount: int, is_frozen: bool) -> None:
-        self.svm.set_account(mint, Account(TOKEN_RENT, bytes(Mint(None, 10**15, 6, True)), program))
+        self.set_account(mint, Account(TOKEN_RENT, bytes(Mint(None, 10**15, 6, True)), program))
         state = TokenAccount(mint, owner, amount, None, TokenAccountState.Frozen if is_frozen else TokenAccountState.Initialized, None, 0)
-        self.svm.set_account(token_account(owner, mint, program), Account(TOKEN_RENT, bytes(state), program))
+        self.set_account(token_account(owner, mint, program), Account(TOKEN_RENT, bytes(state), program))
 
     def set_transfer_fee(self, owner: Pubkey, mint: Pubkey, basis_points: int) -> None:
         """Extends a Token-2022 mint and token account (solana-program/token-2022, `interface/src/extension/transfer_fee/mod.rs`)."""
@@ -142,7 +163,7 @@ class Chain:
         for address, kind, extension in ((mint, 1, config), (token_account(owner, mint, TOKEN_2022), 2, bytes(8))):
             account = self.svm.get_account(address) or Account.default()
             data = account.data.ljust(165, b"\0") + struct.pack("<BHH", kind, kind, len(extension)) + extension
-            self.svm.set_account(address, Account(2 * TOKEN_RENT, data, TOKEN_2022))
+            self.set_account(address, Account(2 * TOKEN_RENT, data, TOKEN_2022))
 
     def call(self, method: str, params: list[Json]) -> Json:
         request: list[Json] = [method, *params]
@@ -157,7 +178,7 @@ class Chain:
                 return self.value(blockhash == str(self.svm.latest_blockhash()), config)
             case ["getMultipleAccounts", addresses, config]:
                 self.update_clock()
-                return self.value([self.account(it) for it in addresses], config)
+                return self.accounts(addresses, config["commitment"])
             case ["getRecentPrioritizationFees", _]:
                 return [{"slot": self.slot(), "prioritizationFee": self.priority_fee}]
             case ["getSignatureStatuses", signatures, _]:
@@ -175,6 +196,7 @@ class Chain:
                 it = self.executed[signature]
                 message = {"accountKeys": [{"pubkey": str(account)} for account in it.accounts]}
                 meta = {"preBalances": it.balances_before, "postBalances": it.balances_after}
+                meta |= {"preTokenBalances": it.tokens[0], "postTokenBalances": it.tokens[1]}
                 return {"slot": it.slot, "transaction": {"message": message}, "meta": meta}
             case ["simulateTransaction", transaction, _]:
                 return self.value(self.simulate(VersionedTransaction.from_bytes(base64.b64decode(transaction))))
@@ -188,11 +210,15 @@ class Chain:
         match request:
             case ["testAirdrop", address, lamports]:
                 before = self.svm.get_balance(key(address)) or 0
+                states = {key(address): self.svm.get_account(key(address))}
                 self.svm.airdrop(key(address), lamports)
                 accounts = [self.svm.airdrop_pubkey(), key(address)]
                 signature = str(Signature.new_unique())
-                self.executed[signature] = Executed(self.slot(), None, accounts, [lamports + 1, before], [1, before + lamports])
+                balances = ([lamports + 1, before], [1, before + lamports])
+                self.executed[signature] = Executed(self.slot(), None, accounts, *balances, states_before=states)
                 return signature
+            case ["testAwaitFinality"]:
+                time.sleep((FINALITY_SLOTS + 1) * SLOT_SECONDS)
             case ["testBalance", address]:
                 return self.svm.get_balance(key(address)) or 0
             case ["testSetTokens", owner, mint, program, amount, is_frozen]:

@@ -1,7 +1,7 @@
 """A model of java-tron's HTTP API on Nile, with the calls that the relayer and the watcher make.
 
-tronpy parses every transaction and recovers its signer. Blocks advance with time. Every contract is a TRC-20 token. Paths that start
-with `/test` set up the chain.
+tronpy parses every transaction and recovers its signer. Blocks advance with time. Every contract is a TRC-20 token, except one that
+forwards TRX. Solidified balances lack the effects of later blocks. Paths that start with `/test` set up the chain.
 """
 
 import time
@@ -18,6 +18,8 @@ ENERGY_PRICE, BYTE_PRICE, MEMO_PRICE = 100, 1_000, 1_000_000
 TRANSFER, BALANCE_OF = (keccak256(it)[:4] for it in (b"transfer(address,uint256)", b"balanceOf(address)"))
 TRANSFER_EVENT = keccak256(b"Transfer(address,address,uint256)")
 TRX = ""
+# The contract that pays a call's value to the address in its data.
+FORWARDER = "41" + "f0" * 20
 
 
 class RejectedError(Exception):
@@ -39,6 +41,8 @@ class Chain:
         self.base_height, self.base_time = 100_000, time.time()
         self.skipped_ms = 0
         self.balances: Counter[tuple[str, str]] = Counter()
+        # The changes of balances in each block that has any.
+        self.changes: dict[int, Counter[tuple[str, str]]] = {}
         self.receipts: dict[str, Json] = {}
         self.transactions: dict[int, list[Json]] = {}
         self.energy = 30_000
@@ -65,10 +69,15 @@ class Chain:
         block = {"blockID": block_id(number).hex(), "block_header": {"raw_data": header}}
         return block | ({"transactions": transactions} if transactions and has_detail else {})
 
-    def constant_call(self, request: Json) -> Json:
+    def balance(self, asset: str, owner: str, is_solid: bool) -> int:
+        height = self.height(is_solid)
+        later = (changes[asset, owner] for number, changes in self.changes.items() if is_solid and number > height)
+        return self.balances[asset, owner] - sum(later)
+
+    def constant_call(self, request: Json, is_solid: bool) -> Json:
         token, data = request["contract_address"], bytes.fromhex(request["data"])
         if data[:4] == BALANCE_OF:
-            return {"result": {"result": True}, "constant_result": [f"{self.balances[token, '41' + data[16:36].hex()]:064x}"]}
+            return {"result": {"result": True}, "constant_result": [f"{self.balance(token, '41' + data[16:36].hex(), is_solid):064x}"]}
         if int.from_bytes(data[36:], "big") > self.balances[token, request["owner_address"]]:
             message = b"REVERT opcode executed".hex()
             return {"result": {"result": True, "message": message}, "constant_result": [""], "transaction": {"ret": [{"ret": "FAILED"}]}}
@@ -80,6 +89,12 @@ class Chain:
             raise RejectedError("CONTRACT_VALIDATE_ERROR", "balance is not sufficient")
         self.balances[asset, source] -= amount
         self.balances[asset, destination] += amount
+
+    def forward(self, call: tron_pb2.TriggerSmartContract) -> Json:
+        to = "41" + call.data[-20:].hex()
+        self.move(TRX, call.owner_address.hex(), to, call.call_value)
+        payment = {"caller_address": FORWARDER, "transferTo_address": to, "callValueInfo": [{"callValue": call.call_value}]}
+        return {"fee": 0, "receipt": {"result": "SUCCESS"}, "internal_transactions": [payment | {"note": b"call".hex()}]}
 
     def call_token(self, call: tron_pb2.TriggerSmartContract, fee_limit: int) -> Json:
         if call.data[:4] != TRANSFER or len(call.data) != 68:
@@ -115,29 +130,36 @@ class Chain:
         if self.dropped is not None:
             self.dropped += 1
             return
+        before = self.balances.copy()
         if isinstance(body, tron_pb2.TriggerSmartContract):
-            receipt = self.call_token(body, raw.fee_limit)
+            receipt = self.forward(body) if body.contract_address.hex() == FORWARDER else self.call_token(body, raw.fee_limit)
         else:
             self.move(TRX, signer, body.to_address.hex(), body.amount)
             receipt = {"fee": 0, "receipt": {}}
         receipt["fee"] += (len(signed) + 64) * BYTE_PRICE + MEMO_PRICE * bool(raw.data)
         self.balances[TRX, signer] -= receipt["fee"]
         number = self.height() + 1
+        changes = {key: amount - before[key] for key, amount in self.balances.items() if amount != before[key]}
+        self.changes.setdefault(number, Counter()).update(changes)
         self.receipts[digest.hex()] = receipt | {"id": digest.hex(), "blockNumber": number}
         value = {field.name: it.hex() if isinstance(it, bytes) else it for field, it in body.ListFields()}
         raw_data = {"contract": [{"type": body.DESCRIPTOR.name, "parameter": {"value": value}}]}
         listed = {"txID": digest.hex(), "raw_data": raw_data, "raw_data_hex": raw.SerializeToString().hex()}
         self.transactions.setdefault(number, []).append(listed)
 
-    def send(self, secret: str, token: str, to: str, amount: int) -> str:
+    def send(self, secret: str, token: str, to: str, amount: int, is_forwarded: bool = False) -> str:
         """Pays TRX or a token with a key outside the cluster, and returns the transaction's id."""
         key, transaction, reference = PrivateKey.fromhex(secret), tron_pb2.Transaction(), block_id(self.height())
         raw, sender, recipient = transaction.raw_data, key.public_key.to_address(), to_hex_address(to)
         raw.ref_block_bytes, raw.ref_block_hash = reference[6:8], reference[8:16]
         raw.expiration, raw.fee_limit = self.now_ms() + DAY_MS // 2, self.energy * ENERGY_PRICE
         contract = raw.contract.add()
-        contract.type = contract.TriggerSmartContract if token else contract.TransferContract
-        if token:
+        contract.type = contract.TriggerSmartContract if token or is_forwarded else contract.TransferContract
+        if is_forwarded:
+            call = tron_pb2.TriggerSmartContract(owner_address=sender, contract_address=bytes.fromhex(FORWARDER), call_value=amount)
+            call.data = bytes.fromhex(word(recipient))
+            contract.parameter.Pack(call)
+        elif token:
             address, data = bytes.fromhex(to_hex_address(token)), TRANSFER + bytes.fromhex(f"{word(recipient)}{amount:064x}")
             contract.parameter.Pack(tron_pb2.TriggerSmartContract(owner_address=sender, contract_address=address, data=data))
         else:
@@ -149,7 +171,8 @@ class Chain:
 
     def answer(self, path: str, request: Json) -> Json:
         _, api, name = path.split("/")
-        height = self.height(api == "walletsolidity")
+        is_solid = api == "walletsolidity"
+        height = self.height(is_solid)
         match name:
             case "getblock":
                 number = int(request.get("id_or_num", height))
@@ -158,7 +181,7 @@ class Chain:
                 listed = self.transactions.get(request["num"], []) if request["num"] <= height else []
                 return [self.receipts[it["txID"]] | {"blockTimeStamp": self.timestamp(request["num"])} for it in listed]
             case "getaccount":
-                balance = self.balances[TRX, request["address"]]
+                balance = self.balance(TRX, request["address"], is_solid)
                 return {"address": request["address"], "balance": balance} if balance else {}
             case "getaccountresource":
                 return {}
@@ -166,7 +189,7 @@ class Chain:
                 prices = {"getEnergyFee": ENERGY_PRICE, "getTransactionFee": BYTE_PRICE, "getMemoFee": MEMO_PRICE}
                 return {"chainParameter": [{"key": key, "value": value} for key, value in prices.items()]}
             case "triggerconstantcontract":
-                return self.constant_call(request)
+                return self.constant_call(request, is_solid)
             case "gettransactioninfobyid" | "gettransactionbyid":
                 receipt = self.receipts.get(request["value"])
                 return receipt if receipt and receipt["blockNumber"] <= height else {}

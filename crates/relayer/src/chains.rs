@@ -5,6 +5,7 @@
 
 pub(crate) mod access;
 mod agreement;
+pub(crate) mod balances;
 pub(crate) mod bitcoin;
 pub(crate) mod capabilities;
 pub(crate) mod changes;
@@ -16,6 +17,7 @@ pub(crate) mod families;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
 pub(crate) mod holdings;
+mod mentions;
 pub(crate) mod movement;
 mod obstacle;
 pub(crate) mod rpc;

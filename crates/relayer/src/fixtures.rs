@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ed25519_dalek::SigningKey;
 use quorate_policy::{
     amount::Amount,
-    chain::{Address, Asset},
+    chain::{Address, Asset, Chain},
     document::Document,
     intent::{Intent, SignedIntent},
     internal::transfers::{Attempt, Claim, RoundEnd, TransferIntent},
@@ -58,14 +58,30 @@ pub(crate) fn attempt(ended: Vec<RoundEnd>, key: u8) -> SignedAttempt {
     SignedAttempt { intent: signed(payload.encode()), payload }
 }
 
+/// Returns a directory that watches these addresses, each with its wallet selector.
+#[cfg(test)]
+pub(crate) fn directory_of(
+    chain: &str,
+    accounts: &[(Address, &str)],
+    tokens: &[Asset],
+) -> Directory {
+    watching(Chain::parse(chain).expect("a chain"), accounts, tokens)
+}
+
 /// Returns a directory that watches one account.
 pub(crate) fn directory(account: &Account, tokens: &[Asset]) -> Directory {
     let address = Address::parse(&account.wallet.address).expect("an address");
+    watching(account.chain, &[(address, &account.wallet.id)], tokens)
+}
+
+fn watching(chain: Chain, accounts: &[(Address, &str)], tokens: &[Asset]) -> Directory {
     let policy = Document::parse(include_bytes!("../../../examples/policies/tiers.toml"));
     Directory {
-        chain: account.chain,
+        chain,
         quorum: 1,
-        accounts: Arc::new([(address, account.wallet.id.clone())].into()),
+        accounts: Arc::new(
+            accounts.iter().map(|(it, selector)| (*it, (*selector).into())).collect(),
+        ),
         tokens: tokens.iter().copied().collect(),
         last_scan: 0,
         policy: Arc::new(policy.expect("a policy")),

@@ -3,6 +3,7 @@
 //! The endpoints agree on the tip. Every block below it is verified by its hash, so the driver finds
 //! the transaction that spent a conflict key without trusting any one endpoint.
 
+mod balances;
 mod blocks;
 mod coins;
 mod fees;
@@ -30,6 +31,7 @@ use quorate_policy::{
 };
 
 pub(crate) use self::{
+    balances::BitcoinBalances,
     blocks::{BitcoinBlock, BitcoinBlocks, WatchedCoin},
     scan::MAX_SCRIPTS,
 };

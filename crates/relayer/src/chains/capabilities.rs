@@ -12,6 +12,10 @@ use crate::chains::{
     settings::ChainSettings,
 };
 
+/// The names of the capabilities that decide whether a contract's deposit is explained.
+pub(crate) const OLD_STATE: &str = "old state";
+pub(crate) const TRACES: &str = "traces";
+
 /// The kind of service that uses an endpoint. An observer needs what a relayer needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Service {
@@ -51,17 +55,31 @@ pub(crate) async fn probe(
 ) -> Result<Vec<Capability>, RpcError> {
     // At this priority, a probe that times out does not fail the next ones.
     let endpoint = &endpoint.with_priority(Priority::Search);
-    let probes = match families::name(settings.chain) {
-        "bitcoin" => probes::bitcoin(endpoint).await?,
-        "solana" => probes::solana(endpoint).await?,
-        "tron" => probes::tron(endpoint).await?,
-        _ => probes::evm(endpoint, settings).await?,
+    let (probes, tracers) = match families::name(settings.chain) {
+        "bitcoin" => (probes::bitcoin(endpoint).await?, Vec::new()),
+        "solana" => (probes::solana(endpoint).await?, Vec::new()),
+        "tron" => (probes::tron(endpoint).await?, Vec::new()),
+        _ => probes::evm(endpoint, settings, service).await?,
     };
     let mut found = Vec::new();
     for probe in probes {
         found.push(probe.run(endpoint, service).await);
     }
+    found.extend(any_of(tracers, endpoint, service).await);
     Ok(found)
+}
+
+/// Tests a capability that has several sources. It is missing only if each one is.
+async fn any_of(probes: Vec<Probe>, endpoint: &Endpoint, service: Service) -> Option<Capability> {
+    let mut results = Vec::new();
+    for probe in probes {
+        let result = probe.run(endpoint, service).await;
+        if result.supported == Some(true) {
+            return Some(result);
+        }
+        results.push(result);
+    }
+    results.into_iter().min_by_key(|it| it.supported.is_some())
 }
 
 impl Probe {

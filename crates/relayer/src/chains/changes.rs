@@ -4,12 +4,20 @@
 //! coins that contracts send and tokens that move without an event. They follow from the block and
 //! the directory alone, in the same order at every endpoint, whichever queries it serves.
 
-use quorate_policy::chain::{Address, Asset};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset},
+};
 use quorate_proto::books::SignedAmount;
 use serde::{Deserialize, Serialize};
 
+use crate::chains::{
+    directory::Directory,
+    movement::{Block, Movement, MovementKind},
+};
+
 /// The cause of a [`BalanceChange`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Cause {
     Transfer,
@@ -18,8 +26,8 @@ pub(crate) enum Cause {
     Rent,
     /// Tokens in a Solana account that no transfer can spend. Balance readings leave them out.
     Unspendable,
-    /// A coinbase output, which a transaction in the block at this height can first spend.
-    Immature(u64),
+    /// A coinbase output, which only a much later block can spend.
+    Immature,
 }
 
 /// A change of one watched address's balance, never zero. A transfer between two watched addresses
@@ -54,5 +62,76 @@ pub(crate) struct InnerTransfer {
     pub(crate) origin: Address,
     pub(crate) from: Address,
     pub(crate) to: Address,
-    pub(crate) amount: quorate_policy::amount::Amount,
+    pub(crate) amount: Amount,
+}
+
+/// Adds the movements and changes of one transaction to its block.
+pub(crate) struct ChangeLog<'a> {
+    pub(crate) directory: &'a Directory,
+    pub(crate) transaction: String,
+    pub(crate) block: &'a mut Block,
+}
+
+impl ChangeLog<'_> {
+    /// Returns the movement's position in the block.
+    pub(crate) fn add_movement(&mut self, movement: Movement) -> usize {
+        let position = self.block.movements.len();
+        self.block.movements.push(movement);
+        position
+    }
+
+    /// Adds a change, unless it is zero or its address is not watched.
+    pub(crate) fn add(
+        &mut self,
+        address: Address,
+        (asset, amount): (Asset, SignedAmount),
+        cause: Cause,
+        counterparty: Option<Address>,
+        deposit: Option<usize>,
+    ) {
+        if !amount.is_zero() && self.directory.has(address) {
+            let transaction = self.transaction.clone();
+            let change =
+                BalanceChange { address, asset, amount, cause, transaction, counterparty, deposit };
+            self.block.changes.push(change);
+        }
+    }
+
+    pub(crate) fn add_fee(&mut self, payer: Address, fee: Amount) {
+        self.add(payer, (Asset::Native, SignedAmount::from(fee).negated()), Cause::Fee, None, None);
+    }
+
+    /// Adds each watched side of a transfer, and the deposit of a watched recipient.
+    pub(crate) fn add_transfer(
+        &mut self,
+        (from, to): (Address, Option<Address>),
+        value @ (asset, amount): (Asset, Amount),
+    ) {
+        let gain = SignedAmount::from(amount);
+        self.add(from, (asset, gain.negated()), Cause::Transfer, to, None);
+        if let Some(to) = to.filter(|to| !gain.is_zero() && self.directory.has(*to)) {
+            let deposit =
+                Movement::new(MovementKind::Deposit, to, &self.transaction, value, [from]);
+            let deposit = self.add_movement(deposit);
+            self.add(to, (asset, gain), Cause::Transfer, Some(from), Some(deposit));
+        }
+    }
+}
+
+/// Describes each change as `ADDRESS AMOUNT [token] CAUSE [COUNTERPARTY] [#DEPOSIT]`.
+#[cfg(test)]
+pub(crate) fn describe(block: &Block, names: &[(Address, &str)]) -> Vec<String> {
+    crate::chains::fuzzing::assert_deposits_have_changes(block);
+    let name = |address| names.iter().find(|it| it.0 == address).map_or("?", |it| it.1).to_owned();
+    let line = |it: &BalanceChange| {
+        let parts = [
+            Some(format!("{} {}", name(it.address), it.amount)),
+            (it.asset != Asset::Native).then(|| "token".to_owned()),
+            Some(format!("{:?}", it.cause)),
+            it.counterparty.map(name),
+            it.deposit.map(|position| format!("#{position}")),
+        ];
+        Vec::from_iter(parts.into_iter().flatten()).join(" ")
+    };
+    block.changes.iter().map(line).collect()
 }

@@ -40,6 +40,11 @@ impl Directory {
         self.accounts.get(&address).map(|account| wallet_id(account))
     }
 
+    /// Returns whether an address has a selector such as `hot/7`.
+    pub(crate) fn is_deposit_address(&self, address: Address) -> bool {
+        self.accounts.get(&address).is_some_and(|account| wallet_id(account) != account)
+    }
+
     /// Returns a value that differs between directories that find different movements.
     pub(crate) fn scope(&self) -> String {
         format!("{} {} {}", self.accounts.len(), self.tokens.len(), self.last_scan)

@@ -1,6 +1,7 @@
 //! The driver for Ethereum and other EVM chains. The conflict key is the account's nonce.
 
 mod allowances;
+mod balances;
 mod blocks;
 mod chain;
 mod fees;
@@ -13,7 +14,10 @@ mod nonces;
 mod plan;
 mod shared;
 #[cfg(test)]
+mod test_node;
+#[cfg(test)]
 mod tests;
+mod traces;
 mod track;
 mod transaction;
 
@@ -27,7 +31,12 @@ use quorate_policy::{
 };
 
 pub use self::allowances::{Allowance, AllowanceList, Allowances, Standard};
-pub(crate) use self::{allowances::SavedScans, blocks::EvmBlocks};
+pub(crate) use self::{
+    allowances::SavedScans,
+    balances::{EvmBalances, MAX_BALANCES, batch_probe},
+    blocks::EvmBlocks,
+    traces::{TraceReader, trace_probes},
+};
 use self::{
     chain::{AccountHead, ChainReader},
     methods::EthClient,

@@ -1,4 +1,4 @@
-//! Runs a family's driver, block reader and probes against arbitrary replies, for the fuzz targets.
+//! Runs a family's driver, readers and probes against arbitrary replies, for the fuzz targets.
 #![expect(clippy::expect_used, clippy::indexing_slicing, reason = "a panic is a failed test")]
 
 mod script;
@@ -15,12 +15,14 @@ use quorate_proto::keys::DerivationPath;
 use self::script::ReplyScript;
 use crate::{
     chains::{
+        balances::{BalanceReader, BlockRef},
         bitcoin::BitcoinBlocks,
         capabilities::{self, Service},
+        changes::BalanceChange,
         driver::{Account, AttemptState, Blocked, DriverFactory, Job, Progress, SignedTransaction},
         evm::EvmBlocks,
         families,
-        movement::Block,
+        movement::{Block, MovementKind},
         rpc::{Endpoint, RpcError, scripted},
         scripted_chain::{abandoned, job, workload},
         solana::SolanaBlocks,
@@ -73,6 +75,9 @@ const PUBLIC_KEY: &str = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2
 struct Outcome {
     progress: Vec<Progress>,
     movements: usize,
+    changes: usize,
+    balances: usize,
+    inner_transfers: usize,
     blocked: Vec<Blocked>,
     errors: Vec<String>,
 }
@@ -117,7 +122,10 @@ impl Scenario {
         }
         script.set_sent(true);
         let block = outcome.note(self.read_newest_block(&account, endpoint.clone()).await);
-        outcome.movements = block.map_or(0, |block| block.movements.len());
+        let block = block.unwrap_or_default();
+        (outcome.movements, outcome.changes) = (block.movements.len(), block.changes.len());
+        assert_deposits_have_changes(&block);
+        self.reconcile(&account, &block, outcome).await;
         outcome.note(capabilities::probe(endpoint, &account.settings, Service::Watcher).await);
     }
 
@@ -188,6 +196,21 @@ impl Scenario {
         outcome.note(driver.observe(&job).await).map(drop)
     }
 
+    /// Reads the wallet's balances, and the transfers of contracts in a block.
+    async fn reconcile(&self, account: &Account, block: &Block, outcome: &mut Outcome) {
+        let endpoint = account.endpoints.iter().next().expect("an endpoint");
+        let reader = BalanceReader::new(endpoint.clone(), &account.settings);
+        let pairs = Vec::from_iter(self.assets().map(|asset| (address(self.sender), asset)));
+        let at = BlockRef { height: block.height, hash: Some(block.hash.clone()) };
+        if let Some(reading) = outcome.note(reader.read(&pairs, &at).await) {
+            assert!(reading.amounts.len() == pairs.len() && !reading.heights.is_empty());
+            outcome.balances = reading.amounts.iter().flatten().count();
+        }
+        let directory = fixtures::directory(account, &[]);
+        let found = reader.inner_transfers(block.height, &block.hash, &directory).await;
+        outcome.inner_transfers = outcome.note(found).flatten().map_or(0, |all| all.len());
+    }
+
     async fn read_newest_block(
         &self,
         account: &Account,
@@ -217,6 +240,18 @@ impl Scenario {
     }
 }
 
+/// Checks that exactly one change names each deposit, and that it is of the same address and asset.
+pub(crate) fn assert_deposits_have_changes(block: &Block) {
+    let key =
+        |it: &BalanceChange| Some((it.deposit?, it.address.to_string(), it.asset.to_string()));
+    let mut named = Vec::from_iter(block.changes.iter().filter_map(key));
+    named.sort();
+    let deposits =
+        block.movements.iter().enumerate().filter(|it| it.1.kind == MovementKind::Deposit);
+    let deposits = deposits.map(|(index, it)| (index, it.address.clone(), it.asset.clone()));
+    assert_eq!(named, Vec::from_iter(deposits));
+}
+
 fn address(text: &str) -> Address {
     Address::parse(text).expect("an address")
 }
@@ -237,7 +272,10 @@ mod tests {
                 let is_expected =
                     |it: &&Progress| (**it == Progress::Pending) == (seed == "rejected");
                 let reached = outcome.progress.iter().filter(is_expected).count();
-                let is_complete = reached == assets.len() && outcome.movements > 0;
+                let is_complete = reached == assets.len()
+                    && outcome.movements.min(outcome.changes) > 0
+                    && outcome.balances == assets.len()
+                    && (outcome.inner_transfers > 0) == ["ethereum", "tron"].contains(&family);
                 assert!(is_complete, "{family} {seed}: {outcome:?}");
             }
         }

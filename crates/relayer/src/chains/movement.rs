@@ -148,3 +148,32 @@ pub(crate) fn transfer_fingerprint(
 ) -> Digest {
     fingerprint(chain, format!("transfer {amount} {asset} {from} {to}").as_bytes())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Backends credit once per id, so another id would credit a deposit twice. The expected values
+    /// are from Python's `json` and `hashlib`.
+    #[test]
+    fn ids_never_change() {
+        use MovementKind::{Allowance, Delegation, Deposit, Opaque, Transaction};
+        let [own, other, caller] = [1, 2, 3].map(|byte| Address::Ethereum([byte; 20]));
+        for (kind, id) in [
+            (Deposit, "5e0ffd4969057eeb5972724701e53f3678fabd152fe2abf9b5d66649dcf67d55"),
+            (Transaction, "a3b2105e34de488c0adeba14f6c9a07cdc615e771ea7b112f2f328088b962b66"),
+            (Allowance, "d34dd343ec331419c2808f91ddd4b55cb7ee68a1bdf40d0307b2bdfe7afd1987"),
+            (Delegation, "6a926a0008676c9871bf1f0ddb10af32e0e91f6c6f9387d6a1eeb9a88fb370c4"),
+            (Opaque, "b4dd2c24a90655b5f3a50346caa57c326c68037c666b6e7feda18b21328d5dca"),
+        ] {
+            let movement = Movement {
+                position: 1,
+                callers: vec![caller.to_string()],
+                exact: Some([4; 32]),
+                partial: Some([5; 32]),
+                ..Movement::new(kind, own, "0xab", (Asset::Native, 5.into()), [other])
+            };
+            assert_eq!(hex::encode(movement.id(Chain::Ethereum(1))), id);
+        }
+    }
+}

@@ -3,6 +3,7 @@
 //! Every attempt of a transfer first creates the same marker account, so at most one succeeds. A
 //! new attempt is therefore safe at any time, and the driver waits for expiry only to save fees.
 
+mod balances;
 mod blocks;
 mod fees;
 mod history;
@@ -24,7 +25,7 @@ use quorate_policy::{
     internal::transfers::{MARKER_LAMPORTS, Marker},
 };
 
-pub(crate) use self::blocks::SolanaBlocks;
+pub(crate) use self::{balances::SolanaBalances, blocks::SolanaBlocks, node::MAX_ACCOUNTS};
 use self::{
     fees::MarketPrice,
     node::{CONFIRMED, FINALIZED, Node},

@@ -3,6 +3,7 @@
 //! Tron has no nonce, so a round has exactly one transaction, which is sent until it is in a block
 //! or has expired. It is built here; nothing that an endpoint builds is ever signed.
 
+mod balances;
 mod blocks;
 mod node;
 mod planner;
@@ -21,7 +22,10 @@ use quorate_policy::{
     chain::{Address, Asset},
 };
 
-pub(crate) use self::blocks::TronBlocks;
+pub(crate) use self::{
+    balances::{MAX_BALANCES, TronBalances},
+    blocks::TronBlocks,
+};
 use self::{
     node::{Block, Node, Prices},
     polling::ReceiptReads,

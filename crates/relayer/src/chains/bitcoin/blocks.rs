@@ -1,15 +1,24 @@
 //! Reads the movements of watched addresses from one endpoint's blocks.
 
-use std::collections::{BTreeMap, HashMap};
+mod changes;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use ::bitcoin::{
     BlockHash, OutPoint, PublicKey, Script, ScriptBuf, Transaction, TxIn, TxOut,
     script::Instruction, secp256k1::constants::SCHNORR_SIGNATURE_SIZE,
 };
-use quorate_policy::chain::{Address, Asset, BitcoinAddress, BitcoinScript, Chain};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address, Asset, BitcoinAddress, BitcoinScript, Chain},
+};
 
+use self::changes::{Payment, add_spend};
 use super::{DEFAULT_CONFIRMATIONS, node::Node, script_of};
 use crate::chains::{
+    changes::{Cause, ChangeLog},
     directory::Directory,
     movement::{Block, FinalityBasis, Head, Movement, MovementKind, fingerprint},
     rpc::{Endpoint, Endpoints, RpcError},
@@ -51,17 +60,18 @@ fn spent_script(input: &TxIn) -> Option<ScriptBuf> {
 }
 
 fn distinct(addresses: impl Iterator<Item = Address>) -> Vec<Address> {
-    let mut seen = std::collections::HashSet::new();
+    let mut seen = HashSet::new();
     addresses.filter(|address| seen.insert(*address)).take(MAX_COUNTERPARTIES).collect()
 }
 
-/// Returns one outflow for each wallet whose coins a transaction spends, and its deposits. Change
-/// and sweeps within a wallet are no deposits.
-fn movements_of(
+/// Adds one outflow for each wallet whose coins a transaction spends, its deposits and its changes.
+/// Within a wallet, only an output to a deposit address that is not among the inputs is a deposit.
+fn add_transaction(
     directory: &Directory,
     tx: &Transaction,
     spent: &HashMap<String, WatchedCoin>,
-) -> Vec<Movement> {
+    block: &mut Block,
+) {
     let chain = directory.chain;
     let coin_of = |input: &TxIn| spent.get(&input.previous_output.to_string());
     let outputs = || {
@@ -69,28 +79,26 @@ fn movements_of(
             .iter()
             .filter_map(|it| Some((address_of(chain, &it.script_pubkey)?, it.value.to_sat())))
     };
-    let mut senders = BTreeMap::<&str, (Address, u64)>::new();
+    let (mut senders, mut inputs) = (BTreeMap::<&str, (Address, u64)>::new(), Vec::new());
     for coin in tx.input.iter().filter(|_| !spent.is_empty()).filter_map(coin_of) {
         if let Some(wallet) = directory.wallet(coin.address) {
             let (_, total) = senders.entry(wallet).or_insert((coin.address, 0));
             *total = total.saturating_add(coin.value);
+            inputs.push(coin);
         }
     }
-    let is_deposit = |&(to, value): &(Address, u64)| {
-        value > 0 && directory.wallet(to).is_some_and(|wallet| !senders.contains_key(wallet))
-    };
-    let deposits: Vec<_> = outputs().filter(is_deposit).collect();
-    if senders.is_empty() && deposits.is_empty() {
-        return Vec::new();
+    if senders.is_empty() && !outputs().any(|(to, _)| directory.has(to)) {
+        return;
     }
-    let (txid, mut movements) = (tx.compute_txid().to_string(), Vec::new());
+    let txid = tx.compute_txid().to_string();
+    let log = &mut ChangeLog { directory, transaction: txid.clone(), block };
     for (wallet, (address, total)) in &senders {
         let (own, paid): (Vec<_>, Vec<_>) =
             outputs().partition(|(to, _)| directory.wallet(*to) == Some(wallet));
         let amount = own.iter().fold(*total, |left, (_, value)| left.saturating_sub(*value));
         let (value, recipients) =
             ((Asset::Native, amount.into()), distinct(paid.into_iter().map(|(to, _)| to)));
-        movements.push(Movement {
+        log.add_movement(Movement {
             exact: Some(fingerprint(chain, txid.as_bytes())),
             ..Movement::new(MovementKind::Transaction, *address, &txid, value, recipients)
         });
@@ -99,16 +107,34 @@ fn movements_of(
         coin_of(input).map(|it| it.address).or_else(|| address_of(chain, &spent_script(input)?))
     };
     let from = distinct(tx.input.iter().filter(|_| !tx.is_coinbase()).filter_map(sender));
-    let deposit = |(to, value): (Address, u64)| {
-        Movement::new(
-            MovementKind::Deposit,
-            to,
-            &txid,
-            (Asset::Native, value.into()),
-            from.iter().copied(),
-        )
+    // The watched senders mark a deposit as internal, so the bound must not cut them off.
+    let own_first = distinct(inputs.iter().map(|it| it.address).chain(from.iter().copied()));
+    let spenders: HashSet<Address> = inputs.iter().map(|it| it.address).collect();
+    let senders_of = |to: Address| match senders.get(directory.wallet(to)?) {
+        None => Some(&from),
+        Some(_) => {
+            (directory.is_deposit_address(to) && !spenders.contains(&to)).then_some(&own_first)
+        }
     };
-    movements.into_iter().chain(deposits.into_iter().map(deposit)).collect()
+    let payment = |output: &TxOut| {
+        let (to, value) = (address_of(chain, &output.script_pubkey), output.value.to_sat());
+        let deposit = to.zip(to.and_then(senders_of)).map(|(to, from)| {
+            let (value, from) = ((Asset::Native, value.into()), from.iter().copied());
+            log.add_movement(Movement::new(MovementKind::Deposit, to, &txid, value, from))
+        });
+        Payment { to, value, deposit }
+    };
+    let payments = Vec::from_iter(tx.output.iter().filter(|it| it.value.to_sat() > 0).map(payment));
+    if !inputs.is_empty() {
+        return add_spend(log, (&inputs, inputs.len() == tx.input.len()), &payments);
+    }
+    let cause = if tx.is_coinbase() { Cause::Immature } else { Cause::Transfer };
+    for Payment { to, value, deposit } in payments {
+        if let Some(to) = to {
+            let gain = (Asset::Native, Amount::from(value).into());
+            log.add(to, gain, cause, from.first().copied(), deposit);
+        }
+    }
 }
 
 /// The blocks of a Bitcoin network at one endpoint.
@@ -243,20 +269,21 @@ impl BitcoinBlock {
         self.inputs().filter(|input| input.witness.len() == 2).filter_map(coin).collect()
     }
 
-    /// Finds its movements. `spent` holds the watched coins that it spends, by outpoint.
+    /// Finds its movements and changes. `spent` holds the watched coins that it spends, by outpoint.
     pub(crate) fn with_movements(
         &self,
         directory: &Directory,
         spent: &HashMap<String, WatchedCoin>,
     ) -> Block {
-        let transactions = self.content.txdata.iter();
-        Block {
+        let mut block = Block {
             height: self.height,
             hash: self.hash.to_string(),
             parent: self.content.header.prev_blockhash.to_string(),
             parent_height: self.height.saturating_sub(1),
-            movements: transactions.flat_map(|tx| movements_of(directory, tx, spent)).collect(),
+            time_ms: u64::from(self.content.header.time).saturating_mul(1_000),
             ..Block::default()
-        }
+        };
+        self.content.txdata.iter().for_each(|tx| add_transaction(directory, tx, spent, &mut block));
+        block
     }
 }

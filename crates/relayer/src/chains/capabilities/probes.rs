@@ -4,10 +4,12 @@ use alloy_primitives::{Address, B256, U64};
 use serde_json::{Value, json};
 
 use super::{
-    Probe,
-    Service::{Relayer, Watcher},
+    OLD_STATE, Probe,
+    Service::{self, Relayer, Watcher},
+    TRACES,
 };
 use crate::chains::{
+    evm::{batch_probe, trace_probes},
     rpc::{Endpoint, RpcError},
     settings::ChainSettings,
 };
@@ -17,10 +19,12 @@ const RECENT: u64 = 4;
 /// The depth of a block whose state only an archive node should have.
 const OLD: u64 = 100_000;
 
+/// Also returns the probes for traces, of which one suffices.
 pub(super) async fn evm(
     endpoint: &Endpoint,
     settings: &ChainSettings,
-) -> Result<Vec<Probe>, RpcError> {
+    service: Service,
+) -> Result<(Vec<Probe>, Vec<Probe>), RpcError> {
     let head: U64 = endpoint.call("eth_blockNumber", json!([])).await?;
     let at_depth = |depth: u64| head.saturating_sub(U64::from(depth));
     let recent = at_depth(RECENT);
@@ -34,7 +38,7 @@ pub(super) async fn evm(
             json!([{"fromBlock": from, "toBlock": to, "topics": [B256::repeat_byte(1)]}]),
         )
     };
-    Ok(vec![
+    let mut probes = vec![
         Probe {
             name: "final blocks",
             call: ("eth_getBlockByNumber", json!([final_block, false])),
@@ -57,11 +61,18 @@ pub(super) async fn evm(
             effect: "reserves cannot be proved; use an archive node for that",
         },
         Probe {
-            name: "old state",
+            name: OLD_STATE,
             call: ("eth_getBalance", json!([Address::ZERO, at_depth(OLD)])),
             accepts: Value::is_string,
             required_by: &[],
-            effect: "old proofs of reserves cannot be verified, and a nonce that an unknown transaction used long ago cannot be settled; use an archive node for those",
+            effect: match service {
+                Relayer => {
+                    "old proofs of reserves cannot be verified, and a nonce that an unknown transaction used long ago cannot be settled; use an archive node for those"
+                }
+                Watcher => {
+                    "coins from a contract that are noticed late end as balance.unexplained; use an archive node"
+                }
+            },
         },
         Probe {
             name: "old logs",
@@ -77,7 +88,7 @@ pub(super) async fn evm(
             required_by: &[],
             effect: "the first allowance search takes many calls; set allowances_from_block to just before the wallets' first use",
         },
-        // The costliest call comes last, in case it exceeds a rate limit.
+        // The costliest calls come last, in case they exceed a rate limit.
         Probe {
             name: "block receipts",
             call: ("eth_getBlockReceipts", json!([recent])),
@@ -85,7 +96,29 @@ pub(super) async fn evm(
             required_by: &[],
             effect: "the watcher must read logs, in which it cannot notice every omission; set block_receipts = false",
         },
-    ])
+    ];
+    if service == Relayer {
+        return Ok((probes, Vec::new()));
+    }
+    let (params, accepts) = batch_probe(recent);
+    probes.push(Probe {
+        name: "batched balances",
+        call: ("eth_call", params),
+        accepts,
+        required_by: &[],
+        effect: "reconciliation takes one call for each balance instead of one for 500; allow eth_call without a recipient",
+    });
+    // Without the hash, these probes fail and say why.
+    let header = endpoint.call::<Value>("eth_getBlockByNumber", json!([recent, false])).await;
+    let hash = header.ok().and_then(|it| it.get("hash")?.as_str()?.parse().ok());
+    let tracers = trace_probes(recent, hash.unwrap_or_default()).map(|(call, accepts)| Probe {
+        name: TRACES,
+        call,
+        accepts,
+        required_by: &[],
+        effect: "coins from a contract raise deposit.found, and their sender is not screened; allow debug_traceBlockByHash or trace_block",
+    });
+    Ok((probes, tracers.into()))
 }
 
 pub(super) async fn bitcoin(endpoint: &Endpoint) -> Result<Vec<Probe>, RpcError> {

@@ -23,7 +23,34 @@ async fn a_rate_limit_is_not_a_missing_capability() {
     });
     let found = Vec::from_iter(found.await.iter().map(|it| (it.name, it.supported)));
     let logs = [("old logs", Some(false)), ("logs of 10,000 blocks", Some(false))];
-    assert_eq!(found, [logs[0], logs[1], ("block receipts", None)]);
+    assert_eq!(found[..3], [logs[0], logs[1], ("block receipts", None)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_source_of_traces_suffices_and_only_a_watcher_needs_any() {
+    let only_flat: fn(&str) -> Value = |method| match method {
+        "eth_blockNumber" => json!({"result": "0x9"}),
+        "trace_block" | "eth_getLogs" => json!({"result": []}),
+        "eth_call" => json!({"result": format!("0x01{}", "00".repeat(33))}),
+        _ => json!({"error": {"code": -32601}}),
+    };
+    let neither: fn(&str) -> Value = |method| match method {
+        "eth_blockNumber" => json!({"result": "0x9"}),
+        "eth_getLogs" => json!({"result": []}),
+        "eth_call" => json!({"result": "0x"}),
+        _ => json!({"error": {"code": -32601}}),
+    };
+    let names = ["batched balances", TRACES];
+    for (service, script, expected) in [
+        (Service::Watcher, only_flat, &[][..]),
+        (Service::Watcher, neither, &names),
+        (Service::Relayer, neither, &[]),
+    ] {
+        let mut found = gaps("ethereum:1", service, script).await;
+        found.retain(|it| names.contains(&it.name));
+        assert!(found.iter().all(|it| it.supported == Some(false) && !it.required));
+        assert_eq!(Vec::from_iter(found.iter().map(|it| it.name)), expected);
+    }
 }
 
 #[tokio::test(start_paused = true)]

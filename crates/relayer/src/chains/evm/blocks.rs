@@ -1,11 +1,13 @@
 //! Reads the movements of watched addresses from one endpoint's blocks. The work depends on the
 //! size of a block, not on the number of addresses.
 
+mod fee;
 mod receipts;
 #[cfg(test)]
 mod tests;
 
 use std::{
+    collections::HashSet,
     sync::{Mutex, PoisonError},
     time::Duration,
 };
@@ -19,19 +21,22 @@ use bitcoin::secp256k1::{
 };
 use quorate_policy::{
     amount::Amount,
-    chain::{Asset, Chain},
+    chain::{Address as ChainAddress, Asset, Chain},
 };
 use serde::Deserialize;
 use serde_json::{json, value::RawValue};
 
-use self::receipts::{BlockResults, ReceiptReader};
+use self::receipts::{Execution, ReceiptReader};
 use super::{
     chain::header,
+    fields,
     logs::{TokenTransfer, account},
     transaction::to_amount,
 };
 use crate::chains::{
+    changes::{Cause, ChangeLog},
     directory::Directory,
+    mentions::{AddressCodec, FilterCache, MentionScanner, MentionSet, is_token_transfer},
     movement::{
         Block, FinalityBasis, Head, Movement, MovementKind, fingerprint, transfer_fingerprint,
     },
@@ -44,6 +49,17 @@ const FINALITY_POLLS: u32 = 3;
 const FINALITY_INTERVAL: Duration = Duration::from_secs(36);
 /// The transaction types that nodes can sign.
 const SIGNED_TYPES: [u64; 4] = [0, 1, 2, 4];
+/// The types of unsigned transactions that bring coins from L1, where their gas is paid.
+const OP_DEPOSIT_TYPE: u64 = 0x7e;
+const ARBITRUM_DEPOSIT_TYPE: u64 = 0x64;
+
+const CODEC: AddressCodec = AddressCodec {
+    encode: |address| match address {
+        ChainAddress::Ethereum(bytes) => Some(bytes),
+        _ => None,
+    },
+    decode: |bytes| Some(ChainAddress::Ethereum(bytes)),
+};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -52,7 +68,16 @@ struct FullBlock {
     hash: B256,
     parent_hash: B256,
     logs_bloom: Option<Bytes>,
+    timestamp: U64,
     transactions: Vec<Box<RawValue>>,
+    withdrawals: Option<Vec<Withdrawal>>,
+}
+
+/// A payment of the consensus layer (EIP-4895).
+#[derive(Deserialize)]
+struct Withdrawal {
+    #[serde(default, deserialize_with = "fields::address")]
+    address: Option<Address>,
 }
 
 impl FullBlock {
@@ -66,7 +91,7 @@ impl FullBlock {
 /// The fields that the transactions of all EVM chains share.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Transaction {
+struct Transaction<'a> {
     hash: B256,
     from: Address,
     to: Option<Address>,
@@ -75,6 +100,52 @@ struct Transaction {
     kind: Option<U64>,
     r: Option<U256>,
     authorization_list: Option<Vec<Box<RawValue>>>,
+    #[serde(borrow)]
+    input: Option<&'a RawValue>,
+    #[serde(default, deserialize_with = "fields::quantity")]
+    gas_price: Option<U256>,
+    /// The coins that a deposit on the OP Stack gives its sender, even if it fails.
+    #[serde(default, deserialize_with = "fields::quantity")]
+    mint: Option<U256>,
+}
+
+impl Transaction<'_> {
+    fn coins(&self) -> Amount {
+        to_amount(self.value.unwrap_or_default())
+    }
+
+    /// Returns whether it can change the coins of a watched address without a contract.
+    fn concerns(&self, directory: &Directory) -> bool {
+        directory.has(account(self.from))
+            || (!self.coins().is_zero() && self.to.is_some_and(|to| directory.has(account(to))))
+    }
+
+    fn add_coin_changes(&self, execution: Execution, log: &mut ChangeLog<'_>) {
+        let (from, kind) = (account(self.from), self.kind.map_or(0, |kind| kind.to()));
+        let (minted, fee) = match kind {
+            OP_DEPOSIT_TYPE => (self.mint, U256::ZERO),
+            ARBITRUM_DEPOSIT_TYPE => (self.value, U256::ZERO),
+            _ => (None, execution.fee.total(kind, self.gas_price)),
+        };
+        let minted = (Asset::Native, to_amount(minted.unwrap_or_default()).into());
+        log.add(from, minted, Cause::Transfer, None, None);
+        if execution.has_succeeded && self.to != Some(self.from) {
+            log.add_transfer((from, self.to.map(account)), (Asset::Native, self.coins()));
+        }
+        log.add_fee(from, to_amount(fee));
+    }
+
+    /// Returns the watched addresses in its input.
+    fn mentions(&self, scanner: &MentionScanner<'_>) -> Vec<ChainAddress> {
+        let digits = self.input.map_or("", |json| json.get().trim_matches('"'));
+        let input = alloy_primitives::hex::decode(digits).unwrap_or_default();
+        let is_token =
+            |to: Address| scanner.directory.tokens.contains(&Asset::Erc20(to.into_array()));
+        if is_token_transfer(&input) && self.to.is_some_and(is_token) {
+            return Vec::new();
+        }
+        scanner.find(&input).collect()
+    }
 }
 
 /// Returns the account that signed an authorisation.
@@ -92,12 +163,12 @@ fn authority(authorization: &SignedAuthorization) -> Option<Address> {
 fn own_transaction(
     chain: Chain,
     json: &RawValue,
-    tx: &Transaction,
+    tx: &Transaction<'_>,
     tokens: &[TokenTransfer],
 ) -> Movement {
     let from = account(tx.from);
     let sent = || tokens.iter().filter(|it| it.from == from);
-    let coins = (Asset::Native, to_amount(tx.value.unwrap_or_default()));
+    let coins = (Asset::Native, tx.coins());
     let recipients = sent().map(|it| it.to).chain(tx.to.map(account));
     let parsed = serde_json::from_str::<TxEnvelope>(json.get()).ok();
     // Nodes sign no other types. Rollups add transactions that carry no signature.
@@ -119,6 +190,7 @@ fn own_transaction(
 pub(crate) struct EvmBlocks {
     endpoint: Endpoint,
     receipts: ReceiptReader,
+    filter: FilterCache,
     confirmations: Option<u64>,
     /// The number of polls that skip the final block after one has read it.
     finality_skips: u32,
@@ -132,6 +204,7 @@ impl EvmBlocks {
         Self {
             receipts: ReceiptReader::new(endpoint.clone(), settings.block_receipts),
             endpoint,
+            filter: FilterCache::new(CODEC),
             confirmations: settings.confirmations,
             finality_skips: (1..=FINALITY_POLLS).rfind(fits).unwrap_or(1).saturating_sub(1),
             finality: Mutex::default(),
@@ -176,59 +249,60 @@ impl EvmBlocks {
         let block = block.filter(|block| block.number == U64::from(height));
         let block =
             block.ok_or_else(|| self.endpoint.invalid(format_args!("no block {height}")))?;
-        let transactions: Result<Vec<Transaction>, _> =
+        let transactions: Result<Vec<Transaction<'_>>, _> =
             block.transactions.iter().map(|json| serde_json::from_str(json.get())).collect();
         let transactions = transactions.map_err(|_| {
             self.endpoint.invalid(format_args!("malformed transaction in block {height}"))
         })?;
         let hashes: Vec<B256> = transactions.iter().map(|tx| tx.hash).collect();
-        let mut results = self.receipts.read(&block, &hashes, directory).await?;
+        let scanner = &self.filter.scanner(directory).await?;
+        let mut results = self.receipts.read(&block, &hashes, scanner).await?;
         // The order is part of an outflow's id, so it must not depend on the source.
         results.transfers.values_mut().for_each(|all| all.sort_by_key(|it| it.log_index));
-        let mut movements = Vec::new();
+        let mut found = Block {
+            height,
+            hash: block.hash.to_string(),
+            parent: block.parent_hash.to_string(),
+            parent_height: height.saturating_sub(1),
+            time_ms: block.timestamp.to::<u64>().saturating_mul(1_000),
+            ..Block::default()
+        };
+        let (mut mentions, mut own_payments) = (MentionSet::default(), HashSet::new());
         for (json, tx) in block.transactions.iter().zip(&transactions) {
+            let log =
+                &mut ChangeLog { directory, transaction: tx.hash.to_string(), block: &mut found };
             let tokens = results.transfers.remove(&tx.hash).unwrap_or_default();
-            if directory.has(account(tx.from)) {
-                movements.push(own_transaction(directory.chain, json, tx, &tokens));
+            let is_own = directory.has(account(tx.from));
+            if is_own {
+                log.add_movement(own_transaction(directory.chain, json, tx, &tokens));
             }
-            movements.extend(
-                tokens.iter().flat_map(|it| token_movements(directory, tx.hash, Some(tx), it)),
-            );
-            movements.extend(self.coin_deposit(tx, block.hash, &results, directory).await?);
+            tokens.iter().for_each(|it| add_token_transfer(Some(tx), it, log));
+            if tx.concerns(directory) {
+                let execution =
+                    self.receipts.execution(&mut results, (block.hash, tx.hash), scanner);
+                tx.add_coin_changes(execution.await?, log);
+            }
             for authorization in tx.authorization_list.iter().flatten() {
-                movements.extend(self.delegation(authorization, tx, height, directory).await?);
+                found
+                    .movements
+                    .extend(self.delegation(authorization, tx, height, directory).await?);
             }
+            let is_own_payment = is_own && !tx.coins().is_zero();
+            own_payments.extend(is_own_payment.then_some(tx.hash));
+            mentions.add(tx.mentions(scanner), is_own_payment);
         }
         // A system transaction, such as a bridge's, may have logs without being listed in the block.
         for (hash, tokens) in results.transfers {
-            movements
-                .extend(tokens.iter().flat_map(|it| token_movements(directory, hash, None, it)));
+            let log =
+                &mut ChangeLog { directory, transaction: hash.to_string(), block: &mut found };
+            tokens.iter().for_each(|it| add_token_transfer(None, it, log));
         }
-        let (hash, parent) = (block.hash.to_string(), block.parent_hash.to_string());
-        Ok(Block {
-            height,
-            hash,
-            parent,
-            parent_height: height.saturating_sub(1),
-            movements,
-            ..Block::default()
-        })
-    }
-
-    async fn coin_deposit(
-        &self,
-        tx: &Transaction,
-        block: B256,
-        results: &BlockResults,
-        directory: &Directory,
-    ) -> Result<Option<Movement>, RpcError> {
-        let to = tx.to.filter(|to| *to != tx.from).map(account).filter(|to| directory.has(*to));
-        let (Some(to), Some(value)) = (to, tx.value.filter(|value| !value.is_zero())) else {
-            return Ok(None);
-        };
-        let (hash, value) = (tx.hash.to_string(), (Asset::Native, to_amount(value)));
-        let deposit = Movement::new(MovementKind::Deposit, to, &hash, value, [account(tx.from)]);
-        Ok(self.receipts.has_succeeded(results, block, tx.hash).await?.then_some(deposit))
+        for (transaction, address) in results.mentions {
+            mentions.add([address], own_payments.contains(&transaction));
+        }
+        let payees = block.withdrawals.iter().flatten().filter_map(|it| it.address).map(account);
+        mentions.add(payees.filter(|it| directory.has(*it)), false);
+        Ok(Block { mentions: mentions.into_sorted(), ..found })
     }
 
     /// Returns an authorisation of a watched address that took effect. Anybody can include an
@@ -236,7 +310,7 @@ impl EvmBlocks {
     async fn delegation(
         &self,
         json: &RawValue,
-        tx: &Transaction,
+        tx: &Transaction<'_>,
         height: u64,
         directory: &Directory,
     ) -> Result<Option<Movement>, RpcError> {
@@ -272,25 +346,24 @@ impl EvmBlocks {
     }
 }
 
-/// Returns a token transfer as an outflow and as a deposit, where it is one. A watched
-/// sender's transaction covers its own tokens and its direct calls, but not what a contract takes
-/// from another wallet meanwhile.
-fn token_movements(
-    directory: &Directory,
-    hash: B256,
-    tx: Option<&Transaction>,
+/// Adds a token transfer, which can be both an outflow and a deposit. A watched sender's transaction
+/// covers its own tokens and its direct calls, but not what a contract takes from another wallet
+/// meanwhile.
+fn add_token_transfer(
+    tx: Option<&Transaction<'_>>,
     transfer: &TokenTransfer,
-) -> impl Iterator<Item = Movement> {
-    let (&TokenTransfer { from, to, value, .. }, hash) = (transfer, hash.to_string());
+    log: &mut ChangeLog<'_>,
+) {
+    let (&TokenTransfer { from, to, value, .. }, directory) = (transfer, log.directory);
     let (sender, callee) = (tx.map(|tx| account(tx.from)), tx.and_then(|tx| tx.to));
     let is_direct = callee.is_some_and(|to| Asset::Erc20(to.into_array()) == value.0);
     let is_covered = sender.is_some_and(|it| it == from || (is_direct && directory.has(it)));
-    let is_taken = directory.has(from) && !is_covered;
-    let outflow = is_taken.then(|| Movement {
-        callers: sender.iter().map(ToString::to_string).collect(),
-        partial: Some(transfer_fingerprint(directory.chain, value, (from, to))),
-        ..Movement::new(MovementKind::Allowance, from, &hash, value, [to])
-    });
-    let deposit = || Movement::new(MovementKind::Deposit, to, &hash, value, [from]);
-    outflow.into_iter().chain(directory.has(to).then(deposit))
+    if directory.has(from) && !is_covered {
+        log.add_movement(Movement {
+            callers: sender.iter().map(ToString::to_string).collect(),
+            partial: Some(transfer_fingerprint(directory.chain, value, (from, to))),
+            ..Movement::new(MovementKind::Allowance, from, &log.transaction, value, [to])
+        });
+    }
+    log.add_transfer((from, Some(to)), value);
 }

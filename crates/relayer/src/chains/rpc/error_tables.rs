@@ -110,6 +110,9 @@ pub(crate) static EVM: ErrorTable = ErrorTable {
         // behind also speaks of ranges.
         (Pruned, Code(4444)),
         (Pruned, Text(&["pruned", "missing trie node", "no state available", "no historical rpc"])),
+        // Besu, `RpcErrorType.java`; Infura, as Hardhat's guide to forking quotes it; and anvil with
+        // `--prune-history`. Infura may send HTTP status 403, which would pass for a rate limit.
+        (Pruned, Text(&["world state unavailable", "archive state", "blockoutofrangeerror"])),
         (Unsupported, Text(&["finalized block not found", "finalized is not a supported"])),
         (Unavailable, Text(&["header not found", "unknown block", "block not found"])),
         (Unavailable, Text(&["invalid block range", "range not found", "greater than latest"])),

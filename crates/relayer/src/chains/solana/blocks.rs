@@ -1,5 +1,9 @@
 //! Reads the movements of watched addresses from one endpoint's confirmed blocks.
 
+mod changes;
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeMap;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
@@ -12,8 +16,10 @@ use quorate_policy::{
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::json;
 
+use self::changes::WatchedTransaction;
 use super::node::{CONFIRMED, FINALIZED, TOKEN_PROGRAMS};
 use crate::chains::{
+    changes::ChangeLog,
     directory::Directory,
     movement::{Block, FinalityBasis, Head, Movement, MovementKind, fingerprint},
     rpc::{Endpoint, RpcError},
@@ -28,6 +34,7 @@ struct AccountsBlock {
     blockhash: String,
     previous_blockhash: String,
     parent_slot: u64,
+    block_time: Option<u64>,
     transactions: Vec<Entry>,
 }
 
@@ -53,6 +60,7 @@ struct AccountKey {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Balances {
+    fee: u64,
     pre_balances: Vec<u64>,
     post_balances: Vec<u64>,
     pre_token_balances: Option<Vec<TokenBalance>>,
@@ -62,6 +70,7 @@ struct Balances {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct TokenBalance {
+    account_index: usize,
     mint: String,
     owner: Option<String>,
     ui_token_amount: TokenAmount,
@@ -87,6 +96,27 @@ impl Entry {
         [meta.pre_balances.len(), meta.post_balances.len()] == [keys.len(); 2]
             && (has_tokens || !keys.iter().any(is_token_program))
     }
+
+    /// Returns each balance of a known token with its asset and owner, and its amount, which is
+    /// negated for a balance from before the transaction.
+    fn token_changes(
+        &self,
+        directory: &Directory,
+    ) -> impl Iterator<Item = (&TokenBalance, (Asset, Address), i128)> {
+        let before = self.meta.pre_token_balances.iter().flatten().map(|it| (it, -1));
+        let after = self.meta.post_token_balances.iter().flatten().map(|it| (it, 1));
+        before.chain(after).filter_map(|(it, sign)| {
+            let asset = Asset::SplMint(*address(&it.mint)?.solana()?);
+            let owner = address(it.owner.as_ref().filter(|_| directory.tokens.contains(&asset))?)?;
+            Some((it, (asset, owner), it.amount()?.saturating_mul(sign)))
+        })
+    }
+}
+
+impl TokenBalance {
+    fn amount(&self) -> Option<i128> {
+        self.ui_token_amount.amount.parse::<u64>().ok().map(i128::from)
+    }
 }
 
 fn address(text: &str) -> Option<Address> {
@@ -94,43 +124,38 @@ fn address(text: &str) -> Option<Address> {
     (bs58::decode(text).onto(&mut bytes).ok()? == bytes.len()).then_some(Address::Solana(bytes))
 }
 
-/// The change of each owner's coins and known tokens in one transaction.
-struct Changes(BTreeMap<(Asset, Address), i128>);
+/// The difference in each owner's coins and known tokens across one transaction. It is zero for
+/// tokens that moved only among the owner's accounts.
+#[derive(Default)]
+struct Differences(BTreeMap<(Asset, Address), i128>);
 
-impl Changes {
+impl Differences {
     fn of(entry: &Entry, keys: &[Option<Address>], directory: &Directory) -> Self {
-        let mut changes = BTreeMap::<_, i128>::new();
-        let mut add = |asset, owner, change: i128| {
-            let total = changes.entry((asset, owner)).or_default();
-            *total = total.saturating_add(change);
-        };
-        let Balances { pre_balances, post_balances, pre_token_balances, post_token_balances } =
-            &entry.meta;
+        let mut all = Self::default();
+        let Balances { pre_balances, post_balances, .. } = &entry.meta;
         for ((key, before), after) in keys.iter().zip(pre_balances).zip(post_balances) {
             if let Some(key) = key.filter(|_| before != after) {
-                add(Asset::Native, key, i128::from(*after).saturating_sub((*before).into()));
+                all.add((Asset::Native, key), i128::from(*after).saturating_sub((*before).into()));
             }
         }
-        let read = |it: &TokenBalance| {
-            let asset = Asset::SplMint(*address(&it.mint)?.solana()?);
-            let owner = address(it.owner.as_ref().filter(|_| directory.tokens.contains(&asset))?)?;
-            Some((asset, owner, i128::from(it.ui_token_amount.amount.parse::<u64>().ok()?)))
-        };
-        for (balances, sign) in [(pre_token_balances, -1), (post_token_balances, 1)] {
-            for (asset, owner, amount) in balances.iter().flatten().filter_map(read) {
-                add(asset, owner, amount.saturating_mul(sign));
-            }
-        }
-        changes.retain(|_, change| *change != 0);
-        Self(changes)
+        entry.token_changes(directory).for_each(|(_, key, change)| all.add(key, change));
+        all
+    }
+
+    fn add(&mut self, key: (Asset, Address), change: i128) {
+        let total = self.0.entry(key).or_default();
+        *total = total.saturating_add(change);
+    }
+
+    fn get(&self, key: (Asset, Address)) -> i128 {
+        self.0.get(&key).copied().unwrap_or(0)
     }
 
     /// Returns the owners who gained an asset, or who lost it.
     fn owners(&self, asset: Asset, has_gained: bool) -> impl Iterator<Item = Address> {
-        let found = self
-            .0
-            .iter()
-            .filter(move |((own, _), it)| *own == asset && it.is_positive() == has_gained);
+        let sign = if has_gained { 1 } else { -1 };
+        let found =
+            self.0.iter().filter(move |((own, _), it)| *own == asset && it.signum() == sign);
         found.map(|((_, owner), _)| *owner)
     }
 }
@@ -176,31 +201,43 @@ impl SolanaBlocks {
         if !block.transactions.iter().all(Entry::is_complete) {
             return Err(self.0.invalid(format_args!("block {slot} lacks balances")));
         }
-        let mut movements = Vec::new();
-        for entry in &block.transactions {
-            self.add_movements(entry, directory, &mut movements).await?;
-        }
         // Hashes go into events, so they must be well-formed.
         let [Some(hash), Some(parent)] =
             [&block.blockhash, &block.previous_blockhash].map(|it| address(it))
         else {
             return Err(self.0.invalid("malformed blockhash"));
         };
-        Ok(Block {
+        let mut found = Block {
             height: slot,
             hash: hash.to_string(),
             parent: parent.to_string(),
             parent_height: block.parent_slot,
-            movements,
+            time_ms: self.seconds(slot, block.block_time).await?.saturating_mul(1_000),
             ..Block::default()
+        };
+        for entry in &block.transactions {
+            self.add_transaction(entry, directory, &mut found).await?;
+        }
+        Ok(found)
+    }
+
+    /// Returns the time of a block. An estimate would differ from that of other endpoints.
+    async fn seconds(&self, slot: u64, stated: Option<u64>) -> Result<u64, RpcError> {
+        let time = match stated {
+            Some(_) => stated,
+            None => self.0.call("getBlockTime", json!([slot])).await?,
+        };
+        time.ok_or_else(|| {
+            self.0
+                .invalid(format_args!("block {slot} has no time; use an endpoint that records it"))
         })
     }
 
-    async fn add_movements(
+    async fn add_transaction(
         &self,
         entry: &Entry,
         directory: &Directory,
-        movements: &mut Vec<Movement>,
+        block: &mut Block,
     ) -> Result<(), RpcError> {
         let listed = &entry.transaction.account_keys;
         let keys: Vec<Option<Address>> = listed.iter().map(|key| address(&key.pubkey)).collect();
@@ -212,13 +249,16 @@ impl SolanaBlocks {
             .collect();
         let own_signers: Vec<Address> =
             signers.iter().copied().filter(|it| directory.has(*it)).collect();
-        let changes = Changes::of(entry, &keys, directory);
+        let changes = Differences::of(entry, &keys, directory);
         if own_signers.is_empty() && !changes.0.keys().any(|(_, owner)| directory.has(*owner)) {
             return Ok(());
         }
         let is_signature = |text: &&String| bs58::decode(text).onto(&mut [0; 64]) == Ok(64);
         let signature = entry.transaction.signatures.first().filter(is_signature);
         let signature = signature.ok_or_else(|| self.0.invalid("malformed signature"))?;
+        let message =
+            if own_signers.is_empty() { Vec::new() } else { self.message(signature).await? };
+        let log = &mut ChangeLog { directory, transaction: signature.clone(), block };
         for signer in &own_signers {
             let lost = |&(&(_, owner), change): &(&(Asset, Address), &i128)| {
                 owner == *signer && change.is_negative()
@@ -227,9 +267,8 @@ impl SolanaBlocks {
             let value =
                 changes.0.iter().rfind(lost).map(|((asset, _), change)| (*asset, amount(*change)));
             let value = value.unwrap_or((Asset::Native, Amount::ZERO));
-            let (message, recipients) =
-                (self.message(signature).await?, Vec::from_iter(changes.owners(value.0, true)));
-            movements.push(Movement {
+            let recipients = changes.owners(value.0, true);
+            log.add_movement(Movement {
                 exact: Some(fingerprint(directory.chain, &message)),
                 partial: with_blockhash(&message, &OPEN)
                     .ok()
@@ -237,29 +276,25 @@ impl SolanaBlocks {
                 ..Movement::new(MovementKind::Transaction, *signer, signature, value, recipients)
             });
         }
-        for (&(asset, owner), change) in
-            changes.0.iter().filter(|((_, owner), _)| directory.has(*owner))
-        {
-            let (value, others) =
-                ((asset, amount(*change)), changes.owners(asset, change.is_negative()));
-            if own_signers.contains(&owner) {
+        let mut deposits = BTreeMap::new();
+        for (&(asset, owner), change) in &changes.0 {
+            if *change == 0 || !directory.has(owner) || own_signers.contains(&owner) {
                 continue;
             }
+            let (value, others) =
+                ((asset, amount(*change)), changes.owners(asset, change.is_negative()));
             if change.is_positive() {
-                movements.push(Movement::new(
-                    MovementKind::Deposit,
-                    owner,
-                    signature,
-                    value,
-                    others,
-                ));
+                let deposit = Movement::new(MovementKind::Deposit, owner, signature, value, others);
+                deposits.insert((asset, owner), log.add_movement(deposit));
             } else {
-                movements.push(Movement {
+                log.add_movement(Movement {
                     callers: signers.iter().map(Address::to_string).collect(),
                     ..Movement::new(MovementKind::Allowance, owner, signature, value, others)
                 });
             }
         }
+        WatchedTransaction { entry, keys: &keys, signers: &signers, message: &message, deposits }
+            .add_changes(changes, log);
         Ok(())
     }
 

@@ -2,52 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset},
     internal::token_address,
-    solana::associated_token_account,
 };
-use serde::{Deserialize, de::IgnoredAny};
-use serde_json::json;
 
-use super::node::{AtSlot, CONFIRMED, FINALIZED, Node, check_count};
+use super::{
+    balances::{BalanceQuery, read_amounts},
+    node::{CONFIRMED, MAX_ACCOUNTS, Node},
+};
 use crate::chains::{
     holdings::{Comparison, Snapshot},
     rpc::{Endpoint, Endpoints, RpcError},
 };
-
-/// The most addresses in one `getMultipleAccounts`.
-const MAX_ACCOUNTS: usize = 100;
-/// The length of the mint, owner and amount with which a token account starts.
-const TOKEN_FIELDS: usize = 72;
-
-#[derive(Deserialize)]
-struct AccountData {
-    lamports: u64,
-    /// The data and the name of its encoding.
-    data: (String, IgnoredAny),
-}
-
-/// The account that holds one asset of an owner.
-struct BalanceQuery {
-    owner: Address,
-    asset: Asset,
-    account: Address,
-}
-
-impl BalanceQuery {
-    fn amount(&self, account: Option<&AccountData>) -> Option<u64> {
-        let (account, Some(mint)) = (account?, token_address(self.asset)) else {
-            return account.map(|it| it.lamports);
-        };
-        // An associated token account can be given to another owner, so its address is no proof.
-        let data = BASE64.decode(&account.data.0).ok()?;
-        let amount = data.strip_prefix(mint.solana()?)?.strip_prefix(self.owner.solana()?)?;
-        amount.first_chunk().copied().map(u64::from_le_bytes)
-    }
-}
 
 /// Reads finalized balances. The snapshot has the lowest slot at which any was read.
 pub(crate) async fn read(
@@ -60,14 +28,7 @@ pub(crate) async fn read(
     for token in tokens {
         mints.extend(node.mint(token).await?.map(|mint| (token, mint.program)));
     }
-    let query = |&(owner, asset): &(Address, Asset)| {
-        let account = match token_address(asset) {
-            Some(mint) => associated_token_account(&owner, &mint, *mints.get(&mint)?)?,
-            None => owner,
-        };
-        Some(BalanceQuery { owner, asset, account })
-    };
-    let queries: Vec<BalanceQuery> = pairs.iter().filter_map(query).collect();
+    let queries = Vec::from_iter(pairs.iter().filter_map(|pair| BalanceQuery::of(*pair, &mints)));
     let mut snapshot = Snapshot::new(u64::MAX, None);
     for chunk in queries.chunks(MAX_ACCOUNTS) {
         let (slot, amounts) = read_chunk(endpoints, chunk).await?;
@@ -105,17 +66,7 @@ async fn read_chunk(
     endpoints: &Endpoints,
     queries: &[BalanceQuery],
 ) -> Result<(u64, Vec<u64>), RpcError> {
-    let names: Vec<String> = queries.iter().map(|it| it.account.to_string()).collect();
-    let slice = json!({"offset": 0, "length": TOKEN_FIELDS});
-    let params =
-        &json!([names, {"encoding": "base64", "commitment": FINALIZED, "dataSlice": slice}]);
-    let ask = |it: Endpoint| async move {
-        let found: AtSlot<Vec<Option<AccountData>>> =
-            it.call("getMultipleAccounts", params.clone()).await?;
-        check_count(&it, found.value.len(), queries.len())?;
-        let amounts = queries.iter().zip(&found.value).map(|(it, data)| it.amount(data.as_ref()));
-        Ok((found.context.slot, amounts.map(Option::unwrap_or_default).collect::<Vec<u64>>()))
-    };
+    let ask = |it: Endpoint| async move { read_amounts(&it, queries).await };
     let (mut answers, mut failure) = (Vec::new(), None);
     for answer in endpoints.all(ask).await {
         match answer {

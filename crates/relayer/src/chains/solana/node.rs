@@ -21,7 +21,7 @@ pub(super) const TOKEN_PROGRAMS: [(&str, TokenProgram); 2] = [
     ("TokenzQdBNbLqP5VEhdkAS6EPFLC1PHnBqCXEpPxuEb", TokenProgram::Token2022),
 ];
 /// The most addresses in one `getMultipleAccounts`.
-const MAX_ACCOUNTS: usize = 100;
+pub(crate) const MAX_ACCOUNTS: usize = 100;
 /// The offset of `decimals` in a mint, after its authority and supply.
 const MINT_DECIMALS: usize = 44;
 /// The offset of `amount` in a token account, after its mint and owner.
@@ -78,7 +78,7 @@ pub(super) enum Simulation {
 pub(super) struct Node(Endpoints);
 
 impl AccountInfo {
-    fn token_program(&self) -> Option<TokenProgram> {
+    pub(super) fn token_program(&self) -> Option<TokenProgram> {
         TOKEN_PROGRAMS.iter().find(|(id, _)| *id == self.owner).map(|(_, program)| *program)
     }
 

@@ -245,13 +245,14 @@ async fn a_block_without_all_balances_is_refused() {
         ("preTokenBalances", Value::Null, false),
         ("postBalances", json!([]), false),
     ] {
-        let mut meta = json!({"preBalances": [1], "postBalances": [1], "preTokenBalances": [], "postTokenBalances": []});
+        let mut meta = json!({"fee": 0, "preBalances": [1], "postBalances": [1], "preTokenBalances": [], "postTokenBalances": []});
         meta[field] = value;
         let keys = json!([{"pubkey": node::TOKEN_PROGRAMS[0].0, "signer": false}]);
         let block = json!({
             "blockhash": PAYEE.to_string(),
             "previousBlockhash": PAYEE.to_string(),
             "parentSlot": 1,
+            "blockTime": 1,
             "transactions": [{"transaction": {"signatures": [], "accountKeys": keys}, "meta": meta}],
         });
         let account = account("solana:localnet", (PAYEE, &[]), move |_, _| block.clone()).await;

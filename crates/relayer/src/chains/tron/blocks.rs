@@ -23,15 +23,22 @@ use super::{
     transaction::{TRANSFER_CONTRACT, TRIGGER_SMART_CONTRACT, TronAddress, id_of},
 };
 use crate::chains::{
+    changes::{ChangeLog, InnerTransfer},
     directory::Directory,
+    mentions::{AddressCodec, FilterCache, MentionScanner, MentionSet, is_token_transfer},
     movement::{Block, FinalityBasis, Head, Movement, MovementKind, fingerprint},
     rpc::{Endpoint, ErrorClass, RpcError},
 };
 
 /// The number of new blocks after which the solidified height is read again.
 const FINALITY_INTERVAL: u64 = 8;
-/// The most movements in one block. It bounds memory across calls.
-const MAX_MOVEMENTS: usize = 500_000;
+/// The most movements, changes or inner transfers in one block. It bounds memory across calls.
+const MAX_ENTRIES: usize = 500_000;
+
+const CODEC: AddressCodec = AddressCodec {
+    encode: |address| Some(TronAddress::of(address)?.0.into_array()),
+    decode: |bytes| TronAddress(bytes.into()).to_address(),
+};
 
 #[derive(Deserialize)]
 struct FullBlock {
@@ -92,6 +99,7 @@ struct Arguments {
     to_address: String,
     #[serde(alias = "call_value")]
     amount: i64,
+    data: String,
 }
 
 /// The results of earlier polls.
@@ -109,11 +117,12 @@ struct HeadCache {
 pub(crate) struct TronBlocks {
     endpoint: Endpoint,
     cache: Mutex<HeadCache>,
+    filter: FilterCache,
 }
 
 impl TronBlocks {
     pub(crate) fn new(endpoint: Endpoint) -> Self {
-        Self { endpoint, cache: Mutex::default() }
+        Self { endpoint, cache: Mutex::default(), filter: FilterCache::new(CODEC) }
     }
 
     /// Downloads the whole newest block, which saves [`Self::block`] a call.
@@ -143,19 +152,79 @@ impl TronBlocks {
         height: u64,
         directory: &Directory,
     ) -> Result<Block, RpcError> {
+        let block = self.block_at(height).await?;
+        let scanner = &self.filter.scanner(directory).await?;
+        let contracts = directory.tokens.iter().copied().filter_map(TronAddress::of_token);
+        let tokens = Vec::from_iter(contracts.map(|it| hex::encode(it.0)));
+        let mut found = Block {
+            height,
+            hash: hex::encode(block.id),
+            parent: hex::encode(block.header().parent_hash),
+            parent_height: height.saturating_sub(1),
+            time_ms: block.header().timestamp,
+            ..Block::default()
+        };
+        let mut mentions = MentionSet::default();
+        let add = |transaction: &Transaction, receipt: &Receipt| {
+            let log =
+                &mut ChangeLog { directory, transaction: receipt.id.clone(), block: &mut found };
+            let is_own_payment = transaction.add_changes(receipt, log)?;
+            mentions.add(transaction.mentions(&tokens, scanner), is_own_payment);
+            mentions.add(receipt.mentions(&tokens, scanner), is_own_payment);
+            (found.movements.len().max(found.changes.len()) <= MAX_ENTRIES).then_some(())
+        };
+        self.for_each_receipt(&block, add).await?;
+        Ok(Block { mentions: mentions.into_sorted(), ..found })
+    }
+
+    /// Returns `None` for a block without internal transactions, since a node that does not save
+    /// them gives the same receipts.
+    pub(crate) async fn inner_transfers(
+        &self,
+        height: u64,
+        hash: &str,
+        directory: &Directory,
+    ) -> Result<Option<Vec<InnerTransfer>>, RpcError> {
+        let block = self.block_at(height).await?;
+        if hex::encode(block.id) != hash {
+            return Err(self.endpoint.invalid(format_args!("block {height} is of another branch")));
+        }
+        let (mut all, mut is_saved) = (Vec::new(), false);
+        let add = |transaction: &Transaction, receipt: &Receipt| {
+            is_saved |= receipt.has_internal_transactions();
+            for (from, to, amount) in receipt.inner_payments() {
+                if directory.has(from) || directory.has(to) {
+                    let (origin, transaction) = (transaction.sender()?, receipt.id.clone());
+                    all.push(InnerTransfer { transaction, origin, from, to, amount });
+                }
+            }
+            (all.len() <= MAX_ENTRIES).then_some(())
+        };
+        self.for_each_receipt(&block, add).await?;
+        Ok(is_saved.then_some(all))
+    }
+
+    async fn block_at(&self, height: u64) -> Result<FullBlock, RpcError> {
         let cached = self.cache().newest.take_if(|it| it.header().number == height);
         let block = match cached {
             Some(block) => block,
             None => self.download(json!({"id_or_num": height.to_string(), "detail": true})).await?,
         };
         let header = block.header();
-        let malformed = || self.endpoint.invalid(format_args!("block {height} is malformed"));
         if header.number != height || header.tx_trie_root.is_zero() != block.transactions.is_empty()
         {
-            return Err(malformed());
+            return Err(self.malformed(height));
         }
-        let mut movements = Vec::new();
-        let mut receipts = match self.receipts(&block).await {
+        Ok(block)
+    }
+
+    /// Visits each transaction with its receipt. A result of `None` means that they are malformed.
+    async fn for_each_receipt(
+        &self,
+        block: &FullBlock,
+        mut visit: impl FnMut(&Transaction, &Receipt) -> Option<()>,
+    ) -> Result<(), RpcError> {
+        let mut receipts = match self.receipts(block).await {
             // Anybody can fill a block with more events and return data than one reply may hold.
             Err(error) if error.class() == ErrorClass::TooLarge => Vec::new().into_iter(),
             all => all?.into_iter(),
@@ -163,22 +232,15 @@ impl TronBlocks {
         for transaction in &block.transactions {
             let receipt = match receipts.next() {
                 Some(receipt) => receipt,
-                None => self.receipt(header, transaction.id).await?,
+                None => self.receipt(block.header(), transaction.id).await?,
             };
-            movements.extend(transaction.movements(&receipt, directory).ok_or_else(malformed)?);
-            if movements.len() > MAX_MOVEMENTS {
-                return Err(malformed());
-            }
+            visit(transaction, &receipt).ok_or_else(|| self.malformed(block.header().number))?;
         }
-        let [hash, parent] = [block.id, header.parent_hash].map(hex::encode);
-        Ok(Block {
-            height,
-            hash,
-            parent,
-            parent_height: height.saturating_sub(1),
-            movements,
-            ..Block::default()
-        })
+        Ok(())
+    }
+
+    fn malformed(&self, height: u64) -> RpcError {
+        self.endpoint.invalid(format_args!("block {height} is malformed"))
     }
 
     async fn download(&self, query: Value) -> Result<FullBlock, RpcError> {
@@ -232,30 +294,40 @@ impl FullBlock {
 }
 
 impl Transaction {
-    /// Returns `None` if no valid block can hold this transaction and receipt.
-    fn movements(&self, receipt: &Receipt, directory: &Directory) -> Option<Vec<Movement>> {
-        let [Contract { kind, parameter: Parameter { value: arguments } }] =
-            &self.raw_data.contract;
-        let [sender, destination] = [&arguments.owner_address, &arguments.to_address]
-            .map(|text| TronAddress::from_hex(text)?.to_address());
-        // In other contract types, `amount` can be that of a TRC-10 token.
-        let has_coins = [TRANSFER_CONTRACT.1, TRIGGER_SMART_CONTRACT.1].contains(&kind.as_str());
-        let Some(sender) = sender else { return (!has_coins).then(Vec::new) };
-        let sun = if has_coins { u64::try_from(arguments.amount).unwrap_or(0) } else { 0 };
-        let (id, coins) = (hex::encode(self.id), (Asset::Native, Amount::from_u64(sun)));
+    const fn arguments(&self) -> &Arguments {
+        let [contract] = &self.raw_data.contract;
+        &contract.parameter.value
+    }
+
+    fn sender(&self) -> Option<Address> {
+        TronAddress::from_hex(&self.arguments().owner_address)?.to_address()
+    }
+
+    /// Returns whether `amount` is TRX that it sends. In other contract types, it can be that of a
+    /// TRC-10 token.
+    fn has_coins(&self) -> bool {
+        let [contract] = &self.raw_data.contract;
+        [TRANSFER_CONTRACT.1, TRIGGER_SMART_CONTRACT.1].contains(&contract.kind.as_str())
+    }
+
+    /// Adds its movements and changes. Returns whether a watched address has sent it with coins, or
+    /// `None` if no valid block can hold this transaction and receipt.
+    fn add_changes(&self, receipt: &Receipt, log: &mut ChangeLog<'_>) -> Option<bool> {
+        let (arguments, directory) = (self.arguments(), log.directory);
+        let Some(sender) = self.sender() else { return (!self.has_coins()).then_some(false) };
+        let destination =
+            TronAddress::from_hex(&arguments.to_address).and_then(TronAddress::to_address);
+        let sun = if self.has_coins() { u64::try_from(arguments.amount).unwrap_or(0) } else { 0 };
+        let coins = (Asset::Native, Amount::from_u64(sun));
         let tokens = receipt.token_transfers(&directory.tokens)?;
-        let deposit = |from: Address, to, value| {
-            directory.has(to).then(|| Movement::new(MovementKind::Deposit, to, &id, value, [from]))
-        };
-        let mut movements = Vec::new();
         if directory.has(sender) {
             let raw = hex::decode(&self.raw_data_hex).ok().filter(|it| id_of(it) == self.id.0)?;
             let sent = || tokens.iter().filter(|it| it.from == sender);
             let value = sent().next().map_or(coins, |it| it.value);
             let recipients = sent().map(|it| it.to).chain(destination);
-            movements.push(Movement {
+            log.add_movement(Movement {
                 exact: Some(fingerprint(directory.chain, &raw)),
-                ..Movement::new(MovementKind::Transaction, sender, &id, value, recipients)
+                ..Movement::new(MovementKind::Transaction, sender, &receipt.id, value, recipients)
             });
         }
         for TokenTransfer { token, from, to, value } in tokens {
@@ -263,16 +335,32 @@ impl Transaction {
             let is_covered =
                 from == sender || (destination == Some(token) && directory.has(sender));
             if directory.has(from) && !is_covered {
-                movements.push(Movement {
+                log.add_movement(Movement {
                     callers: vec![sender.to_string()],
-                    ..Movement::new(MovementKind::Allowance, from, &id, value, [to])
+                    ..Movement::new(MovementKind::Allowance, from, &receipt.id, value, [to])
                 });
             }
-            movements.extend(deposit(from, to, value));
+            log.add_transfer((from, Some(to)), value);
         }
         if sun > 0 && !receipt.has_failed() {
-            movements.extend(deposit(sender, destination?, coins));
+            log.add_transfer((sender, Some(destination?)), coins);
         }
-        Some(movements)
+        log.add_fee(sender, receipt.fee.into());
+        Some(sun > 0 && directory.has(sender))
+    }
+
+    /// Returns the watched addresses in its call data. `tokens` are the known tokens' contracts, as
+    /// events name them.
+    fn mentions(&self, tokens: &[String], scanner: &MentionScanner<'_>) -> Vec<Address> {
+        // Other contract types, such as staking, move their sender's TRX without a change.
+        if !self.has_coins() {
+            return Vec::from_iter(self.sender().filter(|it| scanner.directory.has(*it)));
+        }
+        let Arguments { to_address, data, .. } = self.arguments();
+        let input = alloy_primitives::hex::decode(data).unwrap_or_default();
+        if is_token_transfer(&input) && tokens.iter().any(|it| to_address.ends_with(it)) {
+            return Vec::new();
+        }
+        scanner.find(&input).collect()
     }
 }

@@ -115,6 +115,17 @@ pub(super) async fn broadcast(endpoint: Endpoint, signed: Vec<u8>) -> Result<(),
     answer.result.then_some(()).ok_or_else(rejection)
 }
 
+/// Runs a call at one endpoint without changing state.
+pub(super) async fn simulate(
+    endpoint: &Endpoint,
+    api: &str,
+    (sender, contract): (TronAddress, TronAddress),
+    data: &[u8],
+) -> Result<Simulation, RpcError> {
+    let body = json!({"owner_address": sender.to_hex(), "contract_address": contract.to_hex(), "data": hex::encode(data)});
+    simulation(endpoint, &post(endpoint, (api, "triggerconstantcontract"), body).await?)
+}
+
 /// Reads the answer to a simulation. Only the contract's own failure is a result.
 fn simulation(endpoint: &Endpoint, found: &Value) -> Result<Simulation, RpcError> {
     let text = |path| found.pointer(path).and_then(Value::as_str).unwrap_or_default();
@@ -213,15 +224,10 @@ impl Node {
 
     pub(super) async fn simulate(
         &self,
-        (sender, contract): (TronAddress, TronAddress),
+        parties: (TronAddress, TronAddress),
         data: &[u8],
     ) -> Result<Simulation, RpcError> {
-        let body = &json!({"owner_address": sender.to_hex(), "contract_address": contract.to_hex(), "data": hex::encode(data)});
-        let read = |it: Endpoint| async move {
-            let found: Value = post(&it, (LATEST, "triggerconstantcontract"), body.clone()).await?;
-            simulation(&it, &found)
-        };
-        self.0.ranked(read).await
+        self.0.ranked(|it| async move { simulate(&it, LATEST, parties, data).await }).await
     }
 
     /// Returns zero if the contract is not a token.

@@ -12,19 +12,49 @@ use quorate_policy::{
 use serde::Deserialize;
 
 use super::transaction::{Transfer, TronAddress};
-use crate::chains::driver::{Inclusion, Job, Problem};
+use crate::chains::{
+    driver::{Inclusion, Job, Problem},
+    mentions::MentionScanner,
+};
+
+/// The notes of the internal transactions that move TRX. Others describe staking, with a value too.
+const PAYING_NOTES: [&[u8]; 3] = [b"call", b"create", b"suicide"];
 
 /// `TransactionInfo`.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Receipt {
     pub(super) id: String,
-    fee: u64,
+    pub(super) fee: u64,
     pub(super) block_number: u64,
     pub(super) block_time_stamp: u64,
     result: String,
     receipt: Execution,
     log: Vec<Log>,
+    /// Empty unless the node has `vm.saveInternalTx`.
+    #[serde(rename = "internal_transactions")]
+    internal_transactions: Vec<InternalTransaction>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct InternalTransaction {
+    caller_address: String,
+    #[serde(rename = "transferTo_address")]
+    recipient: String,
+    #[serde(rename = "callValueInfo")]
+    values: Vec<CallValue>,
+    /// In hexadecimal.
+    note: String,
+    rejected: bool,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct CallValue {
+    call_value: i64,
+    /// Empty for TRX.
+    token_id: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -94,6 +124,41 @@ impl Receipt {
             }
         }
         Some(all)
+    }
+
+    pub(super) const fn has_internal_transactions(&self) -> bool {
+        !self.internal_transactions.is_empty()
+    }
+
+    /// Returns the sender, recipient and amount of each payment of TRX by a contract.
+    pub(super) fn inner_payments(&self) -> impl Iterator<Item = (Address, Address, Amount)> {
+        let payment = |it: &InternalTransaction| {
+            let sun = it.values.iter().find(|it| it.token_id.is_empty() && it.call_value > 0)?;
+            let note = hex::decode(&it.note).ok()?;
+            let [from, to] = [&it.caller_address, &it.recipient]
+                .map(|text| TronAddress::from_hex(text)?.to_address());
+            // A delegate call is recorded as a call of the contract to itself.
+            let pays = !it.rejected && PAYING_NOTES.contains(&note.as_slice()) && from != to;
+            pays.then_some((from?, to?, sun.call_value.unsigned_abs().into()))
+        };
+        self.internal_transactions.iter().filter(|_| !self.has_failed()).filter_map(payment)
+    }
+
+    /// Returns the watched addresses in its payments and events, except known tokens' transfers.
+    pub(super) fn mentions(&self, tokens: &[String], scanner: &MentionScanner<'_>) -> Vec<Address> {
+        let parties = self.inner_payments().flat_map(|(from, to, _)| [from, to]);
+        let mut found = Vec::from_iter(parties.filter(|it| scanner.directory.has(*it)));
+        let is_transfer = |log: &Log| {
+            tokens.contains(&log.address)
+                && log.topics.first().is_some_and(|it| it.parse() == Ok(Transfer::SIGNATURE_HASH))
+        };
+        for log in self.log.iter().filter(|log| !is_transfer(log)) {
+            for part in log.topics.iter().chain([&log.data]) {
+                found
+                    .extend(scanner.find(&alloy_primitives::hex::decode(part).unwrap_or_default()));
+            }
+        }
+        found
     }
 
     /// Returns whether fields that are present prove the problem. The API omits an empty list of

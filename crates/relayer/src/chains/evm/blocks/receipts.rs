@@ -11,23 +11,23 @@
 //! | each transaction's receipt | every transaction, and the bloom filter |
 
 use std::{
-    collections::{BTreeMap, HashMap, HashSet},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet, hash_map::Entry},
     sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
 use alloy_primitives::{Address, B256, Bloom, BloomInput, U64, U256};
-use quorate_policy::chain::Asset;
+use quorate_policy::chain::{Address as ChainAddress, Asset};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::FullBlock;
+use super::{FullBlock, fee::FeeFields};
 use crate::chains::{
-    directory::Directory,
     evm::{
         fields,
         logs::{Log, TRANSFER_EVENTS, TokenTransfer, account},
     },
+    mentions::{MAX_MENTIONS, MentionScanner},
     rpc::{Endpoint, ErrorClass, RpcError},
 };
 
@@ -47,6 +47,15 @@ struct Receipt {
     #[serde(default, deserialize_with = "fields::quantity")]
     status: Option<U256>,
     logs: Vec<Log>,
+    #[serde(flatten)]
+    fee: FeeFields,
+}
+
+/// The result of one transaction.
+#[derive(Clone, Copy)]
+pub(super) struct Execution {
+    pub(super) has_succeeded: bool,
+    pub(super) fee: FeeFields,
 }
 
 /// The results of a block's transactions, as far as they concern watched addresses.
@@ -55,27 +64,46 @@ pub(super) struct BlockResults {
     /// The transfers of known tokens, by transaction.
     pub(super) transfers: BTreeMap<B256, Vec<TokenTransfer>>,
     transfer_count: usize,
-    /// The status in each receipt that was read.
-    statuses: HashMap<B256, Option<U256>>,
+    /// The watched addresses in all other logs, with their transactions.
+    pub(super) mentions: BTreeSet<(B256, ChainAddress)>,
+    /// The status and fee in each receipt that was read.
+    statuses: HashMap<B256, (Option<U256>, FeeFields)>,
     /// The bloom filter of all logs that were read.
     bloom: Bloom,
 }
 
 impl BlockResults {
-    fn add_logs(&mut self, logs: Vec<Log>, directory: &Directory) {
+    fn add_logs(&mut self, logs: Vec<Log>, scanner: &MentionScanner<'_>) {
         for log in logs {
             self.bloom.accrue_raw_log(log.address, &log.topics);
-            if let Some(transfer) = TokenTransfer::read(&log).filter(|it| it.concerns(directory)) {
+            self.add_mentions(&log, scanner);
+            let transfer = TokenTransfer::read(&log).filter(|it| it.concerns(scanner.directory));
+            if let Some(transfer) = transfer {
                 self.transfers.entry(log.transaction_hash).or_default().push(transfer);
                 self.transfer_count = self.transfer_count.saturating_add(1);
             }
         }
     }
 
-    fn add_receipt(&mut self, receipt: Receipt, directory: &Directory) {
+    fn add_mentions(&mut self, log: &Log, scanner: &MentionScanner<'_>) {
+        let is_transfer = log.topics.first().is_some_and(|it| TRANSFER_EVENTS.contains(it));
+        if is_transfer && scanner.directory.tokens.contains(&Asset::Erc20(log.address.into_array()))
+        {
+            return;
+        }
+        let parts = log.topics.iter().map(B256::as_slice).chain([log.data.as_ref()]);
+        for address in parts.flat_map(|part| scanner.find(part)) {
+            if self.mentions.len() < MAX_MENTIONS {
+                self.mentions.insert((log.transaction_hash, address));
+            }
+        }
+    }
+
+    fn add_receipt(&mut self, receipt: Receipt, scanner: &MentionScanner<'_>) {
         // A repeated receipt would be a second deposit.
-        if self.statuses.insert(receipt.transaction_hash, receipt.status).is_none() {
-            self.add_logs(receipt.logs, directory);
+        if let Entry::Vacant(entry) = self.statuses.entry(receipt.transaction_hash) {
+            entry.insert((receipt.status, receipt.fee));
+            self.add_logs(receipt.logs, scanner);
         }
     }
 
@@ -157,8 +185,9 @@ impl ReceiptReader {
         &self,
         block: &FullBlock,
         transactions: &[B256],
-        directory: &Directory,
+        scanner: &MentionScanner<'_>,
     ) -> Result<BlockResults, RpcError> {
+        let directory = scanner.directory;
         let contract = |asset: &Asset| match asset {
             Asset::Erc20(token) => Some(Address::from(*token)),
             _ => None,
@@ -175,16 +204,16 @@ impl ReceiptReader {
                     let cause = format_args!("block {} lacks a transaction", block.number);
                     return Err(self.endpoint.invalid(cause));
                 }
-                results.add_receipt(receipt, directory);
+                results.add_receipt(receipt, scanner);
             }
-        } else if let Some(results) = self.token_logs(block, &tokens, directory).await? {
+        } else if let Some(results) = self.token_logs(block, &tokens, scanner).await? {
             return Ok(results);
-        } else if let Some(results) = self.all_logs(block, &tokens, directory).await? {
+        } else if let Some(results) = self.all_logs(block, &tokens, scanner).await? {
             return Ok(results);
         } else {
             // Anybody can fill a block with more events of one token than a provider returns.
             for hash in transactions {
-                results.add_receipt(self.receipt(block.hash, *hash).await?, directory);
+                results.add_receipt(self.receipt(block.hash, *hash).await?, scanner);
                 self.check_count(results.transfer_count)?;
             }
         }
@@ -196,19 +225,24 @@ impl ReceiptReader {
         Err(self.endpoint.invalid(format_args!("the receipts of block {height} are incomplete")))
     }
 
-    /// Returns whether a transaction of a block has succeeded.
-    pub(super) async fn has_succeeded(
+    /// Returns the result of a transaction of a block, with a call if its receipt was not read.
+    pub(super) async fn execution(
         &self,
-        results: &BlockResults,
-        block: B256,
-        transaction: B256,
-    ) -> Result<bool, RpcError> {
-        let status = match results.statuses.get(&transaction) {
-            Some(status) => *status,
-            None => self.receipt(block, transaction).await?.status,
+        results: &mut BlockResults,
+        (block, transaction): (B256, B256),
+        scanner: &MentionScanner<'_>,
+    ) -> Result<Execution, RpcError> {
+        let (status, fee) = match results.statuses.get(&transaction) {
+            Some(known) => *known,
+            None => {
+                let receipt = self.receipt(block, transaction).await?;
+                receipt.logs.iter().for_each(|log| results.add_mentions(log, scanner));
+                (receipt.status, receipt.fee)
+            }
         };
         let status = status.filter(|status| *status <= U256::ONE);
-        Ok(!status.ok_or_else(|| self.endpoint.invalid("a receipt has no status"))?.is_zero())
+        let status = status.ok_or_else(|| self.endpoint.invalid("a receipt has no status"))?;
+        Ok(Execution { has_succeeded: !status.is_zero(), fee })
     }
 
     async fn block_receipts(&self, block: &FullBlock) -> Result<Option<Vec<Receipt>>, RpcError> {
@@ -228,7 +262,7 @@ impl ReceiptReader {
         &self,
         block: &FullBlock,
         tokens: &[Address],
-        directory: &Directory,
+        scanner: &MentionScanner<'_>,
     ) -> Result<Option<BlockResults>, RpcError> {
         let (mut parts, mut results) = (vec![tokens], BlockResults::default());
         // An empty list would match every contract.
@@ -238,7 +272,7 @@ impl ReceiptReader {
             match unless_refused(self.endpoint.call::<Vec<Log>>("eth_getLogs", filter).await)? {
                 Some(logs) if !are_distinct_in(&logs, block.hash) => return Ok(None),
                 Some(logs) if !logs.is_empty() || !may_have_transfers(&block.bloom(), part) => {
-                    results.add_logs(logs, directory);
+                    results.add_logs(logs, scanner);
                     self.check_count(results.transfer_count)?;
                 }
                 None if part.len() > 1 => {
@@ -255,12 +289,12 @@ impl ReceiptReader {
         &self,
         block: &FullBlock,
         tokens: &[Address],
-        directory: &Directory,
+        scanner: &MentionScanner<'_>,
     ) -> Result<Option<BlockResults>, RpcError> {
         let answer = self.endpoint.call("eth_getLogs", json!([{"blockHash": block.hash}])).await;
         let mut results = BlockResults::default();
         let logs = unless_refused::<Vec<Log>>(answer)?.filter(|it| are_distinct_in(it, block.hash));
-        results.add_logs(logs.unwrap_or_default(), directory);
+        results.add_logs(logs.unwrap_or_default(), scanner);
         Ok(Some(results).filter(|it| !it.bloom.is_zero() && it.covers(&block.bloom(), tokens)))
     }
 

@@ -1,3 +1,5 @@
+mod changes;
+
 use std::sync::Arc;
 
 use serde_json::Value;
@@ -37,6 +39,7 @@ fn answer(method: &str) -> Value {
         LOGS => logs,
         _ => json!({
             "number": "0x9", "hash": BLOCK, "parentHash": B256::ZERO, "logsBloom": bloom,
+            "timestamp": "0x2",
             "transactions": [{"hash": TRANSACTION, "from": PAYER, "to": TOKEN}],
         }),
     }

@@ -3,6 +3,8 @@
 use super::*;
 use crate::{
     chains::{
+        balances::{BalanceReader, BlockRef},
+        changes::describe,
         directory::Directory,
         movement::{FinalityBasis, Movement, MovementKind, fingerprint},
         rpc::Priority,
@@ -148,5 +150,116 @@ async fn receipts_that_are_too_large_together_are_read_singly() {
         let blocks = TronBlocks::new(endpoint.with_priority(Priority::Blocks));
         let block = blocks.block(9, &directory(&account, &[])).await;
         assert_eq!(block.ok().map(|it| it.movements.len()), expected);
+    }
+}
+
+fn party(digits: &str) -> Option<Address> {
+    TronAddress(digits.parse().unwrap()).to_address()
+}
+
+fn internal(to: &str, note: &str, value: &Value, rejected: bool) -> Value {
+    json!({
+        "caller_address": format!("41{USDT}"), "transferTo_address": format!("41{to}"),
+        "note": hex::encode(note), "callValueInfo": [value], "rejected": rejected,
+    })
+}
+
+#[tokio::test]
+async fn changes_include_the_fee_of_a_failed_call() {
+    let Some((own, other)) = party(OWN).zip(party(OTHER)) else { return };
+    let mut failed = call(OWN, event(USDT, OWN, OTHER, 5));
+    failed["receipts"][0]["result"] = json!("FAILED");
+    // From Python's `json` and `hashlib`.
+    let deposit = "6aa73c344d861ba1598574b453228a75a0c3a613f02a639d38329cfa13731175";
+    let outflow = "8252ca725ed7bbcbc305b82d16ae4ef4d4be47beef46cbcaaeaf4206af597d17";
+    let (trx, fee) = (|from, to| answers("TransferContract", from, to, &[]), "own -2 Fee");
+    for (mut answers, expected, id) in [
+        (trx(OTHER, OWN), vec!["own 7 Transfer other #0"], Some(deposit)),
+        (trx(OWN, OTHER), vec!["own -7 Transfer other", fee], Some(outflow)),
+        (call(OWN, event(USDT, OWN, OTHER, 5)), vec!["own -5 token Transfer other", fee], None),
+        (call(OTHER, event(USDT, OTHER, OWN, 5)), vec!["own 5 token Transfer other #0"], None),
+        (failed, vec![fee], None),
+    ] {
+        answers["receipts"][0]["fee"] = json!(2);
+        let (blocks, directory) = reader(move || answers.clone()).await.unwrap();
+        let block = blocks.block(9, &directory).await.unwrap();
+        assert_eq!(describe(&block, &[(own, "own"), (other, "other")]), expected);
+        assert_eq!((block.time_ms, block.mentions.len()), (27, 0));
+        assert!(id.is_none_or(|id| id == hex::encode(block.movements[0].id(directory.chain))));
+    }
+}
+
+#[tokio::test]
+async fn call_data_events_payments_and_staking_mention_an_address() {
+    let (mut in_data, mut in_payment) =
+        (call(OTHER, event(USDT, OTHER, OTHER, 1)), call(OTHER, event(USDT, OTHER, OTHER, 1)));
+    in_data["block"]["transactions"][0]["raw_data"]["contract"][0]["parameter"]["value"]["data"] =
+        json!(format!("0102030405{OWN}"));
+    in_payment["receipts"][0]["internal_transactions"] =
+        json!([internal(OWN, "call", &json!({"callValue": 1}), false)]);
+    let staking = answers("FreezeBalanceV2Contract", OWN, "", &[]);
+    for answers in [in_data, in_payment, call(OTHER, event(OTHER, OTHER, OWN, 5)), staking] {
+        let Some((blocks, directory)) = reader(move || answers.clone()).await else { return };
+        let mentions = blocks.block(9, &directory).await.unwrap().mentions;
+        assert_eq!(Vec::from_iter(mentions.iter().map(|it| it.address)), [party(OWN).unwrap()]);
+    }
+}
+
+#[tokio::test]
+async fn only_trx_that_a_contract_has_paid_is_an_inner_transfer() {
+    let (trx, trc10) = (json!({"callValue": 4}), json!({"callValue": 6, "tokenId": "1002000"}));
+    let all = json!([
+        internal(OWN, "call", &trx, false),
+        internal(OWN, "call", &trx, true),
+        internal(OWN, "call", &trc10, false),
+        internal(OWN, "delegateResourceOfEnergy", &trx, false),
+        internal(OTHER, "call", &trx, false),
+    ]);
+    for (listed, result, expected) in
+        [(all.clone(), "", Some(1)), (all, "FAILED", Some(0)), (json!([]), "", None)]
+    {
+        let mut answers = answers("TriggerSmartContract", OTHER, USDT, &[]);
+        answers["receipts"][0]["internal_transactions"] = listed;
+        answers["receipts"][0]["result"] = json!(result);
+        let Some((blocks, directory)) = reader(move || answers.clone()).await else { return };
+        let found = blocks.inner_transfers(9, &hex::encode(id_of(RAW)), &directory).await.unwrap();
+        assert_eq!(found.as_ref().map(Vec::len), expected);
+        for it in found.into_iter().flatten() {
+            assert_eq!([it.origin, it.from, it.to].map(Some), [OTHER, USDT, OWN].map(party));
+            assert_eq!(it.amount, 4.into());
+        }
+        assert!(blocks.inner_transfers(9, "another branch", &directory).await.is_err());
+    }
+}
+
+#[tokio::test]
+async fn a_reading_spans_the_solidified_blocks_around_it() {
+    let Some(own) = party(OWN) else { return };
+    let token = Asset::parse(&format!("trc20:{TOKEN}")).unwrap();
+    for (step, output, heights, tokens) in
+        [(0, format!("{:064x}", 8), 20..=20, Some(8.into())), (1, String::new(), 20..=21, None)]
+    {
+        let height = AtomicU64::new(20);
+        let script = move |path: &str, _: &Value| match path
+            .strip_prefix("/walletsolidity/")
+            .unwrap()
+        {
+            "getaccount" => json!({"balance": 7}),
+            "getblock" => {
+                let header =
+                    json!({"number": height.fetch_add(step, Ordering::Relaxed), "timestamp": 1});
+                json!({"blockID": "ab".repeat(32), "block_header": {"raw_data": header}})
+            }
+            _ => json!({"result": {"result": true}, "constant_result": [output]}),
+        };
+        let account = account(CHAIN, (own, &[]), script).await;
+        let endpoint = account.endpoints.iter().next().unwrap();
+        let reader = BalanceReader::new(endpoint.clone(), &account.settings);
+        let (pairs, at) =
+            ([(own, Asset::Native), (own, token)], BlockRef { height: 1, hash: None });
+        let reading = reader.read(&pairs, &at).await.unwrap();
+        assert_eq!((reading.heights, reading.amounts), (heights, vec![Some(7.into()), tokens]));
+        assert_eq!(reading.hash, (step == 0).then(|| "ab".repeat(32)));
+        assert_eq!(endpoint.stats().calls, u64::from(reader.calls(2)));
     }
 }

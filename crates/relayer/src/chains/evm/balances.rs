@@ -1,0 +1,157 @@
+//! Reads many balances from one endpoint, in one call where it runs creation code.
+
+mod batch;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
+
+use alloy_primitives::{Address, Bytes, U64, U256};
+use alloy_sol_types::SolCall as _;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use quorate_policy::{
+    amount::Amount,
+    chain::{Address as ChainAddress, Asset},
+};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use self::batch::{BalanceQuery, BatchOutput};
+use super::{
+    fields,
+    transaction::{balanceOfCall, to_amount},
+};
+use crate::chains::{
+    balances::{BlockRef, Reading},
+    holdings::CONCURRENCY,
+    rpc::{Endpoint, ErrorClass, RpcError},
+};
+
+/// The most balances in one call. Their code and output fit the limits of EIP-3860 and EIP-170.
+pub(crate) const MAX_BALANCES: usize = 500;
+/// The time after which an endpoint that refused a batch is asked for full ones again.
+const LIMIT_LIFETIME: Duration = Duration::from_secs(600);
+
+#[derive(Deserialize)]
+struct Quantity(#[serde(deserialize_with = "fields::quantity")] Option<U256>);
+
+#[derive(Deserialize)]
+struct Output(#[serde(deserialize_with = "fields::data")] Option<Bytes>);
+
+/// The balances of an EVM chain at one endpoint.
+pub(crate) struct EvmBalances {
+    endpoint: Endpoint,
+    /// The time of the last refusal, and the batch size that it left. One means plain calls.
+    limit: Mutex<Option<(Instant, usize)>>,
+}
+
+/// Returns the parameters of an `eth_call` that shows whether an endpoint runs batches, and a test
+/// of its result.
+pub(crate) fn batch_probe(height: U64) -> (Value, fn(&Value) -> bool) {
+    const QUERIES: &[BalanceQuery] = &[BalanceQuery { owner: Address::ZERO, token: None }];
+    let accepts = |result: &Value| {
+        let output = Output::deserialize(result).ok().and_then(|it| it.0).unwrap_or_default();
+        matches!(batch::decode(QUERIES, &output), BatchOutput::Amounts(_))
+    };
+    (json!([{"data": batch::code(QUERIES)}, height]), accepts)
+}
+
+impl EvmBalances {
+    pub(crate) const fn new(endpoint: Endpoint) -> Self {
+        Self { endpoint, limit: Mutex::new(None) }
+    }
+
+    pub(crate) fn calls(&self, pairs: usize) -> usize {
+        pairs.div_ceil(self.limit())
+    }
+
+    pub(crate) async fn read(
+        &self,
+        pairs: &[(ChainAddress, Asset)],
+        at: &BlockRef,
+    ) -> Result<Reading, RpcError> {
+        let queries: Option<Vec<_>> = pairs.iter().copied().map(BalanceQuery::of).collect();
+        let queries =
+            queries.ok_or_else(|| self.endpoint.invalid("asked for another chain's balance"))?;
+        // EIP-1898. A load balancer could answer a height from another branch.
+        let by_hash = at.hash.as_ref().map(|hash| json!({"blockHash": hash}));
+        let block = &by_hash.unwrap_or_else(|| json!(U64::from(at.height)));
+        let (mut amounts, mut limit) = (Vec::with_capacity(queries.len()), self.limit());
+        while let Some(rest @ [first, ..]) = queries.get(amounts.len()..) {
+            if limit == 1 || rest.len() == 1 {
+                let reads = Vec::from_iter(rest.iter().map(|it| self.read_one(*it, block)));
+                amounts.extend(
+                    stream::iter(reads).buffered(CONCURRENCY).try_collect::<Vec<_>>().await?,
+                );
+                break;
+            }
+            let part = rest.get(..limit).unwrap_or(rest);
+            limit = match self.read_batch(part, block).await? {
+                BatchOutput::Amounts(found) => {
+                    amounts.extend(found);
+                    continue;
+                }
+                BatchOutput::TooLarge => part.len() / 2,
+                // Nodes have no common error for a missing block or a refused creation call, so
+                // smaller calls must tell the causes apart.
+                BatchOutput::Refused => {
+                    self.read_one(*first, block).await?;
+                    match self.read_batch(&[*first], block).await? {
+                        BatchOutput::Amounts(_) => part.len() / 2,
+                        BatchOutput::TooLarge | BatchOutput::Refused => 1,
+                    }
+                }
+            };
+            *self.limit.lock().unwrap_or_else(PoisonError::into_inner) =
+                Some((Instant::now(), limit));
+        }
+        Ok(Reading { heights: at.height..=at.height, hash: at.hash.clone(), amounts })
+    }
+
+    fn limit(&self) -> usize {
+        let limit = *self.limit.lock().unwrap_or_else(PoisonError::into_inner);
+        limit.filter(|(at, _)| at.elapsed() < LIMIT_LIFETIME).map_or(MAX_BALANCES, |(_, it)| it)
+    }
+
+    async fn read_batch(
+        &self,
+        queries: &[BalanceQuery],
+        block: &Value,
+    ) -> Result<BatchOutput, RpcError> {
+        let params = json!([{"data": batch::code(queries)}, block]);
+        match self.endpoint.call("eth_call", params).await {
+            Ok(Output(output)) => Ok(batch::decode(queries, &output.unwrap_or_default())),
+            Err(error) => match (error.class(), &error) {
+                // The code itself can fail only for lack of gas.
+                (ErrorClass::TooLarge | ErrorClass::Reverted, _) => Ok(BatchOutput::TooLarge),
+                (ErrorClass::Pruned, _) => Err(error),
+                (_, RpcError::Rejected { .. }) => Ok(BatchOutput::Refused),
+                _ => Err(error),
+            },
+        }
+    }
+
+    async fn read_one(
+        &self,
+        BalanceQuery { owner, token }: BalanceQuery,
+        block: &Value,
+    ) -> Result<Option<Amount>, RpcError> {
+        let malformed = || self.endpoint.invalid("a balance is malformed");
+        let Some(token) = token else {
+            let Quantity(wei) = self.endpoint.call("eth_getBalance", json!([owner, block])).await?;
+            return Ok(Some(to_amount(wei.ok_or_else(malformed)?)));
+        };
+        let data = Bytes::from(balanceOfCall { owner }.abi_encode());
+        match self.endpoint.call("eth_call", json!([{"to": token, "data": data}, block])).await {
+            Ok(Output(output)) => {
+                Ok(output.ok_or_else(malformed)?.first_chunk().copied().map(Amount::from_be_bytes))
+            }
+            Err(error) if error.class() == ErrorClass::Reverted => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+}

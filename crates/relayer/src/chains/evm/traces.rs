@@ -1,0 +1,260 @@
+//! Finds the coins that contracts move in a block. Each source gives the same transfers: those
+//! between two accounts, below a transaction's own call, that no revert has undone.
+
+mod calls;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    collections::{HashMap, HashSet},
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use alloy_primitives::{Address, B256, U64, U256, address};
+use alloy_sol_types::SolEvent as _;
+use quorate_policy::{amount::Amount, chain::Address as ChainAddress};
+use serde::Deserialize;
+use serde_json::{Value, json, value::RawValue};
+use tokio::time::Instant;
+
+use super::{
+    logs::{Log, TokenTransfer, account},
+    transaction::{Transfer, to_amount},
+};
+use crate::chains::{
+    changes::InnerTransfer,
+    directory::Directory,
+    rpc::{Endpoint, ErrorClass, RpcError},
+};
+
+/// The emitter of the logs of coin transfers (EIP-7708).
+const SYSTEM_ADDRESS: Address = address!("0xfffffffffffffffffffffffffffffffffffffffe");
+/// A node executes the whole block again to trace it.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// The failures in a row after which a source is left out, whatever their cause.
+const MAX_FAILURES: u8 = 3;
+/// The time for which a source is left out after those, and if the endpoint lacks its method.
+const FAILURE_PAUSE: Duration = Duration::from_secs(300);
+const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(3_600);
+
+/// A way to learn a block's inner transfers.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Source {
+    /// The `callTracer` of Geth.
+    NestedCalls,
+    /// The traces of Parity.
+    FlatCalls,
+    TransferLogs,
+}
+
+const SOURCES: [Source; 3] = [Source::NestedCalls, Source::FlatCalls, Source::TransferLogs];
+
+impl Source {
+    fn call(self, number: U64, hash: B256) -> (&'static str, Value) {
+        match self {
+            Self::NestedCalls => {
+                ("debug_traceBlockByHash", json!([hash, {"tracer": "callTracer"}]))
+            }
+            Self::FlatCalls => ("trace_block", json!([number])),
+            Self::TransferLogs => {
+                let topics = [Transfer::SIGNATURE_HASH];
+                let filter =
+                    json!({"blockHash": hash, "address": SYSTEM_ADDRESS, "topics": topics});
+                ("eth_getLogs", json!([filter]))
+            }
+        }
+    }
+
+    /// Returns `None` if the answer is malformed or does not cover the block.
+    fn transfers(self, answer: &RawValue, block: &TracedBlock) -> Option<Vec<CoinTransfer>> {
+        match self {
+            Self::NestedCalls => calls::nested(answer, block),
+            Self::FlatCalls => calls::flat(answer, block),
+            Self::TransferLogs => {
+                logged(&serde_json::from_str::<Vec<Log>>(answer.get()).ok()?, block)
+            }
+        }
+    }
+}
+
+/// A method with its parameters, and a test of its result.
+type TraceProbe = ((&'static str, Value), fn(&Value) -> bool);
+
+/// Returns the calls of which one must work for a block to be traced.
+pub(crate) fn trace_probes(number: U64, hash: B256) -> [TraceProbe; 3] {
+    SOURCES.map(|source| {
+        let accepts: fn(&Value) -> bool = match source {
+            Source::TransferLogs => |logs| logs.get(0).is_some(),
+            Source::NestedCalls | Source::FlatCalls => Value::is_array,
+        };
+        (source.call(number, hash), accepts)
+    })
+}
+
+#[derive(Deserialize)]
+struct TracedBlock {
+    number: U64,
+    hash: B256,
+    transactions: Vec<Transaction>,
+}
+
+#[derive(Deserialize)]
+struct Transaction {
+    hash: B256,
+    from: Address,
+    to: Option<Address>,
+    value: Option<U256>,
+}
+
+/// Coins that moved within a transaction.
+struct CoinTransfer {
+    transaction: B256,
+    from: ChainAddress,
+    to: ChainAddress,
+    amount: Amount,
+}
+
+impl CoinTransfer {
+    fn new(transaction: B256, (from, to): (Address, Address), wei: U256) -> Self {
+        Self { transaction, from: account(from), to: account(to), amount: to_amount(wei) }
+    }
+}
+
+/// Reads the logs of EIP-7708. A chain without it has none.
+fn logged(logs: &[Log], block: &TracedBlock) -> Option<Vec<CoinTransfer>> {
+    let is_of_block = |log: &Log| {
+        log.address == SYSTEM_ADDRESS && log.block_hash.is_none_or(|it| it == block.hash)
+    };
+    let distinct = HashSet::<&Log>::from_iter(logs).len();
+    if logs.is_empty() || distinct < logs.len() || !logs.iter().all(is_of_block) {
+        return None;
+    }
+    let read = |log: &Log| Some((log.transaction_hash, TokenTransfer::read(log)?));
+    let mut all = Vec::from_iter(logs.iter().filter_map(read));
+    all.sort_by_key(|(_, it)| it.log_index);
+    // A transaction's own value is its first log.
+    let has_value =
+        |tx: &&Transaction| tx.value.is_some_and(|it| !it.is_zero()) && tx.to != Some(tx.from);
+    let mut paying: HashSet<B256> =
+        block.transactions.iter().filter(has_value).map(|tx| tx.hash).collect();
+    all.retain(|(transaction, _)| !paying.remove(transaction));
+    let transfer = |(transaction, TokenTransfer { from, to, value: (_, amount), .. })| {
+        CoinTransfer { transaction, from, to, amount }
+    };
+    Some(all.into_iter().map(transfer).collect())
+}
+
+#[derive(Default)]
+struct SourceState {
+    failures: u8,
+    paused: Option<(Instant, Duration)>,
+}
+
+/// The traces of one endpoint.
+pub(crate) struct TraceReader {
+    endpoint: Endpoint,
+    states: Mutex<HashMap<Source, SourceState>>,
+}
+
+impl TraceReader {
+    pub(crate) fn new(endpoint: Endpoint) -> Self {
+        Self { endpoint, states: Mutex::default() }
+    }
+
+    /// Returns `None` if no source covers the block, and an error if a later call may find one.
+    pub(crate) async fn inner_transfers(
+        &self,
+        height: u64,
+        hash: &str,
+        directory: &Directory,
+    ) -> Result<Option<Vec<InnerTransfer>>, RpcError> {
+        let block = match self.endpoint.call("eth_getBlockByHash", json!([hash, true])).await {
+            Err(error) if is_lasting(&error) => return Ok(None),
+            answer => answer?,
+        };
+        let is_wanted =
+            |it: &TracedBlock| it.number == U64::from(height) && hash.parse() == Ok(it.hash);
+        let block = Option::filter(block, is_wanted);
+        let block =
+            block.ok_or_else(|| self.endpoint.invalid(format_args!("no block {height}")))?;
+        if block.transactions.is_empty() {
+            return Ok(Some(Vec::new()));
+        }
+        let mut failure = None;
+        for source in SOURCES {
+            match self.read(source, &block).await {
+                Ok(Some(all)) => return Ok(Some(watched(all, &block, directory))),
+                Ok(None) => {}
+                Err(error) => failure = failure.or(Some(error)),
+            }
+        }
+        failure.map_or(Ok(None), Err)
+    }
+
+    async fn read(
+        &self,
+        source: Source,
+        block: &TracedBlock,
+    ) -> Result<Option<Vec<CoinTransfer>>, RpcError> {
+        let paused = self.states().get(&source).and_then(|it| it.paused);
+        if paused.is_some_and(|(at, length)| at.elapsed() < length) {
+            return Ok(None);
+        }
+        let (method, params) = source.call(block.number, block.hash);
+        let error = match self.endpoint.call_within::<Box<RawValue>>(TIMEOUT, method, params).await
+        {
+            Ok(answer) => {
+                self.states().remove(&source);
+                return Ok(source.transfers(&answer, block));
+            }
+            Err(error) => error,
+        };
+        let mut states = self.states();
+        let state = states.entry(source).or_default();
+        let pause = match error.class() {
+            ErrorClass::Unsupported => UNSUPPORTED_PAUSE,
+            _ if is_lasting(&error) => return Ok(None),
+            _ => {
+                state.failures = state.failures.saturating_add(1);
+                if state.failures < MAX_FAILURES {
+                    return Err(error);
+                }
+                FAILURE_PAUSE
+            }
+        };
+        state.paused = Some((Instant::now(), pause));
+        Ok(None)
+    }
+
+    fn states(&self) -> MutexGuard<'_, HashMap<Source, SourceState>> {
+        self.states.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns whether the same call would fail again.
+const fn is_lasting(error: &RpcError) -> bool {
+    matches!(error.class(), ErrorClass::Pruned | ErrorClass::TooLarge | ErrorClass::Unsupported)
+}
+
+/// Keeps the transfers of watched addresses. A system transaction that the block does not list is
+/// left out, because only some sources have it.
+fn watched(
+    all: Vec<CoinTransfer>,
+    block: &TracedBlock,
+    directory: &Directory,
+) -> Vec<InnerTransfer> {
+    let origins: HashMap<_, _> = block.transactions.iter().map(|tx| (tx.hash, tx.from)).collect();
+    let inner = |CoinTransfer { transaction, from, to, amount }| {
+        let origin = account(*origins.get(&transaction)?);
+        let counts = from != to && !amount.is_zero() && (directory.has(from) || directory.has(to));
+        counts.then(|| InnerTransfer {
+            transaction: transaction.to_string(),
+            origin,
+            from,
+            to,
+            amount,
+        })
+    };
+    all.into_iter().filter_map(inner).collect()
+}

@@ -1,0 +1,135 @@
+//! Finds watched addresses of 20 bytes in call data and events, at any offset.
+
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::{Arc, Weak},
+};
+
+use alloy_sol_types::{SolCall as _, sol};
+use quorate_policy::chain::Address;
+use tokio::sync::Mutex;
+
+use crate::chains::{changes::Mention, directory::Directory, rpc::RpcError};
+
+/// With two bits set for each address, at most one offset in 250 needs a lookup.
+const BITS_PER_ADDRESS: usize = 32;
+const MIN_BITS: usize = 1 << 16;
+/// The most mentions of one block. The rotation over all addresses covers any others.
+pub(crate) const MAX_MENTIONS: usize = 10_000;
+
+sol! {
+    function transfer(address to, uint256 amount);
+    function transferFrom(address from, address to, uint256 amount);
+}
+
+type RawAddress = [u8; 20];
+type Accounts = HashMap<Address, String>;
+
+/// The conversions between a family's addresses and their form in contracts.
+#[derive(Clone, Copy)]
+pub(crate) struct AddressCodec {
+    pub(crate) encode: fn(Address) -> Option<RawAddress>,
+    pub(crate) decode: fn(RawAddress) -> Option<Address>,
+}
+
+/// A Bloom filter. Addresses are hashes, so their own bytes select the bits.
+struct AddressFilter(Vec<u64>);
+
+impl AddressFilter {
+    fn of(accounts: &Accounts, codec: AddressCodec) -> Self {
+        let bits = accounts.len().saturating_mul(BITS_PER_ADDRESS).max(MIN_BITS);
+        let mut filter = Self(vec![0; bits.next_power_of_two() / 64]);
+        for [a, b, c, d, e, f, g, h, ..] in accounts.keys().copied().filter_map(codec.encode) {
+            for (index, bit) in [[a, b, c, d], [e, f, g, h]].map(|it| filter.position(it)) {
+                filter.0.get_mut(index).into_iter().for_each(|word| *word |= bit);
+            }
+        }
+        filter
+    }
+
+    /// Returns the index of a word, and the mask of a bit in it.
+    fn position(&self, bytes: [u8; 4]) -> (usize, u64) {
+        let number = u32::from_le_bytes(bytes);
+        let index = usize::try_from(number / 64).unwrap_or(0) & self.0.len().saturating_sub(1);
+        (index, 1_u64.wrapping_shl(number))
+    }
+
+    fn may_contain(&self, &[a, b, c, d, e, f, g, h, ..]: &RawAddress) -> bool {
+        let is_set = |bytes| {
+            let (index, bit) = self.position(bytes);
+            self.0.get(index).is_some_and(|word| word & bit != 0)
+        };
+        is_set([a, b, c, d]) && is_set([e, f, g, h])
+    }
+}
+
+/// The filter of the directory that a block reader has used last.
+pub(crate) struct FilterCache {
+    codec: AddressCodec,
+    last: Mutex<Option<(Weak<Accounts>, Arc<AddressFilter>)>>,
+}
+
+impl FilterCache {
+    pub(crate) fn new(codec: AddressCodec) -> Self {
+        Self { codec, last: Mutex::default() }
+    }
+
+    pub(crate) async fn scanner<'a>(
+        &self,
+        directory: &'a Directory,
+    ) -> Result<MentionScanner<'a>, RpcError> {
+        let (codec, accounts) = (self.codec, Arc::downgrade(&directory.accounts));
+        let mut last = self.last.lock().await;
+        if let Some((_, filter)) = last.as_ref().filter(|(known, _)| known.ptr_eq(&accounts)) {
+            return Ok(MentionScanner { directory, codec, filter: Arc::clone(filter) });
+        }
+        // A million addresses take seconds to convert on Tron.
+        let all = Arc::clone(&directory.accounts);
+        let filter = tokio::task::spawn_blocking(move || Arc::new(AddressFilter::of(&all, codec)));
+        let filter = filter.await.map_err(|error| {
+            RpcError::Unavailable(format!("failed to index the watched addresses: {error}"))
+        })?;
+        *last = Some((accounts, Arc::clone(&filter)));
+        Ok(MentionScanner { directory, codec, filter })
+    }
+}
+
+/// A search for the addresses of one directory.
+pub(crate) struct MentionScanner<'a> {
+    pub(crate) directory: &'a Directory,
+    codec: AddressCodec,
+    filter: Arc<AddressFilter>,
+}
+
+impl MentionScanner<'_> {
+    /// Returns the watched addresses in these bytes.
+    pub(crate) fn find(&self, bytes: &[u8]) -> impl Iterator<Item = Address> {
+        let candidates = bytes.array_windows().filter(|it| self.filter.may_contain(it));
+        candidates.copied().filter_map(self.codec.decode).filter(|it| self.directory.has(*it))
+    }
+}
+
+/// Returns whether a call to a token is a transfer. Other calls can pay out coins, as one that
+/// unwraps them does.
+pub(crate) fn is_token_transfer(input: &[u8]) -> bool {
+    [transferCall::SELECTOR, transferFromCall::SELECTOR].iter().any(|it| input.starts_with(it))
+}
+
+/// The mentions of one block.
+#[derive(Default)]
+pub(crate) struct MentionSet(BTreeSet<Mention>);
+
+impl MentionSet {
+    pub(crate) fn add(&mut self, found: impl IntoIterator<Item = Address>, is_own_payment: bool) {
+        for address in found {
+            // Anybody can fill the set, but only a watched key can make an own payment.
+            if is_own_payment || self.0.len() < MAX_MENTIONS {
+                self.0.insert(Mention { address, is_own_payment });
+            }
+        }
+    }
+
+    pub(crate) fn into_sorted(self) -> Vec<Mention> {
+        self.0.into_iter().collect()
+    }
+}
