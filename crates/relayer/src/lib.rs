@@ -18,6 +18,7 @@
 //! | an endpoint's chain check and back-off; its secrets | `rpc/endpoint.rs`; `settings/endpoint.rs` |
 //! | building and tracking transactions | `driver.rs`, and one folder for each family |
 //! | deposits and outflows in a block | `movement.rs`, and each family's `blocks.rs` |
+//! | balance changes in a block; batched balances and traces | `changes.rs`; `balances.rs` |
 //! | balances at one block | `holdings.rs`, and each family's `holdings.rs` |
 //! | trusted tokens; finding allowances | `tokens.rs`; `evm/allowances.rs` |
 //!
@@ -34,6 +35,8 @@
 //! | JSON-RPC: repeated calls | `rpc_endpoint/calls.rs`, `rpc_endpoint/journal.rs` |
 //! | watched addresses; blocks and reorgs | `watcher/directory.rs`; `watcher/follower.rs` |
 //! | the quorum for deposits | `watcher/store/deposits.rs` |
+//! | the quorum for rows; their kinds and ids | `watcher/store/agreement.rs`; `watcher/store/postings.rs` |
+//! | deposits through contracts; recovering pages | `watcher/books/explanation.rs`; `watcher/books/courier.rs` |
 //! | matching an outflow to a request | `watcher/requests.rs` |
 //! | checking the nodes' logs; freezing | `watcher/verification.rs`; `watcher/response.rs` |
 //! | revoking allowances | `revocation.rs`, `watcher/allowances.rs` |

@@ -5,7 +5,8 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `directory` | the watched addresses and tokens |
-//! | `follower`, `coin_tracker` | reads one endpoint's blocks, and handles reorgs |
+//! | `books` | the rows of all balances, their reconciliation and their pages |
+//! | `follower`, `source`, `coin_tracker` | reads one endpoint's blocks, and handles reorgs |
 //! | `stalls` | reports endpoints that fail or lag |
 //! | `requests`, `verification` | finds an outflow's request, and checks the nodes' logs |
 //! | `response` | freezes and opens an incident |
@@ -13,6 +14,7 @@
 //! | `events`, `metrics`, `store` | output and durable state |
 
 mod allowances;
+mod books;
 mod coin_tracker;
 mod directory;
 mod events;
@@ -21,6 +23,7 @@ mod metrics;
 mod requests;
 mod response;
 pub(crate) mod settings;
+mod source;
 mod stalls;
 mod store;
 mod verification;
@@ -201,6 +204,12 @@ async fn run_watcher(
             cluster = Cluster::open(&config, key, Arc::default()) => cluster?,
             () = &mut stop => return Ok(()),
         };
+        let newest_page = tokio::select! {
+            page = books::courier::recover(&cluster, &database, &settings.books.earlier_keys) => page?,
+            () = &mut stop => return Ok(()),
+        };
+        database.transact(store::agreement::rewind_followers).await?;
+        database.transact(store::checks::retry_all).await?;
         let monitor = stalls::StallMonitor {
             followers: followers.iter().map(follower::Follower::monitored).collect(),
             stalled: database.transact(store::stalls::load).await?,
@@ -228,6 +237,11 @@ async fn run_watcher(
         tasks.spawn(shared().repeat(events::Publisher).boxed());
         tasks.spawn(shared().repeat(metrics::Housekeeper::default()).boxed());
         tasks.spawn(shared().repeat(monitor).boxed());
+        tasks.spawn(shared().repeat(books::sealer::Sealer::new(newest_page)).boxed());
+        tasks.spawn(shared().repeat(books::courier::Courier::default()).boxed());
+        for reconciler in books::reconciler::for_chains(&chains) {
+            tasks.spawn(shared().repeat(reconciler).boxed());
+        }
         for reporter in allowances::for_chains(&chains, revoker) {
             tasks.spawn(shared().repeat(reporter).boxed());
         }

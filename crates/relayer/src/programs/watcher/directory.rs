@@ -43,6 +43,10 @@ impl Directories {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&chain).cloned()
     }
 
+    pub(super) fn all(&self) -> Vec<Arc<Directory>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+    }
+
     fn set(&self, directory: Directory) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.insert(directory.chain, Arc::new(directory));
@@ -227,7 +231,8 @@ impl Refresher {
         let mut known = watcher.directories.get(chain).map(|it| Arc::clone(&it.accounts));
         for wallet in self.wallets.iter().filter(|wallet| wallet.chain == name) {
             for range in AddressRange::all_of(&policy, wallet, chain) {
-                if range.extend(watcher, chain).await? {
+                // Recovered rows show the new addresses to be used, and so call for more.
+                while range.clone().extend(watcher, chain).await? {
                     known = None;
                 }
             }

@@ -3,16 +3,18 @@
 use quorate_audit::{Entry, Kind};
 use quorate_policy::{
     amount::Amount,
-    chain::{Asset, Chain},
+    chain::{Asset, Chain, Family},
     internal::format_amount,
 };
+use quorate_proto::books::Row;
 
 use super::{
     StepError, Task, Wait, Watcher,
-    store::{self, outflows::Outflow},
+    store::{self, deposits::Screening, ledger::Announcement, outflows::Outflow},
 };
 use crate::chains::{
     directory::Directory,
+    driver::Digest,
     movement::{Movement, MovementKind},
 };
 
@@ -25,10 +27,7 @@ pub(super) struct DepositFacts<'a> {
     pub(super) height: u64,
     pub(super) block: &'a str,
     pub(super) confirmations: u64,
-    pub(super) sender: Option<&'a str>,
-    pub(super) marks: Vec<&'static str>,
-    /// The known address that the sender imitates.
-    pub(super) resembles: Option<String>,
+    pub(super) screening: Screening<'a>,
 }
 
 /// A change of an outflow's state that people must learn of.
@@ -68,9 +67,63 @@ pub(super) fn deposit(
         .with("block", facts.height)
         .with("block_hash", facts.block)
         .with("confirmations", facts.confirmations)
-        .with("sender", facts.sender)
-        .with("marks", facts.marks)
-        .with("resembles", facts.resembles)
+        .with("sender", facts.screening.sender)
+        .with("marks", facts.screening.marks)
+        .with("resembles", facts.screening.resembles)
+}
+
+/// Describes a final row that no movement reports. A deposit's events have the id `movement`. The
+/// row's block has this hash, if that is still known, and the newest block this height.
+pub(super) fn of_row(
+    announcement: Announcement,
+    directory: &Directory,
+    row: &Row,
+    movement: Digest,
+    (hash, tip): (Option<String>, u64),
+    now_ms: u64,
+) -> Entry {
+    let deposit = |event: &str| {
+        Entry::new(Kind::DEPOSIT, now_ms)
+            .with("event", event)
+            .with("movement", hex::encode(movement))
+            .with("transaction_hash", row.transaction_hash.as_deref())
+            .with("confirmations", tip.saturating_sub(row.block).saturating_add(1))
+            .with("sender", row.counterparty.as_deref())
+            .with("marks", row.marks.clone())
+    };
+    let entry = match announcement {
+        Announcement::Confirmed => deposit("deposit-confirmed"),
+        Announcement::Found => deposit("deposit-found"),
+        Announcement::Held if directory.chain.family() == Family::Bitcoin => {
+            deposit("deposit-held")
+                .with("reason", "a coinbase output cannot be spent before it is mature")
+                .with("next_step", "wait for deposit.confirmed")
+        }
+        Announcement::Held => deposit("deposit-held")
+            .with("reason", "the tokens are not in the address's associated token account")
+            .with("next_step", "do not credit them unless you have moved them there"),
+        Announcement::Unexplained => alert("balance-unexplained", now_ms)
+            .with("row", row.id.as_str())
+            .with(
+                "reason",
+                "the balance differs from the books by this amount, and no cause was found",
+            )
+            .with("next_step", "do not credit it; look up the address's history up to this block"),
+    };
+    let sign = if row.amount.is_negative() { "-" } else { "" };
+    let text = Asset::parse(&row.asset).ok().map(|asset| {
+        let text = format_amount(&directory.policy, directory.chain, asset, row.amount.magnitude());
+        format!("{sign}{text}")
+    });
+    entry
+        .with("chain", row.chain.as_str())
+        .with("wallet", row.wallet.as_str())
+        .with("address", row.address.as_str())
+        .with("asset", row.asset.as_str())
+        .with("amount", row.amount.to_string())
+        .with("amount_text", text)
+        .with("block", row.block)
+        .with("block_hash", hash)
 }
 
 /// Says in one sentence why an outflow is not the cluster's.

@@ -4,13 +4,13 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::{StreamExt as _, stream};
-use quorate_policy::chain::Family;
 use tokio::{sync::watch, time::Instant};
 
 use super::{
     StepError, Task, Wait, Watcher,
     coin_tracker::{CoinScanner, CoinTracker},
     metrics::WatcherMetrics,
+    source::Source,
     stalls::{FollowerProgress, MonitoredFollower},
     store::{
         Tx,
@@ -22,12 +22,9 @@ use crate::{
         bitcoin::BitcoinBlocks,
         configured::Chains,
         directory::Directory,
-        evm::EvmBlocks,
         movement::{Block, Head, number_repeats},
         rpc::{Endpoint, Priority, RpcError},
         settings::ChainSettings,
-        solana::SolanaBlocks,
-        tron::TronBlocks,
     },
     programs::{
         cluster::RETRY_PAUSE,
@@ -45,40 +42,36 @@ const MAX_HEIGHT: u64 = 1 << 53;
 /// The longest pause after failed steps, each of which may download several blocks in vain.
 const MAX_RETRY_PAUSE: Duration = Duration::from_secs(15);
 
-enum Source {
+/// A follower's blocks. Those of Bitcoin depend on the coins that it has stored.
+enum Reader {
     Bitcoin(CoinTracker),
-    Evm(EvmBlocks),
-    Solana(SolanaBlocks),
-    Tron(TronBlocks),
+    Other(Box<Source>),
 }
 
-impl Source {
+impl Reader {
     async fn head(&self) -> Result<Head, RpcError> {
         match self {
-            Self::Bitcoin(source) => source.blocks.head().await,
-            Self::Evm(source) => source.head().await,
-            Self::Solana(source) => source.head().await,
-            Self::Tron(source) => source.head().await,
+            Self::Bitcoin(tracker) => tracker.blocks.head().await,
+            Self::Other(source) => source.head().await,
         }
     }
 
-    /// Returns the heights in a span at which there are blocks.
     async fn heights(&self, first: u64, last: u64) -> Result<Vec<u64>, RpcError> {
         match self {
-            Self::Solana(source) => source.slots(first, last).await,
-            _ => Ok((first..=last).collect()),
+            Self::Bitcoin(_) => Ok((first..=last).collect()),
+            Self::Other(source) => source.heights(first, last).await,
         }
     }
 
     async fn block(&self, height: u64, directory: &Directory) -> Result<Block, StepError> {
-        let mut block = match self {
-            Self::Bitcoin(source) => source.block(height, directory).await?,
-            Self::Evm(source) => source.block(height, directory).await?,
-            Self::Solana(source) => source.block(height, directory).await?,
-            Self::Tron(source) => source.block(height, directory).await?,
-        };
-        number_repeats(directory.chain, &mut block.movements);
-        Ok(block)
+        match self {
+            Self::Bitcoin(tracker) => {
+                let mut block = tracker.block(height, directory).await?;
+                number_repeats(directory.chain, &mut block.movements);
+                Ok(block)
+            }
+            Self::Other(source) => Ok(source.block(height, directory).await?),
+        }
     }
 }
 
@@ -87,7 +80,7 @@ pub(super) struct Follower {
     id: i64,
     endpoint: Endpoint,
     settings: Arc<ChainSettings>,
-    source: Source,
+    source: Reader,
     progress: watch::Sender<FollowerProgress>,
     /// The failed steps since the last progress.
     failures: u32,
@@ -111,17 +104,13 @@ pub(super) async fn for_endpoints(
     let names: Vec<_> = all.iter().map(|(it, own)| (it.chain, own.name().to_owned())).collect();
     let ids = database.transact(move |tx| blocks::followers(tx, &names)).await?;
     let follower = |(id, (settings, endpoint)): (i64, (Arc<ChainSettings>, Endpoint))| {
-        let (own, depth) = (endpoint.clone(), settings.confirmations);
-        let source = match settings.chain.family() {
-            Family::Bitcoin => {
-                let blocks = BitcoinBlocks::new(own, depth);
-                Source::Bitcoin(CoinTracker { blocks, database: database.clone(), follower: id })
-            }
-            Family::Ethereum => Source::Evm(EvmBlocks::new(own, &settings)),
-            Family::Solana => Source::Solana(SolanaBlocks::new(own)),
-            #[allow(clippy::allow_attributes, unreachable_patterns, reason = "Tron is optional")]
-            _ => Source::Tron(TronBlocks::new(own)),
+        let bitcoin = || {
+            let blocks = BitcoinBlocks::new(endpoint.clone(), settings.confirmations);
+            Reader::Bitcoin(CoinTracker { blocks, database: database.clone(), follower: id })
         };
+        let source = Source::new(endpoint.clone(), &settings)
+            .map(Box::new)
+            .map_or_else(bitcoin, Reader::Other);
         metrics.add_follower(settings.chain, endpoint.name());
         Follower {
             id,
@@ -139,7 +128,7 @@ pub(super) async fn for_endpoints(
 impl Follower {
     /// Returns the task that a Bitcoin endpoint needs beside its follower.
     pub(super) fn coin_scanner(&self) -> Option<CoinScanner> {
-        let Source::Bitcoin(tracker) = &self.source else { return None };
+        let Reader::Bitcoin(tracker) = &self.source else { return None };
         Some(CoinScanner::new(
             tracker.clone(),
             self.settings.chain,
@@ -222,7 +211,7 @@ impl Follower {
             Vec::new()
         };
         let is_behind = last < height && !heights.is_empty();
-        let prefetch = if matches!(self.source, Source::Bitcoin(_)) {
+        let prefetch = if matches!(self.source, Reader::Bitcoin(_)) {
             1
         } else {
             self.settings.concurrent_blocks

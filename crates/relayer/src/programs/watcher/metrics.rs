@@ -7,6 +7,7 @@ use std::{
 };
 
 use quorate_policy::chain::Chain;
+use quorate_proto::books::{ChainProgress, Page};
 use quorate_service::{
     metrics::{Figure, Milliseconds, Scrape},
     record::Recorder,
@@ -50,6 +51,12 @@ const UNWATCHED: Figure =
     Figure::gauge("watcher_unwatched_wallets", "Wallets whose chain or key is not watched");
 const DELEGATED: Figure =
     Figure::gauge("watcher_delegated_wallets", "Wallets whose main address has code");
+const BOOKED: Figure =
+    Figure::gauge("watcher_booked_time_seconds", "Time of the last final block in the books");
+const RECONCILED: Figure = Figure::gauge(
+    "watcher_reconciled_time_seconds",
+    "Time of the block through which the books are reconciled",
+);
 
 const ALERT_WINDOW_MS: u64 = 86_400_000;
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -69,6 +76,7 @@ struct State {
     unwatched: Vec<String>,
     delegated: BTreeMap<Chain, usize>,
     is_freeze_pending: bool,
+    books: Vec<ChainProgress>,
 }
 
 impl WatcherMetrics {
@@ -102,6 +110,10 @@ impl WatcherMetrics {
         self.state().delegated.insert(chain, count);
     }
 
+    pub(super) fn set_books(&self, newest: &Page) {
+        self.state().books.clone_from(&newest.chains);
+    }
+
     pub(super) fn set_freeze_pending(&self, is_pending: bool) {
         self.state().is_freeze_pending = is_pending;
     }
@@ -121,6 +133,11 @@ impl WatcherMetrics {
             scrape.put(&UNSIGNED, &labels, u64::from(counts.unsigned));
             scrape.put(&UNVERIFIED, &labels, u64::from(counts.unverified));
             scrape.put(&UNDECIDED, &labels, u64::from(counts.undecided));
+        }
+        for progress in &state.books {
+            let labels = [("chain", progress.chain.as_str())];
+            scrape.put(&BOOKED, &labels, Milliseconds(progress.block_ms));
+            scrape.put(&RECONCILED, &labels, Milliseconds(progress.reconciled_ms.unwrap_or(0)));
         }
         scrape.put(&UNWATCHED, &[], state.unwatched.len());
         scrape.put(&DELEGATED, &[], state.delegated.values().sum::<usize>());

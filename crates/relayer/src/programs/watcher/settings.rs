@@ -1,4 +1,4 @@
-//! The tables `[watch]` and `[revoke]`.
+//! The tables `[watch]`, `[books]` and `[revoke]`.
 
 use std::{
     collections::BTreeSet,
@@ -6,11 +6,15 @@ use std::{
     time::Duration,
 };
 
-use quorate_policy::{chain::Address, id::WalletId};
+use quorate_policy::{
+    chain::{Address, Asset},
+    id::WalletId,
+};
 use quorate_proto::settings::Reader;
 use quorate_service::record;
 
 const TABLE: &str = "watch";
+const BOOKS: &str = "books";
 const DAY_MS: u64 = 86_400_000;
 
 /// The settings of a watcher.
@@ -33,6 +37,42 @@ pub struct WatchSettings {
     /// The accounts whose transactions may use a wallet's allowances.
     pub(crate) expected_spenders: BTreeSet<Address>,
     pub(crate) allowance_interval: Duration,
+    pub(crate) books: BookSettings,
+}
+
+/// The settings of the books.
+#[derive(Clone, Debug)]
+pub(crate) struct BookSettings {
+    /// The rotation's calls to each endpoint. Zero switches all reconciliation off.
+    pub(crate) calls_per_day: u32,
+    /// `None` for the journal's default.
+    pub(crate) rotation: Option<bool>,
+    /// The interval of scans of Bitcoin's coins.
+    pub(crate) scan_interval: Duration,
+    pub(crate) rebasing: BTreeSet<Asset>,
+    /// The watcher's former public keys, whose pages it recovers.
+    pub(crate) earlier_keys: Vec<[u8; 32]>,
+}
+
+impl BookSettings {
+    fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        let calls = reader.integer(BOOKS, "calls_per_day", Some(25_000), 0, 10_000_000);
+        // The two defaults differ only if the key is missing.
+        let with_off = reader.flag(BOOKS, "rotation", false);
+        let with_on = with_off.and_then(|_| reader.flag(BOOKS, "rotation", true));
+        let interval = reader.duration(BOOKS, "scan_interval", 7 * DAY_MS, 1_000, 30 * DAY_MS);
+        let token = |text: &str| Asset::parse(text).ok().filter(|it| *it != Asset::Native);
+        let rebasing = list(reader, (BOOKS, "rebasing"), "tokens as in the policy", token);
+        let key = |text: &str| hex::decode(text).ok()?.try_into().ok();
+        let keys = list(reader, (BOOKS, "earlier_keys"), "public keys in hexadecimal", key);
+        Some(Self {
+            calls_per_day: u32::try_from(calls?).ok()?,
+            rotation: Some(with_on?).filter(|_| with_on == with_off),
+            scan_interval: Duration::from_millis(interval?),
+            rebasing: rebasing?,
+            earlier_keys: keys?.into_iter().collect(),
+        })
+    }
 }
 
 impl WatchSettings {
@@ -51,10 +91,12 @@ impl WatchSettings {
         let interval = reader.duration(TABLE, "allowance_interval", 30_000, 100, DAY_MS);
         let lookahead = reader.integer(TABLE, "lookahead", Some(100_000), 1, 2_000_000);
         let wallet = |text: &str| WalletId::parse(text).ok().map(|id| id.to_string());
-        let ignored_wallets = list(reader, "ignore_wallets", "wallet ids", wallet);
-        let rekeyed_wallets = list(reader, "rekeyed_wallets", "wallet ids", wallet);
+        let ignored_wallets = list(reader, (TABLE, "ignore_wallets"), "wallet ids", wallet);
+        let rekeyed_wallets = list(reader, (TABLE, "rekeyed_wallets"), "wallet ids", wallet);
         let address = |text: &str| Address::parse(text).ok();
-        let spenders = list(reader, "expected_spenders", "addresses with their checksum", address);
+        let spenders =
+            list(reader, (TABLE, "expected_spenders"), "addresses with their checksum", address);
+        let books = BookSettings::read(reader);
         Some(Self {
             audit: audit?,
             revoker: revoker.flatten(),
@@ -69,19 +111,20 @@ impl WatchSettings {
             rekeyed_wallets: rekeyed_wallets?,
             expected_spenders: spenders?,
             allowance_interval: Duration::from_millis(interval?),
+            books: books?,
         })
     }
 }
 
 fn list<T: Ord>(
     reader: &mut Reader<'_>,
-    key: &str,
+    (table, key): (&str, &str),
     expected: &str,
     parse: impl Fn(&str) -> Option<T>,
 ) -> Option<BTreeSet<T>> {
-    let items: Option<_> = reader.texts(TABLE, key)?.iter().map(|text| parse(text)).collect();
+    let items: Option<_> = reader.texts(table, key)?.iter().map(|text| parse(text)).collect();
     if items.is_none() {
-        reader.complain(TABLE, key, format!("{TABLE}.{key} must list {expected}"));
+        reader.complain(table, key, format!("{table}.{key} must list {expected}"));
     }
     items
 }

@@ -2,11 +2,17 @@
 //! if its cause is stored.
 
 pub(crate) mod addresses;
+pub(super) mod agreement;
 pub(super) mod approvals;
 pub(crate) mod blocks;
+pub(super) mod checks;
 pub(crate) mod coins;
-mod deposits;
+pub(super) mod deposits;
+mod finality;
+pub(super) mod ledger;
 pub(super) mod outflows;
+pub(super) mod pages;
+pub(super) mod postings;
 pub(super) mod stalls;
 #[cfg(test)]
 mod tests;
@@ -26,7 +32,8 @@ pub(super) const SCHEMA: &str = include_str!("store/schema.sql");
 
 /// Adds the tables that [`SCHEMA`] lacks, unless they exist.
 pub(super) fn migrate(tx: &Tx<'_>) -> Stored<()> {
-    Ok(tx.execute_batch(include_str!("store/additions.sql"))?)
+    tx.execute_batch(include_str!("store/additions.sql"))?;
+    Ok(tx.execute_batch(include_str!("store/books.sql"))?)
 }
 
 fn execute(tx: &Tx<'_>, sql: &str, values: impl Params) -> Stored<usize> {

@@ -17,7 +17,7 @@ use crate::{
 
 const CHAIN: Chain = Chain::Bitcoin(Network::Regtest);
 
-/// Watches the addresses of keys 1 to 3.
+/// Watches the addresses of keys 1 to 3, of which the second is for change.
 async fn watch(node: &TestNode) -> (CoinTracker, Directory, TempDir) {
     watch_addresses(node, |number| key(number).0).await
 }
@@ -33,7 +33,8 @@ async fn watch_addresses(
         let follower = blocks::followers(tx, &[(CHAIN, "node".to_owned())])?[0];
         blocks::cursor(tx, follower, 1)?;
         let (range, ..) = addresses::range(tx, CHAIN, "deposit", [0; 32], false, 3)?;
-        let all = [1, 2, 3].map(|n: u8| (n.into(), (address(n).to_string(), format!("hot/{n}"))));
+        let all = [(1, "hot/1"), (2, "hot"), (3, "hot/3")]
+            .map(|(n, account): (u8, _)| (n.into(), (address(n).to_string(), account.to_owned())));
         addresses::add(tx, CHAIN, range, 3, &all)?;
         Ok((follower, addresses::load(tx, CHAIN, &BTreeSet::new())?))
     };

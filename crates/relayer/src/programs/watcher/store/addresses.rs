@@ -9,7 +9,7 @@ use quorate_policy::{
 };
 use rusqlite::params;
 
-use super::{Stored, Tx, execute, row, rows, unsigned};
+use super::{Stored, Tx, checks, execute, row, rows, unsigned};
 use crate::{chains::driver::Digest, programs::journal::storage};
 
 /// The characters that a look-alike copies at least, after the prefix and at the end.
@@ -76,10 +76,17 @@ pub(crate) fn add(
     let name = chain.to_string();
     for (position, (address, account)) in addresses {
         execute(tx, insert, params![name, address, account, range, position, scan])?;
+        // After a recovery, the books know of deposits to addresses that are not derived yet.
+        let booked = "SELECT 1 FROM entry WHERE chain = ?1 AND address = ?2";
+        if row::<(u8,)>(tx, booked, [&name, address])?.is_some() {
+            mark_used(tx, chain, address, true)?;
+        }
         if *position == 0 {
             add_recipient(tx, chain, address)?;
         }
     }
+    let first = addresses.first().map_or(derived, |(position, _)| *position);
+    checks::start_positions(tx, chain, range, (first, derived))?;
     execute(tx, "UPDATE address_range SET derived = ?2 WHERE id = ?1", params![range, derived])?;
     Ok(())
 }
@@ -128,7 +135,7 @@ pub(crate) fn load(
 
 /// Records a deposit to an address, so that the addresses beyond it are watched too. Those beyond
 /// an old coin may have old coins as well.
-pub(super) fn mark_used(tx: &Tx<'_>, chain: Chain, address: &str, is_old: bool) -> Stored<()> {
+pub(crate) fn mark_used(tx: &Tx<'_>, chain: Chain, address: &str, is_old: bool) -> Stored<()> {
     let update = "UPDATE address_range SET used = max(used, position + 1), needs_scan = needs_scan OR ?3 \
         FROM address WHERE address.chain = ?1 AND address = ?2 AND id = range_id";
     execute(tx, update, params![chain.to_string(), address, is_old]).map(drop)
@@ -136,14 +143,13 @@ pub(super) fn mark_used(tx: &Tx<'_>, chain: Chain, address: &str, is_old: bool) 
 
 /// Adds tokens, and returns all that were ever added.
 pub(crate) fn tokens(tx: &Tx<'_>, chain: Chain, new: &BTreeSet<Asset>) -> Stored<BTreeSet<Asset>> {
-    let chain = chain.to_string();
     for asset in new {
-        execute(
-            tx,
-            "INSERT OR IGNORE INTO token VALUES (?1, ?2)",
-            params![chain, asset.to_string()],
-        )?;
+        let insert = "INSERT OR IGNORE INTO token VALUES (?1, ?2)";
+        if execute(tx, insert, [chain.to_string(), asset.to_string()])? > 0 {
+            checks::start_token(tx, chain, *asset)?;
+        }
     }
+    let chain = chain.to_string();
     let all: Vec<(String,)> = rows(tx, "SELECT asset FROM token WHERE chain = ?1", [chain])?;
     all.iter().map(|(asset,)| Asset::parse(asset).map_err(storage)).collect()
 }

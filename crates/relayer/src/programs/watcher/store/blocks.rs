@@ -5,7 +5,8 @@ use rusqlite::params;
 use sha2::{Digest as _, Sha256};
 
 use super::{
-    Stored, Tx, addresses, coins, deposits, execute, outflows, queue, row, rows, unsigned,
+    Stored, Tx, addresses, agreement, coins, deposits, execute, outflows, postings, queue, row,
+    rows, unsigned,
 };
 use crate::{
     chains::{
@@ -29,6 +30,18 @@ const DISAGREEMENT_INTERVAL_MS: u64 = 600_000;
 /// report finality.
 const AWAITING_FINALITY: &str = "sighting JOIN movement ON movement.id = sighting.movement \
     JOIN follower ON follower.id = sighting.follower WHERE has_quorum AND NOT is_final AND final > 0";
+
+/// The tables with rows of each follower.
+const FOLLOWER_TABLES: [&str; 8] = [
+    "approval_scan",
+    "block",
+    "coin",
+    "coin_scan",
+    "held_sighting",
+    "reported_block",
+    "sighting",
+    "stall",
+];
 
 /// One follower's change to the journal.
 #[derive(Clone, Copy)]
@@ -58,9 +71,10 @@ pub(crate) fn followers(tx: &Tx<'_>, endpoints: &[(Chain, String)]) -> Stored<Ve
         ids.extend(row(tx, upsert, params![chain.to_string(), endpoint])?.map(|(id,): (i64,)| id));
     }
     // A new endpoint starts where the slowest one is, even one that it replaces, or at the first
-    // movement that awaits finality.
+    // movement or block of the books that awaits finality.
     let inherit = format!(
         "UPDATE follower AS new SET next = (SELECT min(next) FROM (SELECT chain, next FROM follower \
+        UNION ALL SELECT chain, final + 1 FROM ledger \
         UNION ALL SELECT movement.chain, sighting.height FROM {AWAITING_FINALITY}) AS start \
         WHERE start.chain = new.chain) WHERE next IS NULL RETURNING id"
     );
@@ -76,7 +90,7 @@ pub(crate) fn followers(tx: &Tx<'_>, endpoints: &[(Chain, String)]) -> Stored<Ve
                 WHERE id IN (SELECT movement.id FROM {AWAITING_FINALITY} AND follower.id = ?1)"
             );
             execute(tx, &withdraw, [id])?;
-            for table in ["approval_scan", "block", "coin", "coin_scan", "sighting", "stall"] {
+            for table in FOLLOWER_TABLES {
                 execute(tx, &format!("DELETE FROM {table} WHERE follower = ?1"), [id])?;
             }
             execute(tx, "DELETE FROM follower WHERE id = ?1", [id])?;
@@ -104,9 +118,11 @@ pub(crate) fn heads(tx: &Tx<'_>, chain: Chain) -> Stored<Vec<(String, u64)>> {
     Ok(all.into_iter().map(|(endpoint, head)| (endpoint, unsigned(head))).collect())
 }
 
-/// Returns a follower's position. One without a position starts at `start`.
+/// Returns a follower's position. One without a position starts where the books need it,
+/// or else at `start`.
 pub(crate) fn cursor(tx: &Tx<'_>, follower: i64, start: u64) -> Stored<Cursor> {
-    let begin = "UPDATE follower SET next = ?2 WHERE id = ?1 AND next IS NULL";
+    let begin = "UPDATE follower SET next = coalesce((SELECT ledger.final + 1 FROM ledger WHERE ledger.chain = follower.chain), ?2) \
+        WHERE id = ?1 AND next IS NULL";
     execute(tx, begin, params![follower, integer(start)])?;
     let select = "SELECT next, (SELECT hash FROM block WHERE follower = id ORDER BY height DESC LIMIT 1) \
         FROM follower WHERE id = ?1";
@@ -140,7 +156,20 @@ pub(crate) fn apply(tx: &Tx<'_>, view: View<'_>, block: &Block, head: &Head) -> 
         digest.update(id);
         ids.push(id);
     }
-    let (digest, scope) = (Digest::from(digest.finalize()), view.directory.scope());
+    let held = block.changes.iter().filter(|it| postings::is_held(it.cause));
+    for id in held.filter_map(|it| ids.get(it.deposit?)) {
+        execute(
+            tx,
+            "INSERT OR IGNORE INTO held_sighting VALUES (?1, ?2)",
+            params![id, view.follower],
+        )?;
+    }
+    let postings = postings::of_block(chain, block);
+    postings.iter().for_each(|it| digest.update(&it.id));
+    agreement::report(tx, chain, view.follower, block, postings)?;
+    // The digests of earlier releases cover no postings.
+    let scope = format!("{} postings", view.directory.scope());
+    let digest = Digest::from(digest.finalize());
     let values = params![view.follower, height, block.hash, scope, digest];
     execute(tx, "INSERT INTO block VALUES (?1, ?2, ?3, ?4, ?5)", values)?;
     let differs = "SELECT endpoint FROM follower JOIN block ON follower = id \
@@ -184,11 +213,9 @@ fn verified_final_height(tx: &Tx<'_>, follower: i64, head: &Head, tip: u64) -> S
 }
 
 fn settle(tx: &Tx<'_>, view: View<'_>, ids: &[Digest]) -> Stored<()> {
-    for id in ids {
-        count_sightings(tx, view, id, false)?;
-        deposits::settle(tx, view, id)?;
-    }
-    Ok(())
+    ids.iter().try_for_each(|id| count_sightings(tx, view, id, false))?;
+    agreement::advance(tx, view.directory, view.now_ms)?;
+    ids.iter().try_for_each(|id| deposits::settle(tx, view, id))
 }
 
 fn final_height(tx: &Tx<'_>, follower: i64) -> Stored<u64> {
@@ -234,12 +261,13 @@ pub(crate) fn roll_back(tx: &Tx<'_>, view: View<'_>) -> Stored<()> {
     execute(tx, rewind, params![view.follower, next])?;
     let place = params![view.follower, height];
     execute(tx, "DELETE FROM block WHERE follower = ?1 AND height = ?2", place)?;
+    execute(tx, "DELETE FROM reported_block WHERE follower = ?1 AND height = ?2", place)?;
     let unsee = "DELETE FROM sighting WHERE follower = ?1 AND height = ?2 RETURNING movement";
     for (id,) in rows(tx, unsee, place)? {
         count_sightings(tx, view, &id, true)?;
         deposits::settle(tx, view, &id)?;
     }
-    Ok(())
+    agreement::advance(tx, view.directory, view.now_ms)
 }
 
 /// Updates whether a quorum reports a movement, and has it in a final block. Only a rollback clears

@@ -6,7 +6,7 @@ use rusqlite::params;
 
 use super::{Stored, Tx, addresses, blocks::View, decode, execute, queue, row, rows, unsigned};
 use crate::{
-    chains::{driver::Digest, movement::Movement},
+    chains::{directory::Directory, driver::Digest},
     programs::watcher::events::{self, DepositFacts},
 };
 
@@ -15,13 +15,15 @@ struct Support {
     block: String,
     height: i64,
     endpoints: usize,
+    /// Those for which the block is final and the deposit can be spent.
     final_endpoints: usize,
     /// The lowest number of confirmations among them.
     confirmations: u64,
 }
 
 fn support(tx: &Tx<'_>, id: &Digest) -> Stored<Vec<Support>> {
-    let select = "SELECT block, height, count(*), sum(height <= final), min(head + 1 - height) \
+    let select = "SELECT block, height, count(*), sum(height <= final AND NOT EXISTS \
+        (SELECT 1 FROM held_sighting AS held WHERE held.movement = ?1 AND held.follower = id)), min(head + 1 - height) \
         FROM sighting JOIN follower ON id = follower WHERE movement = ?1 GROUP BY block, height";
     let all: Vec<(String, i64, u16, u16, i64)> = rows(tx, select, [id])?;
     let read =
@@ -43,7 +45,8 @@ pub(super) fn settle(tx: &Tx<'_>, view: View<'_>, id: &Digest) -> Stored<()> {
     let Some((body, before, mut height, mut block)) = found else { return Ok(()) };
     let (movement, all, mut state) = (decode(&body)?, support(tx, id)?, before.as_str());
     let emit = |event, height, block: &str, confirmations| {
-        let facts = facts(tx, view, &movement, (unsigned(height), block), confirmations)?;
+        let screening = screen(tx, view.directory, &movement.counterparties)?;
+        let facts = DepositFacts { height: unsigned(height), block, confirmations, screening };
         queue(tx, &events::deposit(event, view.directory, &movement, facts, view.now_ms))
     };
     // One lying endpoint must not undo a confirmed deposit.
@@ -69,16 +72,24 @@ pub(super) fn settle(tx: &Tx<'_>, view: View<'_>, id: &Digest) -> Stored<()> {
     execute(tx, update, params![id, state, height, block]).map(drop)
 }
 
-fn facts<'a>(
+/// The findings about the senders of a deposit.
+pub(crate) struct Screening<'a> {
+    /// The sender that matters most.
+    pub(crate) sender: Option<&'a str>,
+    pub(crate) marks: Vec<&'static str>,
+    pub(crate) is_internal: bool,
+    /// The known address that the sender imitates.
+    pub(crate) resembles: Option<String>,
+}
+
+pub(crate) fn screen<'a>(
     tx: &Tx<'_>,
-    View { directory, .. }: View<'_>,
-    movement: &'a Movement,
-    (height, block): (u64, &'a str),
-    confirmations: u64,
-) -> Stored<DepositFacts<'a>> {
-    let mut sender = movement.counterparties.first().map(String::as_str);
+    directory: &Directory,
+    senders: &'a [String],
+) -> Stored<Screening<'a>> {
+    let mut sender = senders.first().map(String::as_str);
     let (mut is_blocked, mut is_internal, mut resembles) = (false, false, None);
-    for text in &movement.counterparties {
+    for text in senders {
         let Ok(address) = Address::parse(text) else { continue };
         is_internal |= directory.has(address);
         if directory.blocked.contains(&address) {
@@ -91,5 +102,5 @@ fn facts<'a>(
     let marks =
         [(is_blocked, "block_list"), (resembles.is_some(), "lookalike"), (is_internal, "internal")];
     let marks = marks.into_iter().filter_map(|(applies, mark)| applies.then_some(mark)).collect();
-    Ok(DepositFacts { height, block, confirmations, sender, marks, resembles })
+    Ok(Screening { sender, marks, is_internal, resembles })
 }

@@ -323,6 +323,7 @@ pub(crate) fn prune(tx: &Tx<'_>, now_ms: u64) -> Stored<()> {
         rows(tx, delete, [integer(now_ms.saturating_sub(RETENTION_MS))])?;
     for (id, used_request) in old {
         execute(tx, "DELETE FROM sighting WHERE movement = ?1", [id])?;
+        execute(tx, "DELETE FROM held_sighting WHERE movement = ?1", [id])?;
         if let Some(request) = used_request {
             execute(tx, "INSERT OR IGNORE INTO used_request VALUES (?1)", [request])?;
         }

@@ -1,3 +1,5 @@
+mod books;
+
 use std::{collections::BTreeSet, sync::Arc};
 
 use quorate_policy::{
@@ -319,6 +321,9 @@ fn a_new_endpoint_inherits_the_coins_that_most_old_ones_hold() {
                 .unwrap();
             spend(follower, 1, &["spent"]);
             journal.add(follower, 1, &[]);
+            let head =
+                Head { height: 1, hash: None, final_height: 1, finality: FinalityBasis::Height };
+            blocks::confirm(tx, journal.view(follower), &head).unwrap();
         }
         coins::add(tx, CHAIN, LIAR, &[coin("planted")], true).unwrap();
         // The new endpoint starts at the slower one's height, and reads this block again.

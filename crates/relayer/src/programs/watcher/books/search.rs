@@ -1,0 +1,377 @@
+//! Turns a difference between a balance and the books into rows that add up to it.
+//!
+//! The search goes back from the reading until the difference is zero, and explains each block in
+//! which it changes. Whatever remains is an opening balance or `unexplained`.
+
+use std::{
+    collections::{HashMap, hash_map::Entry as Slot},
+    sync::Arc,
+};
+
+use quorate_policy::chain::{Asset, Family};
+use quorate_proto::books::{Row, RowKind, SignedAmount};
+
+use super::{
+    explanation::{Subject, row_id, total},
+    witnesses::{Comparison, RereadBlock, Witnesses},
+};
+use crate::{
+    chains::{changes::InnerTransfer, directory::Directory, rpc::RpcError},
+    programs::{
+        journal::{Database, JournalError, storage},
+        watcher::{
+            StepError,
+            store::{
+                Stored, Tx,
+                checks::{self, Coverage},
+                ledger::{self, Announcement, Entry, Holding},
+            },
+        },
+    },
+};
+
+/// The most blocks that one search explains, and the most that it fails to explain. A token that
+/// accrues interest changes in every block.
+const MAX_BLOCKS: usize = 256;
+const MAX_UNEXPLAINED_BLOCKS: usize = 8;
+
+/// A difference to explain.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Difference {
+    pub(super) holding: Holding,
+    pub(super) amount: SignedAmount,
+    /// The block after which it was read.
+    pub(super) height: u64,
+    /// Whether a query that fails counts as one that cannot be answered.
+    pub(super) is_last_try: bool,
+}
+
+/// The results of one query, by height.
+type Answers<T> = HashMap<u64, Result<T, RpcError>>;
+
+/// The searches for the differences of one reading, which share their calls.
+pub(super) struct Search<'a> {
+    witnesses: &'a Witnesses,
+    database: &'a Database,
+    directory: &'a Arc<Directory>,
+    holdings: Vec<Holding>,
+    comparisons: Answers<Vec<Comparison>>,
+    blocks: Answers<Arc<RereadBlock>>,
+    traces: Answers<Option<Arc<[InnerTransfer]>>>,
+}
+
+/// The state of one search.
+struct Progress {
+    /// The part of the difference that arose up to its height.
+    rest: Difference,
+    entries: Vec<Entry>,
+    /// The blocks whose changes have no cause, newest first.
+    unexplained: Vec<(u64, SignedAmount)>,
+}
+
+/// Turns a failure into `None` on a last try.
+fn unless_last<T>(result: Result<T, RpcError>, is_last_try: bool) -> Result<Option<T>, RpcError> {
+    result.map(Some).or_else(|error| if is_last_try { Ok(None) } else { Err(error) })
+}
+
+impl<'a> Search<'a> {
+    pub(super) fn new(
+        witnesses: &'a Witnesses,
+        database: &'a Database,
+        directory: &'a Arc<Directory>,
+        holdings: Vec<Holding>,
+    ) -> Self {
+        let (comparisons, blocks, traces) = Default::default();
+        Self { witnesses, database, directory, holdings, comparisons, blocks, traces }
+    }
+
+    async fn query<T: Send + 'static>(
+        &self,
+        holding: Holding,
+        work: impl FnOnce(Subject<'_>) -> Stored<T> + Send + 'static,
+    ) -> Result<T, JournalError> {
+        let directory = Arc::clone(self.directory);
+        self.database.transact(move |tx| work(Subject { tx, directory: &directory, holding })).await
+    }
+
+    /// Returns the difference after an earlier block, or `None` if its state is gone.
+    async fn difference_at(
+        &mut self,
+        of: Difference,
+        height: u64,
+    ) -> Result<Option<SignedAmount>, StepError> {
+        let all = match self.comparisons.entry(height) {
+            Slot::Occupied(known) => known.into_mut(),
+            Slot::Vacant(slot) => slot.insert(
+                match self.witnesses.compare(self.database, &self.holdings, height).await {
+                    Ok(all) => Ok(all),
+                    Err(StepError::Rpc(error)) => Err(error),
+                    Err(error) => return Err(error),
+                },
+            ),
+        };
+        let own = all.as_ref().map_err(Clone::clone).and_then(|all| {
+            let own = self.holdings.iter().zip(all).find(|(it, _)| **it == of.holding);
+            let own = own.map(|(_, it)| *it).filter(|it| *it != Comparison::Open);
+            let cause = || format!("the endpoints disagree about a balance in block {height}");
+            own.ok_or_else(|| RpcError::Disagreement(cause()))
+        });
+        Ok(unless_last(own, of.is_last_try)?.and_then(Comparison::difference))
+    }
+
+    /// Returns `None` if the endpoints no longer have the ledger's block.
+    async fn reread(
+        &mut self,
+        of: Difference,
+        height: u64,
+    ) -> Result<Option<Arc<RereadBlock>>, StepError> {
+        let (chain, directory) = (self.witnesses.chain, self.directory);
+        let read = match self.blocks.entry(height) {
+            Slot::Occupied(known) => known.into_mut(),
+            Slot::Vacant(slot) => {
+                slot.insert(self.witnesses.reread(height, directory).await.map(Arc::new))
+            }
+        };
+        let booked = self.database.transact(move |tx| ledger::hash_at(tx, chain, height)).await?;
+        let read = read.clone().and_then(|it| match booked {
+            Some(hash) if hash != it.block.hash => {
+                Err(RpcError::Disagreement(format!("block {height} has been replaced")))
+            }
+            _ => Ok(it),
+        });
+        Ok(unless_last(read, of.is_last_try)?)
+    }
+
+    async fn traced(
+        &mut self,
+        of: Difference,
+        read: &RereadBlock,
+    ) -> Result<Vec<Entry>, StepError> {
+        let block = read.block.clone();
+        let transfers = match self.traces.entry(block.height) {
+            Slot::Occupied(known) => known.into_mut(),
+            Slot::Vacant(slot) => {
+                let found = self.witnesses.inner_transfers(&block, self.directory).await;
+                slot.insert(found.map(|all| all.map(Arc::from)))
+            }
+        };
+        let transfers = match transfers.clone() {
+            // Without a quorum for the traces, the balances still prove the block.
+            Err(RpcError::Disagreement(_)) => None,
+            other => unless_last(other, of.is_last_try)?.flatten(),
+        };
+        let Some(transfers) = transfers else { return Ok(Vec::new()) };
+        Ok(self.query(of.holding, move |it| it.traced(&block, &transfers)).await?)
+    }
+
+    /// Returns entries for all or a part of a change in one block.
+    async fn explain(
+        &mut self,
+        of: Difference,
+        height: u64,
+        change: SignedAmount,
+    ) -> Result<Vec<Entry>, StepError> {
+        let Some(read) = self.reread(of, height).await? else { return Ok(Vec::new()) };
+        let own = Arc::clone(&read);
+        let mut entries = self.query(of.holding, move |it| it.missed(&own)).await?;
+        let rest = change.saturating_sub(total(&entries));
+        if rest.is_zero() {
+            return Ok(entries);
+        }
+        if of.holding.asset != Asset::Native {
+            return Ok(Vec::new());
+        }
+        let traced = self.traced(of, &read).await?;
+        if total(&traced) == rest {
+            entries.extend(traced);
+        } else if rest.is_negative() {
+            entries.clear();
+        } else if traced.iter().all(|it| it.row.kind == RowKind::Deposit) {
+            let found = self.query(of.holding, move |it| it.untraced(&read, rest)).await?;
+            // The traces may show a part of the gain, and that part's senders.
+            entries.extend(found.map(|mut entry| {
+                entry.row.marks.extend(traced.into_iter().flat_map(|it| it.row.marks));
+                entry
+            }));
+        }
+        Ok(entries)
+    }
+
+    /// Finds the last block after `floor` in which the difference changed, by steps that double and
+    /// then by bisection. Lowers `rest.height` to that block, and returns the difference before it.
+    /// Returns `None` at the floor, or at the oldest block whose state is left.
+    async fn last_change(
+        &mut self,
+        rest: &mut Difference,
+        floor: u64,
+        ignored: Option<&Row>,
+    ) -> Result<Option<SignedAmount>, StepError> {
+        let (mut stride, mut below) = (1_u64, None);
+        loop {
+            let probe = match below {
+                None if rest.height <= floor => return Ok(None),
+                None => rest.height.saturating_sub(stride).max(floor),
+                Some((low, before)) if rest.height.abs_diff(low) <= 1 => return Ok(before),
+                Some((low, _)) => rest.height.midpoint(low),
+            };
+            let ignored = ignored.filter(|it| it.block <= probe).map(|it| it.amount);
+            let found = self.difference_at(*rest, probe).await?;
+            let found = found.map(|it| it.saturating_add(ignored.unwrap_or_default()));
+            if found == Some(rest.amount) {
+                (rest.height, stride) = (probe, stride.saturating_mul(2));
+            } else {
+                below = Some((probe, found));
+            }
+        }
+    }
+
+    /// Explains the blocks after `floor` as far as the endpoints allow.
+    async fn trace_back(
+        &mut self,
+        difference: Difference,
+        floor: u64,
+        ignored: Option<&Row>,
+    ) -> Result<Progress, StepError> {
+        let (mut rest, mut entries, mut unexplained) = (difference, Vec::new(), Vec::new());
+        for _ in 0..MAX_BLOCKS {
+            if !self.witnesses.has_history()
+                || rest.amount.is_zero()
+                || unexplained.len() >= MAX_UNEXPLAINED_BLOCKS
+            {
+                break;
+            }
+            let Some(before) = self.last_change(&mut rest, floor, ignored).await? else { break };
+            let change = rest.amount.saturating_sub(before);
+            let found = self.explain(rest, rest.height, change).await?;
+            let left = change.saturating_sub(total(&found));
+            unexplained.extend((!left.is_zero()).then_some((rest.height, left)));
+            entries.extend(found);
+            (rest.height, rest.amount) = (rest.height.saturating_sub(1), before);
+        }
+        // Without old state, the blocks that name the address may still have traces.
+        let (chain, span) = (self.witnesses.chain, (floor, rest.height));
+        let query = move |it: Subject<'_>| checks::mentions(it.tx, chain, it.holding, span);
+        for height in self.query(rest.holding, query).await?.into_iter().take(MAX_BLOCKS) {
+            if rest.amount.is_zero() {
+                break;
+            }
+            let Some(read) = self.reread(rest, height).await? else { continue };
+            let found = self.traced(rest, &read).await?;
+            rest.amount = rest.amount.saturating_sub(total(&found));
+            entries.extend(found);
+        }
+        entries.sort_by_key(|it| it.row.block);
+        Ok(Progress { rest, entries, unexplained })
+    }
+
+    /// Returns the rows for a difference. That of a rebasing token is not searched.
+    pub(super) async fn rows_for(
+        &mut self,
+        difference: Difference,
+        is_rebasing: bool,
+    ) -> Result<Vec<Entry>, StepError> {
+        let (chain, Difference { holding, height, .. }) = (self.witnesses.chain, difference);
+        let history = self.query(holding, move |Subject { tx, .. }| {
+            let corrected = ledger::corrected_through(tx, chain, holding, u64::MAX)?;
+            Ok((checks::coverage(tx, chain, holding)?, corrected))
+        });
+        let (coverage, corrected) = history.await?;
+        let floor = coverage.since.max(corrected);
+        let progress = if is_rebasing {
+            Progress { rest: difference, entries: Vec::new(), unexplained: Vec::new() }
+        } else {
+            self.trace_back(difference, floor, None).await?
+        };
+        let kind = if is_rebasing { RowKind::Adjustment } else { RowKind::Unexplained };
+        let coverage = Coverage { is_read: coverage.is_read || corrected > 0, ..coverage };
+        let finish = move |it: Subject<'_>| progress.finish(it, kind, Some(coverage), height);
+        Ok(self.query(holding, finish).await?)
+    }
+
+    /// Searches again for the cause of an unexplained row that was read at `anchor`. Returns its
+    /// reversal and the rows that replace it, or nothing.
+    pub(super) async fn replacement(
+        &mut self,
+        (row, anchor): (Row, u64),
+        difference: Difference,
+    ) -> Result<Vec<Entry>, StepError> {
+        let (chain, holding) = (self.witnesses.chain, difference.holding);
+        if self.difference_at(difference, row.block).await? != Some(SignedAmount::ZERO) {
+            return Ok(Vec::new());
+        }
+        let floor = self.query(holding, move |Subject { tx, .. }| {
+            let since = checks::coverage(tx, chain, holding)?.since;
+            Ok(since.max(ledger::corrected_through(tx, chain, holding, anchor)?))
+        });
+        let floor = floor.await?;
+        let progress = self.trace_back(difference, floor, Some(&row)).await?;
+        if progress.entries.is_empty() {
+            return Ok(Vec::new());
+        }
+        let finish = move |it: Subject<'_>| progress.finish(it, RowKind::Unexplained, None, anchor);
+        let reversal = Entry { row: ledger::reversal(&row), anchor, announcement: None };
+        Ok([reversal].into_iter().chain(self.query(holding, finish).await?).collect())
+    }
+}
+
+impl Progress {
+    /// Returns its entries, with an opening row and a row of `kind` for what they leave.
+    fn finish(
+        self,
+        subject: Subject<'_>,
+        kind: RowKind,
+        coverage: Option<Coverage>,
+        anchor: u64,
+    ) -> Stored<Vec<Entry>> {
+        let Self { rest, mut entries, mut unexplained } = self;
+        let Subject { tx, directory, holding } = subject;
+        let (chain, Holding { address, asset }) = (directory.chain, holding);
+        let since =
+            coverage.filter(|it| !it.is_read && rest.amount.is_positive()).map(|it| it.since);
+        let since = match since {
+            // A contract has probably paid an address that a transaction has named.
+            Some(since)
+                if checks::mentions(tx, chain, holding, (since, rest.height))?.is_empty() =>
+            {
+                Some(since)
+            }
+            _ => None,
+        };
+        if let Some(since) = since {
+            let mut row = dated_row(tx, directory, holding, (since, rest.amount))?;
+            (row.id, row.kind) =
+                (row_id(chain, &format!("opening {address} {asset}")), RowKind::Opening);
+            let has_contracts = !matches!(chain.family(), Family::Bitcoin | Family::Solana);
+            let is_late = rest.height > since && asset == Asset::Native && has_contracts;
+            row.marks.extend(is_late.then(|| "late".to_owned()));
+            entries.insert(0, Entry { row, anchor, announcement: None });
+        } else {
+            unexplained.push((rest.height, rest.amount));
+        }
+        let amount: SignedAmount = unexplained.iter().map(|(_, amount)| *amount).sum();
+        if let Some(&(height, _)) = unexplained.first().filter(|_| !amount.is_zero()) {
+            let mut row = dated_row(tx, directory, holding, (height, amount))?;
+            let text = format!("{kind} {address} {asset} {anchor} {}", ledger::last_number(tx)?);
+            (row.id, row.kind) = (row_id(chain, &text), kind);
+            let announcement = (kind == RowKind::Unexplained).then_some(Announcement::Unexplained);
+            entries.push(Entry { row, anchor, announcement });
+        }
+        Ok(entries)
+    }
+}
+
+/// Starts a row in a block that was not read again.
+fn dated_row(
+    tx: &Tx<'_>,
+    directory: &Directory,
+    holding: Holding,
+    (height, amount): (u64, SignedAmount),
+) -> Stored<Row> {
+    let chain = directory.chain;
+    let extent = ledger::extent(tx, chain)?.ok_or_else(|| storage("a ledger is missing"))?;
+    // After a reorg there is no such block, and the row is discarded.
+    let known = ledger::block_from(tx, chain, height)?.filter(|_| height > extent.opened);
+    let time_ms = known.map_or(extent.opened_ms, |it| it.time_ms);
+    let block = ledger::LedgerBlock { height, hash: String::new(), time_ms };
+    holding.row(directory, &block, amount).ok_or_else(|| storage("an address is not watched"))
+}

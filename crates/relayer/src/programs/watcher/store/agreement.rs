@@ -1,0 +1,252 @@
+//! Moves the ledger along the branch on which the endpoints agree.
+//!
+//! A block is booked once the vote on each of its postings is decided: a quorum reports it, or too
+//! few endpoints remain to form one. So one endpoint can neither add a row nor hide one.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use quorate_policy::chain::{Address, Asset, Chain};
+use rusqlite::params;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Stored, Tx, checks, execute, finality,
+    ledger::{self, Extent, Holding, LedgerBlock},
+    postings::Posting,
+    row, rows, unsigned,
+};
+use crate::{
+    chains::{directory::Directory, movement::Block},
+    programs::journal::{integer, storage},
+};
+
+/// The most blocks that one call books, and that it makes final. It bounds a transaction's time.
+const MAX_STEPS: usize = 256;
+/// The final blocks whose hashes and times are kept for rows that are found later.
+const RETAINED_BLOCKS: u64 = 100_000;
+const OF_CHAIN: &str = "follower JOIN reported_block ON follower = id WHERE chain = ?1";
+
+/// The part of a reported block that endpoints can differ about.
+#[derive(Serialize, Deserialize)]
+struct Content {
+    postings: Vec<Posting>,
+    mentions: Vec<String>,
+}
+
+/// Stores a block of one endpoint, unless the ledger is final at its height.
+pub(super) fn report(
+    tx: &Tx<'_>,
+    chain: Chain,
+    follower: i64,
+    block: &Block,
+    postings: Vec<Posting>,
+) -> Stored<()> {
+    if ledger::extent(tx, chain)?.is_some_and(|it| it.final_height >= block.height) {
+        return Ok(());
+    }
+    let mentions = block.mentions.iter().map(|it| it.address.to_string()).collect();
+    let content = serde_json::to_string(&Content { postings, mentions }).map_err(storage)?;
+    let [height, parent_height, time_ms] =
+        [block.height, block.parent_height, block.time_ms].map(integer);
+    let values =
+        params![follower, height, block.hash, block.parent, parent_height, time_ms, content];
+    let insert = "INSERT OR REPLACE INTO reported_block VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)";
+    execute(tx, insert, values).map(drop)
+}
+
+/// Returns the numbers of endpoints that report a block, and that have it as a final one.
+fn support(tx: &Tx<'_>, chain: Chain, block: &LedgerBlock) -> Stored<(usize, usize)> {
+    let select = format!(
+        "SELECT count(*), count(*) FILTER (WHERE final >= height) FROM {OF_CHAIN} AND height = ?2 AND hash = ?3"
+    );
+    let values = params![chain.to_string(), integer(block.height), block.hash];
+    let (all, of_final): (u16, u16) = row(tx, &select, values)?.unwrap_or_default();
+    Ok((all.into(), of_final.into()))
+}
+
+/// Follows a reorg, books the blocks that are decided, and finishes the rows that are final.
+pub(crate) fn advance(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> Stored<()> {
+    while remove_tip(tx, directory)? {}
+    for _ in 0..MAX_STEPS {
+        if !book_next(tx, directory)? {
+            break;
+        }
+    }
+    for _ in 0..MAX_STEPS {
+        if !finalize_next(tx, directory)? {
+            break;
+        }
+    }
+    finality::finish_rows(tx, directory, now_ms)
+}
+
+/// Removes the tip if it is not final and has lost its quorum.
+fn remove_tip(tx: &Tx<'_>, directory: &Directory) -> Stored<bool> {
+    let (chain, name) = (directory.chain, directory.chain.to_string());
+    let extent = ledger::extent(tx, chain)?.filter(|it| it.tip > it.final_height);
+    let Some(Extent { tip, .. }) = extent else { return Ok(false) };
+    if let Some(block) = ledger::block_from(tx, chain, tip)?
+        && support(tx, chain, &block)?.0 >= directory.quorum
+    {
+        return Ok(false);
+    }
+    let place = params![name, integer(tip)];
+    execute(tx, "DELETE FROM ledger_block WHERE chain = ?1 AND height >= ?2", place)?;
+    let rewind = "UPDATE ledger SET tip = coalesce((SELECT max(height) FROM ledger_block WHERE chain = ?1), final) \
+        WHERE chain = ?1 RETURNING tip";
+    let parent = row(tx, rewind, [name])?.map_or(0, |(height,)| unsigned(height));
+    ledger::discard(tx, chain, "provisional", parent)?;
+    checks::rewind(tx, chain, parent)?;
+    Ok(true)
+}
+
+/// The place of a block in its chain.
+struct Header {
+    height: u64,
+    hash: String,
+    parent: String,
+    parent_height: u64,
+}
+
+/// Returns the block after the tip that a quorum reports, or the first such block of new books.
+fn next_header(
+    tx: &Tx<'_>,
+    directory: &Directory,
+    extent: Option<Extent>,
+) -> Stored<Option<Header>> {
+    let (chain, quorum) = (directory.chain, u32::try_from(directory.quorum).unwrap_or(u32::MAX));
+    // Each endpoint's first block after the tip; for new books, all its blocks.
+    let first =
+        "AND height = (SELECT min(height) FROM reported_block WHERE follower = id AND height > ?2)";
+    let range = if extent.is_some() { first } else { "AND height > ?2" };
+    let select = format!(
+        "SELECT height, hash, parent, parent_height FROM {OF_CHAIN} {range} \
+        GROUP BY height, hash, parent, parent_height HAVING count(*) >= ?3 ORDER BY height LIMIT 1"
+    );
+    let values = params![chain.to_string(), integer(extent.map_or(0, |it| it.tip)), quorum];
+    let Some((height, hash, parent, parent_height)) = row(tx, &select, values)? else {
+        return Ok(None);
+    };
+    let header =
+        Header { height: unsigned(height), hash, parent, parent_height: unsigned(parent_height) };
+    let Some(Extent { tip, final_height, .. }) = extent else { return Ok(Some(header)) };
+    // If a final block was replaced, its rows stay, and reconciliation reports the differences.
+    let follows = if tip == final_height {
+        header.parent_height <= tip
+    } else {
+        ledger::hash_at(tx, chain, tip)?.is_some_and(|hash| hash == header.parent)
+    };
+    Ok(follows.then_some(header))
+}
+
+/// The result of a vote.
+enum Vote {
+    Carried,
+    Lost,
+    Open,
+}
+
+/// Books the next block if all votes on it are decided.
+fn book_next(tx: &Tx<'_>, directory: &Directory) -> Stored<bool> {
+    let (chain, name) = (directory.chain, directory.chain.to_string());
+    let extent = ledger::extent(tx, chain)?;
+    let Some(header) = next_header(tx, directory, extent)? else { return Ok(false) };
+    let place = params![name, integer(header.height), header.hash];
+    let select = format!("SELECT time_ms, content FROM {OF_CHAIN} AND height = ?2 AND hash = ?3");
+    let reports: Vec<(i64, String)> = rows(tx, &select, place)?;
+    // An endpoint that is final at this height without the block will never report it.
+    let undecided = "SELECT count(*) FROM follower WHERE chain = ?1 AND final < ?2 AND NOT EXISTS \
+        (SELECT 1 FROM reported_block WHERE follower = id AND height = ?2 AND hash = ?3)";
+    let (undecided,): (u16,) = row(tx, undecided, place)?.unwrap_or_default();
+    let vote = |votes: usize| match directory.quorum.saturating_sub(votes) {
+        0 => Vote::Carried,
+        missing if missing > undecided.into() => Vote::Lost,
+        _ => Vote::Open,
+    };
+
+    let mut times: Vec<u64> = reports.iter().map(|(time_ms, _)| unsigned(*time_ms)).collect();
+    times.sort_unstable();
+    let mut groups = times.chunk_by(PartialEq::eq);
+    let agreed = groups.find(|equal| matches!(vote(equal.len()), Vote::Carried));
+    if agreed.is_none() && undecided > 0 {
+        return Ok(false);
+    }
+    let time_ms = agreed.and_then(<[u64]>::first).or_else(|| times.get(times.len() / 2));
+
+    let contents: Result<Vec<Content>, _> =
+        reports.iter().map(|(_, content)| serde_json::from_str(content)).collect();
+    let contents = contents.map_err(storage)?;
+    let (mut votes, mut order) = (HashMap::<&Posting, usize>::new(), Vec::new());
+    for content in &contents {
+        let mut own = HashSet::new();
+        for posting in content.postings.iter().filter(|it| own.insert(*it)) {
+            let count = votes.entry(posting).or_insert_with(|| {
+                order.push(posting);
+                0
+            });
+            *count = count.saturating_add(1);
+        }
+    }
+    if votes.values().any(|count| matches!(vote(*count), Vote::Open)) {
+        return Ok(false);
+    }
+    order.retain(|it| votes.get(it).is_some_and(|count| matches!(vote(*count), Vote::Carried)));
+
+    let tip = extent.map(|it| ledger::block_from(tx, chain, it.tip)).transpose()?.flatten();
+    let time_ms = time_ms.copied().filter(|it| *it > 0).or_else(|| Some(tip?.time_ms));
+    let block =
+        LedgerBlock { height: header.height, hash: header.hash, time_ms: time_ms.unwrap_or(0) };
+    // Until its first block is final, a reorg can move the start of the books.
+    if extent.is_none_or(|it| it.tip == it.opened) {
+        let parent = LedgerBlock { height: header.parent_height, hash: header.parent, ..block };
+        ledger::start(tx, chain, (parent.height, block.time_ms), &parent)?;
+    }
+    ledger::push_block(tx, chain, &block)?;
+    for posting in order {
+        let Some(entry) = posting.entry(tx, directory, &block, false)? else { continue };
+        ledger::book(tx, chain, &entry)?;
+        posting.holding().map_or(Ok(()), |it| checks::add(tx, chain, it, block.height, false))?;
+    }
+    ledger::release_mature(tx, chain, &block)?;
+    // A mention only causes a reading, so one endpoint's word suffices.
+    let mentions: BTreeSet<&String> = contents.iter().flat_map(|it| &it.mentions).collect();
+    for address in mentions.into_iter().filter_map(|text| Address::parse(text).ok()) {
+        checks::add(tx, chain, Holding { address, asset: Asset::Native }, block.height, true)?;
+    }
+    Ok(true)
+}
+
+/// Makes the next block final if a quorum has it as final and its outflows are decided.
+fn finalize_next(tx: &Tx<'_>, directory: &Directory) -> Stored<bool> {
+    let (chain, name) = (directory.chain, directory.chain.to_string());
+    let Some(extent) = ledger::extent(tx, chain)? else { return Ok(false) };
+    let next = ledger::block_from(tx, chain, extent.final_height.saturating_add(1))?;
+    let Some(block) = next else { return Ok(false) };
+    if support(tx, chain, &block)?.1 < directory.quorum
+        || finality::has_undecided_outflow(tx, chain, block.height)?
+    {
+        return Ok(false);
+    }
+    let place = params![name, integer(block.height)];
+    execute(tx, "UPDATE ledger SET final = ?2 WHERE chain = ?1", place)?;
+    let forget = "DELETE FROM reported_block \
+        WHERE follower IN (SELECT id FROM follower WHERE chain = ?1) AND height <= ?2";
+    execute(tx, forget, place)?;
+    let oldest = params![name, integer(block.height.saturating_sub(RETAINED_BLOCKS))];
+    execute(tx, "DELETE FROM ledger_block WHERE chain = ?1 AND height < ?2", oldest)?;
+    Ok(true)
+}
+
+/// Has each follower read again the blocks that it passed without reporting them to the ledger: in
+/// an earlier release, or before pages were recovered. Followers must not be running.
+pub(crate) fn rewind_followers(tx: &Tx<'_>) -> Stored<()> {
+    let select = "SELECT id, resume FROM (SELECT id, next, 1 + max(ledger.final, coalesce( \
+        (SELECT max(height) FROM reported_block WHERE follower = id), 0)) AS resume \
+        FROM follower JOIN ledger USING (chain)) WHERE next > resume";
+    for place in rows::<(i64, i64)>(tx, select, [])? {
+        execute(tx, "DELETE FROM block WHERE follower = ?1 AND height >= ?2", place)?;
+        let rewind = "UPDATE follower SET next = ?2, final = min(final, ?2 - 1) WHERE id = ?1";
+        execute(tx, rewind, place)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,179 @@
+//! The pages of the books: sealing final rows, and taking pages back after a loss.
+
+use quorate_policy::chain::Chain;
+use quorate_proto::books::{
+    ChainProgress, KeyPin, MAX_BATCH_BYTES, MAX_BATCH_PAGES, MAX_PAGE_BYTES, Page, PageHash,
+    RowKind,
+};
+use rusqlite::params;
+
+use super::{
+    Stored, Tx, checks, execute,
+    ledger::{self, Entry, Holding, LedgerBlock},
+    row, rows, unsigned,
+};
+use crate::{
+    chains::driver::Digest,
+    programs::journal::{integer, storage},
+};
+
+/// The most bytes of rows in a page. The rest is for keys and progress.
+const MAX_ROW_BYTES: usize = MAX_PAGE_BYTES / 2;
+const MAX_ROWS: u32 = 1_000;
+const MAX_KEYS: u32 = 500;
+const MARK_PAGED: &str = "UPDATE entry SET state = 'paged', announcement = NULL, \
+    body = iif(matures NOT NULL OR retry_ms NOT NULL, body, NULL) WHERE number = ?1";
+
+/// A page with its encoding's hash.
+#[derive(Clone, Debug)]
+pub(crate) struct SealedPage {
+    pub(crate) page: Page,
+    pub(crate) hash: PageHash,
+}
+
+pub(crate) fn newest(tx: &Tx<'_>) -> Stored<Option<SealedPage>> {
+    let found: Option<(Digest, Vec<u8>)> =
+        row(tx, "SELECT hash, content FROM page ORDER BY number DESC LIMIT 1", [])?;
+    let Some((hash, content)) = found else { return Ok(None) };
+    Ok(Some(SealedPage { page: Page::decode(&content).map_err(storage)?, hash: hash.into() }))
+}
+
+pub(crate) fn count(tx: &Tx<'_>) -> Stored<u64> {
+    let found = row(tx, "SELECT coalesce(max(number) + 1, 0) FROM page", [])?;
+    Ok(found.map_or(0, |(count,)| unsigned(count)))
+}
+
+pub(crate) fn hash_at(tx: &Tx<'_>, number: u64) -> Stored<Option<PageHash>> {
+    let found = row(tx, "SELECT hash FROM page WHERE number = ?1", [integer(number)])?;
+    Ok(found.map(|(hash,): (Digest,)| hash.into()))
+}
+
+/// Returns the encoded pages from this number on that fit into one call.
+pub(crate) fn batch(tx: &Tx<'_>, first: u64) -> Stored<Vec<Vec<u8>>> {
+    let mut select =
+        tx.prepare_cached("SELECT content FROM page WHERE number >= ?1 ORDER BY number")?;
+    let (mut pages, mut bytes) = (Vec::new(), 0_usize);
+    for page in select.query_map([integer(first)], |row| row.get(0))?.take(MAX_BATCH_PAGES) {
+        let page: Vec<u8> = page?;
+        bytes = bytes.saturating_add(page.len());
+        if bytes > MAX_BATCH_BYTES {
+            break;
+        }
+        pages.push(page);
+    }
+    Ok(pages)
+}
+
+fn insert(tx: &Tx<'_>, page: &Page, content: &[u8]) -> Stored<PageHash> {
+    let hash = PageHash::of(content);
+    let values = params![integer(page.number), hash.to_bytes(), content];
+    execute(tx, "INSERT INTO page VALUES (?1, ?2, ?3)", values)?;
+    for KeyPin { wallet, key, .. } in &page.keys {
+        let values = params![wallet, hex::decode(key).map_err(storage)?];
+        execute(tx, "INSERT OR REPLACE INTO paged_key VALUES (?1, ?2)", values)?;
+    }
+    Ok(hash)
+}
+
+/// Updates the progress of each chain whose first block is final. Unless `is_complete`, final rows
+/// are left for later pages, so no chain advances: a recovery resumes after the stated blocks.
+fn update_progress(tx: &Tx<'_>, page: &mut Page, is_complete: bool) -> Stored<()> {
+    for (name,) in rows::<(String,)>(tx, "SELECT chain FROM ledger WHERE final > opened", [])? {
+        let chain = Chain::parse(&name).map_err(storage)?;
+        let Some(extent) = ledger::extent(tx, chain)? else { continue };
+        let earlier = page.chains.iter().position(|it| it.chain == name);
+        if earlier.is_some() && !is_complete {
+            continue;
+        }
+        let mut progress = earlier.map(|index| page.chains.remove(index)).unwrap_or_default();
+        progress.chain = name;
+        (progress.opened_block, progress.opened_ms) = (extent.opened, extent.opened_ms);
+        progress.block = if is_complete { extent.final_height } else { extent.opened };
+        progress.block_hash = ledger::hash_at(tx, chain, progress.block)?.unwrap_or_default();
+        let time_at = |height| Ok(ledger::block_from(tx, chain, height)?.map(|it| it.time_ms));
+        progress.block_ms = time_at(progress.block)?.unwrap_or(extent.opened_ms);
+        let reconciled = is_complete.then(|| checks::reconciled(tx, chain, extent.final_height));
+        let reconciled = reconciled.transpose()?.flatten();
+        if let Some(height) = reconciled.filter(|_| reconciled > progress.reconciled_block) {
+            let time_ms: Stored<Option<u64>> = time_at(height);
+            (progress.reconciled_block, progress.reconciled_ms) = (Some(height), time_ms?);
+        }
+        page.chains.push(progress);
+    }
+    page.chains.sort_by(|a, b| a.chain.cmp(&b.chain));
+    Ok(())
+}
+
+/// Fills an empty page with the oldest final rows and the new keys, and stores it. Without any, it
+/// does so only if `is_due`.
+pub(crate) fn seal(tx: &Tx<'_>, mut page: Page, is_due: bool) -> Stored<Option<SealedPage>> {
+    let select =
+        "SELECT wallet, key FROM wallet_key EXCEPT SELECT wallet, key FROM paged_key LIMIT ?1";
+    for (wallet, key) in rows::<(String, Vec<u8>)>(tx, select, [MAX_KEYS])? {
+        let mut pin = KeyPin::default();
+        (pin.wallet, pin.key) = (wallet, hex::encode(key));
+        page.keys.push(pin);
+    }
+    let select = "SELECT number, body FROM entry WHERE state = 'final' ORDER BY number LIMIT ?1";
+    let mut bytes = 0_usize;
+    for (number, body) in rows::<(i64, String)>(tx, select, [MAX_ROWS])? {
+        bytes = bytes.saturating_add(body.len());
+        if bytes > MAX_ROW_BYTES {
+            break;
+        }
+        page.rows.push(ledger::decode_row(&body)?);
+        execute(tx, MARK_PAGED, [number])?;
+    }
+    if page.rows.is_empty() && page.keys.is_empty() && !is_due {
+        return Ok(None);
+    }
+    let left = row::<(u8,)>(tx, "SELECT 1 FROM entry WHERE state = 'final' LIMIT 1", [])?;
+    update_progress(tx, &mut page, left.is_none())?;
+    let hash = insert(tx, &page, &page.encode())?;
+    Ok(Some(SealedPage { page, hash }))
+}
+
+/// Takes over verified pages that follow the newest stored one. The ledger returns to their state,
+/// because they may have the rows that it has not paged under other ids.
+pub(crate) fn import(tx: &Tx<'_>, pages: &[(Page, Vec<u8>)]) -> Stored<()> {
+    let Some((last, _)) = pages.last() else { return Ok(()) };
+    for (name,) in rows::<(String,)>(tx, "SELECT chain FROM ledger", [])? {
+        let chain = Chain::parse(&name).map_err(storage)?;
+        ledger::discard(tx, chain, "provisional", 0)?;
+        ledger::discard(tx, chain, "final", 0)?;
+    }
+    let forget = "DELETE FROM ledger; DELETE FROM reported_block; DELETE FROM rotation;";
+    tx.execute_batch(forget)?;
+    for (page, content) in pages {
+        insert(tx, page, content)?;
+        for KeyPin { wallet, key, .. } in &page.keys {
+            let values = params![wallet, hex::decode(key).map_err(storage)?];
+            execute(tx, "INSERT OR REPLACE INTO wallet_key VALUES (?1, ?2)", values)?;
+        }
+        for row in &page.rows {
+            let chain = Chain::parse(&row.chain).map_err(storage)?;
+            let entry = Entry { row: row.clone(), anchor: row.block, announcement: None };
+            let Some(number) = ledger::book(tx, chain, &entry)? else { continue };
+            if row.kind == RowKind::Unexplained && row.reverses.is_none() {
+                checks::schedule_retry(tx, number, 0)?;
+            }
+            if last
+                .chains
+                .iter()
+                .any(|it| it.chain == row.chain && it.reconciled_block > Some(row.block))
+            {
+                checks::set_read(tx, chain, Holding::parse(&row.address, &row.asset)?, true)?;
+            }
+            execute(tx, MARK_PAGED, [number])?;
+        }
+    }
+    last.chains.iter().try_for_each(|progress| resume(tx, progress))
+}
+
+fn resume(tx: &Tx<'_>, progress: &ChainProgress) -> Stored<()> {
+    let chain = Chain::parse(&progress.chain).map_err(storage)?;
+    let (height, hash, time_ms) = (progress.block, progress.block_hash.clone(), progress.block_ms);
+    let opened = (progress.opened_block, progress.opened_ms);
+    ledger::start(tx, chain, opened, &LedgerBlock { height, hash, time_ms })?;
+    progress.reconciled_block.map_or(Ok(()), |height| checks::assume_read(tx, chain, height))
+}

@@ -1,0 +1,255 @@
+//! The ledger under endpoints that lie, lag and reorganise, and through the loss of a journal.
+
+use bitcoin::constants::COINBASE_MATURITY;
+use quorate_proto::books::{Page, Row, RowKind, SignedAmount};
+use rusqlite::Connection;
+
+use super::*;
+use crate::{
+    chains::changes::{BalanceChange, Cause},
+    programs::watcher::store::ledger::Holding,
+};
+
+const CUSTOMER: Address = Address::Ethereum([9; 20]);
+const CHILD: Address = Address::Ethereum([7; 20]);
+const ALL: [i64; 3] = [1, 2, 3];
+
+/// A journal with a main and a deposit address, and three endpoints, of which two must agree.
+struct Books<'a> {
+    tx: Tx<'a>,
+    directory: Directory,
+}
+
+impl<'a> Books<'a> {
+    fn open(connection: &'a mut Connection, chain: Chain) -> Self {
+        let tx = connection.transaction().unwrap();
+        tx.execute_batch(SCHEMA).unwrap();
+        migrate(&tx).unwrap();
+        blocks::followers(&tx, &["a", "b", "c"].map(|name| (chain, name.to_owned()))).unwrap();
+        let policy = include_bytes!("../../../../../../../examples/policies/tiers.toml");
+        let directory = Directory {
+            chain,
+            quorum: 2,
+            accounts: Arc::new([(OWN, "hot".to_owned()), (CHILD, "hot/7".to_owned())].into()),
+            tokens: BTreeSet::new(),
+            last_scan: 1,
+            policy: Arc::new(Document::parse(policy).unwrap()),
+            blocked: Arc::default(),
+        };
+        Self { tx, directory }
+    }
+
+    fn view(&self, follower: i64) -> View<'_> {
+        View { follower, directory: &self.directory, now_ms: NOW_MS }
+    }
+
+    /// Has endpoints report a block, and the one two before it as final.
+    fn report(&self, followers: &[i64], block: &Block) {
+        let (height, finality) = (block.height, FinalityBasis::Height);
+        let head = Head { height, hash: None, final_height: height.saturating_sub(2), finality };
+        for follower in followers {
+            blocks::apply(&self.tx, self.view(*follower), block, &head).unwrap();
+        }
+    }
+
+    fn mine(&self, followers: &[i64], heights: std::ops::RangeInclusive<u64>) {
+        heights.for_each(|height| self.report(followers, &block(height, &[])));
+    }
+
+    fn seal(&self) -> Page {
+        let next = pages::newest(&self.tx).unwrap().map(|it| it.page.next(it.hash, NOW_MS));
+        let first = || Page::first("c".to_owned(), "w".to_owned(), "00".repeat(16), NOW_MS);
+        pages::seal(&self.tx, next.unwrap_or_else(first), true).unwrap().unwrap().page
+    }
+
+    fn events(&self) -> Vec<(String, String)> {
+        let events = queued(&self.tx).unwrap();
+        dequeue(&self.tx, i64::MAX).unwrap();
+        let text = |entry: &Entry, name| entry.text(name).unwrap_or_default().to_owned();
+        let all = events.iter().map(|(_, it)| (text(it, "event"), text(it, "movement")));
+        all.filter(|(event, _)| event != "endpoints-disagree").collect()
+    }
+
+    /// Returns the booked balance of the deposit address.
+    fn balance(&self) -> String {
+        let (chain, holding) =
+            (self.directory.chain, Holding { address: CHILD, asset: Asset::Native });
+        let difference = ledger::difference(&self.tx, chain, holding, (u64::MAX, Amount::ZERO));
+        difference.unwrap().negated().to_string()
+    }
+}
+
+fn deposit(transaction: &str, from: Address) -> Movement {
+    let value = (Asset::Native, Amount::from_u64(5));
+    Movement::new(MovementKind::Deposit, CHILD, transaction, value, [from])
+}
+
+fn block(height: u64, deposits: &[(&Movement, Cause)]) -> Block {
+    let change = |(index, (movement, cause)): (usize, &(&Movement, Cause))| BalanceChange {
+        address: CHILD,
+        asset: Asset::Native,
+        amount: SignedAmount::parse(&movement.amount).unwrap(),
+        cause: *cause,
+        transaction: movement.transaction.clone(),
+        counterparty: movement.counterparties.first().map(|it| Address::parse(it).unwrap()),
+        deposit: Some(index),
+    };
+    let parent_height = height.saturating_sub(1);
+    Block {
+        height,
+        hash: height.to_string(),
+        parent: parent_height.to_string(),
+        parent_height,
+        time_ms: height.saturating_mul(1_000),
+        movements: deposits.iter().map(|(it, _)| (*it).clone()).collect(),
+        changes: deposits.iter().enumerate().map(change).collect(),
+        mentions: Vec::new(),
+    }
+}
+
+fn paid(height: u64, movement: &Movement) -> Block {
+    block(height, &[(movement, Cause::Transfer)])
+}
+
+fn summary(rows: &[Row]) -> Vec<String> {
+    rows.iter().map(|it| format!("{} {} in {}", it.kind, it.amount, it.block)).collect()
+}
+
+#[test]
+fn one_endpoint_neither_adds_nor_hides_a_row() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let books = Books::open(&mut connection, CHAIN);
+    let [real, forged] = ["real", "forged"].map(|it| deposit(it, CUSTOMER));
+    books.report(&[1], &paid(10, &real));
+    books.report(&[2], &paid(10, &forged));
+    books.mine(&[1, 2], 11..=13);
+    let page = books.seal();
+    assert!(page.rows.is_empty() && page.chains.is_empty(), "{page:?}");
+
+    books.report(&[3], &paid(10, &real));
+    let page = books.seal();
+    assert_eq!(summary(&page.rows), ["deposit 5 in 10"]);
+    assert_eq!(page.rows[0].id, hex::encode(real.id(CHAIN)));
+    assert_eq!((page.rows[0].time_ms, page.chains[0].opened_block), (10_000, 9));
+    assert_eq!(page.chains[0].block, 11);
+}
+
+#[test]
+fn a_reorg_moves_a_row_before_it_is_final() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let (books, real) = (Books::open(&mut connection, CHAIN), deposit("real", CUSTOMER));
+    books.mine(&ALL, 10..=10);
+    books.report(&ALL, &Block { hash: "orphan".to_owned(), ..paid(11, &real) });
+    assert_eq!((books.balance(), books.seal().rows), ("5".to_owned(), Vec::new()));
+    for follower in ALL {
+        blocks::roll_back(&books.tx, books.view(follower)).unwrap();
+    }
+    assert_eq!(books.balance(), "0");
+
+    books.mine(&ALL, 11..=11);
+    books.report(&ALL, &paid(12, &real));
+    books.mine(&ALL, 13..=14);
+    assert_eq!(summary(&books.seal().rows), ["deposit 5 in 12"]);
+    assert_eq!(books.balance(), "5");
+}
+
+#[test]
+fn coins_from_a_watched_address_are_not_creditable() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let books = Books::open(&mut connection, CHAIN);
+    books.report(&ALL, &paid(10, &deposit("gas", OWN)));
+    books.mine(&ALL, 11..=12);
+    assert_eq!(summary(&books.seal().rows), ["internal 5 in 10"]);
+}
+
+#[test]
+fn one_endpoint_cannot_have_an_unspendable_deposit_confirmed() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let (books, held) = (Books::open(&mut connection, CHAIN), deposit("held", CUSTOMER));
+    books.report(&[1], &paid(10, &held));
+    books.report(&[2], &block(10, &[(&held, Cause::Unspendable)]));
+    books.mine(&[1, 2], 11..=12);
+    books.report(&[3], &block(10, &[(&held, Cause::Unspendable)]));
+    books.mine(&[3], 11..=12);
+    let id = hex::encode(held.id(CHAIN));
+    assert_eq!(
+        books.events(),
+        ["deposit-seen", "deposit-held"].map(|it| (it.to_owned(), id.clone()))
+    );
+    assert_eq!(summary(&books.seal().rows), ["held 5 in 10"]);
+}
+
+#[test]
+fn a_coinbase_output_is_confirmed_when_mature_even_after_a_lost_journal() {
+    let chain = Chain::parse("bitcoin:regtest").unwrap();
+    let (mut first, mut second) = (Connection::open_in_memory(), Connection::open_in_memory());
+    let (lost, reward) =
+        (Books::open(first.as_mut().unwrap(), chain), deposit("coinbase", CUSTOMER));
+    lost.report(&ALL, &block(10, &[(&reward, Cause::Immature)]));
+    lost.mine(&ALL, 11..=12);
+    let page = lost.seal();
+    assert_eq!(summary(&page.rows), ["held 5 in 10"]);
+
+    let books = Books::open(second.as_mut().unwrap(), chain);
+    pages::import(&books.tx, &[(page.clone(), page.encode())]).unwrap();
+    assert_eq!(blocks::cursor(&books.tx, 1, 500).unwrap().next, 11);
+    // Bitcoin Core lets block 110 spend the coinbase of block 10.
+    let last = u64::from(COINBASE_MATURITY).saturating_add(9);
+    books.mine(&ALL, 11..=last.saturating_add(1));
+    assert_eq!((books.seal().rows, books.events()), (Vec::new(), Vec::new()));
+    books.mine(&ALL, last.saturating_add(2)..=last.saturating_add(2));
+    let (rows, id) = (books.seal().rows, hex::encode(reward.id(chain)));
+    assert_eq!(summary(&rows), ["held -5 in 109", "deposit 5 in 109"]);
+    assert_eq!((rows[0].reverses.as_ref(), &rows[1].id), (Some(&page.rows[0].id), &id));
+    assert_eq!(books.events(), [("deposit-confirmed".to_owned(), id)]);
+    assert_eq!(books.balance(), "5");
+}
+
+#[test]
+fn a_recovery_between_the_pages_of_one_block_books_each_row_once() {
+    let (mut first, mut second) = (Connection::open_in_memory(), Connection::open_in_memory());
+    let lost = Books::open(first.as_mut().unwrap(), CHAIN);
+    let deposits = Vec::from_iter((0..1_100).map(|it| deposit(&it.to_string(), CUSTOMER)));
+    let full = block(10, &Vec::from_iter(deposits.iter().map(|it| (it, Cause::Transfer))));
+    lost.report(&[1, 2], &full);
+    lost.mine(&[1, 2], 11..=12);
+    let page = lost.seal();
+    assert_eq!((page.rows.len(), page.chains[0].block), (1_000, 9));
+
+    let books = Books::open(second.as_mut().unwrap(), CHAIN);
+    pages::import(&books.tx, &[(page.clone(), page.encode())]).unwrap();
+    books.report(&[1, 2], &full);
+    books.mine(&[1, 2], 11..=12);
+    let next = books.seal();
+    let ids: BTreeSet<_> = page.rows.iter().chain(&next.rows).map(|it| &it.id).collect();
+    assert_eq!((next.rows.len(), ids.len(), next.chains[0].block), (100, 1_100, 10));
+    assert!(next.rows.iter().all(|it| it.kind == RowKind::Deposit));
+    assert_eq!(books.balance(), "5500");
+}
+
+#[test]
+fn blocks_that_an_earlier_release_has_read_are_read_again() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let books = Books::open(&mut connection, CHAIN);
+    books.mine(&ALL, 10..=14);
+    books.tx.execute("UPDATE follower SET next = 40 WHERE id = 1", []).unwrap();
+    agreement::rewind_followers(&books.tx).unwrap();
+    assert_eq!(ALL.map(|it| blocks::cursor(&books.tx, it, 0).unwrap().next), [15; 3]);
+}
+
+#[test]
+fn only_a_new_journal_rotates_by_default() {
+    for is_released in [false, true] {
+        let mut connection = Connection::open_in_memory().unwrap();
+        let tx = connection.transaction().unwrap();
+        tx.execute_batch(SCHEMA).unwrap();
+        if is_released {
+            tx.execute("INSERT INTO follower (chain, endpoint) VALUES ('ethereum:1', 'a')", [])
+                .unwrap();
+        }
+        migrate(&tx).unwrap();
+        blocks::followers(&tx, &[(CHAIN, "a".to_owned())]).unwrap();
+        migrate(&tx).unwrap();
+        assert_eq!(checks::rotates_by_default(&tx).unwrap(), !is_released);
+    }
+}
