@@ -5,6 +5,7 @@
 
 mod bundle;
 mod csr;
+mod fragment;
 mod host_dir;
 mod request;
 mod root;
@@ -17,6 +18,7 @@ use quorate_proto::settings::{ConfigError, Reader};
 pub(crate) use self::{
     bundle::Bundle,
     csr::TlsKey,
+    fragment::{PolicyFragment, ServiceKey, ServiceRole},
     host_dir::HostDir,
     request::{Party, Request},
     root::{Fingerprint, TrustRoot, check_entries, read_cluster},

@@ -10,7 +10,7 @@ use quorate_policy::{
     time::Period,
 };
 
-use super::signer::SignerArgs;
+use super::{defence, signer::SignerArgs};
 
 /// The flags that all these subcommands share.
 #[derive(Debug, Args)]
@@ -105,7 +105,7 @@ pub(crate) struct SpendingArgs {
 pub(crate) enum WalletCommand {
     /// Propose a wallet with a daily limit, approvals for large payments and an address list
     #[command(
-        after_help = "Examples:\n  quorate wallet add hot --chain solana:mainnet --daily-limit \"50 SOL\" --approve-above \"5 SOL\"\n  quorate wallet add deposits --from-key eth-hot --path m/0 --children \"m/1/*\" --chain ethereum:1 --daily-limit \"20 ETH\" --approve-above \"1 ETH\" --list exchanges"
+        after_help = "Examples:\n  quorate wallet add hot --chain solana:mainnet --daily-limit \"50 SOL\" --approve-above \"5 SOL\"\n  quorate wallet add deposits --from-key eth-hot --path m/0 --children \"m/1/*\" --chain ethereum:1 --daily-limit \"20 ETH\" --approve-above \"1 ETH\" --list exchanges\n  quorate wallet add exchange --chain ethereum:1 --deposit-addresses --any-recipient --initiator backend --daily-limit \"20 ETH\" --approve-above \"1 ETH\""
     )]
     Add(WalletAddArgs),
 }
@@ -129,6 +129,13 @@ pub(crate) struct WalletAddArgs {
     /// The children of the key that are the wallet's deposit addresses: "m/1/*" or m/1/0-99999
     #[arg(long, value_name = "RANGE", value_parser = ChildRange::parse)]
     pub(crate) children: Option<ChildRange>,
+    /// Give the wallet deposit addresses: the children PATH/0/*
+    #[arg(long, conflicts_with = "children")]
+    pub(crate) deposit_addresses: bool,
+    /// Let the initiators pay any address, within the limit and approvals, instead of an address
+    /// list
+    #[arg(long, conflicts_with_all = ["list", "list_approvals", "list_delay"])]
+    pub(crate) any_recipient: bool,
     /// A backend or person who may request payments; repeatable [default: the only backend]
     #[arg(long = "initiator", value_name = "ID")]
     pub(crate) initiators: Vec<PrincipalId>,
@@ -170,7 +177,7 @@ pub(crate) struct AssetAddArgs {
     #[arg(long, value_name = "WALLET")]
     pub(crate) wallet: WalletId,
     /// The token's mint or contract; optional if the policy already names the token
-    #[arg(long, value_name = "ADDRESS", value_parser = Address::read, requires = "decimals")]
+    #[arg(long, value_name = "ADDRESS", value_parser = defence::address, requires = "decimals")]
     pub(crate) token: Option<Address>,
     /// The token's number of decimals
     #[arg(long, value_name = "N", requires = "token")]
@@ -209,7 +216,7 @@ pub(crate) struct LimitSetArgs {
     #[arg(long, value_name = "WALLET")]
     pub(crate) wallet: WalletId,
     /// For an amount in base units: native, spl:MINT or erc20:CONTRACT
-    #[arg(long, value_name = "ASSET", value_parser = Asset::read)]
+    #[arg(long, value_name = "ASSET", value_parser = defence::asset)]
     pub(crate) asset: Option<Asset>,
     /// The length of the rolling window
     #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = Period::parse)]

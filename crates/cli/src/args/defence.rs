@@ -221,14 +221,15 @@ pub(crate) struct RemoveArgs {
 }
 
 /// Accepts an address in a single case, as other programs write it: its digits are unambiguous.
-fn address(text: &str) -> Result<Address, Misspelt<Address>> {
+pub(super) fn address(text: &str) -> Result<Address, Misspelt<Address>> {
     match Address::read(text) {
         Err(Misspelt::Case(address)) => Ok(address),
         read => read,
     }
 }
 
-fn asset(text: &str) -> Result<Asset, Misspelt<Asset>> {
+/// Like [`address`], for an asset.
+pub(super) fn asset(text: &str) -> Result<Asset, Misspelt<Asset>> {
     match Asset::read(text) {
         Err(Misspelt::Case(asset)) => Ok(asset),
         read => read,

@@ -19,13 +19,13 @@ pub(crate) struct ImportAbiArgs {
     #[arg(long, value_name = "WALLET")]
     pub(crate) wallet: WalletId,
     /// The contract [default: the descriptor's deployments on the wallet's chain]
-    #[arg(long, value_name = "ADDRESS", value_parser = Address::read)]
+    #[arg(long, value_name = "ADDRESS", value_parser = super::defence::address)]
     pub(crate) contract: Option<Address>,
     /// A function to allow, by name or by selector; repeatable [default: all that change state]
     #[arg(long = "function", value_name = "FUNCTION")]
     pub(crate) functions: Vec<String>,
     /// The token of amounts for which the file names none, such as a vault's asset
-    #[arg(long, value_name = "ADDRESS", value_parser = Address::read)]
+    #[arg(long, value_name = "ADDRESS", value_parser = super::defence::address)]
     pub(crate) token: Option<Address>,
     /// The address list that recipients must be on [default: the policy's allow-list]
     #[arg(long, value_name = "LIST")]

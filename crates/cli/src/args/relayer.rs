@@ -1,13 +1,30 @@
 //! Arguments of `quorate relayer`.
 
-use std::path::PathBuf;
+use std::{fmt, path::PathBuf};
 
-use clap::Subcommand;
+use clap::{Args, Subcommand};
+use quorate_policy::{
+    id::{ClusterId, PrincipalId, WalletId},
+    internal::WrittenAmount,
+    time::Period,
+};
 
-use super::ServiceRunArgs;
+use super::{ServiceRunArgs, change::ChangeArgs};
+use crate::enrollment::ServiceRole;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RelayerCommand {
+    /// Create the keys, certificate request, configuration and policy fragment of a relayer,
+    /// watcher or sweeper, on its own host
+    #[command(
+        after_help = "Examples:\n  quorate relayer init --role relayer --cluster-id c-5f0c81d2e4 --dir relayer --endpoint ethereum:1=http://127.0.0.1:8545 --endpoint ethereum:1=@a.url --endpoint ethereum:1=@b.url\n  quorate relayer init --role watcher --ca custody --endpoint ethereum:31337=http://127.0.0.1:8545 --webhook https://shop.example/hooks/quorate\n  quorate relayer init --role sweeper --ca custody --over \"0.1 ETH\" --over \"100 USDC\""
+    )]
+    Init(Box<RelayerInitArgs>),
+    /// Propose the services of policy fragments, with the rules for their gas and sweeps
+    #[command(
+        after_help = "Examples:\n  quorate relayer add relayer/policy-fragment.toml\n  quorate relayer add sweeper/policy-fragment.toml --wallet deposits --draft next.toml\nRun it again to extend a service to new wallets and tokens."
+    )]
+    Add(Box<RelayerAddArgs>),
     /// Build, broadcast and track the transactions of approved transfers, until SIGINT or SIGTERM
     #[command(after_help = "Examples:\n  quorate relayer run --config relayer.toml")]
     Run(ServiceRunArgs),
@@ -18,6 +35,9 @@ pub(crate) enum RelayerCommand {
     /// did not sign
     #[command(after_help = "Examples:\n  quorate relayer watch --config watcher.toml")]
     Watch(ServiceRunArgs),
+    /// Run a sweeper: `transfer sweep` as a service, with the settings of a file
+    #[command(after_help = "Examples:\n  quorate relayer sweep --config sweeper.toml")]
+    Sweep(ServiceRunArgs),
     /// Check the configuration, endpoints, key and wallets of any of these; changes nothing
     #[command(after_help = "Examples:\n  quorate relayer check --config relayer.toml")]
     Check {
@@ -25,4 +45,92 @@ pub(crate) enum RelayerCommand {
         #[arg(long, value_name = "FILE")]
         config: PathBuf,
     },
+}
+
+/// An argument that may hold a secret. It is validated later, because clap's errors would quote it.
+#[derive(Clone)]
+pub(crate) struct SecretArg(String);
+
+impl SecretArg {
+    pub(crate) fn expose(&self) -> &str {
+        &self.0
+    }
+}
+
+impl From<String> for SecretArg {
+    fn from(text: String) -> Self {
+        Self(text)
+    }
+}
+
+impl fmt::Debug for SecretArg {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SecretArg")
+    }
+}
+
+/// `quorate relayer init`.
+#[derive(Debug, Args)]
+pub(crate) struct RelayerInitArgs {
+    /// The service to set up
+    #[arg(long, value_name = "ROLE")]
+    pub(crate) role: ServiceRole,
+    /// Its id in the policy [default: the role]
+    #[arg(long, value_name = "NAME")]
+    pub(crate) name: Option<PrincipalId>,
+    /// The cluster's id, as in its cluster file
+    #[arg(long, value_name = "ID", value_parser = ClusterId::parse, required_unless_present = "ca")]
+    pub(crate) cluster_id: Option<ClusterId>,
+    /// The service's directory; must be empty or absent
+    #[arg(long, value_name = "DIR", required_unless_present = "ca")]
+    pub(crate) dir: Option<PathBuf>,
+    /// The public request file [default: NAME.request]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) out: Option<PathBuf>,
+    /// Issue the certificate at once, with the CA of this directory from `cluster init`; the
+    /// service's directory is then DIR/clients/NAME
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["cluster_id", "dir", "out"])]
+    pub(crate) ca: Option<PathBuf>,
+    /// Relayer, watcher: a chain and one of its RPC endpoints; repeatable. Pass a URL with an API
+    /// key or password as CHAIN=@FILE, to keep it out of the shell's history
+    #[arg(long = "endpoint", value_name = "CHAIN=URL")]
+    pub(crate) endpoints: Vec<SecretArg>,
+    /// Relayer, watcher: the journal [default: journal.db in the service's directory]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) journal: Option<PathBuf>,
+    /// Watcher of one chain: the first block to read [default: the newest at its first start]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1 << 53))]
+    pub(crate) start_block: Option<u64>,
+    /// Watcher: freeze signing on an outflow that the cluster did not sign
+    #[arg(long)]
+    pub(crate) freeze: bool,
+    /// Watcher: send deposits and alerts to this URL, signed with a new key
+    #[arg(long, value_name = "URL")]
+    pub(crate) webhook: Option<SecretArg>,
+    /// Sweeper: sweep an address that holds more than this, such as "0.1 ETH"; one for each asset
+    #[arg(long = "over", value_name = "AMOUNT")]
+    pub(crate) thresholds: Vec<WrittenAmount>,
+    /// Sweeper: the time between passes [default: 10m]
+    #[arg(long, value_name = "DURATION", value_parser = Period::parse)]
+    pub(crate) every: Option<Period>,
+    /// Sweeper: a wallet to sweep; repeatable [default: all with deposit addresses]
+    #[arg(long = "wallet", value_name = "WALLET")]
+    pub(crate) wallets: Vec<WalletId>,
+}
+
+/// `quorate relayer add`.
+#[derive(Debug, Args)]
+pub(crate) struct RelayerAddArgs {
+    /// The policy-fragment.toml files that `relayer init` wrote
+    #[arg(value_name = "FRAGMENT", required = true)]
+    pub(crate) fragments: Vec<PathBuf>,
+    /// A wallet to serve; repeatable [default: for a relayer, all on its chains that have none; for
+    /// a sweeper, all with deposit addresses]
+    #[arg(long = "wallet", value_name = "WALLET")]
+    pub(crate) wallets: Vec<WalletId>,
+    /// Top-ups and sweeps stop while their wallet has made this many transactions in 24 hours
+    #[arg(long, value_name = "N", default_value_t = 5000, value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) daily_count: u32,
+    #[command(flatten)]
+    pub(crate) change: ChangeArgs,
 }

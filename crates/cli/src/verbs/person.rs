@@ -12,6 +12,11 @@ use crate::{
     people,
 };
 
+/// A `[[machine]]` can pay under every rule without `initiator`, so other services must not be one.
+const SERVICE_ADVICE: &str = "that is only for a backend, which can then request payments\n\
+    for a relayer, watcher or sweeper, use `quorate relayer init` instead\n\
+    for a guardian, observer or risk gate, put the id and key into its own table with `quorate policy edit`\n";
+
 pub(super) fn keygen(args: &PersonKeygenArgs) -> Result<Reply, Fail> {
     let (name, credential) = (&args.name, &args.credential);
     let file = args.out.clone().unwrap_or_else(|| format!("{name}.key").into());
@@ -38,8 +43,9 @@ pub(super) fn keygen(args: &PersonKeygenArgs) -> Result<Reply, Fail> {
     };
     disk::replace(&public_file, entry.as_bytes())?;
     let shown = shell_word(&public_file);
+    let others = if args.machine { SERVICE_ADVICE } else { "" };
     let human = format!(
-        "wrote {}; it is secret and must stay on this machine\nwrote {shown}, which is public:\n\n{entry}\ngive it to an approver, who runs:\n  quorate approver add {name} {shown} {flags}\n{}",
+        "wrote {}; it is secret and must stay on this machine\nwrote {shown}, which is public:\n\n{entry}\ngive it to an approver, who runs:\n  quorate approver add {name} {shown} {flags}\n{others}{}",
         file.display(),
         code_line(&public)
     );

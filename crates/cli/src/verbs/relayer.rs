@@ -1,4 +1,8 @@
-//! `quorate relayer`: runs or checks a relayer, an observer or a watcher.
+//! `quorate relayer`: sets up, runs or checks a relayer, an observer, a watcher or a sweeper.
+
+mod endpoints;
+mod init;
+mod sweeper;
 
 use std::path::Path;
 
@@ -8,9 +12,12 @@ use quorate_relayer::internal::{self as relayer, Config, Initiator, RunError};
 use quorate_service::systemd::Supervision;
 use serde_json::json;
 
+use self::sweeper::SweeperConfig;
+use super::policy;
 use crate::{
     args::relayer::RelayerCommand,
     clock::now_ms,
+    context::Context,
     device_key,
     fail::{Exit, Fail},
     incident::Incident,
@@ -23,10 +30,16 @@ const EVIDENCE_MS: u64 = 7 * 86_400_000;
 
 type Key = Box<dyn InitiatorKey>;
 
-pub(crate) async fn run(command: RelayerCommand) -> Result<Reply, Fail> {
+pub(crate) async fn run(context: &Context, command: RelayerCommand) -> Result<Reply, Fail> {
     let args = match &command {
         RelayerCommand::Run(args) | RelayerCommand::Observe(args) | RelayerCommand::Watch(args) => {
             args
+        }
+        RelayerCommand::Init(args) => return init::run(context, args),
+        RelayerCommand::Add(args) => return policy::change::service::add(context, args).await,
+        RelayerCommand::Sweep(args) => return sweeper::run(context.output, args).await,
+        RelayerCommand::Check { config } if SweeperConfig::is_at(config) => {
+            return sweeper::check(context.output, config).await;
         }
         RelayerCommand::Check { config } => return check(config).await,
     };

@@ -3,7 +3,7 @@
 
 mod accept;
 mod assemble;
-mod keys;
+pub(super) mod keys;
 
 use quorate_node_cli::commands::init::StoreKind;
 

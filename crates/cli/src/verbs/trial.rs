@@ -1,11 +1,14 @@
 //! `quorate cluster run`, which runs the services of a one-machine trial cluster.
 
-use std::time::Duration;
+mod chain_services;
+
+use std::{path::Path, time::Duration};
 
 use quorate_client::{Client, Options};
 use quorate_policy::cluster::ClusterFile;
 use serde_json::json;
 
+use self::chain_services::ChainServices;
 use super::services::stop_signal;
 use crate::{
     args::trial::ClusterRunArgs,
@@ -39,12 +42,18 @@ pub(crate) async fn run(output: Output, args: &ClusterRunArgs) -> Result<Reply, 
 
 /// Starts and watches the services. Returns only on failure.
 async fn serve(output: Output, layout: &Layout, services: &mut Vec<Process>) -> Fail {
-    if let Err(fail) = start(output, layout, services).await {
+    let executable = match std::env::current_exe() {
+        Ok(executable) => executable,
+        Err(error) => return Fail::failed(format_args!("cannot locate this program: {error}")),
+    };
+    if let Err(fail) = start(output, (layout, &executable), services).await {
         return fail;
     }
+    let mut chain_services = ChainServices::default();
     // The others keep running when one stops, so that a trial can show the loss of a node.
     while !services.is_empty() {
         tokio::time::sleep(POLL_INTERVAL).await;
+        services.extend(chain_services.start_new(output, (layout, &executable)).await);
         services.retain_mut(|service| {
             service.check().inspect_err(|fail| output.must_see(&fail.message)).is_ok()
         });
@@ -52,7 +61,11 @@ async fn serve(output: Output, layout: &Layout, services: &mut Vec<Process>) -> 
     Fail::failed("all services have stopped").hint(log_hint(layout))
 }
 
-async fn start(output: Output, layout: &Layout, services: &mut Vec<Process>) -> Result<(), Fail> {
+async fn start(
+    output: Output,
+    (layout, executable): (&Layout, &Path),
+    services: &mut Vec<Process>,
+) -> Result<(), Fail> {
     let no_trial = "--dir takes a directory that `quorate cluster init` wrote";
     let path = layout.cluster();
     let bytes = bounded::read(&path, bounded::CONFIG_FILE).map_err(|fail| fail.hint(no_trial))?;
@@ -65,15 +78,13 @@ async fn start(output: Output, layout: &Layout, services: &mut Vec<Process>) -> 
         let message = format!("{} has no coordinator or no node", layout.root().display());
         return Err(Fail::invalid(message).hint(no_trial));
     }
-    let executable = std::env::current_exe()
-        .map_err(|error| Fail::failed(format_args!("cannot locate this program: {error}")))?;
     let coordinators =
         coordinators.iter().map(|number| ("coordinator", layout.coordinator_config_at(*number)));
     let configs =
         coordinators.chain(nodes.iter().map(|index| ("node", layout.node_config(*index))));
     for (role, config) in configs {
         let log = config.with_file_name("log");
-        services.push(Process::start(&executable, role, &config, &log, false)?);
+        services.push(Process::start(executable, role, &config, &log, false)?);
         output.say(&format!("started a {role}; its log is {}", log.display()));
     }
     let connected = wait_for_nodes(layout, &nodes, services);

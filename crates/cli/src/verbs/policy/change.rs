@@ -1,4 +1,4 @@
-//! Everyday changes: `quorate approver`, `wallet`, `asset` and `limit`.
+//! Everyday changes: `quorate approver`, `wallet`, `asset`, `limit` and `relayer add`.
 //!
 //! Each subcommand edits a draft of the next policy version, then proposes it or saves it to a
 //! file. The coordinator's text is only a starting point: the draft names its hash, so nodes refuse
@@ -6,6 +6,7 @@
 
 pub(in crate::verbs) mod approver;
 pub(in crate::verbs) mod asset;
+mod coin;
 mod editor;
 mod grants;
 pub(in crate::verbs) mod import_abi;
@@ -13,7 +14,9 @@ pub(in crate::verbs) mod limit;
 pub(in crate::verbs) mod node;
 mod public_key;
 mod quorums;
+pub(in crate::verbs) mod service;
 mod spending;
+pub(in crate::verbs) mod unlisted;
 pub(in crate::verbs) mod wallet;
 
 use std::path::Path;

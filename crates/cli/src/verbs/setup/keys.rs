@@ -157,13 +157,13 @@ fn policy_hint(args: &PartyArgs, flag: &str) -> String {
 }
 
 /// Creates a directory that only its owner can enter, or restricts an empty one.
-fn private_dir(dir: &Path) -> Result<(), Fail> {
+pub(in crate::verbs) fn private_dir(dir: &Path) -> Result<(), Fail> {
     init::new_dir(dir)?;
     fs::set_permissions(dir, fs::Permissions::from_mode(0o700)).map_err(|e| Fail::write(dir, &e))
 }
 
 /// Creates the party's directory, its own keys with `make_keys`, its TLS key and its request.
-fn create_party(
+pub(in crate::verbs) fn create_party(
     args: &PartyArgs,
     make_keys: impl FnOnce() -> Result<Party, Fail>,
 ) -> Result<Reply, Fail> {

@@ -49,7 +49,7 @@ pub(in crate::verbs) async fn run(
         .with("to", destinations(document, like))
         .with_optional("initiator", like.matches.initiators.as_ref().map(strings));
     let payments = Payments {
-        prefix: format!("{}-{}", wallet.id, args.name.to_ascii_lowercase().replace('+', "-")),
+        prefix: rule_prefix(wallet, &args.name),
         asset,
         matches,
         like: grants::rules_of(document, wallet)
@@ -73,6 +73,17 @@ pub(in crate::verbs) async fn run(
     Ok(reply.field("asset", asset.to_string().into()))
 }
 
+/// Returns the start of the ids of a wallet's rules for the token with this name.
+pub(super) fn rule_prefix(wallet: &Wallet, name: &str) -> String {
+    format!("{}-{}", wallet.id, name.to_ascii_lowercase().replace('+', "-"))
+}
+
+/// Returns the kind of a token's payments, or `None` for the coin.
+pub(super) fn transfer_kind(asset: Asset) -> Option<Kind> {
+    let is_payment = |kind| matches!(kind_class(kind), Kind::SplTransfer | Kind::Erc20Transfer);
+    all_kinds().find(|kind| is_payment(*kind) && kind.moves(&asset))
+}
+
 /// Returns the token and the kind of its transfers.
 fn token(document: &Document, wallet: &Wallet, args: &AssetAddArgs) -> Result<(Asset, Kind), Fail> {
     let chain = wallet.chain;
@@ -85,9 +96,7 @@ fn token(document: &Document, wallet: &Wallet, args: &AssetAddArgs) -> Result<(A
             Fail::new(Exit::Usage, message).hint("pass --token and --decimals")
         })?,
     };
-    let is_payment = |kind| matches!(kind_class(kind), Kind::SplTransfer | Kind::Erc20Transfer);
-    let kind = all_kinds().find(|kind| is_payment(*kind) && kind.moves(&asset));
-    kind.map(|kind| (asset, kind)).ok_or_else(|| {
+    transfer_kind(asset).map(|kind| (asset, kind)).ok_or_else(|| {
         Fail::invalid(format_args!("{} is the coin of {chain}, not a token", args.name))
             .hint("`quorate limit set` changes its limit")
     })
@@ -136,10 +145,16 @@ fn coin_rule<'d>(
             && matches.amount_over.is_none()
             && matches.contracts.is_none()
     }));
-    let chosen = match (&args.like, rules.as_slice()) {
-        (Some(id), _) => rules.iter().find(|rule| rule.id == *id),
-        (None, [only]) => Some(only),
-        (None, _) => None,
+    let only = |is_left_out: &dyn Fn(&Rule) -> bool| {
+        let mut left = rules.iter().filter(|rule| !is_left_out(rule));
+        left.next().filter(|_| left.next().is_none())
+    };
+    let is_for_top_ups = |rule: &Rule| grants::is_for_top_ups(document, rule);
+    let chosen = match &args.like {
+        Some(id) => rules.iter().find(|rule| rule.id == *id),
+        None => only(&is_for_top_ups).or_else(|| {
+            only(&|rule| is_for_top_ups(rule) || grants::is_for_sweeps(document, rule, wallet))
+        }),
     };
     chosen.copied().ok_or_else(|| {
         let message = format!(
@@ -225,12 +240,19 @@ fn notes(
         let has_conditions =
             !rule.require.is_empty() || !rule.limits.is_empty() || rule.delay != Period::ZERO;
         has_conditions
+            && !grants::is_for_top_ups(document, rule)
             && rule.matches.amount_over.is_none()
             && grants::moves(rule, wallet, Asset::Native)
             && !grants::covers(document, (rule, like), wallet, Asset::Native)
             && !kinds(rule, asset)
     });
     notes.extend(not_copied.map(|rule| {
+        if grants::is_for_sweeps(document, rule, wallet) {
+            return format!(
+                "rule {} and its conditions do not cover {name}; if it is a sweeper's, run `quorate relayer add` with its fragment again, and give it a threshold for {name}",
+                rule.id
+            );
+        }
         format!(
             "the approvals, delay and limits of rule {} apply to the coin, but not to {name}",
             rule.id

@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_policy::{
     chain::{Asset, Kind},
     document::{Destinations, Document, Effect, Match, Rule, Wallet},
+    id::MachineId,
+    internal::{deposit::children_of, transfers::is_top_up_machine},
 };
 
 use super::listed;
@@ -43,6 +45,41 @@ fn kinds(rule: &Rule, wallet: &Wallet) -> impl Iterator<Item = Kind> {
 /// Returns whether the rule matches transfers of the asset from the wallet.
 pub(super) fn moves(rule: &Rule, wallet: &Wallet, asset: Asset) -> bool {
     includes(rule.matches.assets.as_ref(), &asset) && kinds(rule, wallet).any(|it| it.moves(&asset))
+}
+
+/// Returns whether only top-up machines can use the rule.
+pub(super) fn is_for_top_ups(document: &Document, rule: &Rule) -> bool {
+    let initiators = rule.matches.initiators.as_ref();
+    initiators.is_some_and(|all| all.iter().all(|id| is_top_up_machine(document, id.as_str())))
+}
+
+/// Returns whether the rule has the form of one for sweeps: its wallet has deposit addresses, and it
+/// pays one fixed address, or an allow-list without entries. That address is not verified, so use
+/// this only to withhold a default, never to grant anything.
+pub(super) fn is_for_sweeps(document: &Document, rule: &Rule, wallet: &Wallet) -> bool {
+    children_of(document, &wallet.id).is_some()
+        && match &rule.matches.to {
+            Destinations::Addresses(all) => all.len() == 1,
+            Destinations::Allowlist => {
+                document.addresses().iter().all(|it| it.chain != wallet.chain)
+            }
+            Destinations::Any => false,
+        }
+}
+
+/// Returns whether a machine sends gas, or has rules that are all for sweeps.
+pub(super) fn is_sweeper_or_gas(document: &Document, machine: &MachineId) -> bool {
+    let is_named = |rule: &Rule| {
+        rule.matches.initiators.iter().flatten().any(|id| id.as_str() == machine.as_str())
+    };
+    let forms = Vec::from_iter(document.wallets().values().flat_map(|wallet| {
+        let rules = rules_of(document, wallet).filter(|rule| is_named(rule));
+        // An empty allow-list is also how a backend's rule starts.
+        rules.map(move |rule| {
+            is_for_sweeps(document, rule, wallet) && rule.matches.to != Destinations::Allowlist
+        })
+    }));
+    is_top_up_machine(document, machine.as_str()) || (!forms.is_empty() && !forms.contains(&false))
 }
 
 /// Returns whether `wide` provably matches every transfer of the asset from the wallet that

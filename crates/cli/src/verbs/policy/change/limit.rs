@@ -11,7 +11,7 @@ use quorate_policy::{
 };
 
 use super::{
-    Draft,
+    Draft, coin,
     editor::{Editor, string},
     grants, listed,
     spending::limit_table,
@@ -53,7 +53,10 @@ pub(in crate::verbs) async fn run(
     let draft = Draft::open(context, &args.change).await?;
     let (document, wallet) = (&draft.document, draft.wallet(&args.wallet)?);
     let units = Units::of_chain(document, wallet.chain);
-    let (asset, max) = units.resolve(&args.amount, args.asset).map_err(Fail::invalid)?;
+    let (asset, max) = units.resolve(&args.amount, args.asset).map_err(|error| {
+        let hint = coin::explain(document, wallet.chain, &args.amount);
+        hint.into_iter().fold(Fail::invalid(error), Fail::hint)
+    })?;
     let limit = NewLimit { window: (!args.per_payment).then_some(args.window), asset, max };
     let rules = select_rules(document, wallet, &limit, args)?;
     let edited =
@@ -78,6 +81,16 @@ fn select_rules<'d>(
         }
         rules.retain(|rule| args.rules.contains(&rule.id));
         return Ok(rules);
+    }
+    // Gas and sweeps have small limits of their own, which one for payments must not raise.
+    rules.retain(|rule| !grants::is_for_top_ups(document, rule));
+    let is_for_sweeps = |rule: &Rule| {
+        grants::is_for_sweeps(document, rule, wallet)
+            && limit.replaced(rule).all(|(_, old)| old.max <= Some(limit.max))
+            && limit.is_in(rule)
+    };
+    if rules.iter().any(|rule| !grants::is_for_sweeps(document, rule, wallet)) {
+        rules.retain(|rule| !is_for_sweeps(rule));
     }
     if rules.iter().any(|rule| limit.is_in(rule)) {
         rules.retain(|rule| limit.is_in(rule));
@@ -135,8 +148,11 @@ fn notes(document: &Document, wallet: &Wallet, limit: &NewLimit) -> Vec<String> 
     let is_covered = |rule: &Rule| {
         enforcing.iter().any(|wide| grants::covers(document, (wide, rule), wallet, limit.asset))
     };
-    let exempt =
-        others.into_iter().filter(|it| grants::moves(it, wallet, limit.asset) && !is_covered(it));
+    let exempt = others.into_iter().filter(|it| {
+        grants::moves(it, wallet, limit.asset)
+            && !is_covered(it)
+            && !grants::is_for_top_ups(document, it)
+    });
     let note = |rule: &Rule| {
         format!(
             "payments under rule {0} are not bound by this limit; to bind them, add --rule {0}",

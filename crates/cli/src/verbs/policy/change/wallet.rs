@@ -10,9 +10,9 @@ use quorate_policy::{
 };
 
 use super::{
-    Draft,
+    Draft, coin,
     editor::{Editor, NewTable, string, strings},
-    listed,
+    grants, listed,
     spending::{self, Conditions, DAY, DEFAULT_APPROVALS, Payments},
 };
 use crate::{
@@ -38,19 +38,25 @@ pub(in crate::verbs) async fn run(
     let mut draft = Draft::open(context, &args.change).await?;
     // The commented example would only mislead next to a real wallet.
     draft.text = draft.text.replacen(sample::TEMPLATE, "", 1);
-    let (name, document) = (&args.name, &draft.document);
-    if document.wallets().contains_key(name) {
+    let name = &args.name;
+    if draft.document.wallets().contains_key(name) {
         return Err(Fail::new(Exit::Conflict, format_args!("wallet {name} exists already")).hint(
             "choose another name, or change it with `quorate limit set` or `quorate asset add`",
         ));
     }
+    // The amounts can be read only once the policy names the coin.
+    let (named, coin_note) = coin::name(&draft, args.chain, &args.spending.daily_limit)?.unzip();
+    let named = named.as_ref().unwrap_or(&draft);
+    let document = &named.document;
     let list = args.list.clone().unwrap_or_else(|| format!("{name}-recipients"));
-    let list = ListId::parse(&list).map_err(|e| Fail::invalid(format_args!("--list: {e}")))?;
+    let list = (!args.any_recipient).then(|| ListId::parse(&list)).transpose();
+    let list = list.map_err(|e| Fail::invalid(format_args!("--list: {e}")))?;
+    let to = list.as_ref().map(|list| NewTable::default().with("list", string(list)).inline());
     let units = Units::of_chain(document, args.chain);
     let matches = NewTable::default()
         .with("wallet", string(name))
         .with("kind", string(Kind::Transfer))
-        .with("to", NewTable::default().with("list", string(&list)).inline())
+        .with("to", to.unwrap_or_else(|| string("any")))
         .with("initiator", initiators(document, args)?);
     let payments = Payments {
         prefix: name.to_string(),
@@ -65,37 +71,52 @@ pub(in crate::verbs) async fn run(
         .with("id", string(name))
         .with("key_id", string(key_id(context, args).await?))
         .with_optional("path", args.path.as_ref().map(string))
-        .with_optional("children", args.children.as_ref().map(string))
+        .with_optional("children", children(args).map(string))
         .with("chain", string(args.chain))
         .with("kinds", strings([Kind::Transfer]))
         .with("max_fee", max_fee);
-    let edited = draft.edit(|editor| {
+    let edited = named.edit(|editor| {
         editor.add_tables(editor.root(), "wallet", &[wallet])?;
-        add_list(editor, document, &list, args)?;
+        list.iter().try_for_each(|list| add_list(editor, document, list, args))?;
         editor.add_tables(editor.root(), "rule", &rules)
     })?;
     spending::check((&draft, &edited), name, &args.spending)?;
-    let note = format!(
-        "wallet {name} pays only addresses in list {list}; once this change is in force, add them with `quorate address add`"
-    );
+    let note = match &list {
+        Some(list) => format!(
+            "wallet {name} pays only addresses in list {list}; once this change is in force, add them with `quorate address add`"
+        ),
+        None => format!(
+            "wallet {name} pays any address: a stolen initiator key can take {} a day without approval, in payments of up to {}",
+            args.spending.daily_limit, args.spending.approve_above
+        ),
+    };
     let gate = document.gate().filter(|gate| !gate.covers(name));
     let unscreened =
         gate.map(|gate| format!("risk gate {} does not screen this wallet", gate.id()));
-    let notes = [note].into_iter().chain(unscreened).collect();
+    let notes = coin_note.into_iter().chain([note]).chain(unscreened).collect();
     let reply = draft.finish(context, &args.change, edited, notes).await?;
-    Ok(reply.field("list", list.as_str().into()))
+    Ok(reply.field("list", list.as_ref().map(ListId::as_str).into()))
+}
+
+/// Returns the range of deposit addresses. The default lies where Bitcoin wallets have their
+/// receiving addresses, which suits the other chains too.
+fn children(args: &WalletAddArgs) -> Option<String> {
+    let default = || format!("{}/0/*", args.path.as_deref().unwrap_or("m"));
+    let given = args.children.as_ref().map(ToString::to_string);
+    given.or_else(|| args.deposit_addresses.then(default))
 }
 
 fn initiators(document: &Document, args: &WalletAddArgs) -> Result<String, Fail> {
-    let machines = document.machines();
+    let machines = document.machines().keys();
+    let machines = Vec::from_iter(machines.filter(|id| !grants::is_sweeper_or_gas(document, id)));
     match (args.initiators.is_empty(), machines.len()) {
         (false, _) => Ok(strings(BTreeSet::from_iter(&args.initiators))),
-        (true, 1) => Ok(strings(machines.keys())),
+        (true, 1) => Ok(strings(machines)),
         (true, _) => {
             Err(Fail::new(Exit::Usage, "pass --initiator to say who may request payments").hint(
                 format_args!(
                     "the policy's backends are: {}; `quorate approver add` adds the key of one",
-                    listed(machines.keys())
+                    listed(machines)
                 ),
             ))
         }
@@ -157,14 +178,25 @@ async fn key_id(context: &Context, args: &WalletAddArgs) -> Result<String, Fail>
     if name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Ok(name.to_ascii_lowercase());
     }
+    let hint = "`quorate key list` shows the keys; without an approver's or operator's certificate or the coordinator, pass the key's id with --from-key";
+    let key = confirmed_key(context, name, hint).await?;
+    check_scheme(name, &key, args.chain)?;
+    Ok(hex::encode(key.id()))
+}
+
+/// Fetches an active key that a threshold of nodes confirm, by its name or its whole id. `hint`
+/// follows a failed lookup.
+pub(super) async fn confirmed_key(
+    context: &Context,
+    name: &str,
+    hint: &str,
+) -> Result<PublicKey, Fail> {
     let lookup = async {
         let client = context.connect("operator").await?;
         let info = client.key(name).await?;
         Ok::<_, Fail>((keys::confirmed_by(client.cluster(), &info).len(), client, info))
     };
-    let (confirmations, client, info) = lookup.await.map_err(|fail| {
-        fail.hint("`quorate key list` shows the keys; without an approver's or operator's certificate or the coordinator, pass the key's id with --from-key")
-    })?;
+    let (confirmations, client, info) = lookup.await.map_err(|fail| fail.hint(hint))?;
     let threshold = client.cluster().threshold;
     if info.state != "active" {
         let state = printable(&info.state);
@@ -177,9 +209,7 @@ async fn key_id(context: &Context, args: &WalletAddArgs) -> Result<String, Fail>
             "start the nodes and run the command again; if this persists, suspect the coordinator",
         ));
     }
-    let key = PublicKey::decode(&info.public_package)?;
-    check_scheme(name, &key, args.chain)?;
-    Ok(hex::encode(key.id()))
+    Ok(PublicKey::decode(&info.public_package)?)
 }
 
 fn check_scheme(name: &str, key: &PublicKey, chain: Chain) -> Result<(), Fail> {

@@ -1,0 +1,304 @@
+//! `quorate relayer add`: adds the services of policy fragments, and the rules that they need.
+//!
+//! No service can pay anybody: a relayer and a watcher are not initiators, a top-up machine reaches
+//! only deposit addresses, and a sweeper only main addresses. Whatever the policy already has is
+//! kept, so repeating the command extends a service to new wallets and tokens.
+
+use std::collections::BTreeSet;
+
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Kind},
+    document::{Document, Effect, Scope, Wallet},
+    id::MachineId,
+    internal::{
+        Units,
+        deposit::children_of,
+        implementation,
+        transfers::{is_top_up_machine, relayer_of, relayers},
+    },
+};
+use quorate_proto::keys::DerivationPath;
+
+use super::{
+    Draft, asset,
+    editor::{NewTable, array, string, strings},
+    grants, listed,
+    spending::{self, DAY},
+    wallet::confirmed_key,
+};
+use crate::{
+    args::relayer::RelayerAddArgs,
+    context::Context,
+    enrollment::{PolicyFragment, ServiceKey, ServiceRole},
+    fail::{Exit, Fail},
+    output::Reply,
+};
+
+/// The daily number of attempts that pay nobody, such as those that fill a nonce gap.
+const DAILY_CANCELLATIONS: u32 = 100;
+/// The lamports that a Solana transfer may need beyond its fees, for the rent of new accounts.
+const SOLANA_RENT_ALLOWANCE: u64 = 10_000_000;
+
+pub(in crate::verbs) async fn add(context: &Context, args: &RelayerAddArgs) -> Result<Reply, Fail> {
+    let fragments = args.fragments.iter().map(|path| PolicyFragment::read(path));
+    let fragments: Vec<PolicyFragment> = fragments.collect::<Result<_, _>>()?;
+    let draft = Draft::open(context, &args.change).await?;
+    args.wallets.iter().try_for_each(|id| draft.wallet(id).map(drop))?;
+    let (mut edited, mut notes) = (draft.edit(|_| Ok(()))?, Vec::new());
+    for (fragment, path) in fragments.iter().zip(&args.fragments) {
+        let (found, expected) = (&fragment.cluster_id, draft.document.cluster_id());
+        if found != expected {
+            let message = format!("{} is for cluster {found}, not for {expected}", path.display());
+            return Err(Fail::invalid(message).hint("check the file and the selected profile"));
+        }
+        edited = match fragment.role {
+            ServiceRole::Relayer => add_relayer(&edited, fragment, args, &mut notes)?,
+            ServiceRole::Watcher => add_guardian(edited, &fragment.service)?,
+            ServiceRole::Sweeper => add_sweeper(context, edited, &fragment.service, args).await?,
+        };
+    }
+    draft.finish(context, &args.change, edited, notes).await
+}
+
+/// Returns the wallets of `--wallet`, or else all.
+fn selected<'d>(document: &'d Document, args: &RelayerAddArgs) -> impl Iterator<Item = &'d Wallet> {
+    let wallets = document.wallets().values();
+    wallets.filter(|wallet| args.wallets.is_empty() || args.wallets.contains(&wallet.id))
+}
+
+fn family(wallet: &Wallet) -> &'static str {
+    implementation(wallet.chain.family()).info().prefix
+}
+
+fn entry(service: &ServiceKey) -> NewTable {
+    NewTable::default()
+        .with("id", string(&service.id))
+        .with("key", string(hex::encode(service.key)))
+}
+
+fn append(draft: Draft, array: &str, tables: &[NewTable]) -> Result<Draft, Fail> {
+    if tables.is_empty() {
+        return Ok(draft);
+    }
+    draft.edit(|editor| editor.add_tables(editor.root(), array, tables))
+}
+
+/// Returns whether the policy has the service, given the key that it has under that name.
+fn is_listed(service: &ServiceKey, key: Option<[u8; 32]>) -> Result<bool, Fail> {
+    if key.is_some_and(|key| key != service.key) {
+        let message = format!("the policy has {} with another key", service.id);
+        return Err(Fail::new(Exit::Conflict, message).hint(
+            "set the service up with another --name, or replace its key with `quorate policy edit`",
+        ));
+    }
+    Ok(key.is_some())
+}
+
+fn add_guardian(draft: Draft, watcher: &ServiceKey) -> Result<Draft, Fail> {
+    let known = draft.document.guardian(watcher.id.as_str()).map(|guardian| guardian.key);
+    if is_listed(watcher, known)? {
+        Ok(draft)
+    } else {
+        append(draft, "guardian", &[entry(watcher)])
+    }
+}
+
+fn add_machine(draft: Draft, machine: &ServiceKey, table: NewTable) -> Result<Draft, Fail> {
+    let known = draft.document.machines().get(&machine.id).map(|machine| machine.key);
+    if is_listed(machine, known)? { Ok(draft) } else { append(draft, "machine", &[table]) }
+}
+
+fn add_relayer(
+    draft: &Draft,
+    fragment: &PolicyFragment,
+    args: &RelayerAddArgs,
+    notes: &mut Vec<String>,
+) -> Result<Draft, Fail> {
+    let (document, relayer) = (&draft.document, &fragment.service);
+    let id = relayer.id.as_str();
+    let known = relayers(document).find(|known| known.id == relayer.id).map(|known| known.key);
+    let unserved = selected(document, args).filter(|wallet| {
+        fragment.chains.contains(&wallet.chain)
+            && relayer_of(document, wallet.id.as_str()).is_none()
+    });
+    let unserved = Vec::from_iter(unserved.map(|wallet| &wallet.id));
+    let edited = if is_listed(relayer, known)? {
+        if !unserved.is_empty() {
+            notes.push(format!("restart relayer {id} once this change is in force"));
+        }
+        // One edit for each, because the first may turn a string into an array.
+        unserved.iter().try_fold(draft.edit(|_| Ok(()))?, |edited, wallet| {
+            edited.edit(|editor| {
+                editor
+                    .add_value(editor.root().key("relayer").find(id).key("wallets"), string(wallet))
+            })
+        })?
+    } else if unserved.is_empty() {
+        let message = format!("no wallet on {} lacks a relayer", listed(&fragment.chains));
+        return Err(Fail::new(Exit::Conflict, message).hint(
+            "add the wallet first; `quorate wallet add --draft FILE` and the same --draft here make one change",
+        ));
+    } else {
+        // A retry can pay twice, so it takes the quorum that could also loosen the policy.
+        let retry_approvals = document.authority().loosen.quorum.iter().map(|one| {
+            NewTable::default().with("group", string(&one.group)).with("min", one.min).inline()
+        });
+        let cancellations =
+            NewTable::default().with("count", DAILY_CANCELLATIONS).with("window", string(DAY));
+        let table = entry(relayer)
+            .with("wallets", strings(unserved))
+            .with("retry_approvals", array(retry_approvals))
+            .with("cancellations", cancellations.inline());
+        draft.edit(|editor| editor.add_tables(editor.root(), "relayer", &[table]))?
+    };
+    match &fragment.top_up {
+        Some(machine) => add_top_ups(edited, (&relayer.id, machine), args),
+        None => Ok(edited),
+    }
+}
+
+fn add_top_ups(
+    draft: Draft,
+    (relayer, machine): (&MachineId, &ServiceKey),
+    args: &RelayerAddArgs,
+) -> Result<Draft, Fail> {
+    let draft = add_machine(draft, machine, entry(machine).with("top_ups_only", true))?;
+    let (document, id) = (&draft.document, &machine.id);
+    if !is_top_up_machine(document, id.as_str()) {
+        let message = format!("machine {id} can initiate any request, and a relayer holds its key");
+        return Err(Fail::new(Exit::Conflict, message)
+            .hint("set its top_ups_only = true with `quorate policy edit`"));
+    }
+    let needs_rule = |wallet: &&Wallet| {
+        relayer_of(document, wallet.id.as_str()).is_some_and(|own| own.id == *relayer)
+            && children_of(document, &wallet.id).is_some()
+            && family(wallet) != "bitcoin"
+            && !has_rule(document, wallet, id, Asset::Native)
+    };
+    let rules = Vec::from_iter(selected(document, args).filter(needs_rule).map(|wallet| {
+        // The wallet's own deposit addresses match the allow-list without an entry.
+        let payment = (Kind::Transfer, Asset::Native, string("allowlist"));
+        rule(document, (wallet, id), format!("{}-{id}", wallet.id), payment, args)
+    }));
+    append(draft, "rule", &rules)
+}
+
+async fn add_sweeper(
+    context: &Context,
+    draft: Draft,
+    sweeper: &ServiceKey,
+    args: &RelayerAddArgs,
+) -> Result<Draft, Fail> {
+    let id = &sweeper.id;
+    let open = draft.document.rules().iter();
+    let open =
+        open.filter(|rule| rule.effect == Effect::Allow && rule.matches.initiators.is_none());
+    let open = Vec::from_iter(open.map(|rule| &rule.id));
+    if !open.is_empty() {
+        let message =
+            format!("rules without an initiator would let sweeper {id} pay: {}", listed(open));
+        return Err(Fail::new(Exit::Conflict, message)
+            .hint("name their initiators with `quorate policy edit`, then run this again"));
+    }
+    let draft = add_machine(draft, sweeper, entry(sweeper))?;
+    let document = &draft.document;
+    let wallets = selected(document, args).filter(|it| children_of(document, &it.id).is_some());
+    let wallets = Vec::from_iter(wallets);
+    if wallets.is_empty() {
+        return Err(Fail::new(Exit::Conflict, "no wallet has deposit addresses to sweep")
+            .hint("add one with `quorate wallet add --deposit-addresses`"));
+    }
+    let mut rules = Vec::new();
+    for wallet in wallets {
+        let mut payments = sweepable(document, wallet);
+        payments.retain(|(_, asset, _)| !has_rule(document, wallet, id, *asset));
+        if payments.is_empty() {
+            continue;
+        }
+        let main = strings([main_address(context, wallet).await?]);
+        rules.extend(payments.into_iter().map(|(kind, asset, prefix)| {
+            rule(
+                document,
+                (wallet, id),
+                format!("{prefix}-{id}"),
+                (kind, asset, main.clone()),
+                args,
+            )
+        }));
+    }
+    append(draft, "rule", &rules)
+}
+
+/// Returns the coin and the named tokens that a wallet can transfer, each with the kind of its
+/// transfers and the start of its rule's id.
+fn sweepable(document: &Document, wallet: &Wallet) -> Vec<(Kind, Asset, String)> {
+    let tokens = document.assets().iter().filter(|it| it.chain == wallet.chain).filter_map(|it| {
+        Some((asset::transfer_kind(it.asset)?, it.asset, asset::rule_prefix(wallet, &it.name)))
+    });
+    let all = [(Kind::Transfer, Asset::Native, wallet.id.to_string())].into_iter().chain(tokens);
+    all.filter(|(kind, ..)| wallet.kinds.contains(kind)).collect()
+}
+
+/// Derives a wallet's main address from a key that the nodes confirm.
+async fn main_address(context: &Context, wallet: &Wallet) -> Result<String, Fail> {
+    let hint = "a sweeper's rule names the wallet's main address, so this needs the coordinator and an approver's or operator's certificate";
+    let key = confirmed_key(context, &hex::encode(wallet.key_id), hint).await?;
+    if key.id() != wallet.key_id {
+        let message = format!("the coordinator returned another key for wallet {}", wallet.id);
+        return Err(Fail::new(Exit::Security, message).hint("suspect the coordinator"));
+    }
+    let path = DerivationPath::new(&*wallet.path).map_err(Fail::invalid)?;
+    Ok(key.address(&wallet.chain.to_string(), &path)?)
+}
+
+fn has_rule(document: &Document, wallet: &Wallet, machine: &MachineId, asset: Asset) -> bool {
+    grants::rules_of(document, wallet).any(|rule| {
+        let initiators =
+            BTreeSet::from_iter(rule.matches.initiators.iter().flatten().map(|it| it.as_str()));
+        initiators.contains(machine.as_str()) && grants::moves(rule, wallet, asset)
+    })
+}
+
+/// Renders a rule for transfers within a wallet.
+///
+/// A limit on the wallet's daily amount would also count its withdrawals, so the rule bounds each
+/// transaction and their number. Limits count only the fee of a sweep, and a top-up sends one fee
+/// and pays another.
+fn rule(
+    document: &Document,
+    (wallet, machine): (&Wallet, &MachineId),
+    id: String,
+    (kind, asset, to): (Kind, Asset, String),
+    args: &RelayerAddArgs,
+) -> NewTable {
+    let max = if asset == Asset::Native {
+        let rent = if family(wallet) == "solana" { SOLANA_RENT_ALLOWANCE } else { 0 };
+        let fees = wallet.max_fee.saturating_add(wallet.max_fee).saturating_add(rent.into());
+        spending::coin_amount(&Units::of_chain(document, wallet.chain), fees)
+    } else {
+        string(Amount::ZERO)
+    };
+    let each = NewTable::default()
+        .with("scope", string(Scope::Tx.as_str()))
+        .with("asset", string(asset))
+        .with("max", max);
+    // A count would deny every Bitcoin batch that contains a sweep.
+    let daily = (family(wallet) != "bitcoin").then(|| {
+        NewTable::default()
+            .with("scope", string(Scope::Wallet.as_str()))
+            .with("window", string(DAY))
+            .with("count", args.daily_count)
+    });
+    let matches = NewTable::default()
+        .with("wallet", string(&wallet.id))
+        .with("kind", string(kind))
+        .with("to", to)
+        .with("initiator", string(machine))
+        .with("asset", string(asset));
+    NewTable::default()
+        .with("id", string(id))
+        .with("effect", string("allow"))
+        .with("match", matches.inline())
+        .with("limits", array([each].into_iter().chain(daily).map(|limit| limit.inline())))
+}

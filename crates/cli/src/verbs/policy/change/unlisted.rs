@@ -1,0 +1,41 @@
+//! Says how to list the recipient of a transfer that no rule allows.
+
+use quorate_client::TransferStatus;
+use quorate_policy::{
+    chain::{Address, Asset},
+    document::{Destinations, Document},
+    id::WalletId,
+    internal::deposit::wallet_id,
+};
+
+use super::grants;
+
+const OWN_WALLETS: &str = "every recipient must be listed, even another wallet of this cluster";
+
+/// Returns the step that would allow later transfers to this recipient, if the initiator has a rule
+/// for the wallet and asset.
+pub(in crate::verbs) fn advice(document: &Document, status: &TransferStatus) -> Option<String> {
+    status.reasons.iter().find(|reason| reason.code == "no_rule")?;
+    let (to, asset) = (Address::parse(&status.recipient).ok()?, Asset::parse(&status.asset).ok()?);
+    let wallet = document.wallets().get(&WalletId::parse(wallet_id(&status.wallet)).ok()?)?;
+    let rules = Vec::from_iter(grants::rules_of(document, wallet).filter(|rule| {
+        let initiators = rule.matches.initiators.as_ref();
+        initiators.is_none_or(|all| all.iter().any(|id| id.as_str() == status.initiator))
+            && rule.matches.amount_over.is_none()
+            && grants::moves(rule, wallet, asset)
+    }));
+    if rules.iter().any(|rule| rule.matches.to == Destinations::Any) {
+        return None;
+    }
+    if let Some(list) = rules.iter().find_map(|rule| document.list_of(rule)) {
+        return Some(format!(
+            "{OWN_WALLETS}; an approver lists it with `quorate address add {to} --label LABEL --list {} --chain {} --asset {asset}`",
+            list.id, wallet.chain
+        ));
+    }
+    let place = match rules.iter().find(|rule| rule.matches.to == Destinations::Allowlist) {
+        Some(_) => "as an `[[address]]`".to_owned(),
+        None => format!("to `to` in rule {}", rules.first()?.id),
+    };
+    Some(format!("{OWN_WALLETS}; a governor adds {to} {place} with `quorate policy edit`"))
+}

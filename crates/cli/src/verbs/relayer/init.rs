@@ -1,0 +1,270 @@
+//! `quorate relayer init`: creates the directory of a relayer, watcher or sweeper.
+//!
+//! The directory has a backend's layout, so `quorate setup` and `quorate cert` serve it too.
+
+use std::path::{Path, PathBuf};
+
+use quorate_policy::{
+    credential::CredentialKey,
+    id::{ClusterId, MachineId, PrincipalId},
+};
+use quorate_service::{outbound::Target, sinks::webhook::Key};
+use serde_json::{Value, json};
+use toml_edit::Value as TomlValue;
+
+use super::{endpoints::Endpoints, sweeper};
+use crate::{
+    args::{Place, people::CertIssueArgs, relayer::RelayerInitArgs, setup::PartyArgs},
+    context::Context,
+    enrollment::{Party, PolicyFragment, ServiceKey, ServiceRole},
+    fail::{Exit, Fail},
+    init,
+    output::{Reply, shell_word},
+    people,
+    verbs::{
+        cert::{files::ClusterDir, holders},
+        setup::keys::{create_party, private_dir},
+    },
+};
+
+const TOP_UP_KEY_FILE: &str = "top-up.key";
+const WEBHOOK_KEY_FILE: &str = "webhook.key";
+const WEBHOOK_ENDPOINT_ID: &str = "backend";
+const CERTIFICATE_DAYS: u16 = 90;
+const TLS_TABLE: &str = "\n[tls]\nca = \"ca/ca.pem\"\ncrl = \"ca/crl.pem\"\ncert = \"client/tls.pem\"\nkey = \"client/tls.key\"\n";
+
+/// A service whose arguments are valid.
+struct NewService<'a> {
+    args: &'a RelayerInitArgs,
+    id: MachineId,
+    top_up_id: Option<MachineId>,
+    endpoints: Endpoints,
+}
+
+/// The public results of [`NewService::write`].
+struct ServiceDir {
+    dir: PathBuf,
+    fragment: PolicyFragment,
+    webhook_key: Option<String>,
+}
+
+pub(super) fn run(context: &Context, args: &RelayerInitArgs) -> Result<Reply, Fail> {
+    let service = NewService::check(args)?;
+    let (written, request) = match (&args.ca, &args.cluster_id, &args.dir) {
+        (Some(ca), ..) => (service.with_certificate(context, ca)?, Value::Null),
+        (None, Some(cluster_id), Some(dir)) => service.with_request(cluster_id, dir)?,
+        _ => return Err(Fail::new(Exit::Usage, "pass --cluster-id and --dir, or --ca")),
+    };
+    Ok(written.reply(&request, &Vec::from_iter(service.endpoints.warnings())))
+}
+
+/// Refuses a flag that the role would ignore, and the lack of one that it needs.
+fn check_flags(args: &RelayerInitArgs) -> Result<(), Fail> {
+    use ServiceRole::{Relayer, Sweeper, Watcher};
+    let flags: [(&str, bool, &[ServiceRole], bool); 8] = [
+        ("--endpoint", !args.endpoints.is_empty(), &[Relayer, Watcher], true),
+        ("--journal", args.journal.is_some(), &[Relayer, Watcher], false),
+        ("--start-block", args.start_block.is_some(), &[Watcher], false),
+        ("--freeze", args.freeze, &[Watcher], false),
+        ("--webhook", args.webhook.is_some(), &[Watcher], false),
+        ("--over", !args.thresholds.is_empty(), &[Sweeper], true),
+        ("--every", args.every.is_some(), &[Sweeper], false),
+        ("--wallet", !args.wallets.is_empty(), &[Sweeper], false),
+    ];
+    for (flag, is_given, roles, is_required) in flags {
+        let problem = match (is_given, roles.contains(&args.role)) {
+            (true, false) => "takes no",
+            (false, true) if is_required => "needs",
+            _ => continue,
+        };
+        return Err(Fail::new(
+            Exit::Usage,
+            format_args!("a {} {problem} {flag}", args.role.as_str()),
+        )
+        .hint("`quorate help relayer init` has an example for each role"));
+    }
+    Ok(())
+}
+
+impl<'a> NewService<'a> {
+    /// Checks everything that can be checked before the first file is written.
+    fn check(args: &'a RelayerInitArgs) -> Result<Self, Fail> {
+        check_flags(args)?;
+        let usage = |flag: &str, why: &dyn std::fmt::Display| {
+            Fail::new(Exit::Usage, format_args!("{flag}: {why}"))
+        };
+        let name = args.name.as_ref().map_or_else(|| args.role.as_str(), PrincipalId::as_str);
+        holders::check_name(name)?;
+        let id = |name: &str| MachineId::parse(name).map_err(|error| usage("--name", &error));
+        let top_up_id = (args.role == ServiceRole::Relayer).then(|| id(&format!("{name}-gas")));
+        let endpoints = Endpoints::parse(&args.endpoints)?;
+        if args.start_block.is_some() && endpoints.chains().len() > 1 {
+            let why = "it applies to one chain; set start_block for each in the configuration";
+            return Err(usage("--start-block", &why));
+        }
+        if let Some(url) = &args.webhook {
+            Target::new(url.expose(), None).map_err(|error| usage("--webhook", &error))?;
+        }
+        if let Some(amount) = args.thresholds.iter().find(|amount| amount.symbol().is_none()) {
+            return Err(usage(
+                "--over",
+                &format_args!("write {amount} with its unit, as in \"0.1 ETH\""),
+            ));
+        }
+        if args.every.is_some_and(|every| every.as_ms() == 0) {
+            return Err(usage("--every", &"the interval must be longer than zero"));
+        }
+        Ok(Self { args, id: id(name)?, top_up_id: top_up_id.transpose()?, endpoints })
+    }
+
+    /// Creates the directory among the CA's clients, where it also gets new revocation lists.
+    fn with_certificate(&self, context: &Context, ca: &Path) -> Result<ServiceDir, Fail> {
+        let place = Place { dir: Some(ca.to_owned()) };
+        let cluster = ClusterDir::open(context, &place).map_err(|fail| {
+            fail.hint("--ca takes the directory that `quorate cluster init` wrote")
+        })?;
+        cluster.authority()?;
+        let dir = cluster.layout().holders("client").join(self.id.as_str());
+        private_dir(&dir).map_err(|fail| {
+            fail.hint("keys are never overwritten; for another service, choose another --name")
+        })?;
+        let client = Some(self.id.to_string());
+        holders::issue(
+            context,
+            &CertIssueArgs { place, client, approver: None, days: CERTIFICATE_DAYS },
+        )?;
+        self.write(&dir, &cluster.cluster.cluster_id)
+    }
+
+    /// Creates the directory with a certificate request, and also returns that step's JSON.
+    fn with_request(
+        &self,
+        cluster_id: &ClusterId,
+        dir: &Path,
+    ) -> Result<(ServiceDir, Value), Fail> {
+        let party = PartyArgs {
+            name: PrincipalId::parse(self.id.as_str()).map_err(Fail::invalid)?,
+            cluster_id: cluster_id.clone(),
+            dir: dir.to_owned(),
+            out: self.args.out.clone(),
+        };
+        let mut written = None;
+        let request = create_party(&party, || {
+            let key = written.insert(self.write(dir, cluster_id)?).fragment.service.key;
+            Ok(Party::Backend(CredentialKey::Ed25519(key)))
+        })?;
+        let written = written.ok_or_else(|| Fail::failed("no keys were created"))?;
+        Ok((written, request.into_json()))
+    }
+
+    /// Writes the signing keys, the configuration and the fragment.
+    fn write(&self, dir: &Path, cluster_id: &ClusterId) -> Result<ServiceDir, Fail> {
+        let (args, id, role) = (self.args, &self.id, self.args.role);
+        let new_key = |id: &MachineId, file: &str| {
+            let key = init::new_key(&dir.join(file))?.verifying_key().to_bytes();
+            Ok::<_, Fail>(ServiceKey { id: id.clone(), key })
+        };
+        let key_file = format!("{}.key", role.as_str());
+        let service = new_key(id, &key_file)?;
+        let top_up = self.top_up_id.as_ref().map(|id| new_key(id, TOP_UP_KEY_FILE)).transpose()?;
+        let mut config = format!(
+            "# Paths are relative to this file. `quorate relayer check` checks it.\n\
+             id = \"{id}\"\nkey = \"{key_file}\"\ncluster = \"cluster.toml\"\n"
+        );
+        if let Some(journal) = &args.journal {
+            let journal = std::path::absolute(journal).map_err(|e| Fail::write(journal, &e))?;
+            config
+                .push_str(&format!("journal = {}\n", TomlValue::from(&*journal.to_string_lossy())));
+        }
+        config.push_str(&match (role, &top_up) {
+            (ServiceRole::Sweeper, _) => sweeper::table(args),
+            (_, Some(ServiceKey { id, .. })) => {
+                format!(
+                    "{TLS_TABLE}\n[top_up]\ninitiator = \"{id}\"\nkey = \"{TOP_UP_KEY_FILE}\"\n"
+                )
+            }
+            (_, None) => format!("{TLS_TABLE}\n[watch]\nfreeze = {}\n", args.freeze),
+        });
+        config.push_str(&self.endpoints.write(dir, args.start_block)?);
+        let mut webhook_key = None;
+        if let Some(url) = &args.webhook {
+            let key = Key::from_seed(people::generate_key()?.as_bytes());
+            people::write_secret(&dir.join(WEBHOOK_KEY_FILE), key.dangerous_to_text().as_bytes())?;
+            webhook_key = Some(key.public());
+            config.push_str(&format!(
+                "\n[sink.backend]\nkind = \"webhook\"\nformat = \"payments\"\nurl = {}\n\
+                 key = \"{WEBHOOK_KEY_FILE}\"\nendpoint_id = \"{WEBHOOK_ENDPOINT_ID}\"\n",
+                TomlValue::from(url.expose().trim())
+            ));
+        }
+        // Private, because a webhook's URL may hold a token.
+        people::write_secret(&dir.join(role.config_file()), config.as_bytes())?;
+        let (cluster_id, chains) = (cluster_id.clone(), self.endpoints.chains());
+        let fragment = PolicyFragment { cluster_id, role, service, chains, top_up };
+        // Last, because `cluster run` takes it as the sign of a complete directory.
+        fragment.write(&dir.join(PolicyFragment::FILE))?;
+        Ok(ServiceDir { dir: dir.to_owned(), fragment, webhook_key })
+    }
+}
+
+impl ServiceDir {
+    /// Describes the directory and the next steps. `request` is null if there is a certificate.
+    fn reply(&self, request: &Value, warnings: &[String]) -> Reply {
+        let Self { dir, fragment, webhook_key } = self;
+        let (role, id) = (fragment.role, &fragment.service.id);
+        let (config, file) = (dir.join(role.config_file()), dir.join(PolicyFragment::FILE));
+        let mut lines = vec![format!(
+            "created {} {id} in {}; that directory is secret and must stay on this machine",
+            role.as_str(),
+            dir.display()
+        )];
+        lines.extend(
+            fragment.keys().map(|it| format!("check code   {} for {}", it.check_code(), it.id)),
+        );
+        if role == ServiceRole::Watcher {
+            lines.push(format!(
+                "books        verify them with {}",
+                hex::encode(fragment.service.key)
+            ));
+        }
+        lines.extend(webhook_key.iter().map(|key| {
+            format!("webhooks     verify them with {key} and the endpoint id {WEBHOOK_ENDPOINT_ID}")
+        }));
+        lines.extend(warnings.iter().map(|warning| format!("warning      {warning}")));
+        let [code, request_file] =
+            ["code", "file"].map(|name| request.get(name).and_then(Value::as_str));
+        if let Some((code, request_file)) = code.zip(request_file.map(Path::new)) {
+            lines.push(format!(
+                "request code {code}\n\
+                 Send the public {0} to the CA's operator, who runs\n  quorate cert sign {0} --client {id} --code {code}\n\
+                 When the certificate file comes back, run\n  quorate setup review {1} --dir {2}",
+                shell_word(request_file),
+                shell_word(&request_file.with_extension("certificate")),
+                shell_word(dir)
+            ));
+        }
+        lines.push(format!(
+            "Give the public fragment to a governor, who compares the check codes and runs\n  quorate relayer add {}",
+            shell_word(&file)
+        ));
+        let start = match code {
+            Some(_) => "start the service",
+            None => "`quorate cluster run` starts the service; without that, run",
+        };
+        lines.push(format!(
+            "Once that change is in force, {start}\n  quorate relayer {} --config {}",
+            role.subcommand(),
+            shell_word(&config)
+        ));
+        let keys = fragment.keys().map(|it| {
+            json!({"id": it.id.as_str(), "public_key": hex::encode(it.key), "check_code": it.check_code()})
+        });
+        let json = json!({
+            "role": role.as_str(), "name": id.as_str(), "dir": dir.to_string_lossy(),
+            "config": config.to_string_lossy(), "fragment": file.to_string_lossy(),
+            "keys": Vec::from_iter(keys), "request": request_file, "code": code,
+            "webhook_key": webhook_key, "warnings": warnings,
+        });
+        Reply::new(lines.join("\n"), json)
+    }
+}

@@ -1,0 +1,246 @@
+//! `relayer init` and `relayer add`, and the wallets of an exchange.
+
+use std::{fs, os::unix::fs::PermissionsExt as _, path::Path};
+
+use quorate_policy::{
+    chain::Asset,
+    document::{Destinations, Scope},
+    id::WalletId,
+    internal::{
+        deposit::children_of,
+        transfers::{is_top_up_machine, relayer_of},
+    },
+};
+use quorate_relayer::internal::Config;
+use serde_json::Value;
+
+use super::{
+    DraftFile, maxima,
+    spellings::{KEY_ID, SECTIONS, policy, public_key},
+};
+use crate::end_to_end::verbs::{ok, quorate};
+
+/// EIP-55's first example.
+const TOKEN: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
+const LOCAL_ENDPOINT: &str = "--endpoint ethereum:31337=http://127.0.0.1:1";
+const ETH: u64 = 10_u64.pow(18);
+
+fn run(dir: &Path, line: &str) -> std::process::Output {
+    let words = Vec::from_iter(line.split(' ').map(|word| word.replace('~', " ")));
+    quorate(dir, &Vec::from_iter(words.iter().map(String::as_str).chain(["--json"])))
+}
+
+fn add_wallet(name: &str, path: u8, chain: &str, symbol: &str) -> String {
+    format!(
+        "wallet add {name} --from-key {KEY_ID} --path m/{path} --chain {chain} --deposit-addresses --any-recipient --daily-limit 9~{symbol} --approve-above 1~{symbol}"
+    )
+}
+
+fn add_token(address: &str) -> String {
+    format!(
+        "asset add USDC --wallet shop --token {address} --decimals 6 --daily-limit 9~USDC --approve-above 1~USDC"
+    )
+}
+
+/// Returns a draft with the wallet `shop` on anvil's chain.
+fn exchange() -> DraftFile {
+    let draft = DraftFile::new(&policy(SECTIONS));
+    draft.change(&add_wallet("shop", 1, "ethereum:31337", "ETH"));
+    draft
+}
+
+/// Sets a service up, and returns the command that adds it to the policy.
+fn init(draft: &DraftFile, dir: &str, flags: &str) -> String {
+    let line = format!("relayer init --cluster-id c-01 --dir {dir} --out {dir}.request {flags}");
+    ok(&run(draft.0.path(), &line));
+    format!("relayer add {dir}/policy-fragment.toml")
+}
+
+#[test]
+fn a_wallet_can_have_deposit_addresses_and_pay_any_recipient() {
+    let draft = exchange();
+    let (document, shop) = (draft.document(), WalletId::parse("shop").expect("an id"));
+    assert_eq!(children_of(&document, &shop).expect("a range").to_string(), "m/1/0/*");
+    assert!(document.address_lists().is_empty());
+    for rule in ["shop-payouts", "shop-large"].map(|id| draft.rule(id)) {
+        assert_eq!(rule.matches.to, Destinations::Any);
+        assert_eq!(rule.matches.initiators, draft.rule("large").matches.initiators);
+    }
+    assert_eq!(maxima(&draft.rule("shop-payouts")), [9 * ETH]);
+    draft.change(&add_wallet("btc", 2, "bitcoin:mainnet", "BTC"));
+}
+
+#[test]
+fn a_new_wallet_names_the_coin_of_its_chain() {
+    let draft = exchange();
+    draft.refuses(&add_wallet("b", 2, "ethereum:31337", "POL"), 3, "the asset is ETH");
+    draft.refuses(&add_wallet("b", 2, "ethereum:137", "ETH"), 3, "ethereum:137 is POL");
+    draft.change(&add_wallet("b", 2, "ethereum:137", "pol"));
+    let names = Vec::from_iter(draft.document().assets().iter().map(|it| it.name.clone()));
+    assert_eq!(names, ["ETH", "POL"]);
+
+    // A policy that already has amounts in the unnamed coin keeps them.
+    draft.change(&add_wallet("c", 3, "ethereum:8453", "coins"));
+    draft.refuses(&add_wallet("d", 4, "ethereum:8453", "ETH"), 3, "20 coins");
+    draft.refuses("limit set 5~ETH --wallet c", 3, "20 coins");
+}
+
+#[test]
+fn an_address_in_one_case_is_accepted_and_a_wrong_checksum_is_not() {
+    let (draft, lower) = (exchange(), TOKEN.to_lowercase());
+    let mistyped = TOKEN.replace("aAeb", "aaeb");
+    draft.refuses(&add_token(&mistyped), 2, "EIP-55");
+    draft.change(&add_token(&lower));
+    assert!(draft.text().contains(TOKEN) && !draft.text().contains(&lower));
+    draft.refuses(&format!("limit set 5 --wallet shop --asset erc20:{mistyped}"), 2, "EIP-55");
+    draft.change(&format!("limit set 5 --wallet shop --asset erc20:{lower}"));
+    for flag in ["--contract", "--token"] {
+        let import = |address| {
+            let line = ["quorate", "policy", "import-abi", "a", "--wallet", "w", flag, address];
+            cli::args::command().try_get_matches_from(line).is_ok()
+        };
+        assert!(import(&lower) && !import(&mistyped), "{flag}");
+    }
+}
+
+#[test]
+fn a_relayer_and_a_watcher_cannot_pay() {
+    let draft = exchange();
+    let relayer = init(&draft, "r", &format!("--role relayer {LOCAL_ENDPOINT}"));
+    let watcher = init(&draft, "w", &format!("--role watcher {LOCAL_ENDPOINT}"));
+    let added = draft.change(&format!("{relayer} w/policy-fragment.toml"));
+    assert_eq!(added["warnings"].to_string().matches("check code").count(), 3, "{added}");
+    let document = draft.document();
+    assert!(document.voter("relayer").is_none() && document.voter("watcher").is_none());
+    assert!(document.guardian("watcher").is_some() && is_top_up_machine(&document, "relayer-gas"));
+    assert!(relayer_of(&document, "shop").is_some() && relayer_of(&document, "hot").is_none());
+    let limits = draft.rule("shop-relayer-gas").limits;
+    let limits = Vec::from_iter(limits.iter().map(|it| (it.scope, it.max, it.count)));
+    let twice_the_fee = Some((ETH / 50).into());
+    assert_eq!(limits, [(Scope::Tx, twice_the_fee, None), (Scope::Wallet, None, Some(5000))]);
+
+    // Repeating it adds only what is missing. The top-up machine is no default initiator.
+    assert_eq!(draft.change(&watcher)["changed"], false);
+    assert_eq!(draft.change(&relayer)["changed"], false);
+    draft.change(&add_wallet("second", 2, "ethereum:31337", "ETH"));
+    draft.change(&relayer);
+    assert!(relayer_of(&draft.document(), "second").is_some());
+    assert_eq!(maxima(&draft.rule("second-relayer-gas")), [ETH / 50]);
+}
+
+#[test]
+fn a_fragment_cannot_grant_more_than_its_role() {
+    let draft = exchange();
+    let relayer = init(&draft, "r", &format!("--role relayer {LOCAL_ENDPOINT}"));
+    let text = fs::read_to_string(draft.0.path().join("r/policy-fragment.toml")).expect("a file");
+    let refuses = |text: String, code, message| {
+        draft.write("other.toml", &text);
+        draft.refuses("relayer add other.toml", code, message);
+    };
+    refuses(format!("{text}[[rule]]\nid = 'all'\neffect = 'allow'\n"), 3, "rule");
+    refuses(text.replace("c-01", "c-02"), 3, "is for cluster c-02");
+    refuses(text.replace("relayer-gas", "backend"), 8, "with another key");
+    refuses(text.replace("ethereum:31337", "ethereum:1"), 8, "no wallet on ethereum:1");
+    draft.refuses("relayer add r/relayer.key", 3, "not a policy fragment");
+
+    // The top-up key is already an unrestricted machine's.
+    let key = text.lines().find_map(|it| it.strip_prefix("top_up_key")).expect("a key");
+    let (original, machine) = (draft.text(), format!("[[machine]]\nid = 'relayer-gas'\nkey{key}"));
+    draft.write("draft.toml", &format!("{original}{machine}\n"));
+    draft.refuses(&relayer, 8, "top_ups_only");
+
+    let sweeper = init(&draft, "s", "--role sweeper --over 1~ETH");
+    let open = "[[rule]]\nid = 'open'\neffect = 'allow'\nmatch = { wallet = 'hot' }\n";
+    draft.write("draft.toml", &format!("{original}{open}"));
+    draft.refuses(&sweeper, 8, "would let sweeper sweeper pay: open");
+
+    draft.write("draft.toml", &original);
+    draft.write("mailed.toml", &format!("\u{feff}{}", text.replace('\n', "\r\n")));
+    draft.change("relayer add mailed.toml");
+}
+
+#[test]
+fn rules_for_gas_and_sweeps_are_not_taken_for_payments() {
+    for to in ["'allowlist'".to_owned(), format!("['{TOKEN}']")] {
+        let draft = exchange();
+        draft.change(&init(&draft, "r", &format!("--role relayer {LOCAL_ENDPOINT}")));
+        let sweeps = format!(
+            "[[machine]]\nid = 'sweeper'\nkey = '{}'\n[[rule]]\nid = 'sweeps'\neffect = 'allow'\n\
+             match = {{ wallet = 'shop', kind = 'transfer', to = {to}, initiator = 'sweeper' }}\n\
+             limits = [{{ scope = 'tx', asset = 'native', max = '7' }}]\n",
+            public_key(9)
+        );
+        draft.write("draft.toml", &(draft.text() + &sweeps));
+        let notes = draft.change(&add_token(TOKEN))["notes"].to_string();
+        assert!(notes.contains("quorate relayer add") && !notes.contains("gas"), "{notes}");
+        let token = draft.rule("shop-usdc-payouts").matches;
+        assert_eq!(token.initiators, draft.rule("shop-payouts").matches.initiators);
+        assert!(token.assets.is_some_and(|assets| !assets.contains(&Asset::Native)));
+
+        draft.change("limit set 3~ETH --wallet shop --per-payment");
+        assert_eq!(maxima(&draft.rule("shop-payouts")), [9 * ETH, 3 * ETH]);
+        assert_eq!(maxima(&draft.rule("shop-relayer-gas")), [ETH / 50]);
+        assert_eq!(maxima(&draft.rule("sweeps")), [7]);
+    }
+}
+
+#[test]
+fn a_machine_key_comes_with_advice_for_other_services() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let said = quorate(dir.path(), &["person", "keygen", "relayer", "--machine"]).stdout;
+    let said = String::from_utf8_lossy(&said);
+    assert!(said.contains("only for a backend") && said.contains("quorate relayer init"), "{said}");
+}
+
+#[test]
+fn a_service_enrols_by_request_and_keeps_its_secrets_in_private_files() {
+    let home = tempfile::tempdir().expect("a temporary directory");
+    let run = |line: &str| run(home.path(), line);
+    let text = |name: &str| fs::read_to_string(home.path().join(name)).expect(name);
+    let field = |value: &Value, name: &str| value[name].as_str().expect(name).to_owned();
+    let id = field(&ok(&run("cluster init --dir custody")), "cluster_id");
+    fs::write(home.path().join("a.url"), "\u{feff}http://127.0.0.1:2/SECRET\r\n").expect("written");
+    let init = format!(
+        "relayer init --role watcher --cluster-id {id} --dir w {LOCAL_ENDPOINT} --endpoint ethereum:31337=@a.url --endpoint bitcoin:regtest=http://rpc:SECRET%40@127.0.0.1:3 --webhook http://127.0.0.1:4/hook"
+    );
+    for (flags, message) in [
+        ("--endpoint ethereum:1=ftp://127.0.0.1/SECRET", "number 4"),
+        ("--endpoint http://127.0.0.1/?key=SECRET", "CHAIN=URL"),
+        (LOCAL_ENDPOINT, "same URL"),
+        ("--over 1~ETH", "takes no --over"),
+        ("--start-block 5", "one chain"),
+    ] {
+        let refused = run(&format!("{init} {flags}"));
+        let said = String::from_utf8_lossy(&[refused.stdout, refused.stderr].concat()).into_owned();
+        assert!(said.contains(message) && !said.contains("SECRET"), "{said}");
+        assert!(refused.status.code() == Some(2) && !home.path().join("w").exists(), "{flags}");
+    }
+    let made = ok(&run(&init));
+    assert!(field(&made, "webhook_key").starts_with("whpk_"));
+    assert!(!(made.to_string() + &text("w/watcher.toml")).contains("SECRET"));
+    assert_eq!(text("w/ethereum-31337-2.url"), "http://127.0.0.1:2/SECRET");
+    assert_eq!(text("w/bitcoin-regtest-1.auth"), "rpc:SECRET@");
+    for name in ["", "watcher.key", "webhook.key", "client/tls.key", "ethereum-31337-2.url"] {
+        let mode = home.path().join("w").join(name).metadata().expect(name).permissions().mode();
+        assert_eq!(mode & 0o077, 0, "{name}");
+    }
+
+    let code = field(&made, "code");
+    let sign = format!("cert sign watcher.request --client watcher --code {code} --dir custody");
+    let fingerprint = field(&ok(&run(&sign)), "fingerprint");
+    ok(&run(&format!("setup accept watcher.certificate --dir w --fingerprint {fingerprint}")));
+    let config = home.path().join("w/watcher.toml");
+    let (config, problems) = Config::examine_text(&config, &text("w/watcher.toml"));
+    let config = config.filter(|_| problems.is_empty()).expect("a valid configuration");
+    let files =
+        [&config.cluster, &config.tls.ca, &config.tls.crl, &config.tls.cert, &config.tls.key];
+    assert!(config.watch.is_some() && files.iter().all(|file| file.is_file()));
+
+    let local = "relayer init --role sweeper --ca custody --over 1~ETH";
+    ok(&run(local));
+    let keys = || [text("w/watcher.key"), text("custody/clients/sweeper/sweeper.key")];
+    let before = keys();
+    assert!(!run(&format!("{init} --out new.request")).status.success());
+    assert!(!run(local).status.success());
+    assert_eq!(keys(), before);
+}
