@@ -1,5 +1,6 @@
 //! Checks a configuration against the coordinator and the chains, without changing anything.
 
+mod books;
 mod load;
 
 use futures_util::future::{BoxFuture, join_all};
@@ -10,6 +11,7 @@ use quorate_policy::{
     internal::transfers::{is_top_up_machine, observer_key, relayer_key, relayers},
 };
 
+use self::books::Rotation;
 use crate::{
     chains::{
         capabilities::{self, Capability, Service},
@@ -80,6 +82,7 @@ async fn run_checks(
             let found = format!("connected; policy version {}", policy.version());
             checks.push(Check::new("coordinator", Ok(found)));
             if let Some(watch) = &config.watch {
+                checks.extend(check_books(&checks, &chains, watch, &policy));
                 checks.push(Check::new("key", check_guardian(&policy, &config.id, key)));
                 checks.extend(check_watched(&client, &chains, watch).await);
                 return Ok(checks);
@@ -108,7 +111,10 @@ async fn check_endpoint(
     // Read before a refused probe can lower it.
     let ceiling = u64::from(endpoint.stats().calls_per_second);
     let (service, calls) = match watch {
-        Some(watch) => (Service::Watcher, load::of_watcher(settings, watch.allowance_interval)),
+        Some(watch) => {
+            let following = load::of_watcher(settings, watch.allowance_interval);
+            (Service::Watcher, following.saturating_add(books::daily_calls(watch, settings)))
+        }
         None => (Service::Relayer, load::of_relayer(settings)),
     };
     let probed = async {
@@ -129,12 +135,30 @@ async fn check_endpoint(
         Err(format!("serves {chain}, but lacks {}", missing.name))
     } else if service == Service::Watcher && calls > ceiling.saturating_mul(load::SECONDS_PER_DAY) {
         Err(format!(
-            "{calls} calls a day exceed its budget; raise calls_per_second or poll_interval"
+            "{calls} calls a day exceed its budget; raise calls_per_second or poll_interval, or lower books.calls_per_day"
         ))
     } else {
         Ok(format!("serves {chain}; about {calls} calls a day{condition}"))
     };
     Check { capabilities, calls_per_day: Some(calls), ..Check::new(name, result) }
+}
+
+/// Describes each chain's deposits through contracts. A weak setup is a choice, and fails no check.
+fn check_books(
+    endpoint_checks: &[Check],
+    chains: &Chains,
+    watch: &WatchSettings,
+    policy: &Document,
+) -> Vec<Check> {
+    // The endpoints were checked in this order.
+    let (mut remaining, mut checks) = (endpoint_checks.iter(), Vec::new());
+    for (settings, endpoints) in chains.iter() {
+        let own = Vec::from_iter(remaining.by_ref().take(endpoints.iter().count()));
+        let outcome =
+            books::contract_deposits(settings, Rotation::of(watch, policy, settings), &own);
+        checks.extend(outcome.map(|it| Check::new(format!("books {}", settings.chain), Ok(it))));
+    }
+    checks
 }
 
 fn check_key(policy: &Document, id: &str, key: [u8; 32]) -> Result<String, String> {
