@@ -23,6 +23,8 @@ const LOG_TARGET: &str = "quorate_relayer::watcher::courier";
 /// The longest pause after failures. An older coordinator, or one that keeps another watcher's
 /// books, refuses every call.
 const MAX_PAUSE: Duration = Duration::from_secs(30);
+/// The failed calls after which a watcher that has pages starts without the coordinator's.
+const MAX_START_FAILURES: u32 = 10;
 
 async fn pages_after(
     cluster: &Cluster,
@@ -65,13 +67,16 @@ pub(crate) async fn recover(
     earlier_keys: &[[u8; 32]],
 ) -> Result<Option<SealedPage>, RunError> {
     let keys = [&[cluster.key.public_key()], earlier_keys].concat();
-    let (mut newest, mut has_waited) = (database.transact(pages::newest).await?, false);
+    let (mut newest, mut failures) = (database.transact(pages::newest).await?, 0_u32);
+    let has_own_pages = newest.is_some();
     loop {
         let answer = match pages_after(cluster, newest.as_ref().map(|it| it.hash), 0).await {
             Ok(answer) => answer,
-            // New books would leave a gap, and later pages would replace the coordinator's.
-            Err(error @ Error::Retry(_)) => {
-                if !std::mem::replace(&mut has_waited, true) {
+            // New books would leave a gap. With its own pages, the watcher only risks a fork, which
+            // matters less than the outflows that go unseen meanwhile.
+            Err(error @ Error::Retry(_)) if !has_own_pages || failures < MAX_START_FAILURES => {
+                failures = failures.saturating_add(1);
+                if failures == 1 {
                     tracing::warn!(target: LOG_TARGET, %error, "failed to fetch the books; waiting");
                 }
                 tokio::time::sleep(RETRY_PAUSE).await;
