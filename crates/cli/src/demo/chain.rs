@@ -11,6 +11,7 @@ use std::{
 use ed25519_dalek::SigningKey;
 use quorate_client::{Client, RequestId, Transfer, TransferState, TransferStatus};
 use quorate_policy::{approval::Decision, chain::Address};
+use serde_json::json;
 
 use super::{
     DemoDir, TARGETS, WebListener, executable, leave_running,
@@ -34,6 +35,11 @@ use crate::{
 /// The wallet with deposit addresses.
 const DEPOSITS: &str = "deposits";
 const RELAYER: &str = "relayer-1";
+const WATCHER: &str = "watcher-1";
+/// The number of deposit addresses that the watcher derives when it starts.
+const LOOKAHEAD: u32 = 1_000;
+/// Two calls a second, so that the watcher finds a deposit through a contract within seconds.
+const BALANCE_CALLS_PER_DAY: u32 = 172_800;
 const GAS_STATION: &str = "gas-station";
 const ETHER: u128 = 1_000_000_000_000_000_000;
 /// The hot wallet's first balance of the token, in base units.
@@ -74,15 +80,26 @@ fn token() -> String {
     Address::Ethereum(TOKEN).to_string()
 }
 
-/// A chain and a relayer for a cluster.
+/// Returns the tables with which a relayer or watcher reaches the chain, given its own keys of the
+/// chain's table.
+fn chain_tables(anvil: &Anvil, keys: &str) -> String {
+    format!(
+        "[chain.local]\nid = \"ethereum:{CHAIN_ID}\"\npoll_interval = \"200ms\"\n{keys}\n\n\
+         [endpoint.anvil]\nchain = \"local\"\nurl = \"{}\"\n",
+        anvil.url()
+    )
+}
+
+/// A chain, a relayer and optionally a watcher for a cluster.
 #[derive(Debug)]
 pub(super) struct ChainServices {
     anvil: Anvil,
     relayer: LocalRelayer,
+    watcher: Option<LocalRelayer>,
 }
 
 impl ChainServices {
-    /// Starts both, installs the sample policy with the chain's wallets, and funds them.
+    /// Starts all three, installs the sample policy with the chain's wallets, and funds them.
     pub(super) async fn start(
         executable: &Path,
         anvil: &Path,
@@ -90,9 +107,28 @@ impl ChainServices {
         sample: Sample,
         key: &Key,
     ) -> Result<Self, Fail> {
-        Self::start_with(executable, anvil, cluster, (sample, key), |text| text).await
+        let mut watcher = LocalRelayer::watcher(executable, cluster, WATCHER)?;
+        let guardian = policy::guardian(WATCHER, &watcher.public_key());
+        let other_chains = sample.wallets.iter().map(|wallet| wallet.id.clone());
+        let ignored = Vec::from_iter(other_chains.filter(|id| id != ETHEREUM));
+        let edit_policy = |text: String| text + &guardian;
+        let services =
+            Self::start_with(executable, anvil, cluster, (sample, key), edit_policy).await?;
+
+        // The books open after the funding, so that it counts as opening balances.
+        let anvil = &services.anvil;
+        anvil.call("anvil_mine", json!([2])).await?;
+        let start_block = anvil.number("eth_blockNumber", json!([])).await?;
+        watcher.configure(&format!(
+            "[watch]\nlookahead = {LOOKAHEAD}\nignore_wallets = {ignored:?}\n\n\
+             [books]\ncalls_per_day = {BALANCE_CALLS_PER_DAY}\n\n{}",
+            chain_tables(anvil, &format!("start_block = {start_block}"))
+        ))?;
+        watcher.start()?;
+        Ok(Self { watcher: Some(watcher), ..services })
     }
 
+    /// Like [`Self::start`], without a watcher and with a change to the policy.
     async fn start_with(
         executable: &Path,
         anvil: &Path,
@@ -116,31 +152,32 @@ impl ChainServices {
         anvil.set_coins(&hot, 1_000 * ETHER).await?;
         anvil.set_coins(&client.wallet(DEPOSITS).await?.address, 100 * ETHER).await?;
         relayer.configure(&format!(
-            "[top_up]\ninitiator = \"{GAS_STATION}\"\nkey = \"gas.key\"\n\n\
-             [chain.local]\nid = \"ethereum:{CHAIN_ID}\"\n\
-             poll_interval = \"200ms\"\nreplace_after = \"2s\"\ncancel_after = \"1m\"\n\n\
-             [endpoint.anvil]\nchain = \"local\"\nurl = \"{}\"\n",
-            anvil.url()
+            "[top_up]\ninitiator = \"{GAS_STATION}\"\nkey = \"gas.key\"\n\n{}",
+            chain_tables(&anvil, "replace_after = \"2s\"\ncancel_after = \"1m\"")
         ))?;
         relayer.start()?;
-        Ok(Self { anvil, relayer })
+        Ok(Self { anvil, relayer, watcher: None })
     }
 
     /// Returns the lines that the connection file gains.
     pub(super) fn connection(&self) -> Vec<(&'static str, String)> {
-        vec![
+        let mut lines = vec![
             ("rpc_url", self.anvil.url().to_owned()),
             ("deposit_wallet", DEPOSITS.to_owned()),
             ("ethereum_payee", Address::Ethereum(EXCHANGE).to_string()),
-        ]
+        ];
+        lines.extend(self.watcher.iter().map(|watcher| ("watcher_key", watcher.public_key())));
+        lines
     }
 
     pub(super) fn process_ids(&self) -> Vec<u32> {
-        self.relayer.process_id().into_iter().chain([self.anvil.process_id()]).collect()
+        let services = self.watcher.iter().chain([&self.relayer]);
+        services.filter_map(LocalRelayer::process_id).chain([self.anvil.process_id()]).collect()
     }
 
-    /// Detaches both, so that they keep running after this process exits.
+    /// Detaches them, so that they keep running after this process exits.
     pub(super) fn release(self) {
+        self.watcher.into_iter().for_each(LocalRelayer::release);
         self.relayer.release();
         self.anvil.release();
     }
@@ -192,7 +229,7 @@ impl ChainCluster {
         let customers = policy::customers(&sample, (0..CUSTOMERS).map(Self::customer));
         let edit = |text: String| edit_policy(text + &customers);
         let services = ChainServices::start_with(executable, anvil, &cluster, (sample, &key), edit);
-        let ChainServices { anvil, relayer } = services.await?;
+        let ChainServices { anvil, relayer, .. } = services.await?;
         let client = cluster.client("client").await?;
         let initiator = people::read_key(&cluster.layout().initiator_key())?;
         Ok(Self { relayer, cluster, anvil, token: token(), client, initiator })

@@ -26,7 +26,7 @@ const USER: &str = "carol";
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs until interrupted or, with `--keep-running`, until the cluster is ready.
-/// `has_chain` adds a local chain and a relayer.
+/// `has_chain` adds a local chain, a relayer and a watcher.
 pub(crate) async fn run(args: &DemoArgs, has_chain: bool, output: Output) -> Result<Reply, Fail> {
     let anvil = has_chain.then(require_anvil).transpose()?;
     let place = DemoDir::new(args)?;

@@ -119,6 +119,11 @@ limits = [{{ scope = "wallet", window = "24h", asset = "native", max = "10 ETH" 
     ))
 }
 
+/// Returns a watcher's entry.
+pub(super) fn guardian(id: &str, key: &str) -> String {
+    format!("\n[[guardian]]\nid = \"{id}\"\nkey = \"{key}\"\n")
+}
+
 /// Returns the allow-list entries of customers.
 pub(super) fn customers(sample: &Sample, addresses: impl Iterator<Item = String>) -> String {
     addresses.zip(0_u32..).map(|(to, n)| entry(sample, &format!("customer-{n}"), &to)).collect()
