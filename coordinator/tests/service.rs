@@ -10,6 +10,7 @@
 
 mod address_files;
 mod approvals;
+mod books;
 mod bounds;
 mod clock;
 mod cluster;

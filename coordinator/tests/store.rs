@@ -8,6 +8,7 @@
 
 mod archive;
 mod bookings;
+mod books;
 mod durability;
 mod files;
 mod ledger;
@@ -122,6 +123,15 @@ suite! {
         a_failed_request_is_refunded_once_it_cannot_have_been_signed
         sets_of_nodes_are_kept_with_their_times
     }
+    books {
+        the_index_equals_the_rows_of_the_pages
+        pages_may_repeat_but_leave_no_gap
+        lists_of_pages_are_bounded
+        only_a_later_fork_replaces_pages
+        only_the_operator_changes_the_book
+        a_statement_keeps_its_snapshot_and_its_chain
+        each_silence_is_reported_once
+    }
     durability {
         signer_set_failures_survive_a_restart
         everything_is_there_after_reopening
@@ -164,11 +174,13 @@ suite! {
         only_a_reserved_attempt_fixes_the_conflict_key
         a_transfer_that_may_be_signed_never_invites_a_refund
         reports_may_come_late_twice_and_out_of_order
+        a_quote_is_stored_only_if_it_is_wanted_and_newer
         a_transfer_fails_only_when_it_can_no_longer_be_paid
         a_retry_opens_a_round_but_proves_nothing
         polls_miss_no_change_and_one_instance_has_the_lease
         a_transfer_is_listed_once_and_archived_only_when_ended
         a_raw_request_is_found_by_its_hash
+        a_row_of_the_books_names_the_payments_of_its_recipient
         a_relayer_causes_a_bounded_number_of_events
         observations_end_a_round_whose_retry_is_withdrawn
     }

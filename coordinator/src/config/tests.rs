@@ -97,3 +97,14 @@ fn a_key_that_others_can_read_is_refused() {
     std::fs::set_permissions(&key, std::fs::Permissions::from_mode(0o600)).expect("mode");
     assert!(Config::load(&file).is_ok());
 }
+
+#[test]
+fn the_watcher_and_the_id_of_the_books_are_checked() {
+    for (lines, expected) in [
+        ("watcher = \"svc:watcher\"\nid = \"00112233445566778899aabbccddeeff\"", 0),
+        ("watcher = \"The Watcher\"\nid = \"0011\"", 2),
+    ] {
+        let (_, problems) = Config::parse(&format!("{LEAST}[books]\n{lines}\n"), Path::new(""));
+        assert_eq!(problems.len(), expected, "{problems:?}");
+    }
+}

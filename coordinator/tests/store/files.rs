@@ -144,4 +144,7 @@ async fn the_released_builds_store_opens_whole() {
         let existing = RequestId::from_bytes(first);
         assert_eq!(refused.await.map(|_| ()), Err(StoreError::Conflict { existing }));
     }
+    let backend = SqliteBackend::new();
+    Sqlite::copy(&folder.path().join("coordinator.db"), &backend.path()).expect("copies");
+    super::books::assert_usable(&backend).await;
 }

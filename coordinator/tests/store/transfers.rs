@@ -27,10 +27,14 @@ use quorate_policy::{
     },
     transaction_hash::transaction_hash,
 };
-use quorate_proto::v1;
+use quorate_proto::{
+    books::RowKind,
+    internal::quotes::{Quote, QuoteQuery},
+    v1,
+};
 use quorate_testkit::postgres::database;
 
-use super::{Backend, SqliteBackend, approve, judgement, reason, wait};
+use super::{Backend, SqliteBackend, approve, books, judgement, reason, wait};
 
 pub(super) mod closing;
 
@@ -323,6 +327,36 @@ pub(super) async fn reports_may_come_late_twice_and_out_of_order(backend: &dyn B
     }
 }
 
+pub(super) async fn a_quote_is_stored_only_if_it_is_wanted_and_newer(backend: &dyn Backend) {
+    let store = Stores::open(backend).transfers;
+    let query = |wallet: &str| QuoteQuery { wallet: wallet.into(), asset: "native".into() };
+    let report = async |wallet: &str, issued_ms: u64, now_ms| {
+        let QuoteQuery { wallet, asset } = query(wallet);
+        let quote = Quote { wallet, asset, fee: issued_ms.to_string(), ..Quote::default() };
+        let report = NewReport { issued_ms, quotes: vec![quote], ..relayer_report() };
+        store.report(report, now_ms).await.expect("stored");
+    };
+    let fee = async |wallet, now_ms| {
+        store.quote(query(wallet), now_ms).await.expect("read").quote.map(|it| it.fee)
+    };
+    let wanted = async |now_ms| store.wanted_quotes(hot(), now_ms).await.expect("read");
+
+    report("hot/3", 1, NOW).await;
+    assert_eq!([fee("hot/3", NOW).await, fee("cold", NOW).await], [None, None]);
+    assert_eq!(wanted(NOW).await, [query("hot/3")]);
+    for (wallet, issued_ms) in [("hot/3", 20), ("hot/3", 10), ("cold", 30)] {
+        report(wallet, issued_ms, NOW).await;
+    }
+    assert_eq!([fee("hot/3", NOW).await, fee("cold", NOW).await], [Some("20".into()), None]);
+    assert_eq!(wanted(NOW).await, []);
+
+    // An older quote is still returned, and a newer one is wanted for as long as callers ask.
+    assert_eq!(fee("hot/3", NOW + 1_000).await, Some("20".into()));
+    assert_eq!([wanted(NOW + 1_000).await.len(), wanted(NOW + 31_000).await.len()], [1, 0]);
+    assert_eq!(fee("hot/3", NOW + 31_000).await, None);
+    assert_eq!(wanted(NOW + 31_000).await, [query("hot/3")]);
+}
+
 pub(super) async fn a_transfer_fails_only_when_it_can_no_longer_be_paid(backend: &dyn Backend) {
     let stores = Stores::open(backend);
     let transfer = stores.transfer("a").await;
@@ -561,6 +595,62 @@ pub(super) async fn a_raw_request_is_found_by_its_hash(backend: &dyn Backend) {
     }
 }
 
+pub(super) async fn a_row_of_the_books_names_the_payments_of_its_recipient(backend: &dyn Backend) {
+    let stores = Stores::open(backend);
+    let mut transfers = Vec::new();
+    for (key, recipient, amount) in [("a", 1, 5), ("b", 2, 5), ("c", 2, 6), ("d", 3, 5)] {
+        let payment = TransferIntent {
+            asset: Asset::Native,
+            amount: Amount::from_u64(amount),
+            stated_amount: String::new(),
+            recipient: Address::from_bytes([recipient; 32]),
+            memo: String::new(),
+            fee_cap: None,
+            authorization: Vec::new(),
+        };
+        let mut intent = sign("payout", key, payment.encode()).intent().clone();
+        intent.note = format!("note {key}");
+        let signed = SignedIntent::sign(intent, &SigningKey::from_bytes(&[3; 32])).expect("signs");
+        stores.submit(&signed, ready()).await;
+        stores.transfers.confirm_announcement(id_of(&signed), NOW).await.expect("stored");
+        transfers.push(signed);
+    }
+    let batch = stores.attempt(&Vec::from_iter(&transfers[..3]), 1, "batch").await;
+    let single = stores.attempt(&[&transfers[3]], 2, "single").await;
+    let raw = sign("payout", "raw", vec![1, 2, 3]);
+    for request in [&batch, &single, &raw] {
+        assert_eq!(stores.submit(request, approve(5)).await.record.state, State::Signing);
+    }
+    let cases = [
+        (&batch, RowKind::Withdrawal, 1, -5, "a/note a"),
+        (&batch, RowKind::Internal, 2, 6, "c/note c"),
+        (&batch, RowKind::Withdrawal, 2, -11, "b/note b c/note c"),
+        (&batch, RowKind::Withdrawal, 9, -5, ""),
+        (&batch, RowKind::Fee, 1, -5, ""),
+        (&single, RowKind::Fee, 9, -1, "d/note d"),
+        (&raw, RowKind::Withdrawal, 9, -1, "raw/"),
+        (&sign("payout", "unknown", vec![4]), RowKind::Withdrawal, 1, -5, ""),
+    ];
+    let rows = (0..).zip(&cases).map(|(seed, (request, kind, recipient, amount, _))| {
+        let (mut row, to) = (books::row(seed), Address::from_bytes([*recipient; 32]).to_string());
+        (row.kind, row.time_ms, row.amount) = (*kind, 0, books::amount(*amount));
+        row.request_id = Some(id_of(request).to_string());
+        *if *amount > 0 { &mut row.address } else { row.counterparty.insert(String::new()) } = to;
+        row
+    });
+    let stored =
+        stores.transfers.append_pages(books::book([rows.collect()]), Default::default(), NOW);
+    stored.await.expect("stored").expect("accepted");
+    let list = stores.transfers.book_rows(Default::default(), None, 100).await.expect("read");
+    let found = list.rows.iter().rev().map(|listed| {
+        let references = listed.references.iter().map(|it| format!("{}/{}", it.reference, it.note));
+        references.collect::<Vec<_>>().join(" ")
+    });
+    assert_eq!(found.collect::<Vec<_>>(), cases.map(|case| case.4));
+    let ids = [1, 2].map(|it| &list.rows[it].references[0]).map(|it| (it.id, it.is_transfer));
+    assert_eq!(ids, [(id_of(&raw), false), (id_of(&transfers[3]), true)]);
+}
+
 /// Returns whether PostgreSQL accepts these statements.
 fn psql(url: &str, sql: &str) -> bool {
     let ran = std::process::Command::new("psql").args([url, "-qc", sql]).output();
@@ -568,7 +658,8 @@ fn psql(url: &str, sql: &str) -> bool {
 }
 
 const TABLES: &str = "DROP TABLE transfer_closing; DROP TABLE transfer; DROP TABLE transfer_link; DROP TABLE request_hash; DROP TABLE relayer_lease; DROP TABLE balance; \
-    DROP TABLE allowance_report; DROP TABLE revocation;";
+    DROP TABLE allowance_report; DROP TABLE revocation; DROP TABLE book; DROP TABLE book_page; DROP TABLE book_total; \
+    DROP TABLE book_day; DROP TABLE book_account; DROP TABLE book_row; DROP TABLE quote;";
 
 /// Stores a raw request, has `downgrade` remove the tables of transfers, and opens the store again.
 async fn is_migrated(backend: &dyn Backend, downgrade: impl FnOnce()) {
@@ -580,6 +671,8 @@ async fn is_migrated(backend: &dyn Backend, downgrade: impl FnOnce()) {
     let transfer = stores.transfer("a").await;
     stores.pay(&[&transfer], 1, 1).await;
     assert_eq!(stores.requests.page(Query::default()).await.expect("read").requests.len(), 2);
+    drop(stores);
+    books::assert_usable(backend).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

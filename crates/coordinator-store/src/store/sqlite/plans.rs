@@ -3,7 +3,14 @@
 use rusqlite::{Connection, params_from_iter, types::Null};
 
 use super::connect;
-use crate::store::steps::{archive, event_table, lifecycle, pages};
+use crate::store::steps::{
+    archive,
+    books::{
+        balances,
+        lists::{Order, Owner, scan_sql},
+    },
+    event_table, lifecycle, pages,
+};
 
 fn plan(db: &Connection, sql: &str) -> Vec<String> {
     let mut statement = db.prepare(&format!("EXPLAIN QUERY PLAN {sql}")).unwrap();
@@ -30,8 +37,14 @@ fn no_list_reads_or_sorts_a_whole_table() {
     let mut statements: Vec<String> =
         ways.map(|(wallet, state)| pages::statement(wallet, state)).into();
     statements.extend(
-        [lifecycle::ORDERS, event_table::ROWS, archive::ENDED, archive::FORGOTTEN]
-            .map(str::to_owned),
+        [
+            lifecycle::ORDERS,
+            event_table::ROWS,
+            archive::ENDED,
+            archive::FORGOTTEN,
+            balances::FUNDED,
+        ]
+        .map(str::to_owned),
     );
     for sql in statements {
         let plan = plan(&db, &sql);
@@ -40,4 +53,18 @@ fn no_list_reads_or_sorts_a_whole_table() {
     }
     let whole = plan(&db, "SELECT id FROM request WHERE raw_hash = ? ORDER BY wallet");
     assert!(!whole.iter().all(|step| is_bounded(step)), "{whole:?}");
+}
+
+/// Thousands of opening rows can have the same time.
+#[test]
+fn lists_of_the_books_seek_to_both_time_and_number() {
+    let folder = tempfile::tempdir().unwrap();
+    let db = connect(&folder.path().join("c.db")).unwrap();
+    for owner in [Owner::Book, Owner::Total(0), Owner::Account(0)] {
+        for order in [Order::OldestFirst, Order::NewestFirst] {
+            let plan = plan(&db, &scan_sql(owner, order, ""));
+            let bounds = "kind=? AND (time_ms,number)>(?,?) AND (time_ms,number)<(?,?))";
+            assert!(matches!(&plan[..], [step] if step.ends_with(bounds)), "{plan:?}");
+        }
+    }
 }
