@@ -164,6 +164,13 @@ tests:
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateGateSilent",alertstate="firing"})', exp_samples: [{value: 1}]}
   - interval: 1m
     input_series:
+      - {series: 'quorate_books_newest_page_timestamp_seconds{job="quorate",instance="a"}', values: -290+60x29 1450+0x30}
+      - {series: 'quorate_books_newest_page_timestamp_seconds{job="quorate",instance="b"}', values: 0+0x60}
+    promql_expr_test:
+      - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateBooksStale"})', exp_samples: []}
+      - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateBooksStale",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
       - {series: 'quorate_keys_refresh_overdue{job="quorate",instance="a"}', values: 0+0x29 1+0x30}
     promql_expr_test:
       - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateRefreshOverdue"})', exp_samples: []}

@@ -171,6 +171,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} received no valid answer from the risk gate"
           runbook: docs/runbooks/alerts.md#quorategatesilent
+      # A watcher sends a page at least every minute. The series exists once there are books.
+      - alert: QuorateBooksStale
+        expr: time() - max by (job) (quorate_books_newest_page_timestamp_seconds) > 300
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The newest page of the books is {{ $value | humanizeDuration }} old"
+          runbook: docs/runbooks/alerts.md#quoratebooksstale
   - name: quorate-keys-and-certificates
     rules:
       - alert: QuorateRefreshOverdue
