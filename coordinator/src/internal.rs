@@ -2,6 +2,7 @@
 //! change in any release.
 
 pub use quorate_coordinator_store::{
+    store::books,
     store::transfers::{PageBounds, TransferFilter, TransferPage, TransferStore},
     transfer_machine::{
         ClosingObstacle, ClosingOutcome, NewReport, TransferRecord, TransferState, UnknownReason,
@@ -11,4 +12,8 @@ pub use quorate_coordinator_web::address_book::{
     entry::{EntryFields, FieldError, read_address, read_recipients, select_list},
     import::{Import, ImportError, LineNote, read_entries, write_entries},
     table::{Row, Table, TableError},
+};
+pub use quorate_coordinator_web::statement::{
+    AccountStatement, CsvEncoder, Period, ScopeError, StatementLine, StatementScope,
+    StatementTally, Unit, Valuation, decimal,
 };

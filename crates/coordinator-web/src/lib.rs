@@ -7,6 +7,8 @@
 //! | `http` | the JSON API, and the listener that it shares with the console |
 //! | `console` | the web pages on which approvers sign with passkeys |
 //! | `address_book` | address book entries from commands, forms and CSV files |
+//! | `statement` | account statements from the books, also for the CLI |
+//! | `export` | downloads, and CSV for spreadsheets |
 //!
 //! # Where to find a rule
 //!
@@ -22,5 +24,8 @@
 #[doc(hidden)]
 pub mod address_book;
 mod console;
+mod export;
 #[doc(hidden)]
 pub mod http;
+#[doc(hidden)]
+pub mod statement;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{
     input::JSON,
     problem,
-    route::{self, Access, Form, Route, Schemas, Shape},
+    route::{self, Access, Form, Handler, Route, Schemas, Shape},
 };
 
 const ABOUT: &str = "Threshold signatures under a policy. A certificate or a token admits a caller; authority comes from the signed content of the call. Times are Unix milliseconds, and amounts are decimal strings of base units. Absent values are omitted. Responses may gain members; requests with unknown members are refused.";
@@ -57,15 +57,13 @@ fn reference(shape: Shape, schemas: &mut Schemas) -> Value {
 }
 
 fn operation(route: &Route, schemas: &mut Schemas) -> Value {
-    let parameters = route.parameters.iter().map(|parameter| {
+    let parameters = route.parameters().map(|(parameter, required)| {
         let schema = match parameter.form {
             Form::Number(least, most) => json!({ "type": "integer", "minimum": least, "maximum": most }),
             Form::Pattern(pattern) => json!({ "type": "string", "pattern": pattern }),
             Form::Shape(shape) => reference(shape, schemas),
         };
-        let is_in_path = route.is_in_path(parameter);
-        let place = if is_in_path { "path" } else { "query" };
-        let required = is_in_path || route.requires_query;
+        let place = if route.is_in_path(parameter) { "path" } else { "query" };
         json!({ "name": parameter.name, "in": place, "required": required, "description": parameter.about, "schema": schema })
     });
     let parameters: Vec<Value> = parameters.collect();
@@ -76,12 +74,17 @@ fn operation(route: &Route, schemas: &mut Schemas) -> Value {
             json!([{ "token": [] }, { "certificate": [] }]),
         ),
     };
-    let answer =
-        route.answer.map_or_else(|| json!({ "type": "object" }), |shape| reference(shape, schemas));
+    let (media_type, answer) = match (&route.access, route.answer) {
+        (Access::Admitted { handler: Handler::Csv(..), .. }, _) => {
+            ("text/csv", json!({ "type": "string" }))
+        }
+        (_, Some(shape)) => (JSON, reference(shape, schemas)),
+        (_, None) => (JSON, json!({ "type": "object" })),
+    };
     let mut operation = json!({
         "operationId": route.id, "summary": route.summary, "tags": [tag], "security": security, "parameters": parameters,
         "responses": {
-            "200": { "description": "Answered", "content": { JSON: { "schema": answer } } },
+            "200": { "description": "Answered", "content": { media_type: { "schema": answer } } },
             "default": { "$ref": "#/components/responses/Problem" },
         },
     });

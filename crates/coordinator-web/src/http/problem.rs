@@ -45,7 +45,7 @@ impl Problem {
 
     /// Returns a converter that attributes a `MALFORMED` failure to `field`, for calls with a
     /// single input.
-    pub(super) fn about(field: &'static str) -> impl Fn(Failure) -> Self {
+    pub(crate) fn about(field: &'static str) -> impl Fn(Failure) -> Self {
         move |failure| match failure.code() {
             FailureCode::Malformed => Self::from(failure).field(field),
             _ => failure.into(),

@@ -1,17 +1,21 @@
 //! An API operation. Its handler and its description are built from the same value, so they cannot
 //! drift apart.
 
-use std::{borrow::Cow, fmt::Display, sync::Arc, time::Duration};
+use std::{borrow::Cow, fmt::Display, io, sync::Arc, time::Duration};
 
 use axum::{
     Router,
+    body::Body,
     extract::{FromRequestParts as _, RawPathParams, Request},
     http::header,
     response::{IntoResponse as _, Response},
     routing::{MethodFilter, on},
 };
-use futures_util::{FutureExt as _, future::BoxFuture};
-use quorate_coordinator_engine::{api::Calls, intake::unread::Unread};
+use futures_util::{FutureExt as _, StreamExt as _, future::BoxFuture};
+use quorate_coordinator_engine::{
+    api::Calls,
+    intake::{limit::Account, unread::Unread},
+};
 use quorate_proto::{
     limits,
     v1::{Failure, FailureCode},
@@ -27,6 +31,10 @@ use super::{
     auth::authenticate,
     input::{self, JSON, Query},
     openapi, v1,
+};
+use crate::{
+    export::{self, RunningExports},
+    statement::stored::CsvFile,
 };
 
 pub(super) const HEALTH: &str = "/v1/health";
@@ -66,12 +74,20 @@ pub(super) enum Form {
 }
 
 type Answer = Result<Vec<u8>, Problem>;
-type Handler = dyn Fn(Call, Vec<u8>) -> BoxFuture<'static, Answer> + Send + Sync;
+type JsonHandler = dyn Fn(Call, Vec<u8>) -> BoxFuture<'static, Answer> + Send + Sync;
+type CsvHandler = dyn Fn(Call) -> BoxFuture<'static, Result<CsvFile, Problem>> + Send + Sync;
+
+/// The code that answers an admitted call.
+pub(super) enum Handler {
+    Json(Box<JsonHandler>),
+    /// A file of any length, which is streamed. A caller gets one at a time.
+    Csv(Box<CsvHandler>, RunningExports<Account>),
+}
 
 /// The access rule of an operation, with its handler.
 pub(super) enum Access {
     Anybody(fn(&Site) -> Answer),
-    Admitted { operators_only: bool, handler: Box<Handler> },
+    Admitted { operators_only: bool, handler: Handler },
 }
 
 pub(super) struct Route {
@@ -79,9 +95,10 @@ pub(super) struct Route {
     pub(super) path: &'static str,
     pub(super) id: &'static str,
     pub(super) summary: &'static str,
-    pub(super) parameters: &'static [Parameter],
-    /// Whether the query parameters are required.
-    pub(super) requires_query: bool,
+    /// The query parameters that must be given.
+    required: &'static [Parameter],
+    /// The path parameters and the optional query parameters.
+    others: &'static [Parameter],
     pub(super) body: Option<Shape>,
     /// The response schema; `None` for any object.
     pub(super) answer: Option<Shape>,
@@ -95,16 +112,16 @@ impl Route {
             path,
             id: "",
             summary: "",
-            parameters: &[],
-            requires_query: false,
+            required: &[],
+            others: &[],
             body: None,
             answer: None,
             access,
         }
     }
 
-    fn admitted(path: &'static str, answer: Shape, handler: Box<Handler>) -> Self {
-        let access = Access::Admitted { operators_only: false, handler };
+    fn admitted(path: &'static str, answer: Shape, handler: Box<JsonHandler>) -> Self {
+        let access = Access::Admitted { operators_only: false, handler: Handler::Json(handler) };
         Self { answer: Some(answer), ..Self::new(path, access) }
     }
 
@@ -115,6 +132,15 @@ impl Route {
     {
         let handler = move |call, _| async move { encode(&handler(call).await?) }.boxed();
         Self::admitted(path, shape::<A>, Box::new(handler))
+    }
+
+    pub(super) fn csv<F>(path: &'static str, handler: fn(Call) -> F) -> Self
+    where
+        F: Future<Output = Result<CsvFile, Problem>> + Send + 'static,
+    {
+        let handler = Box::new(move |call| handler(call).boxed());
+        let handler = Handler::Csv(handler, RunningExports::default());
+        Self::new(path, Access::Admitted { operators_only: false, handler })
     }
 
     pub(super) fn post<B, A, F>(path: &'static str, handler: fn(Call, B) -> F) -> Self
@@ -139,11 +165,11 @@ impl Route {
     }
 
     pub(super) fn with(self, parameters: &'static [Parameter]) -> Self {
-        Self { parameters, ..self }
+        Self { others: parameters, ..self }
     }
 
     pub(super) fn requiring(self, parameters: &'static [Parameter]) -> Self {
-        Self { parameters, requires_query: true, ..self }
+        Self { required: parameters, ..self }
     }
 
     /// Marks the operation as operator-only in the description, and refuses other callers before
@@ -153,6 +179,12 @@ impl Route {
             *operators_only = true;
         }
         self
+    }
+
+    /// Iterates over the parameters, each with whether it must be given.
+    pub(super) fn parameters(&self) -> impl Iterator<Item = (&Parameter, bool)> {
+        let others = self.others.iter().map(|it| (it, self.is_in_path(it)));
+        self.required.iter().map(|it| (it, true)).chain(others)
     }
 
     pub(super) fn is_in_path(&self, parameter: &Parameter) -> bool {
@@ -165,7 +197,7 @@ impl Route {
         let path = RawPathParams::from_request_parts(&mut head, &()).await;
         let path = path.map_err(|_| Problem::malformed("target", "the path is not UTF-8"))?;
         let mut query = Query::parse(head.uri.query())?;
-        let given = self.parameters.iter().filter_map(|parameter| {
+        let given = self.parameters().filter_map(|(parameter, _)| {
             let text = match path.iter().find(|(name, _)| *name == parameter.name) {
                 Some((_, text)) => text.to_owned(),
                 None => query.text(parameter.name)?,
@@ -175,8 +207,7 @@ impl Route {
         let given: Arguments = given.collect();
         query.finish()?;
         let is_given = |name| given.iter().any(|(other, text)| *other == name && !text.is_empty());
-        let mut required = self.parameters.iter().filter(|_| self.requires_query);
-        if let Some(missing) = required.find(|parameter| !is_given(parameter.name)) {
+        if let Some(missing) = self.required.iter().find(|parameter| !is_given(parameter.name)) {
             return Err(Problem::malformed(missing.name, "the parameter is required"));
         }
         Ok((given, Request::from_parts(head, body)))
@@ -205,12 +236,40 @@ impl Route {
                 }
                 let body = input::body(request, self.body.map_or(0, |_| BODY_BYTES)).await?;
                 who.check_body(&body)?;
-                let answer = handler(Call { calls, site, arguments }, body).await?;
-                unread.hold(who.caller.account, answer.into())?
+                let (call, account) = (Call { calls, site, arguments }, who.caller.account);
+                match handler {
+                    Handler::Json(handler) => {
+                        unread.hold(account, handler(call, body).await?.into())?
+                    }
+                    Handler::Csv(handler, running) => {
+                        let turn = running.take(account)?;
+                        let (site, unread) = (Arc::clone(&call.site), Arc::clone(unread));
+                        return Ok(download(handler(call).await?, site, unread, account, turn));
+                    }
+                }
             }
         };
         Ok(([(header::CONTENT_TYPE, JSON)], bytes).into_response())
     }
+}
+
+/// Streams a file. An error aborts the connection, so that a part is never taken for the whole.
+fn download(
+    file: CsvFile,
+    site: Arc<Site>,
+    unread: Arc<Unread>,
+    account: Account,
+    turn: Arc<()>,
+) -> Response {
+    let parts = file.parts.map(move |part| {
+        let _running = &turn;
+        if site.stopping.is_cancelled() {
+            return Err(io::Error::other("the coordinator is stopping"));
+        }
+        let held = part.and_then(|bytes| Ok(unread.hold(account, bytes.into())?));
+        held.map_err(|problem| io::Error::other(problem.detail()))
+    });
+    export::file(&file.name, export::CSV, Body::from_stream(parts))
 }
 
 type Arguments = Vec<(&'static str, String)>;

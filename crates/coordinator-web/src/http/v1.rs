@@ -16,12 +16,14 @@ use super::{
 
 mod addresses;
 mod audit;
+mod books;
 mod cluster;
 mod orders;
 mod payments;
 mod policies;
 mod requests;
 mod restrictions;
+mod statements;
 mod status;
 mod summaries;
 mod transfer_status;
@@ -33,6 +35,8 @@ pub(super) fn routes() -> Vec<Route> {
         requests::routes,
         transfers::routes,
         payments::routes,
+        books::routes,
+        statements::routes,
         summaries::routes,
         wallets::routes,
         policies::routes,

@@ -69,6 +69,13 @@ pub(super) struct TransferStatus {
     amount: String,
     /// The amount with its unit.
     amount_text: String,
+    /// The base units that the recipient got, as the relayer reports. Only if they differ from
+    /// `amount`, as with a token that takes a fee.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    amount_received: Option<String>,
+    /// That amount with its unit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    amount_received_text: Option<String>,
     recipient: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     memo: Option<String>,
@@ -111,7 +118,9 @@ pub(super) fn revision(status: &wire::TransferStatus) -> [u8; 8] {
 }
 
 impl From<ShownTransfer> for TransferStatus {
-    fn from(ShownTransfer { status: wire, unknown_reason }: ShownTransfer) -> Self {
+    fn from(ShownTransfer { status: wire, unknown_reason, received }: ShownTransfer) -> Self {
+        let (amount_received, amount_received_text) =
+            received.map(|it| (it.amount, it.amount_text)).unzip();
         Self {
             revision: hex::encode(revision(&wire)),
             id: Hex(wire.transfer_id),
@@ -128,6 +137,8 @@ impl From<ShownTransfer> for TransferStatus {
             asset: wire.asset,
             amount: wire.amount,
             amount_text: wire.amount_text,
+            amount_received,
+            amount_received_text,
             recipient: wire.recipient,
             memo: present(wire.memo),
             fee_cap: present(wire.fee_cap),

@@ -1,0 +1,118 @@
+//! Downloads, and CSV that spreadsheets open without running or altering a cell.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    sync::{Arc, Mutex, PoisonError, Weak},
+};
+
+use axum::{
+    body::Body,
+    http::header,
+    response::{IntoResponse as _, Response},
+};
+use quorate_audit::export::inert;
+use quorate_proto::v1::{Failure, FailureCode};
+
+use crate::http::Problem;
+
+pub(crate) const CSV: &str = "text/csv; charset=utf-8";
+
+/// Words that a spreadsheet accepts in a number or a time, in full or by their first letters.
+const NUMBER_WORDS: &str = "e t z am pm january february march april may june july august \
+    september october november december";
+
+/// The running exports: at most one per owner, so that a slow reader cannot block others.
+pub(crate) struct RunningExports<K>(Mutex<BTreeMap<K, Weak<()>>>);
+
+impl<K> Default for RunningExports<K> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
+}
+
+impl<K: Ord> RunningExports<K> {
+    /// Starts an export, which runs until the result is dropped.
+    pub(crate) fn take(&self, owner: K) -> Result<Arc<()>, Problem> {
+        let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        running.retain(|_, turn| turn.strong_count() > 0);
+        if running.contains_key(&owner) {
+            let failure = Failure::new(FailureCode::Limit, "another export of yours is running");
+            return Err(failure.hint("try again when it has ended").into());
+        }
+        let turn = Arc::new(());
+        running.insert(owner, Arc::downgrade(&turn));
+        Ok(turn)
+    }
+}
+
+/// Returns a response that browsers save as a file.
+pub(crate) fn file(name: &str, media_type: &str, body: impl Into<Body>) -> Response {
+    let disposition = format!("attachment; filename=\"{name}\"");
+    ([(header::CONTENT_TYPE, media_type), (header::CONTENT_DISPOSITION, &disposition)], body.into())
+        .into_response()
+}
+
+/// Returns the first line of a CSV file. Without the byte order mark Excel does not read UTF-8.
+pub(crate) fn heading(columns: &[&str]) -> String {
+    format!("\u{feff}{}\r\n", columns.join(","))
+}
+
+/// Encodes rows whose text cells are already escaped.
+pub(crate) fn records(
+    rows: impl Iterator<Item: IntoIterator<Item = String>>,
+) -> io::Result<Vec<u8>> {
+    let mut writer =
+        csv::WriterBuilder::new().terminator(csv::Terminator::CRLF).from_writer(Vec::new());
+    for row in rows {
+        writer.write_record(row)?;
+    }
+    writer.into_inner().map_err(csv::IntoInnerError::into_error)
+}
+
+/// Escapes a cell with an apostrophe if a spreadsheet would take it for anything but text.
+pub(crate) fn text(cell: &str) -> String {
+    // In a locale that splits at semicolons, a line break inside quotes would start a row.
+    let cell = inert(&cell.replace(char::is_control, " "));
+    if !cell.starts_with('\'') && may_be_converted(&cell) { format!("'{cell}") } else { cell }
+}
+
+/// Returns whether a cell may be read as a number, a date or a truth value.
+fn may_be_converted(cell: &str) -> bool {
+    let is_number_word = |word: &str| {
+        NUMBER_WORDS.split(' ').any(|known| {
+            let is_long_enough = word.len() >= known.len().min(3);
+            is_long_enough
+                && known.get(..word.len()).is_some_and(|it| it.eq_ignore_ascii_case(word))
+        })
+    };
+    let mut words = cell.split(|c: char| !c.is_ascii_alphabetic()).filter(|word| !word.is_empty());
+    ["true", "false"].iter().any(|value| cell.trim().eq_ignore_ascii_case(value))
+        || (cell.contains(char::is_numeric) && words.all(is_number_word))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_owner_has_one_export_at_a_time() {
+        let turns = RunningExports::default();
+        let held = turns.take("ann");
+        assert!(turns.take("ann").is_err() && turns.take("ben").is_ok());
+        drop(held);
+        assert!(turns.take("ann").is_ok());
+    }
+
+    #[test]
+    fn text_is_marked_only_if_a_spreadsheet_would_change_it() {
+        for cell in ["007", "12e345", "1/7", "2026-12", "MAR-1", "Sept 2", "$5", "TRUE", "=1", "-1"]
+        {
+            assert_eq!(text(cell), format!("'{cell}"));
+        }
+        for cell in ["", "may", "wd-777", "3 invoices", "deposits/7", "0x52", "12f345", "a1"] {
+            assert_eq!(text(cell), cell);
+        }
+        assert_eq!(text("a\r\n=1;=2"), "a  =1;'=2");
+    }
+}

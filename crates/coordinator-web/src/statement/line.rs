@@ -1,0 +1,54 @@
+//! The rows of a statement with their running balance.
+
+use quorate_coordinator_engine::{api::books::PaymentReference, clock};
+use quorate_policy::{
+    chain::{Address, Asset, Chain},
+    document::Document,
+    reading::Labels,
+};
+use quorate_proto::books::{Row, SignedAmount};
+
+/// The worth of a row at a price that the user supplied.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Valuation {
+    /// The price of one unit, as a plain number.
+    pub price: String,
+    /// The amount times the price, as a plain number.
+    pub value: String,
+    /// The currency of both; empty if it is not known.
+    pub currency: String,
+}
+
+/// A row of a statement.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StatementLine {
+    /// The row of the books.
+    pub row: Row,
+    /// The balance after it.
+    pub balance: SignedAmount,
+    /// The counterparty's label in the policy or the address book, or empty.
+    pub label: String,
+    /// The payments that the row belongs to, as the coordinator has them.
+    pub references: Vec<PaymentReference>,
+    /// Its worth, if there is a price.
+    pub valuation: Option<Valuation>,
+}
+
+/// Makes the lines of consecutive rows, given the balance before the first.
+pub(super) fn lines(
+    policy: &Document,
+    mut balance: SignedAmount,
+    rows: impl Iterator<Item = (Row, Vec<PaymentReference>)>,
+) -> Vec<StatementLine> {
+    let labels = Labels::new(policy).with_address_book(clock::now_ms());
+    let label = |row: &Row| {
+        let address = Address::read(row.counterparty.as_deref()?).ok()?;
+        labels.of(Chain::parse(&row.chain).ok()?, Asset::read(&row.asset).ok()?, address)
+    };
+    let lines = rows.map(|(row, references)| {
+        balance = balance.saturating_add(row.amount);
+        let label = label(&row).unwrap_or_default().to_owned();
+        StatementLine { row, balance, label, references, valuation: None }
+    });
+    lines.collect()
+}

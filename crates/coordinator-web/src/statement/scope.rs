@@ -1,0 +1,161 @@
+//! The wallet, asset and period of a statement.
+
+use quorate_policy::{
+    chain::{Asset, Chain},
+    document::Document,
+    internal::{Units, deposit::WalletSelector, network_unit},
+    time::{MAX_INSTANT_MS, format_utc, parse_utc},
+};
+
+const DAY_MS: u64 = 86_400_000;
+
+/// The reason why a statement cannot be made as requested.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ScopeError {
+    /// The month is not `YYYY-MM`.
+    #[error("the month is invalid; write it as 2026-12")]
+    Month,
+    /// A day is not `YYYY-MM-DD`.
+    #[error("the date is invalid; write it as 2026-12-31")]
+    Date,
+    /// The period does not end after its start.
+    #[error("the period is empty; its end must come after its start")]
+    EmptyPeriod,
+    /// The wallet is neither `ID` nor `ID/7`.
+    #[error("the wallet is invalid; write its id, or ID/7 for its deposit address 7")]
+    Wallet,
+    /// The wallet has no chain.
+    #[error("the wallet is not in the policy and has no rows of this asset; check its id")]
+    UnknownWallet,
+    /// The text names no asset of the wallet's chain, or several.
+    #[error(
+        "the asset is unknown or ambiguous on the wallet's chain; write its symbol, `native`, or the token as in the policy"
+    )]
+    Asset,
+}
+
+impl ScopeError {
+    /// Returns the input at fault.
+    #[must_use]
+    pub const fn field(self) -> &'static str {
+        match self {
+            Self::Month => "month",
+            Self::Date | Self::EmptyPeriod => "period",
+            Self::Wallet | Self::UnknownWallet => "wallet",
+            Self::Asset => "asset",
+        }
+    }
+}
+
+/// A span of block time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Period {
+    /// Its first instant.
+    pub from_ms: u64,
+    /// The first instant after it.
+    pub until_ms: u64,
+}
+
+impl Period {
+    /// Creates a period that is open at each missing end.
+    ///
+    /// # Errors
+    /// [`ScopeError::EmptyPeriod`].
+    pub fn new(from_ms: Option<u64>, until_ms: Option<u64>) -> Result<Self, ScopeError> {
+        let (from_ms, until_ms) = (from_ms.unwrap_or(0), until_ms.unwrap_or(u64::MAX));
+        let period = Self { from_ms, until_ms: until_ms.min(MAX_INSTANT_MS) };
+        (period.from_ms < period.until_ms).then_some(period).ok_or(ScopeError::EmptyPeriod)
+    }
+
+    /// Reads a calendar month in UTC, such as `2026-12`.
+    ///
+    /// # Errors
+    /// [`ScopeError::Month`].
+    pub fn month(month: &str) -> Result<Self, ScopeError> {
+        let day = |number: u8| midnight(&format!("{month}-{number:02}")).ok();
+        let (first, last) = day(1).zip((28..=31).rev().find_map(day)).ok_or(ScopeError::Month)?;
+        Self::new(Some(first), Some(last.saturating_add(DAY_MS)))
+    }
+
+    /// Reads the first and the last day in UTC, such as `2026-12-31`. Both are included.
+    ///
+    /// # Errors
+    /// [`ScopeError::Date`] or [`ScopeError::EmptyPeriod`].
+    pub fn days(first: Option<&str>, last: Option<&str>) -> Result<Self, ScopeError> {
+        let until_ms = last.map(midnight).transpose()?.map(|ms| ms.saturating_add(DAY_MS));
+        Self::new(first.map(midnight).transpose()?, until_ms)
+    }
+
+    /// Returns its first instant, or `None` if its start is open.
+    #[must_use]
+    pub fn start_ms(self) -> Option<u64> {
+        (self.from_ms > 0).then_some(self.from_ms)
+    }
+
+    /// Returns its last instant, or `None` if its end is open.
+    #[must_use]
+    pub fn last_ms(self) -> Option<u64> {
+        (self.until_ms < MAX_INSTANT_MS).then(|| self.until_ms.saturating_sub(1))
+    }
+}
+
+fn midnight(day: &str) -> Result<u64, ScopeError> {
+    parse_utc(&format!("{day}T00:00:00Z")).map_err(|_| ScopeError::Date)
+}
+
+/// The selection of a statement's rows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StatementScope {
+    /// `ID` for all addresses of a wallet, or `ID/7` for one deposit address.
+    pub wallet: String,
+    /// The asset.
+    pub asset: Asset,
+    /// The wallet's chain; `None` if the policy no longer has the wallet.
+    pub chain: Option<Chain>,
+    /// The period.
+    pub period: Period,
+}
+
+impl StatementScope {
+    /// Reads a wallet, and an asset given by its symbol or in the policy's notation.
+    ///
+    /// # Errors
+    /// [`ScopeError::Wallet`] or [`ScopeError::Asset`].
+    pub fn resolve(
+        policy: &Document,
+        wallet: &str,
+        asset: &str,
+        period: Period,
+    ) -> Result<Self, ScopeError> {
+        let selector = WalletSelector::parse(wallet).ok().filter(|it| it.to_child.is_none());
+        let id = selector.ok_or(ScopeError::Wallet)?.wallet;
+        let chain = policy.wallets().values().find(|it| it.id.as_str() == id).map(|it| it.chain);
+        let units =
+            chain.map_or_else(|| Units::of_wallets(policy, None), |it| Units::of_chain(policy, it));
+        // Statements show an EVM coin under its network's symbol, so that must select it too.
+        let coin = chain.and_then(|chain| network_unit(policy, chain, Asset::Native));
+        let coin = coin.filter(|(name, _)| name.eq_ignore_ascii_case(asset)).map(|_| Asset::Native);
+        let asset = Asset::read(asset).ok().or_else(|| units.asset_named(asset).ok()).or(coin);
+        let asset = asset.ok_or(ScopeError::Asset)?;
+        Ok(Self { wallet: wallet.to_owned(), asset, chain, period })
+    }
+
+    /// Returns the asset's symbol, if it has one, and its notation in the policy.
+    #[must_use]
+    pub fn asset_names(&self, policy: &Document) -> Vec<String> {
+        let unit = match self.chain {
+            Some(chain) => network_unit(policy, chain, self.asset),
+            None => Units::of_wallets(policy, None).unit(self.asset).ok(),
+        };
+        unit.map(|(name, _)| name.to_owned()).into_iter().chain([self.asset.to_string()]).collect()
+    }
+
+    /// Returns a file name that is safe in a header and on every file system.
+    pub(super) fn file_name(&self, unit: &str) -> String {
+        let day = |ms| format_utc(ms).chars().take("2026-12-31".len()).collect::<String>();
+        let days = self.period.start_ms().into_iter().chain(self.period.last_ms()).map(day);
+        let words = ["statement", &self.wallet, unit].map(str::to_owned).into_iter().chain(days);
+        let name = Vec::from_iter(words).join("_");
+        name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-") + ".csv"
+    }
+}

@@ -1,0 +1,146 @@
+//! Statements from the coordinator's index of the books.
+
+use std::{io, sync::Arc};
+
+use futures_util::{
+    StreamExt as _,
+    stream::{self, BoxStream},
+};
+use quorate_coordinator_engine::{
+    api::{
+        Calls,
+        books::{MAX_ROWS, RowList, StatementQuery},
+    },
+    clock,
+};
+use quorate_policy::{document::Document, governance::Installed};
+use quorate_proto::{
+    books::SignedAmount,
+    v1::{Failure, FailureCode},
+};
+
+use super::{
+    AccountStatement, CsvEncoder, ScopeError, StatementLine, StatementScope, line::lines,
+    summary::StatementSums,
+};
+use crate::http::Problem;
+
+/// Consecutive lines of a statement.
+pub(crate) struct LineList {
+    pub(crate) lines: Vec<StatementLine>,
+    /// The cursor of the following lines, in hexadecimal. It also carries the running balance.
+    pub(crate) next: Option<String>,
+}
+
+impl LineList {
+    fn new(policy: &Document, balance: SignedAmount, list: RowList) -> Self {
+        let lines = lines(policy, balance, list.rows.into_iter().map(|it| (it.row, it.references)));
+        let balance = lines.last().map_or(balance, |line| line.balance);
+        Self { lines, next: list.next.map(|next| hex::encode(format!("{balance} {next}"))) }
+    }
+}
+
+/// A statement as a CSV file.
+pub(crate) struct CsvFile {
+    pub(crate) name: String,
+    /// The contents. After an error the transfer must be aborted, not ended.
+    pub(crate) parts: BoxStream<'static, Result<Vec<u8>, Problem>>,
+}
+
+impl From<ScopeError> for Problem {
+    fn from(error: ScopeError) -> Self {
+        Self::malformed(error.field(), error.to_string())
+    }
+}
+
+fn query(scope: &StatementScope) -> StatementQuery {
+    StatementQuery {
+        wallet: scope.wallet.clone(),
+        asset: scope.asset.to_string(),
+        from_ms: scope.period.from_ms,
+        to_ms: scope.period.until_ms,
+    }
+}
+
+/// Returns a statement and its first lines.
+pub(crate) async fn first(
+    calls: &Calls,
+    policy: &Document,
+    scope: &StatementScope,
+    limit: u32,
+) -> Result<(AccountStatement, LineList), Problem> {
+    let found = calls.statement(query(scope), limit).await?;
+    let status = &found.status;
+    let sums = StatementSums {
+        chain: found.chain.as_deref(),
+        opening: found.opening,
+        kinds: found.kinds,
+        chains: &status.chains,
+        stale_since_ms: status.is_silent(clock::now_ms()).then_some(status.issued_ms),
+    };
+    let statement = AccountStatement::new(policy, scope, sums)?;
+    Ok((statement, LineList::new(policy, found.opening, found.rows)))
+}
+
+/// Returns the lines at a cursor, from the books as they were for the first lines.
+pub(crate) async fn following(
+    calls: &Calls,
+    policy: &Document,
+    scope: &StatementScope,
+    cursor: &str,
+    limit: u32,
+) -> Result<LineList, Problem> {
+    let text = hex::decode(cursor).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+    let parts = text.as_deref().and_then(|text| text.split_once(' '));
+    let parts = parts.and_then(|(balance, next)| Some((SignedAmount::parse(balance).ok()?, next)));
+    let (balance, next) = parts.ok_or_else(|| {
+        Problem::malformed("cursor", "the cursor does not belong to a statement")
+            .hint("send `next_cursor` unchanged")
+    })?;
+    let list = calls.statement_rows(query(scope), next.to_owned(), limit).await;
+    Ok(LineList::new(policy, balance, list.map_err(Problem::about("cursor"))?))
+}
+
+/// Starts a CSV file. It reads the first lines at once, so that a refusal precedes the headers, and
+/// the others only as the file is read.
+pub(crate) async fn csv(
+    calls: Calls,
+    policy: Arc<Installed>,
+    scope: StatementScope,
+) -> Result<CsvFile, Problem> {
+    let (statement, list) = first(&calls, policy.document(), &scope, MAX_ROWS).await?;
+    let name = scope.file_name(&statement.unit.name);
+    let mut encoder = CsvEncoder::new(statement, false);
+    let start = [encoder.head(), encoder.rows(&list.lines)].map(encoded);
+    let download = CsvDownload { calls, policy, scope, encoder, next: list.next };
+    let rest = stream::try_unfold(Some(download), CsvDownload::next_part);
+    Ok(CsvFile { name, parts: stream::iter(start).chain(rest).boxed() })
+}
+
+struct CsvDownload {
+    calls: Calls,
+    policy: Arc<Installed>,
+    scope: StatementScope,
+    encoder: CsvEncoder,
+    next: Option<String>,
+}
+
+impl CsvDownload {
+    /// Returns the next part, with the download unless that part is its last.
+    async fn next_part(download: Option<Self>) -> Result<Option<(Vec<u8>, Option<Self>)>, Problem> {
+        let Some(mut download) = download else {
+            return Ok(None);
+        };
+        let Some(cursor) = download.next.take() else {
+            return Ok(Some((encoded(download.encoder.tail())?, None)));
+        };
+        let Self { calls, policy, scope, .. } = &download;
+        let list = following(calls, policy.document(), scope, &cursor, MAX_ROWS).await?;
+        download.next = list.next;
+        Ok(Some((encoded(download.encoder.rows(&list.lines))?, Some(download))))
+    }
+}
+
+fn encoded(part: io::Result<Vec<u8>>) -> Result<Vec<u8>, Problem> {
+    part.map_err(|error| Failure::new(FailureCode::Internal, error.to_string()).into())
+}

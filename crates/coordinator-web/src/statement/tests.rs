@@ -1,0 +1,90 @@
+use quorate_coordinator_engine::api::books::{KindSum, PaymentReference};
+use quorate_coordinator_store::store::RequestId;
+use quorate_policy::chain::{Asset, Chain};
+use quorate_proto::books::{Row, RowKind, SignedAmount};
+
+use super::*;
+
+fn amount(text: &str) -> SignedAmount {
+    SignedAmount::parse(text).unwrap()
+}
+
+/// Returns a statement with one fee, and its line. All free text is `text`.
+fn one_fee(text: &str) -> (AccountStatement, StatementLine) {
+    let (fee, closing) = (amount("-5"), amount("2"));
+    let statement = AccountStatement {
+        wallet: "hot".into(),
+        chain: Chain::parse("ethereum:1").unwrap(),
+        asset: Asset::Native,
+        period: Period::month("2026-12").unwrap(),
+        unit: Unit { name: text.into(), decimals: 1 },
+        opening: amount("7"),
+        kinds: vec![KindSum { kind: RowKind::Fee, rows: 1, gains: amount("0"), losses: fee }],
+        closing,
+        progress: None,
+        warnings: Vec::new(),
+    };
+    let mut row = Row::default();
+    (row.kind, row.amount) = (RowKind::Fee, fee);
+    let (id, reference, note) = (RequestId::from_bytes([1; 32]), text.into(), text.into());
+    let references = vec![PaymentReference { id, is_transfer: true, reference, note }];
+    let label = text.into();
+    (statement, StatementLine { row, balance: closing, label, references, valuation: None })
+}
+
+/// The expected times are from GNU `date`.
+#[test]
+fn periods_cover_whole_days_in_utc() {
+    let period = |from_ms, until_ms| Ok(Period { from_ms, until_ms });
+    assert_eq!(Period::month("2028-02"), period(1_832_976_000_000, 1_835_481_600_000));
+    assert_eq!(Period::month("2026-12"), period(1_796_083_200_000, 1_798_761_600_000));
+    assert_eq!(Period::days(Some("2026-12-01"), Some("2026-12-31")), Period::month("2026-12"));
+    assert_eq!(Period::days(Some("2026-12-02"), Some("2026-12-01")), Err(ScopeError::EmptyPeriod));
+    assert_eq!(Period::days(Some("01/12/2026"), None), Err(ScopeError::Date));
+    for month in ["2026-13", "2026-1", "2026-12-01", ""] {
+        assert_eq!(Period::month(month), Err(ScopeError::Month));
+    }
+    let open = Period::days(None, None).unwrap();
+    assert_eq!((open.start_ms(), open.last_ms()), (None, None));
+}
+
+#[test]
+fn amounts_are_never_rounded() {
+    let unit = Unit { name: "USDC".into(), decimals: 6 };
+    for (base_units, number, text) in [
+        ("0", "0", "0 USDC"),
+        ("-1", "-0.000001", "-0.000001 USDC"),
+        ("-123000000", "-123", "-123 USDC"),
+        ("1234567500000", "1234567.5", "1,234,567.5 USDC"),
+    ] {
+        assert_eq!(
+            [unit.number(amount(base_units)), unit.text(amount(base_units))],
+            [number, text]
+        );
+    }
+}
+
+#[test]
+fn a_file_without_all_its_rows_gets_no_closing_balance() {
+    let (statement, line) = one_fee("ETH");
+    for count in 0..3 {
+        let mut encoder = CsvEncoder::new(statement.clone(), false);
+        encoder.rows(&vec![line.clone(); count]).unwrap();
+        assert_eq!(encoder.tail().is_ok(), count == 1);
+    }
+}
+
+#[test]
+fn token_names_labels_and_notes_stay_text_and_losses_stay_numbers() {
+    for (text, escaped) in [("=1+1", "'=1+1"), ("007", "'007"), ("a,\"b\";@c", "a,\"b\";'@c")] {
+        let (statement, line) = one_fee(text);
+        let mut encoder = CsvEncoder::new(statement, false);
+        let file = [encoder.head().unwrap(), encoder.rows(&[line]).unwrap()].concat();
+        let mut reader = ::csv::Reader::from_reader(file.as_slice());
+        let (heading, last) = (reader.headers().unwrap().clone(), reader.records().last());
+        let last = last.unwrap().unwrap();
+        let cell = |name| &last[heading.iter().position(|it| it == name).unwrap()];
+        assert_eq!(["unit", "label", "reference", "note"].map(cell), [escaped; 4]);
+        assert_eq!(["amount", "balance", "base_units"].map(cell), ["-0.5", "0.2", "'-5"]);
+    }
+}

@@ -1,0 +1,70 @@
+//! Exact amounts in an asset's unit.
+
+use quorate_policy::{
+    chain::{Asset, Chain},
+    document::Document,
+    internal::network_unit,
+};
+use quorate_proto::books::SignedAmount;
+
+/// The unit in which amounts of an asset are shown.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unit {
+    /// The symbol, or `base units` for a token that the policy does not name.
+    pub name: String,
+    /// The number of decimals.
+    pub decimals: u8,
+}
+
+impl Default for Unit {
+    fn default() -> Self {
+        Self { name: "base units".to_owned(), decimals: 0 }
+    }
+}
+
+impl Unit {
+    /// Returns an asset's unit under a policy.
+    #[must_use]
+    pub fn of(policy: &Document, chain: Chain, asset: Asset) -> Self {
+        let named = network_unit(policy, chain, asset);
+        named.map(|(name, decimals)| Self { name: name.to_owned(), decimals }).unwrap_or_default()
+    }
+
+    /// Like [`Self::of`], for a chain and an asset as rows spell them.
+    #[must_use]
+    pub fn of_row(policy: &Document, chain: &str, asset: &str) -> Self {
+        let known = Chain::parse(chain).ok().zip(Asset::read(asset).ok());
+        known.map(|(chain, asset)| Self::of(policy, chain, asset)).unwrap_or_default()
+    }
+
+    /// Formats an amount as a plain number, such as `-1234.5`.
+    #[must_use]
+    pub fn number(&self, amount: SignedAmount) -> String {
+        let sign = if amount.is_negative() { "-" } else { "" };
+        format!("{sign}{}", decimal(&amount.magnitude().to_string(), self.decimals.into()))
+    }
+
+    /// Formats an amount for reading, such as `-1,234.5 USDC`.
+    #[must_use]
+    pub fn text(&self, amount: SignedAmount) -> String {
+        let mut text = self.number(amount);
+        let first_digit = usize::from(amount.is_negative());
+        let end = text.find('.').unwrap_or(text.len());
+        for at in (first_digit..=end).rev().step_by(3).skip(1).filter(|at| *at > first_digit) {
+            text.insert(at, ',');
+        }
+        format!("{text} {}", self.name)
+    }
+}
+
+/// Formats the integer `digits`, divided by ten to the power of `places`, without trailing zeros.
+#[must_use]
+pub fn decimal(digits: &str, places: usize) -> String {
+    let padded = format!("{digits:0>width$}", width = places.saturating_add(1));
+    let (whole, fraction) =
+        padded.split_at_checked(padded.len().saturating_sub(places)).unwrap_or_default();
+    match fraction.trim_end_matches('0') {
+        "" => whole.to_owned(),
+        fraction => format!("{whole}.{fraction}"),
+    }
+}
