@@ -7,6 +7,7 @@ pub(crate) mod amount;
 pub(crate) mod audit;
 mod backup;
 pub(crate) mod bench;
+pub(crate) mod books;
 mod cert;
 pub(crate) mod change;
 pub(crate) mod defence;

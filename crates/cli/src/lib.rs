@@ -30,7 +30,7 @@
 //! | everyday policy changes | `verbs/policy/change/` |
 //! | showing a change before it is signed | `verbs/policy/review.rs` |
 //! | drafting rules from an ABI | `verbs/policy/change/import_abi/` |
-//! | reading block list files; reading payout files | `verbs/policy/blocklist/`; `payouts.rs` |
+//! | reading block list files; payout files; price files | `verbs/policy/blocklist/`; `payouts.rs`; `prices.rs` |
 //! | verifying signing receipts, with the shared `vectors/receipts` | `receipt/` |
 //! | size limits of files | `bounded.rs` |
 //! | showing a configuration without its secrets | `configuration.rs` |
@@ -66,6 +66,7 @@ pub mod output;
 mod payload;
 mod payouts;
 pub mod people;
+mod prices;
 mod profile;
 mod receipt;
 pub mod sample;

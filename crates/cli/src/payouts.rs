@@ -1,6 +1,6 @@
 //! Reads payout files: CSV with one payment per row. One problem refuses the whole file.
 
-mod amounts;
+pub(crate) mod amounts;
 mod columns;
 #[cfg(test)]
 mod tests;
@@ -107,7 +107,7 @@ pub(crate) fn shortened(mut lines: Vec<String>) -> String {
 }
 
 /// Quotes a value for a message, with control characters escaped.
-fn quoted(value: &str) -> String {
+pub(crate) fn quoted(value: &str) -> String {
     format!("{:?}", value.chars().take(100).collect::<String>())
 }
 

@@ -4,6 +4,7 @@ mod address;
 mod allowance;
 mod audit;
 pub mod backup;
+mod books;
 pub mod cert;
 pub mod check;
 pub mod cluster;

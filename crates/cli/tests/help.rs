@@ -147,8 +147,9 @@ fn old_flag_names_remain_as_aliases() {
 fn a_flag_has_the_same_name_in_every_subcommand() {
     each_flag(&command(), "", &mut |path, flag, long| {
         let value = flag.get_value_names().and_then(<[_]>::first).map_or("", |name| name.as_str());
-        // These two names have a meaning of their own: a threshold key, and a destination.
-        let has_own_meaning = matches!((long, value), ("key", "KEY" | "NAME") | ("to", "ADDRESS"));
+        // These names have a meaning of their own: a threshold key, and a destination or last day.
+        let has_own_meaning =
+            matches!((long, value), ("key", "KEY" | "NAME") | ("to", "ADDRESS" | "DATE"));
         let is_old = RENAMED.iter().any(|(_, old, _)| *old == long);
         assert!(!is_old || has_own_meaning, "`{path}` has the old name --{long}");
     });

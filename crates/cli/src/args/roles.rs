@@ -37,7 +37,7 @@ const ROLES: [(&str, &[&str]); 8] = [
         "Incident responders",
         &["freeze", "unfreeze", "suspend", "tighten", "blocklist", "allowance", "incident"],
     ),
-    ("Auditors", &["audit", "receipt", "reserves", "evidence", "report"]),
+    ("Auditors", &["books", "audit", "receipt", "reserves", "evidence", "report"]),
     ("Help", &["help", "completion", "manual"]),
 ];
 

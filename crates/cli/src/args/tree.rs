@@ -104,7 +104,8 @@ pub(crate) enum Command {
     Node(NodeCommand),
     #[command(subcommand)]
     Coordinator(ServiceCommand),
-    /// Run the services that talk to chains: the relayer of transfers, an observer or the watcher
+    /// Set up and run the services that talk to chains: the relayer of transfers, an observer, the
+    /// watcher or a sweeper
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate relayer check --config relayer.toml\n  quorate relayer run --config relayer.toml"
@@ -224,6 +225,12 @@ pub(crate) enum Command {
         after_help = "Examples:\n  quorate allowance list --endpoints relayer.toml"
     )]
     Allowance(super::allowance::AllowanceCommand),
+    /// Verify the watcher's books, and make statements per wallet, asset and period
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  quorate books status\n  quorate books statement --wallet deposits --asset USDC --month 2026-12 --out december.csv"
+    )]
+    Books(super::books::BooksCommand),
     /// Read, export and verify the audit log of a node or coordinator
     #[command(
         subcommand,
@@ -269,11 +276,15 @@ impl Command {
             Self::Cluster(ClusterCommand::Run(_))
             | Self::Coordinator(_)
             | Self::Relayer(
-                RelayerCommand::Run(_) | RelayerCommand::Observe(_) | RelayerCommand::Watch(_),
+                RelayerCommand::Run(_)
+                | RelayerCommand::Observe(_)
+                | RelayerCommand::Sweep(_)
+                | RelayerCommand::Watch(_),
             )
             | Self::Risk(super::risk::RiskCommand::Serve(_))
             | Self::Rpc(_)
             | Self::Node(NodeCommand::Run(_)) => SignalHandling::BySubcommand,
+            Self::Transfer(args) if args.is_service() => SignalHandling::BySubcommand,
             Self::Bench(_)
             | Self::Cert(_)
             | Self::Cluster(ClusterCommand::Init(_))
@@ -281,6 +292,7 @@ impl Command {
             | Self::Device(_)
             | Self::Drill(_)
             | Self::Install(_)
+            | Self::Relayer(RelayerCommand::Init(_))
             | Self::Setup(_)
             | Self::Node(NodeCommand::Enroll { .. } | NodeCommand::Store(StoreCommand::Init(_))) => {
                 SignalHandling::CancelAtAwait

@@ -7,7 +7,7 @@ const GROUP_MARKS: [char; 6] = [' ', '\u{a0}', '\u{202f}', '\u{2009}', '\'', 'â€
 
 /// A cell with a number and an optional symbol after it.
 #[derive(Debug)]
-pub(super) struct AmountCell<'a> {
+pub(crate) struct AmountCell<'a> {
     digits: &'a str,
     /// Empty if the cell has none.
     pub(super) symbol: &'a str,
@@ -15,7 +15,7 @@ pub(super) struct AmountCell<'a> {
 
 impl<'a> AmountCell<'a> {
     /// Splits a cell. The error completes a sentence about the amount.
-    pub(super) fn parse(cell: &'a str) -> Result<Self, &'static str> {
+    pub(crate) fn parse(cell: &'a str) -> Result<Self, &'static str> {
         let has_letter = |word: &str| word.chars().any(|c| c.is_ascii_alphabetic());
         let (digits, symbol) = match cell.rsplit_once(char::is_whitespace) {
             Some((digits, symbol)) if has_letter(symbol) => (digits.trim_end(), symbol),
@@ -42,7 +42,7 @@ impl<'a> AmountCell<'a> {
 
     /// Returns the number with a decimal point and without other separators. Without the file's
     /// decimal mark, it must have only one reading.
-    pub(super) fn number(&self, mark: Option<DecimalMark>) -> Result<String, &'static str> {
+    pub(crate) fn number(&self, mark: Option<DecimalMark>) -> Result<String, &'static str> {
         let invalid = "is not a valid number with this file's decimal mark";
         match (mark, self.read(DecimalMark::Point), self.read(DecimalMark::Comma)) {
             (Some(DecimalMark::Point), number, _) | (Some(DecimalMark::Comma), _, number) => {
@@ -74,7 +74,7 @@ impl<'a> AmountCell<'a> {
 }
 
 /// Returns the decimal mark that all amounts with only one reading agree on.
-pub(super) fn detect_mark<'a>(cells: impl Iterator<Item = AmountCell<'a>>) -> Option<DecimalMark> {
+pub(crate) fn detect_mark<'a>(cells: impl Iterator<Item = AmountCell<'a>>) -> Option<DecimalMark> {
     let mut marks = cells.filter_map(|cell| {
         match (cell.read(DecimalMark::Point), cell.read(DecimalMark::Comma)) {
             (Some(_), None) => Some(DecimalMark::Point),

@@ -91,7 +91,7 @@ fn dispatch(context: Context, profile: Option<OsString>, command: Command) -> Ru
         Command::Demo(FullDemoArgs { args, chain: true, .. }) => {
             Box::pin(async move { demo::chain::run(&args, context.output).await })
         }
-        Command::Relayer(it) => Box::pin(super::relayer::run(it)),
+        Command::Relayer(it) => Box::pin(async move { super::relayer::run(&context, it).await }),
         Command::Risk(it) => Box::pin(async move { super::risk::run(&context, it).await }),
         Command::Qr(it) => Box::pin(async move { super::qr::run(&context, it).await }),
         Command::Allowance(it) => {
@@ -182,6 +182,7 @@ fn dispatch(context: Context, profile: Option<OsString>, command: Command) -> Ru
         Command::Blocklist(it) => {
             Box::pin(async move { policy::blocklist::run(&context, &it).await })
         }
+        Command::Books(it) => Box::pin(async move { super::books::run(&context, it).await }),
         Command::Audit(it) => Box::pin(audit::run(context, it)),
         Command::Receipt(it) => Box::pin(async move { receipt::run(&context, it).await }),
         Command::Incident(it) => Box::pin(async move { incident::run(&context, it).await }),

@@ -57,6 +57,18 @@ impl Table {
     /// # Errors
     /// The file is not text, or has too many rows or columns.
     pub fn read(bytes: &[u8], max_rows: usize) -> Result<Self, TableError> {
+        Self::read_with_heading(bytes, max_rows, &|_| false)
+    }
+
+    /// Like [`Self::read`], but prefers a separator with which one of the first rows is a heading.
+    ///
+    /// # Errors
+    /// As [`Self::read`].
+    pub fn read_with_heading(
+        bytes: &[u8],
+        max_rows: usize,
+        is_heading: &dyn Fn(&Row<'_>) -> bool,
+    ) -> Result<Self, TableError> {
         let text = decode(bytes).replace("\r\n", "\n").replace('\r', "\n");
         if text.contains('\0') {
             return Err(TableError::NotText);
@@ -65,7 +77,12 @@ impl Table {
             // The directive's line end stays, so that lines keep their numbers.
             Some((separator, rest)) => (format!("\n{rest}"), separator),
             None => {
-                let separator = detect_separator(&text);
+                let has_heading = |separator: &char| {
+                    let rows = Rows { rest: &text, line: 1, separator: *separator };
+                    rows.take(SAMPLE_ROWS).any(|row| is_heading(&row))
+                };
+                let separator = SEPARATORS.into_iter().find(has_heading);
+                let separator = separator.unwrap_or_else(|| detect_separator(&text));
                 (text, separator)
             }
         };

@@ -1,0 +1,115 @@
+//! Arguments of `quorate books`.
+
+use std::path::PathBuf;
+
+use clap::{
+    Args, Subcommand, ValueEnum,
+    builder::{PossibleValuesParser, TypedValueParser as _},
+};
+use quorate_proto::books::RowKind;
+
+use super::transfer::DecimalMark;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum BooksCommand {
+    /// Verify the books, and show how far they reach and each wallet's totals
+    #[command(
+        after_help = "Examples:\n  quorate books status\n  quorate books status --watcher-key watcher/policy-fragment.toml\nIf the newest page is over five minutes old, the exit code is 6."
+    )]
+    Status(WatcherKeyArgs),
+    /// Show or export the opening balance, rows and closing balance of a wallet and asset
+    #[command(
+        after_help = "Examples:\n  quorate books statement --wallet deposits --asset USDC --month 2026-12\n  quorate books statement --wallet deposits/7 --asset ETH --from 2026-10-01 --to 2026-12-31 --csv\n  quorate books statement --wallet hot --asset ETH --month 2026-12 --prices eth-usd.csv --out december.csv\nPeriods are by block time in UTC. Without one, the statement has all rows."
+    )]
+    Statement(Box<BooksStatementArgs>),
+    /// Print verified rows as JSON lines, in the order of the books
+    #[command(
+        after_help = "Examples:\n  quorate books rows --kind deposit\n  quorate books rows --wallet deposits --after 1.5f0c…\nEach line has a `cursor`. Store it once you have processed the line, and continue with --after.\nA row can come again, so credit a deposit once per `id`."
+    )]
+    Rows(BooksRowsArgs),
+}
+
+/// The keys that may sign the books.
+#[derive(Debug, Args)]
+pub(crate) struct WatcherKeyArgs {
+    /// The watcher's public key: 64 hexadecimal digits, its .pub file or its policy fragment;
+    /// repeatable [default: the guardians of the policy that the coordinator returns]
+    #[arg(long = "watcher-key", value_name = "HEX|FILE", env = "QUORATE_WATCHER_KEY")]
+    pub(crate) watcher_keys: Vec<String>,
+}
+
+/// The order of day and month in a date that ends with the year.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum DateOrder {
+    Dmy,
+    Mdy,
+}
+
+/// A price file and its notation.
+#[derive(Debug, Default, Args)]
+pub(crate) struct PriceArgs {
+    /// Add each row's price and value from this CSV file, which has a date or time, a price and
+    /// optionally an asset in each row; - for standard input
+    #[arg(long, value_name = "FILE")]
+    pub(crate) prices: Option<PathBuf>,
+    /// The price file's decimal mark, if its numbers leave it open, as 1.001 does
+    #[arg(long, value_name = "MARK", requires = "prices")]
+    pub(crate) decimal_mark: Option<DecimalMark>,
+    /// The price file's order of day and month, if its dates leave it open, as 01/02/2026 does
+    #[arg(long, value_name = "ORDER", requires = "prices")]
+    pub(crate) date_order: Option<DateOrder>,
+}
+
+/// `quorate books statement`.
+#[derive(Debug, Args)]
+pub(crate) struct BooksStatementArgs {
+    /// The wallet with all its addresses, or with ID/7 its deposit address 7
+    #[arg(long)]
+    pub(crate) wallet: String,
+    /// The asset: a symbol such as USDC, `native`, or a token as in the policy
+    #[arg(long)]
+    pub(crate) asset: String,
+    /// The month, such as 2026-12
+    #[arg(long, value_name = "MONTH", conflicts_with_all = ["from", "to"])]
+    pub(crate) month: Option<String>,
+    /// The first day, such as 2026-10-01
+    #[arg(long, value_name = "DATE")]
+    pub(crate) from: Option<String>,
+    /// The last day, which is included
+    #[arg(long, value_name = "DATE")]
+    pub(crate) to: Option<String>,
+    /// Print CSV for a spreadsheet
+    #[arg(long)]
+    pub(crate) csv: bool,
+    /// Write the CSV to this new file
+    #[arg(long, value_name = "FILE")]
+    pub(crate) out: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) prices: PriceArgs,
+    /// Make the statement, with a warning, even if the newest page is over five minutes old
+    #[arg(long)]
+    pub(crate) allow_stale: bool,
+    #[command(flatten)]
+    pub(crate) keys: WatcherKeyArgs,
+}
+
+/// `quorate books rows`.
+#[derive(Debug, Args)]
+pub(crate) struct BooksRowsArgs {
+    /// Continue at the `cursor` of an earlier line
+    #[arg(long, value_name = "CURSOR")]
+    pub(crate) after: Option<String>,
+    /// Only rows of this wallet, or with ID/7 of its deposit address 7
+    #[arg(long)]
+    pub(crate) wallet: Option<String>,
+    /// Only rows of this kind; repeatable
+    #[arg(
+        long = "kind",
+        value_name = "KIND",
+        value_parser = PossibleValuesParser::new(RowKind::ALL.iter().map(|kind| kind.as_str()))
+            .map(|name| RowKind::from_name(&name))
+    )]
+    pub(crate) kinds: Vec<RowKind>,
+    #[command(flatten)]
+    pub(crate) keys: WatcherKeyArgs,
+}

@@ -1,0 +1,205 @@
+//! The heading of a price file, and the rows that are not prices.
+
+use quorate_coordinator::internal::{Row, Table};
+
+use super::{
+    number::{PriceCell, is_currency_code, is_currency_sign},
+    time::TimeCell,
+};
+use crate::payouts::quoted;
+
+/// The number of rows among which the heading is sought.
+const HEADING_ROWS: usize = 100;
+
+// The accepted headings, in lower case and without spaces or punctuation. If a file has several,
+// the earliest in the list is read.
+const TIMES: &str = "unixtimestamp unix date day datum fecha data 日期 datetime snappedat timeopen \
+    opentime time timestamp 时间";
+const PRICES: &str = "price close closingprice closeprice priceclose last rate unitprice preis kurs \
+    zuletzt prix cours precio 价格 收盘 value";
+const ASSETS: &str = "asset symbol ticker coin token pair 资产 币种 currency währung";
+/// The headings of the prices' currency, if another column has the asset.
+const CURRENCIES: &str = "quote quotecurrency fiat currency währung";
+const TIMES_OF_DAY: &str = "time uhrzeit 时间";
+/// The words that are a unit without brackets. Any three letters would also match `price_low`.
+const UNITS: &str = "utc gmt usd usdt usdc eur gbp chf jpy cny hkd sgd krw inr aud nzd cad brl mxn \
+    sek nok dkk pln czk try aed zar";
+
+/// A heading, split into its name and the currency or time zone after it.
+struct Heading {
+    /// The words of the name, in lower case.
+    words: Vec<String>,
+    unit: String,
+}
+
+impl Heading {
+    /// Reads forms such as `Price (EUR)`, `price_eur`, `Price in €` and `Date(UTC)`.
+    fn parse(cell: &str) -> Self {
+        let cell: String = cell.chars().take(100).collect();
+        let bracketed = cell.strip_suffix([')', ']']).and_then(|rest| rest.split_once(['(', '[']));
+        let (name, unit) = bracketed.unwrap_or((&cell, ""));
+        let words = name.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
+        let mut words = Vec::from_iter(words.map(str::to_lowercase));
+        let mut unit = unit.trim().to_owned();
+        if unit.is_empty() {
+            let has_several = words.len() > 1;
+            let code = words.pop_if(|last| has_several && UNITS.split(' ').any(|it| it == last));
+            let sign = || name.chars().filter(|c| is_currency_sign(*c)).collect();
+            unit = code.map_or_else(sign, |code| code.to_uppercase());
+        }
+        words.pop_if(|last| last == "in");
+        Self { words, unit }
+    }
+
+    fn rank(&self, names: &str) -> Option<usize> {
+        let name = self.words.concat();
+        names.split(' ').position(|it| it == name)
+    }
+
+    /// Ranks a heading such as `Close`, `ETH price` or, last, `ETH`.
+    fn price_rank(&self, asset_names: &[String]) -> Option<usize> {
+        let is_asset = |word: &String| asset_names.iter().any(|it| it.eq_ignore_ascii_case(word));
+        let words = self.words.iter().filter(|word| !is_asset(word));
+        let rest = Self { words: words.cloned().collect(), unit: String::new() };
+        if rest.words.is_empty() && !self.words.is_empty() {
+            Some(usize::MAX)
+        } else {
+            rest.rank(PRICES)
+        }
+    }
+}
+
+/// The positions of a price file's columns.
+pub(super) struct PriceColumns<'t> {
+    heading: Row<'t>,
+    time: usize,
+    time_of_day: Option<usize>,
+    price: usize,
+    asset: Option<usize>,
+    currency: Option<usize>,
+    is_utc: bool,
+}
+
+impl<'t> PriceColumns<'t> {
+    pub(super) fn is_heading(row: &Row<'_>, names: &[String]) -> bool {
+        let cells = Vec::from_iter(row.cells.iter().map(|cell| Heading::parse(cell)));
+        cells.iter().any(|it| it.rank(TIMES).is_some())
+            && cells.iter().any(|it| it.price_rank(names).is_some())
+    }
+
+    pub(super) fn of(table: &'t Table, names: &[String]) -> Result<Self, String> {
+        let missing = "the file has no heading with the columns `date` and `price`; add one, such as `date,asset,price`";
+        let heading = table.rows().take(HEADING_ROWS).find(|row| Self::is_heading(row, names));
+        let heading = heading.ok_or(missing)?;
+        let cells = Vec::from_iter(heading.cells.iter().map(|cell| Heading::parse(cell)));
+        let best = |rank: &dyn Fn(&Heading) -> Option<usize>, except: Option<usize>| {
+            let ranked = cells.iter().enumerate().filter(|(at, _)| Some(*at) != except);
+            let mut ranked = Vec::from_iter(ranked.filter_map(|(at, it)| Some((rank(it)?, at))));
+            ranked.sort_unstable();
+            match *ranked.as_slice() {
+                [(rank, one), (next, other), ..] if rank == next => Err(format!(
+                    "line {}: columns {} and {} mean the same; remove one",
+                    heading.line,
+                    quoted(heading.cell(one)),
+                    quoted(heading.cell(other))
+                )),
+                _ => Ok(ranked.first().map(|(_, at)| *at)),
+            }
+        };
+        let time = best(&|it| it.rank(TIMES), None)?.ok_or(missing)?;
+        let time_of_day = best(&|it| it.rank(TIMES_OF_DAY), Some(time))?;
+        let price = best(&|it| it.price_rank(names), None)?.ok_or(missing)?;
+        let asset = best(&|it| it.rank(ASSETS), None)?;
+        let currency = best(&|it| it.rank(CURRENCIES), asset)?;
+        let mut times = [time].into_iter().chain(time_of_day).filter_map(|at| cells.get(at));
+        let is_utc = times.any(|it| ["UTC", "GMT"].contains(&it.unit.to_uppercase().as_str()));
+        Ok(Self { heading, time, time_of_day, price, asset, currency, is_utc })
+    }
+
+    pub(super) fn describe(&self) -> String {
+        let [time, price] = [self.time, self.price].map(|at| quoted(self.heading.cell(at)));
+        let assets = self.asset.map_or_else(
+            || "; no column names the asset, so all count as this one's".to_owned(),
+            |at| format!(" and {}", quoted(self.heading.cell(at))),
+        );
+        format!("reading the prices in column {price} by {time}{assets}")
+    }
+
+    /// Returns whether the heading says that times are in UTC.
+    pub(super) const fn is_utc(&self) -> bool {
+        self.is_utc
+    }
+
+    /// Returns the date, followed by the time of day if that has a column of its own.
+    pub(super) fn time(&self, row: &Row<'_>) -> String {
+        let date = cell(row, self.time);
+        let is_complete = date.contains(':') || (date.len() > 8 && date.parse::<u64>().is_ok());
+        match self.time_of_day.map(|at| cell(row, at)).filter(|_| !is_complete) {
+            None | Some("") => date.to_owned(),
+            Some(time) => format!("{date} {time}"),
+        }
+    }
+
+    pub(super) fn price<'r>(&self, row: &'r Row<'_>) -> &'r str {
+        cell(row, self.price)
+    }
+
+    /// Returns `None` if the file has no column of assets.
+    pub(super) fn asset<'r>(&self, row: &'r Row<'_>) -> Option<&'r str> {
+        self.asset.map(|at| cell(row, at))
+    }
+
+    pub(super) fn currency<'r>(&self, row: &'r Row<'_>) -> &'r str {
+        self.currency.map_or("", |at| cell(row, at))
+    }
+
+    pub(super) fn currency_in_heading(&self) -> String {
+        let unit = Heading::parse(self.heading.cell(self.price)).unit;
+        let is_currency = is_currency_code(&unit) || unit.contains(is_currency_sign);
+        if is_currency { unit } else { String::new() }
+    }
+
+    pub(super) fn is_price_row(&self, row: &Row<'_>) -> bool {
+        row.cells != self.heading.cells && !self.is_text(row)
+    }
+
+    /// Returns whether a row is a title, a comment, a total or a footer. A damaged date has a
+    /// digit, and is an error instead.
+    pub(super) fn is_text(&self, row: &Row<'_>) -> bool {
+        if row.cells == self.heading.cells {
+            return false;
+        }
+        if row.line < self.heading.line || row.is_comment() {
+            return true;
+        }
+        let time = cell(row, self.time);
+        let is_word = |text: &str| {
+            text.contains(char::is_alphabetic) && !text.contains(|c: char| c.is_ascii_digit())
+        };
+        let cells = row.cells.iter().enumerate();
+        let mut others = cells.filter(|(at, _)| ![self.asset, self.currency].contains(&Some(*at)));
+        let has_price = || matches!(PriceCell::parse(self.price(row)), Ok(Some(_)));
+        is_word(time)
+            || (time.is_empty() && (!has_price() || others.any(|(_, cell)| is_word(cell))))
+            || (row.cells.len() == 1 && time.contains(' ') && TimeCell::parse(time).is_err())
+    }
+
+    /// An unquoted `1,234.50` is two cells, and would be read as 1.
+    pub(super) fn check_cell_count(&self, row: &Row<'_>) -> Result<(), String> {
+        let next = row.cell(self.price.saturating_add(1));
+        let is_split = !row.text.contains('"')
+            && row.text.matches(',').count() > self.heading.text.matches(',').count()
+            && row.text.contains(&format!("{},{next}", self.price(row)))
+            && next.starts_with(|c: char| c.is_ascii_digit());
+        if is_split || row.cells.len() > self.heading.cells.len() {
+            return Err("the row has more cells than the heading; put quotes around a value that contains the separator".into());
+        }
+        Ok(())
+    }
+}
+
+/// Returns a cell without the apostrophe that marks text in a spreadsheet.
+fn cell<'r>(row: &'r Row<'_>, column: usize) -> &'r str {
+    let cell = row.cell(column);
+    cell.strip_prefix('\'').map_or(cell, str::trim_start)
+}

@@ -1,0 +1,308 @@
+//! Statements of one book, from the CLI, which adds up the pages, and from the HTTP API, which asks
+//! the coordinator's index.
+
+use std::{
+    io::{Read as _, Write as _},
+    net::{SocketAddr, TcpStream},
+    path::PathBuf,
+    process::{Command, Output},
+};
+
+use cli::{local::free_address, sample};
+use ed25519_dalek::{Signer as _, SigningKey};
+use quorate_policy::{
+    chain::Address,
+    document::draft,
+    time::parse_utc,
+    token::{Call, Token},
+};
+use quorate_proto::{
+    books::{ChainProgress, Page, PageHash, Row, RowKind, SignedAmount},
+    internal::books::{SignedPage, SignedPages},
+};
+use quorate_testkit::{cluster::now_ms, skip};
+use serde_json::{Value, json};
+
+use crate::end_to_end::{
+    verbs::{ok, quorate},
+    world::{PAYEE, TestCluster, WALLET, start_cluster_with},
+};
+
+/// More rows than one part of a download has.
+const DEPOSITS: u32 = 1_100;
+const FEBRUARY: &str = "books statement --wallet hot --asset sol --month 2024-02";
+const QUERY: &str = "wallet=hot&asset=SOL&month=2024-02";
+
+/// Adds up a statement with Python's own CSV reader and decimal numbers.
+const READER: &str = r#"
+import csv, decimal, sys
+decimal.getcontext().prec = 200
+D = decimal.Decimal
+lines = list(csv.DictReader(open(sys.argv[1], encoding="utf-8-sig", newline=""), strict=True))
+of = lambda kind: [line for line in lines if line["line"] == kind]
+balance = opening = D(of("opening_balance")[0]["balance"])
+for row in of("row"):
+    balance += D(row["amount"])
+    assert D(row["balance"]) == balance and D(row["amount"]) * 10**9 == int(row["base_units"][1:]), row
+    assert row["price"] == row["value"] == "" or D(row["value"]) == D(row["price"]) * D(row["amount"]), row
+assert lines[-1]["line"] == "closing_balance" and D(lines[-1]["balance"]) == balance
+assert opening + sum(D(line["total"]) for line in of("total")) == balance
+print(len(of("row")), sum(row["price"] == "" for row in of("row")), balance)
+"#;
+
+fn watcher_key() -> SigningKey {
+    SigningKey::from_bytes(&[0x57; 32])
+}
+
+/// A cluster whose coordinator gets its pages from the test.
+struct BookedCluster {
+    world: TestCluster,
+    api: SocketAddr,
+    chain: String,
+    newest: Page,
+    rows: u32,
+}
+
+impl BookedCluster {
+    /// Starts with books that are reconciled through February 2024, and whose newest page is old.
+    async fn start() -> Self {
+        let api = free_address().expect("a free port");
+        let (cluster, dir) =
+            start_cluster_with(&format!("[http]\nlisten = \"{api}\"\ntls = \"none\"\n")).await;
+        let (mut sample, key) =
+            (cluster.made().sample.clone(), cluster.create_key(WALLET).await.expect("a key"));
+        let wallet = sample::SampleWallet::solana(WALLET, key.id, ("payee", PAYEE), (9, 9), "1s");
+        sample.wallets.push(wallet);
+        sample.loosen_delay = "0s".to_owned();
+        cluster.install(&sample).await.expect("the policy");
+        let world = TestCluster::around(cluster, dir, key).await;
+        let chain = world.client.wallet(WALLET).await.expect("the wallet").chain;
+        let id = world.cluster.id().to_owned();
+        let mut newest = Page::first(id, "watcher".into(), "a".repeat(32), now_ms() - 600_000);
+        let mut progress = ChainProgress::default();
+        (progress.chain, progress.block_hash) = (chain.clone(), "1".into());
+        (progress.opened_ms, progress.block_ms) = (time("01-10T00:00:00"), time("03-02T00:00:00"));
+        (progress.block, progress.reconciled_block) = (9, Some(8));
+        progress.reconciled_ms = Some(time("03-01T00:00:00"));
+        newest.chains.push(progress);
+        let booked = Self { world, api, chain, newest, rows: 0 };
+
+        let next = draft::successor(sample.render().as_bytes()).expect("a successor");
+        let key = hex::encode(watcher_key().verifying_key());
+        booked
+            .write("two.toml", &format!("{next}[[guardian]]\nid = \"watcher\"\nkey = \"{key}\"\n"));
+        for name in ["alice", "bob"] {
+            let signer =
+                format!("--person {name} --credential key --signing-key people/{name}.key");
+            booked.json(&format!("policy sign two.toml {signer}"));
+        }
+        booked.json("policy activate two.toml --statement two.alice.statement --statement two.bob.statement");
+        booked.send_newest().await;
+        booked
+    }
+
+    fn row(&mut self, wallet: &str, kind: RowKind, at: &str, lamports: &str) -> Row {
+        self.rows += 1;
+        let mut row = Row::default();
+        (row.id, row.kind, row.chain) = (format!("{:064x}", self.rows), kind, self.chain.clone());
+        (row.wallet, row.asset, row.time_ms) = (wallet.into(), "native".into(), time(at));
+        row.address = Address::from_bytes([wallet.bytes().last().expect("an id"); 32]).to_string();
+        row.amount = SignedAmount::parse(lamports).expect("an amount");
+        row
+    }
+
+    async fn append(&mut self, rows: Vec<Row>, issued_ms: u64) {
+        self.newest = self.newest.next(PageHash::of(&self.newest.encode()), issued_ms);
+        self.newest.rows = rows;
+        self.send_newest().await;
+    }
+
+    async fn send_newest(&self) {
+        let page = self.newest.encode();
+        let signature = watcher_key().sign(&PageHash::of(&page).to_bytes()).to_vec().into();
+        let pages = vec![SignedPage { page: page.into(), signature }];
+        let mut service = quorate_client::internal::books(&self.world.client);
+        service.append_pages(SignedPages { pages, has_more: false }).await.expect("stored");
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.world.cluster.layout().root().join(name)
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        std::fs::write(self.path(name), text).expect("written");
+    }
+
+    fn run(&self, line: &str) -> Output {
+        quorate(self.world.cluster.layout().root(), &Vec::from_iter(line.split_whitespace()))
+    }
+
+    #[track_caller]
+    fn json(&self, line: &str) -> Value {
+        ok(&self.run(&format!("--json {line}")))
+    }
+
+    /// Returns the status and the body. HTTP/1.0 has no chunks to decode.
+    fn get(&self, target: &str) -> (String, String) {
+        let call = Call { cluster_id: self.world.cluster.id(), method: "GET", target };
+        let token = Token::sign("watcher", now_ms() + 100_000, &call, b"", &watcher_key());
+        let (mut stream, port) = (TcpStream::connect(self.api).expect("the API"), self.api.port());
+        let head = format!("Host: localhost:{port}\r\nAuthorization: Quorate {token}");
+        write!(stream, "GET {target} HTTP/1.0\r\n{head}\r\n\r\n").expect("sent");
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).expect("an answer");
+        let (head, body) = answer.split_once("\r\n\r\n").expect("a body");
+        (head.split(' ').nth(1).expect("a status").to_owned(), body.to_owned())
+    }
+
+    #[track_caller]
+    fn get_json(&self, target: &str) -> Value {
+        let (status, body) = self.get(target);
+        assert_eq!(status, "200", "{target}: {body}");
+        serde_json::from_str(&body).expect("JSON")
+    }
+}
+
+fn time(in_2024: &str) -> u64 {
+    parse_utc(&format!("2024-{in_2024}Z")).expect("a time")
+}
+
+fn each<'a>(list: &'a Value, field: &str) -> Vec<&'a str> {
+    let items = list.as_array().expect("a list").iter();
+    items.map(|item| item[field].as_str().expect("text")).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_cli_and_the_http_api_give_the_same_statement() {
+    let mut books = BookedCluster::start().await;
+    let mut rows = vec![
+        books.row("hot", RowKind::Opening, "01-31T23:59:59", "123456789012345678901"),
+        books.row("hot", RowKind::Withdrawal, "02-29T23:59:59", "-2000000000"),
+        books.row("hot", RowKind::Fee, "03-01T00:00:00", "-5000"),
+        books.row("hot-2", RowKind::Deposit, "02-02T00:00:00", "1"),
+        books.row("hot/7", RowKind::Sweep, "02-03T00:00:00", "-40"),
+        books.row("hot", RowKind::Sweep, "02-03T00:00:00", "40"),
+    ];
+    rows[1].counterparty = Some(Address::from_bytes(PAYEE).to_string());
+    rows.extend((0..DEPOSITS).map(|_| books.row("hot/7", RowKind::Deposit, "02-01T00:00:00", "3")));
+    books.append(rows, 0).await;
+
+    // Old pages may be all that a coordinator hands out.
+    for line in [FEBRUARY, "books status", "books rows --kind fee"] {
+        assert_eq!(books.run(line).status.code(), Some(6), "{line}");
+    }
+    let stale = books.json(&format!("{FEBRUARY} --allow-stale --out stale.csv"));
+    assert_eq!(each(&stale["warnings"], "code"), ["stale"]);
+    books.append(Vec::new(), now_ms()).await;
+
+    let statement = books.json(FEBRUARY);
+    let balances = ["opening_balance", "closing_balance"].map(|name| &statement[name]);
+    assert_eq!(balances, ["123456789012345678901", "123456789010345682201"]);
+    assert_eq!(each(&statement["kinds"], "amount"), ["3300", "-2000000000", "0"]);
+    assert_eq!(statement["warnings"], json!([]));
+    let (status, file) = books.get(&format!("/v1/books/statement.csv?{QUERY}"));
+    assert_eq!(status, "200", "{file}");
+    assert!(file.as_bytes() == books.run(&format!("{FEBRUARY} --csv")).stdout, "{file}");
+    assert!(
+        file.contains(",withdrawal,-2,123456789010.345682201,,SOL,hot,")
+            && file.contains(",payee,")
+    );
+
+    // A row that arrives between two pages changes neither of them.
+    let target = format!("/v1/books/statement?{QUERY}&limit=500");
+    let mut page = books.get_json(&target);
+    for (name, value) in page["summary"].as_object().expect("a summary") {
+        assert_eq!(*value, statement[name], "{name}");
+    }
+    let late = books.row("hot/7", RowKind::Unexplained, "02-20T00:00:00", "-1");
+    books.append(vec![late], now_ms()).await;
+    let mut items = page["items"].as_array().expect("rows").clone();
+    while let Some(cursor) = page["next_cursor"].as_str() {
+        page = books.get_json(&format!("{target}&cursor={cursor}"));
+        items.extend(page["items"].as_array().expect("rows").clone());
+    }
+    for field in ["id", "balance"] {
+        assert_eq!(each(&json!(items), field), each(&statement["rows"], field));
+    }
+
+    let child =
+        books.json("books statement --wallet hot/7 --asset native --from 2024-01-01 --out 7.csv");
+    assert_eq!(child["closing_balance"], "3259");
+    let codes = ["starts_before_books", "incomplete", "not_reconciled", "unexplained"];
+    assert_eq!(each(&child["warnings"], "code"), codes);
+    let (status, totals) = (books.json("books status"), books.get_json("/v1/books/totals"));
+    assert_eq!(status["totals"], totals["items"]);
+    assert_eq!(each(&status["totals"], "at_deposit_addresses"), ["3259", "0"]);
+
+    prices_are_applied(&books);
+    pages_and_rows_continue_at_a_cursor(&books);
+    bad_input_is_refused(&books);
+}
+
+fn prices_are_applied(books: &BookedCluster) {
+    books.write("prices.csv", "Datum;Kurs\r\n01.02.2024;1.090,125 €\r\n29.02.2024;117,5 €\r\n");
+    let statement = books.json(&format!("{FEBRUARY} --prices prices.csv --out priced.csv"));
+    assert_eq!(statement["unpriced_days"], json!(["2024-02-03", "2024-02-20"]));
+    let read = Command::new("python3").args(["-c", READER]).arg(books.path("priced.csv")).output();
+    let Ok(read) = read else {
+        return skip::report("python", "install python3");
+    };
+    let errors = String::from_utf8_lossy(&read.stderr);
+    assert_eq!(
+        String::from_utf8_lossy(&read.stdout),
+        "1104 3 123456789010.345682200\n",
+        "{errors}"
+    );
+}
+
+fn pages_and_rows_continue_at_a_cursor(books: &BookedCluster) {
+    let first = books.get_json("/v1/books?limit=3");
+    let hash = PageHash::of(each(&first["pages"], "page")[2].as_bytes());
+    let rest = books.get_json(&format!("/v1/books?after={hash}"));
+    assert_eq!([&first["has_more"], &rest["has_more"]], [true, false]);
+    assert!(each(&rest["pages"], "page")[0].as_bytes() == books.newest.encode());
+
+    books.write(
+        "watcher.key.pub",
+        &format!(
+            "[[machine]]\nid = \"watcher\"\nkey = \"{}\"\n",
+            hex::encode(watcher_key().verifying_key())
+        ),
+    );
+    let printed = books.run("books rows --kind sweep --watcher-key watcher.key.pub");
+    assert!(printed.status.success() && printed.stderr.is_empty(), "{printed:?}");
+    let lines = serde_json::Deserializer::from_slice(&printed.stdout).into_iter();
+    let lines: Value = lines.collect::<Result<Vec<Value>, _>>().expect("JSON lines").into();
+    // A script that stops after the first line must get the second again.
+    let counts = each(&lines, "cursor").into_iter().map(|cursor| {
+        each(&books.json(&format!("books rows --kind sweep --after={cursor}"))["rows"], "id").len()
+    });
+    assert_eq!(Vec::from_iter(counts), [2, 0]);
+}
+
+fn bad_input_is_refused(books: &BookedCluster) {
+    let other_key = hex::encode(SigningKey::from_bytes(&[1; 32]).verifying_key());
+    for (line, code, text) in [
+        (format!("{FEBRUARY} --out forged.csv --watcher-key {other_key}"), 10, "no pinned key"),
+        (format!("{FEBRUARY} --watcher-key people/alice.key"), 3, "public key"),
+        (format!("{FEBRUARY} --prices two.toml"), 3, "no heading"),
+        ("books statement --wallet cold --asset native".into(), 3, "not in the policy"),
+        ("books statement --wallet hot --asset DOGE".into(), 3, "asset is unknown"),
+        ("books rows --after 7".into(), 3, "cursor"),
+    ] {
+        let output = books.run(&line);
+        let told = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(code) && told.contains(text), "{line}: {output:?}");
+    }
+    assert!(!books.path("forged.csv").exists());
+    for (target, status, text) in [
+        (format!("/v1/books?after={}", "0".repeat(64)), "404", "\"code\":\"unknown\""),
+        ("/v1/books?limit=1001".into(), "400", "\"field\":\"limit\""),
+        ("/v1/books/statement.csv?wallet=hot".into(), "400", "\"field\":\"asset\""),
+        (format!("/v1/books/statement.csv?{QUERY}&from_ms=1"), "400", "\"field\":\"month\""),
+        (format!("/v1/books/statement?{QUERY}&cursor=312078"), "400", "\"field\":\"cursor\""),
+    ] {
+        let answer = books.get(&target);
+        assert!(answer.0 == status && answer.1.contains(text), "{target}: {answer:?}");
+    }
+}
