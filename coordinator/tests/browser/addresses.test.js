@@ -31,6 +31,12 @@ delay = "24h"
 id = "to-suppliers"
 effect = "allow"
 match = { wallet = "settlement", to = { list = "suppliers" } }
+
+[[rule]]
+id = "large-to-suppliers"
+effect = "allow"
+match = { wallet = "settlement", to = { list = "suppliers" }, asset = "native", amount_over = "1 SOL" }
+require = [{ group = "treasury", min = 2 }]
 `;
 
 test("the address book", async (t) => {
@@ -92,6 +98,34 @@ test("the address book", async (t) => {
     await bob.page.locator("#rows").getByText("Can be paid").waitFor();
     assert.equal(await bob.page.locator("main b").count(), 0);
     await until(isPayable);
+  });
+
+  await t.test("a label heads a payment, apart from the signed line, whose amount and address are still checked", async () => {
+    const { request_id } = await cluster.run(
+      `request submit --wallet settlement --to ${SUPPLIER} --lamports 2000000000 --blockhash ${SUPPLIER} --idempotency-key labelled` +
+        " --initiator backend --initiator-key c/client/initiator.key",
+    );
+    const path = `/console/requests/${request_id}`;
+    await bob.page.goto(path);
+    assert.equal(await bob.page.textContent("h1 .label bdi"), LABEL);
+    assert.equal(await bob.page.textContent("h1 [data-line]"), `2 SOL to ${SUPPLIER}`);
+    for (const text of [SUPPLIER, "is not part of what you sign"]) await bob.sees(text);
+    await bob.inspect("request-labelled");
+    const prompts = bob.assertions;
+    for (const [truth, lie] of [["data-line>2 SOL", "data-line>1 SOL"], [`"address">${SUPPLIER}`, `"address">${SUPPLIER.replace("V", "N")}`]]) {
+      await bob.page.route(`**${path}`, async (route) => {
+        const response = await route.fetch();
+        await route.fulfill({ response, body: (await response.text()).replace(truth, lie) });
+      });
+      await bob.page.reload();
+      await bob.press("Approve");
+      await bob.sees("something other than this page shows");
+      await bob.page.unrouteAll({ behavior: "wait" });
+    }
+    assert.equal(bob.assertions, prompts);
+    await bob.page.reload();
+    await bob.press("Approve");
+    await bob.sees("You have approved it");
   });
 
   await t.test("ten additions wait at once, and a pending payment keeps its approval", async () => {

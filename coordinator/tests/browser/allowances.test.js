@@ -34,17 +34,15 @@ test("allowances", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async
   const [, browser] = await Promise.all([cluster.start("--chain"), launch()]);
   t.after(() => browser.close());
   const { http, rpc_url, token: usdc } = cluster.told;
+  // The demo's watcher would take the transactions below for a theft. The coordinator forgets its reports.
+  cluster.kill("watch");
+  await cluster.killCoordinator();
+  await cluster.startCoordinator();
   const list = async () => (await cluster.run(`allowance list --wallet eth-hot --rpc ${rpc_url}`)).wallets[0];
   const { address: owner, allowances: initial } = await list();
   assert.deepEqual(initial, []);
 
-  /** @param {string} method @param {unknown[]} params */
-  async function rpc(method, ...params) {
-    const body = JSON.stringify({ jsonrpc: "2.0", id: 1, method, params });
-    const { result, error } = await (await fetch(rpc_url, { method: "POST", headers: { "content-type": "application/json" }, body })).json();
-    assert.equal(error, undefined, method);
-    return result;
-  }
+  const { rpc } = cluster;
   /** Sends a transaction from the wallet, without the cluster. @param {string | null} to @param {string} data */
   async function transact(to, data) {
     const hash = await rpc("eth_sendTransaction", { from: owner, to, data });

@@ -79,9 +79,23 @@ export class Cluster {
 
   isUp = () => fetch(`${this.told.http}/console/sign-in`).then(Boolean, () => false);
 
-  async killCoordinator() {
-    const at = this.pids.findIndex((pid) => readFileSync(`/proc/${pid}/cmdline`, "utf8").includes("\0coordinator\0"));
+  /** Ends the cluster's process that runs a subcommand. @param {string} subcommand */
+  kill(subcommand) {
+    const at = this.pids.findIndex((pid) => readFileSync(`/proc/${pid}/cmdline`, "utf8").includes(`\0${subcommand}\0`));
     for (const pid of at < 0 ? [] : this.pids.splice(at, 1)) process.kill(pid, "SIGKILL");
+  }
+
+  /** Calls the chain's node. @param {string} method @param {unknown[]} params */
+  rpc = async (method, ...params) => {
+    const body = JSON.stringify({ jsonrpc: "2.0", id: 1, method, params });
+    const answer = await fetch(this.told.rpc_url, { method: "POST", headers: { "content-type": "application/json" }, body });
+    const { result, error } = await answer.json();
+    if (error) throw new Error(`${method}: ${error.message}`);
+    return result;
+  };
+
+  async killCoordinator() {
+    this.kill("coordinator");
     await until(async () => !(await this.isUp()));
   }
 

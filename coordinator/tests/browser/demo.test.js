@@ -39,11 +39,13 @@ test("a newcomer opens the address, makes a passkey, approves the payment and se
   await carol.sees("Signed is not paid");
   await carol.inspect("signed");
 
-  for (const section of ["Overview", "Payments", "Wallets", "Policy", "Nodes"]) {
+  for (const section of ["Overview", "Payments", "Statements", "Wallets", "Policy", "Nodes"]) {
     await carol.open(section);
     await carol.inspect(section.toLowerCase());
   }
   await carol.sees("3 of 3 nodes are connected");
+  await carol.open("Statements");
+  await carol.sees("There are no books yet");
   await carol.open("简体中文", "button");
   await carol.open("待办");
   await carol.open("5 SOL");

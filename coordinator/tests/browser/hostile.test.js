@@ -54,7 +54,7 @@ test("hostile surroundings", { timeout: 300_000 }, async (t) => {
   const { post } = alice;
 
   await t.test("a stranger reads nothing, and bad input is refused by the name of its field", async () => {
-    const paths = ["", "payments", "payments.csv", "payments.json", "overview", "transfer", "approvals", "wallets", "policy", "policy/next.toml", "nodes", "freeze", "quorums.json"];
+    const paths = ["", "payments", "payments.csv", "payments.json", "overview", "books/statement", "books/statement.csv", "transfer", "approvals", "wallets", "policy", "policy/next.toml", "nodes", "freeze", "quorums.json"];
     for (const path of [request, ...paths.map((path) => `/console/${path}`)]) {
       const answer = await fetch(origin + path, { headers: { cookie: "quorate-session=00", "accept-language": "zh-CN" } });
       assert.match(await answer.text(), /<h1>登录/, path);

@@ -106,6 +106,8 @@ export class Person {
       const violations = await this.page.evaluate("axe.run({ resultTypes: ['violations'], preload: false }).then((all) => all.violations)");
       this.faults.push(...violations.flatMap(({ id, nodes }) => nodes.map((node) => `${view}: ${id}: ${node.html}`)));
       if ((await this.page.evaluate(() => document.documentElement.scrollWidth)) > size.width) this.faults.push(`${view}: too wide`);
+      const isClipped = await this.page.locator(".sheet").evaluateAll((sheets) => sheets.some((it) => it.scrollWidth > it.clientWidth));
+      if (isClipped) this.faults.push(`${view}: a table is cut off`);
     }
     assert.deepEqual(this.faults.splice(0), []);
   }

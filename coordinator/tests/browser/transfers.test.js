@@ -10,15 +10,27 @@ const EXPLORER = "https://explorer.example/tx/";
 /** Contract code that reverts every call. */
 const REVERT = "0x60006000fd";
 
+/** Contract code that answers `balanceOf` like the demo's token, and logs 99% of a `transfer`. @param {string} topic */
+const taxedToken = (topic) =>
+  [
+    "0x36602414604857", // Jump to the last line if the call has one argument.
+    "60646024350460243503600052", // Store amount - amount / 100.
+    `600435337f${topic.slice(2)}60206000a3`, // Log it, with the caller and the recipient.
+    "600160005260206000f3", // Return true.
+    "5b6004355460005260206000f3", // Return the slot that the argument names.
+  ].join("");
+
 test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async (t) => {
   const cluster = new Cluster();
   t.after(() => cluster.stop());
   const [waiting, browser] = await Promise.all([cluster.start("--chain"), launch()]);
   t.after(() => browser.close());
   for (const id of waiting) await cluster.as("carol", `reject ${id} --yes`);
-  const { http, rpc_url, token, ethereum_payee: payee } = cluster.told;
+  const { http, token, ethereum_payee: payee } = cluster.told;
   const config = "c/coordinator/coordinator.toml";
   cluster.write(config, `${cluster.read(config)}\n[explorers]\n"ethereum:31337" = "${EXPLORER}{hash}"\n`);
+  // These tests replace the token's code, which a watcher would report.
+  cluster.kill("watch");
   await cluster.killCoordinator();
   await cluster.startCoordinator();
   const [alice, bob] = [await Person.at(browser, http), await Person.at(browser, http, "en-GB", "Asia/Tokyo")];
@@ -26,11 +38,7 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
   await cluster.changePolicy((text) => withAlice(withBob(text)));
   await Promise.all([alice.signIn(), bob.signIn()]);
 
-  /** @param {string} method @param {unknown[]} params */
-  async function rpc(method, ...params) {
-    const body = JSON.stringify({ jsonrpc: "2.0", id: 1, method, params });
-    return (await (await fetch(rpc_url, { method: "POST", headers: { "content-type": "application/json" }, body })).json()).result;
-  }
+  const { rpc } = cluster;
   /** Whole USDC that the payee holds on the chain. */
   const received = async () => BigInt(await rpc("eth_call", { to: token, data: `0x70a08231${payee.slice(2).padStart(64, "0")}` }, "latest")) / 10n ** 6n;
   const backend = "--initiator backend --initiator-key c/client/initiator.key";
@@ -263,14 +271,26 @@ test("transfers", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
     await alice.inspect("transfer-stopped");
   });
 
-  await t.test("the overview marks balances as reported and charts the spending", async () => {
-    await alice.open("Overview");
-    for (const text of ["The signer nodes do not verify them", "Reported by relayer-1"]) await alice.sees(text);
-    await alice.page.getByRole("img", { name: /The highest bar is [\d,]+ USDC/ }).waitFor();
-    await alice.inspect("overview");
+  await t.test("a payment shows the amount received if the token takes a fee", async () => {
+    await rpc("anvil_setCode", token, taxedToken(await rpc("web3_sha3", `0x${Buffer.from("Transfer(address,address,uint256)").toString("hex")}`)));
+    await rpc("evm_setIntervalMining", 1);
+    await alice.page.goto(`/console/requests/${await send("100 USDC", "taxed")}`);
+    await alice.sees("The recipient received 99 USDC");
+    await alice.inspect("transfer-taxed");
     await alice.open("Payments");
-    await alice.sees(/Fee ≈\s0\.0+[1-9]\d\d ETH/);
+    assert.match(await alice.page.getByRole("row").filter({ hasText: "taxed" }).innerText(), /100 USDC\s+Received\s+99 USDC/);
     await alice.inspect("payments-on-chain");
+    const [row] = await (await alice.page.request.get("/console/payments.json?text=taxed")).json();
+    assert.deepEqual([row.amount, row.amount_received, row.received_base_units], ["100", "99", "99000000"]);
+  });
+
+  await t.test("limits are named by rule, and one chart follows the selection", async () => {
+    await alice.open("Overview");
+    assert.match(await alice.page.getByRole("row").filter({ hasText: "gas-top-ups" }).innerText(), /deposits\s+.* in 1 day/);
+    await alice.page.getByRole("img", { name: /The highest bar is [\d,]+ USDC/ }).waitFor();
+    await Promise.all([alice.page.waitForEvent("load"), alice.page.getByRole("row").filter({ hasText: "100 ETH in 1 day" }).getByRole("link").click()]);
+    await alice.page.getByRole("img", { name: /The highest bar is [\d.]+ ETH/ }).waitFor();
+    assert.equal(await alice.page.locator(".chart").count(), 1);
   });
 
   assert.deepEqual([...alice.faults, ...bob.faults], []);

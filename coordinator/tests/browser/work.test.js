@@ -110,7 +110,7 @@ test("people at work", async (t) => {
     for (const [query, count] of Object.entries(found)) {
       assert.equal((await (await alice.page.request.get(`/console/payments.json?${query}`)).json()).length, count, query);
     }
-    for (const field of ["from", "state", "recipient", "asset", "min_amount", "after", "colour"]) {
+    for (const field of ["direction", "from", "state", "recipient", "asset", "min_amount", "after", "colour"]) {
       const refused = await alice.page.request.get(`/console/payments.csv?${field}='--`);
       assert.deepEqual([refused.status(), (await refused.json()).field], [400, field]);
     }
@@ -242,7 +242,7 @@ test("people at work", async (t) => {
     for (const who of [alice, bob]) await who.signIn();
     await alice.sees("Your passkey is suspended");
     await alice.inspect("suspended");
-    for (const path of ["", "payments", "payments.csv", "payments.json", "wallets", "nodes", `requests/${tokens}`]) {
+    for (const path of ["", "payments", "payments.csv", "payments.json", "books/statement", "books/statement.csv", "wallets", "nodes", `requests/${tokens}`]) {
       assert.match((await alice.page.request.get(`/console/${path}`)).url(), /console\/policy$/, path);
     }
     for (const action of ["approve", "reject", "freeze", "suspend"]) {

@@ -9,12 +9,14 @@
 //! | `visit` | the caller's session and language, and origin and CSRF checks |
 //! | `sessions`, `tickets`, `sign_in`, `audit` | sign-in, session lifetime, and their audit entries |
 //! | `layout`, `pages`, `assets` | rendering; the templates are in `templates/` |
-//! | `text`, `display`, `changes` | translations, and localised values and policy changes |
+//! | `text`, `display`, `rounded`, `changes` | translations, and localised values and policy changes |
 //! | `statements`, `approvals`, `rejection` | texts to sign and their signatures; batches; reasons |
 //! | `transfers`, `retries`, `transfer_status` | starting a transfer; retrying it; its state on the chain |
 //! | `proposals`, `quorum`, `enrolment` | changes for which several approvers' signatures are collected |
 //! | `addresses` | additions to the address book, and removals from it |
 //! | `filter`, `search_text`, `export` | payment filters, search and exports |
+//! | `incoming`, `outgoing`, `timeline` | deposits and requests, and their merged list |
+//! | `books`, `statement_form` | rows of the books; the choice of an account statement |
 //! | `workers` | bounded pools for CPU-heavy work |
 
 use std::sync::Arc;
@@ -24,29 +26,38 @@ use quorate_coordinator_store::log;
 use quorate_proto::v1::{Failure, FailureCode};
 
 use self::visit::{call, governing_call, governing_page, open_call, open_page, page};
-use crate::http::{Pages, Problem, Site};
+use crate::{
+    export::RunningExports,
+    http::{Pages, Problem, Site},
+};
 
 mod addresses;
 mod approvals;
 mod assets;
 mod audit;
+mod books;
 mod changes;
 mod display;
 mod enrolment;
 mod export;
 mod filter;
+mod incoming;
 mod layout;
+mod outgoing;
 mod pages;
 mod proposals;
 mod quorum;
 mod rejection;
 mod retries;
+mod rounded;
 mod search_text;
 mod sessions;
 mod sign_in;
+mod statement_form;
 mod statements;
 mod text;
 mod tickets;
+mod timeline;
 mod transfer_status;
 mod transfers;
 mod visit;
@@ -59,7 +70,8 @@ struct Console {
     sessions: sessions::Sessions,
     tickets: tickets::Tickets,
     attempts: sign_in::Attempts,
-    exports: export::RunningExports,
+    /// By person.
+    exports: RunningExports<String>,
 }
 
 /// Builds the console's routes.
@@ -69,7 +81,7 @@ pub(crate) fn pages(site: &Site) -> Pages {
         sessions: sessions::Sessions::default(),
         tickets: tickets::Tickets::default(),
         attempts: sign_in::attempts(),
-        exports: export::RunningExports::default(),
+        exports: RunningExports::default(),
     };
     let routes = [
         ("assets/{build}/{name}", get(assets::serve)),
@@ -94,6 +106,8 @@ pub(crate) fn pages(site: &Site) -> Pages {
         ("payments", page(pages::payments::show)),
         ("payments.csv", page(export::csv)),
         ("payments.json", page(export::json)),
+        ("books/statement", page(pages::account_statement::show)),
+        ("books/statement.csv", page(pages::account_statement::csv)),
         ("wallets", page(pages::wallets::show)),
         ("allowances", page(pages::allowances::show)),
         ("allowances/revoke", call(pages::allowances::revoke)),

@@ -5,17 +5,19 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use quorate_coordinator_store::store::{Record, RequestId};
 use quorate_policy::{
+    address,
     amount::Amount,
     approval::Decision,
-    document::PolicyHash,
+    chain::Address,
+    document::{PolicyHash, Wallet},
     meter::{Meter, Metered},
     passkey::{Assertion, Passkey},
     records::Book,
     statement::Common,
-    transaction::Transaction,
+    transaction::{Transaction, WalletKeys as _},
 };
 use quorate_proto::{
-    convert::waiting::WaitingChange,
+    convert::{waiting::WaitingChange, wallet_keys::PackageKeys},
     v1::{self, Failure},
 };
 
@@ -98,6 +100,14 @@ impl Calls {
     #[must_use]
     pub fn transaction(&self, record: &Record) -> Option<Transaction> {
         self.api.engine.queries.transaction(record)
+    }
+
+    /// Derives a wallet's address at a path from its root key. Returns `None` if the key is unknown.
+    #[must_use]
+    pub fn wallet_address(&self, wallet: &Wallet, path: &[u32]) -> Option<Address> {
+        let key = self.api.engine.key_lifecycle.keys().get(&wallet.key_id)?;
+        let keys = PackageKeys(&key.package);
+        address::at(wallet.chain, keys.scheme()?, &keys.public_key_at(path)?).ok()
     }
 
     /// Refuses unless every node counts batch approvals.

@@ -121,6 +121,9 @@ pub struct Found {
     /// Whether the page ended at its work limit or at the end of the indexed range. It may then be
     /// short or empty.
     pub partial: bool,
+    /// The position of each payment in the list, for merging it with another.
+    #[doc(hidden)]
+    pub places: Vec<Place>,
 }
 
 /// A request as listed in search results.

@@ -68,6 +68,12 @@ impl Fact {
     }
 }
 
+/// The other side of a payment.
+pub(super) enum Party {
+    Address(String),
+    Name(String),
+}
+
 /// A time, rendered as HTML. It is in UTC until the script converts it to local time.
 pub(super) struct Time {
     ms: u64,
@@ -173,19 +179,6 @@ pub(super) fn percent(part: Amount, whole: Amount) -> usize {
     (0..100).filter(|step| whole.scaled_floor(*step, 100) < Some(part)).count()
 }
 
-/// Cuts a formatted amount after six decimals or three significant ones, whichever comes later.
-/// Only for reported fees and balances: the amount of a payment is always shown in full.
-pub(super) fn shortened(amount: &str) -> String {
-    let cut = || {
-        let (number, unit) = amount.split_once(' ')?;
-        let (whole, fraction) = number.split_once('.')?;
-        let zeros = if whole == "0" { fraction.find(|digit| digit != '0')? } else { 0 };
-        let (kept, rest) = fraction.split_at_checked(zeros.saturating_add(3).max(6))?;
-        (!rest.is_empty()).then(|| format!("≈\u{a0}{whole}.{kept} {unit}"))
-    };
-    cut().unwrap_or_else(|| amount.to_owned())
-}
-
 /// Returns whether a kind of transfer only moves an amount to its recipient.
 pub(super) fn is_payment(kind: Kind) -> bool {
     matches!(kind_class(kind), Kind::Transfer | Kind::Erc20Transfer | Kind::SplTransfer)
@@ -278,20 +271,6 @@ impl Summary {
             self.amount.clone()
         } else {
             t.fill("payment.to", &[&self.amount, &self.recipient])
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_shortened_amount_is_marked_and_never_zero() {
-        assert_eq!(shortened("1,999.6498033412 ETH"), "≈\u{a0}1,999.649803 ETH");
-        assert_eq!(shortened("0.000000051175 ETH"), "≈\u{a0}0.0000000511 ETH");
-        for exact in ["25 USDC", "9,991.123456 USDC", "0.00000001 BTC", "7 base units of a.b"] {
-            assert_eq!(shortened(exact), exact);
         }
     }
 }

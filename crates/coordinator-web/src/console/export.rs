@@ -1,19 +1,14 @@
-//! Streams all payments of a search as a file, one row per transfer.
+//! Streams all outgoing payments of a search as a file, one row per transfer.
+//!
+//! Deposits are left to statements, so that a sum over a file keeps its meaning.
 
-use std::{
-    collections::BTreeMap,
-    io,
-    sync::{Arc, Mutex, PoisonError, Weak},
-};
+use std::{io, sync::Arc};
 
 use axum::body::Body;
 use futures_util::{StreamExt as _, stream};
 use quorate_audit::export::inert;
 use quorate_coordinator_engine::clock;
-use quorate_coordinator_store::store::{
-    RequestId,
-    search::{MAX_LIMIT, Payment, Search, Transfer},
-};
+use quorate_coordinator_store::store::search::{MAX_LIMIT, Payment, Search, Transfer};
 use quorate_policy::{
     amount::Amount,
     chain::{Asset, Chain},
@@ -22,35 +17,24 @@ use quorate_policy::{
     reading::Labels,
     time::format_utc,
 };
-use quorate_proto::v1::{self, FailureCode};
+use quorate_proto::v1;
 
 use super::{
     display,
-    filter::Filter,
+    filter::{Direction, FieldError, Filter},
     internal,
-    layout::file,
-    refuse, search_text,
+    outgoing::{self, Destination, OutgoingPayment},
+    search_text,
     text::Text,
     transfer_status,
     visit::{Outcome, Visit},
 };
-use crate::http::Problem;
+use crate::{
+    export::{CSV, file, heading, records},
+    http::Problem,
+};
 
-/// The running exports: at most one per person, so that a slow reader cannot block others.
-#[derive(Default)]
-pub(super) struct RunningExports(Mutex<BTreeMap<String, Weak<()>>>);
-
-impl RunningExports {
-    fn take(&self, person: &str) -> Option<Arc<()>> {
-        let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        running.retain(|_, turn| turn.strong_count() > 0);
-        let turn = (!running.contains_key(person)).then(|| Arc::new(()))?;
-        running.insert(person.to_owned(), Arc::downgrade(&turn));
-        Some(turn)
-    }
-}
-
-const COLUMNS: [&str; 30] = [
+const COLUMNS: [&str; 35] = [
     "request",
     "created",
     "updated",
@@ -81,6 +65,11 @@ const COLUMNS: [&str; 30] = [
     "fee",
     "fee_unit",
     "fee_base_units",
+    "category",
+    "sender_wallet",
+    "sender",
+    "amount_received",
+    "received_base_units",
 ];
 
 type Row = [String; COLUMNS.len()];
@@ -89,9 +78,7 @@ type Row = [String; COLUMNS.len()];
 type Format = fn(&[Row], bool) -> io::Result<Vec<u8>>;
 
 pub(super) async fn csv(visit: Arc<Visit>) -> Outcome {
-    // Without the byte order mark Excel does not read UTF-8.
-    let head = format!("\u{feff}{}\r\n", COLUMNS.join(","));
-    Ok(file("payments.csv", "text/csv; charset=utf-8", body(visit, &head, csv_rows, "").await?))
+    Ok(file("payments.csv", CSV, body(visit, &heading(&COLUMNS), csv_rows, "").await?))
 }
 
 pub(super) async fn json(visit: Arc<Visit>) -> Outcome {
@@ -101,19 +88,16 @@ pub(super) async fn json(visit: Arc<Visit>) -> Outcome {
 /// Builds the streaming body. A later error aborts the connection, so that a partial file is never
 /// taken for a complete one.
 async fn body(visit: Arc<Visit>, head: &str, format: Format, tail: &str) -> Result<Body, Problem> {
-    let search = Filter::read(visit.guest.uri.query())?.search(visit.document(), MAX_LIMIT);
+    let filter = Filter::read(visit.guest.uri.query())?;
+    let search = filter.direction().and_then(|direction| match direction {
+        Some(Direction::Incoming) => Err(FieldError::new("direction", "fault.incoming")),
+        _ => filter.search(visit.document(), MAX_LIMIT),
+    });
     let mut search = search.map_err(|fault| fault.problem(visit.guest.t))?;
     if !search_text::widen(&visit, &mut search).await? {
         return Err(Problem::malformed("text", visit.guest.t.say("payments.too_many")));
     }
-    let turn = visit.guest.console.exports.take(&visit.me.person);
-    let turn = turn.ok_or_else(|| {
-        refuse(
-            FailureCode::Limit,
-            "another export of yours is running",
-            "try again when it has ended",
-        )
-    })?;
+    let turn = visit.guest.console.exports.take(visit.me.person.clone())?;
     let mut export = Export { visit, format, search: Some(search), first: true, _turn: turn };
     // Fetch the first page now, so that an invalid search is reported before the headers are sent.
     let start = [head.as_bytes().to_vec(), export.next().await?.unwrap_or_default()];
@@ -139,28 +123,15 @@ impl Export {
         let Some(search) = self.search.take() else {
             return Ok(None);
         };
-        let (visit, console) = (&self.visit, &self.visit.guest.console);
-        let (me, policy) = (
-            console.sessions.find(&visit.session, true, clock::now_ms()),
-            visit.api().active_policy()?,
-        );
-        if console.site.stopping.is_cancelled()
-            || !me.is_some_and(|me| me.counts(policy.document()))
-        {
-            return Err(refuse(
-                FailureCode::NotAuthorised,
-                "the session has ended",
-                "sign in again",
-            ));
-        }
+        let visit = &self.visit;
+        visit.check_session()?;
         let found = visit.calls.search(search.clone()).await?;
         self.search = found.next.map(|place| {
             let mut next = search;
             next.after = Some(place);
             next
         });
-        let ids = found.payments.iter().map(|payment| payment.id).collect();
-        let rows = rows(visit, &found.payments, &visit.calls.transfers_by_id(ids).await?);
+        let rows = rows(visit, &outgoing::load(visit, found.payments).await?);
         let bytes = (self.format)(&rows, self.first).map_err(internal)?;
         self.first &= rows.is_empty();
         Ok(Some(bytes))
@@ -182,7 +153,7 @@ fn in_units(
     both.unwrap_or_default()
 }
 
-/// Returns the columns from `status` on.
+/// Returns the columns from `status` to `fee_base_units`.
 fn chain_columns(
     visit: &Visit,
     payment: &Payment,
@@ -208,15 +179,31 @@ fn chain_columns(
     ]
 }
 
-fn rows(
-    visit: &Visit,
-    payments: &[Payment],
-    transfers: &BTreeMap<RequestId, v1::TransferStatus>,
-) -> Vec<Row> {
+/// Returns the columns from `category` on.
+fn route_columns(
+    document: &Document,
+    outgoing: &OutgoingPayment,
+    destination: Option<&Destination>,
+) -> [String; 5] {
+    let payment = &outgoing.payment;
+    let received = outgoing.received.as_ref().and_then(|it| Amount::parse(&it.amount).ok());
+    let whole = received.zip(payment.transfers.first());
+    let whole = whole.map(|(amount, it)| in_units(document, payment.chain, it.asset, amount).0);
+    [
+        destination.map(|it| it.kind.to_string()).unwrap_or_default(),
+        outgoing.sender_wallet.clone(),
+        spaced(outgoing.sender.into_iter()),
+        whole.unwrap_or_default(),
+        spaced(received.into_iter()),
+    ]
+}
+
+fn rows(visit: &Visit, payments: &[OutgoingPayment]) -> Vec<Row> {
     let document = visit.document();
     let labels = Labels::new(document).with_address_book(clock::now_ms());
     let mut rows = Vec::new();
-    for payment in payments {
+    for outgoing in payments {
+        let payment = &outgoing.payment;
         let moved = |transfer: &Transfer| {
             let Transfer { kind, asset, to, amount, .. } = *transfer;
             let (whole, unit) = in_units(document, payment.chain, asset, amount);
@@ -234,10 +221,10 @@ fn rows(
         };
         let versions = spaced(payment.versions.iter().map(|one| one.id));
         let (hashes, conflicts) = (hashes(payment), spaced(payment.conflicts_with.iter()));
-        let on_chain = chain_columns(visit, payment, transfers.get(&payment.id));
+        let on_chain = chain_columns(visit, payment, outgoing.transfer.as_ref());
         let undecoded = payment.transfers.is_empty().then(Default::default);
-        for [kind, whole, unit, amount, asset, to, label] in
-            payment.transfers.iter().map(moved).chain(undecoded)
+        for (at, [kind, whole, unit, amount, asset, to, label]) in
+            payment.transfers.iter().map(moved).chain(undecoded).enumerate()
         {
             let columns = [
                 payment.id.to_string(),
@@ -261,7 +248,9 @@ fn rows(
                 hashes.clone(),
                 conflicts.clone(),
             ];
-            let mut cells = columns.into_iter().chain(on_chain.iter().cloned());
+            let destination = outgoing.destinations.get(at).and_then(Option::as_ref);
+            let route = route_columns(document, outgoing, destination);
+            let mut cells = columns.into_iter().chain(on_chain.iter().cloned()).chain(route);
             rows.push(std::array::from_fn(|_| cells.next().unwrap_or_default()));
         }
     }
@@ -283,12 +272,7 @@ fn spaced(items: impl Iterator<Item: ToString>) -> String {
 }
 
 fn csv_rows(rows: &[Row], _first: bool) -> io::Result<Vec<u8>> {
-    let mut writer =
-        csv::WriterBuilder::new().terminator(csv::Terminator::CRLF).from_writer(Vec::new());
-    for row in rows {
-        writer.write_record(row.iter().map(|cell| inert(cell)))?;
-    }
-    writer.into_inner().map_err(csv::IntoInnerError::into_error)
+    records(rows.iter().map(|row| row.iter().map(|cell| inert(cell))))
 }
 
 fn json_rows(rows: &[Row], mut first: bool) -> io::Result<Vec<u8>> {
@@ -307,14 +291,7 @@ fn json_rows(rows: &[Row], mut first: bool) -> io::Result<Vec<u8>> {
 mod tests {
     use super::*;
 
-    #[test]
-    fn each_person_has_one_export_at_a_time() {
-        let turns = RunningExports::default();
-        let held = turns.take("ann");
-        assert!(turns.take("ann").is_none() && turns.take("ben").is_some());
-        drop(held);
-        assert!(turns.take("ann").is_some());
-    }
+    const EMPTY: Row = [const { String::new() }; COLUMNS.len()];
 
     #[test]
     fn no_cell_begins_like_a_formula() {
@@ -327,7 +304,7 @@ mod tests {
 
     #[test]
     fn pages_of_json_join_to_one_list() {
-        let rows = [Row::default(), Row::default()];
+        let rows = [EMPTY, EMPTY];
         let pages = [json_rows(&rows, true), json_rows(&[], false), json_rows(&rows, false)];
         let whole = [b"[".to_vec(), pages.map(Result::unwrap).concat(), b"]".to_vec()].concat();
         assert_eq!(serde_json::from_slice::<Vec<serde_json::Value>>(&whole).unwrap().len(), 4);

@@ -2,10 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_coordinator_store::{
-    state::State,
-    store::{lists::Place, search::Search},
-};
+use quorate_coordinator_store::{state::State, store::search::Search};
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset, Chain, Misspelt},
@@ -15,11 +12,12 @@ use quorate_policy::{
     time::parse_utc,
 };
 
-use super::text::Text;
+use super::{text::Text, timeline::ListPosition};
 use crate::http::{Problem, input::Query};
 
-const FIELDS: [&str; 10] = [
+const FIELDS: [&str; 11] = [
     "text",
+    "direction",
     "from",
     "until",
     "wallet",
@@ -33,8 +31,35 @@ const FIELDS: [&str; 10] = [
 
 const DAY_MS: u64 = 86_400_000;
 
-/// The fields that are filled in.
-pub(super) struct Filter(BTreeMap<&'static str, String>);
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Direction {
+    /// Deposits, from the books.
+    Incoming,
+    /// Requests.
+    Outgoing,
+}
+
+/// The fields of a form that are filled in.
+pub(super) type Fields = BTreeMap<&'static str, String>;
+
+pub(super) struct Filter(Fields);
+
+/// Reads a query that may have only these fields.
+pub(super) fn filled_fields(
+    query: Option<&str>,
+    names: &[&'static str],
+) -> Result<Fields, Problem> {
+    let mut query = Query::parse(query)?;
+    let given = names.iter().filter_map(|name| Some((*name, query.text(name)?.trim().to_owned())));
+    let fields = given.filter(|(_, value)| !value.is_empty()).collect();
+    query.finish().map(|()| fields)
+}
+
+/// Returns the query string of a form, without its cursor.
+pub(super) fn first_page_query(fields: &Fields) -> String {
+    let fields = fields.iter().filter(|(name, _)| **name != "after");
+    form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish()
+}
 
 /// An invalid field, and the translation key of its error message.
 pub(super) struct FieldError {
@@ -43,7 +68,7 @@ pub(super) struct FieldError {
 }
 
 impl FieldError {
-    const fn new(field: &'static str, message_key: &'static str) -> Self {
+    pub(super) const fn new(field: &'static str, message_key: &'static str) -> Self {
         Self { field, message_key }
     }
 
@@ -57,11 +82,7 @@ impl FieldError {
 
 impl Filter {
     pub(super) fn read(query: Option<&str>) -> Result<Self, Problem> {
-        let mut query = Query::parse(query)?;
-        let given =
-            FIELDS.into_iter().filter_map(|name| Some((name, query.text(name)?.trim().to_owned())));
-        let filter = Self(given.filter(|(_, value)| !value.is_empty()).collect());
-        query.finish().map(|()| filter)
+        filled_fields(query, &FIELDS).map(Self)
     }
 
     pub(super) fn get(&self, name: &str) -> &str {
@@ -70,13 +91,12 @@ impl Filter {
 
     /// Returns whether one of the collapsed fields is filled in.
     pub(super) fn has_advanced_fields(&self) -> bool {
-        self.0.keys().any(|name| !["text", "after"].contains(name))
+        self.0.keys().any(|name| !["text", "direction", "after"].contains(name))
     }
 
     /// Returns the query string of the first page.
     pub(super) fn query(&self) -> String {
-        let fields = self.0.iter().filter(|(name, _)| **name != "after");
-        form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish()
+        first_page_query(&self.0)
     }
 
     fn parsed<T>(
@@ -89,6 +109,19 @@ impl Filter {
             .get(name)
             .map(|text| parse(text).ok_or(FieldError { field: name, message_key: why }))
             .transpose()
+    }
+
+    /// Returns `None` for both directions.
+    pub(super) fn direction(&self) -> Result<Option<Direction>, FieldError> {
+        self.parsed("direction", "fault.choice", |text| match text {
+            "in" => Some(Direction::Incoming),
+            "out" => Some(Direction::Outgoing),
+            _ => None,
+        })
+    }
+
+    pub(super) fn after(&self) -> Result<Option<ListPosition>, FieldError> {
+        self.parsed("after", "fault.choice", ListPosition::parse)
     }
 
     pub(super) fn search(&self, document: &Document, limit: u32) -> Result<Search, FieldError> {
@@ -127,8 +160,7 @@ impl Filter {
         search.asset = asset;
         search.min_amount = amount("min_amount")?;
         search.max_amount = amount("max_amount")?;
-        search.after = self
-            .parsed("after", "fault.choice", |text| Place::from_bytes(&hex::decode(text).ok()?))?;
+        search.after = self.after()?.map(ListPosition::among_requests);
         search.limit = limit;
         search.group_versions = true;
         search.check().map_err(|bad| match bad.field {

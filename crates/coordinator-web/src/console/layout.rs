@@ -2,9 +2,8 @@
 
 use askama::Template;
 use axum::{
-    body::Body,
     http::{StatusCode, header},
-    response::{IntoResponse as _, Response},
+    response::IntoResponse as _,
 };
 use quorate_policy::id::GroupId;
 use quorate_proto::v1;
@@ -20,10 +19,11 @@ use crate::http::Problem;
 const CONTENT_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
     form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
-const SECTIONS: [(&str, &str); 7] = [
+const SECTIONS: [(&str, &str); 8] = [
     ("inbox", "/"),
     ("overview", "/console/overview"),
     ("payments", "/console/payments"),
+    ("statements", "/console/books/statement"),
     ("wallets", "/console/wallets"),
     ("addresses", "/console/addresses"),
     ("policy", "/console/policy"),
@@ -185,12 +185,4 @@ impl Visit {
         let options = self.document().group_options(group);
         options.may_count(&(&self.me.passkey).into())
     }
-}
-
-/// Builds a download response. File names consist of constants and policy names, which need no
-/// quoting.
-pub(super) fn file(name: &str, media_type: &str, body: impl Into<Body>) -> Response {
-    let disposition = format!("attachment; filename=\"{name}\"");
-    ([(header::CONTENT_TYPE, media_type), (header::CONTENT_DISPOSITION, &disposition)], body.into())
-        .into_response()
 }

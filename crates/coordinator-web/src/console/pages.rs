@@ -1,14 +1,19 @@
 //! The pages that need a session. Each module collects the data for its template.
 
+pub(super) mod account_statement;
 pub(super) mod addresses;
 pub(super) mod allowances;
+mod balances;
 pub(super) mod batch;
 mod chart;
 pub(super) mod freeze;
+mod headline;
 pub(super) mod inbox;
+mod limits;
 pub(super) mod new_transfer;
 pub(super) mod nodes;
 pub(super) mod overview;
+mod payment_row;
 pub(super) mod payments;
 pub(super) mod policy;
 pub(super) mod proposal;

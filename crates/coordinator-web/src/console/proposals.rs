@@ -14,12 +14,10 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{
-    internal,
-    layout::file,
-    quorum, refuse, run_blocking,
+    internal, quorum, refuse, run_blocking,
     visit::{EmptyBody, Outcome, Visit, json},
 };
-use crate::http::Problem;
+use crate::{export::file, http::Problem};
 
 /// Returns whether a person belongs to a group that signs policies.
 pub(super) fn governs(document: &Document, person: &str) -> bool {

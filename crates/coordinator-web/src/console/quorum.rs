@@ -9,10 +9,9 @@ use serde_json::json;
 
 use super::{
     display::{self, Fact},
-    layout::file,
     visit::{Outcome, Visit, json},
 };
-use crate::http::Problem;
+use crate::{export::file, http::Problem};
 
 /// A change that is collecting signatures, as one person sees it.
 pub(super) struct Quorum {

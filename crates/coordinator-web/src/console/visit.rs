@@ -99,6 +99,11 @@ impl Guest {
         self.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
     }
 
+    /// Returns whether the page's script is refreshing it, without an action of the user.
+    pub(super) fn is_background(&self) -> bool {
+        !self.header("x-background").is_empty()
+    }
+
     /// Returns the session cookie's name and attributes. The `__Host-` prefix keeps sibling domains
     /// from setting it.
     pub(super) fn session_cookie(&self) -> (&'static str, &'static str) {
@@ -112,7 +117,7 @@ impl Guest {
     /// Authenticates the request. Returns `None` without a valid session.
     fn signed_in(self) -> Option<Result<Visit, Problem>> {
         let session = sessions::name(cookie(&self.headers, self.session_cookie().0)?);
-        let active = self.header("x-background").is_empty();
+        let active = !self.is_background();
         let me = self.console.sessions.find(&session, active, clock::now_ms())?;
         let policy = self.api().active_policy().ok()?;
         if !me.counts(policy.document()) {
@@ -154,6 +159,22 @@ impl Visit {
     /// The id in a path such as `/console/requests/{id}`.
     pub(super) fn id(&self) -> Result<[u8; 32], Problem> {
         hexadecimal::array("id", self.guest.uri.path().split('/').nth(3).unwrap_or_default())
+    }
+
+    /// Refuses once the session has ended, so that a long download ends with it.
+    pub(super) fn check_session(&self) -> Result<(), Problem> {
+        let (console, policy) = (&self.guest.console, self.api().active_policy()?);
+        let me = console.sessions.find(&self.session, true, clock::now_ms());
+        if console.site.stopping.is_cancelled()
+            || !me.is_some_and(|me| me.counts(policy.document()))
+        {
+            return Err(refuse(
+                FailureCode::NotAuthorised,
+                "the session has ended",
+                "sign in again",
+            ));
+        }
+        Ok(())
     }
 
     pub(super) fn check_not_suspended(&self) -> Result<(), Problem> {

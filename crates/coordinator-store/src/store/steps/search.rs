@@ -77,13 +77,15 @@ pub(super) fn search(
     };
     let partial = next.is_some() && requests.len() < limit;
     let mut groups = Groups::new(db);
-    let mut payments = Vec::new();
+    let (mut payments, mut places) = (Vec::new(), Vec::new());
     for member in groups.load(requests)? {
+        let place = member.place;
         if let Some(listed) = listed_as(db, search, &ways, &mut groups, member)? {
             payments.push(groups.describe(&listed)?);
+            places.push(place);
         }
     }
-    Ok(Found { payments, next, partial })
+    Ok(Found { payments, next, partial, places })
 }
 
 /// Returns the request to list for one that matches a search: itself, its primary version, or none.

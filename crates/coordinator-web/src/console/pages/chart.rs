@@ -3,7 +3,10 @@
 use quorate_coordinator_engine::api::Spending;
 use quorate_policy::{amount::Amount, ledger::bucket_ms, time::Period};
 
-use crate::console::display::{Time, percent};
+use crate::console::{
+    display::{Time, percent},
+    rounded::Rounded,
+};
 
 /// The time buckets of a limit counter in one bar.
 const BUCKETS_PER_BAR: u64 = 2;
@@ -16,7 +19,7 @@ pub(super) struct Chart {
     /// The bars above zero, oldest first.
     pub(super) bars: Vec<Bar>,
     /// The amount of the highest bar.
-    pub(super) peak: String,
+    pub(super) peak: Rounded,
     pub(super) since: Time,
 }
 
@@ -25,7 +28,7 @@ pub(super) struct Bar {
     pub(super) y: usize,
     pub(super) height: usize,
     pub(super) from: Time,
-    pub(super) amount: String,
+    pub(super) amount: Rounded,
 }
 
 impl Chart {
@@ -33,7 +36,7 @@ impl Chart {
     pub(super) fn new(
         spending: &Spending,
         window: Period,
-        format: impl Fn(Amount) -> String,
+        format: impl Fn(Amount) -> Rounded,
     ) -> Option<Self> {
         let bar_ms = bucket_ms(window).saturating_mul(BUCKETS_PER_BAR);
         let sums = (0..BARS).map(|x| {

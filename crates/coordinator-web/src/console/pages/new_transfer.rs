@@ -71,7 +71,7 @@ fn sources<'a>(t: Text, document: &'a Document, balances: &[v1::Balance]) -> Vec
                 asset: *asset,
                 unit,
                 coin: network_unit(document, *chain, Asset::Native)?,
-                balance: balance.map(|it| display::shortened(&it.amount_text)),
+                balance: balance.map(|it| it.amount_text.clone()),
             })
         }));
     }

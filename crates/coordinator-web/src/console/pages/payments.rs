@@ -1,26 +1,28 @@
-//! The paginated list of payments.
+//! The paginated list of incoming and outgoing payments.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use askama::Template;
 use axum::http::StatusCode;
 use quorate_coordinator_engine::clock;
-use quorate_coordinator_store::{state::State, store::search::Payment};
+use quorate_coordinator_store::{state::State, store::search::Search};
 use quorate_policy::{document::Document, reading::Labels, time::Period};
 
+use super::payment_row::PaymentRow;
 use crate::{
     console::{
-        display::{self, Fact, Mark, Summary, Time},
-        filter::Filter,
-        search_text,
+        books,
+        display::{self, Fact, Party, Time},
+        filter::{Direction, FieldError, Filter},
+        incoming, outgoing, search_text,
         text::Text,
-        transfer_status::{self, TransactionLink},
+        timeline::{ListPage, ListPosition},
         visit::{Outcome, Visit},
     },
     http::Problem,
 };
 
-const ROWS: u32 = 25;
+const ROWS: u16 = 25;
 /// Maximum recipient labels suggested; others can be typed.
 const LABELS: usize = 200;
 
@@ -32,26 +34,19 @@ struct Page<'a> {
     wallets: Vec<Fact>,
     states: Vec<Fact>,
     assets: Vec<Fact>,
+    /// Only from the policy. Anybody can send a deposit, so its sender is never suggested.
     labels: BTreeSet<&'a str>,
     may_start_transfer: bool,
     /// Whether the search text stands for more recipients or assets than were searched.
     is_too_broad: bool,
     retention: String,
+    /// The watcher whose books have the deposits.
+    watcher: Option<String>,
+    silent_since: Option<Time>,
     fault: Option<String>,
-    rows: Vec<Row>,
+    rows: Vec<PaymentRow>,
     searched_to: Option<Time>,
-    next: Option<String>,
-}
-
-struct Row {
-    payment: Payment,
-    summary: Summary,
-    state: Mark,
-    /// The source of an on-chain state, such as the relayer.
-    source: Option<String>,
-    obstacle: Option<String>,
-    fee: Option<String>,
-    transaction: Option<TransactionLink>,
+    next: Option<ListPosition>,
 }
 
 fn assets(document: &Document) -> Vec<Fact> {
@@ -73,34 +68,53 @@ fn state_choice(t: Text, state: State) -> Fact {
     }
 }
 
-async fn rows(visit: &Visit, payments: Vec<Payment>) -> Result<Vec<Row>, Problem> {
-    let (t, document) = (visit.guest.t, visit.document());
-    let ids = payments.iter().map(|payment| payment.id).collect();
-    let transfers = visit.calls.transfers_by_id(ids).await?;
-    let labels = Labels::new(document).with_address_book(clock::now_ms());
-    let row = |payment: Payment| {
-        let transfer = transfers.get(&payment.id);
-        Row {
-            summary: Summary::of(t, document, &labels, &payment),
-            state: transfer_status::mark(t, payment.state, transfer),
-            source: transfer.and_then(|it| transfer_status::source(t, it)),
-            obstacle: transfer.and_then(|it| transfer_status::obstacle(t, it)),
-            fee: transfer.and_then(|it| transfer_status::fee_text(document, it)),
-            transaction: transfer_status::transaction(visit, &payment, transfer),
-            payment,
+async fn requests(visit: &Arc<Visit>, search: Search) -> Result<ListPage<PaymentRow>, Problem> {
+    let found = visit.calls.search(search).await?;
+    let payments = outgoing::load(visit, found.payments).await?;
+    let labels = Labels::new(visit.document()).with_address_book(clock::now_ms());
+    let rows = payments.into_iter().map(|it| PaymentRow::outgoing(visit, &labels, it));
+    Ok(ListPage {
+        entries: found.places.into_iter().map(ListPosition::from).zip(rows).collect(),
+        next: found.next.map(ListPosition::from),
+        is_partial: found.partial,
+    })
+}
+
+/// Returns one page, and whether all meanings of the search text were searched.
+async fn find(
+    visit: &Arc<Visit>,
+    filter: &Filter,
+) -> Result<(ListPage<PaymentRow>, bool), Problem> {
+    let read = || {
+        Ok((filter.search(visit.document(), ROWS.into())?, filter.direction()?, filter.after()?))
+    };
+    let (mut search, direction, after) =
+        read().map_err(|fault: FieldError| fault.problem(visit.guest.t))?;
+    let is_complete = search_text::widen(visit, &mut search).await?;
+    let deposits = match direction {
+        Some(Direction::Outgoing) => ListPage::empty(),
+        _ => {
+            incoming::search(visit, &search, after, |row| PaymentRow::incoming(visit, row)).await?
         }
     };
-    Ok(payments.into_iter().map(row).collect())
+    let requests = match direction {
+        Some(Direction::Incoming) => ListPage::empty(),
+        _ => requests(visit, search).await?,
+    };
+    Ok((requests.merge(deposits, ROWS.into()), is_complete))
 }
 
 pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let (t, document) = (visit.guest.t, visit.document());
     let filter = Filter::read(visit.guest.uri.query())?;
+    let books = visit.calls.books_status().await?;
     let mut page = Page {
         t,
         may_start_transfer: visit.may_start_transfer(),
         is_too_broad: false,
         retention: display::period(t, Period::from_ms(visit.api().config().retention.requests_ms)),
+        silent_since: books.as_ref().and_then(books::silent_since),
+        watcher: books.map(|status| status.watcher),
         filter,
         wallets: document.wallets().keys().map(|id| Fact::new(id, id)).collect(),
         states: State::ALL.map(|state| state_choice(t, state)).into(),
@@ -116,19 +130,13 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         searched_to: None,
         next: None,
     };
-    let search = page.filter.search(document, ROWS).map_err(|fault| fault.problem(t));
-    let found = async {
-        let mut search = search?;
-        let is_complete = search_text::widen(&visit, &mut search).await?;
-        Ok::<_, Problem>((visit.calls.search(search).await?, is_complete))
-    };
-    let status = match found.await {
+    let status = match find(&visit, &page.filter).await {
         Ok((found, is_complete)) => {
             page.is_too_broad = !is_complete;
-            page.rows = rows(&visit, found.payments).await?;
+            page.rows = found.entries.into_iter().map(|(_, row)| row).collect();
             page.searched_to =
-                found.next.filter(|_| found.partial).map(|place| Time::at(place.created_ms));
-            page.next = found.next.map(|place| hex::encode(place.to_bytes()));
+                found.next.filter(|_| found.is_partial).map(|at| Time::at(at.time_ms));
+            page.next = found.next;
             StatusCode::OK
         }
         // Render the page anyway, so that the form keeps its input.

@@ -49,6 +49,8 @@ struct Page<'a> {
     /// The conflict key of a transfer that is reported as unpaid.
     lookup: Option<KeyLookup>,
     retry_offer: Option<RetryOffer>,
+    /// The amount that arrived, if the token took a fee.
+    received: Option<String>,
     transaction: Option<TransactionLink>,
     /// The other signed transactions of a transfer, or those that a retry lists.
     other_transactions: Vec<TransactionLink>,
@@ -283,6 +285,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         Some(Payload::Transfer(_)) => calls.transfers_by_id(vec![id]).await?.remove(&id),
         _ => None,
     };
+    let mut received = calls.received_amounts(transfer.iter().map(|_| id).collect()).await?;
     let (transfer, payment) = (transfer.as_ref(), review.payment.as_ref());
     let waiting = calls.waiting_requests();
     let is_open = record.state == State::Announced;
@@ -321,6 +324,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         progress: transfer.and_then(|it| Progress::new(t, document, it, &closing)),
         lookup: review.chain.zip(key).map(|(chain, key)| KeyLookup::new(t, chain, &key)),
         retry_offer: transfer.and_then(|it| RetryOffer::new(&visit, it, &closing)),
+        received: received.remove(&id).map(|it| it.amount_text),
         transaction: payment.and_then(|it| transfer_status::transaction(&visit, it, transfer)),
         other_transactions: other_transactions(&visit, &review, transfer),
         transfers: transfers_of(review.payload.as_ref()),

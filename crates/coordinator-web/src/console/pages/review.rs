@@ -17,7 +17,7 @@ use quorate_policy::{
 };
 use quorate_proto::v1;
 
-use super::signed_summary::SignedSummary;
+use super::{headline::Headline, signed_summary::SignedSummary};
 use crate::{
     console::{
         display::{self, Summary},
@@ -42,6 +42,8 @@ pub(super) struct Review {
     pub(super) reading: SignedSummary,
     /// The network and the fee, worded as at the end of a transfer's headline.
     terms: String,
+    /// The recipient of a plain payment, and its label in the policy.
+    recipient: Option<(String, Option<String>)>,
     pub(super) rows: Vec<Row>,
     /// The reason for which the risk gate asks for approvals.
     pub(super) gate_reason: Option<String>,
@@ -138,6 +140,10 @@ impl Review {
             && matches!(payload, None | Some(Payload::Transfer(_)))
             && reading.lines_v2.is_empty();
         let labels = Labels::new(document).with_address_book(clock::now_ms());
+        let paid = payment.as_ref().filter(|_| is_plain).and_then(|it| it.transfers.first());
+        let recipient = chain.zip(paid).map(|(chain, it)| {
+            (it.to.to_string(), Labels::new(document).of(chain, it.asset, it.to).map(str::to_owned))
+        });
         Ok(Self {
             id: record.id,
             created_ms: record.status.created_ms,
@@ -146,6 +152,7 @@ impl Review {
                 .as_ref()
                 .map_or_else(|| Summary::unknown(t), |it| Summary::of(t, document, &labels, it)),
             terms,
+            recipient,
             rows: rows.collect(),
             gate_reason: record
                 .status
@@ -160,9 +167,19 @@ impl Review {
         })
     }
 
-    /// Returns the first headline as its large and its small part.
-    pub(super) fn headline(&self) -> Option<(&str, &str)> {
-        self.reading.headline(&self.terms)
+    /// Returns the parts of the first headline.
+    pub(super) fn headline(&self) -> Option<Headline<'_>> {
+        let line = self.reading.headlines.first()?;
+        let around_address = self.recipient.as_ref().and_then(|(address, in_policy)| {
+            let in_book = self.reading.labels.iter().find(|it| it.to.to_string() == *address);
+            let label = in_policy.as_deref().or_else(|| Some(&in_book?.label));
+            Headline::around_address(line, &self.terms, address, label)
+        });
+        Some(around_address.unwrap_or_else(|| Headline::new(line, &self.terms)))
+    }
+
+    pub(super) fn has_label_in_headline(&self) -> bool {
+        self.headline().is_some_and(|headline| headline.label.is_some())
     }
 
     /// Returns the conflict key that a retry names.

@@ -70,32 +70,4 @@ impl SignedSummary {
             allows_approval: readings.allow_approval(),
         }
     }
-
-    /// Splits the first headline before a trailing address and a transfer's `terms`, which are set
-    /// in small type. A warning is never split off.
-    pub(super) fn headline(&self, terms: &str) -> Option<(&str, &str)> {
-        let line = self.headlines.first()?;
-        let payment = line.strip_suffix(terms).unwrap_or(line);
-        let address = payment.rfind(" (").filter(|_| payment.trim_end_matches(',').ends_with(')'));
-        line.split_at_checked(address.unwrap_or(payment.len()))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_address_and_the_terms_are_set_in_small_type() {
-        for (large, small) in [
-            ("1 ETH to shop", " (0x12)"),
-            ("1 ETH to shop", " (0x12), on Base, fee up to 1 ETH"),
-            ("1 ETH to 0x12, not on the allow-list,", " on Base, fee up to 1 ETH"),
-            ("1 ETH to shop (0x12), on Base, fee up to 1 ETH; with data", ""),
-        ] {
-            let headlines = vec![format!("{large}{small}")];
-            let reading = SignedSummary { headlines, ..SignedSummary::default() };
-            assert_eq!(reading.headline(" on Base, fee up to 1 ETH"), Some((large, small)));
-        }
-    }
 }

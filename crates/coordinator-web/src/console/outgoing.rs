@@ -1,0 +1,172 @@
+//! Completes the payments of a search for the list and the export: their transfers' status, their
+//! senders, and whether they stay among the policy's wallets.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use quorate_coordinator_store::store::search::{Payment, Transfer};
+use quorate_policy::{
+    chain::{Address, Asset, Chain},
+    document::Wallet,
+    intent::SignedIntent,
+    internal::{
+        deposit::{WalletSelector, children_of},
+        implementation, token_accounts, token_address,
+    },
+};
+use quorate_proto::{books::RowKind, internal::quotes::ReceivedAmount, v1};
+
+use super::{display, run_blocking, visit::Visit};
+use crate::http::Problem;
+
+pub(super) struct OutgoingPayment {
+    pub(super) payment: Payment,
+    /// `None` for a raw request.
+    pub(super) transfer: Option<v1::TransferStatus>,
+    /// The amount that arrived, if the token took a fee.
+    pub(super) received: Option<ReceivedAmount>,
+    /// The selector of the paying address: `ID`, or `ID/7` for a deposit address.
+    pub(super) sender_wallet: String,
+    /// `None` if the policy no longer has the wallet, or if coins of several addresses may pay.
+    pub(super) sender: Option<Address>,
+    /// One for each of the payment's transfers; `None` if it does more than move an amount.
+    pub(super) destinations: Vec<Option<Destination>>,
+}
+
+pub(super) struct Destination {
+    /// The kind of the rows that the transfer has in the books.
+    pub(super) kind: RowKind,
+    /// The selector of the recipient, if it is known as an address of the policy's wallets.
+    pub(super) wallet: Option<String>,
+}
+
+/// The addresses of the policy's wallets.
+struct OwnAddresses<'v> {
+    visit: &'v Visit,
+    main: Vec<(&'v Wallet, Address)>,
+}
+
+/// Returns whether a transfer pays this owner, on Solana also through its token account.
+fn pays(transfer: &Transfer, owner: Address) -> bool {
+    let accounts = token_address(transfer.asset).into_iter();
+    transfer.to == owner
+        || accounts.flat_map(|mint| token_accounts(owner, mint)).any(|it| it == transfer.to)
+}
+
+/// Returns whether a wallet's transactions can spend from all of its addresses at once.
+fn pools_coins(wallet: &Wallet) -> bool {
+    implementation(wallet.chain.family()).info().owns_child_keys
+}
+
+impl<'v> OwnAddresses<'v> {
+    fn new(visit: &'v Visit, chains: &BTreeSet<Chain>) -> Self {
+        let wallets = visit.document().wallets().values().filter(|it| chains.contains(&it.chain));
+        let main = wallets.filter_map(|it| Some((it, visit.calls.wallet_address(it, &it.path)?)));
+        Self { visit, main: main.collect() }
+    }
+
+    fn of(&self, wallet: &Wallet, child: Option<u32>) -> Option<Address> {
+        let Some(child) = child else {
+            return self.main.iter().find(|(it, _)| it.id == wallet.id).map(|(_, main)| *main);
+        };
+        let path = children_of(self.visit.document(), &wallet.id)?.path_of(child)?;
+        self.visit.calls.wallet_address(wallet, &path)
+    }
+
+    /// Classifies a transfer by its recipient's address. The selector is the initiator's claim, and
+    /// a refused request may have a false one.
+    fn destination(
+        &self,
+        wallet: &Wallet,
+        selector: WalletSelector<'_>,
+        transfer: &Transfer,
+    ) -> Destination {
+        let is_paid = |child| self.of(wallet, child).is_some_and(|own| pays(transfer, own));
+        let from_child = selector.child.is_some();
+        if let Some(child) = selector.to_child.filter(|child| is_paid(Some(*child))) {
+            let is_gas = !from_child && transfer.asset == Asset::Native && !pools_coins(wallet);
+            let kind = if is_gas { RowKind::TopUp } else { RowKind::Internal };
+            return Destination { kind, wallet: Some(format!("{}/{child}", wallet.id)) };
+        }
+        let (recipient, is_sweep) = if is_paid(None) {
+            let has_children = children_of(self.visit.document(), &wallet.id).is_some();
+            (Some(wallet), from_child || (has_children && pools_coins(wallet)))
+        } else {
+            let mut others = self.main.iter().filter(|(it, _)| it.chain == wallet.chain);
+            (others.find(|(_, main)| *main == transfer.to).map(|(it, _)| *it), from_child)
+        };
+        let kind = match recipient {
+            Some(_) if is_sweep => RowKind::Sweep,
+            Some(_) => RowKind::Internal,
+            None => RowKind::Withdrawal,
+        };
+        Destination { kind, wallet: recipient.map(|it| it.id.to_string()) }
+    }
+
+    fn complete(&self, outgoing: &mut OutgoingPayment, selector: &str) {
+        let payment = &outgoing.payment;
+        let wallet = display::wallet(self.visit.document(), &payment.wallet);
+        let wallet = wallet.filter(|it| Some(it.chain) == payment.chain);
+        let known = wallet.zip(WalletSelector::parse(selector).ok());
+        let destination = |transfer: &Transfer| {
+            let is_payment = display::is_payment(transfer.kind) && !transfer.is_empty();
+            let (wallet, selector) = known.filter(|_| is_payment)?;
+            Some(self.destination(wallet, selector, transfer))
+        };
+        outgoing.destinations = payment.transfers.iter().map(destination).collect();
+        if let Some((wallet, selector)) = known {
+            outgoing.sender_wallet = WalletSelector { to_child: None, ..selector }.to_string();
+            if selector.child.is_some() || !pools_coins(wallet) {
+                outgoing.sender = self.of(wallet, selector.child);
+            }
+        }
+    }
+}
+
+/// Returns the selector of a raw request. The index has only the wallet's id.
+async fn raw_selector(visit: &Visit, payment: &Payment) -> Result<String, Problem> {
+    let wallet = display::wallet(visit.document(), &payment.wallet);
+    if wallet.and_then(|it| children_of(visit.document(), &it.id)).is_none() {
+        return Ok(payment.wallet.clone());
+    }
+    let record = visit.calls.record(payment.id).await?;
+    let signed = SignedIntent::decode(&record.status.signed_intent);
+    Ok(signed.map_or_else(|_| payment.wallet.clone(), |it| it.intent().wallet.clone()))
+}
+
+/// Returns one item for each payment, in their order.
+pub(super) async fn load(
+    visit: &Arc<Visit>,
+    payments: Vec<Payment>,
+) -> Result<Vec<OutgoingPayment>, Problem> {
+    let ids = Vec::from_iter(payments.iter().map(|payment| payment.id));
+    let mut transfers = visit.calls.transfers_by_id(ids).await?;
+    let mut received = visit.calls.received_amounts(transfers.keys().copied().collect()).await?;
+    let chains = BTreeSet::from_iter(payments.iter().filter_map(|payment| payment.chain));
+    let mut all = Vec::new();
+    for payment in payments {
+        let transfer = transfers.remove(&payment.id);
+        let selector = match &transfer {
+            Some(transfer) => transfer.wallet.clone(),
+            None => raw_selector(visit, &payment).await?,
+        };
+        let outgoing = OutgoingPayment {
+            transfer,
+            received: received.remove(&payment.id),
+            sender_wallet: payment.wallet.clone(),
+            sender: None,
+            destinations: Vec::new(),
+            payment,
+        };
+        all.push((outgoing, selector));
+    }
+    let visit = Arc::clone(visit);
+    run_blocking(move || {
+        let own = OwnAddresses::new(&visit, &chains);
+        let complete = |(mut outgoing, selector): (OutgoingPayment, String)| {
+            own.complete(&mut outgoing, &selector);
+            outgoing
+        };
+        all.into_iter().map(complete).collect()
+    })
+    .await
+}

@@ -1,0 +1,248 @@
+//! The statement of a wallet's asset over a period, as a page and as a CSV file.
+
+use std::{io, sync::Arc};
+
+use askama::Template;
+use axum::{body::Body, http::StatusCode};
+use futures_util::StreamExt as _;
+use quorate_coordinator_engine::{api::books::WalletTotal, clock};
+use quorate_policy::{
+    chain::{Asset, Chain},
+    document::Document,
+    time::format_utc,
+};
+use quorate_proto::books::SignedAmount;
+
+use crate::{
+    console::{
+        books::{self, BooksSource},
+        display::{self, Fact, Mark, Party, Time, Tone},
+        rounded::Rounded,
+        statement_form::{StatementForm, months},
+        text::Text,
+        transfer_status::TransactionLink,
+        visit::{Outcome, Visit},
+    },
+    export::{CSV, file},
+    http::Problem,
+    statement::{AccountStatement, Period, StatementLine, StatementScope, Warning, stored},
+};
+
+const ROWS: u32 = 100;
+
+#[derive(Template)]
+#[template(path = "account_statement.html")]
+struct Page {
+    t: Text,
+    form: StatementForm,
+    balances: Vec<Fact>,
+    months: Vec<String>,
+    source: Option<BooksSource>,
+    fault: Option<String>,
+    /// Only on the first page of rows.
+    summary: Option<StatementSummary>,
+    /// `None` until a statement is chosen.
+    lines: Option<Vec<Line>>,
+    next: Option<String>,
+}
+
+/// The balances and sums of a statement. They are exact, so that they add up on the page.
+struct StatementSummary {
+    title: String,
+    period: String,
+    /// The start and the end of the books, where they lie within the period.
+    bounds: Vec<(&'static str, Time)>,
+    warnings: Vec<Mark>,
+    opening: String,
+    sums: Vec<KindTotal>,
+    closing: String,
+}
+
+struct KindTotal {
+    kind: &'static str,
+    rows: u64,
+    gains: String,
+    losses: String,
+    net: String,
+}
+
+struct Line {
+    id: String,
+    time: String,
+    kind: &'static str,
+    marks: Vec<Mark>,
+    wallet: String,
+    party: Option<Party>,
+    /// The request, its reference and its note.
+    payment: Option<(String, String, String)>,
+    transaction: Option<TransactionLink>,
+    block: u64,
+    amount: Rounded,
+    is_gain: bool,
+    balance: Rounded,
+}
+
+fn period(t: Text, period: Period) -> String {
+    let day = |ms| format!("{:.10}", format_utc(ms));
+    match (period.start_ms().map(day), period.last_ms().map(day)) {
+        (Some(first), Some(last)) => t.fill("statement.between", &[&first, &last]),
+        (Some(first), None) => t.one("statement.since", first),
+        (None, Some(last)) => t.one("statement.through", last),
+        (None, None) => t.say("statement.all_time").to_owned(),
+    }
+}
+
+fn balance_name(document: &Document, wallet: &str, (chain, asset): (Chain, Asset)) -> String {
+    let (asset, network) = (display::asset(document, chain, asset), display::network(chain));
+    format!("{wallet} · {asset} ({network})")
+}
+
+impl StatementSummary {
+    fn new(t: Text, document: &Document, statement: &AccountStatement) -> Self {
+        let asset = (statement.chain, statement.asset);
+        let balance = |amount| Rounded::balance(document, asset, amount).into_exact();
+        let change = |amount| Rounded::change(document, asset, amount).into_exact();
+        let part = |it: SignedAmount| if it.is_zero() { String::new() } else { change(it) };
+        let sums = statement.kinds.iter().map(|sum| KindTotal {
+            kind: books::kind(t, sum.kind),
+            rows: sum.rows,
+            gains: part(sum.gains),
+            losses: part(sum.losses),
+            net: change(sum.net()),
+        });
+        let (mut bounds, mut warnings) = (Vec::new(), Vec::new());
+        for warning in &statement.warnings {
+            match *warning {
+                Warning::StartsBeforeBooks { opened_ms } => {
+                    bounds.push((t.say("statement.starts"), Time::at(opened_ms)));
+                }
+                Warning::Incomplete { booked_ms: Some(booked_ms) } => {
+                    bounds.push((t.say("statement.incomplete"), Time::at(booked_ms)));
+                }
+                Warning::Incomplete { booked_ms: None } => {
+                    warnings.push(Tone::Wait.says(t.say("statement.unbooked")));
+                }
+                Warning::Unexplained => {
+                    warnings.push(Tone::Bad.says(t.say("statement.unexplained")))
+                }
+                // The source line and the empty list say these.
+                Warning::NoRows | Warning::NotReconciled { .. } | Warning::Stale { .. } => {}
+            }
+        }
+        Self {
+            title: balance_name(document, &statement.wallet, asset),
+            period: period(t, statement.period),
+            bounds,
+            warnings,
+            opening: balance(statement.opening),
+            sums: sums.collect(),
+            closing: balance(statement.closing),
+        }
+    }
+}
+
+impl Line {
+    fn new(
+        visit: &Visit,
+        StatementLine { row, balance, label, references, .. }: StatementLine,
+    ) -> Self {
+        let (t, asset) = (visit.guest.t, books::asset(&row.chain, &row.asset));
+        let hash = row.transaction_hash.as_deref();
+        let payment = references.into_iter().next();
+        Self {
+            time: format!("{:.19}", format_utc(row.time_ms).replace('T', " ")),
+            kind: books::kind(t, row.kind),
+            marks: books::marks(t, &row),
+            payment: payment.map(|it| (it.id.to_string(), it.reference, it.note)),
+            transaction: hash.map(|it| TransactionLink::new(visit, asset.map(|it| it.0), it)),
+            block: row.block,
+            amount: books::format(visit, &row, row.amount, Rounded::change),
+            is_gain: row.amount.is_positive(),
+            balance: books::format(visit, &row, balance, Rounded::balance),
+            party: if label.is_empty() {
+                row.counterparty.map(Party::Address)
+            } else {
+                Some(Party::Name(label))
+            },
+            id: row.id,
+            wallet: row.wallet,
+        }
+    }
+}
+
+impl Page {
+    async fn load_rows(&mut self, visit: &Visit, scope: &StatementScope) -> Result<(), Problem> {
+        let (calls, document) = (&visit.calls, visit.document());
+        let list = match self.form.get("after") {
+            "" => {
+                let (statement, list) = stored::first(calls, document, scope, ROWS).await?;
+                self.summary = Some(StatementSummary::new(self.t, document, &statement));
+                list
+            }
+            cursor => stored::following(calls, document, scope, cursor, ROWS).await?,
+        };
+        self.lines = Some(list.lines.into_iter().map(|line| Line::new(visit, line)).collect());
+        self.next = list.next;
+        Ok(())
+    }
+}
+
+pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
+    let (t, document) = (visit.guest.t, visit.document());
+    let form = StatementForm::read(visit.guest.uri.query())?;
+    let (books, totals) =
+        (visit.calls.books_status().await?, visit.calls.wallet_totals(None).await?);
+    let value = |it: &WalletTotal| format!("{}/{}", it.wallet, it.asset);
+    let chosen = totals.iter().find(|it| value(it) == form.get("balance")).map(|it| &it.chain);
+    let balances = totals.iter().filter_map(|it| {
+        let name = balance_name(document, &it.wallet, books::asset(&it.chain, &it.asset)?);
+        Some(Fact::new(name, value(it)))
+    });
+    let opened_ms = books.iter().flat_map(|it| &it.chains).map(|it| it.opened_ms).min();
+    let mut page = Page {
+        t,
+        balances: balances.collect(),
+        months: months(opened_ms.unwrap_or_else(clock::now_ms), clock::now_ms(), form.get("month")),
+        source: books.as_ref().map(|status| {
+            let chains =
+                status.chains.iter().filter(|it| chosen.is_none_or(|one| *one == it.chain));
+            BooksSource::new(t, status, chains)
+        }),
+        form,
+        fault: None,
+        summary: None,
+        lines: None,
+        next: None,
+    };
+    let mut status = StatusCode::OK;
+    // A refresh updates only the menu: a statement is a snapshot, and costly to sum.
+    if !page.form.get("balance").is_empty() && !visit.guest.is_background() {
+        let loaded = match page.form.scope(t, document) {
+            Ok(scope) => page.load_rows(&visit, &scope).await,
+            Err(problem) => Err(problem),
+        };
+        match loaded {
+            Ok(()) => {}
+            // Render the page anyway, so that the form keeps its input.
+            Err(problem) if visit.guest.wants_page() => {
+                (status, page.fault) = (problem.status(), Some(problem.detail().to_owned()));
+            }
+            Err(problem) => return Err(problem),
+        }
+    }
+    visit.show_as(status, "statements", t.say("section.statements"), &page).await
+}
+
+/// Streams the file. A later error aborts the connection, so that a partial file is never taken for
+/// a complete one.
+pub(in crate::console) async fn csv(visit: Arc<Visit>) -> Outcome {
+    let scope =
+        StatementForm::read(visit.guest.uri.query())?.scope(visit.guest.t, visit.document())?;
+    let turn = visit.guest.console.exports.take(visit.me.person.clone())?;
+    let csv = stored::csv(visit.calls.clone(), Arc::clone(&visit.policy), scope).await?;
+    let parts = csv.parts.map(move |part| {
+        let _turn = &turn;
+        visit.check_session().and(part).map_err(|problem| io::Error::other(problem.detail()))
+    });
+    Ok(file(&csv.name, CSV, Body::from_stream(parts)))
+}

@@ -1,0 +1,119 @@
+//! One row of the payment list: a request, or a deposit from the books.
+
+use std::collections::BTreeSet;
+
+use quorate_policy::reading::Labels;
+use quorate_proto::books::{Row, RowKind};
+
+use crate::console::{
+    books,
+    display::{Mark, Party, Summary, Time, Tone},
+    outgoing::{Destination, OutgoingPayment},
+    rounded::Rounded,
+    text::Text,
+    transfer_status::{self, TransactionLink},
+    visit::Visit,
+};
+
+pub(super) struct PaymentRow {
+    /// The id of the request, or of the row in the books.
+    pub(super) id: String,
+    pub(super) time: Time,
+    pub(super) is_incoming: bool,
+    /// The kind of a payment among the policy's wallets. It is a badge, which no label can imitate.
+    pub(super) internal_kind: Option<&'static str>,
+    /// Whether it brought funds that can be spent.
+    pub(super) is_credit: bool,
+    pub(super) party: Party,
+    pub(super) marks: Vec<Mark>,
+    pub(super) obstacle: Option<String>,
+    pub(super) reference: String,
+    pub(super) note: String,
+    /// The transaction of a deposit, which has no page of its own.
+    pub(super) transaction: Option<TransactionLink>,
+    pub(super) wallet: String,
+    pub(super) amount: Rounded,
+    pub(super) received: Option<Rounded>,
+    pub(super) state: Mark,
+    pub(super) remarks: Vec<String>,
+}
+
+/// Returns the kind and the wallet of a payment whose transfers all go to one address of the
+/// policy's wallets.
+fn own_destination(destinations: &[Option<Destination>]) -> Option<(RowKind, &str)> {
+    let all =
+        destinations.iter().map(|it| Some((it.as_ref()?.kind, it.as_ref()?.wallet.as_deref()?)));
+    let mut all = all.collect::<Option<BTreeSet<_>>>()?;
+    all.pop_first().filter(|_| all.is_empty())
+}
+
+fn remarks(t: Text, outgoing: &OutgoingPayment) -> Vec<String> {
+    let payment = &outgoing.payment;
+    let versions = payment.versions.len();
+    let versions = (versions > 1).then(|| t.one("payments.versions", versions));
+    let conflicts = payment.conflicts_with.first().map(|_| t.say("payments.conflicts").to_owned());
+    versions.into_iter().chain(conflicts).collect()
+}
+
+impl PaymentRow {
+    pub(super) fn outgoing(visit: &Visit, labels: &Labels<'_>, outgoing: OutgoingPayment) -> Self {
+        let (t, payment, transfer) = (visit.guest.t, &outgoing.payment, outgoing.transfer.as_ref());
+        let Summary { amount, recipient } = Summary::of(t, visit.document(), labels, payment);
+        let own = own_destination(&outgoing.destinations);
+        let party = match own {
+            Some((_, wallet)) => Party::Name(wallet.to_owned()),
+            None if payment.transfers.iter().any(|it| it.to.to_string() == recipient) => {
+                Party::Address(recipient)
+            }
+            None if recipient.is_empty() => Party::Name(t.say("payment.unknown").to_owned()),
+            None => Party::Name(recipient),
+        };
+        Self {
+            id: payment.id.to_string(),
+            time: Time::at(payment.created_ms),
+            is_incoming: false,
+            internal_kind: own.map(|(kind, _)| books::kind(t, kind)),
+            is_credit: false,
+            party,
+            marks: Vec::new(),
+            obstacle: transfer.and_then(|it| transfer_status::obstacle(t, it)),
+            transaction: None,
+            amount: Rounded::new(if payment.transfers.is_empty() { "" } else { &amount }),
+            received: outgoing.received.as_ref().map(|it| Rounded::new(&it.amount_text)),
+            state: transfer_status::mark(t, payment.state, transfer),
+            remarks: remarks(t, &outgoing),
+            wallet: outgoing.sender_wallet,
+            reference: outgoing.payment.idempotency_key,
+            note: outgoing.payment.note,
+        }
+    }
+
+    pub(super) fn incoming(visit: &Visit, row: Row) -> Self {
+        let (t, asset) = (visit.guest.t, books::asset(&row.chain, &row.asset));
+        let hash = row.transaction_hash.as_deref();
+        Self {
+            time: Time::at(row.time_ms),
+            is_incoming: true,
+            internal_kind: None,
+            is_credit: row.is_creditable(),
+            marks: books::marks(t, &row),
+            obstacle: None,
+            reference: String::new(),
+            note: t.one("payments.block", row.block),
+            transaction: hash.map(|it| TransactionLink::new(visit, asset.map(|it| it.0), it)),
+            amount: books::format(visit, &row, row.amount, Rounded::change),
+            received: None,
+            state: match row.kind {
+                RowKind::Deposit => Tone::Good.says(t.say("payments.deposited")),
+                kind => Tone::Wait.says(books::kind(t, kind)),
+            },
+            remarks: Vec::new(),
+            party: row.counterparty.map_or_else(
+                || Party::Name(t.say("payments.no_sender").to_owned()),
+                Party::Address,
+            ),
+            id: row.id,
+            wallet: row.wallet,
+        }
+    }
+}
