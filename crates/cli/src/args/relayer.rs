@@ -101,6 +101,10 @@ pub(crate) struct RelayerInitArgs {
     /// Watcher of one chain: the first block to read [default: the newest at its first start]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1 << 53))]
     pub(crate) start_block: Option<u64>,
+    /// Watcher: the number of deposit addresses to watch beyond the last one with a deposit
+    /// [default: 100000]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=2_000_000))]
+    pub(crate) lookahead: Option<u32>,
     /// Watcher: freeze signing on an outflow that the cluster did not sign
     #[arg(long)]
     pub(crate) freeze: bool,

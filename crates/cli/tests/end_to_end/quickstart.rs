@@ -33,9 +33,9 @@ fn commands(section: u32) -> Vec<String> {
 }
 
 /// A user who follows the page in one shell.
-struct GuideUser {
+pub(super) struct GuideUser {
     home: tempfile::TempDir,
-    listen: SocketAddr,
+    pub(super) listen: SocketAddr,
     console: SocketAddr,
     /// The background job.
     services: Option<Child>,
@@ -56,7 +56,7 @@ impl Drop for GuideUser {
 }
 
 impl GuideUser {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let home = tempfile::tempdir().expect("a temporary directory");
         for folder in ["bin", ".ssh"] {
             std::fs::create_dir(home.path().join(folder)).expect("a folder");
@@ -72,11 +72,11 @@ impl GuideUser {
         }
     }
 
-    fn custody(&self) -> PathBuf {
+    pub(super) fn custody(&self) -> PathBuf {
         self.home.path().join("custody")
     }
 
-    fn program(&self, name: &str) -> Command {
+    pub(super) fn program(&self, name: &str) -> Command {
         let path = std::env::var("PATH").unwrap_or_default();
         let mut command = Command::new(name);
         command
@@ -95,7 +95,7 @@ impl GuideUser {
     /// Runs one command on a terminal, asserts its exit code, and returns its output. A prompt
     /// such as "Type `sign`" is answered with that word.
     #[track_caller]
-    fn run(&self, command: &str, code: i32) -> String {
+    pub(super) fn run(&self, command: &str, code: i32) -> String {
         let line = format!("{}{command}", self.exports);
         let child = self.program("script").args(["-qec", &line, "/dev/null"]).spawn();
         let mut child = child.expect("`script` runs");

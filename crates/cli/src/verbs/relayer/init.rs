@@ -61,10 +61,11 @@ pub(super) fn run(context: &Context, args: &RelayerInitArgs) -> Result<Reply, Fa
 /// Refuses a flag that the role would ignore, and the lack of one that it needs.
 fn check_flags(args: &RelayerInitArgs) -> Result<(), Fail> {
     use ServiceRole::{Relayer, Sweeper, Watcher};
-    let flags: [(&str, bool, &[ServiceRole], bool); 8] = [
+    let flags: [(&str, bool, &[ServiceRole], bool); 9] = [
         ("--endpoint", !args.endpoints.is_empty(), &[Relayer, Watcher], true),
         ("--journal", args.journal.is_some(), &[Relayer, Watcher], false),
         ("--start-block", args.start_block.is_some(), &[Watcher], false),
+        ("--lookahead", args.lookahead.is_some(), &[Watcher], false),
         ("--freeze", args.freeze, &[Watcher], false),
         ("--webhook", args.webhook.is_some(), &[Watcher], false),
         ("--over", !args.thresholds.is_empty(), &[Sweeper], true),
@@ -183,7 +184,14 @@ impl<'a> NewService<'a> {
                     "{TLS_TABLE}\n[top_up]\ninitiator = \"{id}\"\nkey = \"{TOP_UP_KEY_FILE}\"\n"
                 )
             }
-            (_, None) => format!("{TLS_TABLE}\n[watch]\nfreeze = {}\n", args.freeze),
+            (_, None) => {
+                let lookahead = args.lookahead.map(|count| format!("lookahead = {count}\n"));
+                format!(
+                    "{TLS_TABLE}\n[watch]\nfreeze = {}\n{}",
+                    args.freeze,
+                    lookahead.unwrap_or_default()
+                )
+            }
         });
         config.push_str(&self.endpoints.write(dir, args.start_block)?);
         let mut webhook_key = None;

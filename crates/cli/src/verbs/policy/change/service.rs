@@ -37,8 +37,9 @@ use crate::{
 
 /// The daily number of attempts that pay nobody, such as those that fill a nonce gap.
 const DAILY_CANCELLATIONS: u32 = 100;
-/// The lamports that a Solana transfer may need beyond its fees, for the rent of new accounts.
-const SOLANA_RENT_ALLOWANCE: u64 = 10_000_000;
+/// The base units that a sweep or top-up may need beyond its fees: on Bitcoin for the small payment
+/// that carries a sweep, and on Solana for the rent of new accounts.
+const MARGINS: [(&str, u64); 2] = [("bitcoin", 10_000), ("solana", 10_000_000)];
 
 pub(in crate::verbs) async fn add(context: &Context, args: &RelayerAddArgs) -> Result<Reply, Fail> {
     let fragments = args.fragments.iter().map(|path| PolicyFragment::read(path));
@@ -273,8 +274,8 @@ fn rule(
     args: &RelayerAddArgs,
 ) -> NewTable {
     let max = if asset == Asset::Native {
-        let rent = if family(wallet) == "solana" { SOLANA_RENT_ALLOWANCE } else { 0 };
-        let fees = wallet.max_fee.saturating_add(wallet.max_fee).saturating_add(rent.into());
+        let margin = MARGINS.iter().find(|(of, _)| *of == family(wallet)).map_or(0, |it| it.1);
+        let fees = wallet.max_fee.saturating_add(wallet.max_fee).saturating_add(margin.into());
         spending::coin_amount(&Units::of_chain(document, wallet.chain), fees)
     } else {
         string(Amount::ZERO)

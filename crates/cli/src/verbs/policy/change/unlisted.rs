@@ -33,9 +33,14 @@ pub(in crate::verbs) fn advice(document: &Document, status: &TransferStatus) -> 
             list.id, wallet.chain
         ));
     }
-    let place = match rules.iter().find(|rule| rule.matches.to == Destinations::Allowlist) {
-        Some(_) => "as an `[[address]]`".to_owned(),
-        None => format!("to `to` in rule {}", rules.first()?.id),
-    };
-    Some(format!("{OWN_WALLETS}; a governor adds {to} {place} with `quorate policy edit`"))
+    if rules.iter().any(|rule| rule.matches.to == Destinations::Allowlist) {
+        return Some(format!(
+            "{OWN_WALLETS}; a governor adds an `[[address]]` with `quorate policy edit`"
+        ));
+    }
+    // Such a rule may confine a sweeper, so widening it is not suggested.
+    Some(format!(
+        "{OWN_WALLETS}; rule {} names the only recipients of this initiator",
+        rules.first()?.id
+    ))
 }

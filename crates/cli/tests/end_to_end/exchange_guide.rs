@@ -1,0 +1,251 @@
+//! Runs the commands of docs/guides/exchange.md against anvil, starting from an empty directory.
+//! Only the two ports differ from the page.
+
+use std::{
+    io::{BufRead as _, BufReader},
+    net::TcpStream,
+    path::Path,
+    process::Child,
+    time::{Duration, Instant},
+};
+
+use cli::{
+    internal::{Anvil, find_anvil},
+    local::free_address,
+};
+use quorate_testkit::skip;
+use serde_json::{Value, json};
+
+use crate::end_to_end::quickstart::GuideUser;
+
+const MAX_COMMANDS: usize = 15;
+const PAGE_PORT: &str = "8545";
+const RECIPIENT: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
+const TOKEN: &str = "0x1111111111111111111111111111111111111111";
+const ETH: u128 = 10_u128.pow(18);
+/// The longest wait for something that the page says takes seconds.
+const TIMEOUT: Duration = Duration::from_secs(120);
+const ALICE: &str = "--profile custody/profiles/alice.toml";
+const BACKEND: &str = "--profile custody/profiles/backend.toml";
+
+/// Returns the commands of all code blocks. An indented line continues a command.
+fn commands() -> Vec<String> {
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/guides/exchange.md");
+    let page = std::fs::read_to_string(page).expect("the page");
+    let blocks = page.split("```").skip(1).step_by(2);
+    let blocks = blocks.map(|block| block.strip_prefix("sh\n").expect("a block that is run"));
+    let text = String::from_iter(blocks).replace("\\\n", "").replace("\n ", " ");
+    text.lines().map(str::to_owned).collect()
+}
+
+#[track_caller]
+fn wait_for<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
+    let started = Instant::now();
+    loop {
+        if let Some(found) = attempt() {
+            return found;
+        }
+        assert!(started.elapsed() < TIMEOUT, "timed out waiting for {what}");
+        std::thread::sleep(Duration::from_millis(250));
+    }
+}
+
+/// Returns the code of the test token, from a chain of its own.
+#[tokio::main(flavor = "current_thread")]
+async fn token_code(anvil: &Path) -> Value {
+    let log = tempfile::NamedTempFile::new().expect("a temporary file");
+    let chain = Anvil::start(anvil, log.path()).await.expect("anvil starts");
+    chain.install_token(TOKEN).await.expect("a token");
+    chain.call("eth_getCode", json!([TOKEN, "latest"])).await.expect("its code")
+}
+
+/// A reader of the page, with the programs in the other terminals.
+struct Exchange {
+    user: GuideUser,
+    port: u16,
+    terminals: Vec<Child>,
+}
+
+impl Drop for Exchange {
+    fn drop(&mut self) {
+        // The services stop when their parent dies.
+        for child in &mut self.terminals {
+            let _gone = child.kill();
+            let _gone = child.wait();
+        }
+        if std::thread::panicking() {
+            for role in ["relayer", "watcher", "sweeper"] {
+                let log = self.user.custody().join("clients").join(role).join("log");
+                eprintln!("{role}: {}", std::fs::read_to_string(log).unwrap_or_default());
+            }
+        }
+    }
+}
+
+impl Exchange {
+    fn start(&mut self, program: &str, args: &[&str]) -> &mut Child {
+        self.terminals.push(self.user.program(program).args(args).spawn().expect("it starts"));
+        self.terminals.last_mut().expect("a child")
+    }
+
+    /// Runs a command without a terminal, and returns its standard output whatever the exit code.
+    fn output(&self, command: &str) -> String {
+        let output = self.user.program("sh").args(["-c", command]).output().expect("it runs");
+        String::from_utf8(output.stdout).expect("text")
+    }
+
+    fn rows(&self, kind: &str) -> Vec<Value> {
+        let rows = self.output(&format!("quorate books rows --kind {kind} {BACKEND}"));
+        rows.lines().map(|line| serde_json::from_str(line).expect("a row")).collect()
+    }
+
+    fn call(&self, method: &str, params: &Value) -> Value {
+        let call = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
+        let url = format!("http://127.0.0.1:{}", self.port);
+        let answer =
+            self.output(&format!("curl -s {url} -H content-type:application/json -d '{call}'"));
+        let answer: Value = serde_json::from_str(&answer).expect("JSON");
+        answer.get("result").expect("a result").clone()
+    }
+
+    fn number(&self, method: &str, params: &Value) -> u128 {
+        let digits = self.call(method, params);
+        let digits = digits.as_str().expect("a number").trim_start_matches("0x");
+        u128::from_str_radix(digits, 16).expect("a number")
+    }
+
+    fn balance(&self, address: &str) -> u128 {
+        self.number("eth_getBalance", &json!([address, "latest"]))
+    }
+
+    /// Adds a token as the page's last section says, and sweeps it from an address without gas.
+    fn check_token_sweep(&self, code: &Value, main: &str, empty: &str) {
+        // The test token keeps a balance in the slot with its holder's address.
+        let slot = |address: &str| format!("0x{:0>64}", &address[2..]);
+        self.call("anvil_setCode", &json!([TOKEN, code]));
+        self.call(
+            "anvil_setStorageAt",
+            &json!([TOKEN, slot(empty), format!("0x{:064x}", 7_000_000)]),
+        );
+        for command in [
+            format!("asset add USDC --wallet exchange --token {TOKEN} --decimals 6 --daily-limit '2 USDC' --approve-above '1 USDC' --draft next.toml {ALICE}"),
+            format!("relayer add custody/clients/*/policy-fragment.toml --draft next.toml {ALICE}"),
+            format!("proposal open next.toml {ALICE}"),
+            "proposal sign --profile custody/profiles/bob.toml".to_owned(),
+            "transfer --wallet exchange/8 --amount '7 USDC' --wait 120 --initiator sweeper --initiator-key custody/clients/sweeper/sweeper.key --cluster custody/cluster.toml".to_owned(),
+        ] {
+            self.user.run(&format!("quorate {command}"), 0);
+        }
+        assert_eq!(
+            self.number("eth_getStorageAt", &json!([TOKEN, slot(main), "latest"])),
+            7_000_000
+        );
+    }
+
+    /// Follows the page. Returns the deposit address, and the output of `books rows` and of the
+    /// statement.
+    fn follow(&mut self, anvil: &Path) -> [String; 3] {
+        let [mut address, mut rows, mut statement] = [const { String::new() }; 3];
+        for command in commands() {
+            let command = command.replace(PAGE_PORT, &self.port.to_string());
+            let command = command.replace("ADDRESS", &address);
+            let words = Vec::from_iter(command.split_whitespace());
+            match words.as_slice() {
+                ["anvil", args @ ..] => {
+                    self.start(anvil.to_str().expect("a plain path"), args);
+                    wait_for("anvil", || TcpStream::connect(("127.0.0.1", self.port)).ok());
+                }
+                ["quorate", "cluster", "init", ..] => {
+                    self.user.run(&format!("{command} --listen {}", self.user.listen), 0);
+                }
+                ["quorate", "cluster", "run", ..] => {
+                    let output =
+                        self.start("quorate", &words[1..]).stdout.as_mut().expect("a pipe");
+                    let mut lines = BufReader::new(output).lines().map_while(Result::ok);
+                    assert!(lines.any(|line| line.starts_with("ready")), "the cluster starts");
+                }
+                ["quorate", "key", "address", ..] => {
+                    let output = self.output(&command);
+                    output.split(' ').next().expect("an address").clone_into(&mut address);
+                }
+                ["quorate", "books", "rows", ..] => {
+                    wait_for("the deposit", || self.rows("deposit").pop());
+                    rows = self.output(&command);
+                }
+                ["quorate", "books", "statement", ..] => {
+                    wait_for("the withdrawal", || self.rows("withdrawal").pop());
+                    statement = self.user.run(&command, 0);
+                }
+                _ => drop(self.user.run(&command, 0)),
+            }
+        }
+        [address, rows, statement]
+    }
+
+    /// Asserts that no service's key can pay the recipient.
+    fn check_services_cannot_pay(&self) {
+        for (id, key, wallet) in [
+            ("sweeper", "sweeper/sweeper", "exchange"),
+            ("sweeper", "sweeper/sweeper", "exchange/7"),
+            ("relayer-gas", "relayer/top-up", "exchange"),
+            ("relayer", "relayer/relayer", "exchange"),
+            ("watcher", "watcher/watcher", "exchange"),
+        ] {
+            let said = self.output(&format!(
+                "quorate transfer --wallet {wallet} --amount '0.000001 ETH' --fee-cap '0.001 ETH' --to {RECIPIENT} --initiator {id} \
+                 --initiator-key custody/clients/{key}.key --cluster custody/cluster.toml --until approved --wait 5 2>&1; echo exit $?"
+            ));
+            assert!(!said.ends_with("exit 0\n") && !said.ends_with("exit 2\n"), "{id}: {said}");
+            assert_eq!(id == "sweeper", said.contains("even another wallet"), "{id}: {said}");
+        }
+    }
+}
+
+#[test]
+fn an_exchange_takes_at_most_fifteen_commands_and_no_editor() {
+    let commands = commands();
+    assert!(commands.len() <= MAX_COMMANDS, "{commands:#?}");
+    for command in &commands {
+        let program = command.split(' ').next();
+        assert!(matches!(program, Some("quorate" | "anvil" | "curl")), "{command}");
+        assert!(!command.contains([';', '&', '|', '$', '`', '>']), "{command}");
+        assert!(!command.contains("policy edit"), "{command}");
+    }
+}
+
+#[test]
+#[ignore = "slow: waits for a deposit, a sweep and a withdrawal to be final"]
+fn the_exchange_guide_works_as_written() {
+    let Some(anvil) = find_anvil() else {
+        return skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
+    };
+    let port = free_address().expect("a port").port();
+    let mut exchange = Exchange { user: GuideUser::new(), port, terminals: Vec::new() };
+    let [address, rows, statement] = exchange.follow(&anvil);
+
+    let deposit: Value = serde_json::from_str(&rows).expect("exactly one row");
+    let expected = [address.clone(), "exchange/7".to_owned(), (5 * ETH).to_string()];
+    assert_eq!(["address", "wallet", "amount"].map(|it| deposit[it].clone()), expected);
+
+    let wallet = exchange.output(&format!("quorate key address --wallet exchange --json {ALICE}"));
+    let wallet: Value = serde_json::from_str(&wallet).expect("JSON");
+    let [main_address, empty] = [&wallet["main_address"], &wallet["addresses"][8]["address"]]
+        .map(|address| address.as_str().expect("an address"));
+    let main = exchange.balance(main_address);
+    let left = exchange.balance(&address);
+    assert!(left < ETH / 100, "the sweep leaves at most the wallet's max_fee: {left}");
+    let fees = exchange.rows("fee");
+    let fee = |row: &Value| row["amount"].as_str()?.strip_prefix('-')?.parse::<u128>().ok();
+    let total: u128 = fees.iter().map(|row| fee(row).expect("a loss")).sum();
+    assert_eq!((fees.len(), main + left + total), (2, 7 * ETH / 2));
+    let closing = format!("3.{:018}", (main + left) % ETH);
+    assert!(statement.contains(closing.trim_end_matches('0')), "{closing}: {statement}");
+
+    exchange.check_services_cannot_pay();
+    assert_eq!(exchange.balance(RECIPIENT), 3 * ETH / 2);
+    for role in ["relayer", "watcher", "sweeper"] {
+        let config = format!("custody/clients/{role}/{role}.toml");
+        exchange.user.run(&format!("quorate relayer check --config {config}"), 0);
+    }
+    exchange.check_token_sweep(&token_code(&anvil), main_address, empty);
+}
