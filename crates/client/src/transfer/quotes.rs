@@ -61,12 +61,12 @@ pub fn policy_wallet<'d>(
 }
 
 impl Quote {
-    /// Returns the fee cap for the work of `transfers` sweeps or top-ups. It never exceeds the
+    /// Returns the fee cap of a sweep or top-up, multiplied by `scale`. It never exceeds the
     /// wallet's default, so a false quote costs no more than none. A fee of zero would leave no
     /// room for a rise, and also yields the default.
     #[must_use]
-    pub fn fee_cap(&self, wallet: &document::Wallet, transfers: usize) -> Amount {
-        let fees = std::iter::repeat_n(self.fee, transfers.saturating_mul(FEE_CAP_FACTOR));
+    pub fn fee_cap(&self, wallet: &document::Wallet, scale: usize) -> Amount {
+        let fees = std::iter::repeat_n(self.fee, scale.saturating_mul(FEE_CAP_FACTOR));
         let (cap, default) =
             (fees.fold(Amount::ZERO, Amount::saturating_add), default_fee_cap(wallet));
         if cap.is_zero() { default } else { cap.min(default) }

@@ -5,8 +5,11 @@ use quorate_client::{
     internal::{default_fee_cap, policy_wallet, recent_quote},
 };
 use quorate_policy::{
-    amount::Amount, chain::Asset, document::Document, initiator::InitiatorKey,
-    internal::deposit::WalletSelector,
+    amount::Amount,
+    chain::Asset,
+    document::Document,
+    initiator::InitiatorKey,
+    internal::{deposit::WalletSelector, transfers::relayer_of},
 };
 
 use crate::{
@@ -94,8 +97,9 @@ impl GasStation {
                     let mut request = Transfer::new(selector, amount, "", key, &self.initiator);
                     request.note = format!("Gas for transfer {}", hex::encode(transfer));
                     if let Some(quote) = recent_quote(client, wallet, Asset::Native).await {
-                        request.fee_cap =
-                            quote.fee_cap(policy_wallet(&policy, wallet)?, 1).to_string();
+                        request.fee_cap = quote
+                            .fee_cap(policy_wallet(&policy, wallet)?, margin(&policy, wallet))
+                            .to_string();
                     }
                     let status = client.send_transfer(&request, &*self.key).await?;
                     return Ok(match status.state {
@@ -125,6 +129,12 @@ impl GasStation {
             }
         }
     }
+}
+
+/// Returns the factor by which a top-up's fee cap exceeds that of a sweep. Without cancellations,
+/// an outpriced top-up holds up the main address until fees fall, so that must be rare.
+fn margin(policy: &Document, wallet: &str) -> usize {
+    if relayer_of(policy, wallet).is_some_and(|it| it.cancellations.is_some()) { 1 } else { 10 }
 }
 
 /// Returns whether a new top-up of a wallet could have a higher fee cap than this one.

@@ -41,9 +41,9 @@ const QUOTE_WAIT: Duration = Duration::from_secs(20);
 /// Bitcoin must still outlast the gaps between blocks.
 const LIFETIME: Duration = Duration::from_secs(60 * 60);
 const CONSOLIDATION_LIFETIME: Duration = Duration::from_secs(6 * 60 * 60);
-/// The payment of a consolidation, in satoshi: the dust limit of P2PKH, which is above those of the
-/// wallets' own address types.
-const CONSOLIDATION_AMOUNT: u64 = 546;
+/// The payment of a consolidation, in satoshi. It is ten times the usual dust limit, which a
+/// node's operator can raise.
+const CONSOLIDATION_AMOUNT: u64 = 5_460;
 
 /// The connection and the settings of a pass.
 pub(super) struct Pass {
@@ -241,6 +241,9 @@ impl Pass {
         let (count, total) = worthwhile.fold((0_usize, Amount::ZERO), |(count, total), it| {
             (count.saturating_add(1), total.saturating_add(it.amount))
         });
+        let (amount, fee_cap) =
+            (Amount::from_u64(CONSOLIDATION_AMOUNT), quote.fee_cap(wallet, count));
+        let count = if total > amount.saturating_add(fee_cap) { count } else { 0 };
         summary.skip(SkipReason::FeeTooHigh, addresses.len().saturating_sub(count));
         if count == 0 {
             return Ok(());
@@ -251,8 +254,8 @@ impl Pass {
         let base = consolidation_key(target.threshold, &name);
         match next_key(&self.client, &self.initiator.id, &base, now_ms).await? {
             Ok(key) => {
-                let terms = (Amount::from_u64(CONSOLIDATION_AMOUNT), quote.fee_cap(wallet, count));
-                let mut transfer = self.transfer(target, &target.wallet, terms, key).await?;
+                let mut transfer =
+                    self.transfer(target, &target.wallet, (amount, fee_cap), key).await?;
                 transfer.lifetime = self.lifetime.unwrap_or(CONSOLIDATION_LIFETIME);
                 "Sweep: the relayer adds deposit coins, which return as change"
                     .clone_into(&mut transfer.note);
