@@ -70,6 +70,18 @@ def check_transfers(call: Callable[..., Any]) -> None:
     assert call("GET", "/v1/balances", params={"wallet": draft["wallet"]})["items"]
 
 
+def check_books(call: Callable[..., Any]) -> None:
+    """Reads the demo's books by every JSON route, once they have a row of the Ethereum wallet."""
+    wallet = DEMO["ethereum_wallet"]
+    deadline = time.monotonic() + 60
+    while not (totals := call("GET", "/v1/books/totals", params={"wallet": wallet})["items"]):
+        assert time.monotonic() < deadline, "the books have no row"
+        time.sleep(1)
+    assert call("GET", "/v1/books", params={"limit": 1})["pages"]
+    statement = call("GET", "/v1/books/statement", params={"wallet": wallet, "asset": totals[0]["asset"], "limit": 500})
+    assert sum(int(row["amount"]) for row in statement["items"]) == int(statement["summary"]["closing_balance"])
+
+
 def main() -> None:
     schema = schemathesis.openapi.from_url(DEMO["http"] + "/v1/openapi.json")
 
@@ -89,6 +101,7 @@ def main() -> None:
 
     if "rpc_url" in DEMO:
         check_transfers(call)
+        check_books(call)
 
     whole = call("GET", "/v1/allowlist")["items"]
     first = call("GET", "/v1/allowlist", params={"limit": 1})
