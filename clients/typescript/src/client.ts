@@ -1,6 +1,7 @@
 // The client, which submits, awaits, lists and cancels requests.
 
 import { bytesToHex, hexToBytes } from "@noble/hashes/utils.js";
+import { type BooksOptions, type RowBatch, readBooks } from "./books/reader.js";
 import { deadlineOf, isConflict, isNotFound, MAX_POLL_MS, paginate, remainingMs, submission, submit } from "./calls.js";
 import { identifier, matches, requestId } from "./codec.js";
 import { FixError, malformed, NOT_PROOF, outcomeUnknown, QuorateError, RetryError, words } from "./errors.js";
@@ -137,6 +138,14 @@ export class Client {
     for await (const answer of paginate<Answer>(this.#http, "/v1/requests", filter)) {
       yield readStatus(answer?.id, answer);
     }
+  }
+
+  /**
+   * Yields verified rows of the watcher's books after a cursor, until it has caught up. A row can be delivered again,
+   * so credit once per `id`. Batches that were yielded before an error stay valid.
+   */
+  readBooks(options: BooksOptions): AsyncGenerator<RowBatch> {
+    return readBooks(this.#http, this.#options.clusterId, options);
   }
 
   /** Cancels a request. Only its initiator may do so, and only before a node may have signed. */

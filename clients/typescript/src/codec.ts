@@ -8,6 +8,7 @@ import { ensure, malformed } from "./errors.js";
 export const REQUEST_ID = /^[0-9a-f]{64}$/;
 
 type Tag =
+  | "books/page"
   | "http-token"
   | "intent"
   | "intent/signature"

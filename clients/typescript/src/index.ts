@@ -1,3 +1,5 @@
+export type { ChainProgress, Row } from "./books/page.js";
+export type { BooksOptions, RowBatch } from "./books/reader.js";
 export { Client, type Filter, type Options, type Waiting } from "./client.js";
 export { AskError, FixError, QuorateError, RetryError, StopError } from "./errors.js";
 export type { Fetch } from "./http.js";

@@ -140,6 +140,74 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/books": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the watcher's signed pages, oldest first */
+        get: operations["listBookPages"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/books/statement": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Read the statement of a wallet, asset and period, oldest first */
+        get: operations["getStatement"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/books/statement.csv": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Download a statement; its last line is the closing balance */
+        get: operations["exportStatement"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/books/totals": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List each wallet's balances, with its deposit addresses */
+        get: operations["listWalletTotals"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/cluster": {
         parameters: {
             query?: never;
@@ -836,6 +904,35 @@ export interface components {
             /** @description With the `wallet` parameter, also those of its deposit addresses. */
             items: components["schemas"]["Balance"][];
         };
+        /** @description The extent of the books on one chain. */
+        BookProgress: {
+            /**
+             * Format: int64
+             * @description The last block whose transactions are booked.
+             */
+            block: number;
+            block_hash: string;
+            /** Format: int64 */
+            block_ms: number;
+            chain: string;
+            /**
+             * Format: int64
+             * @description The last block before the books.
+             */
+            opened_block: number;
+            /**
+             * Format: int64
+             * @description The time of the first block in the books.
+             */
+            opened_ms: number;
+            /**
+             * Format: int64
+             * @description Every balance was compared with the chain at this block or later. Left out until then.
+             */
+            reconciled_block?: number;
+            /** Format: int64 */
+            reconciled_ms?: number;
+        };
         /** @description The relayer's latest report about a transfer. It is not verified. */
         ChainReport: {
             /** Format: int64 */
@@ -955,6 +1052,20 @@ export interface components {
              */
             wallet: string;
         };
+        /** @description The sums of a period's rows of one kind. */
+        KindTotal: {
+            /** @description `gains` plus `losses`. */
+            amount: string;
+            gains: string;
+            kind: string;
+            /** @description Zero or negative. */
+            losses: string;
+            /**
+             * Format: int64
+             * @description Their number.
+             */
+            rows: number;
+        };
         /** @description A new entry that resembles another one, as in address poisoning. */
         LookalikeWarning: {
             /** @description The position in `entries`, from 0. */
@@ -987,6 +1098,21 @@ export interface components {
         NewRecipients: {
             entries: components["schemas"]["NewRecipient"][];
             list: string;
+        };
+        /** @description The newest page of the books. */
+        NewestPage: {
+            /** @description The book's id. A new id means a gap in the books. */
+            book: string;
+            chains: components["schemas"]["BookProgress"][];
+            hash: components["schemas"]["Hex"];
+            /**
+             * Format: int64
+             * @description The watcher's time. If it is over five minutes ago, the watcher is silent.
+             */
+            issued_ms: number;
+            /** Format: int64 */
+            number: number;
+            watcher: string;
         };
         /** @description A signer node. */
         Node: {
@@ -1342,6 +1468,18 @@ export interface components {
             /** @description The tagged hash of the document, which a policy names under `lift`. */
             record: components["schemas"]["Hex"];
         };
+        /** @description A page of the books. docs/reference/books.md has its format and the checks that a reader makes. */
+        SignedPage: {
+            /** @description JSON, as the exact text that the hash covers. */
+            page: string;
+            /** @description Ed25519, by the watcher's guardian key over the page's hash. */
+            signature: components["schemas"]["Hex"];
+        };
+        SignedPages: {
+            /** @description Whether the coordinator has later pages. */
+            has_more: boolean;
+            pages: components["schemas"]["SignedPage"][];
+        };
         /** @description A policy document with the signatures that authorise it. */
         SignedPolicy: {
             /** @description The TOML text, exactly as it was signed; at most 1 MiB. */
@@ -1358,6 +1496,85 @@ export interface components {
         SignedStatements: {
             /** @description Each an encoded statement with its signature. */
             statements: components["schemas"]["Hex"][];
+        };
+        /**
+         * @description A part of a statement from the coordinator's index of the books. It is not verified, so never
+         *     credit customers from it. Later pages show the books as they were for the first.
+         */
+        StatementPage: {
+            items: components["schemas"]["StatementRow"][];
+            /** @description Left out on the last page. */
+            next_cursor?: string;
+            /** @description Only on the first page. */
+            summary?: components["schemas"]["StatementSummary"];
+        };
+        StatementPayment: {
+            /** @description The id of the transfer, or of the request if it is not a transfer. */
+            id: components["schemas"]["Hex"];
+            idempotency_key: string;
+            note: string;
+        };
+        /** @description A row of the books, as docs/reference/books.md defines it, with the balance after it. */
+        StatementRow: {
+            address: string;
+            /** @description In base units; negative for a loss. */
+            amount: string;
+            /** @description The opening balance plus all rows up to this one. */
+            balance: string;
+            /** Format: int64 */
+            block: number;
+            counterparty?: string;
+            id: string;
+            kind: string;
+            /** @description The counterparty's label in the policy or the address book. */
+            label?: string;
+            marks: string[];
+            /** @description The transfers or requests that the row belongs to, if the coordinator still has them. */
+            payments: components["schemas"]["StatementPayment"][];
+            request_id?: string;
+            /** @description The id of the row that this one cancels. */
+            reverses?: string;
+            /** Format: int64 */
+            time_ms: number;
+            transaction_hash?: string;
+            /** @description The wallet's id, or `ID/7` for a deposit address. */
+            wallet: string;
+        };
+        /** @description A statement without its rows. Amounts are in base units, and can be negative. */
+        StatementSummary: {
+            asset: string;
+            chain: string;
+            /** @description The opening balance plus the rows of all pages. */
+            closing_balance: string;
+            /** Format: int32 */
+            decimals: number;
+            /**
+             * Format: int64
+             * @description Left out if the period's start is open.
+             */
+            from_ms?: number;
+            /** @description Only the kinds that have rows in the period. */
+            kinds: components["schemas"]["KindTotal"][];
+            /** @description The sum of all rows before the period. */
+            opening_balance: string;
+            /** @description Left out if the books have no block of the chain. */
+            progress?: components["schemas"]["BookProgress"];
+            /** @description The asset's symbol, or `base units` if the policy has none. */
+            unit: string;
+            /**
+             * Format: int64
+             * @description Left out if the period's end is open.
+             */
+            until_ms?: number;
+            wallet: string;
+            /** @description Empty if the period is complete and reconciled. */
+            warnings: components["schemas"]["StatementWarning"][];
+        };
+        /** @description A reason why a statement may not show every change of the balance. */
+        StatementWarning: {
+            /** @description `no_rows`, `starts_before_books`, `incomplete`, `not_reconciled`, `unexplained` or `stale`. */
+            code: string;
+            message: string;
         };
         /** @description An intent, signed by its initiator. */
         Submission: {
@@ -1465,6 +1682,13 @@ export interface components {
         TransferStatus: {
             /** @description In base units. */
             amount: string;
+            /**
+             * @description The base units that the recipient got, as the relayer reports. Only if they differ from
+             *     `amount`, as with a token that takes a fee.
+             */
+            amount_received?: string;
+            /** @description That amount with its unit. */
+            amount_received_text?: string;
             /** @description The amount with its unit. */
             amount_text: string;
             asset: string;
@@ -1595,6 +1819,33 @@ export interface components {
             items: components["schemas"]["Wallet"][];
             /** @description Left out on the last page. */
             next_cursor?: string;
+        };
+        /** @description The sum of a wallet's rows of one asset. Amounts are in base units, and can be negative. */
+        WalletTotal: {
+            /** @description The balance of all its addresses. */
+            amount: string;
+            /** @description The amount with its unit. */
+            amount_text: string;
+            asset: string;
+            /** @description The part of `amount` at deposit addresses. */
+            at_deposit_addresses: string;
+            chain: string;
+            /** @description The part of `amount` that cannot be spent. */
+            held: string;
+            /** @description The part of `amount` whose cause was not found. */
+            unexplained: string;
+            /**
+             * Format: int64
+             * @description The number of addresses with an unexplained difference. Their differences can cancel out.
+             */
+            unexplained_addresses: number;
+            wallet: string;
+        };
+        /** @description Totals from the coordinator's index of the books. They are not verified. */
+        WalletTotalList: {
+            items: components["schemas"]["WalletTotal"][];
+            /** @description The totals include at least this page. Left out if there are no books. */
+            newest_page?: components["schemas"]["NewestPage"];
         };
     };
     responses: {
@@ -1822,6 +2073,124 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["BalanceList"];
+                };
+            };
+            default: components["responses"]["Problem"];
+        };
+    };
+    listBookPages: {
+        parameters: {
+            query?: {
+                /** @description Only the pages after the one with this hash. If the book lacks it, the answer is 404. */
+                after?: string;
+                /** @description Maximum pages in the answer; default 1,000. An answer has at most 2 MiB of pages. */
+                limit?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Answered */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["SignedPages"];
+                };
+            };
+            default: components["responses"]["Problem"];
+        };
+    };
+    getStatement: {
+        parameters: {
+            query: {
+                /** @description A wallet's id for all its addresses, or `ID/7` for its deposit address 7. */
+                wallet: string;
+                /** @description A symbol such as `USDC`, or the policy's notation: `native`, `erc20:<contract>`, `spl:<mint>`. */
+                asset: string;
+                /** @description A calendar month in UTC, such as `2026-12`, instead of `from_ms` and `until_ms`. */
+                month?: string;
+                /** @description The first block time of the period. */
+                from_ms?: number;
+                /** @description The first block time after the period. */
+                until_ms?: number;
+                /** @description Maximum items per page; default 100. A shorter page need not be the last. */
+                limit?: number;
+                /** @description The `next_cursor` of the previous page, with the same filters. */
+                cursor?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Answered */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["StatementPage"];
+                };
+            };
+            default: components["responses"]["Problem"];
+        };
+    };
+    exportStatement: {
+        parameters: {
+            query: {
+                /** @description A wallet's id for all its addresses, or `ID/7` for its deposit address 7. */
+                wallet: string;
+                /** @description A symbol such as `USDC`, or the policy's notation: `native`, `erc20:<contract>`, `spl:<mint>`. */
+                asset: string;
+                /** @description A calendar month in UTC, such as `2026-12`, instead of `from_ms` and `until_ms`. */
+                month?: string;
+                /** @description The first block time of the period. */
+                from_ms?: number;
+                /** @description The first block time after the period. */
+                until_ms?: number;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Answered */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "text/csv": string;
+                };
+            };
+            default: components["responses"]["Problem"];
+        };
+    };
+    listWalletTotals: {
+        parameters: {
+            query?: {
+                /** @description Only those of this wallet. */
+                wallet?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Answered */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["WalletTotalList"];
                 };
             };
             default: components["responses"]["Problem"];

@@ -1,5 +1,7 @@
 """Client for Quorate: send transfers, sign transactions and verify the results."""
 
+from ._books.page import ChainProgress, Row
+from ._books.reader import RowBatch
 from ._client import Client, Filter, Waiting
 from ._errors import AskError, FixError, QuorateError, RetryError, StopError
 from ._intent import Order, Prepared
@@ -17,6 +19,7 @@ from ._webhook import WebhookEvent, verify_webhook
 
 __all__ = [
     "AskError",
+    "ChainProgress",
     "Client",
     "DepositKey",
     "Filter",
@@ -30,6 +33,8 @@ __all__ = [
     "QuorateError",
     "Released",
     "RetryError",
+    "Row",
+    "RowBatch",
     "Status",
     "StopError",
     "SyncClient",

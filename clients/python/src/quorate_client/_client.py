@@ -4,12 +4,13 @@ import asyncio
 import math
 import secrets
 import ssl
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from typing import Literal, Self, TypedDict, Unpack
 
 from pydantic import BaseModel
 
 from . import schema
+from ._books.reader import DEFAULT_MAX_AGE, RowBatch, read_books
 from ._calls import MAX_POLL, deadline_of, notify, paginate, remaining, submission, submit
 from ._codec import matches, now_ms, request_id
 from ._errors import NOT_PROOF, FixError, RetryError, asking, decoding, malformed, outcome_unknown
@@ -181,6 +182,21 @@ class Client:
         async for page in paginate(self._http, schema.RequestPage, "/v1/requests", query):
             for answer in page.items:
                 yield read_status(answer.id, answer)
+
+    def read_books(
+        self, watcher_keys: Sequence[str], cursor: str | None = None, *, max_age: float = DEFAULT_MAX_AGE
+    ) -> AsyncIterator[RowBatch]:
+        """Yields verified rows of the watcher's books after a cursor, until it has caught up.
+
+        A row can be delivered again, so credit once per `id`. Batches that were yielded before an error stay valid.
+
+        Args:
+            watcher_keys: The public keys that may sign pages, in hexadecimal. Take them from your configuration, never
+                from the service.
+            cursor: The cursor of the last batch that you stored. Without one, reading starts at the first row.
+            max_age: How far the newest page's time may be from this host's, in seconds.
+        """
+        return read_books(self._http, self._who.cluster_id, watcher_keys, cursor, max_age)
 
     async def cancel(self, request: str) -> Status:
         """Cancels a request. Only its initiator may do so, and only before a node may have signed."""

@@ -12,7 +12,7 @@ from ._errors import ensure, malformed
 
 REQUEST_ID = r"[0-9a-f]{64}"
 
-Tag = Literal["http-token", "intent", "intent/signature", "statement", "transfer/closing"]
+Tag = Literal["books/page", "http-token", "intent", "intent/signature", "statement", "transfer/closing"]
 
 
 def now_ms() -> int:

@@ -61,6 +61,29 @@ class BalanceList(BaseModel):
     ]
 
 
+class BookProgress(BaseModel):
+    """
+    The extent of the books on one chain.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    block: Annotated[int, Field(description="The last block whose transactions are booked.", ge=0)]
+    block_hash: str
+    block_ms: Annotated[int, Field(ge=0)]
+    chain: str
+    opened_block: Annotated[int, Field(description="The last block before the books.", ge=0)]
+    opened_ms: Annotated[int, Field(description="The time of the first block in the books.", ge=0)]
+    reconciled_block: Annotated[
+        int | None,
+        Field(
+            description="Every balance was compared with the chain at this block or later. Left out until then.", ge=0
+        ),
+    ] = None
+    reconciled_ms: Annotated[int | None, Field(ge=0)] = None
+
+
 class ChainReport(BaseModel):
     """
     The relayer's latest report about a transfer. It is not verified.
@@ -205,6 +228,21 @@ class Intent(BaseModel):
     ]
 
 
+class KindTotal(BaseModel):
+    """
+    The sums of a period's rows of one kind.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    amount: Annotated[str, Field(description="`gains` plus `losses`.")]
+    gains: str
+    kind: str
+    losses: Annotated[str, Field(description="Zero or negative.")]
+    rows: Annotated[int, Field(description="Their number.", ge=0)]
+
+
 class LookalikeWarning(BaseModel):
     """
     A new entry that resembles another one, as in address poisoning.
@@ -258,6 +296,24 @@ class NewRecipients(BaseModel):
     )
     entries: Annotated[List[NewRecipient], Field(max_length=10000, min_length=1)]
     list: str
+
+
+class NewestPage(BaseModel):
+    """
+    The newest page of the books.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    book: Annotated[str, Field(description="The book's id. A new id means a gap in the books.")]
+    chains: List[BookProgress]
+    hash: Hex
+    issued_ms: Annotated[
+        int, Field(description="The watcher's time. If it is over five minutes ago, the watcher is silent.", ge=0)
+    ]
+    number: Annotated[int, Field(ge=0)]
+    watcher: str
 
 
 class NodeReading(BaseModel):
@@ -439,6 +495,26 @@ RequestState = TypeAliasType(
 )
 
 
+class SignedPage(BaseModel):
+    """
+    A page of the books. docs/reference/books.md has its format and the checks that a reader makes.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    page: Annotated[str, Field(description="JSON, as the exact text that the hash covers.")]
+    signature: Annotated[Hex, Field(description="Ed25519, by the watcher's guardian key over the page's hash.")]
+
+
+class SignedPages(BaseModel):
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    has_more: Annotated[bool, Field(description="Whether the coordinator has later pages.")]
+    pages: List[SignedPage]
+
+
 class SignedPolicy(BaseModel):
     """
     A policy document with the signatures that authorise it.
@@ -473,6 +549,62 @@ class SignedStatements(BaseModel):
     statements: Annotated[
         List[Hex], Field(description="Each an encoded statement with its signature.", max_length=64, min_length=1)
     ]
+
+
+class StatementPayment(BaseModel):
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    id: Annotated[Hex, Field(description="The id of the transfer, or of the request if it is not a transfer.")]
+    idempotency_key: str
+    note: str
+
+
+class StatementRow(BaseModel):
+    """
+    A row of the books, as docs/reference/books.md defines it, with the balance after it.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    address: str
+    amount: Annotated[str, Field(description="In base units; negative for a loss.")]
+    balance: Annotated[str, Field(description="The opening balance plus all rows up to this one.")]
+    block: Annotated[int, Field(ge=0)]
+    counterparty: str | None = None
+    id: str
+    kind: str
+    label: Annotated[str | None, Field(description="The counterparty's label in the policy or the address book.")] = (
+        None
+    )
+    marks: List[str]
+    payments: Annotated[
+        List[StatementPayment],
+        Field(description="The transfers or requests that the row belongs to, if the coordinator still has them."),
+    ]
+    request_id: str | None = None
+    reverses: Annotated[str | None, Field(description="The id of the row that this one cancels.")] = None
+    time_ms: Annotated[int, Field(ge=0)]
+    transaction_hash: str | None = None
+    wallet: Annotated[str, Field(description="The wallet's id, or `ID/7` for a deposit address.")]
+
+
+class StatementWarning(BaseModel):
+    """
+    A reason why a statement may not show every change of the balance.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    code: Annotated[
+        str,
+        Field(
+            description="`no_rows`, `starts_before_books`, `incomplete`, `not_reconciled`, `unexplained` or `stale`."
+        ),
+    ]
+    message: str
 
 
 class Submission(BaseModel):
@@ -628,6 +760,13 @@ class TransferStatus(BaseModel):
         extra="ignore",
     )
     amount: Annotated[str, Field(description="In base units.")]
+    amount_received: Annotated[
+        str | None,
+        Field(
+            description="The base units that the recipient got, as the relayer reports. Only if they differ from\n`amount`, as with a token that takes a fee."
+        ),
+    ] = None
+    amount_received_text: Annotated[str | None, Field(description="That amount with its unit.")] = None
     amount_text: Annotated[str, Field(description="The amount with its unit.")]
     asset: str
     attempts: Annotated[List[TransferAttempt], Field(description="Oldest first.")]
@@ -724,6 +863,45 @@ class WalletKey(BaseModel):
     root_chain_code: Hex
     root_public_key: Hex
     scheme: Annotated[str, Field(description="`ecdsa`, `bip340` or `ed25519`.")]
+
+
+class WalletTotal(BaseModel):
+    """
+    The sum of a wallet's rows of one asset. Amounts are in base units, and can be negative.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    amount: Annotated[str, Field(description="The balance of all its addresses.")]
+    amount_text: Annotated[str, Field(description="The amount with its unit.")]
+    asset: str
+    at_deposit_addresses: Annotated[str, Field(description="The part of `amount` at deposit addresses.")]
+    chain: str
+    held: Annotated[str, Field(description="The part of `amount` that cannot be spent.")]
+    unexplained: Annotated[str, Field(description="The part of `amount` whose cause was not found.")]
+    unexplained_addresses: Annotated[
+        int,
+        Field(
+            description="The number of addresses with an unexplained difference. Their differences can cancel out.",
+            ge=0,
+        ),
+    ]
+    wallet: str
+
+
+class WalletTotalList(BaseModel):
+    """
+    Totals from the coordinator's index of the books. They are not verified.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    items: List[WalletTotal]
+    newest_page: Annotated[
+        NewestPage | None, Field(description="The totals include at least this page. Left out if there are no books.")
+    ] = None
 
 
 class Address(BaseModel):
@@ -1054,6 +1232,30 @@ class Restricted(BaseModel):
     record: Annotated[Hex, Field(description="The tagged hash of the document, which a policy names under `lift`.")]
 
 
+class StatementSummary(BaseModel):
+    """
+    A statement without its rows. Amounts are in base units, and can be negative.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    asset: str
+    chain: str
+    closing_balance: Annotated[str, Field(description="The opening balance plus the rows of all pages.")]
+    decimals: Annotated[int, Field(ge=0)]
+    from_ms: Annotated[int | None, Field(description="Left out if the period's start is open.", ge=0)] = None
+    kinds: Annotated[List[KindTotal], Field(description="Only the kinds that have rows in the period.")]
+    opening_balance: Annotated[str, Field(description="The sum of all rows before the period.")]
+    progress: Annotated[BookProgress | None, Field(description="Left out if the books have no block of the chain.")] = (
+        None
+    )
+    unit: Annotated[str, Field(description="The asset's symbol, or `base units` if the policy has none.")]
+    until_ms: Annotated[int | None, Field(description="Left out if the period's end is open.", ge=0)] = None
+    wallet: str
+    warnings: Annotated[List[StatementWarning], Field(description="Empty if the period is complete and reconciled.")]
+
+
 class SubmittedAddition(BaseModel):
     """
     An addition that collects signatures, or that has them all.
@@ -1242,3 +1444,17 @@ class PaymentPage(BaseModel):
         List[Payment], Field(description="May be empty before the last page: the work for one page is bounded.")
     ]
     next_cursor: Annotated[str | None, Field(description="Left out on the last page.")] = None
+
+
+class StatementPage(BaseModel):
+    """
+    A part of a statement from the coordinator's index of the books. It is not verified, so never
+    credit customers from it. Later pages show the books as they were for the first.
+    """
+
+    model_config = ConfigDict(
+        extra="ignore",
+    )
+    items: List[StatementRow]
+    next_cursor: Annotated[str | None, Field(description="Left out on the last page.")] = None
+    summary: Annotated[StatementSummary | None, Field(description="Only on the first page.")] = None

@@ -1,0 +1,1 @@
+"""The watcher's books: verified rows for crediting deposits."""

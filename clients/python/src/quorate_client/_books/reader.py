@@ -1,0 +1,136 @@
+"""Reads the watcher's books. No row is delivered before a pinned key's signature covers it, and none is skipped."""
+
+import math
+from collections.abc import AsyncIterator, Sequence
+from dataclasses import dataclass
+
+from .. import schema
+from .._codec import matches, now_ms, tagged_hash
+from .._errors import FixError, RetryError, StopError, malformed
+from .._http import Http, get
+from .._signatures import check_ed25519
+from .cursor import BooksCursor, PagePosition, advance
+from .page import ChainProgress, Page, Row, decode_page
+
+# A watcher issues a page at least every minute.
+DEFAULT_MAX_AGE = 300
+CHECK_KEYS = "check the watcher keys, then investigate the coordinator"
+CHECK_SERVICES = "check the watcher and the coordinator, then read again"
+
+
+@dataclass(frozen=True)
+class RowBatch:
+    """The verified rows of consecutive pages.
+
+    Attributes:
+        rows: The rows, in the order of the book. There may be none.
+        chains: The extent of the books on each chain, with these rows.
+        cursor: The position after these rows. Store it in the same database transaction as the credits.
+        rewound: Whether the reader went back, because the coordinator does not have the cursor's page. Rows may repeat
+            from here on, and earlier ones may no longer be in the book. To sum rows, start again without a cursor.
+    """
+
+    rows: list[Row]
+    chains: list[ChainProgress]
+    cursor: str
+    rewound: bool
+
+
+async def read_books(
+    http: Http, cluster_id: str, watcher_keys: Sequence[str], stored: str | None, max_age: float
+) -> AsyncIterator[RowBatch]:
+    """Makes one pass over the books.
+
+    It ends whatever the coordinator answers: each answer extends the signed chain, uses up one of the cursor's
+    positions, or is the last, and a pass is rewound at most once.
+    """
+    keys = _read_keys(watcher_keys)
+    if not isinstance(max_age, int | float) or not max_age >= 0:
+        raise malformed("max_age", "must be zero or more seconds")
+    cursor = None if stored is None else BooksCursor.parse(stored)
+    positions = cursor.positions if cursor else []
+    rewound = was_rewound = False
+    while True:
+        answer = await _list_pages(http, positions[0].hash if positions else None)
+        if answer is None:
+            # An `unknown` that the reader cannot act on amounts to withholding pages.
+            if was_rewound or not positions:
+                break
+            positions, rewound = positions[1:], True
+            continue
+        if not (pages := _authenticate(answer.pages, keys)):
+            break
+        _, newest = pages[-1]
+        book = cursor.book if cursor else newest.book
+        for digest, page in pages:
+            _check_succession(page, positions[0] if positions else None, cluster_id, book)
+            positions = advance(positions, PagePosition(page.number, digest))
+        cursor = BooksCursor(book, newest.issued_ms, positions)
+        yield RowBatch([row for _, page in pages for row in page.rows], newest.chains, str(cursor), rewound)
+        rewound, was_rewound = False, was_rewound or rewound
+        if not answer.has_more:
+            break
+    _check_age(cursor, max_age)
+
+
+def _read_keys(texts: Sequence[str]) -> list[bytes]:
+    if not isinstance(texts, Sequence) or not texts or not all(matches(text, r"[0-9a-fA-F]{64}") for text in texts):
+        raise malformed("watcher_keys", "must be a list of one or more public keys of 64 hexadecimal digits")
+    return [bytes.fromhex(text) for text in texts]
+
+
+async def _list_pages(http: Http, after: str | None) -> schema.SignedPages | None:
+    """Returns `None` if the coordinator does not know the page `after`."""
+    try:
+        return await http.call(schema.SignedPages, get("/v1/books", after=after))
+    except FixError as error:
+        if error.code != "unknown":
+            raise
+        return None
+
+
+def _authenticate(signed: Sequence[schema.SignedPage], keys: list[bytes]) -> list[tuple[str, Page]]:
+    """Decodes pages that the watcher wrote, and returns each with its hash.
+
+    It starts with the last, so that it parses only bytes that a signature or the hash in an authentic page covers.
+    """
+    pages, covered = [], None
+    for it in reversed(signed):
+        digest = tagged_hash("books/page", it.page)
+        if covered != digest.hex() and not any(_is_signed(key, digest, it.signature) for key in keys):
+            message = f"a page of the books is altered, or no pinned key signed it; {CHECK_KEYS}"
+            raise StopError("bad_signature", message)
+        page = decode_page(it.page)
+        covered = page.previous
+        pages.append((digest.hex(), page))
+    return pages[::-1]
+
+
+def _is_signed(key: bytes, digest: bytes, signature: str) -> bool:
+    try:
+        check_ed25519(key, digest, bytes.fromhex(signature))
+    except Exception:
+        return False
+    return True
+
+
+def _check_succession(page: Page, before: PagePosition | None, cluster_id: str, book: str) -> None:
+    if page.cluster_id != cluster_id:
+        raise StopError("other_cluster", f"the books belong to another cluster; {CHECK_KEYS}")
+    if (page.number, page.previous) != ((before.number + 1, before.hash) if before else (0, None)):
+        message = f"page {page.number} of the books does not follow the page before it; investigate the coordinator"
+        raise StopError("skipped_page", message)
+    if page.book != book:
+        gap = f"the coordinator has book {page.book}, not the cursor's, so deposits in the gap have no rows"
+        raise FixError("other_book", f"{gap}; reconcile them with the chain, then read without a cursor")
+
+
+def _check_age(cursor: BooksCursor | None, max_age: float) -> None:
+    if cursor is None:
+        raise RetryError("stale_books", f"the coordinator has no books; {CHECK_SERVICES}")
+    age = (now_ms() - cursor.issued_ms) / 1000
+    if age > max_age:
+        raise RetryError("stale_books", f"the newest page of the books is {math.ceil(age)} s old; {CHECK_SERVICES}")
+    if -age > max_age:
+        message = f"the newest page of the books is dated {math.ceil(-age)} s in the future"
+        raise RetryError("future_page", f"{message}; check the clocks of this host and the watcher")

@@ -1,0 +1,152 @@
+// Reads the watcher's books. No row is delivered before a pinned key's signature covers it, and none is skipped.
+
+import { bytesToHex, hexToBytes, utf8ToBytes } from "@noble/hashes/utils.js";
+import { isNotFound } from "../calls.js";
+import { matches, taggedHash } from "../codec.js";
+import { FixError, malformed, RetryError, StopError, wrongAnswer } from "../errors.js";
+import { get, type Http } from "../http.js";
+import type { components } from "../schema.js";
+import { checkEd25519 } from "../signatures.js";
+import { advance, type BooksCursor, formatCursor, type PagePosition, parseCursor } from "./cursor.js";
+import { type ChainProgress, decodePage, type Page, type Row } from "./page.js";
+
+/** A watcher issues a page at least every minute. */
+const DEFAULT_MAX_AGE_MS = 300_000;
+const CHECK_KEYS = "check the watcher keys, then investigate the coordinator";
+
+type Answer = components["schemas"]["SignedPages"];
+
+export interface BooksOptions {
+  /** The public keys that may sign pages, in hexadecimal. Take them from your configuration, never from the service. */
+  watcherKeys: readonly string[];
+  /** The cursor of the last batch that you stored. Without one, reading starts at the first row. */
+  cursor?: string | null;
+  /** How far the newest page's time may be from this host's; five minutes by default. */
+  maxAgeMs?: number;
+  /** Aborts the reading, with the signal's reason. */
+  signal?: AbortSignal;
+}
+
+/** The verified rows of consecutive pages. */
+export interface RowBatch {
+  /** The rows, in the order of the book. There may be none. */
+  rows: Row[];
+  /** The extent of the books on each chain, with these rows. */
+  chains: ChainProgress[];
+  /** The position after these rows. Store it in the same database transaction as the credits. */
+  cursor: string;
+  /**
+   * Whether the reader went back, because the coordinator does not have the cursor's page. Rows may repeat from here
+   * on, and earlier ones may no longer be in the book. To sum rows, start again without a cursor.
+   */
+  rewound: boolean;
+}
+
+/**
+ * Makes one pass over the books. It ends whatever the coordinator answers: each answer extends the signed chain, uses
+ * up one of the cursor's positions, or is the last, and a pass is rewound at most once.
+ */
+export async function* readBooks(http: Http, clusterId: string, options: BooksOptions): AsyncGenerator<RowBatch> {
+  const keys = readKeys(options?.watcherKeys);
+  const { cursor: stored = null, maxAgeMs = DEFAULT_MAX_AGE_MS, signal } = options;
+  if (typeof maxAgeMs !== "number" || !(maxAgeMs >= 0)) throw malformed("max_age", "must be zero or more milliseconds");
+  let cursor = stored === null ? undefined : parseCursor(stored);
+  let positions = cursor?.positions ?? [];
+  let [rewound, wasRewound] = [false, false];
+  for (;;) {
+    const answer = await listPages(http, positions[0]?.hash, signal);
+    if (!answer) {
+      // An `unknown` that the reader cannot act on amounts to withholding pages.
+      if (wasRewound || positions.length === 0) break;
+      [positions, rewound] = [positions.slice(1), true];
+      continue;
+    }
+    const pages = authenticate(answer.pages, keys);
+    const newest = pages.at(-1);
+    if (!newest) break;
+    const book = cursor?.book ?? newest.book;
+    for (const page of pages) {
+      checkSuccession(page, positions[0], clusterId, book);
+      positions = advance(positions, page);
+    }
+    cursor = { book, issuedMs: newest.issued_ms, positions };
+    yield { rows: pages.flatMap(({ rows }) => rows), chains: newest.chains, cursor: formatCursor(cursor), rewound };
+    [rewound, wasRewound] = [false, wasRewound || rewound];
+    if (!answer.has_more) break;
+  }
+  checkAge(cursor, maxAgeMs);
+}
+
+function readKeys(texts: readonly string[]): Uint8Array[] {
+  if (!Array.isArray(texts) || texts.length === 0 || !texts.every((text) => matches(text, /^[0-9a-f]{64}$/i))) {
+    throw malformed("watcher_keys", "must be a list of one or more public keys of 64 hexadecimal digits");
+  }
+  return texts.map(hexToBytes);
+}
+
+/** Returns nothing if the coordinator does not know the page `after`. */
+async function listPages(http: Http, after: string | undefined, signal?: AbortSignal): Promise<Answer | undefined> {
+  try {
+    const answer = await http.call<Answer>(get("/v1/books", { after }), signal);
+    const hasPages = Array.isArray(answer.pages) && answer.pages.every((signed) => typeof signed?.page === "string");
+    if (!hasPages || typeof answer.has_more !== "boolean") throw wrongAnswer("it is no list of pages");
+    return answer;
+  } catch (error) {
+    if (isNotFound(error)) return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Decodes pages that the watcher wrote. It starts with the last, so that it parses only bytes that a signature or the
+ * hash in an authentic page covers.
+ */
+function authenticate(signed: Answer["pages"], keys: Uint8Array[]): (Page & PagePosition)[] {
+  const pages: (Page & PagePosition)[] = [];
+  for (const { page, signature } of [...signed].reverse()) {
+    const bytes = utf8ToBytes(page);
+    const digest = taggedHash("books/page", bytes);
+    const hash = bytesToHex(digest);
+    if (pages.at(-1)?.previous !== hash && !keys.some((key) => isSigned(key, digest, signature))) {
+      throw new StopError("bad_signature", `a page of the books is altered, or no pinned key signed it; ${CHECK_KEYS}`);
+    }
+    pages.push({ ...decodePage(bytes), hash });
+  }
+  return pages.reverse();
+}
+
+function isSigned(key: Uint8Array, digest: Uint8Array, signature: string): boolean {
+  try {
+    checkEd25519(key, digest, hexToBytes(signature));
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function checkSuccession(page: Page, before: PagePosition | undefined, clusterId: string, book: string): void {
+  if (page.cluster_id !== clusterId) {
+    throw new StopError("other_cluster", `the books belong to another cluster; ${CHECK_KEYS}`);
+  }
+  if (page.number !== (before ? before.number + 1 : 0) || page.previous !== before?.hash) {
+    const message = `page ${page.number} of the books does not follow the page before it; investigate the coordinator`;
+    throw new StopError("skipped_page", message);
+  }
+  if (page.book !== book) {
+    const gap = `the coordinator has book ${page.book}, not the cursor's, so deposits in the gap have no rows`;
+    throw new FixError("other_book", `${gap}; reconcile them with the chain, then read without a cursor`);
+  }
+}
+
+function checkAge(cursor: BooksCursor | undefined, maxAgeMs: number): void {
+  const stale = (what: string) =>
+    new RetryError("stale_books", `${what}; check the watcher and the coordinator, then read again`);
+  if (!cursor) throw stale("the coordinator has no books");
+  const ageMs = Date.now() - cursor.issuedMs;
+  const seconds = Math.ceil(Math.abs(ageMs) / 1000);
+  if (ageMs > maxAgeMs) throw stale(`the newest page of the books is ${seconds} s old`);
+  if (-ageMs > maxAgeMs) {
+    const message = `the newest page of the books is dated ${seconds} s in the future`;
+    throw new RetryError("future_page", `${message}; check the clocks of this host and the watcher`);
+  }
+}
