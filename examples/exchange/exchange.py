@@ -1,11 +1,13 @@
 """An exchange's deposits, sweeps and withdrawals. README.md explains how to run it."""
 
 import secrets
+import sqlite3
 import sys
+import time
 import tomllib
 from pathlib import Path
 
-from quorate_client import LocalKey, NodePins, SyncClient, TransferOrder
+from quorate_client import LocalKey, NodePins, RetryError, SyncClient, TransferOrder
 from web3 import Web3
 
 file = sys.argv[1] if len(sys.argv) == 2 else sys.exit("usage: exchange.py CONNECTION_FILE")
@@ -25,6 +27,33 @@ abi = [
 ]
 usdc = chain.eth.contract(demo["token"], abi=abi).functions
 
+# Each customer's number selects a deposit address.
+customers = {client.wallet(f"{deposits}/{number}").address: number for number in (101, 102, 103)}
+db = sqlite3.connect(f"exchange-{demo['cluster_id']}.db")
+db.execute("CREATE TABLE IF NOT EXISTS credits (id TEXT PRIMARY KEY, customer INT, asset TEXT, amount TEXT)")
+db.execute("CREATE TABLE IF NOT EXISTS books AS SELECT NULL AS cursor")
+
+
+def credit_deposits() -> int:
+    """Credits each new deposit once, and returns their number. A real exchange calls it every few seconds."""
+    credited = 0
+    [cursor] = db.execute("SELECT cursor FROM books").fetchone()
+    try:
+        for batch in client.read_books([demo["watcher_key"]], cursor):
+            # One transaction stores the credits and the cursor. A row can come again, so its id is the primary key.
+            with db:
+                for row in batch.rows:
+                    # A real exchange also holds the deposit for review if `row.marks` has `block_list`.
+                    if row.creditable and row.address in customers:
+                        credit = (row.id, customers[row.address], row.asset, str(row.amount))
+                        if db.execute("INSERT OR IGNORE INTO credits VALUES (?, ?, ?, ?)", credit).rowcount:
+                            print(f"credited {row.amount} of {row.asset} to customer {customers[row.address]}")
+                            credited += 1
+                db.execute("UPDATE books SET cursor = ?", [batch.cursor])
+    except RetryError as error:
+        print(f"deposits are delayed: {error}", file=sys.stderr)
+    return credited
+
 
 def settle(orders: list[TransferOrder]) -> None:
     """Sends the transfers, and waits until each is paid. After a crash, call it again with the same orders."""
@@ -36,20 +65,26 @@ def settle(orders: list[TransferOrder]) -> None:
         print(f"{paid.idempotency_key}: {paid.amount_text} to {paid.recipient} in {paid.transaction_hash}")
 
 
-# Each customer's number selects a deposit address.
-first = secrets.randbelow(20_000)
-addresses = {number: client.wallet(f"{deposits}/{number}").address for number in range(first, first + 3)}
+# Catch up with the deposits that arrived while this program was not running.
+credit_deposits()
 
 # Customers deposit 40 USDC each. The test token lets anyone mint.
 sweeps = []
-for number, address in addresses.items():
+for address, number in customers.items():
     deposit = usdc.mint(address, 40_000_000).transact({"from": chain.eth.accounts[0]})
-    chain.eth.wait_for_transaction_receipt(deposit)
     # The key names the deposit, so it is swept once. The relayer sends the address its gas.
     sweep_key = f"sweep-{number}-{deposit.to_0x_hex()}"
     sweeps.append(TransferOrder(f"{deposits}/{number}", "40 USDC", hot.address, idempotency_key=sweep_key))
+# One also deposits 1 ETH through a contract, whose whole code is PUSH20 address, SELFDESTRUCT.
+code = bytes.fromhex(f"73{next(iter(customers))[2:]}ff")
+chain.eth.send_transaction({"from": chain.eth.accounts[0], "data": code, "value": Web3.to_wei(1, "ether")})
+
+pending, deadline = 4, time.monotonic() + 120
+while pending := pending - credit_deposits():
+    assert time.monotonic() < deadline, "the deposits are not in the books; read the watcher's log"
+    time.sleep(0.5)
 settle(sweeps)
-assert all(usdc.balanceOf(address).call() == 0 for address in addresses.values())
+assert all(usdc.balanceOf(address).call() == 0 for address in customers)
 
 # The key is the withdrawal's ID in your database. Sending each order twice pays it once.
 withdrawals = [

@@ -1,9 +1,10 @@
 // An exchange's deposits, sweeps and withdrawals. README.md explains how to run it.
 import assert from "node:assert/strict";
-import { randomInt, randomUUID } from "node:crypto";
-import { readFileSync } from "node:fs";
-import { Contract, JsonRpcProvider } from "ethers";
-import { Client, localKey, type TransferOrder } from "quorate-client";
+import { randomUUID } from "node:crypto";
+import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { setTimeout } from "node:timers/promises";
+import { Contract, JsonRpcProvider, parseEther } from "ethers";
+import { Client, localKey, RetryError, type TransferOrder } from "quorate-client";
 import { parse } from "smol-toml";
 
 const [file] = process.argv.slice(2);
@@ -18,7 +19,42 @@ const hot = await client.wallet(demo.ethereum_wallet);
 
 const chain = new JsonRpcProvider(demo.rpc_url, undefined, { pollingInterval: 100 });
 const abi = ["function mint(address, uint256)", "function balanceOf(address) view returns (uint256)"];
-const usdc = new Contract(demo.token, abi, await chain.getSigner(2));
+const sender = await chain.getSigner(2);
+const usdc = new Contract(demo.token, abi, sender);
+
+// Each customer's number selects a deposit address.
+const customers = await Promise.all([201, 202, 203].map((n) => client.wallet(`${demo.deposit_wallet}/${n}`)));
+// This file stands in for a database.
+const path = `exchange-${demo.cluster_id}.json`;
+const db: { cursor?: string; credits: Record<string, object> } = existsSync(path)
+  ? JSON.parse(readFileSync(path, "utf8"))
+  : { credits: {} };
+
+/** Credits each new deposit once, and returns their number. A real exchange calls it every few seconds. */
+async function creditDeposits(): Promise<number> {
+  let credited = 0;
+  try {
+    for await (const batch of client.readBooks({ watcherKeys: [demo.watcher_key], cursor: db.cursor })) {
+      for (const { id, creditable, address, asset, amount } of batch.rows) {
+        const customer = customers.find((it) => it.address === address)?.id;
+        // A row can come again, so credits are stored by its id.
+        if (!creditable || !customer || id in db.credits) continue;
+        // A real exchange also holds the deposit for review if the row's `marks` have `block_list`.
+        db.credits[id] = { customer, asset, amount: `${amount}` };
+        console.log(`credited ${amount} of ${asset} to customer ${customer}`);
+        credited++;
+      }
+      // One atomic write stores the credits and the cursor.
+      db.cursor = batch.cursor;
+      writeFileSync(`${path}.new`, JSON.stringify(db), { flush: true });
+      renameSync(`${path}.new`, path);
+    }
+  } catch (error) {
+    if (!(error instanceof RetryError)) throw error;
+    console.error(`deposits are delayed: ${error.message}`);
+  }
+  return credited;
+}
 
 /** Sends a transfer, and waits until it is paid. After a crash, call it again with the same order. */
 async function settle(order: TransferOrder): Promise<void> {
@@ -28,9 +64,8 @@ async function settle(order: TransferOrder): Promise<void> {
   console.log(`${paid.idempotency_key}: ${paid.amount_text} to ${paid.recipient} in ${paid.transaction_hash}`);
 }
 
-// Each customer's number selects a deposit address.
-const first = randomInt(25_000, 45_000);
-const customers = await Promise.all([0, 1, 2].map((n) => client.wallet(`${demo.deposit_wallet}/${first + n}`)));
+// Catch up with the deposits that arrived while this program was not running.
+await creditDeposits();
 
 // Customers deposit 40 USDC each. The test token lets anyone mint.
 const sweeps: TransferOrder[] = [];
@@ -38,6 +73,14 @@ for (const { id, address } of customers) {
   const deposit = await (await usdc.mint(address, 40_000_000n)).wait();
   // The key names the deposit, so it is swept once. The relayer sends the address its gas.
   sweeps.push({ wallet: id, amount: "40 USDC", recipient: hot.address, idempotencyKey: `sweep-${id}-${deposit.hash}` });
+}
+// One also deposits 1 ETH through a contract, whose whole code is PUSH20 address, SELFDESTRUCT.
+await sender.sendTransaction({ data: `0x73${customers[0].address.slice(2)}ff`, value: parseEther("1") });
+
+const deadline = Date.now() + 120_000;
+for (let pending = 4; pending !== 0; pending -= await creditDeposits()) {
+  assert.ok(Date.now() < deadline, "the deposits are not in the books; read the watcher's log");
+  await setTimeout(500);
 }
 await Promise.all(sweeps.map(settle));
 for (const { address } of customers) assert.equal(await usdc.balanceOf(address), 0n);
