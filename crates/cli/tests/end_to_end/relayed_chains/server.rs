@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use super::LITECOIND;
 use crate::end_to_end::world::WAIT_TIMEOUT;
 
-pub(super) const CREDENTIALS: &str = "tester:regtest-password";
+pub(crate) const CREDENTIALS: &str = "tester:regtest-password";
 
 /// Dropping it kills the process.
 pub(crate) struct Server {
@@ -31,7 +31,7 @@ pub(super) async fn pause() {
 }
 
 /// Waits until a condition holds.
-pub(super) async fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
+pub(crate) async fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     let started = Instant::now();
     while !condition() {
         assert!(started.elapsed() < WAIT_TIMEOUT, "timed out: {what}");
@@ -42,7 +42,7 @@ pub(super) async fn eventually(what: &str, mut condition: impl FnMut() -> bool) 
 impl Server {
     /// Starts a node without peers, wallet or transaction index: the program in
     /// `QUORATE_BITCOIND`, or else litecoind.
-    pub(super) async fn bitcoin(dir: &Path) -> Self {
+    pub(crate) async fn bitcoin(dir: &Path) -> Self {
         fs::create_dir(dir).expect("a directory");
         let free = free_address().expect("a port");
         let (user, password) = CREDENTIALS.split_once(':').expect("credentials");
@@ -103,7 +103,7 @@ impl Server {
     }
 
     /// Makes a JSON-RPC call that must succeed.
-    pub(super) fn call(&self, method: &str, params: &Value) -> Value {
+    pub(crate) fn call(&self, method: &str, params: &Value) -> Value {
         let mut response = self.post("", &json!({"id": 1, "method": method, "params": params}));
         assert!(response["error"].is_null(), "{method}: {response}");
         response["result"].take()

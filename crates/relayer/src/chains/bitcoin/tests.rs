@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use ::bitcoin::{CompressedPublicKey, Network, Psbt};
+use ed25519_dalek::SigningKey;
 use futures_util::future::join_all;
+use quorate_client::{admin::Wallet, internal::consolidation_key};
+use quorate_policy::intent::{Intent, SignedIntent};
 use serde_json::{Value, json};
 
 use super::{
@@ -11,7 +14,7 @@ use super::{
     *,
 };
 use crate::chains::{
-    driver::{AttemptState, Draft, SignedTransaction},
+    driver::{AttemptState, DepositSources, Draft, SignedTransaction},
     rpc::{ErrorClass, scripted},
     scripted_chain::{MINUTE_MS, abandoned, job, workload},
     tracker::ChainTracker,
@@ -343,4 +346,64 @@ async fn another_endpoint_repeats_a_stale_scan_at_once() {
         }
     });
     assert_eq!(step(&mut driver.await, &[&payout(0)]).await.drafts.len(), 1);
+}
+
+/// Returns a consolidation, and sources with the addresses of keys 2 and 3.
+fn consolidation(account: &Account) -> (Job, Arc<DepositSources>) {
+    let job = job(Asset::Native, key(1).0, 2 * MINUTE_MS);
+    let idempotency_key = consolidation_key(Amount::ZERO, "test");
+    let intent = Intent { idempotency_key, wallet: "hot".into(), ..job.transfer.intent().clone() };
+    let transfer = SignedIntent::sign(intent, &SigningKey::from_bytes(&[2; 32])).unwrap();
+    let child = |(address, key): (Address, [u8; 33])| {
+        let (address, public_key) = (address.to_string(), key.to_vec());
+        (Wallet { address, public_key, ..account.main.clone() }, u64::MAX)
+    };
+    let sources =
+        DepositSources { transfer: job.id, addresses: [key(2), key(3)].map(child).into() };
+    (Job { transfer: Arc::new(transfer), ..job }, Arc::new(sources))
+}
+
+#[tokio::test]
+async fn a_consolidation_and_a_transfer_that_share_a_coin_are_each_paid_once() {
+    let node = TestNode::default();
+    let first = node.pay(&[(key(2).0, 90_000), (key(3).0, 50_000)]);
+    let second = OutPoint { vout: 1, ..first };
+    node.mine_empty(3);
+    let account = node.account().await;
+    let (job, sources) = consolidation(&account);
+    let mut main = ready(account.clone()).await;
+    let work =
+        Workload { deposit_sources: Some(Arc::clone(&sources)), ..workload(vec![job.clone()]) };
+    let mut plan = main.plan(&work).await.unwrap();
+    while plan.next_plan_ms.is_some() {
+        plan = main.plan(&work).await.unwrap();
+    }
+    assert_eq!(attempt(&plan).inputs, [first, second]);
+    let started = plan.drafts.remove(0);
+    let job = sent(&job, &started);
+
+    // The second coin pays a transfer instead. A restarted relayer goes on with the same key.
+    let (payout, mut rivals) = (payout(0), Vec::new());
+    for (wallet, _) in &sources.addresses {
+        let mut driver = ready(Account { wallet: wallet.clone(), ..account.clone() }).await;
+        let draft = step(&mut driver, &[&payout]).await.drafts.remove(0);
+        rivals.push((driver, draft));
+    }
+    let mut main = ready(account).await;
+    step(&mut main, &[&job]).await;
+    node.mine(&[], vec![unsigned(&rivals[1].1)]);
+    node.mine_empty(2);
+    let plan = step(&mut main, &[&job]).await;
+    assert_eq!((attempt(&plan).inputs, &plan.drafts[0].claims), (vec![first], &started.claims));
+
+    // The consolidation takes the first coin, whose transfer is therefore unpaid.
+    node.mine(&[], vec![unsigned(&plan.drafts[0])]);
+    node.mine_empty(5);
+    let progress = main.inspect(&[sent(&job, &plan.drafts[0])]).await.unwrap();
+    assert!(matches!(progress[..], [Progress::Final(_)]), "{progress:?}");
+    let mut outcomes = Vec::new();
+    for (driver, draft) in &mut rivals {
+        outcomes.extend(driver.inspect(&[sent(&payout, draft)]).await.unwrap());
+    }
+    assert!(matches!(outcomes[..], [Progress::Unpaid(..), Progress::Final(_)]), "{outcomes:?}");
 }
