@@ -45,37 +45,54 @@ pub(in crate::store) fn step(
     choice: &BookChoice,
     now_ms: u64,
 ) -> Result<Step, StoreError> {
+    let mut newest = head::read(db)?;
+    let before = newest.as_ref().map(|newest| newest.hash);
+    let step = store_pages(db, batch, choice, &mut newest, now_ms)?;
+    if let Some(newest) = newest.filter(|newest| Some(newest.hash) != before) {
+        head::write(db, &newest, None)?;
+    }
+    Ok(step)
+}
+
+/// Stores pages until the step's budget ends. The caller stores `newest` if that has changed.
+fn store_pages(
+    db: &dyn Database,
+    batch: &[VerifiedPage],
+    choice: &BookChoice,
+    newest: &mut Option<BooksStatus>,
+    now_ms: u64,
+) -> Result<Step, StoreError> {
     let mut budget = STEP_BYTES;
     for (stored, new) in batch.iter().enumerate() {
         if budget == 0 {
             return Ok(Step::Continue { stored });
         }
-        let newest = head::read(db)?;
-        match (fit(db, new, newest.as_ref(), choice)?, newest) {
+        match (fit(db, new, newest.as_ref(), choice)?, newest.as_ref()) {
             (Fit::Refused(refusal), _) => return Ok(Step::Done(Err(refusal))),
             (Fit::Gap, newest) => {
-                return Ok(Step::Done(Ok(newest.filter(|it| it.book == new.page.book))));
+                return Ok(Step::Done(Ok(newest.filter(|it| it.book == new.page.book).cloned())));
             }
             (Fit::Repeated, _) => pages::update_signature(db, new)?,
-            (Fit::Replacement, Some(newest)) => {
+            (Fit::Replacement, Some(old)) => {
                 if !head::is_replacement(db, new.hash)? {
-                    log_replacement(db, &new.page, &newest, now_ms)?;
+                    log_replacement(db, &new.page, old, now_ms)?;
                 }
-                if !abandon_for(db, new, newest.number, &mut budget, now_ms)? {
+                if !abandon_for(db, new, old.number, &mut budget, now_ms)? {
                     return Ok(Step::Continue { stored });
                 }
-                store(db, new, now_ms)?;
+                *newest = Some(store(db, new, now_ms)?);
             }
-            (Fit::Next, Some(_)) => store(db, new, now_ms)?,
-            (Fit::Next | Fit::Replacement, None) => {
-                let detail = json!({ "watcher": new.page.watcher, "book": new.page.book });
-                event_table::append(db, "books-opened", None, &detail, now_ms)?;
-                store(db, new, now_ms)?;
+            (Fit::Next | Fit::Replacement, old) => {
+                if old.is_none() {
+                    let detail = json!({ "watcher": new.page.watcher, "book": new.page.book });
+                    event_table::append(db, "books-opened", None, &detail, now_ms)?;
+                }
+                *newest = Some(store(db, new, now_ms)?);
             }
         }
         budget = budget.saturating_sub(new.signed.page.len() as u64);
     }
-    Ok(Step::Done(Ok(head::read(db)?)))
+    Ok(Step::Done(Ok(newest.clone())))
 }
 
 /// Refuses a page unless it is of the stored book, or of a book that may take its place.
@@ -108,17 +125,20 @@ fn fit(
         return Ok(Fit::Refused(refusal));
     }
     let is_same_book = newest.is_some_and(|newest| newest.book == page.book);
-    let rival = pages::at(db, page.number)?;
+    // The usual page follows the newest one, and needs no query here.
+    let is_beyond = newest.is_none_or(|newest| newest.number < page.number);
+    let rival = if is_beyond { None } else { pages::at(db, page.number)? };
     if rival.is_some_and(|rival| rival.hash == new.hash) {
         return Ok(Fit::Repeated);
     }
     if let Some(number) = page.number.checked_sub(1) {
-        let previous = pages::at(db, number)?;
-        let Some(previous) = previous.filter(|it| is_same_book && Some(it.hash) == page.previous)
-        else {
-            return Ok(Fit::Gap);
+        let previous = match newest.filter(|newest| newest.number == number) {
+            Some(newest) => Some((newest.hash, newest.issued_ms)),
+            None => pages::at(db, number)?.map(|entry| (entry.hash, entry.issued_ms)),
         };
-        if page.issued_ms <= previous.issued_ms {
+        let previous = previous.filter(|(hash, _)| is_same_book && Some(*hash) == page.previous);
+        let Some((_, previous_ms)) = previous else { return Ok(Fit::Gap) };
+        if page.issued_ms <= previous_ms {
             return Ok(Fit::Refused(PageRefusal::NotLater(page.number)));
         }
     }
@@ -150,10 +170,10 @@ fn duplicate_row(db: &dyn Database, page: &Page) -> Result<Option<String>, Store
     Ok(None)
 }
 
-fn store(db: &dyn Database, new: &VerifiedPage, now_ms: u64) -> Result<(), StoreError> {
+fn store(db: &dyn Database, new: &VerifiedPage, now_ms: u64) -> Result<BooksStatus, StoreError> {
     pages::insert(db, new)?;
     index::add(db, &new.page)?;
-    head::write(db, (&new.page, new.hash), None, now_ms)
+    Ok(head::of(&new.page, new.hash, now_ms))
 }
 
 /// Abandons the pages from `newest` down to the new page's number. Returns false if the budget ended
@@ -169,7 +189,7 @@ fn abandon_for(
         let entry = pages::at(db, number)?.ok_or(UNREADABLE)?;
         if *budget == 0 {
             let page = pages::decode(db, entry.hash)?;
-            head::write(db, (&page, entry.hash), Some(new.hash), now_ms)?;
+            head::write(db, &head::of(&page, entry.hash, now_ms), Some(new.hash))?;
             return Ok(false);
         }
         index::remove(db, number)?;

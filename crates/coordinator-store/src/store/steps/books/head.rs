@@ -25,25 +25,37 @@ pub(in crate::store) fn read(db: &dyn Database) -> Result<Option<BooksStatus>, S
     }))
 }
 
-/// Makes a page the newest. `replacement` is the page for which it is about to be abandoned.
+/// Returns the status of a book whose newest page this is.
+pub(super) fn of(page: &Page, hash: PageHash, received_ms: u64) -> BooksStatus {
+    BooksStatus {
+        watcher: page.watcher.clone(),
+        book: page.book.clone(),
+        number: page.number,
+        hash,
+        issued_ms: page.issued_ms,
+        received_ms,
+        chains: page.chains.clone(),
+    }
+}
+
+/// Stores the newest page. `replacement` is the page for which it is about to be abandoned.
 pub(super) fn write(
     db: &dyn Database,
-    (page, hash): (&Page, PageHash),
+    newest: &BooksStatus,
     replacement: Option<PageHash>,
-    now_ms: u64,
 ) -> Result<(), StoreError> {
     db.run("DELETE FROM book")?;
     db.change(
         "INSERT INTO book (slot, watcher, id, number, hash, issued_ms, received_ms, chains, is_silence_reported, replacement) \
          VALUES (1, ?, ?, ?, ?, ?, ?, ?, 0, ?)",
         params![
-            page.watcher,
-            page.book,
-            to_sql(page.number)?,
-            hash.to_bytes(),
-            to_sql(page.issued_ms)?,
-            to_sql(now_ms)?,
-            json!(page.chains).to_string(),
+            newest.watcher,
+            newest.book,
+            to_sql(newest.number)?,
+            newest.hash.to_bytes(),
+            to_sql(newest.issued_ms)?,
+            to_sql(newest.received_ms)?,
+            json!(newest.chains).to_string(),
             replacement.map(PageHash::to_bytes)
         ],
     )?;
