@@ -206,7 +206,7 @@ impl Exchange {
         cluster.crash_coordinator().expect("a running coordinator");
         remove(&files(&cluster.layout().coordinator(), "coordinator.db"));
         cluster.start_coordinator().expect("a process");
-        let has_recovered = async || watcher.client.wallet("hot").await.is_ok_and(|it| it.ready);
+        let has_recovered = async || watcher.client.wallets().await.is_ok_and(|all| all[0].ready);
         watcher.until("the coordinator has the policy and the key", has_recovered).await;
     }
 

@@ -56,9 +56,12 @@ async fn add_up_and_report_a_balance_that_changes_without_a_transaction() {
     let (chain, watcher) = (&deployment.chain, &deployment.watcher);
     expected.are_reconciled(watcher, 0).await;
 
-    for (to, asset, token) in [(first, COIN, ""), (second, &asset, &token)] {
+    for (to, asset, token, is_forwarded) in
+        [(first, COIN, "", false), (second, &asset, &token, false), (hot, COIN, "", true)]
+    {
         let secret = hex::encode(TRON_PAYER_SECRET);
-        let payment = json!({"secret": secret, "token": token, "to": to, "amount": 50 * TRX});
+        let payment = json!({"secret": secret, "token": token, "to": to, "amount": 50 * TRX,
+            "is_forwarded": is_forwarded});
         let hash = chain.call("test/send", payment).await;
         let row = ExpectedRow::new(RowKind::Deposit, to, asset, 50 * TRX);
         expected.add_mined(&hash, receipt(&deployment, &hash).await.0, [row]);
@@ -97,7 +100,7 @@ async fn add_up_and_report_a_balance_that_changes_without_a_transaction() {
     }
     expected.are_booked(watcher).await;
 
-    // As if a contract had paid. Tron has no old state in which to find the block.
+    // No block names the address, and Tron has no old state in which to search.
     add_balance(chain, "", first, 7).await;
     expected.add(ExpectedRow::new(RowKind::Unexplained, first, COIN, 7));
     let books = expected.are_reconciled(watcher, chain.height().await).await;

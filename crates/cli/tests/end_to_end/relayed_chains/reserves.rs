@@ -229,6 +229,7 @@ async fn fund(backend: &Backend, anvil: &Anvil, litecoind: &Server, solana: &Ser
     }
     let owner = backend.address("sol/7").await;
     solana.call("testSetTokens", &json!([owner, MINT, TOKEN_PROGRAM, 70, false]));
+    solana.call("testAwaitFinality", &json!([]));
 }
 
 fn assert_totals(result: &Value) {

@@ -85,7 +85,8 @@ async fn the_journals_of_a45eb382_migrate_and_repeat_no_deposit_or_payment() {
     let payment = json!({"from": payer, "to": CUSTOMER, "value": "0x7"});
     let deposit = chain.call("eth_sendTransaction", json!([payment])).await.expect("anvil");
     let to = alloy_primitives::Address::from(EXCHANGE);
-    let send = format!("transfer send --wallet eth --to {to} --amount 1ETH --idempotency-key w2");
+    let send =
+        format!("transfer send --wallet eth --to {to} --amount {ETHER} --idempotency-key w2");
     cluster.run(&format!("{send} {INITIATOR}"));
     let status = "transfer status --idempotency-key w2 --initiator backend";
     cluster.until(status, |transfer| transfer["state"] == "final");

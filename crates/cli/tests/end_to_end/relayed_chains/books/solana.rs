@@ -1,6 +1,6 @@
 //! Deposits of coins and tokens, tokens outside the associated account, and rent.
 
-use std::{env, time::Duration};
+use std::env;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD as BASE64};
 use ed25519_dalek::{Signer as _, SigningKey};
@@ -103,7 +103,8 @@ async fn add_up_with_rent_and_hold_tokens_outside_the_associated_account() {
     expected.add(ExpectedRow::new(RowKind::Opening, &main, COIN, 10 * SOL));
     expected.add(ExpectedRow::new(RowKind::Opening, &main, &usdc, 100 * USDC));
     // The airdrop's slot must precede the books.
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    node.call("testAwaitFinality", &json!([]));
+    let tables = chain_tables("solana", CHAIN, &node, "concurrent_blocks = 16");
     watched.start(&format!("lookahead = 10\n{tables}[books]\ncalls_per_day = 432000\n")).await;
     relayer.start().expect("a process");
     expected.are_reconciled(&watched, 0).await;
