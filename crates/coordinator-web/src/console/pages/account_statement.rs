@@ -73,8 +73,8 @@ struct Line {
     marks: Vec<Mark>,
     wallet: String,
     party: Option<Party>,
-    /// The request, its reference and its note.
-    payment: Option<(String, String, String)>,
+    /// The request, and its reference.
+    payment: Option<(String, String)>,
     transaction: Option<TransactionLink>,
     block: u64,
     amount: Rounded,
@@ -123,7 +123,7 @@ impl StatementSummary {
                     warnings.push(Tone::Wait.says(t.say("statement.unbooked")));
                 }
                 Warning::Unexplained => {
-                    warnings.push(Tone::Bad.says(t.say("statement.unexplained")))
+                    warnings.push(Tone::Bad.says(t.say("statement.unexplained")));
                 }
                 // The source line and the empty list say these.
                 Warning::NoRows | Warning::NotReconciled { .. } | Warning::Stale { .. } => {}
@@ -153,7 +153,7 @@ impl Line {
             time: format!("{:.19}", format_utc(row.time_ms).replace('T', " ")),
             kind: books::kind(t, row.kind),
             marks: books::marks(t, &row),
-            payment: payment.map(|it| (it.id.to_string(), it.reference, it.note)),
+            payment: payment.map(|it| (it.id.to_string(), it.reference)),
             transaction: hash.map(|it| TransactionLink::new(visit, asset.map(|it| it.0), it)),
             block: row.block,
             amount: books::format(visit, &row, row.amount, Rounded::change),

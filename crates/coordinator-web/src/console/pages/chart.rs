@@ -21,6 +21,8 @@ pub(super) struct Chart {
     /// The amount of the highest bar.
     pub(super) peak: Rounded,
     pub(super) since: Time,
+    /// The spending that is in no bar, because it has no reservation on this counter.
+    pub(super) omitted: Option<Rounded>,
 }
 
 pub(super) struct Bar {
@@ -47,6 +49,7 @@ impl Chart {
         });
         let sums = Vec::from_iter(sums.filter(|(.., sum)| !sum.is_zero()));
         let peak = sums.iter().map(|(.., sum)| *sum).max()?;
+        let omitted = sums.iter().fold(spending.used, |rest, (.., sum)| rest.saturating_sub(*sum));
         let bar = |(x, from_ms, sum)| {
             // The smallest amount stays visible.
             let height = percent(sum, peak).max(2);
@@ -58,6 +61,7 @@ impl Chart {
             bars: sums.into_iter().map(bar).collect(),
             peak: format(peak),
             since: Time::at(spending.since_ms),
+            omitted: (!omitted.is_zero()).then(|| format(omitted)),
         })
     }
 }
