@@ -119,6 +119,9 @@ pub(crate) struct WalletAddArgs {
     /// The chain, such as solana:mainnet, ethereum:1 or bitcoin:mainnet
     #[arg(long, value_name = "CHAIN", value_parser = Chain::parse)]
     pub(crate) chain: Chain,
+    /// The symbol of the coin that pays for gas, on an EVM chain that is not well known
+    #[arg(long, value_name = "SYMBOL")]
+    pub(crate) coin: Option<String>,
     /// The wallet's key: its id, or its name, which needs an approver's or operator's
     /// certificate [default: NAME]
     #[arg(long, value_name = "KEY")]
@@ -133,8 +136,8 @@ pub(crate) struct WalletAddArgs {
     #[arg(long, conflicts_with = "children")]
     pub(crate) deposit_addresses: bool,
     /// Let the initiators pay any address, within the limit and approvals, instead of an address
-    /// list
-    #[arg(long, conflicts_with_all = ["list", "list_approvals", "list_delay"])]
+    /// list; needs --initiator
+    #[arg(long, requires = "initiators", conflicts_with_all = ["list", "list_approvals", "list_delay"])]
     pub(crate) any_recipient: bool,
     /// A backend or person who may request payments; repeatable [default: the only backend]
     #[arg(long = "initiator", value_name = "ID")]

@@ -132,9 +132,10 @@ pub(crate) struct RelayerAddArgs {
     /// a sweeper, all with deposit addresses]
     #[arg(long = "wallet", value_name = "WALLET")]
     pub(crate) wallets: Vec<WalletId>,
-    /// Top-ups and sweeps stop while their wallet has made this many transactions in 24 hours
-    #[arg(long, value_name = "N", default_value_t = 5000, value_parser = clap::value_parser!(u32).range(1..))]
-    pub(crate) daily_count: u32,
+    /// Top-ups and sweeps stop while their wallet has made this many transactions of any kind in 24
+    /// hours; ignored on Bitcoin [default: only the wallet's limits on its coin stop them]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) daily_count: Option<u32>,
     #[command(flatten)]
     pub(crate) change: ChangeArgs,
 }

@@ -1,10 +1,16 @@
 //! `relayer init` and `relayer add`, and the wallets of an exchange.
 
-use std::{fs, os::unix::fs::PermissionsExt as _, path::Path};
+use std::{
+    fs,
+    os::unix::fs::PermissionsExt as _,
+    path::Path,
+    time::{Duration, Instant},
+};
 
+use quorate_client::keys::confirmed_by;
 use quorate_policy::{
-    chain::Asset,
-    document::{Destinations, Scope},
+    chain::{Asset, Kind},
+    document::{Destinations, Document, Effect, Scope},
     id::WalletId,
     internal::{
         deposit::children_of,
@@ -18,7 +24,10 @@ use super::{
     DraftFile, maxima,
     spellings::{KEY_ID, SECTIONS, policy, public_key},
 };
-use crate::end_to_end::verbs::{ok, quorate};
+use crate::end_to_end::{
+    verbs::{ok, quorate},
+    world::{WAIT_TIMEOUT, start_cluster},
+};
 
 /// EIP-55's first example.
 const TOKEN: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
@@ -32,7 +41,7 @@ fn run(dir: &Path, line: &str) -> std::process::Output {
 
 fn add_wallet(name: &str, path: u8, chain: &str, symbol: &str) -> String {
     format!(
-        "wallet add {name} --from-key {KEY_ID} --path m/{path} --chain {chain} --deposit-addresses --any-recipient --daily-limit 9~{symbol} --approve-above 1~{symbol}"
+        "wallet add {name} --from-key {KEY_ID} --path m/{path} --chain {chain} --deposit-addresses --any-recipient --initiator backend --daily-limit 9~{symbol} --approve-above 1~{symbol}"
     )
 }
 
@@ -47,6 +56,24 @@ fn exchange() -> DraftFile {
     let draft = DraftFile::new(&policy(SECTIONS));
     draft.change(&add_wallet("shop", 1, "ethereum:31337", "ETH"));
     draft
+}
+
+/// Appends a machine with a rule for the wallet `shop`.
+fn add_machine(draft: &DraftFile, (id, seed): (&str, u8), to: &str, limits: &str) {
+    let tables = format!(
+        "[[machine]]\nid = '{id}'\nkey = '{}'\n[[rule]]\nid = '{id}'\neffect = 'allow'\n\
+         match = {{ wallet = 'shop', kind = 'transfer', to = {to}, initiator = '{id}' }}\n\
+         limits = [{limits}]\n",
+        public_key(seed)
+    );
+    draft.write("draft.toml", &(draft.text() + &tables));
+}
+
+/// Appends a sweeper with the limits that `relayer add` writes.
+fn add_sweeper(draft: &DraftFile, to: &str) {
+    let limits = "{ scope = 'tx', asset = 'native', max = '0.02 ETH' }, \
+                  { scope = 'wallet', window = '1d', asset = 'native', max = '9 ETH' }";
+    add_machine(draft, ("sweeper", 9), to, limits);
 }
 
 /// Sets a service up, and returns the command that adds it to the policy.
@@ -117,15 +144,21 @@ fn a_relayer_and_a_watcher_cannot_pay() {
     let limits = draft.rule("shop-relayer-gas").limits;
     let limits = Vec::from_iter(limits.iter().map(|it| (it.scope, it.max, it.count)));
     let twice_the_fee = Some((ETH / 50).into());
-    assert_eq!(limits, [(Scope::Tx, twice_the_fee, None), (Scope::Wallet, None, Some(5000))]);
+    assert_eq!(
+        limits,
+        [(Scope::Tx, twice_the_fee, None), (Scope::Wallet, Some((9 * ETH).into()), None)]
+    );
+    assert!(added["notes"].to_string().contains("relayer-gas can spend at most 9 ETH"), "{added}");
 
     // Repeating it adds only what is missing. The top-up machine is no default initiator.
     assert_eq!(draft.change(&watcher)["changed"], false);
     assert_eq!(draft.change(&relayer)["changed"], false);
-    draft.change(&add_wallet("second", 2, "ethereum:31337", "ETH"));
-    draft.change(&relayer);
+    let second = add_wallet("second", 2, "ethereum:31337", "ETH");
+    draft.change(&second.replace(" --any-recipient --initiator backend", ""));
+    draft.change(&format!("{relayer} --daily-count 70"));
+    assert_eq!(draft.rule("second-relayer-gas").limits[2].count, Some(70));
     assert!(relayer_of(&draft.document(), "second").is_some());
-    assert_eq!(maxima(&draft.rule("second-relayer-gas")), [ETH / 50]);
+    assert_eq!(maxima(&draft.rule("second-relayer-gas")), [ETH / 50, 9 * ETH]);
 }
 
 #[test]
@@ -179,9 +212,137 @@ fn rules_for_gas_and_sweeps_are_not_taken_for_payments() {
 
         draft.change("limit set 3~ETH --wallet shop --per-payment");
         assert_eq!(maxima(&draft.rule("shop-payouts")), [9 * ETH, 3 * ETH]);
-        assert_eq!(maxima(&draft.rule("shop-relayer-gas")), [ETH / 50]);
+        assert_eq!(maxima(&draft.rule("shop-relayer-gas")), [ETH / 50, 9 * ETH]);
         assert_eq!(maxima(&draft.rule("sweeps")), [7]);
     }
+}
+
+#[test]
+fn a_limit_on_each_payment_reaches_the_rules_for_payments() {
+    let draft = exchange();
+    add_sweeper(&draft, &format!("['{TOKEN}']"));
+    // It looks like a sweeper, but can pay more than fees.
+    let limit = "{ scope = 'tx', asset = 'native', max = '5 ETH' }";
+    add_machine(&draft, ("cold", 10), &format!("['{TOKEN}']"), limit);
+    for (amount, max, cold) in [("0.01", ETH / 100, ETH / 100), ("3", 3 * ETH, ETH / 100)] {
+        draft.change(&format!("limit set {amount}~ETH --wallet shop --per-payment"));
+        assert_eq!(maxima(&draft.rule("shop-payouts")), [9 * ETH, max]);
+        assert_eq!(maxima(&draft.rule("sweeper")), [ETH / 50, 9 * ETH]);
+        assert_eq!(maxima(&draft.rule("cold")), [cold]);
+    }
+
+    // Every rule looks like one for sweeps.
+    let draft = exchange();
+    draft.write("draft.toml", &draft.text().replace("\"any\"", &format!("['{TOKEN}']")));
+    add_sweeper(&draft, &format!("['{TOKEN}']"));
+    draft.refuses("limit set 3~ETH --wallet shop --per-payment", 8, "--rule");
+}
+
+#[test]
+fn gas_and_sweeps_follow_the_daily_limit() {
+    let draft = exchange();
+    draft.change(&init(&draft, "r", &format!("--role relayer {LOCAL_ENDPOINT}")));
+    add_sweeper(&draft, &format!("['{TOKEN}']"));
+    for daily in [12, 4] {
+        draft.change(&format!("limit set {daily}~ETH --wallet shop"));
+        for rule in ["shop-relayer-gas", "sweeper"] {
+            assert_eq!(maxima(&draft.rule(rule)), [ETH / 50, daily * ETH], "{rule}");
+        }
+    }
+    let raised = draft.change("limit set 6~ETH --wallet shop --rule shop-payouts");
+    assert_eq!(raised["notes"].to_string().matches("has a lower limit").count(), 2, "{raised}");
+    draft.change("limit set 7~ETH --wallet shop");
+    assert_eq!(maxima(&draft.rule("sweeper")), [ETH / 50, 4 * ETH]);
+}
+
+#[test]
+fn a_service_is_refused_if_nothing_would_bound_its_fees() {
+    let draft = exchange();
+    let limit = "asset = \"native\", max = \"9 ETH\"";
+    draft.write("draft.toml", &draft.text().replace(limit, "count = 9"));
+    let relayer = init(&draft, "r", &format!("--role relayer {LOCAL_ENDPOINT}"));
+    for line in [&relayer, &init(&draft, "s", "--role sweeper --over 1~ETH")] {
+        draft.refuses(line, 8, "wallet shop has no rolling limit");
+    }
+    draft.change(&format!("{relayer} --daily-count 70"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sweeper_has_the_limit_of_its_wallet_and_cannot_stake() {
+    let (cluster, _dir) = start_cluster().await;
+    let root = cluster.layout().root();
+    let first = Document::parse(cluster.made().sample.render().as_bytes()).expect("a policy");
+    let id = first.cluster_id().to_string();
+    fs::write(root.join("draft.toml"), policy(SECTIONS).replace("c-01", &id)).expect("written");
+    let change = |line: &str| ok(&run(root, &format!("{line} --draft draft.toml")));
+    let client = cluster.client("operator").await.expect("a client");
+    for (name, scheme, chain, symbol) in
+        [("btc", "bip340", "bitcoin:regtest", "BTC"), ("sol", "ed25519", "solana:mainnet", "SOL")]
+    {
+        ok(&run(root, &format!("key create {name} --scheme {scheme}")));
+        // The nodes' confirmations reach the coordinator with their next status.
+        let started = Instant::now();
+        while confirmed_by(client.cluster(), &client.key(name).await.expect("the key")).len() < 3 {
+            assert!(started.elapsed() < WAIT_TIMEOUT, "the nodes have not confirmed the key");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        change(&add_wallet(name, 1, chain, symbol).replace(KEY_ID, name));
+    }
+    let flags = "--dir s --out s.request --role sweeper --over 1~SOL";
+    ok(&run(root, &format!("relayer init --cluster-id {id} {flags}")));
+    let add = "relayer add s/policy-fragment.toml";
+    let notes = change(add)["notes"].to_string();
+    assert!(notes.contains("at most 9 BTC") && notes.contains("at most 9 SOL"), "{notes}");
+    assert_eq!(change(add)["changed"], false);
+
+    let text = fs::read(root.join("draft.toml")).expect("the draft");
+    let document = Document::parse(&text).expect("a valid policy");
+    let rule = |id: &str| document.rules().iter().find(|it| it.id.as_str() == id).expect(id);
+    for wallet in ["btc", "sol"] {
+        let limits = &rule(&format!("{wallet}-sweeper")).limits;
+        assert_eq!(limits[1..], rule(&format!("{wallet}-payouts")).limits[..]);
+    }
+    let deny = rule("sweeper-no-staking");
+    assert_eq!((deny.effect, &deny.matches.to), (Effect::Deny, &Destinations::Any));
+    assert_eq!(deny.matches.kinds, Some([Kind::OwnAccount, Kind::Stake].into()));
+    assert_eq!(deny.matches.initiators, rule("sol-sweeper").matches.initiators);
+    let notes = change(&super::add_usdc("sol"))["notes"].to_string();
+    assert!(!notes.contains("deny rule"), "{notes}");
+}
+
+#[test]
+fn an_unknown_coin_is_named_only_on_request() {
+    let draft = DraftFile::new(&policy(SECTIONS));
+    let add = |chain, symbol| add_wallet("a", 1, chain, symbol);
+    for (chain, symbol) in
+        [("ethereum:999777", "USDC"), ("ethereum:999777", "ETH"), ("ethereum:31337", "USDC")]
+    {
+        draft.refuses(&add(chain, symbol), 2, "--coin");
+    }
+    draft.refuses(&format!("{} --coin XYZ", add("ethereum:999777", "USDC")), 2, "same symbol");
+    draft.refuses(&format!("{} --coin XYZ", add("ethereum:137", "XYZ")), 3, "is POL");
+    draft.change(&format!("{} --coin XYZ", add("ethereum:999777", "XYZ")));
+    assert_eq!(draft.document().assets()[0].name, "XYZ");
+}
+
+#[test]
+fn a_sweeper_is_no_default_initiator() {
+    let draft = exchange();
+    let add = add_wallet("b", 2, "ethereum:31337", "ETH").replace(" --initiator backend", "");
+    draft.refuses(&add, 2, "--initiator");
+
+    // The backend pays one address, and the sweeper's rule is for the allow-list.
+    let text = draft.text().replace("\"any\"", &format!("['{TOKEN}']"));
+    let text = text.replace("[\"backend\", \"carol\"]", "'carol'");
+    draft.write("draft.toml", &text.replace("initiator = \"backend\"", "initiator = 'carol'"));
+    add_sweeper(&draft, "'allowlist'");
+    draft.refuses(&add.replace(" --any-recipient", ""), 2, "pass --initiator");
+}
+
+#[test]
+fn a_token_for_any_recipient_comes_with_its_risk() {
+    let notes = exchange().change(&add_token(TOKEN))["notes"].to_string();
+    assert!(notes.contains("a stolen initiator key can take 9 USDC a day"), "{notes}");
 }
 
 #[test]

@@ -223,6 +223,9 @@ fn notes(
         "each entry of list {0} names its assets; once this change is in force, add the token's recipients with `quorate address add ADDRESS --list {0} --asset {name}`",
         list.id
     )));
+    if document.list_of(like).is_none() && like.matches.to == Destinations::Any {
+        notes.push(spending::any_recipient_note(&wallet.id, &args.spending));
+    }
     let earlier = grants::rules_of(document, wallet).filter(|rule| {
         rule.id != like.id
             && rule.matches.amount_over.is_none()
@@ -261,6 +264,7 @@ fn notes(
     let denies = document.rules().iter().filter(|rule| {
         rule.effect == Effect::Deny
             && rule.matches.wallets.as_ref().is_none_or(|wallets| wallets.contains(&wallet.id))
+            && rule.matches.kinds.as_ref().is_none_or(|kinds| kinds.contains(&Kind::Transfer))
             && kinds(rule, Asset::Native)
             && !kinds(rule, asset)
     });

@@ -10,10 +10,15 @@ use super::{
     Draft,
     editor::{NewTable, string},
 };
-use crate::fail::Fail;
+use crate::{
+    args::change::WalletAddArgs,
+    fail::{Exit, Fail},
+};
 
 /// The symbol of a coin without a name. Approvers sign it, so it never changes.
 const UNNAMED: &str = "coins";
+/// Anvil's default chain and its coin, which need no `--coin`.
+const DEVELOPMENT_COIN: (&str, &str) = ("ethereum:31337", "ETH");
 
 /// Returns the symbol of an amount and the coin's decimals, if the symbol names no asset and the
 /// coin has no name.
@@ -28,18 +33,36 @@ fn unknown_symbol<'a>(
     symbol.zip(Some(decimals))
 }
 
-/// Returns a draft that names the coin after the symbol of `amount`, with a note for its author.
-/// Returns `None` if the amount needs no new name.
-pub(super) fn name(
-    draft: &Draft,
-    chain: Chain,
-    amount: &WrittenAmount,
-) -> Result<Option<(Draft, String)>, Fail> {
+/// Returns a draft that names the coin after the symbol of `--daily-limit`, with a note for its
+/// author. Returns `None` if the amount needs no new name.
+///
+/// The symbol may have been meant for a token, so it names the coin only if the chain's coin is
+/// known to have it, or if `--coin` states it.
+pub(super) fn name(draft: &Draft, args: &WalletAddArgs) -> Result<Option<(Draft, String)>, Fail> {
+    let (chain, amount) = (args.chain, &args.spending.daily_limit);
+    if let Some(coin) = &args.coin
+        && amount.symbol().is_none_or(|written| !written.eq_ignore_ascii_case(coin))
+    {
+        return Err(Fail::new(Exit::Usage, "--daily-limit is not in the unit of --coin")
+            .hint("use the same symbol in both"));
+    }
     let Some((written, decimals)) = unknown_symbol(&draft.document, chain, amount) else {
         return Ok(None);
     };
     let symbol = match implementation(chain.family()).coin_symbol(chain) {
-        UNNAMED => written,
+        UNNAMED => match (&args.coin, DEVELOPMENT_COIN) {
+            (Some(coin), _) => coin.as_str(),
+            (None, (id, coin)) if chain.to_string() == id && coin.eq_ignore_ascii_case(written) => {
+                coin
+            }
+            (None, _) => {
+                let message =
+                    format!("the coin of {chain} is unknown, and {written} may be a token");
+                return Err(Fail::new(Exit::Usage, message).hint(
+                    "write the amounts in the coin that pays for gas, and pass its symbol as --coin; `quorate asset add` adds a token",
+                ));
+            }
+        },
         known if known.eq_ignore_ascii_case(written) => known,
         known => {
             return Err(Fail::invalid(format_args!(

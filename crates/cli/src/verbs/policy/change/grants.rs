@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_policy::{
     chain::{Asset, Kind},
-    document::{Destinations, Document, Effect, Match, Rule, Wallet},
+    document::{Destinations, Document, Effect, Limit, Match, Rule, Scope, Wallet},
     id::MachineId,
     internal::{deposit::children_of, transfers::is_top_up_machine},
 };
@@ -47,6 +47,13 @@ pub(super) fn moves(rule: &Rule, wallet: &Wallet, asset: Asset) -> bool {
     includes(rule.matches.assets.as_ref(), &asset) && kinds(rule, wallet).any(|it| it.moves(&asset))
 }
 
+/// Returns whether the limit is a rolling one on an amount that includes fees.
+pub(super) fn counts_fees(limit: &Limit) -> bool {
+    matches!(limit.scope, Scope::Wallet | Scope::Asset)
+        && limit.asset == Some(Asset::Native)
+        && limit.max.is_some()
+}
+
 /// Returns whether only top-up machines can use the rule.
 pub(super) fn is_for_top_ups(document: &Document, rule: &Rule) -> bool {
     let initiators = rule.matches.initiators.as_ref();
@@ -67,13 +74,22 @@ pub(super) fn is_for_sweeps(document: &Document, rule: &Rule, wallet: &Wallet) -
         }
 }
 
+fn names(rule: &Rule, machine: &MachineId) -> bool {
+    rule.matches.initiators.iter().flatten().any(|id| id.as_str() == machine.as_str())
+}
+
+/// Returns whether a machine has a rule that cannot be one for sweeps.
+pub(super) fn makes_payments(document: &Document, machine: &MachineId) -> bool {
+    document.wallets().values().any(|wallet| {
+        rules_of(document, wallet)
+            .any(|rule| names(rule, machine) && !is_for_sweeps(document, rule, wallet))
+    })
+}
+
 /// Returns whether a machine sends gas, or has rules that are all for sweeps.
 pub(super) fn is_sweeper_or_gas(document: &Document, machine: &MachineId) -> bool {
-    let is_named = |rule: &Rule| {
-        rule.matches.initiators.iter().flatten().any(|id| id.as_str() == machine.as_str())
-    };
     let forms = Vec::from_iter(document.wallets().values().flat_map(|wallet| {
-        let rules = rules_of(document, wallet).filter(|rule| is_named(rule));
+        let rules = rules_of(document, wallet).filter(|rule| names(rule, machine));
         // An empty allow-list is also how a backend's rule starts.
         rules.map(move |rule| {
             is_for_sweeps(document, rule, wallet) && rule.matches.to != Destinations::Allowlist

@@ -13,7 +13,7 @@ use quorate_policy::{
 use super::{
     Draft, coin,
     editor::{Editor, string},
-    grants, listed,
+    grants, listed, service,
     spending::limit_table,
 };
 use crate::{
@@ -44,6 +44,11 @@ impl NewLimit {
     fn is_in(&self, rule: &Rule) -> bool {
         self.replaced(rule).next().is_some()
     }
+
+    /// Returns the rule's value for this limit.
+    fn old(&self, rule: &Rule) -> Option<Amount> {
+        self.replaced(rule).filter_map(|(_, old)| old.max).min()
+    }
 }
 
 pub(in crate::verbs) async fn run(
@@ -65,7 +70,8 @@ pub(in crate::verbs) async fn run(
     draft.finish(context, &args.change, edited, notes).await
 }
 
-/// Returns the rules to change: those that have the limit, or else all that move the asset.
+/// Returns the rules to change: the rules for payments that have the limit, or else all that move
+/// the asset, and the rules for gas and sweeps that follow them.
 fn select_rules<'d>(
     document: &'d Document,
     wallet: &Wallet,
@@ -82,15 +88,26 @@ fn select_rules<'d>(
         rules.retain(|rule| args.rules.contains(&rule.id));
         return Ok(rules);
     }
-    // Gas and sweeps have small limits of their own, which one for payments must not raise.
-    rules.retain(|rule| !grants::is_for_top_ups(document, rule));
-    let is_for_sweeps = |rule: &Rule| {
-        grants::is_for_sweeps(document, rule, wallet)
-            && limit.replaced(rule).all(|(_, old)| old.max <= Some(limit.max))
-            && limit.is_in(rule)
+    // Only rules for payments decide where the limit is.
+    let is_for_sweeps = |rule: &Rule| grants::is_for_sweeps(document, rule, wallet);
+    let is_for_top_ups = |rule: &Rule| grants::is_for_top_ups(document, rule);
+    let is_distinct = rules.iter().any(|rule| {
+        !is_for_top_ups(rule) && !is_for_sweeps(rule) && grants::moves(rule, wallet, limit.asset)
+    });
+    let (mut services, mut rules): (Vec<&Rule>, Vec<&Rule>) = rules
+        .into_iter()
+        .partition(|rule| is_for_top_ups(rule) || (is_distinct && is_for_sweeps(rule)));
+    let choose = "name the rules to change with --rule";
+    let moving = Vec::from_iter(rules.iter().filter(|it| grants::moves(it, wallet, limit.asset)));
+    let holders = |has_limit: bool| {
+        let rules = moving.iter().filter(|rule| limit.is_in(rule) == has_limit);
+        BTreeSet::from_iter(rules.map(|rule| &rule.matches.initiators))
     };
-    if rules.iter().any(|rule| !grants::is_for_sweeps(document, rule, wallet)) {
-        rules.retain(|rule| !is_for_sweeps(rule));
+    if !is_distinct && !holders(true).is_empty() && !holders(false).is_subset(&holders(true)) {
+        let ids = listed(moving.iter().map(|rule| &rule.id));
+        let message =
+            format!("cannot tell which of the rules {ids} are for payments, and which for sweeps");
+        return Err(Fail::new(Exit::Conflict, message).hint(choose));
     }
     if rules.iter().any(|rule| limit.is_in(rule)) {
         rules.retain(|rule| limit.is_in(rule));
@@ -101,9 +118,8 @@ fn select_rules<'d>(
         let message = format!("no rule lets wallet {} pay {}", wallet.id, limit.asset);
         return Err(Fail::invalid(message).hint("`quorate asset add` adds a token to a wallet"));
     }
-    let choose = "name the rules to change with --rule";
-    let is_shared = |rule: &&&Rule| rule.matches.wallets.as_ref().is_none_or(|all| all.len() > 1);
-    if let Some(rule) = rules.iter().find(is_shared) {
+    let is_shared = |rule: &Rule| rule.matches.wallets.as_ref().is_none_or(|all| all.len() > 1);
+    if let Some(rule) = rules.iter().find(|rule| is_shared(rule)) {
         let message = format!("rule {} is not only for wallet {}", rule.id, wallet.id);
         return Err(Fail::new(Exit::Conflict, message).hint(choose));
     }
@@ -115,7 +131,37 @@ fn select_rules<'d>(
         let message = format!("rules {ids} have different values for this limit");
         return Err(Fail::new(Exit::Conflict, message).hint(choose));
     }
+    let payments = old.last().copied();
+    services.retain(|rule| !is_shared(rule) && follows(document, (rule, wallet), limit, payments));
+    rules.append(&mut services);
     Ok(rules)
+}
+
+/// Returns whether a rule for gas or sweeps gets the limit too. `payments` is the old value in the
+/// rules for payments.
+///
+/// Such a rule never gains more than a rolling limit that it shares with the payments, and keeps a
+/// limit on each transaction that allows only fees. It may be a rule for payments to one address,
+/// so any other limit is lowered.
+fn follows(
+    document: &Document,
+    (rule, wallet): (&Rule, &Wallet),
+    limit: &NewLimit,
+    payments: Option<Amount>,
+) -> bool {
+    let is_rolling = limit.window.is_some();
+    if !is_rolling && grants::is_for_top_ups(document, rule) {
+        return false;
+    }
+    match limit.old(rule) {
+        None => payments.is_none() && grants::moves(rule, wallet, limit.asset),
+        Some(old) if is_rolling => old > limit.max || Some(old) == payments,
+        Some(old) => {
+            let is_for_fees =
+                limit.asset == Asset::Native && old <= service::transaction_allowance(wallet);
+            old > limit.max && !is_for_fees
+        }
+    }
 }
 
 fn set(
@@ -140,7 +186,8 @@ fn set(
     Ok(())
 }
 
-/// Names the rules under which the wallet can spend more than the new limit.
+/// Names the rules under which the wallet can spend more than the new limit, and those for gas and
+/// sweeps that payments can now stop.
 fn notes(document: &Document, wallet: &Wallet, limit: &NewLimit) -> Vec<String> {
     let enforces = |rule: &Rule| limit.replaced(rule).any(|(_, it)| it.max <= Some(limit.max));
     let (enforcing, others): (Vec<&Rule>, Vec<&Rule>) =
@@ -159,5 +206,18 @@ fn notes(document: &Document, wallet: &Wallet, limit: &NewLimit) -> Vec<String> 
             rule.id
         )
     };
-    exempt.map(note).collect()
+    let stopped = enforcing.iter().filter(|rule| {
+        limit.window.is_some()
+            && limit.asset == Asset::Native
+            && limit.old(rule) < Some(limit.max)
+            && (grants::is_for_top_ups(document, rule)
+                || grants::is_for_sweeps(document, rule, wallet))
+    });
+    let stopped = stopped.map(|rule| {
+        format!(
+            "rule {0} has a lower limit, which other payments also use up; if it is for gas or sweeps, add --rule {0}",
+            rule.id
+        )
+    });
+    exempt.map(note).chain(stopped).collect()
 }

@@ -1,15 +1,16 @@
 //! `quorate relayer add`: adds the services of policy fragments, and the rules that they need.
 //!
 //! No service can pay anybody: a relayer and a watcher are not initiators, a top-up machine reaches
-//! only deposit addresses, and a sweeper only main addresses. Whatever the policy already has is
-//! kept, so repeating the command extends a service to new wallets and tokens.
+//! only deposit addresses, and a sweeper only main addresses. The wallet's own limits bound
+//! their fees. Whatever the policy already has is kept, so repeating the command extends a service
+//! to new wallets and tokens.
 
 use std::collections::BTreeSet;
 
 use quorate_policy::{
     amount::Amount,
     chain::{Asset, Kind},
-    document::{Document, Effect, Scope, Wallet},
+    document::{Document, Effect, Limit, Rule, Scope, Wallet},
     id::MachineId,
     internal::{
         Units,
@@ -56,7 +57,9 @@ pub(in crate::verbs) async fn add(context: &Context, args: &RelayerAddArgs) -> R
         edited = match fragment.role {
             ServiceRole::Relayer => add_relayer(&edited, fragment, args, &mut notes)?,
             ServiceRole::Watcher => add_guardian(edited, &fragment.service)?,
-            ServiceRole::Sweeper => add_sweeper(context, edited, &fragment.service, args).await?,
+            ServiceRole::Sweeper => {
+                add_sweeper(context, edited, &fragment.service, args, &mut notes).await?
+            }
         };
     }
     draft.finish(context, &args.change, edited, notes).await
@@ -154,7 +157,7 @@ fn add_relayer(
         draft.edit(|editor| editor.add_tables(editor.root(), "relayer", &[table]))?
     };
     match &fragment.top_up {
-        Some(machine) => add_top_ups(edited, (&relayer.id, machine), args),
+        Some(machine) => add_top_ups(edited, (&relayer.id, machine), args, notes),
         None => Ok(edited),
     }
 }
@@ -163,6 +166,7 @@ fn add_top_ups(
     draft: Draft,
     (relayer, machine): (&MachineId, &ServiceKey),
     args: &RelayerAddArgs,
+    notes: &mut Vec<String>,
 ) -> Result<Draft, Fail> {
     let draft = add_machine(draft, machine, entry(machine).with("top_ups_only", true))?;
     let (document, id) = (&draft.document, &machine.id);
@@ -177,11 +181,14 @@ fn add_top_ups(
             && family(wallet) != "bitcoin"
             && !has_rule(document, wallet, id, Asset::Native)
     };
-    let rules = Vec::from_iter(selected(document, args).filter(needs_rule).map(|wallet| {
+    let mut rules = Vec::new();
+    for wallet in selected(document, args).filter(needs_rule) {
+        let budget = FeeBudget::of(document, wallet, args)?;
+        notes.push(budget.note(id, "fees and gas"));
         // The wallet's own deposit addresses match the allow-list without an entry.
         let payment = (Kind::Transfer, Asset::Native, string("allowlist"));
-        rule(document, (wallet, id), format!("{}-{id}", wallet.id), payment, args)
-    }));
+        rules.push(rule(&budget, id, format!("{}-{id}", wallet.id), payment));
+    }
     append(draft, "rule", &rules)
 }
 
@@ -190,6 +197,7 @@ async fn add_sweeper(
     draft: Draft,
     sweeper: &ServiceKey,
     args: &RelayerAddArgs,
+    notes: &mut Vec<String>,
 ) -> Result<Draft, Fail> {
     let id = &sweeper.id;
     let open = draft.document.rules().iter();
@@ -211,24 +219,40 @@ async fn add_sweeper(
             .hint("add one with `quorate wallet add --deposit-addresses`"));
     }
     let mut rules = Vec::new();
+    if wallets.iter().any(|wallet| family(wallet) != "bitcoin") {
+        rules.extend(deny_staking(document, id));
+    }
     for wallet in wallets {
         let mut payments = sweepable(document, wallet);
         payments.retain(|(_, asset, _)| !has_rule(document, wallet, id, *asset));
         if payments.is_empty() {
             continue;
         }
+        let budget = FeeBudget::of(document, wallet, args)?;
+        notes.push(budget.note(id, "fees"));
         let main = strings([main_address(context, wallet).await?]);
         rules.extend(payments.into_iter().map(|(kind, asset, prefix)| {
-            rule(
-                document,
-                (wallet, id),
-                format!("{prefix}-{id}"),
-                (kind, asset, main.clone()),
-                args,
-            )
+            rule(&budget, id, format!("{prefix}-{id}"), (kind, asset, main.clone()))
         }));
     }
     append(draft, "rule", &rules)
+}
+
+/// Renders the rule that keeps a sweeper to plain transfers, unless the policy has it.
+///
+/// In a rule, `transfer` includes these kinds, and their recipient can be the main address.
+fn deny_staking(document: &Document, sweeper: &MachineId) -> Option<NewTable> {
+    let id = format!("{sweeper}-no-staking");
+    let is_present = |rule: &Rule| rule.effect == Effect::Deny && rule.id.as_str() == id;
+    let matches = NewTable::default()
+        .with("kind", strings([Kind::OwnAccount, Kind::Stake]))
+        .with("initiator", string(sweeper));
+    (!document.rules().iter().any(is_present)).then(|| {
+        NewTable::default()
+            .with("id", string(&id))
+            .with("effect", string("deny"))
+            .with("match", matches.inline())
+    })
 }
 
 /// Returns the coin and the named tokens that a wallet can transfer, each with the kind of its
@@ -261,22 +285,92 @@ fn has_rule(document: &Document, wallet: &Wallet, machine: &MachineId, asset: As
     })
 }
 
-/// Renders a rule for transfers within a wallet.
+/// Returns the most that one sweep or top-up needs of the coin. Limits count only the fee of a
+/// sweep, and a top-up sends one fee and pays another.
+pub(super) fn transaction_allowance(wallet: &Wallet) -> Amount {
+    let margin = MARGINS.iter().find(|(of, _)| *of == family(wallet)).map_or(0, |it| it.1);
+    wallet.max_fee.saturating_add(wallet.max_fee).saturating_add(margin.into())
+}
+
+/// The rolling limits on the coins that a service spends from one wallet.
 ///
-/// A limit on the wallet's daily amount would also count its withdrawals, so the rule bounds each
-/// transaction and their number. Limits count only the fee of a sweep, and a top-up sends one fee
-/// and pays another.
+/// A service stops when the wallet's payments stop. Rolling limits count the spending under every
+/// rule, so withdrawals would use up a lower limit; the amounts are those of a rule for payments.
+struct FeeBudget<'d> {
+    wallet: &'d Wallet,
+    units: Units<'d>,
+    amounts: Vec<Limit>,
+    daily_count: Option<u32>,
+}
+
+impl<'d> FeeBudget<'d> {
+    /// Takes the limits of the rule that lets the wallet spend the most. Fails if nothing would
+    /// bound the fees.
+    fn of(document: &'d Document, wallet: &'d Wallet, args: &RelayerAddArgs) -> Result<Self, Fail> {
+        let amounts = |rule: &Rule| {
+            let mut limits = rule.limits.clone();
+            limits.retain(grants::counts_fees);
+            for limit in &mut limits {
+                limit.count = None;
+            }
+            limits
+        };
+        let amounts = grants::rules_of(document, wallet)
+            .filter(|rule| !grants::is_for_top_ups(document, rule))
+            .map(|rule| (!grants::is_for_sweeps(document, rule, wallet), amounts(rule)))
+            .filter(|(_, limits)| !limits.is_empty())
+            .max_by_key(|(pays, limits)| (*pays, limits.iter().filter_map(|it| it.max).min()))
+            .map_or_else(Vec::new, |(_, limits)| limits);
+        // A count would deny every Bitcoin batch that contains a sweep.
+        let daily_count = args.daily_count.filter(|_| family(wallet) != "bitcoin");
+        if amounts.is_empty() && daily_count.is_none() {
+            let message = format!(
+                "wallet {} has no rolling limit on its coin, so nothing would bound a service's fees",
+                wallet.id
+            );
+            return Err(Fail::new(Exit::Conflict, message)
+                .hint("add one with `quorate limit set`, or select other wallets with --wallet"));
+        }
+        Ok(Self { wallet, units: Units::of_chain(document, wallet.chain), amounts, daily_count })
+    }
+
+    fn tables(&self) -> impl Iterator<Item = NewTable> {
+        let count = self.daily_count.map(|count| {
+            NewTable::default()
+                .with("scope", string(Scope::Wallet.as_str()))
+                .with("window", string(DAY))
+                .with("count", count)
+        });
+        self.amounts.iter().map(|limit| spending::copy_limit(&self.units, limit)).chain(count)
+    }
+
+    /// States what a thief of the machine's key can spend on `purpose`.
+    fn note(&self, machine: &MachineId, purpose: &str) -> String {
+        let daily = self.daily_count.map(|count| {
+            let each = transaction_allowance(self.wallet);
+            format!("{count} times {} in {DAY}", self.units.format(Asset::Native, each))
+        });
+        let amounts = self.amounts.iter().filter_map(|limit| {
+            Some(format!("{} in {}", self.units.format(Asset::Native, limit.max?), limit.window?))
+        });
+        format!(
+            "a stolen key of {machine} can spend at most {} of wallet {} on {purpose}, which counts towards the limits for withdrawals",
+            Vec::from_iter(amounts.chain(daily)).join(" and at most "),
+            self.wallet.id
+        )
+    }
+}
+
+/// Renders a rule for transfers within a wallet.
 fn rule(
-    document: &Document,
-    (wallet, machine): (&Wallet, &MachineId),
+    budget: &FeeBudget<'_>,
+    machine: &MachineId,
     id: String,
     (kind, asset, to): (Kind, Asset, String),
-    args: &RelayerAddArgs,
 ) -> NewTable {
+    let wallet = budget.wallet;
     let max = if asset == Asset::Native {
-        let margin = MARGINS.iter().find(|(of, _)| *of == family(wallet)).map_or(0, |it| it.1);
-        let fees = wallet.max_fee.saturating_add(wallet.max_fee).saturating_add(margin.into());
-        spending::coin_amount(&Units::of_chain(document, wallet.chain), fees)
+        spending::coin_amount(&budget.units, transaction_allowance(wallet))
     } else {
         string(Amount::ZERO)
     };
@@ -284,13 +378,6 @@ fn rule(
         .with("scope", string(Scope::Tx.as_str()))
         .with("asset", string(asset))
         .with("max", max);
-    // A count would deny every Bitcoin batch that contains a sweep.
-    let daily = (family(wallet) != "bitcoin").then(|| {
-        NewTable::default()
-            .with("scope", string(Scope::Wallet.as_str()))
-            .with("window", string(DAY))
-            .with("count", args.daily_count)
-    });
     let matches = NewTable::default()
         .with("wallet", string(&wallet.id))
         .with("kind", string(kind))
@@ -301,5 +388,8 @@ fn rule(
         .with("id", string(id))
         .with("effect", string("allow"))
         .with("match", matches.inline())
-        .with("limits", array([each].into_iter().chain(daily).map(|limit| limit.inline())))
+        .with(
+            "limits",
+            array([each].into_iter().chain(budget.tables()).map(|limit| limit.inline())),
+        )
 }

@@ -57,6 +57,14 @@ pub(super) fn group<'a>(
     })
 }
 
+/// States the risk of rules that pay any address.
+pub(super) fn any_recipient_note(wallet: &WalletId, args: &SpendingArgs) -> String {
+    format!(
+        "wallet {wallet} pays any address: a stolen initiator key can take {} a day without approval, in payments of up to {}",
+        args.daily_limit, args.approve_above
+    )
+}
+
 /// Renders a limit on an amount; without a window it limits each transaction.
 pub(super) fn limit_table(window: Option<Period>, asset: Asset, max: &str) -> NewTable {
     let scope = if window.is_some() { Scope::Wallet } else { Scope::Tx };
@@ -75,7 +83,7 @@ pub(super) fn coin_amount(units: &Units<'_>, amount: Amount) -> String {
 }
 
 /// Copies a limit on the coin or on the number of requests.
-fn copy_limit(units: &Units<'_>, limit: &Limit) -> NewTable {
+pub(super) fn copy_limit(units: &Units<'_>, limit: &Limit) -> NewTable {
     NewTable::default()
         .with("scope", string(limit.scope.as_str()))
         .with_optional("window", limit.window.map(string))

@@ -6,7 +6,7 @@ use quorate_client::{PublicKey, keys};
 use quorate_policy::{
     chain::{Asset, Chain, Kind},
     document::Document,
-    internal::{Units, address_book::ListId, implementation},
+    internal::{Units, address_book::ListId, implementation, transfers::is_top_up_machine},
 };
 
 use super::{
@@ -45,7 +45,7 @@ pub(in crate::verbs) async fn run(
         ));
     }
     // The amounts can be read only once the policy names the coin.
-    let (named, coin_note) = coin::name(&draft, args.chain, &args.spending.daily_limit)?.unzip();
+    let (named, coin_note) = coin::name(&draft, args)?.unzip();
     let named = named.as_ref().unwrap_or(&draft);
     let document = &named.document;
     let list = args.list.clone().unwrap_or_else(|| format!("{name}-recipients"));
@@ -85,10 +85,7 @@ pub(in crate::verbs) async fn run(
         Some(list) => format!(
             "wallet {name} pays only addresses in list {list}; once this change is in force, add them with `quorate address add`"
         ),
-        None => format!(
-            "wallet {name} pays any address: a stolen initiator key can take {} a day without approval, in payments of up to {}",
-            args.spending.daily_limit, args.spending.approve_above
-        ),
+        None => spending::any_recipient_note(name, &args.spending),
     };
     let gate = document.gate().filter(|gate| !gate.covers(name));
     let unscreened =
@@ -106,17 +103,21 @@ fn children(args: &WalletAddArgs) -> Option<String> {
     given.or_else(|| args.deposit_addresses.then(default))
 }
 
+/// Returns the initiators of the new rules. A sweeper can look like a backend, so among several
+/// machines the default is only one that already makes payments.
 fn initiators(document: &Document, args: &WalletAddArgs) -> Result<String, Fail> {
-    let machines = document.machines().keys();
-    let machines = Vec::from_iter(machines.filter(|id| !grants::is_sweeper_or_gas(document, id)));
-    match (args.initiators.is_empty(), machines.len()) {
+    let all = || document.machines().keys().filter(|id| !is_top_up_machine(document, id.as_str()));
+    let machines = Vec::from_iter(all().filter(|id| !grants::is_sweeper_or_gas(document, id)));
+    match (args.initiators.is_empty(), machines.as_slice()) {
         (false, _) => Ok(strings(BTreeSet::from_iter(&args.initiators))),
-        (true, 1) => Ok(strings(machines)),
+        (true, [only]) if all().count() == 1 || grants::makes_payments(document, only) => {
+            Ok(strings([only]))
+        }
         (true, _) => {
             Err(Fail::new(Exit::Usage, "pass --initiator to say who may request payments").hint(
                 format_args!(
-                    "the policy's backends are: {}; `quorate approver add` adds the key of one",
-                    listed(machines)
+                    "the policy's machines are: {}; `quorate approver add` adds a backend's key",
+                    listed(all())
                 ),
             ))
         }
