@@ -16,7 +16,10 @@ use quorate_testkit::skip;
 use serde_json::{Value, json};
 
 use super::{ArchivedCluster, EXCHANGE, INITIATOR, Service};
-use crate::end_to_end::books::expected::{BookSource, COIN, ExpectedBooks, ExpectedRow};
+use crate::end_to_end::{
+    books::expected::{BookSource, COIN, ExpectedBooks, ExpectedRow},
+    verbs::ok,
+};
 
 /// The main address of the wallet `eth`, and its deposit address 3, which has received 2 ETH.
 const MAIN: &str = "0xE857398aBD8548bA784cF733a5f9F310887aE12E";
@@ -85,9 +88,12 @@ async fn the_journals_of_a45eb382_migrate_and_repeat_no_deposit_or_payment() {
     let payment = json!({"from": payer, "to": CUSTOMER, "value": "0x7"});
     let deposit = chain.call("eth_sendTransaction", json!([payment])).await.expect("anvil");
     let to = alloy_primitives::Address::from(EXCHANGE);
-    let send =
-        format!("transfer send --wallet eth --to {to} --amount {ETHER} --idempotency-key w2");
-    cluster.run(&format!("{send} {INITIATOR}"));
+    let send = format!("transfer send --wallet eth --to {to} --idempotency-key w2 {INITIATOR}");
+    let mut send = cluster.command(&send);
+    ok(&send
+        .args(["--amount", "1 ETH", "--until", "approved", "--json"])
+        .output()
+        .expect("the CLI runs"));
     let status = "transfer status --idempotency-key w2 --initiator backend";
     cluster.until(status, |transfer| transfer["state"] == "final");
     let withdrawal = &cluster.run(status)["transaction_hash"];
