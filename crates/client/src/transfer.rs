@@ -86,8 +86,9 @@ pub struct Transfer {
     pub wallet: String,
     /// The amount with its unit, such as `25 USDC`. Every node checks its conversion to base units.
     ///
-    /// `all` stands for the sender's coins less the fee cap and required deposits, and `all USDC`
-    /// for its balance of that asset. The relayer reports the balance, and the number is signed.
+    /// In a sweep to the main address, `all` stands for the sender's coins less the fee cap and
+    /// required deposits, and `all USDC` for its balance of that asset. The relayer reports the
+    /// balance, and the number is signed.
     pub amount: String,
     /// The recipient's address. If it is empty, `deposits/7` pays the wallet's main address and
     /// `deposits/to/7` pays that deposit address.

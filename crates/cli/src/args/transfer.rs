@@ -109,8 +109,8 @@ pub(crate) struct TransferSendArgs {
     /// The wallet that pays; ID/7 pays from its deposit address 7
     #[arg(long, required = true)]
     pub(crate) wallet: Option<String>,
-    /// The amount with its unit, such as "25 USDC"; "all USDC" is the whole balance, and "all" is
-    /// all coins less the fee cap
+    /// The amount with its unit, such as "25 USDC"; in a sweep, "all USDC" is the whole balance,
+    /// and "all" is all coins less the fee cap
     #[arg(long, required = true)]
     pub(crate) amount: Option<String>,
     /// The recipient; without it, ID/7 pays the wallet's main address and ID/to/7 pays deposit

@@ -18,7 +18,7 @@ use quorate_policy::{
 };
 
 use super::{
-    Transfer,
+    Transfer, TransferQuery, TransferState, TransferStatus,
     quotes::{default_fee_cap, new_quote, policy_wallet, recent_quote},
 };
 use crate::{
@@ -31,6 +31,13 @@ use crate::{
 /// The longest wait for a balance. On Bitcoin, the relayer must first scan for the coins.
 const BALANCE_WAIT: Duration = Duration::from_secs(30);
 const SCAN_WAIT: Duration = Duration::from_secs(15 * 60);
+
+/// The start of the note of a transfer whose amount was `all`. Repeated calls read it, so it must
+/// never change.
+const ALL_MARK: &str = "[all]";
+/// The size and the highest number of the pages of open transfers that are searched.
+const PAGE_SIZE: u32 = 500;
+const MAX_PAGES: usize = 100;
 
 /// The most deposit coins in one consolidation.
 pub const MAX_CONSOLIDATED_COINS: usize = 200;
@@ -83,10 +90,16 @@ impl Client {
         recipient: Address,
     ) -> Result<Option<CompletedTransfer>, Error> {
         let selector = WalletSelector::parse(&transfer.wallet).map_err(malformed)?;
-        let has_quoted_cap = transfer.fee_cap.is_empty()
-            && selector.child.is_some()
+        let is_sweep = selector.child.is_some()
             && self.wallet(selector.wallet).await?.address == recipient.to_string();
+        let has_quoted_cap = is_sweep && transfer.fee_cap.is_empty();
         let unit = unit_of_all(&transfer.amount);
+        // A false quote would otherwise choose the amount that leaves the wallet.
+        if unit.is_some() && !is_sweep {
+            return Err(malformed(
+                "only a sweep from a deposit address to its main address can have the amount `all`; state a number",
+            ));
+        }
         if unit.is_none() && !has_quoted_cap {
             return Ok(None);
         }
@@ -113,10 +126,11 @@ impl Client {
             None => selector.wallet.to_owned(),
         };
         let mut amount = None;
-        if let Some(earlier) = self.earlier_payment(transfer).await? {
+        if let Some(earlier) = self.earlier_payment(transfer, unit.is_some()).await? {
             fee_cap = if has_quoted_cap { earlier.fee_cap } else { fee_cap };
             amount = unit.map(|_| earlier.amount);
         } else if unit.is_some() {
+            self.refuse_open_transfer(transfer, selector.wallet, asset).await?;
             let patience = if is_bitcoin { SCAN_WAIT } else { BALANCE_WAIT };
             let quote = new_quote(self, &sender, asset, patience).await?;
             fee_cap = fee_cap.or_else(|| has_quoted_cap.then(|| quote.fee_cap(wallet, 1)));
@@ -137,18 +151,67 @@ impl Client {
         transfer.fee_cap = fee_cap.map(|cap| cap.to_string()).unwrap_or_default();
         if let Some(amount) = amount {
             transfer.amount = written_amount(&policy, wallet.chain, asset, amount);
+            transfer.note = format!("{ALL_MARK} {}", transfer.note).trim_end().to_owned();
         }
         Ok(Some(CompletedTransfer { transfer, payment: amount.map(|amount| (asset, amount)) }))
     }
 
-    /// Returns the payment of the transfer that has this one's idempotency key.
-    async fn earlier_payment(&self, transfer: &Transfer) -> Result<Option<TransferIntent>, Error> {
+    /// Refuses the amount `all` while another transfer spends the same balance. The surplus one
+    /// would wait, and then take later deposits.
+    async fn refuse_open_transfer(
+        &self,
+        transfer: &Transfer,
+        wallet: &str,
+        asset: Asset,
+    ) -> Result<(), Error> {
+        let child = |selector: &str| WalletSelector::parse(selector).ok().and_then(|it| it.child);
+        let is_rival = |it: &&TransferStatus| {
+            it.state != TransferState::Unknown
+                && child(&it.wallet) == child(&transfer.wallet)
+                && it.asset == asset.to_string()
+                && (&it.initiator, &it.idempotency_key)
+                    != (&transfer.initiator, &transfer.idempotency_key)
+        };
+        let (state, wallet) = ("open".to_owned(), wallet.to_owned());
+        let mut query =
+            TransferQuery { state, wallet, limit: PAGE_SIZE, ..TransferQuery::default() };
+        for _ in 0..MAX_PAGES {
+            let page = with_retries(|| self.list_transfers(&query)).await?;
+            if let Some(rival) = page.transfers.iter().find(is_rival) {
+                let message = format!(
+                    "transfer {} still spends this balance; wait until it has ended",
+                    rival.id
+                );
+                return Err(Fix::Conflict { message }.into());
+            }
+            if page.next.is_empty() {
+                break;
+            }
+            query.page = page.next;
+        }
+        Ok(())
+    }
+
+    /// Returns the payment of the transfer that has this one's idempotency key. With `is_all`, one
+    /// that stated a number is a conflict.
+    async fn earlier_payment(
+        &self,
+        transfer: &Transfer,
+        is_all: bool,
+    ) -> Result<Option<TransferIntent>, Error> {
         let found =
             with_retries(|| self.transfer_by_key(&transfer.initiator, &transfer.idempotency_key));
         let status = match found.await {
             Err(Error::Fix(Fix::Unknown { .. } | Fix::Malformed { .. })) => return Ok(None),
             found => found?,
         };
+        if is_all && !status.note.starts_with(ALL_MARK) {
+            let TransferStatus { id, idempotency_key, .. } = status;
+            let message = format!(
+                "idempotency key {idempotency_key} belongs to request {id}, a transfer of a stated amount; follow that transfer"
+            );
+            return Err(Fix::Conflict { message }.into());
+        }
         let signed = SignedIntent::decode(&status.signed_intent).map_err(Error::wrong_answer)?;
         TransferIntent::decode(&signed.intent().raw_tx).map(Some).map_err(Error::wrong_answer)
     }

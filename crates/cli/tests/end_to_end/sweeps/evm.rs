@@ -117,6 +117,10 @@ async fn caps_follow_the_fee_and_a_repeat_finds_the_first_sweep() {
     let (one, two) = tokio::join!(send(), send());
     assert_eq!(one.expect("a sweep").id, two.expect("a sweep").id);
 
+    let stated = ["--wallet", "deposits/0", "--amount", "all", "--idempotency-key", "unquoted"];
+    assert_eq!(fixture.run(&stated).status.code(), Some(8));
+    let withdrawal = fixture.run(&["--wallet", "deposits", "--amount", "all", "--to", BLOCKED]);
+    assert!(String::from_utf8_lossy(&withdrawal.stdout).contains("only a sweep"), "{withdrawal:?}");
     let empty = fixture.run(&["--wallet", "deposits/4", "--amount", "all"]);
     assert!(
         String::from_utf8_lossy(&empty.stdout).contains("nothing is left to send"),
@@ -166,7 +170,12 @@ async fn an_outpriced_top_up_or_sweep_gives_up_its_nonce() {
     };
     let both_are_paid = async {
         fixture.until(&stuck, |it| it.problem.as_deref() == Some("fee_above_cap")).await;
-        fixture.is_paid(&fixture.send(0, "all", "next")).await;
+        // The open sweep still spends this balance.
+        assert_eq!(
+            fixture.run(&["--wallet", "deposits/0", "--amount", "all"]).status.code(),
+            Some(8)
+        );
+        fixture.is_paid(&fixture.send(0, "0.5 ETH", "next")).await;
         fixture.is_paid(&unfunded).await;
     };
     tokio::select! {
