@@ -91,3 +91,12 @@ tests:
     promql_expr_test:
       - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateWatcherSinkFailing"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateWatcherSinkFailing",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_watcher_booked_time_seconds{job="quorate",instance="w",chain="ethereum:1"}', values: 60+0x400}
+      - {series: 'quorate_watcher_booked_time_seconds{job="quorate",instance="w",chain="bitcoin:mainnet"}', values: 60+0x400}
+      - {series: 'quorate_watcher_booked_time_seconds{job="quorate",instance="w",chain="tron:mainnet"}', values: 0+0x400}
+    promql_expr_test:
+      - {eval_time: 120m, expr: 'count(ALERTS{alertname="QuorateWatcherBooksBehind"})', exp_samples: []}
+      - {eval_time: 130m, expr: 'count(ALERTS{alertname="QuorateWatcherBooksBehind",alertstate="firing"})', exp_samples: [{value: 1}]}
+      - {eval_time: 370m, expr: 'count(ALERTS{alertname="QuorateWatcherBooksBehind",alertstate="firing"})', exp_samples: [{value: 2}]}

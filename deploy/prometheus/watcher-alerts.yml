@@ -71,6 +71,16 @@ groups:
         annotations:
           summary: "The endpoints of {{ $labels.chain }} disagree about a block"
           runbook: docs/runbooks/unsigned-outflow.md#alerts
+      # Bitcoin's six confirmations can take hours. The time is 0 until the first final block.
+      - alert: QuorateWatcherBooksBehind
+        expr: |-
+          time() - (quorate_watcher_booked_time_seconds{chain!~"bitcoin:.*"} > 0) > 7200
+            or time() - (quorate_watcher_booked_time_seconds > 0) > 21600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The books of {{ $labels.chain }} get no new final block"
+          runbook: docs/runbooks/unsigned-outflow.md#alerts
       - alert: QuorateWalletsUnwatched
         expr: quorate_watcher_unwatched_wallets > 0
         for: 15m

@@ -45,6 +45,8 @@ pub(crate) struct ChainSettings {
     pub(crate) batch_wait: Duration,
     /// The first block that a new watcher reads; `None` for the newest.
     pub(crate) start_block: Option<u64>,
+    /// The block at which a watcher continues if its books end before it.
+    pub(crate) skip_to_block: u64,
     /// The first block that is searched for allowances.
     pub(crate) allowances_from_block: u64,
     /// The number of blocks that a watcher downloads at once, where their order does not matter.
@@ -69,6 +71,7 @@ impl ChainSettings {
             max_batch: MAX_CLAIMS.into(),
             batch_wait: Duration::ZERO,
             start_block: None,
+            skip_to_block: 0,
             allowances_from_block: 0,
             concurrent_blocks: defaults.concurrent_blocks.into(),
             block_receipts: true,
@@ -158,6 +161,7 @@ fn read_chain(
     let confirmations = integer("confirmations", 0, 1, 100_000);
     let min_fee_rate = integer("min_fee_rate", defaults.min_fee_rate, 0, 1_000_000_000_000_000);
     let start_block = integer("start_block", 0, 1, MAX_BLOCK);
+    let skip_to_block = integer("skip_to_block", 0, 1, MAX_BLOCK);
     let allowances_from_block = integer("allowances_from_block", 0, 0, MAX_BLOCK);
     let concurrent_blocks = integer("concurrent_blocks", defaults.concurrent_blocks.into(), 1, 32);
     let block_receipts = reader.flag(table, "block_receipts", true);
@@ -175,6 +179,7 @@ fn read_chain(
         max_batch: usize::try_from(max_batch?).ok()?,
         batch_wait: batch_wait?,
         start_block: Some(start_block?).filter(|block| *block > 0),
+        skip_to_block: skip_to_block?,
         allowances_from_block: allowances_from_block?,
         concurrent_blocks,
         block_receipts: block_receipts?,

@@ -204,11 +204,12 @@ async fn run_watcher(
             cluster = Cluster::open(&config, key, Arc::default()) => cluster?,
             () = &mut stop => return Ok(()),
         };
-        let newest_page = tokio::select! {
-            page = books::courier::recover(&cluster, &database, &settings.books.earlier_keys) => page?,
+        tokio::select! {
+            done = books::courier::recover(&cluster, &database, &settings.books.earlier_keys) => done?,
             () = &mut stop => return Ok(()),
-        };
-        database.transact(store::agreement::rewind_followers).await?;
+        }
+        database.transact(store::agreement::forget_stale_reports).await?;
+        follower::skip_blocks(&chains, &followers, &database).await?;
         database.transact(store::checks::retry_all).await?;
         let monitor = stalls::StallMonitor {
             followers: followers.iter().map(follower::Follower::monitored).collect(),
@@ -237,7 +238,7 @@ async fn run_watcher(
         tasks.spawn(shared().repeat(events::Publisher).boxed());
         tasks.spawn(shared().repeat(metrics::Housekeeper::default()).boxed());
         tasks.spawn(shared().repeat(monitor).boxed());
-        tasks.spawn(shared().repeat(books::sealer::Sealer::new(newest_page)).boxed());
+        tasks.spawn(shared().repeat(books::sealer::Sealer::new()).boxed());
         tasks.spawn(shared().repeat(books::courier::Courier::default()).boxed());
         for reconciler in books::reconciler::for_chains(&chains) {
             tasks.spawn(shared().repeat(reconciler).boxed());

@@ -3,7 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::{StreamExt as _, stream};
+use futures_util::{StreamExt as _, future::join_all, stream};
 use tokio::{sync::watch, time::Instant};
 
 use super::{
@@ -13,8 +13,9 @@ use super::{
     source::Source,
     stalls::{FollowerProgress, MonitoredFollower},
     store::{
-        Tx,
+        Tx, agreement,
         blocks::{self, View},
+        ledger,
     },
 };
 use crate::{
@@ -29,6 +30,7 @@ use crate::{
     programs::{
         cluster::RETRY_PAUSE,
         journal::{Database, JournalError},
+        service::RunError,
     },
     time::now_ms,
 };
@@ -123,6 +125,39 @@ pub(super) async fn for_endpoints(
         }
     };
     Ok(ids.into_iter().zip(all).map(follower).collect())
+}
+
+/// Applies each chain's `skip_to_block`. That cannot be undone, so a quorum must have the block.
+pub(super) async fn skip_blocks(
+    chains: &Chains,
+    followers: &[Follower],
+    database: &Database,
+) -> Result<(), RunError> {
+    for (settings, endpoints) in chains.iter() {
+        let (chain, height) = (settings.chain, settings.skip_to_block);
+        let extent = database.transact(move |tx| ledger::extent(tx, chain)).await?;
+        let Some(extent) = extent.filter(|it| it.final_height.saturating_add(1) < height) else {
+            continue;
+        };
+        let own = followers.iter().filter(|it| it.settings.chain == chain);
+        let heads = join_all(own.map(|it| it.source.head())).await;
+        if heads.iter().flatten().filter(|it| it.final_height >= height).count()
+            < endpoints.quorum()
+        {
+            return Err(RunError::Config(format!(
+                "too few endpoints of {chain} have block {height} as a final one; correct skip_to_block"
+            )));
+        }
+        database.transact(move |tx| agreement::skip_to(tx, chain, extent, height)).await?;
+        tracing::warn!(
+            target: LOG_TARGET,
+            %chain,
+            after = extent.final_height,
+            before = height,
+            "skipped blocks; settle their deposits by hand"
+        );
+    }
+    Ok(())
 }
 
 impl Follower {

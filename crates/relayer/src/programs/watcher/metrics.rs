@@ -133,11 +133,10 @@ impl WatcherMetrics {
             scrape.put(&UNSIGNED, &labels, u64::from(counts.unsigned));
             scrape.put(&UNVERIFIED, &labels, u64::from(counts.unverified));
             scrape.put(&UNDECIDED, &labels, u64::from(counts.undecided));
-        }
-        for progress in &state.books {
-            let labels = [("chain", progress.chain.as_str())];
-            scrape.put(&BOOKED, &labels, Milliseconds(progress.block_ms));
-            scrape.put(&RECONCILED, &labels, Milliseconds(progress.reconciled_ms.unwrap_or(0)));
+            let books = state.books.iter().find(|it| it.chain == *chain);
+            scrape.put(&BOOKED, &labels, Milliseconds(books.map_or(0, |it| it.block_ms)));
+            let reconciled_ms = books.and_then(|it| it.reconciled_ms);
+            scrape.put(&RECONCILED, &labels, Milliseconds(reconciled_ms.unwrap_or(0)));
         }
         scrape.put(&UNWATCHED, &[], state.unwatched.len());
         scrape.put(&DELEGATED, &[], state.delegated.values().sum::<usize>());

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_client::{Error, Fix, internal};
+use quorate_client::{Ask, Error, Fix, internal};
 use quorate_proto::{
     books::{Page, PageHash},
     internal::books::{NewestPage, PagesQuery, SignedPage, SignedPages},
@@ -17,6 +17,7 @@ use crate::programs::{
         store::pages::{self, SealedPage},
     },
 };
+use crate::time::now_ms;
 
 const LOG_TARGET: &str = "quorate_relayer::watcher::courier";
 
@@ -60,12 +61,12 @@ fn verify(
     Ok(SealedPage { page, hash })
 }
 
-/// Takes back the pages that the coordinator has beyond the journal's, and returns the newest.
+/// Takes back the pages that the coordinator has beyond the journal's.
 pub(crate) async fn recover(
     cluster: &Cluster,
     database: &Database,
     earlier_keys: &[[u8; 32]],
-) -> Result<Option<SealedPage>, RunError> {
+) -> Result<(), RunError> {
     let keys = [&[cluster.key.public_key()], earlier_keys].concat();
     let (mut newest, mut failures) = (database.transact(pages::newest).await?, 0_u32);
     let has_own_pages = newest.is_some();
@@ -83,16 +84,24 @@ pub(crate) async fn recover(
                 continue;
             }
             // The coordinator is older, or lacks the journal's newest page.
-            Err(_) => return Ok(newest),
+            Err(_) => return Ok(()),
         };
         let first = answer.pages.first().and_then(|it| Page::decode(&it.page).ok());
         if answer.pages.is_empty() || first.is_some_and(|it| it.watcher != cluster.id) {
-            return Ok(newest);
+            return Ok(());
         }
         let mut verified = Vec::new();
         for signed in &answer.pages {
-            let sealed = verify(cluster, &keys, newest.as_ref(), signed)
-                .map_err(|cause| RunError::Config(format!("cannot recover the books: {cause}")))?;
+            let sealed = match verify(cluster, &keys, newest.as_ref(), signed) {
+                Ok(sealed) => sealed,
+                Err(cause) if has_own_pages => {
+                    tracing::error!(target: LOG_TARGET, cause, "ignoring the coordinator's newer pages");
+                    return Ok(());
+                }
+                Err(cause) => {
+                    return Err(RunError::Config(format!("cannot recover the books: {cause}")));
+                }
+            };
             verified.push((newest.insert(sealed).page.clone(), signed.page.to_vec()));
         }
         database.transact(move |tx| pages::import(tx, &verified)).await?;
@@ -156,7 +165,12 @@ impl Courier {
             self.delivered = Some(first);
             return Ok(Wait::ForChange);
         };
-        if *append(&watcher.cluster, batch).await?.hash != last {
+        let answer = append(&watcher.cluster, batch).await;
+        if matches!(answer, Err(Error::Ask(Ask::Approvals { .. }))) {
+            // That is the code `NotYet`: a page was sealed while the clock was ahead.
+            watcher.database.transact(move |tx| pages::redate(tx, first, now_ms())).await?;
+        }
+        if *answer?.hash != last {
             // The coordinator has lost pages.
             return Ok(Wait::For(RETRY_PAUSE));
         }

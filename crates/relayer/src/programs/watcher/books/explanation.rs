@@ -4,7 +4,10 @@
 //! movement's id, or for coins from contracts the one id of its address and block. A token's gain
 //! without an event may be a rebase, so it never becomes a deposit.
 
-use quorate_policy::chain::{Asset, Chain};
+use quorate_policy::{
+    chain::{Asset, Chain},
+    internal::watcher::is_coin_contract,
+};
 use quorate_proto::books::{Row, RowKind, SignedAmount};
 
 use super::witnesses::RereadBlock;
@@ -34,6 +37,12 @@ pub(super) fn total(entries: &[Entry]) -> SignedAmount {
     entries.iter().map(|it| it.row.amount).sum()
 }
 
+/// Returns whether a gain may be a loss coming back. A loss below a hundredth of it, such as a fee
+/// that a receipt omits, must not hold up all later deposits.
+pub(super) fn may_return_in(loss: SignedAmount, gain: SignedAmount) -> bool {
+    loss.is_negative() && gain.magnitude().scaled_floor(1, 100) <= Some(loss.magnitude())
+}
+
 /// A holding in one block.
 #[derive(Clone, Copy)]
 pub(super) struct Subject<'a> {
@@ -47,11 +56,30 @@ impl Subject<'_> {
     pub(super) fn missed(self, reread: &RereadBlock) -> Stored<Vec<Entry>> {
         let mut entries = Vec::new();
         for posting in reread.postings.iter().filter(|it| it.holding() == Some(self.holding)) {
-            if !ledger::has_row(self.tx, &posting.id)? {
+            if ledger::block_of(self.tx, &posting.id)?.is_none() {
                 entries.extend(posting.entry(self.tx, self.directory, &reread.block, true)?);
             }
         }
         Ok(entries)
+    }
+
+    /// Returns whether a gain of coins may be in the books already, under another id: as a transfer
+    /// of the coin's own token contract, or as a deposit in a final block that was replaced.
+    fn may_be_booked(self, reread: &RereadBlock, gain: SignedAmount) -> Stored<bool> {
+        let chain = self.directory.chain;
+        for posting in &reread.postings {
+            let Some(Holding { address, asset }) = posting.holding() else { continue };
+            let is_booked = match (chain, asset) {
+                _ if address != self.holding.address => false,
+                (Chain::Ethereum(id), Asset::Erc20(token)) => is_coin_contract(id, token),
+                _ => ledger::block_of(self.tx, &posting.id)?
+                    .is_some_and(|it| it != reread.block.height),
+            };
+            if is_booked {
+                return Ok(true);
+            }
+        }
+        Ok(may_return_in(ledger::unexplained_losses(self.tx, chain, self.holding)?, gain))
     }
 
     fn row(self, block: &LedgerBlock, kind: RowKind, amount: SignedAmount) -> Option<Row> {
@@ -63,9 +91,13 @@ impl Subject<'_> {
     /// Returns the entries for a block's inner transfers that the books lack.
     pub(super) fn traced(
         self,
-        block: &LedgerBlock,
+        reread: &RereadBlock,
         transfers: &[InnerTransfer],
     ) -> Stored<Vec<Entry>> {
+        if self.holding.asset != Asset::Native {
+            return Ok(Vec::new());
+        }
+        let block = &reread.block;
         let (Self { tx, directory, holding }, mut entries) = (self, Vec::new());
         let (chain, own, anchor) = (directory.chain, holding.address, block.height);
         let mut deposits = Vec::new();
@@ -97,6 +129,7 @@ impl Subject<'_> {
         let amount = deposits.iter().map(|it| SignedAmount::from(it.amount)).sum();
         if let (Some(first), Some(mut row)) =
             (deposits.first(), self.row(block, RowKind::Deposit, amount))
+            && !self.may_be_booked(reread, amount)?
         {
             let senders = deposits.iter().flat_map(|it| [it.from, it.origin]);
             let senders: Vec<String> = senders.map(|it| it.to_string()).collect();
@@ -109,7 +142,7 @@ impl Subject<'_> {
         }
         let mut new = Vec::new();
         for entry in entries.into_iter().filter(|it| !it.row.amount.is_zero()) {
-            if !ledger::has_row(tx, &entry.row.id)? {
+            if ledger::block_of(tx, &entry.row.id)?.is_none() {
                 new.push(entry);
             }
         }
@@ -134,9 +167,8 @@ impl Subject<'_> {
             || !gain.is_positive()
             || has_sent
             || reread.own_payees.contains(&holding.address)
-            || ledger::has_row(tx, &id)?
-            // A deposit in a final block that was replaced returns in another one.
-            || ledger::has_unexplained(tx, chain, holding, gain.negated())?;
+            || ledger::block_of(tx, &id)?.is_some()
+            || self.may_be_booked(reread, gain)?;
         let row = self.row(block, RowKind::Deposit, gain).filter(|_| !is_doubtful);
         Ok(row.map(|mut row| {
             (row.id, row.marks) = (id, vec!["unscreened".to_owned()]);

@@ -129,7 +129,7 @@ impl Reconciler {
         let mut search = Search::new(&self.witnesses, &watcher.database, directory, differing);
         let mut findings = Findings::default();
         for (holding, comparison) in compared {
-            let (amount, low, height) = match comparison {
+            let (amount, mut low, height) = match comparison {
                 Comparison::Agreed { difference, low, high } => (difference, low, high),
                 Comparison::Unreadable => {
                     findings.finished.push((holding, tip));
@@ -144,9 +144,13 @@ impl Reconciler {
             if !amount.is_zero() {
                 let is_last_try = failures >= MAX_FAILURES;
                 let is_rebasing = watcher.settings.books.rebasing.contains(&holding.asset);
-                let difference = Difference { holding, amount, height, is_last_try };
+                let difference = Difference { holding, amount, height, is_head: true, is_last_try };
                 match search.rows_for(difference, is_rebasing).await {
-                    Ok(entries) => findings.entries.extend(entries),
+                    Ok((entries, through)) => {
+                        findings.entries.extend(entries);
+                        findings.postponed.extend((through < height).then_some(holding));
+                        low = low.min(through);
+                    }
                     Err(StepError::Rpc(error)) => {
                         if self.failures.is_empty() {
                             tracing::warn!(
@@ -327,8 +331,13 @@ impl Reconciler {
         let Some((row, anchor)) = due else { return Ok(()) };
         let holding = Holding::parse(&row.address, &row.asset)?;
         if directory.has(holding.address) {
-            let difference =
-                Difference { holding, amount: row.amount, height: row.block, is_last_try: false };
+            let difference = Difference {
+                holding,
+                amount: row.amount,
+                height: row.block,
+                is_head: false,
+                is_last_try: false,
+            };
             let mut search = Search::new(&self.witnesses, database, directory, vec![holding]);
             let entries = search.replacement((row, anchor), difference).await?;
             let directory = Arc::clone(directory);

@@ -12,7 +12,7 @@ use crate::{
         watcher::{
             StepError, Task, Wait, Watcher,
             store::{
-                agreement,
+                Stored, Tx, agreement,
                 pages::{self, SealedPage},
             },
         },
@@ -29,25 +29,24 @@ const ACTIVE_PERIOD: Duration = Duration::from_secs(60);
 
 /// The task that makes pages.
 pub(crate) struct Sealer {
-    newest: Option<SealedPage>,
     sealed_at: Option<Instant>,
     active_at: Instant,
 }
 
 impl Sealer {
-    pub(crate) fn new(newest: Option<SealedPage>) -> Self {
-        Self { newest, sealed_at: None, active_at: Instant::now() }
+    pub(crate) fn new() -> Self {
+        Self { sealed_at: None, active_at: Instant::now() }
     }
+}
 
-    fn empty_page(&self, watcher: &Watcher) -> Result<Page, StepError> {
-        if let Some(SealedPage { page, hash }) = &self.newest {
-            return Ok(page.next(*hash, now_ms()));
-        }
-        let (mut book, cluster) = ([0; 16], &watcher.cluster);
-        getrandom::fill(&mut book).map_err(storage)?;
-        let cluster_id = cluster.client.cluster_id().to_owned();
-        Ok(Page::first(cluster_id, cluster.id.clone(), hex::encode(book), now_ms()))
+/// Returns the page after the newest one, or the first page of a new book.
+fn empty_page(tx: &Tx<'_>, cluster_id: String, watcher: String) -> Stored<Page> {
+    if let Some(SealedPage { page, hash }) = pages::newest(tx)? {
+        return Ok(page.next(hash, now_ms()));
     }
+    let mut book = [0; 16];
+    getrandom::fill(&mut book).map_err(storage)?;
+    Ok(Page::first(cluster_id, watcher, hex::encode(book), now_ms()))
 }
 
 impl Task for Sealer {
@@ -59,20 +58,24 @@ impl Task for Sealer {
         let is_active = self.active_at.elapsed() < ACTIVE_PERIOD;
         let interval = if is_active { ACTIVE_INTERVAL } else { IDLE_INTERVAL };
         let is_due = self.sealed_at.is_none_or(|at| at.elapsed() >= interval);
-        let (page, directories) = (self.empty_page(watcher)?, watcher.directories.all());
+        let (cluster, directories) = (&watcher.cluster, watcher.directories.all());
+        let (cluster_id, id) = (cluster.client.cluster_id().to_owned(), cluster.id.clone());
         let seal = watcher.database.transact(move |tx| {
             // A block also becomes final when its outflows are decided.
             directories.iter().try_for_each(|it| agreement::advance(tx, it, now_ms()))?;
-            pages::seal(tx, page, is_due)
+            if !is_due && !pages::has_news(tx)? {
+                return Ok(None);
+            }
+            pages::seal(tx, empty_page(tx, cluster_id, id)?).map(Some)
         });
-        let Some(mut sealed) = seal.await? else { return Ok(Wait::For(POLL_INTERVAL)) };
+        let Some(page) = seal.await? else { return Ok(Wait::For(POLL_INTERVAL)) };
         watcher.changed.send_replace(());
-        watcher.metrics.set_books(&sealed.page);
-        let rows = std::mem::take(&mut sealed.page.rows).len();
+        watcher.metrics.set_books(&page);
+        let rows = page.rows.len();
         if rows > 0 {
             self.active_at = Instant::now();
         }
-        (self.newest, self.sealed_at) = (Some(sealed), Some(Instant::now()));
+        self.sealed_at = Some(Instant::now());
         Ok(if rows > 1 { Wait::None } else { Wait::For(POLL_INTERVAL) })
     }
 }

@@ -12,7 +12,7 @@ use quorate_policy::chain::{Asset, Family};
 use quorate_proto::books::{Row, RowKind, SignedAmount};
 
 use super::{
-    explanation::{Subject, row_id, total},
+    explanation::{Subject, may_return_in, row_id, total},
     witnesses::{Comparison, RereadBlock, Witnesses},
 };
 use crate::{
@@ -42,6 +42,8 @@ pub(super) struct Difference {
     pub(super) amount: SignedAmount,
     /// The block after which it was read.
     pub(super) height: u64,
+    /// Whether that is the newest block.
+    pub(super) is_head: bool,
     /// Whether a query that fails counts as one that cannot be answered.
     pub(super) is_last_try: bool,
 }
@@ -67,6 +69,8 @@ struct Progress {
     entries: Vec<Entry>,
     /// The blocks whose changes have no cause, newest first.
     unexplained: Vec<(u64, SignedAmount)>,
+    /// The last block that it accounts for.
+    anchor: u64,
 }
 
 /// Turns a failure into `None` on a last try.
@@ -145,13 +149,13 @@ impl<'a> Search<'a> {
     async fn traced(
         &mut self,
         of: Difference,
-        read: &RereadBlock,
+        read: &Arc<RereadBlock>,
     ) -> Result<Vec<Entry>, StepError> {
-        let block = read.block.clone();
+        let (block, read) = (&read.block, Arc::clone(read));
         let transfers = match self.traces.entry(block.height) {
             Slot::Occupied(known) => known.into_mut(),
             Slot::Vacant(slot) => {
-                let found = self.witnesses.inner_transfers(&block, self.directory).await;
+                let found = self.witnesses.inner_transfers(block, self.directory).await;
                 slot.insert(found.map(|all| all.map(Arc::from)))
             }
         };
@@ -161,24 +165,24 @@ impl<'a> Search<'a> {
             other => unless_last(other, of.is_last_try)?.flatten(),
         };
         let Some(transfers) = transfers else { return Ok(Vec::new()) };
-        Ok(self.query(of.holding, move |it| it.traced(&block, &transfers)).await?)
+        Ok(self.query(of.holding, move |it| it.traced(&read, &transfers)).await?)
     }
 
-    /// Returns entries for all or a part of a change in one block.
+    /// Returns entries for all or a part of the change from `before` to `of`, in the latter's block.
     async fn explain(
         &mut self,
         of: Difference,
-        height: u64,
-        change: SignedAmount,
+        before: SignedAmount,
     ) -> Result<Vec<Entry>, StepError> {
-        let Some(read) = self.reread(of, height).await? else { return Ok(Vec::new()) };
+        let change = of.amount.saturating_sub(before);
+        let Some(read) = self.reread(of, of.height).await? else { return Ok(Vec::new()) };
         let own = Arc::clone(&read);
         let mut entries = self.query(of.holding, move |it| it.missed(&own)).await?;
         let rest = change.saturating_sub(total(&entries));
         if rest.is_zero() {
             return Ok(entries);
         }
-        if of.holding.asset != Asset::Native {
+        if of.holding.asset != Asset::Native || may_return_in(before, rest) {
             return Ok(Vec::new());
         }
         let traced = self.traced(of, &read).await?;
@@ -233,6 +237,7 @@ impl<'a> Search<'a> {
         ignored: Option<&Row>,
     ) -> Result<Progress, StepError> {
         let (mut rest, mut entries, mut unexplained) = (difference, Vec::new(), Vec::new());
+        let mut anchor = difference.height;
         for _ in 0..MAX_BLOCKS {
             if !self.witnesses.has_history()
                 || rest.amount.is_zero()
@@ -242,10 +247,20 @@ impl<'a> Search<'a> {
             }
             let Some(before) = self.last_change(&mut rest, floor, ignored).await? else { break };
             let change = rest.amount.saturating_sub(before);
-            let found = self.explain(rest, rest.height, change).await?;
+            let found = self.explain(rest, before).await?;
             let left = change.saturating_sub(total(&found));
-            unexplained.extend((!left.is_zero()).then_some((rest.height, left)));
-            entries.extend(found);
+            let is_guess = |it: &Entry| it.announcement == Some(Announcement::Found);
+            // A node can answer for its newest block with a part of the next one applied. Such a
+            // balance alone is no proof, so the block waits for a successor.
+            if difference.is_head
+                && rest.height == difference.height
+                && (!left.is_zero() || found.iter().any(is_guess))
+            {
+                anchor = anchor.saturating_sub(1);
+            } else {
+                unexplained.extend((!left.is_zero()).then_some((rest.height, left)));
+                entries.extend(found);
+            }
             (rest.height, rest.amount) = (rest.height.saturating_sub(1), before);
         }
         // Without old state, the blocks that name the address may still have traces.
@@ -257,19 +272,24 @@ impl<'a> Search<'a> {
             }
             let Some(read) = self.reread(rest, height).await? else { continue };
             let found = self.traced(rest, &read).await?;
-            rest.amount = rest.amount.saturating_sub(total(&found));
-            entries.extend(found);
+            // Traces count only for coins that the balance shows too.
+            let left = rest.amount.saturating_sub(total(&found));
+            if !left.is_negative() {
+                rest.amount = left;
+                entries.extend(found);
+            }
         }
         entries.sort_by_key(|it| it.row.block);
-        Ok(Progress { rest, entries, unexplained })
+        Ok(Progress { rest, entries, unexplained, anchor })
     }
 
-    /// Returns the rows for a difference. That of a rebasing token is not searched.
+    /// Returns the rows for a difference, and the last block that they account for. The difference
+    /// of a rebasing token is not searched.
     pub(super) async fn rows_for(
         &mut self,
         difference: Difference,
         is_rebasing: bool,
-    ) -> Result<Vec<Entry>, StepError> {
+    ) -> Result<(Vec<Entry>, u64), StepError> {
         let (chain, Difference { holding, height, .. }) = (self.witnesses.chain, difference);
         let history = self.query(holding, move |Subject { tx, .. }| {
             let corrected = ledger::corrected_through(tx, chain, holding, u64::MAX)?;
@@ -278,14 +298,20 @@ impl<'a> Search<'a> {
         let (coverage, corrected) = history.await?;
         let floor = coverage.since.max(corrected);
         let progress = if is_rebasing {
-            Progress { rest: difference, entries: Vec::new(), unexplained: Vec::new() }
+            Progress {
+                rest: difference,
+                entries: Vec::new(),
+                unexplained: Vec::new(),
+                anchor: height,
+            }
         } else {
             self.trace_back(difference, floor, None).await?
         };
         let kind = if is_rebasing { RowKind::Adjustment } else { RowKind::Unexplained };
         let coverage = Coverage { is_read: coverage.is_read || corrected > 0, ..coverage };
-        let finish = move |it: Subject<'_>| progress.finish(it, kind, Some(coverage), height);
-        Ok(self.query(holding, finish).await?)
+        let anchor = progress.anchor;
+        let finish = move |it: Subject<'_>| progress.finish(it, kind, Some(coverage));
+        Ok((self.query(holding, finish).await?, anchor))
     }
 
     /// Searches again for the cause of an unexplained row that was read at `anchor`. Returns its
@@ -308,7 +334,9 @@ impl<'a> Search<'a> {
         if progress.entries.is_empty() {
             return Ok(Vec::new());
         }
-        let finish = move |it: Subject<'_>| progress.finish(it, RowKind::Unexplained, None, anchor);
+        let finish = move |it: Subject<'_>| {
+            Progress { anchor, ..progress }.finish(it, RowKind::Unexplained, None)
+        };
         let reversal = Entry { row: ledger::reversal(&row), anchor, announcement: None };
         Ok([reversal].into_iter().chain(self.query(holding, finish).await?).collect())
     }
@@ -321,9 +349,8 @@ impl Progress {
         subject: Subject<'_>,
         kind: RowKind,
         coverage: Option<Coverage>,
-        anchor: u64,
     ) -> Stored<Vec<Entry>> {
-        let Self { rest, mut entries, mut unexplained } = self;
+        let Self { rest, mut entries, mut unexplained, anchor } = self;
         let Subject { tx, directory, holding } = subject;
         let (chain, Holding { address, asset }) = (directory.chain, holding);
         let since =

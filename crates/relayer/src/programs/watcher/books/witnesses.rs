@@ -118,6 +118,7 @@ fn compare(
             usable.push((low, high, &reading.amounts));
         }
     }
+    usable.sort_by_key(|(low, ..)| std::cmp::Reverse(*low));
     let compare_one = |(index, holding): (usize, &Holding)| {
         // An endpoint that lags could show a difference that is booked already.
         let oldest =
@@ -133,7 +134,8 @@ fn compare(
         }
         Ok(match carried(&votes, quorum, |a, b| a.0 == b.0) {
             Some(&(Some(difference), low, high)) => {
-                let equal = votes.iter().filter(|(it, ..)| *it == Some(difference));
+                // The votes are sorted, so these are the newest that form a quorum.
+                let equal = votes.iter().filter(|(it, ..)| *it == Some(difference)).take(quorum);
                 let (low, high) =
                     equal.fold((low, high), |span, it| (span.0.min(it.1), span.1.max(it.2)));
                 Comparison::Agreed { difference, low, high }
@@ -184,8 +186,11 @@ impl Witnesses {
         let pairs = &Vec::from_iter(holdings.iter().map(|it| (it.address, it.asset)));
         let reads =
             self.balances.iter().map(|it| -> BoxFuture<'_, _> { Box::pin(it.read(pairs, at)) });
-        let is_decisive =
-            |all: &[Reading]| carried(all, quorum, |a, b| a.amounts == b.amounts).is_some();
+        // An endpoint that names a wrong block must not end the wait with the right amounts.
+        let is_same = |a: &Reading, b: &Reading| {
+            (&a.amounts, &a.heights, &a.hash) == (&b.amounts, &b.heights, &b.hash)
+        };
+        let is_decisive = |all: &[Reading]| carried(all, quorum, is_same).is_some();
         let (mut readings, errors) = collect(reads.collect(), is_decisive).await;
         let pruned = errors.iter().filter(|it| it.class() == ErrorClass::Pruned).count();
         if has_history && self.balances.len().saturating_sub(pruned) < quorum {

@@ -10,7 +10,7 @@ use rusqlite::params;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Stored, Tx, checks, execute, finality,
+    Stored, Tx, checks, coins, execute, finality,
     ledger::{self, Extent, Holding, LedgerBlock},
     postings::Posting,
     row, rows, unsigned,
@@ -24,6 +24,8 @@ use crate::{
 const MAX_STEPS: usize = 256;
 /// The final blocks whose hashes and times are kept for rows that are found later.
 const RETAINED_BLOCKS: u64 = 100_000;
+/// The span of final blocks after which a vote that honest endpoints may have split is closed.
+const MISSING_VOTE_MS: u64 = 600_000;
 const OF_CHAIN: &str = "follower JOIN reported_block ON follower = id WHERE chain = ?1";
 
 /// The part of a reported block that endpoints can differ about.
@@ -31,23 +33,26 @@ const OF_CHAIN: &str = "follower JOIN reported_block ON follower = id WHERE chai
 struct Content {
     postings: Vec<Posting>,
     mentions: Vec<String>,
+    /// The scope of the directory with which it was read.
+    scope: String,
 }
 
 /// Stores a block of one endpoint, unless the ledger is final at its height.
 pub(super) fn report(
     tx: &Tx<'_>,
-    chain: Chain,
+    directory: &Directory,
     follower: i64,
     block: &Block,
     postings: Vec<Posting>,
 ) -> Stored<()> {
-    if ledger::extent(tx, chain)?.is_some_and(|it| it.final_height >= block.height) {
+    if ledger::extent(tx, directory.chain)?.is_some_and(|it| it.final_height >= block.height) {
         return Ok(());
     }
     let mentions = block.mentions.iter().map(|it| it.address.to_string()).collect();
-    let content = serde_json::to_string(&Content { postings, mentions }).map_err(storage)?;
+    let content = serde_json::to_string(&Content { postings, mentions, scope: directory.scope() })
+        .map_err(storage)?;
     let [height, parent_height, time_ms] =
-        [block.height, block.parent_height, block.time_ms].map(integer);
+        [block.height, block.parent_height, block.time_ms.min(ledger::MAX_TIME_MS)].map(integer);
     let values =
         params![follower, height, block.hash, block.parent, parent_height, time_ms, content];
     let insert = "INSERT OR REPLACE INTO reported_block VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)";
@@ -68,7 +73,7 @@ fn support(tx: &Tx<'_>, chain: Chain, block: &LedgerBlock) -> Stored<(usize, usi
 pub(crate) fn advance(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> Stored<()> {
     while remove_tip(tx, directory)? {}
     for _ in 0..MAX_STEPS {
-        if !book_next(tx, directory)? {
+        if !book_next(tx, directory, now_ms)? {
             break;
         }
     }
@@ -92,7 +97,7 @@ fn remove_tip(tx: &Tx<'_>, directory: &Directory) -> Stored<bool> {
     }
     let place = params![name, integer(tip)];
     execute(tx, "DELETE FROM ledger_block WHERE chain = ?1 AND height >= ?2", place)?;
-    let rewind = "UPDATE ledger SET tip = coalesce((SELECT max(height) FROM ledger_block WHERE chain = ?1), final) \
+    let rewind = "UPDATE ledger SET tip = max(final, coalesce((SELECT max(height) FROM ledger_block WHERE chain = ?1), 0)) \
         WHERE chain = ?1 RETURNING tip";
     let parent = row(tx, rewind, [name])?.map_or(0, |(height,)| unsigned(height));
     ledger::discard(tx, chain, "provisional", parent)?;
@@ -147,35 +152,42 @@ enum Vote {
 }
 
 /// Books the next block if all votes on it are decided.
-fn book_next(tx: &Tx<'_>, directory: &Directory) -> Stored<bool> {
+fn book_next(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> Stored<bool> {
     let (chain, name) = (directory.chain, directory.chain.to_string());
     let extent = ledger::extent(tx, chain)?;
     let Some(header) = next_header(tx, directory, extent)? else { return Ok(false) };
     let place = params![name, integer(header.height), header.hash];
-    let select = format!("SELECT time_ms, content FROM {OF_CHAIN} AND height = ?2 AND hash = ?3");
-    let reports: Vec<(i64, String)> = rows(tx, &select, place)?;
+    let select = format!(
+        "SELECT time_ms, content, coalesce(time_ms + {MISSING_VOTE_MS} <= (SELECT later.time_ms FROM reported_block AS later \
+        WHERE later.follower = id AND later.height <= final ORDER BY later.height DESC LIMIT 1), 0) \
+        FROM {OF_CHAIN} AND height = ?2 AND hash = ?3"
+    );
+    let reports: Vec<(i64, String, bool)> = rows(tx, &select, place)?;
     // An endpoint that is final at this height without the block will never report it.
     let undecided = "SELECT count(*) FROM follower WHERE chain = ?1 AND final < ?2 AND NOT EXISTS \
         (SELECT 1 FROM reported_block WHERE follower = id AND height = ?2 AND hash = ?3)";
     let (undecided,): (u16,) = row(tx, undecided, place)?.unwrap_or_default();
-    let vote = |votes: usize| match directory.quorum.saturating_sub(votes) {
-        0 => Vote::Carried,
-        missing if missing > undecided.into() => Vote::Lost,
-        _ => Vote::Open,
-    };
 
-    let mut times: Vec<u64> = reports.iter().map(|(time_ms, _)| unsigned(*time_ms)).collect();
+    let mut times: Vec<u64> = reports.iter().map(|(time_ms, ..)| unsigned(*time_ms)).collect();
     times.sort_unstable();
-    let mut groups = times.chunk_by(PartialEq::eq);
-    let agreed = groups.find(|equal| matches!(vote(equal.len()), Vote::Carried));
-    if agreed.is_none() && undecided > 0 {
+    let agreed = times.chunk_by(PartialEq::eq).find(|equal| equal.len() >= directory.quorum);
+    let time_ms = agreed.and_then(<[u64]>::first).copied();
+    if time_ms.is_none() && undecided > 0 {
         return Ok(false);
     }
-    let time_ms = agreed.and_then(<[u64]>::first).or_else(|| times.get(times.len() / 2));
 
     let contents: Result<Vec<Content>, _> =
-        reports.iter().map(|(_, content)| serde_json::from_str(content)).collect();
+        reports.iter().map(|(_, content, _)| serde_json::from_str(content)).collect();
     let contents = contents.map_err(storage)?;
+    // Endpoints that watched different addresses or tokens at the time can differ honestly. The
+    // books then wait only for a while for a missing one; reconciliation reads the block again.
+    let is_overdue = reports.iter().all(|(.., is_old)| *is_old)
+        && !contents.is_sorted_by(|a, b| a.scope == b.scope);
+    let vote = |votes: usize| match directory.quorum.saturating_sub(votes) {
+        0 => Vote::Carried,
+        missing if missing > undecided.into() || is_overdue => Vote::Lost,
+        _ => Vote::Open,
+    };
     let (mut votes, mut order) = (HashMap::<&Posting, usize>::new(), Vec::new());
     for content in &contents {
         let mut own = HashSet::new();
@@ -190,12 +202,10 @@ fn book_next(tx: &Tx<'_>, directory: &Directory) -> Stored<bool> {
     if votes.values().any(|count| matches!(vote(*count), Vote::Open)) {
         return Ok(false);
     }
-    order.retain(|it| votes.get(it).is_some_and(|count| matches!(vote(*count), Vote::Carried)));
 
     let tip = extent.map(|it| ledger::block_from(tx, chain, it.tip)).transpose()?.flatten();
-    let time_ms = time_ms.copied().filter(|it| *it > 0).or_else(|| Some(tip?.time_ms));
-    let block =
-        LedgerBlock { height: header.height, hash: header.hash, time_ms: time_ms.unwrap_or(0) };
+    let time_ms = time_ms.or_else(|| Some(tip?.time_ms)).unwrap_or(now_ms);
+    let block = LedgerBlock { height: header.height, hash: header.hash, time_ms };
     // Until its first block is final, a reorg can move the start of the books.
     if extent.is_none_or(|it| it.tip == it.opened) {
         let parent = LedgerBlock { height: header.parent_height, hash: header.parent, ..block };
@@ -203,9 +213,16 @@ fn book_next(tx: &Tx<'_>, directory: &Directory) -> Stored<bool> {
     }
     ledger::push_block(tx, chain, &block)?;
     for posting in order {
-        let Some(entry) = posting.entry(tx, directory, &block, false)? else { continue };
-        ledger::book(tx, chain, &entry)?;
-        posting.holding().map_or(Ok(()), |it| checks::add(tx, chain, it, block.height, false))?;
+        let is_carried =
+            votes.get(posting).is_some_and(|count| matches!(vote(*count), Vote::Carried));
+        if is_carried && let Some(entry) = posting.entry(tx, directory, &block, false)? {
+            ledger::book(tx, chain, &entry)?;
+        }
+        // A posting that lacked only time must not end in an opening balance.
+        let is_mention = is_overdue && !is_carried;
+        posting
+            .holding()
+            .map_or(Ok(()), |it| checks::add(tx, chain, it, block.height, is_mention))?;
     }
     ledger::release_mature(tx, chain, &block)?;
     // A mention only causes a reading, so one endpoint's word suffices.
@@ -237,16 +254,79 @@ fn finalize_next(tx: &Tx<'_>, directory: &Directory) -> Stored<bool> {
     Ok(true)
 }
 
-/// Has each follower read again the blocks that it passed without reporting them to the ledger: in
-/// an earlier release, or before pages were recovered. Followers must not be running.
-pub(crate) fn rewind_followers(tx: &Tx<'_>) -> Stored<()> {
-    let select = "SELECT id, resume FROM (SELECT id, next, 1 + max(ledger.final, coalesce( \
-        (SELECT max(height) FROM reported_block WHERE follower = id), 0)) AS resume \
-        FROM follower JOIN ledger USING (chain)) WHERE next > resume";
+/// Forgets the reports of blocks that a follower no longer has. An earlier release follows reorgs
+/// without removing them.
+pub(crate) fn forget_stale_reports(tx: &Tx<'_>) -> Stored<()> {
+    let select = "SELECT follower, min(height) FROM reported_block LEFT JOIN block USING (follower, height, hash) \
+        WHERE block.scope IS NULL GROUP BY follower";
     for place in rows::<(i64, i64)>(tx, select, [])? {
-        execute(tx, "DELETE FROM block WHERE follower = ?1 AND height >= ?2", place)?;
-        let rewind = "UPDATE follower SET next = ?2, final = min(final, ?2 - 1) WHERE id = ?1";
-        execute(tx, rewind, place)?;
+        execute(tx, "DELETE FROM reported_block WHERE follower = ?1 AND height >= ?2", place)?;
+    }
+    Ok(())
+}
+
+/// Records the height that most endpoints have as final, on the chains whose ledgers are behind it.
+pub(super) fn mark_replays(tx: &Tx<'_>) -> Stored<()> {
+    let insert = "INSERT INTO replay SELECT chain, ranked.final FROM ledger JOIN (SELECT chain, final, \
+        row_number() OVER (PARTITION BY chain ORDER BY final DESC) AS place, \
+        count(*) OVER (PARTITION BY chain) AS endpoints FROM follower) AS ranked USING (chain) \
+        WHERE place = endpoints / 2 + 1 AND ranked.final > ledger.final \
+        ON CONFLICT DO UPDATE SET last = max(last, excluded.last)";
+    execute(tx, insert, []).map(drop)
+}
+
+/// Has a follower read the blocks that the ledger lacks from it: those before its first one, and
+/// those that it passed in an earlier release or before pages were recovered.
+pub(super) fn rewind_follower(tx: &Tx<'_>, follower: i64) -> Stored<()> {
+    let select = "SELECT next, ledger.final, \
+        (SELECT parent_height FROM reported_block WHERE follower = id ORDER BY height LIMIT 1), \
+        (SELECT max(height) FROM reported_block WHERE follower = id) \
+        FROM follower JOIN ledger USING (chain) WHERE id = ?1 AND next NOT NULL";
+    let found: Option<(i64, i64, Option<i64>, Option<i64>)> = row(tx, select, [follower])?;
+    let Some((next, final_height, first_parent, last)) = found else { return Ok(()) };
+    let last = last.filter(|_| first_parent.is_some_and(|it| it <= final_height));
+    let resume = last.unwrap_or(final_height).max(final_height).saturating_add(1);
+    if next <= resume {
+        return Ok(());
+    }
+    for statement in [
+        "UPDATE movement SET has_quorum = 0 WHERE NOT is_final \
+        AND id IN (SELECT movement FROM sighting WHERE follower = ?1 AND height >= ?2)",
+        "DELETE FROM block WHERE follower = ?1 AND height >= ?2",
+        "DELETE FROM reported_block WHERE follower = ?1 AND height >= ?2",
+        "DELETE FROM sighting WHERE follower = ?1 AND height >= ?2 \
+        AND NOT (SELECT is_final FROM movement WHERE id = sighting.movement)",
+        "UPDATE follower SET next = ?2, final = min(final, ?2 - 1) WHERE id = ?1",
+    ] {
+        execute(tx, statement, [follower, resume])?;
+    }
+    coins::distrust_until(tx, follower, next)
+}
+
+/// Has a ledger and its followers continue at a later height. Reconciliation finds the changes in
+/// between. Followers must not be running.
+pub(crate) fn skip_to(tx: &Tx<'_>, chain: Chain, extent: Extent, height: u64) -> Stored<()> {
+    ledger::discard(tx, chain, "provisional", extent.final_height)?;
+    checks::rewind(tx, chain, extent.final_height)?;
+    let (name, last) = (chain.to_string(), integer(extent.final_height));
+    execute(tx, "DELETE FROM ledger_block WHERE chain = ?1 AND height > ?2", params![name, last])?;
+    let of_chain = "follower IN (SELECT id FROM follower WHERE chain = ?1";
+    for statement in [
+        "UPDATE entry SET matures = ?2 WHERE chain = ?1 AND matures < ?2 \
+        AND matures > (SELECT final FROM ledger WHERE chain = ?1)",
+        "UPDATE ledger SET tip = ?2 - 1, final = ?2 - 1 WHERE chain = ?1",
+        &format!("DELETE FROM reported_block WHERE {of_chain}) AND height < ?2"),
+        &format!("DELETE FROM block WHERE {of_chain} AND next < ?2)"),
+        // The skipped blocks have created and spent coins, and may have replaced the newest ones.
+        &format!("DELETE FROM coin_scan WHERE {of_chain} AND next < ?2)"),
+        "UPDATE movement SET has_quorum = 0 WHERE chain = ?1 AND height < ?2 AND NOT is_final",
+        &format!(
+            "DELETE FROM sighting WHERE {of_chain} AND next < ?2) \
+            AND NOT (SELECT is_final FROM movement WHERE id = sighting.movement)"
+        ),
+        "UPDATE follower SET next = ?2, scanned = 0 WHERE chain = ?1 AND next < ?2",
+    ] {
+        execute(tx, statement, params![name, integer(height)])?;
     }
     Ok(())
 }

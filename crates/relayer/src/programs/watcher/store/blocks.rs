@@ -63,6 +63,7 @@ pub(crate) struct Cursor {
 
 /// Returns the ids of these endpoints' followers, and forgets all others.
 pub(crate) fn followers(tx: &Tx<'_>, endpoints: &[(Chain, String)]) -> Stored<Vec<i64>> {
+    agreement::mark_replays(tx)?;
     let (last_old,) = row(tx, "SELECT coalesce(max(id), 0) FROM follower", [])?.unwrap_or((0,));
     let upsert = "INSERT INTO follower (chain, endpoint) VALUES (?1, ?2) \
         ON CONFLICT DO UPDATE SET endpoint = ?2 RETURNING id";
@@ -124,6 +125,7 @@ pub(crate) fn cursor(tx: &Tx<'_>, follower: i64, start: u64) -> Stored<Cursor> {
     let begin = "UPDATE follower SET next = coalesce((SELECT ledger.final + 1 FROM ledger WHERE ledger.chain = follower.chain), ?2) \
         WHERE id = ?1 AND next IS NULL";
     execute(tx, begin, params![follower, integer(start)])?;
+    agreement::rewind_follower(tx, follower)?;
     let select = "SELECT next, (SELECT hash FROM block WHERE follower = id ORDER BY height DESC LIMIT 1) \
         FROM follower WHERE id = ?1";
     let (next, tip) =
@@ -142,8 +144,16 @@ pub(crate) fn apply(tx: &Tx<'_>, view: View<'_>, block: &Block, head: &Head) -> 
     let insert = "INSERT OR IGNORE INTO movement (id, chain, body, state, seen_ms, due_ms, height, block) \
         VALUES (?1, ?2, ?3, ?4, ?5, ?5, ?6, ?7)";
     let (mut digest, mut ids) = (Sha256::new(), Vec::new());
+    let replayed = "SELECT 1 FROM replay WHERE chain = ?1 AND last >= ?2";
+    let is_replay = row::<(u8,)>(tx, replayed, params![chain.to_string(), height])?.is_some();
     for movement in &block.movements {
         let (id, body) = (movement.id(chain), serde_json::to_string(movement).map_err(storage)?);
+        digest.update(id);
+        ids.push(id);
+        // It was evaluated and then pruned. A second time, its request would count as used.
+        if is_replay && row::<(u8,)>(tx, "SELECT 1 FROM movement WHERE id = ?1", [id])?.is_none() {
+            continue;
+        }
         let is_deposit = movement.kind == MovementKind::Deposit;
         let (state, now) = (if is_deposit { "pending" } else { "new" }, integer(view.now_ms));
         execute(tx, insert, params![id, chain.to_string(), body, state, now, height, block.hash])?;
@@ -153,8 +163,6 @@ pub(crate) fn apply(tx: &Tx<'_>, view: View<'_>, block: &Block, head: &Head) -> 
         if is_deposit {
             addresses::mark_used(tx, chain, &movement.address, false)?;
         }
-        digest.update(id);
-        ids.push(id);
     }
     let held = block.changes.iter().filter(|it| postings::is_held(it.cause));
     for id in held.filter_map(|it| ids.get(it.deposit?)) {
@@ -166,7 +174,7 @@ pub(crate) fn apply(tx: &Tx<'_>, view: View<'_>, block: &Block, head: &Head) -> 
     }
     let postings = postings::of_block(chain, block);
     postings.iter().for_each(|it| digest.update(&it.id));
-    agreement::report(tx, chain, view.follower, block, postings)?;
+    agreement::report(tx, view.directory, view.follower, block, postings)?;
     // The digests of earlier releases cover no postings.
     let scope = format!("{} postings", view.directory.scope());
     let digest = Digest::from(digest.finalize());

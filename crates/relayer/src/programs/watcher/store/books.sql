@@ -9,6 +9,8 @@ CREATE TABLE IF NOT EXISTS reported_block (
     parent_height INTEGER NOT NULL, time_ms INTEGER NOT NULL, content TEXT NOT NULL,
     PRIMARY KEY (follower, height)
 ) STRICT;
+-- The movements up to the height `last` are evaluated. Those blocks are read again for the books alone.
+CREATE TABLE IF NOT EXISTS replay (chain TEXT PRIMARY KEY, last INTEGER NOT NULL) STRICT, WITHOUT ROWID;
 -- The sightings of deposits that cannot be spent. They do not count towards a confirmation.
 CREATE TABLE IF NOT EXISTS held_sighting (
     movement BLOB NOT NULL, follower INTEGER NOT NULL, PRIMARY KEY (movement, follower)

@@ -90,6 +90,12 @@ pub(crate) fn coverage(tx: &Tx<'_>, follower: i64, last: u64, height: u64) -> St
     })
 }
 
+/// Records that the coins which blocks below `height` spend may have been forgotten.
+pub(super) fn distrust_until(tx: &Tx<'_>, follower: i64, height: i64) -> Stored<()> {
+    let update = "UPDATE coin_scan SET height = max(height, ?2 - 1) WHERE follower = ?1";
+    execute(tx, update, [follower, height]).map(drop)
+}
+
 /// The addresses of one call.
 pub(crate) struct ScanPart {
     pub(crate) addresses: Vec<Address>,

@@ -18,6 +18,8 @@ use crate::{
     programs::journal::{integer, storage},
 };
 
+/// The end of the year 9999. A later time could make the coordinator refuse the page.
+pub(super) const MAX_TIME_MS: u64 = 253_402_300_799_999;
 /// The condition for the rows that stand for a difference instead of a transaction.
 pub(super) const IS_CORRECTION: &str = "kind IN ('opening', 'adjustment', 'unexplained')";
 
@@ -49,7 +51,8 @@ impl Holding {
         let mut row = Row::default();
         row.wallet.clone_from(directory.accounts.get(&self.address)?);
         [row.chain, row.address, row.asset] = self.key(directory.chain);
-        (row.block, row.time_ms, row.amount) = (block.height, block.time_ms, amount);
+        (row.block, row.time_ms, row.amount) =
+            (block.height, block.time_ms.min(MAX_TIME_MS), amount);
         Some(row)
     }
 }
@@ -153,8 +156,10 @@ fn parse_amount(text: &str) -> Stored<SignedAmount> {
     SignedAmount::parse(text).map_err(storage)
 }
 
-pub(crate) fn has_row(tx: &Tx<'_>, id: &str) -> Stored<bool> {
-    Ok(row::<(u8,)>(tx, "SELECT 1 FROM entry WHERE id = ?1", [digest_of(id)?])?.is_some())
+/// Returns the block of the row with this id.
+pub(crate) fn block_of(tx: &Tx<'_>, id: &str) -> Stored<Option<u64>> {
+    let found = row(tx, "SELECT block FROM entry WHERE id = ?1", [digest_of(id)?])?;
+    Ok(found.map(|(block,)| unsigned(block)))
 }
 
 fn balance(tx: &Tx<'_>, key: &[String; 3]) -> Stored<Option<SignedAmount>> {
@@ -199,7 +204,11 @@ pub(crate) fn book(tx: &Tx<'_>, chain: Chain, entry: &Entry) -> Stored<Option<i6
     let Some((number,)) = row(tx, insert, values)? else { return Ok(None) };
     change_balance(tx, &[&new.chain, &new.address, &new.asset].map(String::clone), amount)?;
     if let Some(reversed) = &new.reverses {
-        execute(tx, "UPDATE entry SET retry_ms = NULL WHERE id = ?1", [digest_of(reversed)?])?;
+        execute(
+            tx,
+            "UPDATE entry SET retry_ms = NULL, announcement = NULL WHERE id = ?1",
+            [digest_of(reversed)?],
+        )?;
     }
     Ok(Some(number))
 }
@@ -278,19 +287,18 @@ pub(crate) fn has_moved(
     Ok(row::<(u8,)>(tx, select, values)?.is_some())
 }
 
-/// Returns whether a holding has an unexplained row of this amount.
-pub(crate) fn has_unexplained(
+/// Returns the sum of a holding's unexplained losses that are not reversed.
+pub(crate) fn unexplained_losses(
     tx: &Tx<'_>,
     chain: Chain,
     holding: Holding,
-    amount: SignedAmount,
-) -> Stored<bool> {
+) -> Stored<SignedAmount> {
     let select = format!(
-        "SELECT 1 FROM entry WHERE chain = ?1 AND address = ?2 AND asset = ?3 AND {IS_CORRECTION} \
-        AND kind = 'unexplained' AND amount = ?4"
+        "SELECT amount FROM entry WHERE chain = ?1 AND address = ?2 AND asset = ?3 AND {IS_CORRECTION} \
+        AND kind = 'unexplained' AND amount LIKE '-%' AND (retry_ms NOT NULL OR announcement NOT NULL)"
     );
-    let [chain, address, asset] = holding.key(chain);
-    Ok(row::<(u8,)>(tx, &select, [chain, address, asset, amount.to_string()])?.is_some())
+    let all: Vec<(String,)> = rows(tx, &select, holding.key(chain))?;
+    all.iter().map(|(amount,)| parse_amount(amount)).sum()
 }
 
 /// Returns the height up to which a holding's differences are booked, apart from those that were

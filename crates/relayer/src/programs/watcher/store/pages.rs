@@ -19,8 +19,13 @@ use crate::{
 
 /// The most bytes of rows in a page. The rest is for keys and progress.
 const MAX_ROW_BYTES: usize = MAX_PAGE_BYTES / 2;
-const MAX_ROWS: u32 = 1_000;
+/// The coordinator stores a page in one write, for which payments wait.
+const MAX_ROWS: u32 = 250;
 const MAX_KEYS: u32 = 500;
+/// Stands for the hash of a block that was skipped.
+const UNKNOWN_HASH: &str = "unknown";
+const NEW_KEYS: &str =
+    "SELECT wallet, key FROM wallet_key EXCEPT SELECT wallet, key FROM paged_key LIMIT ?1";
 const MARK_PAGED: &str = "UPDATE entry SET state = 'paged', announcement = NULL, \
     body = iif(matures NOT NULL OR retry_ms NOT NULL, body, NULL) WHERE number = ?1";
 
@@ -89,9 +94,11 @@ fn update_progress(tx: &Tx<'_>, page: &mut Page, is_complete: bool) -> Stored<()
         progress.chain = name;
         (progress.opened_block, progress.opened_ms) = (extent.opened, extent.opened_ms);
         progress.block = if is_complete { extent.final_height } else { extent.opened };
-        progress.block_hash = ledger::hash_at(tx, chain, progress.block)?.unwrap_or_default();
+        let hash = ledger::hash_at(tx, chain, progress.block)?;
+        progress.block_hash = hash.unwrap_or_else(|| UNKNOWN_HASH.to_owned());
         let time_at = |height| Ok(ledger::block_from(tx, chain, height)?.map(|it| it.time_ms));
-        progress.block_ms = time_at(progress.block)?.unwrap_or(extent.opened_ms);
+        progress.block_ms =
+            time_at(progress.block)?.unwrap_or_else(|| progress.block_ms.max(extent.opened_ms));
         let reconciled = is_complete.then(|| checks::reconciled(tx, chain, extent.final_height));
         let reconciled = reconciled.transpose()?.flatten();
         if let Some(height) = reconciled.filter(|_| reconciled > progress.reconciled_block) {
@@ -104,12 +111,18 @@ fn update_progress(tx: &Tx<'_>, page: &mut Page, is_complete: bool) -> Stored<()
     Ok(())
 }
 
-/// Fills an empty page with the oldest final rows and the new keys, and stores it. Without any, it
-/// does so only if `is_due`.
-pub(crate) fn seal(tx: &Tx<'_>, mut page: Page, is_due: bool) -> Stored<Option<SealedPage>> {
-    let select =
-        "SELECT wallet, key FROM wallet_key EXCEPT SELECT wallet, key FROM paged_key LIMIT ?1";
-    for (wallet, key) in rows::<(String, Vec<u8>)>(tx, select, [MAX_KEYS])? {
+/// Returns whether a final row or a key is not yet in a page.
+pub(crate) fn has_news(tx: &Tx<'_>) -> Stored<bool> {
+    Ok(has_final_row(tx)? || row::<(String, Vec<u8>)>(tx, NEW_KEYS, [1])?.is_some())
+}
+
+fn has_final_row(tx: &Tx<'_>) -> Stored<bool> {
+    Ok(row::<(u8,)>(tx, "SELECT 1 FROM entry WHERE state = 'final' LIMIT 1", [])?.is_some())
+}
+
+/// Fills an empty page with the oldest final rows and the new keys, and stores it.
+pub(crate) fn seal(tx: &Tx<'_>, mut page: Page) -> Stored<Page> {
+    for (wallet, key) in rows::<(String, Vec<u8>)>(tx, NEW_KEYS, [MAX_KEYS])? {
         let mut pin = KeyPin::default();
         (pin.wallet, pin.key) = (wallet, hex::encode(key));
         page.keys.push(pin);
@@ -124,13 +137,30 @@ pub(crate) fn seal(tx: &Tx<'_>, mut page: Page, is_due: bool) -> Stored<Option<S
         page.rows.push(ledger::decode_row(&body)?);
         execute(tx, MARK_PAGED, [number])?;
     }
-    if page.rows.is_empty() && page.keys.is_empty() && !is_due {
-        return Ok(None);
+    update_progress(tx, &mut page, !has_final_row(tx)?)?;
+    insert(tx, &page, &page.encode())?;
+    Ok(page)
+}
+
+/// Moves the pages from number `first` on, which nobody else has, back to the present if they are
+/// dated in the future.
+pub(crate) fn redate(tx: &Tx<'_>, first: u64, now_ms: u64) -> Stored<()> {
+    let mut previous: Option<(PageHash, u64)> = None;
+    for number in first.saturating_sub(1)..count(tx)? {
+        let found = row(tx, "SELECT content FROM page WHERE number = ?1", [integer(number)])?;
+        let (mut content,): (Vec<u8>,) = found.ok_or_else(|| storage("a page is missing"))?;
+        let mut page = Page::decode(&content).map_err(storage)?;
+        let link = previous.map(|(hash, _)| hash);
+        if number >= first && (page.issued_ms > now_ms || page.previous != link) {
+            let earliest = previous.map_or(0, |(_, ms)| ms.saturating_add(1));
+            (page.previous, page.issued_ms) = (link, page.issued_ms.min(now_ms).max(earliest));
+            content = page.encode();
+            let values = params![integer(number), PageHash::of(&content).to_bytes(), content];
+            execute(tx, "UPDATE page SET hash = ?2, content = ?3 WHERE number = ?1", values)?;
+        }
+        previous = Some((PageHash::of(&content), page.issued_ms));
     }
-    let left = row::<(u8,)>(tx, "SELECT 1 FROM entry WHERE state = 'final' LIMIT 1", [])?;
-    update_progress(tx, &mut page, left.is_none())?;
-    let hash = insert(tx, &page, &page.encode())?;
-    Ok(Some(SealedPage { page, hash }))
+    Ok(())
 }
 
 /// Takes over verified pages that follow the newest stored one. The ledger returns to their state,

@@ -56,11 +56,11 @@ pub(crate) fn of_block(chain: Chain, block: &Block) -> Vec<Posting> {
         let BalanceChange { address, asset, amount, cause, transaction, counterparty, .. } = change;
         let counterparty = counterparty.map(|it| it.to_string());
         let movement = change.deposit.and_then(|index| block.movements.get(index));
-        // The spendable part of a held deposit is a deposit of its own.
+        // The spendable part of a held deposit keeps the id, which earlier releases confirm.
         let whole = (*cause == Cause::Transfer && amount.is_positive() && !held.is_empty())
             .then(|| block.movements.get(*held.get(&place(change))?))
             .flatten();
-        let id = match movement {
+        let id = match movement.or(whole) {
             Some(movement) if is_held(*cause) => toggle_held(movement.id(chain)),
             Some(movement) => movement.id(chain),
             None => {

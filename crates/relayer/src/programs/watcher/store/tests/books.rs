@@ -1,7 +1,7 @@
 //! The ledger under endpoints that lie, lag and reorganise, and through the loss of a journal.
 
 use bitcoin::constants::COINBASE_MATURITY;
-use quorate_proto::books::{Page, Row, RowKind, SignedAmount};
+use quorate_proto::books::{Page, PageHash, Row, RowKind, SignedAmount};
 use rusqlite::Connection;
 
 use super::*;
@@ -59,7 +59,7 @@ impl<'a> Books<'a> {
     fn seal(&self) -> Page {
         let next = pages::newest(&self.tx).unwrap().map(|it| it.page.next(it.hash, NOW_MS));
         let first = || Page::first("c".to_owned(), "w".to_owned(), "00".repeat(16), NOW_MS);
-        pages::seal(&self.tx, next.unwrap_or_else(first), true).unwrap().unwrap().page
+        pages::seal(&self.tx, next.unwrap_or_else(first)).unwrap()
     }
 
     fn events(&self) -> Vec<(String, String)> {
@@ -209,12 +209,12 @@ fn a_coinbase_output_is_confirmed_when_mature_even_after_a_lost_journal() {
 fn a_recovery_between_the_pages_of_one_block_books_each_row_once() {
     let (mut first, mut second) = (Connection::open_in_memory(), Connection::open_in_memory());
     let lost = Books::open(first.as_mut().unwrap(), CHAIN);
-    let deposits = Vec::from_iter((0..1_100).map(|it| deposit(&it.to_string(), CUSTOMER)));
+    let deposits = Vec::from_iter((0..300).map(|it| deposit(&it.to_string(), CUSTOMER)));
     let full = block(10, &Vec::from_iter(deposits.iter().map(|it| (it, Cause::Transfer))));
     lost.report(&[1, 2], &full);
     lost.mine(&[1, 2], 11..=12);
     let page = lost.seal();
-    assert_eq!((page.rows.len(), page.chains[0].block), (1_000, 9));
+    assert_eq!((page.rows.len(), page.chains[0].block), (250, 9));
 
     let books = Books::open(second.as_mut().unwrap(), CHAIN);
     pages::import(&books.tx, &[(page.clone(), page.encode())]).unwrap();
@@ -222,9 +222,9 @@ fn a_recovery_between_the_pages_of_one_block_books_each_row_once() {
     books.mine(&[1, 2], 11..=12);
     let next = books.seal();
     let ids: BTreeSet<_> = page.rows.iter().chain(&next.rows).map(|it| &it.id).collect();
-    assert_eq!((next.rows.len(), ids.len(), next.chains[0].block), (100, 1_100, 10));
+    assert_eq!((next.rows.len(), ids.len(), next.chains[0].block), (50, 300, 10));
     assert!(next.rows.iter().all(|it| it.kind == RowKind::Deposit));
-    assert_eq!(books.balance(), "5500");
+    assert_eq!(books.balance(), "1500");
 }
 
 #[test]
@@ -233,7 +233,6 @@ fn blocks_that_an_earlier_release_has_read_are_read_again() {
     let books = Books::open(&mut connection, CHAIN);
     books.mine(&ALL, 10..=14);
     books.tx.execute("UPDATE follower SET next = 40 WHERE id = 1", []).unwrap();
-    agreement::rewind_followers(&books.tx).unwrap();
     assert_eq!(ALL.map(|it| blocks::cursor(&books.tx, it, 0).unwrap().next), [15; 3]);
 }
 
@@ -252,4 +251,121 @@ fn only_a_new_journal_rotates_by_default() {
         migrate(&tx).unwrap();
         assert_eq!(checks::rotates_by_default(&tx).unwrap(), !is_released);
     }
+}
+
+#[test]
+fn a_block_that_an_earlier_release_has_orphaned_is_not_booked() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let books = Books::open(&mut connection, CHAIN);
+    books.mine(&ALL, 10..=12);
+    books
+        .report(&ALL, &Block { hash: "orphan".to_owned(), ..paid(13, &deposit("gone", CUSTOMER)) });
+    let earlier_release = "UPDATE block SET hash = '13' WHERE height = 13; DELETE FROM sighting; \
+        UPDATE follower SET next = 20, final = 17";
+    books.tx.execute_batch(earlier_release).unwrap();
+    agreement::forget_stale_reports(&books.tx).unwrap();
+    agreement::advance(&books.tx, &books.directory, NOW_MS).unwrap();
+    assert_eq!((books.seal().rows, books.balance()), (Vec::new(), "0".to_owned()));
+    assert_eq!(ALL.map(|it| blocks::cursor(&books.tx, it, 0).unwrap().next), [13; 3]);
+}
+
+#[test]
+fn an_endpoint_that_started_later_reads_the_first_blocks_too() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let books = Books::open(&mut connection, CHAIN);
+    books.mine(&[3], 12..=12);
+    books.mine(&[1, 2], 10..=11);
+    assert_eq!(ALL.map(|it| blocks::cursor(&books.tx, it, 0).unwrap().next), [12, 12, 10]);
+}
+
+#[test]
+fn a_token_that_was_added_between_two_readings_does_not_stop_the_books() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let mut books = Books::open(&mut connection, CHAIN);
+    books.mine(&[1], 10..=13);
+    books.directory.tokens.insert(Asset::Erc20([4; 20]));
+    books.report(&[2], &paid(10, &deposit("seen once", CUSTOMER)));
+    books.mine(&[2], 11..=13);
+    assert_eq!(books.seal().chains, []);
+    books.report(&[1, 2], &Block { time_ms: 610_000, ..block(14, &[]) });
+    books.mine(&[1, 2], 15..=16);
+    let page = books.seal();
+    assert_eq!((page.rows.len(), page.chains[0].block), (0, 14));
+    let (due, _) = checks::due(&books.tx, CHAIN, (13, NOW_MS), 9).unwrap();
+    assert_eq!(due, [Holding { address: CHILD, asset: Asset::Native }]);
+}
+
+#[test]
+fn one_endpoint_does_not_date_a_block() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let (books, real) = (Books::open(&mut connection, CHAIN), deposit("real", CUSTOMER));
+    books.mine(&ALL, 9..=9);
+    for (follower, time_ms) in [(1, u64::MAX), (2, 10_000), (3, u64::MAX >> 20)] {
+        books.report(&[follower], &Block { time_ms, ..paid(10, &real) });
+    }
+    books.mine(&ALL, 11..=12);
+    assert_eq!(books.seal().rows[0].time_ms, 9_000);
+}
+
+#[test]
+fn the_spendable_part_of_a_held_deposit_keeps_the_id() {
+    let whole = deposit("mixed", CUSTOMER);
+    let mut mixed = block(10, &[(&whole, Cause::Unspendable)]);
+    let part = BalanceChange { cause: Cause::Transfer, deposit: None, ..mixed.changes[0].clone() };
+    mixed.changes.push(part);
+    let ids = Vec::from_iter(postings::of_block(CHAIN, &mixed).into_iter().map(|it| it.id));
+    assert!(ids[0] != ids[1] && ids[1] == hex::encode(whole.id(CHAIN)), "{ids:?}");
+}
+
+#[test]
+fn pages_from_a_clock_that_was_ahead_are_dated_back() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let books = Books::open(&mut connection, CHAIN);
+    let delivered = books.seal();
+    let ahead = delivered.next(pages::hash_at(&books.tx, 0).unwrap().unwrap(), u64::MAX >> 8);
+    pages::seal(&books.tx, ahead).unwrap();
+    books.seal();
+    pages::redate(&books.tx, 1, NOW_MS).unwrap();
+    let encoded = pages::batch(&books.tx, 0).unwrap();
+    let all = Vec::from_iter(encoded.iter().map(|it| Page::decode(it).unwrap()));
+    assert_eq!(all[0], delivered);
+    assert_eq!([1, 2].map(|it| all[it].issued_ms.saturating_sub(NOW_MS)), [1, 2]);
+    assert_eq!(all[2].previous, Some(PageHash::of(&encoded[1])));
+    assert_eq!(pages::newest(&books.tx).unwrap().unwrap().hash, PageHash::of(&encoded[2]));
+}
+
+#[test]
+fn a_pruned_outflow_is_not_evaluated_again_when_its_block_is() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let books = Books::open(&mut connection, CHAIN);
+    books.mine(&ALL, 10..=12);
+    books.tx.execute("UPDATE follower SET next = 20, final = 17", []).unwrap();
+    let outflow = |height: u64| {
+        let movements = vec![movement(MovementKind::Transaction, &height.to_string())];
+        Block { movements, ..block(height, &[]) }
+    };
+    let new = blocks::followers(&books.tx, &[(CHAIN, "archive".to_owned())]).unwrap();
+    assert_eq!(blocks::cursor(&books.tx, new[0], 0).unwrap().next, 11);
+    (11..=18).for_each(|height| books.report(&new, &outflow(height)));
+    let new = outflows::due(&books.tx, "new", NOW_MS).unwrap();
+    assert_eq!(Vec::from_iter(new.iter().map(|it| it.height)), [18]);
+}
+
+#[test]
+fn the_books_continue_after_skipped_blocks() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let books = Books::open(&mut connection, CHAIN);
+    books.mine(&ALL, 10..=12);
+    books.report(&ALL, &paid(13, &deposit("not final", CUSTOMER)));
+    let extent = ledger::extent(&books.tx, CHAIN).unwrap().unwrap();
+    agreement::skip_to(&books.tx, CHAIN, extent, 500).unwrap();
+    let cursor = blocks::cursor(&books.tx, 1, 0).unwrap();
+    assert_eq!((cursor.next, cursor.tip, books.seal().chains[0].block), (500, None, 499));
+    books.report(&ALL, &Block { hash: "orphan".to_owned(), ..block(500, &[]) });
+    for follower in ALL {
+        blocks::roll_back(&books.tx, books.view(follower)).unwrap();
+    }
+    books.report(&ALL, &paid(500, &deposit("later", CUSTOMER)));
+    books.mine(&ALL, 501..=502);
+    assert_eq!(summary(&books.seal().rows), ["deposit 5 in 500"]);
 }
