@@ -175,7 +175,9 @@ async fn an_outpriced_top_up_or_sweep_gives_up_its_nonce() {
             fixture.run(&["--wallet", "deposits/0", "--amount", "all"]).status.code(),
             Some(8)
         );
-        fixture.is_paid(&fixture.send(0, "0.5 ETH", "next")).await;
+        // The wallet's shared quote may still be from before the rise.
+        let next = ["--wallet", "deposits/0", "--amount", "0.5 ETH", "--fee-cap", "0.01 ETH"];
+        fixture.is_paid(&ok(&fixture.run(&[&next[..], &["--until", "approved"]].concat()))).await;
         fixture.is_paid(&unfunded).await;
     };
     tokio::select! {
