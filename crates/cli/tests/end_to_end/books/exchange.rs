@@ -227,7 +227,7 @@ impl Exchange {
     }
 
     /// Waits for a reconciliation after the last transaction, and checks everything.
-    async fn adds_up(&mut self) {
+    pub(super) async fn adds_up(&mut self) {
         let height = self.deployment.chain.height().await;
         self.generator.expected.are_reconciled(&self.deployment.watcher, height).await;
         self.settle().await;

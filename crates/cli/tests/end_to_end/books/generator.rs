@@ -236,6 +236,25 @@ impl Generator {
         self.expected.add(ExpectedRow::new(RowKind::Unexplained, &to, COIN, wei));
     }
 
+    /// Replaces a final block with two deposits, one through a contract, and then pays their sum
+    /// through a contract. That may be the same money, so it must not be credited.
+    pub(super) async fn replace_final_block(&mut self, deployment: &Deployment) {
+        let (chain, (to, wei)) = (&deployment.chain, self.payment_terms());
+        let snapshot = chain.call("evm_snapshot", json!([])).await;
+        let payments = vec![Payment::coins(&to, wei), Payment::through(FORWARDER, &to, wei, false)];
+        self.mine(deployment, payments).await;
+        self.expected.are_booked(&deployment.watcher).await;
+        let height = chain.height().await;
+        chain.call("evm_revert", json!([snapshot])).await;
+        chain.call("anvil_mine", json!([height + 1 - chain.height().await])).await;
+        self.expected.add(ExpectedRow::new(RowKind::Unexplained, &to, COIN, -2 * i128::from(wei)));
+        self.expected.are_booked(&deployment.watcher).await;
+        let again = Payment::through(FORWARDER, &to, 2 * wei, false);
+        self.mine(deployment, vec![Payment { effect: Effect::None, ..again }]).await;
+        self.expected.add(ExpectedRow::new(RowKind::Unexplained, &to, COIN, 2 * wei));
+        self.expected.are_booked(&deployment.watcher).await;
+    }
+
     /// Replaces a block that the watcher has read. Half of its payments return in a later block.
     pub(super) async fn reorg(&mut self, deployment: &Deployment) {
         let mut payments = Vec::new();
@@ -414,6 +433,15 @@ impl Generator {
                     }
                 };
                 self.expected.add_mined(hash, height, rows.into_iter().chain([fee]));
+                // Without traces, a gain beside the address's own transaction may be a refund.
+                for row in &mut self.expected.0 {
+                    if row.address == *sender
+                        && row.block == Some(height)
+                        && row.marks == ["unscreened"]
+                    {
+                        (row.kind, row.marks) = (RowKind::Unexplained, Vec::new());
+                    }
+                }
             }
             self.recorded_block = height;
         }
