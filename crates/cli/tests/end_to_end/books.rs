@@ -137,3 +137,23 @@ async fn add_up_despite_forged_balances_and_traces() {
 async fn add_up_despite_oversized_gzip() {
     run_with_faulty_minority(15, Profile::OversizedGzip).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: waits for finality"]
+async fn a_balance_at_the_newest_block_alone_proves_no_deposit() {
+    let Some(mut exchange) = Exchange::create(16, 1, KeyOrigin::Generated).await else { return };
+    exchange.open_books("").await;
+    exchange.set(Profile::UnsettledHead);
+    exchange.deployment.wait_for_blocks(6).await;
+    exchange.set(Profile::Honest);
+    assert!(exchange.deployment.providers[0].watcher.altered() > 0);
+    exchange.adds_up().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: waits for finality"]
+async fn deposits_that_return_after_a_replaced_final_block_are_not_credited_again() {
+    let Some(mut exchange) = Exchange::create(17, 1, KeyOrigin::Generated).await else { return };
+    exchange.open_books("").await;
+    exchange.generator.replace_final_block(&exchange.deployment).await;
+}

@@ -62,6 +62,8 @@ pub(crate) enum Profile {
     Lying,
     /// It inflates every balance, and every amount in a trace.
     ForgingBalances,
+    /// Its balances at the newest block are too high, as on a node that is applying the next one.
+    UnsettledHead,
     /// It has no method that returns traces.
     NoTraces,
     /// It removes all logs, also from receipts and bloom filters.

@@ -50,6 +50,10 @@ pub(super) async fn altered_answer(
         (Profile::LaggingBalancer, _) => lag(proxy, method, params.clone()).await,
         (Profile::Lying, _) => lie(proxy, method, params).await,
         (Profile::ForgingBalances, _) => forge(proxy, method, params).await,
+        (Profile::UnsettledHead, "eth_call" | "eth_getBalance") => {
+            let is_head = height(proxy, &params[1]).await? == head(proxy).await?;
+            forge(proxy, method, params).await.filter(|_| is_head)
+        }
         (Profile::HidingLogs, "eth_getLogs") => result(json!([])),
         (Profile::HidingLogs, _) => {
             let answer = replace(proxy.call(method, params).await?, "logs", &json!([]));
