@@ -17,7 +17,7 @@ use crate::end_to_end::{providers::deployment::KeyOrigin, relayer::proxy::Profil
 async fn run_behind(seed: u64, profile: Profile) -> Option<Exchange> {
     let mut exchange = Exchange::create(seed, 1, KeyOrigin::Leaked).await?;
     exchange.generator.has_traces = profile != Profile::NoTraces;
-    if profile == Profile::MinimumTip {
+    if matches!(profile, Profile::MinimumTip | Profile::RisingGas) {
         exchange.deployment.raise_fee_caps();
     }
     exchange.set(profile);

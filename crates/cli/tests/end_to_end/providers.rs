@@ -208,6 +208,7 @@ async fn a_minimum_tip_is_learnt() {
 #[ignore = "slow: many transfers"]
 async fn rising_gas_is_estimated_again() {
     let Some(mut deployment) = Deployment::create(LOCAL, 1).await else { return };
+    deployment.raise_fee_caps();
     run_behind(&mut deployment, Profile::RisingGas, &["rejected"]).await;
     assert!(deployment.providers[0].relayer.altered() > 0);
 }
