@@ -146,11 +146,18 @@ fn has_problem(status: &TransferStatus, problem: Problem) -> bool {
     status.problem.as_deref() == Some(problem.as_str())
 }
 
-/// Returns whether a top-up's problem delays all transfers of the chain, and so is no failure.
+/// Returns whether a top-up's problem is the chain's or an endpoint's, and so is no failure.
 fn is_delay(problem: &str) -> bool {
-    [Problem::RateLimited, Problem::ChainStalled, Problem::Queued]
-        .map(Problem::as_str)
-        .contains(&problem)
+    [
+        Problem::RateLimited,
+        Problem::ChainStalled,
+        Problem::Queued,
+        Problem::Rejected,
+        Problem::RpcUnavailable,
+        Problem::RpcDisagree,
+    ]
+    .map(Problem::as_str)
+    .contains(&problem)
 }
 
 /// Returns whether a top-up is no longer waited for. A denied one stays `unknown` until enough nodes
