@@ -208,4 +208,6 @@ class Crate:
 
 
 if __name__ == "__main__":
-    print("\n".join(Crate(json.load(sys.stdin)).text()).lstrip())
+    text = "\n".join(Crate(json.load(sys.stdin)).text()).lstrip()
+    # A first private field changes nothing for a struct that programs could not build or match in full anyway.
+    print(text.replace(", .. } #[non_exhaustive]", " } #[non_exhaustive]") if WITHOUT_HIDDEN_MEMBERS else text)

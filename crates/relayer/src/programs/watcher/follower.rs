@@ -154,7 +154,7 @@ pub(super) async fn skip_blocks(
             %chain,
             after = extent.final_height,
             before = height,
-            "skipped blocks; settle their deposits by hand"
+            "skipped blocks; their deposits may have no rows"
         );
     }
     Ok(())

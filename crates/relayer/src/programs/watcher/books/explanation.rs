@@ -168,6 +168,8 @@ impl Subject<'_> {
             || has_sent
             || reread.own_payees.contains(&holding.address)
             || ledger::block_of(tx, &id)?.is_some()
+            // A node that lags has this block as its newest, and may show a gain of the next one.
+            || ledger::has_amount_in(tx, chain, holding, (block.height.saturating_add(1), gain))?
             || self.may_be_booked(reread, gain)?;
         let row = self.row(block, RowKind::Deposit, gain).filter(|_| !is_doubtful);
         Ok(row.map(|mut row| {

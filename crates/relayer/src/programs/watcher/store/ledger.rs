@@ -287,6 +287,19 @@ pub(crate) fn has_moved(
     Ok(row::<(u8,)>(tx, select, values)?.is_some())
 }
 
+/// Returns whether a holding has a row of this amount in a block.
+pub(crate) fn has_amount_in(
+    tx: &Tx<'_>,
+    chain: Chain,
+    holding: Holding,
+    (height, amount): (u64, SignedAmount),
+) -> Stored<bool> {
+    let select = "SELECT 1 FROM entry WHERE chain = ?1 AND address = ?2 AND asset = ?3 AND block = ?4 AND amount = ?5";
+    let [chain, address, asset] = holding.key(chain);
+    let values = params![chain, address, asset, integer(height), amount.to_string()];
+    Ok(row::<(u8,)>(tx, select, values)?.is_some())
+}
+
 /// Returns the sum of a holding's unexplained losses that are not reversed.
 pub(crate) fn unexplained_losses(
     tx: &Tx<'_>,

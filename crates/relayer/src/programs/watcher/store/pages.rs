@@ -8,7 +8,7 @@ use quorate_proto::books::{
 use rusqlite::params;
 
 use super::{
-    Stored, Tx, checks, execute,
+    Stored, Tx, agreement, checks, execute,
     ledger::{self, Entry, Holding, LedgerBlock},
     row, rows, unsigned,
 };
@@ -197,7 +197,8 @@ pub(crate) fn import(tx: &Tx<'_>, pages: &[(Page, Vec<u8>)]) -> Stored<()> {
             execute(tx, MARK_PAGED, [number])?;
         }
     }
-    last.chains.iter().try_for_each(|progress| resume(tx, progress))
+    last.chains.iter().try_for_each(|progress| resume(tx, progress))?;
+    agreement::mark_replays(tx)
 }
 
 fn resume(tx: &Tx<'_>, progress: &ChainProgress) -> Stored<()> {
