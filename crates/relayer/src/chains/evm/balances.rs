@@ -69,7 +69,21 @@ impl EvmBalances {
         pairs.div_ceil(self.limit())
     }
 
+    /// Reads balances. A failure resets the batch size: a load balancer with a lagging node refuses
+    /// batches at random, and many small calls would hardly ever all succeed there.
     pub(crate) async fn read(
+        &self,
+        pairs: &[(ChainAddress, Asset)],
+        at: &BlockRef,
+    ) -> Result<Reading, RpcError> {
+        let reading = self.read_in_parts(pairs, at).await;
+        if matches!(&reading, Err(error) if error.class() == ErrorClass::Unavailable) {
+            *self.limit.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        }
+        reading
+    }
+
+    async fn read_in_parts(
         &self,
         pairs: &[(ChainAddress, Asset)],
         at: &BlockRef,

@@ -158,3 +158,16 @@ async fn missing_state_does_not_pause_the_endpoint() {
         assert_eq!((error.class(), endpoint.stats().failures), (ErrorClass::Pruned, 0));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_lagging_node_does_not_end_batches_for_long() {
+    // Only the second call reaches a node that has the block.
+    let calls = std::sync::atomic::AtomicU32::new(0);
+    let (endpoint, _) = scripted_endpoint(move |_, _| match calls.fetch_add(1, Relaxed) {
+        1 => json!("0x7"),
+        _ => json!({"code": -32000, "message": "header not found"}),
+    });
+    let reader = EvmBalances::new(endpoint);
+    reader.read(&pairs(9, Asset::Native), &AT).await.unwrap_err();
+    assert_eq!(reader.calls(9), 1);
+}
