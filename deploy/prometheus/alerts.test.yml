@@ -165,7 +165,7 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'quorate_books_newest_page_timestamp_seconds{job="quorate",instance="a"}', values: -290+60x29 1450+0x30}
-      - {series: 'quorate_books_newest_page_timestamp_seconds{job="quorate",instance="b"}', values: 0+0x60}
+      - {series: 'quorate_books_newest_page_timestamp_seconds{job="without-books",instance="b"}', values: 0+0x60}
     promql_expr_test:
       - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateBooksStale"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateBooksStale",alertstate="firing"})', exp_samples: [{value: 1}]}

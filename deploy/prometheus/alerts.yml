@@ -171,9 +171,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} received no valid answer from the risk gate"
           runbook: docs/runbooks/alerts.md#quorategatesilent
-      # A watcher sends a page at least every minute. The series exists once there are books.
+      # A watcher sends a page at least every minute. The time is 0 without books.
       - alert: QuorateBooksStale
-        expr: time() - max by (job) (quorate_books_newest_page_timestamp_seconds) > 300
+        expr: time() - max by (job) (quorate_books_newest_page_timestamp_seconds > 0) > 300
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -64,6 +64,7 @@ fn every_subcommand_that_signs_has_out() {
         "rpc serve",
         "transfer cancel",
         "transfer retry",
+        "transfer sweep",
     ];
     assert_eq!(lacking, expected);
 }

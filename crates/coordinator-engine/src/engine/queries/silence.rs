@@ -46,11 +46,9 @@ impl Queries {
         Ok(())
     }
 
-    /// Adds the newest page's time to a scrape, if there are books.
+    /// Adds the newest page's time to a scrape; zero without books.
     pub(in crate::engine) fn report_books(&self, scrape: &mut Scrape) {
         let issued_ms = self.newest_page_ms.load(Ordering::Relaxed);
-        if issued_ms > 0 {
-            scrape.put(&NEWEST_PAGE, &[], Milliseconds(issued_ms));
-        }
+        scrape.put(&NEWEST_PAGE, &[], Milliseconds(issued_ms));
     }
 }
