@@ -11,7 +11,17 @@ mod tron;
 use serde_json::json;
 
 use self::exchange::Exchange;
-use crate::end_to_end::{providers::deployment::KeyOrigin, relayer::proxy::Profile};
+use crate::end_to_end::{
+    providers::deployment::{Deployment, KeyOrigin},
+    relayer::proxy::Profile,
+};
+
+/// Waits until the first provider refuses another call of the watcher.
+async fn watcher_is_refused(deployment: &Deployment) {
+    let proxy = &deployment.providers[0].watcher;
+    let before = proxy.altered();
+    deployment.watcher.until("a refusal", async || proxy.altered() > before).await;
+}
 
 /// Runs the workload behind the only provider.
 async fn run_behind(seed: u64, profile: Profile) -> Option<Exchange> {
@@ -63,6 +73,7 @@ async fn add_up_under_a_credit_quota() {
     let Some(mut exchange) = Exchange::create(4, 1, KeyOrigin::Leaked).await else { return };
     exchange.set(Profile::CreditQuota);
     exchange.open_books("calls_per_second = 60").await;
+    exchange.survives_a_spent_quota().await;
     exchange.run().await;
 }
 
@@ -156,4 +167,20 @@ async fn deposits_that_return_after_a_replaced_final_block_are_not_credited_agai
     let Some(mut exchange) = Exchange::create(17, 1, KeyOrigin::Generated).await else { return };
     exchange.open_books("").await;
     exchange.generator.replace_final_block(&exchange.deployment).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: waits for finality"]
+async fn a_replaced_deposit_is_not_credited_again_within_a_far_larger_one() {
+    let Some(mut exchange) = Exchange::create(18, 1, KeyOrigin::Generated).await else { return };
+    exchange.open_books("").await;
+    exchange.generator.return_within_larger_deposit(&exchange.deployment).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: waits for finality"]
+async fn a_deposit_that_was_replaced_with_its_sweep_is_not_credited_again() {
+    let Some(mut exchange) = Exchange::create(19, 1, KeyOrigin::Generated).await else { return };
+    exchange.open_books("").await;
+    exchange.generator.replace_deposit_and_sweep(&exchange.deployment).await;
 }

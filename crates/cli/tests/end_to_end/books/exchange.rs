@@ -126,6 +126,15 @@ impl Exchange {
         assert_eq!(self.webhooks.of("deposit.found").is_empty(), self.generator.has_traces);
     }
 
+    /// Deposits arrive while the endpoint refuses every call.
+    pub(super) async fn survives_a_spent_quota(&mut self) {
+        self.set(Profile::QuotaSpent);
+        self.generator.receive(&self.deployment).await;
+        super::watcher_is_refused(&self.deployment).await;
+        self.set(Profile::CreditQuota);
+        self.settle().await;
+    }
+
     /// The watcher is killed with a block that it may have read, but that is not final.
     async fn survives_a_crash(&mut self) {
         self.generator.receive(&self.deployment).await;

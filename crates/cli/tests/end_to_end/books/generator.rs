@@ -3,6 +3,8 @@
 //! Kinds, addresses and amounts are the generator's own. Only blocks, fees and the relayer's top-ups
 //! are read from the chain.
 
+mod replaced_blocks;
+
 use std::{collections::BTreeMap, time::Duration};
 
 use alloy_primitives::{Address, U256, keccak256};
@@ -234,25 +236,6 @@ impl Generator {
             Payment { effect: Effect::None, ..Payment::through(FORWARDER, &to, wei, true) };
         self.mine(deployment, vec![payment]).await;
         self.expected.add(ExpectedRow::new(RowKind::Unexplained, &to, COIN, wei));
-    }
-
-    /// Replaces a final block with two deposits, one through a contract, and then pays their sum
-    /// through a contract. That may be the same money, so it must not be credited.
-    pub(super) async fn replace_final_block(&mut self, deployment: &Deployment) {
-        let (chain, (to, wei)) = (&deployment.chain, self.payment_terms());
-        let snapshot = chain.call("evm_snapshot", json!([])).await;
-        let payments = vec![Payment::coins(&to, wei), Payment::through(FORWARDER, &to, wei, false)];
-        self.mine(deployment, payments).await;
-        self.expected.are_booked(&deployment.watcher).await;
-        let height = chain.height().await;
-        chain.call("evm_revert", json!([snapshot])).await;
-        chain.call("anvil_mine", json!([height + 1 - chain.height().await])).await;
-        self.expected.add(ExpectedRow::new(RowKind::Unexplained, &to, COIN, -2 * i128::from(wei)));
-        self.expected.are_booked(&deployment.watcher).await;
-        let again = Payment::through(FORWARDER, &to, 2 * wei, false);
-        self.mine(deployment, vec![Payment { effect: Effect::None, ..again }]).await;
-        self.expected.add(ExpectedRow::new(RowKind::Unexplained, &to, COIN, 2 * wei));
-        self.expected.are_booked(&deployment.watcher).await;
     }
 
     /// Replaces a block that the watcher has read. Half of its payments return in a later block.

@@ -1,4 +1,4 @@
-//! The books on the model of Tron, behind TronGrid's rate limit.
+//! The books on the model of Tron, behind TronGrid's rate limit and through a suspension.
 
 use cli::sample::INITIATOR;
 use quorate_client::{Transfer, TransferState, books::RowKind};
@@ -56,6 +56,7 @@ async fn add_up_and_report_a_balance_that_changes_without_a_transaction() {
     let (chain, watcher) = (&deployment.chain, &deployment.watcher);
     expected.are_reconciled(watcher, 0).await;
 
+    deployment.providers[0].set(Profile::Suspended);
     for (to, asset, token, is_forwarded) in
         [(first, COIN, "", false), (second, &asset, &token, false), (hot, COIN, "", true)]
     {
@@ -66,6 +67,8 @@ async fn add_up_and_report_a_balance_that_changes_without_a_transaction() {
         let row = ExpectedRow::new(RowKind::Deposit, to, asset, 50 * TRX);
         expected.add_mined(&hash, receipt(&deployment, &hash).await.0, [row]);
     }
+    super::watcher_is_refused(&deployment).await;
+    deployment.providers[0].set(Profile::Ban);
     let customer = deployment.customers.address(0).expect("an address");
     let mut transfers = Vec::new();
     for (kind, wallet, sides, asset) in [

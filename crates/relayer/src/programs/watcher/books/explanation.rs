@@ -37,12 +37,6 @@ pub(super) fn total(entries: &[Entry]) -> SignedAmount {
     entries.iter().map(|it| it.row.amount).sum()
 }
 
-/// Returns whether a gain may be a loss coming back. A loss below a hundredth of it, such as a fee
-/// that a receipt omits, must not hold up all later deposits.
-pub(super) fn may_return_in(loss: SignedAmount, gain: SignedAmount) -> bool {
-    loss.is_negative() && gain.magnitude().scaled_floor(1, 100) <= Some(loss.magnitude())
-}
-
 /// A holding in one block.
 #[derive(Clone, Copy)]
 pub(super) struct Subject<'a> {
@@ -63,6 +57,24 @@ impl Subject<'_> {
         Ok(entries)
     }
 
+    /// Returns whether a gain may contain a loss that comes back. A loss below every deposit and
+    /// below a hundredth of the gain, such as a fee that a receipt omits, holds up nothing.
+    pub(super) fn may_return_in(self, loss: SignedAmount, gain: SignedAmount) -> Stored<bool> {
+        if !loss.is_negative() {
+            return Ok(false);
+        }
+        Ok(gain.magnitude().scaled_floor(1, 100) <= Some(loss.magnitude())
+            || ledger::smallest_deposit(self.tx, self.directory.chain, self.holding)?
+                .is_some_and(|it| it.magnitude() <= loss.magnitude()))
+    }
+
+    /// Returns the block of the last deposit from contracts, if its hash is still known.
+    pub(super) fn last_contract_deposit(self) -> Stored<Option<LedgerBlock>> {
+        let (chain, holding) = (self.directory.chain, self.holding);
+        let id_at = |height| contract_deposit_id(chain, holding, height);
+        ledger::last_block_with(self.tx, chain, holding, id_at)
+    }
+
     /// Returns whether a gain of coins may be in the books already, under another id: as a transfer
     /// of the coin's own token contract, or as a deposit in a final block that was replaced.
     fn may_be_booked(self, reread: &RereadBlock, gain: SignedAmount) -> Stored<bool> {
@@ -79,7 +91,7 @@ impl Subject<'_> {
                 return Ok(true);
             }
         }
-        Ok(may_return_in(ledger::unexplained_losses(self.tx, chain, self.holding)?, gain))
+        self.may_return_in(ledger::unexplained_losses(self.tx, chain, self.holding)?, gain)
     }
 
     fn row(self, block: &LedgerBlock, kind: RowKind, amount: SignedAmount) -> Option<Row> {

@@ -12,11 +12,15 @@ use quorate_policy::chain::{Asset, Family};
 use quorate_proto::books::{Row, RowKind, SignedAmount};
 
 use super::{
-    explanation::{Subject, may_return_in, row_id, total},
+    explanation::{Subject, row_id, total},
     witnesses::{Comparison, RereadBlock, Witnesses},
 };
 use crate::{
-    chains::{changes::InnerTransfer, directory::Directory, rpc::RpcError},
+    chains::{
+        changes::InnerTransfer,
+        directory::Directory,
+        rpc::{ErrorClass, RpcError},
+    },
     programs::{
         journal::{Database, JournalError, storage},
         watcher::{
@@ -123,21 +127,39 @@ impl<'a> Search<'a> {
         Ok(unless_last(own, of.is_last_try)?.and_then(Comparison::difference))
     }
 
+    async fn block(&mut self, height: u64) -> Result<Arc<RereadBlock>, RpcError> {
+        let read = match self.blocks.entry(height) {
+            Slot::Occupied(known) => known.into_mut(),
+            Slot::Vacant(slot) => {
+                slot.insert(self.witnesses.reread(height, self.directory).await.map(Arc::new))
+            }
+        };
+        read.clone()
+    }
+
+    /// Returns whether the chain has replaced the block of a deposit from contracts, which would
+    /// return under another id. If its sweep was replaced too, no loss shows this. The last deposit
+    /// suffices, because it was booked on top of the earlier ones.
+    async fn has_replaced_deposit(&mut self, of: Difference) -> Result<bool, StepError> {
+        let booked = self.query(of.holding, |it| it.last_contract_deposit()).await?;
+        let Some(booked) = booked else { return Ok(false) };
+        Ok(match self.block(booked.height).await {
+            Err(error) if error.class() == ErrorClass::Pruned => false,
+            read => {
+                unless_last(read, of.is_last_try)?.is_some_and(|it| it.block.hash != booked.hash)
+            }
+        })
+    }
+
     /// Returns `None` if the endpoints no longer have the ledger's block.
     async fn reread(
         &mut self,
         of: Difference,
         height: u64,
     ) -> Result<Option<Arc<RereadBlock>>, StepError> {
-        let (chain, directory) = (self.witnesses.chain, self.directory);
-        let read = match self.blocks.entry(height) {
-            Slot::Occupied(known) => known.into_mut(),
-            Slot::Vacant(slot) => {
-                slot.insert(self.witnesses.reread(height, directory).await.map(Arc::new))
-            }
-        };
+        let (chain, read) = (self.witnesses.chain, self.block(height).await);
         let booked = self.database.transact(move |tx| ledger::hash_at(tx, chain, height)).await?;
-        let read = read.clone().and_then(|it| match booked {
+        let read = read.and_then(|it| match booked {
             Some(hash) if hash != it.block.hash => {
                 Err(RpcError::Disagreement(format!("block {height} has been replaced")))
             }
@@ -182,7 +204,10 @@ impl<'a> Search<'a> {
         if rest.is_zero() {
             return Ok(entries);
         }
-        if of.holding.asset != Asset::Native || may_return_in(before, rest) {
+        if of.holding.asset != Asset::Native
+            || self.query(of.holding, move |it| it.may_return_in(before, rest)).await?
+            || self.has_replaced_deposit(of).await?
+        {
             return Ok(Vec::new());
         }
         let traced = self.traced(of, &read).await?;
@@ -267,7 +292,7 @@ impl<'a> Search<'a> {
         let (chain, span) = (self.witnesses.chain, (floor, rest.height));
         let query = move |it: Subject<'_>| checks::mentions(it.tx, chain, it.holding, span);
         for height in self.query(rest.holding, query).await?.into_iter().take(MAX_BLOCKS) {
-            if rest.amount.is_zero() {
+            if rest.amount.is_zero() || self.has_replaced_deposit(rest).await? {
                 break;
             }
             let Some(read) = self.reread(rest, height).await? else { continue };

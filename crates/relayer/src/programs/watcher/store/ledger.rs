@@ -314,6 +314,39 @@ pub(crate) fn unexplained_losses(
     all.iter().map(|(amount,)| parse_amount(amount)).sum()
 }
 
+/// Returns the amount of a holding's smallest deposit.
+pub(crate) fn smallest_deposit(
+    tx: &Tx<'_>,
+    chain: Chain,
+    holding: Holding,
+) -> Stored<Option<SignedAmount>> {
+    let select = "SELECT amount FROM entry WHERE chain = ?1 AND address = ?2 AND asset = ?3 \
+        AND kind = 'deposit' ORDER BY length(amount), amount LIMIT 1";
+    let found: Option<(String,)> = row(tx, select, holding.key(chain))?;
+    found.map(|(amount,)| parse_amount(&amount)).transpose()
+}
+
+/// Returns the last retained block in which a holding has a row with the id for that height.
+pub(crate) fn last_block_with(
+    tx: &Tx<'_>,
+    chain: Chain,
+    holding: Holding,
+    id_at: impl Fn(u64) -> String,
+) -> Stored<Option<LedgerBlock>> {
+    let mut select = tx.prepare_cached(
+        "SELECT id, block FROM entry WHERE chain = ?1 AND address = ?2 AND asset = ?3 \
+        AND block >= (SELECT min(height) FROM ledger_block WHERE chain = ?1) ORDER BY block DESC",
+    )?;
+    for found in select.query_map(holding.key(chain), |it| it.try_into())? {
+        let (id, height): (Digest, i64) = found?;
+        let height = unsigned(height);
+        if hex::encode(id) == id_at(height) {
+            return Ok(block_from(tx, chain, height)?.filter(|it| it.height == height));
+        }
+    }
+    Ok(None)
+}
+
 /// Returns the height up to which a holding's differences are booked, apart from those that were
 /// read at `before` or later.
 pub(crate) fn corrected_through(

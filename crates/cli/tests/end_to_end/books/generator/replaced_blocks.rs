@@ -1,0 +1,62 @@
+//! Final blocks that the chain replaces. Coins that arrive through a contract afterwards may be the
+//! same money, so they must not be credited.
+
+use quorate_client::books::RowKind;
+use serde_json::{Value, json};
+
+use super::{COIN, Deployment, Effect, ExpectedRow, FORWARDER, Generator, Payment, word};
+
+impl Generator {
+    /// Replaces two deposits, one through a contract, and pays their sum.
+    pub(crate) async fn replace_final_block(&mut self, deployment: &Deployment) {
+        let (to, wei) = self.payment_terms();
+        let snapshot = deployment.chain.call("evm_snapshot", json!([])).await;
+        let payments = vec![Payment::coins(&to, wei), Payment::through(FORWARDER, &to, wei, false)];
+        self.mine(deployment, payments).await;
+        self.revert(deployment, snapshot).await;
+        self.pay_again(deployment, &to, 2 * wei).await;
+    }
+
+    /// Replaces a deposit, and pays a thousand times as much.
+    pub(crate) async fn return_within_larger_deposit(&mut self, deployment: &Deployment) {
+        let (to, wei) = self.payment_terms();
+        let snapshot = deployment.chain.call("evm_snapshot", json!([])).await;
+        self.mine(deployment, vec![Payment::coins(&to, wei)]).await;
+        self.revert(deployment, snapshot).await;
+        self.pay_again(deployment, &to, 1_000 * wei).await;
+    }
+
+    /// Also replaces a sweep, so that the address loses less than its deposit.
+    pub(crate) async fn replace_deposit_and_sweep(&mut self, deployment: &Deployment) {
+        let (to, wei) = (self.addresses["deposits/2"].clone(), 5 * 10_u64.pow(16));
+        let snapshot = deployment.chain.call("evm_snapshot", json!([])).await;
+        self.mine(deployment, vec![Payment::through(FORWARDER, &to, wei, false)]).await;
+        self.send(deployment, RowKind::Sweep, ("deposits/2", Some("deposits")), COIN).await;
+        self.record_own_transactions(deployment).await;
+        self.revert(deployment, snapshot).await;
+        self.pay_again(deployment, &to, 200 * wei).await;
+    }
+
+    /// Replaces the blocks after a snapshot by empty ones, once their rows are in the books.
+    async fn revert(&mut self, deployment: &Deployment, snapshot: Value) {
+        let (chain, books) =
+            (&deployment.chain, self.expected.are_booked(&deployment.watcher).await);
+        let height = chain.height().await;
+        chain.call("evm_revert", json!([snapshot])).await;
+        chain.call("anvil_mine", json!([height + 1 - chain.height().await])).await;
+        for address in self.addresses.values() {
+            let coins = chain.call("eth_getBalance", json!([address, "latest"])).await;
+            let coins: i128 = word(coins.as_str().expect("a quantity")).to();
+            let loss = coins - books.balance(address, COIN);
+            self.expected.add(ExpectedRow::new(RowKind::Unexplained, address, COIN, loss));
+        }
+        self.expected.are_booked(&deployment.watcher).await;
+    }
+
+    async fn pay_again(&mut self, deployment: &Deployment, to: &str, wei: u64) {
+        let again = Payment::through(FORWARDER, to, wei, false);
+        self.mine(deployment, vec![Payment { effect: Effect::None, ..again }]).await;
+        self.expected.add(ExpectedRow::new(RowKind::Unexplained, to, COIN, wei));
+        self.expected.are_booked(&deployment.watcher).await;
+    }
+}
