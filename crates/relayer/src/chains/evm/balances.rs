@@ -35,6 +35,7 @@ use crate::chains::{
 pub(crate) const MAX_BALANCES: usize = 500;
 /// The time after which an endpoint that refused a batch is asked for full ones again.
 const LIMIT_LIFETIME: Duration = Duration::from_secs(600);
+const BATCH_REPEATS: usize = 2;
 
 #[derive(Deserialize)]
 struct Quantity(#[serde(deserialize_with = "fields::quantity")] Option<U256>);
@@ -104,7 +105,7 @@ impl EvmBalances {
                 break;
             }
             let part = rest.get(..limit).unwrap_or(rest);
-            limit = match self.read_batch(part, block).await? {
+            limit = match self.read_despite_lag(part, block).await? {
                 BatchOutput::Amounts(found) => {
                     amounts.extend(found);
                     continue;
@@ -129,6 +130,21 @@ impl EvmBalances {
     fn limit(&self) -> usize {
         let limit = *self.limit.lock().unwrap_or_else(PoisonError::into_inner);
         limit.filter(|(at, _)| at.elapsed() < LIMIT_LIFETIME).map_or(MAX_BALANCES, |(_, it)| it)
+    }
+
+    /// Repeats a refused batch, because a load balancer may have chosen a node without the block.
+    async fn read_despite_lag(
+        &self,
+        queries: &[BalanceQuery],
+        block: &Value,
+    ) -> Result<BatchOutput, RpcError> {
+        for _ in 0..BATCH_REPEATS {
+            match self.read_batch(queries, block).await? {
+                BatchOutput::Refused => {}
+                output => return Ok(output),
+            }
+        }
+        self.read_batch(queries, block).await
     }
 
     async fn read_batch(

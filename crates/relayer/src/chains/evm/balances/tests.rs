@@ -116,7 +116,7 @@ async fn plain_calls_replace_refused_creation_code_for_a_while() {
         });
         let (reader, pairs) =
             ((&endpoint, &EvmBalances::new(endpoint.clone())), pairs(9, Asset::Native));
-        assert_eq!(read(reader, &pairs, &AT).await, (vec![Some(7.into()); 9], 12));
+        assert_eq!(read(reader, &pairs, &AT).await, (vec![Some(7.into()); 9], 14));
         assert_eq!((read(reader, &pairs, &AT).await.1, reader.1.calls(9)), (9, 9));
         tokio::time::advance(LIMIT_LIFETIME).await;
         assert_eq!(reader.1.calls(9), 1);
@@ -161,13 +161,25 @@ async fn missing_state_does_not_pause_the_endpoint() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lagging_node_does_not_end_batches_for_long() {
-    // Only the second call reaches a node that has the block.
+    // Only the fourth call reaches a node that has the block.
     let calls = std::sync::atomic::AtomicU32::new(0);
     let (endpoint, _) = scripted_endpoint(move |_, _| match calls.fetch_add(1, Relaxed) {
-        1 => json!("0x7"),
+        3 => json!("0x7"),
         _ => json!({"code": -32000, "message": "header not found"}),
     });
     let reader = EvmBalances::new(endpoint);
     reader.read(&pairs(9, Asset::Native), &AT).await.unwrap_err();
     assert_eq!(reader.calls(9), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_that_meets_a_lagging_node_is_repeated_whole() {
+    let has_refused = AtomicBool::new(false);
+    let (endpoint, _) = scripted_endpoint(move |_, _| match has_refused.swap(true, Relaxed) {
+        false => json!({"code": -32000, "message": "header not found"}),
+        true => json!(format!("0x01{}", format!("{:064x}00", 7).repeat(9))),
+    });
+    let reader = (&endpoint, &EvmBalances::new(endpoint.clone()));
+    assert_eq!(read(reader, &pairs(9, Asset::Native), &AT).await, (vec![Some(7.into()); 9], 2));
+    assert_eq!(reader.1.calls(MAX_BALANCES), 1);
 }
