@@ -183,4 +183,13 @@ async fn a_deposit_that_was_replaced_with_its_sweep_is_not_credited_again() {
     let Some(mut exchange) = Exchange::create(19, 1, KeyOrigin::Generated).await else { return };
     exchange.open_books("").await;
     exchange.generator.replace_deposit_and_sweep(&exchange.deployment).await;
+    exchange.searches_again_without_its_journal().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: waits for finality"]
+async fn the_state_of_an_orphaned_final_block_proves_no_deposit() {
+    let Some(mut exchange) = Exchange::create(20, 1, KeyOrigin::Generated).await else { return };
+    exchange.open_books("").await;
+    exchange.generator.insert_into_final_block(&exchange.deployment).await;
 }

@@ -165,6 +165,15 @@ impl Exchange {
         self.restart_watcher_after_traffic().await;
     }
 
+    /// A start searches the unexplained rows again, which must stay as they are.
+    pub(super) async fn searches_again_without_its_journal(&mut self) {
+        self.kill_watcher();
+        remove(&files(self.deployment.watcher.process.dir(), JOURNAL));
+        self.deployment.watcher.process.start().expect("a process");
+        let height = self.deployment.chain.height().await;
+        self.generator.expected.are_reconciled(&self.deployment.watcher, height + 5).await;
+    }
+
     async fn survives_a_lost_coordinator_store(&mut self) {
         self.deployment.relayer.crash().expect("a running relayer");
         self.lose_coordinator_store().await;

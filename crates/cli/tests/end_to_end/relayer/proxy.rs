@@ -64,6 +64,8 @@ pub(crate) enum Profile {
     ForgingBalances,
     /// Its balances at the newest block are too high, as on a node that is applying the next one.
     UnsettledHead,
+    /// It answers for orphaned blocks, as EIP-1898 specifies. Their state is that at this height.
+    OrphanedStates(u64),
     /// It has no method that returns traces.
     NoTraces,
     /// It removes all logs, also from receipts and bloom filters.

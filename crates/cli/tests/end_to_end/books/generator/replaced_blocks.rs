@@ -5,6 +5,7 @@ use quorate_client::books::RowKind;
 use serde_json::{Value, json};
 
 use super::{COIN, Deployment, Effect, ExpectedRow, FORWARDER, Generator, Payment, word};
+use crate::end_to_end::relayer::proxy::Profile;
 
 impl Generator {
     /// Replaces two deposits, one through a contract, and pays their sum.
@@ -35,6 +36,22 @@ impl Generator {
         self.record_own_transactions(deployment).await;
         self.revert(deployment, snapshot).await;
         self.pay_again(deployment, &to, 200 * wei).await;
+    }
+
+    /// Replaces empty blocks by some with a deposit, whose webhook has the id of its transaction.
+    pub(crate) async fn insert_into_final_block(&mut self, deployment: &Deployment) {
+        let (chain, (to, wei)) = (&deployment.chain, self.payment_terms());
+        deployment.providers[0].set(Profile::OrphanedStates(chain.height().await));
+        let snapshot = chain.call("evm_snapshot", json!([])).await;
+        deployment.wait_for_blocks(12).await;
+        deployment.wait_for_watcher().await;
+        chain.call("evm_revert", json!([snapshot])).await;
+        self.mine(deployment, vec![Payment { effect: Effect::None, ..Payment::coins(&to, wei) }])
+            .await;
+        chain.call("anvil_mine", json!([16])).await;
+        let row = ExpectedRow::new(RowKind::Unexplained, &to, COIN, wei);
+        self.expected.add(row.marked("replaced_block"));
+        self.expected.are_booked(&deployment.watcher).await;
     }
 
     /// Replaces the blocks after a snapshot by empty ones, once their rows are in the books.

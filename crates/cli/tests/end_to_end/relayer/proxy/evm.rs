@@ -54,6 +54,12 @@ pub(super) async fn altered_answer(
             let is_head = height(proxy, &params[1]).await? == head(proxy).await?;
             forge(proxy, method, params).await.filter(|_| is_head)
         }
+        (Profile::OrphanedStates(fork), "eth_call" | "eth_getBalance") => {
+            if height(proxy, &params[1]).await.is_some() {
+                return None;
+            }
+            result(proxy.call(method, &json!([params[0], quantity(fork)])).await?)
+        }
         (Profile::HidingLogs, "eth_getLogs") => result(json!([])),
         (Profile::HidingLogs, _) => {
             let answer = replace(proxy.call(method, params).await?, "logs", &json!([]));

@@ -68,11 +68,14 @@ impl Subject<'_> {
                 .is_some_and(|it| it.magnitude() <= loss.magnitude()))
     }
 
-    /// Returns the block of the last deposit from contracts, if its hash is still known.
-    pub(super) fn last_contract_deposit(self) -> Stored<Option<LedgerBlock>> {
+    /// Returns the block of the last deposit from contracts, if the chain has replaced a final block
+    /// since. The last one suffices, because it was booked on top of the earlier ones.
+    pub(super) fn deposit_before_breach(self) -> Stored<Option<LedgerBlock>> {
         let (chain, holding) = (self.directory.chain, self.holding);
         let id_at = |height| contract_deposit_id(chain, holding, height);
-        ledger::last_block_with(self.tx, chain, holding, id_at)
+        let last = ledger::last_block_with(self.tx, chain, holding, id_at)?;
+        let Some(last) = last else { return Ok(None) };
+        Ok(ledger::breach_from(self.tx, chain, last.height)?.map(|_| last))
     }
 
     /// Returns whether a gain of coins may be in the books already, under another id: as a transfer
@@ -178,6 +181,8 @@ impl Subject<'_> {
         let is_doubtful = holding.asset != Asset::Native
             || !gain.is_positive()
             || has_sent
+            // The chain may have replaced the block without that outflow.
+            || ledger::has_outflow_in(tx, chain, holding, block.height)?
             || reread.own_payees.contains(&holding.address)
             || ledger::block_of(tx, &id)?.is_some()
             // A node that lags has this block as its newest, and may show a gain of the next one.

@@ -4,7 +4,7 @@
 //! which it changes. Whatever remains is an opening balance or `unexplained`.
 
 use std::{
-    collections::{HashMap, hash_map::Entry as Slot},
+    collections::{BTreeSet, HashMap, hash_map::Entry as Slot},
     sync::Arc,
 };
 
@@ -16,11 +16,7 @@ use super::{
     witnesses::{Comparison, RereadBlock, Witnesses},
 };
 use crate::{
-    chains::{
-        changes::InnerTransfer,
-        directory::Directory,
-        rpc::{ErrorClass, RpcError},
-    },
+    chains::{changes::InnerTransfer, directory::Directory, rpc::RpcError},
     programs::{
         journal::{Database, JournalError, storage},
         watcher::{
@@ -38,6 +34,9 @@ use crate::{
 /// accrues interest changes in every block.
 const MAX_BLOCKS: usize = 256;
 const MAX_UNEXPLAINED_BLOCKS: usize = 8;
+/// The mark of an unexplained row that is never searched again, because the hashes that prevent a
+/// second credit expire.
+const REPLACED_BLOCK: &str = "replaced_block";
 
 /// A difference to explain.
 #[derive(Clone, Copy, Debug)]
@@ -64,6 +63,8 @@ pub(super) struct Search<'a> {
     comparisons: Answers<Vec<Comparison>>,
     blocks: Answers<Arc<RereadBlock>>,
     traces: Answers<Option<Arc<[InnerTransfer]>>>,
+    /// The holdings whose difference may stem from a replaced final block.
+    replaced: BTreeSet<Holding>,
 }
 
 /// The state of one search.
@@ -75,6 +76,7 @@ struct Progress {
     unexplained: Vec<(u64, SignedAmount)>,
     /// The last block that it accounts for.
     anchor: u64,
+    is_replaced: bool,
 }
 
 /// Turns a failure into `None` on a last try.
@@ -89,8 +91,8 @@ impl<'a> Search<'a> {
         directory: &'a Arc<Directory>,
         holdings: Vec<Holding>,
     ) -> Self {
-        let (comparisons, blocks, traces) = Default::default();
-        Self { witnesses, database, directory, holdings, comparisons, blocks, traces }
+        let (comparisons, blocks, traces, replaced) = Default::default();
+        Self { witnesses, database, directory, holdings, comparisons, blocks, traces, replaced }
     }
 
     async fn query<T: Send + 'static>(
@@ -137,18 +139,24 @@ impl<'a> Search<'a> {
         read.clone()
     }
 
-    /// Returns whether the chain has replaced the block of a deposit from contracts, which would
-    /// return under another id. If its sweep was replaced too, no loss shows this. The last deposit
-    /// suffices, because it was booked on top of the earlier ones.
-    async fn has_replaced_deposit(&mut self, of: Difference) -> Result<bool, StepError> {
-        let booked = self.query(of.holding, |it| it.last_contract_deposit()).await?;
-        let Some(booked) = booked else { return Ok(false) };
-        Ok(match self.block(booked.height).await {
-            Err(error) if error.class() == ErrorClass::Pruned => false,
-            read => {
-                unless_last(read, of.is_last_try)?.is_some_and(|it| it.block.hash != booked.hash)
-            }
-        })
+    /// Returns whether a gain may stem from a replaced final block.
+    ///
+    /// Nodes answer for such a block from its orphaned state, so everything that it changed shows in
+    /// the next one. Its deposits from contracts can also return later, under other ids.
+    async fn may_be_replaced(&mut self, of: Difference) -> Result<bool, StepError> {
+        let chain = self.witnesses.chain;
+        let history = self.query(of.holding, move |it| {
+            Ok((ledger::breach_from(it.tx, chain, of.height)?, it.deposit_before_breach()?))
+        });
+        let (breach, deposit) = history.await?;
+        let is_replaced = match deposit {
+            _ if breach == Some(of.height) => true,
+            Some(booked) => unless_last(self.block(booked.height).await, of.is_last_try)?
+                .is_none_or(|it| it.block.hash != booked.hash),
+            None => false,
+        };
+        self.replaced.extend(is_replaced.then_some(of.holding));
+        Ok(is_replaced)
     }
 
     /// Returns `None` if the endpoints no longer have the ledger's block.
@@ -205,8 +213,8 @@ impl<'a> Search<'a> {
             return Ok(entries);
         }
         if of.holding.asset != Asset::Native
+            || self.may_be_replaced(of).await?
             || self.query(of.holding, move |it| it.may_return_in(before, rest)).await?
-            || self.has_replaced_deposit(of).await?
         {
             return Ok(Vec::new());
         }
@@ -292,7 +300,7 @@ impl<'a> Search<'a> {
         let (chain, span) = (self.witnesses.chain, (floor, rest.height));
         let query = move |it: Subject<'_>| checks::mentions(it.tx, chain, it.holding, span);
         for height in self.query(rest.holding, query).await?.into_iter().take(MAX_BLOCKS) {
-            if rest.amount.is_zero() || self.has_replaced_deposit(rest).await? {
+            if rest.amount.is_zero() || self.may_be_replaced(rest).await? {
                 break;
             }
             let Some(read) = self.reread(rest, height).await? else { continue };
@@ -305,7 +313,8 @@ impl<'a> Search<'a> {
             }
         }
         entries.sort_by_key(|it| it.row.block);
-        Ok(Progress { rest, entries, unexplained, anchor })
+        let is_replaced = self.replaced.contains(&rest.holding);
+        Ok(Progress { rest, entries, unexplained, anchor, is_replaced })
     }
 
     /// Returns the rows for a difference, and the last block that they account for. The difference
@@ -328,6 +337,7 @@ impl<'a> Search<'a> {
                 entries: Vec::new(),
                 unexplained: Vec::new(),
                 anchor: height,
+                is_replaced: false,
             }
         } else {
             self.trace_back(difference, floor, None).await?
@@ -347,7 +357,9 @@ impl<'a> Search<'a> {
         difference: Difference,
     ) -> Result<Vec<Entry>, StepError> {
         let (chain, holding) = (self.witnesses.chain, difference.holding);
-        if self.difference_at(difference, row.block).await? != Some(SignedAmount::ZERO) {
+        if row.has_mark(REPLACED_BLOCK)
+            || self.difference_at(difference, row.block).await? != Some(SignedAmount::ZERO)
+        {
             return Ok(Vec::new());
         }
         let floor = self.query(holding, move |Subject { tx, .. }| {
@@ -375,7 +387,7 @@ impl Progress {
         kind: RowKind,
         coverage: Option<Coverage>,
     ) -> Stored<Vec<Entry>> {
-        let Self { rest, mut entries, mut unexplained, anchor } = self;
+        let Self { rest, mut entries, mut unexplained, anchor, is_replaced } = self;
         let Subject { tx, directory, holding } = subject;
         let (chain, Holding { address, asset }) = (directory.chain, holding);
         let since =
@@ -405,6 +417,7 @@ impl Progress {
             let mut row = dated_row(tx, directory, holding, (height, amount))?;
             let text = format!("{kind} {address} {asset} {anchor} {}", ledger::last_number(tx)?);
             (row.id, row.kind) = (row_id(chain, &text), kind);
+            row.marks.extend(is_replaced.then(|| REPLACED_BLOCK.to_owned()));
             let announcement = (kind == RowKind::Unexplained).then_some(Announcement::Unexplained);
             entries.push(Entry { row, anchor, announcement });
         }

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     Stored, Tx, checks, coins, execute, finality,
     ledger::{self, Extent, Holding, LedgerBlock},
+    pages::UNKNOWN_HASH,
     postings::Posting,
     row, rows, unsigned,
 };
@@ -204,12 +205,17 @@ fn book_next(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> Stored<bool> {
     }
 
     let tip = extent.map(|it| ledger::block_from(tx, chain, it.tip)).transpose()?.flatten();
+    let is_child =
+        tip.as_ref().is_none_or(|it| it.hash == header.parent || it.hash == UNKNOWN_HASH);
     let time_ms = time_ms.or_else(|| Some(tip?.time_ms)).unwrap_or(now_ms);
     let block = LedgerBlock { height: header.height, hash: header.hash, time_ms };
     // Until its first block is final, a reorg can move the start of the books.
     if extent.is_none_or(|it| it.tip == it.opened) {
         let parent = LedgerBlock { height: header.parent_height, hash: header.parent, ..block };
         ledger::start(tx, chain, (parent.height, block.time_ms), &parent)?;
+    } else if !is_child {
+        let insert = "INSERT OR IGNORE INTO finality_breach VALUES (?1, ?2)";
+        execute(tx, insert, params![name, integer(block.height)])?;
     }
     ledger::push_block(tx, chain, &block)?;
     for posting in order {

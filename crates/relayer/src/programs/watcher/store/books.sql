@@ -25,6 +25,10 @@ CREATE TABLE IF NOT EXISTS ledger_block (
     chain TEXT NOT NULL, height INTEGER NOT NULL, hash TEXT NOT NULL, time_ms INTEGER NOT NULL,
     PRIMARY KEY (chain, height)
 ) STRICT, WITHOUT ROWID;
+-- The ledger's block at `height` is no child of the final one before it, so the chain has replaced that one.
+CREATE TABLE IF NOT EXISTS finality_breach (
+    chain TEXT NOT NULL, height INTEGER NOT NULL, PRIMARY KEY (chain, height)
+) STRICT, WITHOUT ROWID;
 
 -- A row is `provisional` until the block `anchor` is final, then `final`, and `paged` once a page
 -- has it. `amount` is its effect on balance readings. A paged row keeps its `body` only if a later

@@ -119,6 +119,13 @@ pub(crate) fn hash_at(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<Option<S
     Ok(block_from(tx, chain, height)?.filter(|it| it.height == height).map(|it| it.hash))
 }
 
+/// Returns the first height from this one on whose block follows a replaced final block.
+pub(crate) fn breach_from(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<Option<u64>> {
+    let select = "SELECT height FROM finality_breach WHERE chain = ?1 AND height >= ?2 ORDER BY height LIMIT 1";
+    let found = row(tx, select, params![chain.to_string(), integer(height)])?;
+    Ok(found.map(|(height,)| unsigned(height)))
+}
+
 /// Makes a block the tip.
 pub(super) fn push_block(tx: &Tx<'_>, chain: Chain, block: &LedgerBlock) -> Stored<()> {
     let (chain, height) = (chain.to_string(), integer(block.height));
@@ -298,6 +305,21 @@ pub(crate) fn has_amount_in(
     let [chain, address, asset] = holding.key(chain);
     let values = params![chain, address, asset, integer(height), amount.to_string()];
     Ok(row::<(u8,)>(tx, select, values)?.is_some())
+}
+
+/// Returns whether the books have a transaction that takes from a holding in a block.
+pub(crate) fn has_outflow_in(
+    tx: &Tx<'_>,
+    chain: Chain,
+    holding: Holding,
+    height: u64,
+) -> Stored<bool> {
+    let select = format!(
+        "SELECT 1 FROM entry WHERE chain = ?1 AND address = ?2 AND asset = ?3 AND block = ?4 \
+        AND amount LIKE '-%' AND NOT {IS_CORRECTION}"
+    );
+    let [chain, address, asset] = holding.key(chain);
+    Ok(row::<(u8,)>(tx, &select, params![chain, address, asset, integer(height)])?.is_some())
 }
 
 /// Returns the sum of a holding's unexplained losses that are not reversed.

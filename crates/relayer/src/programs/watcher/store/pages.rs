@@ -23,7 +23,7 @@ const MAX_ROW_BYTES: usize = MAX_PAGE_BYTES / 2;
 const MAX_ROWS: u32 = 250;
 const MAX_KEYS: u32 = 500;
 /// Stands for the hash of a block that was skipped.
-const UNKNOWN_HASH: &str = "unknown";
+pub(super) const UNKNOWN_HASH: &str = "unknown";
 const NEW_KEYS: &str =
     "SELECT wallet, key FROM wallet_key EXCEPT SELECT wallet, key FROM paged_key LIMIT ?1";
 const MARK_PAGED: &str = "UPDATE entry SET state = 'paged', announcement = NULL, \
