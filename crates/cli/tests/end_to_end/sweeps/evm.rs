@@ -256,3 +256,29 @@ async fn the_sweeper_follows_the_books() {
         "{shown:?}"
     );
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: waits for final blocks"]
+async fn a_broken_token_holds_up_no_coins_and_stale_books_release_no_new_deposit() {
+    let Some((mut fixture, chain, tables)) = create(10_u64.pow(16)).await else { return };
+    fixture.start_relayer(&tables);
+    fixture.start_watcher(&tables).await;
+    let to = fixture.address(0).await;
+    let deposit = json!([{"from": EVM_PAYER, "to": to, "value": format!("{ETHER:#x}")}]);
+    chain.pay(&to, 20 * USDC).await;
+    chain.call("eth_sendTransaction", deposit.clone()).await;
+    fixture.books_show("native", |wei| wei == ETHER).await;
+    fixture.watcher.process.crash().expect("a running watcher");
+
+    // Every call to the token reverts.
+    chain.call("anvil_setCode", json!([ERC20, "0x60006000fd"])).await;
+    let pass = fixture.run(&["sweep", "--dry-run", "--over", "0.1 ETH", "10 USDC"]);
+    let pass: Value = serde_json::from_slice(&pass.stdout).expect("JSON");
+    assert_eq!(pass["sweeps"][0]["asset"], "native", "{pass}");
+
+    fixture.is_paid(&fixture.send(0, "all", "manual")).await;
+    chain.call("eth_sendTransaction", deposit).await;
+    chain.call("evm_mine", json!([])).await;
+    let pass = fixture.sweep(&["0.1 ETH"], &[]);
+    assert_eq!(pass["skipped"], json!({"already_swept": 1}), "{pass}");
+}

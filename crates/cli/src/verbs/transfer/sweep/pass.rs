@@ -31,8 +31,9 @@ use crate::{
 
 /// The most addresses of one wallet that have an open transfer after a pass.
 const MAX_OPEN: usize = 500;
-/// The most open transfers of one wallet that a pass reads.
+/// The most open transfers of one wallet that a pass reads, and the most final ones.
 const MAX_LISTED: u32 = 20_000;
+const PAGE_SIZE: u32 = 500;
 /// The number of sweeps that are prepared at once.
 const CONCURRENCY: usize = 16;
 /// The longest wait for a quote.
@@ -77,11 +78,13 @@ impl Pass {
         wallet: &SweptWallet,
         summary: &mut Summary,
     ) -> Result<(), Fail> {
-        if wallet_totals(&self.client, &wallet.id).await?.is_empty() {
+        let totals = wallet_totals(&self.client, &wallet.id).await?;
+        let Some(total) = totals.iter().find(|it| it.chain == wallet.chain.to_string()) else {
             summary.add_wallet_without_rows(&wallet.id);
             return Ok(());
-        }
+        };
         let open = self.open_transfers(&wallet.id).await?;
+        let spent = self.spent_after(&wallet.id, total.block).await?;
         let is_bitcoin = matches!(wallet.chain, Chain::Bitcoin(_));
         let mut room = if is_bitcoin {
             MAX_CONSOLIDATED_COINS
@@ -90,19 +93,21 @@ impl Pass {
         };
         // The coins of these addresses pay for their tokens. Sweeping them would only cause top-ups.
         let mut with_tokens = BTreeSet::new();
-        for &(asset, threshold) in &wallet.thresholds {
-            let mut due = 0_usize;
+        for (index, &(asset, threshold)) in wallet.thresholds.iter().enumerate() {
+            let (mut due, mut holders) = (0_usize, BTreeSet::new());
             let select = |it: &FundedAddress| {
                 if it.amount <= threshold {
                     return false;
                 }
                 if asset != Asset::Native {
-                    with_tokens.insert(it.child);
+                    holders.insert(it.child);
                 }
                 if it.is_marked {
                     summary.skip(SkipReason::Marked, 1);
                 } else if open.has_consolidation || open.senders.contains(&it.child) {
                     summary.skip(SkipReason::OpenTransfer, 1);
+                } else if spent.contains(&(it.child, asset)) {
+                    summary.skip(SkipReason::AlreadySwept, 1);
                 } else if asset == Asset::Native && with_tokens.contains(&it.child) {
                     summary.skip(SkipReason::TokensFirst, 1);
                 } else {
@@ -111,21 +116,31 @@ impl Pass {
                 }
                 false
             };
+            // One asset's backlog must not hold up the others.
+            let share = room.div_ceil(wallet.thresholds.len().saturating_sub(index));
             let addresses =
-                funded_addresses(&self.client, (&wallet.id, asset), room, select).await?;
+                funded_addresses(&self.client, (&wallet.id, asset), share, select).await?;
             summary.skip(SkipReason::Deferred, due.saturating_sub(addresses.len()));
             if addresses.is_empty() {
+                with_tokens.append(&mut holders);
                 continue;
             }
             let target =
                 Target { wallet: wallet.id.clone(), chain: wallet.chain, asset, threshold };
             // One quote shows that the relayer answers, and rules out amounts that are far too low.
-            let quote = new_quote(&self.client, &wallet.id, asset, QUOTE_WAIT).await?;
+            let quote = match new_quote(&self.client, &wallet.id, asset, QUOTE_WAIT).await {
+                Ok(quote) => quote,
+                Err(error) => {
+                    summary.add_failure(&wallet.id, error.into());
+                    continue;
+                }
+            };
             if is_bitcoin {
                 self.consolidate(&target, &addresses, quote, summary).await?;
             } else {
-                room =
-                    room.saturating_sub(self.sweep_each(&target, addresses, quote, summary).await?);
+                let (sent, stuck) = self.sweep_each(&target, addresses, quote, summary).await?;
+                room = room.saturating_sub(sent);
+                with_tokens.extend(holders.difference(&stuck).copied());
             }
         }
         Ok(())
@@ -144,6 +159,27 @@ impl Pass {
         Ok(open)
     }
 
+    /// Returns the deposit addresses and assets of the final transfers that the books lack. What
+    /// those addresses hold by now may be a deposit that is not screened.
+    async fn spent_after(&self, wallet: &str, block: u64) -> Result<BTreeSet<(u32, Asset)>, Fail> {
+        let mut query = TransferQuery::default();
+        (query.state, query.wallet, query.limit) =
+            ("final".to_owned(), wallet.to_owned(), PAGE_SIZE);
+        let mut spent = BTreeSet::new();
+        for _ in 0..MAX_LISTED / PAGE_SIZE {
+            let mut page = self.client.list_transfers(&query).await?;
+            page.transfers.retain(|it| it.block > Some(block));
+            spent.extend(page.transfers.iter().filter_map(|it| {
+                WalletSelector::parse(&it.wallet).ok()?.child.zip(Asset::parse(&it.asset).ok())
+            }));
+            if page.transfers.is_empty() || page.next.is_empty() {
+                break;
+            }
+            query.page = page.next;
+        }
+        Ok(spent)
+    }
+
     /// Returns the amount and the fee cap for sweeping a balance, unless the amount of a coin is
     /// below its cap. The remainder of a sweep is below that cap too, so it is not swept again.
     fn terms(&self, target: &Target, quote: Quote) -> Result<Option<(Amount, Amount)>, Fail> {
@@ -152,20 +188,21 @@ impl Pass {
         Ok((target.asset != Asset::Native || amount >= fee_cap).then_some((amount, fee_cap)))
     }
 
-    /// Sweeps each address by itself, and returns the number of new transfers.
+    /// Sweeps each address by itself. Returns the number of new transfers, and the addresses whose
+    /// sweeps are denied or have failed.
     async fn sweep_each(
         self: &Arc<Self>,
         target: &Target,
         mut addresses: Vec<FundedAddress>,
         quote: Quote,
         summary: &mut Summary,
-    ) -> Result<usize, Fail> {
+    ) -> Result<(usize, BTreeSet<u32>), Fail> {
         let count = addresses.len();
         addresses.retain(|it| {
             matches!(self.terms(target, Quote { balance: it.amount, ..quote }), Ok(Some(_)))
         });
         summary.skip(SkipReason::FeeTooHigh, count.saturating_sub(addresses.len()));
-        let (mut sent, mut left) = (0_usize, addresses.len());
+        let (mut sent, mut left, mut stuck) = (0_usize, addresses.len(), BTreeSet::new());
         for chunk in addresses.chunks(CONCURRENCY) {
             let mut tasks = JoinSet::new();
             for address in chunk.iter().cloned() {
@@ -178,16 +215,21 @@ impl Pass {
             }
             let (mut results, mut failures) = (tasks.join_all().await, 0_usize);
             results.sort_by_key(|(child, ..)| *child);
-            for (_, account, result) in results {
+            for (child, account, result) in results {
                 match result {
                     Ok(Ok(sweep)) => {
                         let counter = if sweep.is_denied() { &mut failures } else { &mut sent };
                         *counter = counter.saturating_add(1);
+                        stuck.extend(sweep.is_denied().then_some(child));
                         summary.add(sweep);
                     }
-                    Ok(Err(reason)) => summary.skip(reason, 1),
+                    Ok(Err(reason)) => {
+                        stuck.extend((reason == SkipReason::FailedEarlier).then_some(child));
+                        summary.skip(reason, 1);
+                    }
                     Err(fail) => {
                         failures = failures.saturating_add(1);
+                        stuck.insert(child);
                         summary.add_failure(&account, fail);
                     }
                 }
@@ -199,7 +241,7 @@ impl Pass {
                 break;
             }
         }
-        Ok(sent)
+        Ok((sent, stuck))
     }
 
     async fn sweep_address(
