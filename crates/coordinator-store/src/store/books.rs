@@ -129,6 +129,8 @@ pub struct Statement {
     /// The kinds that have rows in the period, in the order of [`RowKind::ALL`].
     pub kinds: Vec<KindSum>,
     pub closing: SignedAmount,
+    /// Whether a whole wallet has an address whose `unexplained` rows do not add up to zero.
+    pub has_unexplained_address: bool,
     /// Oldest first.
     pub rows: RowList,
 }

@@ -75,6 +75,7 @@ pub(crate) async fn first(
         chain: found.chain.as_deref(),
         opening: found.opening,
         kinds: found.kinds,
+        has_unexplained_address: found.has_unexplained_address,
         chains: &status.chains,
         stale_since_ms: status.is_silent(clock::now_ms()).then_some(status.issued_ms),
     };

@@ -32,7 +32,7 @@ pub enum Warning {
         /// The time of that comparison's block; `None` before the first.
         reconciled_ms: Option<u64>,
     },
-    /// The period's `unexplained` rows do not cancel out.
+    /// The period's `unexplained` rows do not cancel out, or only across addresses.
     Unexplained,
     /// The watcher is silent, or its newest pages are withheld.
     Stale {
@@ -103,6 +103,8 @@ pub(super) struct StatementSums<'a> {
     pub(super) chain: Option<&'a str>,
     pub(super) opening: SignedAmount,
     pub(super) kinds: Vec<KindSum>,
+    /// Whether a whole wallet has an address whose `unexplained` rows do not add up to zero.
+    pub(super) has_unexplained_address: bool,
     pub(super) chains: &'a [ChainProgress],
     /// The time of the newest page, if it is too old.
     pub(super) stale_since_ms: Option<u64>,
@@ -147,7 +149,9 @@ impl AccountStatement {
         let (opened_ms, booked_ms) = progress.map(|it| (it.opened_ms, it.block_ms)).unzip();
         let reconciled_ms = progress.and_then(|it| it.reconciled_ms);
         let ends_after = |ms: Option<u64>| ms.is_none_or(|ms| period.until_ms > ms);
-        let is_unexplained = |it: &KindSum| it.kind == RowKind::Unexplained && !it.net().is_zero();
+        let is_unexplained = |it: &KindSum| {
+            it.kind == RowKind::Unexplained && (sums.has_unexplained_address || !it.net().is_zero())
+        };
         let warnings = [
             sums.chain.is_none().then_some(Warning::NoRows),
             opened_ms

@@ -1,6 +1,9 @@
 use quorate_coordinator_engine::api::books::{KindSum, PaymentReference};
 use quorate_coordinator_store::store::RequestId;
-use quorate_policy::chain::{Asset, Chain};
+use quorate_policy::{
+    chain::{Asset, Chain},
+    document::Document,
+};
 use quorate_proto::books::{Row, RowKind, SignedAmount};
 
 use super::*;
@@ -46,6 +49,40 @@ fn periods_cover_whole_days_in_utc() {
     }
     let open = Period::days(None, None).unwrap();
     assert_eq!((open.start_ms(), open.last_ms()), (None, None));
+}
+
+/// Tallies rows of the wallet `hot`, which is on `ethereum:1`: chain, address, kind and amount.
+fn tally(rows: &[(&str, &str, RowKind, &str)]) -> AccountStatement {
+    let policy =
+        Document::parse(include_bytes!("../../../../examples/policies/tiers.toml")).unwrap();
+    let period = Period::days(None, None).unwrap();
+    let scope = StatementScope::resolve(&policy, "hot", "native", period).unwrap();
+    let mut tally = StatementTally::new(&scope);
+    for &(chain, address, kind, change) in rows {
+        let mut row = Row::default();
+        [row.wallet, row.asset, row.chain, row.address] =
+            ["hot", "native", chain, address].map(str::to_owned);
+        (row.kind, row.amount) = (kind, amount(change));
+        tally.add(row);
+    }
+    tally.finish(&policy, &[], None).unwrap().0
+}
+
+#[test]
+fn the_coins_of_a_wallets_former_chain_are_left_out() {
+    let rows = [("ethereum:5", "7"), ("ethereum:1", "2"), ("ethereum:10", "30")];
+    let statement = tally(&rows.map(|(chain, change)| (chain, "a", RowKind::Deposit, change)));
+    assert_eq!(statement.chain.to_string(), "ethereum:1");
+    assert_eq!(statement.closing, amount("2"));
+}
+
+#[test]
+fn a_gain_at_another_address_hides_no_unexplained_loss() {
+    for (gainer, has_warning) in [("a", false), ("b", true)] {
+        let rows = [("a", "-5"), (gainer, "5")]
+            .map(|(address, change)| ("ethereum:1", address, RowKind::Unexplained, change));
+        assert_eq!(tally(&rows).warnings.iter().any(|it| it.code() == "unexplained"), has_warning);
+    }
 }
 
 #[test]

@@ -34,6 +34,8 @@ pub(in crate::store) fn first(
     let totals =
         balances::find_totals(db, Some(split_selector(&query.wallet).0), Some(&query.asset))?;
     let total = totals.into_iter().max_by_key(|(id, it)| (preferred_chain == Some(&it.chain), *id));
+    let has_unexplained_address = !query.wallet.contains('/')
+        && total.as_ref().is_some_and(|(_, it)| it.unexplained_addresses > 0);
     let chain = total.map(|(_, total)| total.chain);
     let owners = owners(db, query, chain.as_deref())?;
     let net = |sums: &KindSums| sums.values().map(KindSum::net).sum::<SignedAmount>();
@@ -43,7 +45,7 @@ pub(in crate::store) fn first(
     let window = Window::of_period(query.from_ms, query.to_ms);
     let rows = list(db, &owners, window, status.hash, limit)?;
     let kinds = kinds.into_values().collect();
-    Ok(Some(Statement { status, chain, opening, kinds, closing, rows }))
+    Ok(Some(Statement { status, chain, opening, kinds, closing, has_unexplained_address, rows }))
 }
 
 pub(in crate::store) fn further(
