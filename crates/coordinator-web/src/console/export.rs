@@ -30,7 +30,7 @@ use super::{
     visit::{Outcome, Visit},
 };
 use crate::{
-    export::{CSV, file, heading, records},
+    export::{CSV, file, heading, records, text},
     http::Problem,
 };
 
@@ -272,7 +272,12 @@ fn spaced(items: impl Iterator<Item: ToString>) -> String {
 }
 
 fn csv_rows(rows: &[Row], _first: bool) -> io::Result<Vec<u8>> {
-    records(rows.iter().map(|row| row.iter().map(|cell| inert(cell))))
+    // Programs look up the other columns, such as the idempotency key, by their exact value.
+    let escape = |(column, cell): (&str, &String)| match column {
+        "unit" | "fee_unit" | "label" | "note" => text(cell),
+        _ => inert(cell),
+    };
+    records(rows.iter().map(|row| COLUMNS.into_iter().zip(row).map(escape)))
 }
 
 fn json_rows(rows: &[Row], mut first: bool) -> io::Result<Vec<u8>> {
@@ -300,6 +305,14 @@ mod tests {
             assert_eq!(inert(&format!("a;{formula}")), format!("a;'{formula}"));
         }
         assert_eq!(inert("eth-hot; a = b"), "eth-hot; a = b");
+    }
+
+    #[test]
+    fn token_names_labels_and_notes_stay_text() {
+        let line = csv_rows(&[COLUMNS.map(|_| "007".to_owned())], true).unwrap();
+        let cells = COLUMNS.into_iter().zip(line.split(|byte| *byte == b','));
+        let marked = cells.filter(|(_, cell)| *cell == b"'007").map(|(column, _)| column);
+        assert_eq!(Vec::from_iter(marked), ["unit", "label", "note", "fee_unit"]);
     }
 
     #[test]
