@@ -22,8 +22,14 @@ const ASSETS: &str = "asset symbol ticker coin token pair 资产 币种 currency
 const CURRENCIES: &str = "quote quotecurrency fiat currency währung";
 const TIMES_OF_DAY: &str = "time uhrzeit 时间";
 /// The words that are a unit without brackets. Any three letters would also match `price_low`.
-const UNITS: &str = "utc gmt usd usdt usdc eur gbp chf jpy cny hkd sgd krw inr aud nzd cad brl mxn \
+const UNITS: [&str; 3] = [UTC, FIAT, "usdt usdc"];
+const UTC: &str = "utc gmt utc+0 gmt+0 utc+00:00 gmt+00:00";
+const FIAT: &str = "usd eur gbp chf jpy cny hkd sgd krw inr aud nzd cad brl mxn \
     sek nok dkk pln czk try aed zar";
+
+fn is_listed(list: &str, word: &str) -> bool {
+    list.split(' ').any(|it| it.eq_ignore_ascii_case(word))
+}
 
 /// A heading, split into its name and the currency or time zone after it.
 struct Heading {
@@ -43,12 +49,22 @@ impl Heading {
         let mut unit = unit.trim().to_owned();
         if unit.is_empty() {
             let has_several = words.len() > 1;
-            let code = words.pop_if(|last| has_several && UNITS.split(' ').any(|it| it == last));
+            let code =
+                words.pop_if(|last| has_several && UNITS.iter().any(|it| is_listed(it, last)));
             let sign = || name.chars().filter(|c| is_currency_sign(*c)).collect();
             unit = code.map_or_else(sign, |code| code.to_uppercase());
         }
         words.pop_if(|last| last == "in");
         Self { words, unit }
+    }
+
+    /// Recognises units such as `UTC+8`, `+08:00`, `CET` and `Asia/Tokyo`, but no date format.
+    fn names_other_zone(&self) -> bool {
+        let unit = self.unit.to_lowercase();
+        let starts =
+            ["utc", "gmt", "+", "-", "africa/", "america/", "asia/", "australia/", "europe/"];
+        let is_abbreviation = (2..=4).contains(&unit.len()) && unit.ends_with('t');
+        !is_listed(UTC, &unit) && (is_abbreviation || starts.iter().any(|it| unit.starts_with(it)))
     }
 
     fn rank(&self, names: &str) -> Option<usize> {
@@ -110,9 +126,24 @@ impl<'t> PriceColumns<'t> {
         let time_of_day = best(&|it| it.rank(TIMES_OF_DAY), Some(time))?;
         let price = best(&|it| it.price_rank(names), None)?.ok_or(missing)?;
         let asset = best(&|it| it.rank(ASSETS), None)?;
+        // A column `currency` names either the asset or the currency of its price.
+        let has_only_fiat = |at: usize| {
+            let mut rows =
+                table.rows().filter(|row| row.line > heading.line && row.cells != heading.cells);
+            cells.get(at).is_some_and(|it| it.rank(CURRENCIES).is_some())
+                && rows.all(|row| cell(&row, at).is_empty() || is_listed(FIAT, cell(&row, at)))
+        };
+        let asset = asset.filter(|at| !has_only_fiat(*at));
         let currency = best(&|it| it.rank(CURRENCIES), asset)?;
         let mut times = [time].into_iter().chain(time_of_day).filter_map(|at| cells.get(at));
-        let is_utc = times.any(|it| ["UTC", "GMT"].contains(&it.unit.to_uppercase().as_str()));
+        if let Some(other) = times.clone().find(|it| it.names_other_zone()) {
+            return Err(format!(
+                "line {}: the heading names the time zone {}; convert the times to UTC, or put the offset after each time instead",
+                heading.line,
+                quoted(&other.unit)
+            ));
+        }
+        let is_utc = times.any(|it| is_listed(UTC, &it.unit));
         Ok(Self { heading, time, time_of_day, price, asset, currency, is_utc })
     }
 
