@@ -165,8 +165,9 @@ test("the books", { timeout: 300_000, skip: !process.env.QUORATE_ANVIL }, async 
     for (const text of ["unexplained differences at 2 addresses. Their sum, 0 ETH,", "Wallet deposits has 3 ETH that is held"]) await alice.sees(text);
     await alice.inspect("overview-warnings");
     await alice.open("Show the statement");
+    await alice.sees("This statement has unexplained differences");
     await alice.open("Later rows");
-    await alice.sees("Unexplained");
+    await alice.page.getByText("Unexplained", { exact: true }).first().waitFor();
     await alice.open("Payments");
     for (const text of ["Held", "Not screened", "Lookalike address", "+0.000000000000000001 ETH"]) await alice.sees(text);
     await alice.inspect("payments-marked");

@@ -23,7 +23,7 @@ const CURRENCIES: &str = "quote quotecurrency fiat currency währung";
 const TIMES_OF_DAY: &str = "time uhrzeit 时间";
 /// The words that are a unit without brackets. Any three letters would also match `price_low`.
 const UNITS: [&str; 3] = [UTC, FIAT, "usdt usdc"];
-const UTC: &str = "utc gmt utc+0 gmt+0 utc+00:00 gmt+00:00";
+const UTC: &str = "utc gmt";
 const FIAT: &str = "usd eur gbp chf jpy cny hkd sgd krw inr aud nzd cad brl mxn \
     sek nok dkk pln czk try aed zar";
 
@@ -58,13 +58,18 @@ impl Heading {
         Self { words, unit }
     }
 
+    fn names_utc(&self) -> bool {
+        let zone = self.unit.trim_end_matches(" time").trim_end_matches(['+', '0', ':', ' ']);
+        is_listed(UTC, zone) || (zone.is_empty() && self.unit.starts_with('+'))
+    }
+
     /// Recognises units such as `UTC+8`, `+08:00`, `CET` and `Asia/Tokyo`, but no date format.
     fn names_other_zone(&self) -> bool {
         let unit = self.unit.to_lowercase();
         let starts =
             ["utc", "gmt", "+", "-", "africa/", "america/", "asia/", "australia/", "europe/"];
         let is_abbreviation = (2..=4).contains(&unit.len()) && unit.ends_with('t');
-        !is_listed(UTC, &unit) && (is_abbreviation || starts.iter().any(|it| unit.starts_with(it)))
+        !self.names_utc() && (is_abbreviation || starts.iter().any(|it| unit.starts_with(it)))
     }
 
     fn rank(&self, names: &str) -> Option<usize> {
@@ -143,7 +148,7 @@ impl<'t> PriceColumns<'t> {
                 quoted(&other.unit)
             ));
         }
-        let is_utc = times.any(|it| is_listed(UTC, &it.unit));
+        let is_utc = times.any(Heading::names_utc);
         Ok(Self { heading, time, time_of_day, price, asset, currency, is_utc })
     }
 

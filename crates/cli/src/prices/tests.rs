@@ -31,7 +31,7 @@ fn files_as_people_save_them_give_the_same_prices() {
         "\"Date(UTC)\",\"UnixTimeStamp\",\"Value\"\n\"12/2/2026\",\"1796169600\",\"3100.25\"\n\"12/13/2026\",\"1797120000\",\"2999\"\n",
         "Date,Open,Close,Adj Close\n\"Dec 2, 2026\",1,3100.25,1\n3-Dec-2026,null,null,null\n13 December 2026,1,2999,1\n",
         "date (YYYY-MM-DD),price,currency\n2026-12-02,3100.25,EUR\n2026-12-13,2999,EUR\n",
-        "date,currency,price\n2026-12-02,ETH,3100.25\n2026-12-13,EUR,1\n2026-12-13,ETH,2999\n",
+        "date (UTC+00:00),currency,price\n2026-12-02,ETH,3100.25\n2026-12-13,EUR,1\n2026-12-13,ETH,2999\n",
         "day,BTC,ETH\n2026年12月2日,1,3'100.25\n20261213,1,2 999\n",
         "date,time (UTC),pair,price\n2026/12/02,12:00 AM,eth-usd,USD 3100.25\n2026/12/13,11:30,ETH/USD,2999 USD\n2026/12/13,12:01 PM,ETH/USD,5\n",
         "time,price\n2026-12-02T13:00:00+0100,310025e-2\n1797120000000,2999\n",
@@ -71,7 +71,7 @@ fn a_doubtful_file_is_refused_with_the_line_and_the_cause() {
     assert_refused("date,price_usd,price_eur\n2026-12-01,5,6\n", &["line 1: ", "remove one"]);
     assert_refused("date,asset,price\n2026-12-01,BTC,5\n", &["no price of ETH", "\"BTC\""]);
     assert_refused("date,currency,price\n2026-12-01,USDC,5\n", &["no price of ETH"]);
-    for zone in ["UTC+8", "-05:00", "CET", "Asia/Tokyo"] {
+    for zone in ["UTC+10", "-05:00", "CET", "Asia/Tokyo"] {
         assert_refused(&format!("date ({zone}),price\n2026-12-01,5\n"), &["line 1: ", zone]);
     }
     assert_refused("date,BTC price\n2026-12-01,5\n", &["no heading"]);

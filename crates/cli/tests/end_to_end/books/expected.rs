@@ -136,9 +136,7 @@ impl ExpectedRow {
             && (self.block.is_none() || self.block == actual.block)
             && (self.transaction.is_none() || self.transaction == actual.transaction)
             // The time of the first reading decides whether an opening balance is `late`.
-            && (self.kind == RowKind::Opening || self.marks == actual.marks
-                // The time of the search decides whether it meets a replaced block.
-                || (self.marks.is_empty() && actual.marks == ["replaced_block"]))
+            && (self.kind == RowKind::Opening || self.marks == actual.marks)
     }
 
     pub(super) fn has_the_balance_of(&self, other: &Self) -> bool {

@@ -16,6 +16,7 @@ use quorate_policy::{
     document::Document,
     internal::deposit::WalletSelector,
 };
+use quorate_proto::internal::books::WalletTotal;
 use tokio::task::JoinSet;
 
 use super::{
@@ -84,7 +85,7 @@ impl Pass {
             return Ok(());
         };
         let open = self.open_transfers(&wallet.id).await?;
-        let spent = self.spent_after(&wallet.id, total.block).await?;
+        let spent = self.unbooked_spending(total).await?;
         let is_bitcoin = matches!(wallet.chain, Chain::Bitcoin(_));
         let mut room = if is_bitcoin {
             MAX_CONSOLIDATED_COINS
@@ -117,7 +118,13 @@ impl Pass {
                 false
             };
             // One asset's backlog must not hold up the others.
-            let share = room.div_ceil(wallet.thresholds.len().saturating_sub(index));
+            let reserved = wallet
+                .thresholds
+                .len()
+                .saturating_sub(index)
+                .saturating_sub(1)
+                .saturating_mul(CONCURRENCY);
+            let share = room.saturating_sub(reserved).max(room.div_ceil(wallet.thresholds.len()));
             let addresses =
                 funded_addresses(&self.client, (&wallet.id, asset), share, select).await?;
             summary.skip(SkipReason::Deferred, due.saturating_sub(addresses.len()));
@@ -161,14 +168,14 @@ impl Pass {
 
     /// Returns the deposit addresses and assets of the final transfers that the books lack. What
     /// those addresses hold by now may be a deposit that is not screened.
-    async fn spent_after(&self, wallet: &str, block: u64) -> Result<BTreeSet<(u32, Asset)>, Fail> {
+    async fn unbooked_spending(&self, books: &WalletTotal) -> Result<BTreeSet<(u32, Asset)>, Fail> {
         let mut query = TransferQuery::default();
         (query.state, query.wallet, query.limit) =
-            ("final".to_owned(), wallet.to_owned(), PAGE_SIZE);
+            ("final".to_owned(), books.wallet.clone(), PAGE_SIZE);
         let mut spent = BTreeSet::new();
         for _ in 0..MAX_LISTED / PAGE_SIZE {
             let mut page = self.client.list_transfers(&query).await?;
-            page.transfers.retain(|it| it.block > Some(block));
+            page.transfers.retain(|it| it.chain == books.chain && it.block > Some(books.block));
             spent.extend(page.transfers.iter().filter_map(|it| {
                 WalletSelector::parse(&it.wallet).ok()?.child.zip(Asset::parse(&it.asset).ok())
             }));

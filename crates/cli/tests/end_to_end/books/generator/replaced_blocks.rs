@@ -7,6 +7,10 @@ use serde_json::{Value, json};
 use super::{COIN, Deployment, Effect, ExpectedRow, FORWARDER, Generator, Payment, word};
 use crate::end_to_end::relayer::proxy::Profile;
 
+fn difference(address: &str, wei: impl Into<i128>) -> ExpectedRow {
+    ExpectedRow::new(RowKind::Unexplained, address, COIN, wei).marked("replaced_block")
+}
+
 impl Generator {
     /// Replaces two deposits, one through a contract, and pays their sum.
     pub(crate) async fn replace_final_block(&mut self, deployment: &Deployment) {
@@ -49,8 +53,7 @@ impl Generator {
         self.mine(deployment, vec![Payment { effect: Effect::None, ..Payment::coins(&to, wei) }])
             .await;
         chain.call("anvil_mine", json!([16])).await;
-        let row = ExpectedRow::new(RowKind::Unexplained, &to, COIN, wei);
-        self.expected.add(row.marked("replaced_block"));
+        self.expected.add(difference(&to, wei));
         self.expected.are_booked(&deployment.watcher).await;
     }
 
@@ -65,7 +68,7 @@ impl Generator {
             let coins = chain.call("eth_getBalance", json!([address, "latest"])).await;
             let coins: i128 = word(coins.as_str().expect("a quantity")).to();
             let loss = coins - books.balance(address, COIN);
-            self.expected.add(ExpectedRow::new(RowKind::Unexplained, address, COIN, loss));
+            self.expected.add(difference(address, loss));
         }
         self.expected.are_booked(&deployment.watcher).await;
     }
@@ -73,7 +76,7 @@ impl Generator {
     async fn pay_again(&mut self, deployment: &Deployment, to: &str, wei: u64) {
         let again = Payment::through(FORWARDER, to, wei, false);
         self.mine(deployment, vec![Payment { effect: Effect::None, ..again }]).await;
-        self.expected.add(ExpectedRow::new(RowKind::Unexplained, to, COIN, wei));
+        self.expected.add(difference(to, wei));
         self.expected.are_booked(&deployment.watcher).await;
     }
 }

@@ -37,6 +37,12 @@ pub(super) fn total(entries: &[Entry]) -> SignedAmount {
     entries.iter().map(|it| it.row.amount).sum()
 }
 
+/// Returns whether a gain may be a loss coming back. A loss below a hundredth of it, such as a fee
+/// that a receipt omits, must not hold up all later deposits.
+pub(super) fn may_return_in(loss: SignedAmount, gain: SignedAmount) -> bool {
+    loss.is_negative() && gain.magnitude().scaled_floor(1, 100) <= Some(loss.magnitude())
+}
+
 /// A holding in one block.
 #[derive(Clone, Copy)]
 pub(super) struct Subject<'a> {
@@ -55,17 +61,6 @@ impl Subject<'_> {
             }
         }
         Ok(entries)
-    }
-
-    /// Returns whether a gain may contain a loss that comes back. A loss below every deposit and
-    /// below a hundredth of the gain, such as a fee that a receipt omits, holds up nothing.
-    pub(super) fn may_return_in(self, loss: SignedAmount, gain: SignedAmount) -> Stored<bool> {
-        if !loss.is_negative() {
-            return Ok(false);
-        }
-        Ok(gain.magnitude().scaled_floor(1, 100) <= Some(loss.magnitude())
-            || ledger::smallest_deposit(self.tx, self.directory.chain, self.holding)?
-                .is_some_and(|it| it.magnitude() <= loss.magnitude()))
     }
 
     /// Returns the block of the last deposit from contracts, if the chain has replaced a final block
@@ -94,7 +89,7 @@ impl Subject<'_> {
                 return Ok(true);
             }
         }
-        self.may_return_in(ledger::unexplained_losses(self.tx, chain, self.holding)?, gain)
+        Ok(may_return_in(ledger::unexplained_losses(self.tx, chain, self.holding)?, gain))
     }
 
     fn row(self, block: &LedgerBlock, kind: RowKind, amount: SignedAmount) -> Option<Row> {

@@ -12,7 +12,7 @@ use quorate_policy::chain::{Asset, Family};
 use quorate_proto::books::{Row, RowKind, SignedAmount};
 
 use super::{
-    explanation::{Subject, row_id, total},
+    explanation::{Subject, may_return_in, row_id, total},
     witnesses::{Comparison, RereadBlock, Witnesses},
 };
 use crate::{
@@ -34,8 +34,8 @@ use crate::{
 /// accrues interest changes in every block.
 const MAX_BLOCKS: usize = 256;
 const MAX_UNEXPLAINED_BLOCKS: usize = 8;
-/// The mark of an unexplained row that is never searched again, because the hashes that prevent a
-/// second credit expire.
+/// The mark of an unexplained row that may stem from a replaced final block. Unlike the block's
+/// hash, it is in the pages and never expires.
 const REPLACED_BLOCK: &str = "replaced_block";
 
 /// A difference to explain.
@@ -139,18 +139,25 @@ impl<'a> Search<'a> {
         read.clone()
     }
 
-    /// Returns whether a gain may stem from a replaced final block.
+    /// Returns whether a change after the block `low`, up to that of `of`, may stem from a replaced
+    /// final block.
     ///
     /// Nodes answer for such a block from its orphaned state, so everything that it changed shows in
-    /// the next one. Its deposits from contracts can also return later, under other ids.
-    async fn may_be_replaced(&mut self, of: Difference) -> Result<bool, StepError> {
+    /// the next one. Its deposits can also return later, under other ids.
+    async fn may_be_replaced(&mut self, of: Difference, low: u64) -> Result<bool, StepError> {
+        if of.holding.asset != Asset::Native {
+            return Ok(false);
+        }
         let chain = self.witnesses.chain;
         let history = self.query(of.holding, move |it| {
-            Ok((ledger::breach_from(it.tx, chain, of.height)?, it.deposit_before_breach()?))
+            let breach = ledger::breach_from(it.tx, chain, low.saturating_add(1))?;
+            let is_affected = breach.is_some_and(|height| height <= of.height)
+                || ledger::has_marked_difference(it.tx, chain, it.holding, REPLACED_BLOCK)?;
+            Ok((is_affected, it.deposit_before_breach()?))
         });
-        let (breach, deposit) = history.await?;
+        let (is_affected, deposit) = history.await?;
         let is_replaced = match deposit {
-            _ if breach == Some(of.height) => true,
+            _ if is_affected => true,
             Some(booked) => unless_last(self.block(booked.height).await, of.is_last_try)?
                 .is_none_or(|it| it.block.hash != booked.hash),
             None => false,
@@ -205,6 +212,9 @@ impl<'a> Search<'a> {
         before: SignedAmount,
     ) -> Result<Vec<Entry>, StepError> {
         let change = of.amount.saturating_sub(before);
+        // The block of an earlier loss is not known yet.
+        let low = if before.is_negative() { 0 } else { of.height.saturating_sub(1) };
+        let is_replaced = self.may_be_replaced(of, low).await?;
         let Some(read) = self.reread(of, of.height).await? else { return Ok(Vec::new()) };
         let own = Arc::clone(&read);
         let mut entries = self.query(of.holding, move |it| it.missed(&own)).await?;
@@ -212,10 +222,7 @@ impl<'a> Search<'a> {
         if rest.is_zero() {
             return Ok(entries);
         }
-        if of.holding.asset != Asset::Native
-            || self.may_be_replaced(of).await?
-            || self.query(of.holding, move |it| it.may_return_in(before, rest)).await?
-        {
+        if of.holding.asset != Asset::Native || is_replaced || may_return_in(before, rest) {
             return Ok(Vec::new());
         }
         let traced = self.traced(of, &read).await?;
@@ -296,11 +303,12 @@ impl<'a> Search<'a> {
             }
             (rest.height, rest.amount) = (rest.height.saturating_sub(1), before);
         }
+        let is_doubtful = !rest.amount.is_zero() && self.may_be_replaced(rest, floor).await?;
         // Without old state, the blocks that name the address may still have traces.
         let (chain, span) = (self.witnesses.chain, (floor, rest.height));
         let query = move |it: Subject<'_>| checks::mentions(it.tx, chain, it.holding, span);
         for height in self.query(rest.holding, query).await?.into_iter().take(MAX_BLOCKS) {
-            if rest.amount.is_zero() || self.may_be_replaced(rest).await? {
+            if rest.amount.is_zero() || is_doubtful {
                 break;
             }
             let Some(read) = self.reread(rest, height).await? else { continue };

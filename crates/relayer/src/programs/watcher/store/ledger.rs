@@ -336,16 +336,19 @@ pub(crate) fn unexplained_losses(
     all.iter().map(|(amount,)| parse_amount(amount)).sum()
 }
 
-/// Returns the amount of a holding's smallest deposit.
-pub(crate) fn smallest_deposit(
+/// Returns whether a holding has an unexplained row with this mark.
+pub(crate) fn has_marked_difference(
     tx: &Tx<'_>,
     chain: Chain,
     holding: Holding,
-) -> Stored<Option<SignedAmount>> {
-    let select = "SELECT amount FROM entry WHERE chain = ?1 AND address = ?2 AND asset = ?3 \
-        AND kind = 'deposit' ORDER BY length(amount), amount LIMIT 1";
-    let found: Option<(String,)> = row(tx, select, holding.key(chain))?;
-    found.map(|(amount,)| parse_amount(&amount)).transpose()
+    mark: &str,
+) -> Stored<bool> {
+    let select = format!(
+        "SELECT 1 FROM entry, json_each(body, '$.marks') WHERE chain = ?1 AND address = ?2 AND asset = ?3 \
+        AND {IS_CORRECTION} AND value = ?4"
+    );
+    let [chain, address, asset] = holding.key(chain);
+    Ok(row::<(u8,)>(tx, &select, params![chain, address, asset, mark])?.is_some())
 }
 
 /// Returns the last retained block in which a holding has a row with the id for that height.
