@@ -243,15 +243,19 @@ pub(super) fn release_mature(tx: &Tx<'_>, chain: Chain, block: &LedgerBlock) -> 
     Ok(())
 }
 
+/// Returns the statement of [`discard`]. Left to itself, SQLite would read all of the chain's rows.
+pub(super) fn discarding(state: &str) -> String {
+    format!(
+        "DELETE FROM entry INDEXED BY {state}_entries WHERE chain = ?1 AND anchor > ?2 AND state = '{state}' \
+        RETURNING address, asset, kind, amount"
+    )
+}
+
 /// Removes the rows in this state that depend on a block after `height`, and has their holdings
 /// checked again.
 pub(super) fn discard(tx: &Tx<'_>, chain: Chain, state: &str, height: u64) -> Stored<()> {
-    let delete = format!(
-        "DELETE FROM entry WHERE chain = ?1 AND anchor > ?2 AND state = '{state}' \
-        RETURNING address, asset, kind, amount"
-    );
     let removed: Vec<(String, String, String, String)> =
-        rows(tx, &delete, params![chain.to_string(), integer(height)])?;
+        rows(tx, &discarding(state), params![chain.to_string(), integer(height)])?;
     for (address, asset, kind, amount) in removed {
         let holding = Holding::parse(&address, &asset)?;
         change_balance(tx, &holding.key(chain), parse_amount(&amount)?.negated())?;

@@ -369,3 +369,15 @@ fn the_books_continue_after_skipped_blocks() {
     books.mine(&ALL, 501..=502);
     assert_eq!(summary(&books.seal().rows), ["deposit 5 in 500"]);
 }
+
+/// A recovery discards rows once for each batch of pages.
+#[test]
+fn discarding_reads_no_paged_row() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let books = Books::open(&mut connection, CHAIN);
+    for (state, index) in [("provisional", "provisional_entries"), ("final", "final_entries")] {
+        let query = format!("EXPLAIN QUERY PLAN {}", ledger::discarding(state));
+        let plan: String = books.tx.query_row(&query, ("", 0), |row| row.get("detail")).unwrap();
+        assert!(plan.contains(index), "{plan}");
+    }
+}
