@@ -67,6 +67,9 @@ impl Subject<'_> {
     /// since. The last one suffices, because it was booked on top of the earlier ones.
     pub(super) fn deposit_before_breach(self) -> Stored<Option<LedgerBlock>> {
         let (chain, holding) = (self.directory.chain, self.holding);
+        if ledger::breach_from(self.tx, chain, 0)?.is_none() {
+            return Ok(None);
+        }
         let id_at = |height| contract_deposit_id(chain, holding, height);
         let last = ledger::last_block_with(self.tx, chain, holding, id_at)?;
         let Some(last) = last else { return Ok(None) };

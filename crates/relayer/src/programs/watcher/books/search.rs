@@ -35,7 +35,7 @@ use crate::{
 const MAX_BLOCKS: usize = 256;
 const MAX_UNEXPLAINED_BLOCKS: usize = 8;
 /// The mark of an unexplained row that may stem from a replaced final block. Unlike the block's
-/// hash, it is in the pages and never expires.
+/// hash, it is in the pages, so it survives the loss of the journal.
 const REPLACED_BLOCK: &str = "replaced_block";
 
 /// A difference to explain.

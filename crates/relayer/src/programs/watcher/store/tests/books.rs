@@ -370,6 +370,19 @@ fn the_books_continue_after_skipped_blocks() {
     assert_eq!(summary(&books.seal().rows), ["deposit 5 in 500"]);
 }
 
+#[test]
+fn the_hashes_before_a_replaced_final_block_never_expire() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let books = Books::open(&mut connection, CHAIN);
+    books.mine(&ALL, 10..=15);
+    books.tx.execute("INSERT INTO finality_breach VALUES (?1, 12)", [CHAIN.to_string()]).unwrap();
+    let extent = ledger::extent(&books.tx, CHAIN).unwrap().unwrap();
+    agreement::skip_to(&books.tx, CHAIN, extent, 500_000).unwrap();
+    books.mine(&ALL, 500_000..=500_003);
+    let hashes = [11, 12].map(|height| ledger::hash_at(&books.tx, CHAIN, height).unwrap());
+    assert_eq!(hashes, [Some("11".to_owned()), None]);
+}
+
 /// A recovery discards rows once for each batch of pages.
 #[test]
 fn discarding_reads_no_paged_row() {
