@@ -150,16 +150,18 @@ impl<'a> Search<'a> {
         }
         let chain = self.witnesses.chain;
         let history = self.query(of.holding, move |it| {
-            let breach = ledger::breach_from(it.tx, chain, low.saturating_add(1))?;
-            let is_affected = breach.is_some_and(|height| height <= of.height)
+            let is_affected = ledger::may_span_breach(it.tx, chain, (low, of.height), of.amount)?
                 || ledger::has_marked_difference(it.tx, chain, it.holding, REPLACED_BLOCK)?;
             Ok((is_affected, it.deposit_before_breach()?))
         });
         let (is_affected, deposit) = history.await?;
         let is_replaced = match deposit {
             _ if is_affected => true,
-            Some(booked) => unless_last(self.block(booked.height).await, of.is_last_try)?
-                .is_none_or(|it| it.block.hash != booked.hash),
+            Some(booked) => match unless_last(self.block(booked.height).await, of.is_last_try)? {
+                Some(read) => read.block.hash != booked.hash,
+                // Without a mark, a later search can ask other endpoints.
+                None => return Ok(true),
+            },
             None => false,
         };
         self.replaced.extend(is_replaced.then_some(of.holding));

@@ -216,6 +216,7 @@ fn book_next(tx: &Tx<'_>, directory: &Directory, now_ms: u64) -> Stored<bool> {
     } else if !is_child {
         let insert = "INSERT OR IGNORE INTO finality_breach VALUES (?1, ?2)";
         execute(tx, insert, params![name, integer(block.height)])?;
+        checks::add_after_breach(tx, chain, block.height)?;
     }
     ledger::push_block(tx, chain, &block)?;
     for posting in order {

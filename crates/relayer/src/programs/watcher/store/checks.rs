@@ -19,6 +19,8 @@ const FIRST_RETRY_MS: u64 = 600_000;
 const MAX_RETRIES: u32 = 4;
 /// The newest unexplained rows that are searched again at a start, perhaps with other endpoints.
 const RETRIED_AT_START: u32 = 1_000;
+/// The blocks before a replaced final one whose holdings are compared at once.
+const RECHECKED_BLOCKS: u64 = 10_000;
 const OF_HOLDING: &str = "chain = ?1 AND address = ?2 AND asset = ?3";
 
 /// Returns whether a chain's rotation reads every watched address.
@@ -42,6 +44,17 @@ pub(super) fn add(
         ON CONFLICT DO UPDATE SET is_mention = is_mention OR ?5";
     let [chain, address, asset] = holding.key(chain);
     execute(tx, insert, params![chain, address, asset, integer(height), is_mention]).map(drop)
+}
+
+/// Has the holdings with recent rows compared at the block that follows a replaced final one. Until
+/// their differences are in a page, only the journal knows of the replacement.
+pub(super) fn add_after_breach(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<()> {
+    let select = "SELECT DISTINCT address, asset FROM entry WHERE chain = ?1 AND block >= ?2";
+    let values = params![chain.to_string(), integer(height.saturating_sub(RECHECKED_BLOCKS))];
+    for (address, asset) in rows::<(String, String)>(tx, select, values)? {
+        add(tx, chain, Holding::parse(&address, &asset)?, height, false)?;
+    }
+    Ok(())
 }
 
 /// Returns the holdings that are due at a height or before it, and whether there may be more.

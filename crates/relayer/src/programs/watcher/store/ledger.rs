@@ -126,6 +126,22 @@ pub(crate) fn breach_from(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<Opti
     Ok(found.map(|(height,)| unsigned(height)))
 }
 
+/// Returns whether a difference that arose after `low`, up to `high`, may stem from a replaced final
+/// block. A recovered journal has neither earlier hashes nor earlier breaches, so without the hash a
+/// later breach or a loss suffices.
+pub(crate) fn may_span_breach(
+    tx: &Tx<'_>,
+    chain: Chain,
+    (low, high): (u64, u64),
+    difference: SignedAmount,
+) -> Stored<bool> {
+    let breach = breach_from(tx, chain, low.saturating_add(1))?;
+    Ok(match hash_at(tx, chain, high)? {
+        Some(_) => breach.is_some_and(|height| height <= high),
+        None => breach.is_some() || difference.is_negative(),
+    })
+}
+
 /// Makes a block the tip.
 pub(super) fn push_block(tx: &Tx<'_>, chain: Chain, block: &LedgerBlock) -> Stored<()> {
     let (chain, height) = (chain.to_string(), integer(block.height));

@@ -172,7 +172,8 @@ pub(crate) fn import(tx: &Tx<'_>, pages: &[(Page, Vec<u8>)]) -> Stored<()> {
         ledger::discard(tx, chain, "provisional", 0)?;
         ledger::discard(tx, chain, "final", 0)?;
     }
-    let forget = "DELETE FROM ledger; DELETE FROM reported_block; DELETE FROM rotation;";
+    let forget = "DELETE FROM ledger_block WHERE height > (SELECT final FROM ledger WHERE chain = ledger_block.chain); \
+        DELETE FROM ledger; DELETE FROM reported_block; DELETE FROM rotation;";
     tx.execute_batch(forget)?;
     for (page, content) in pages {
         insert(tx, page, content)?;

@@ -383,6 +383,38 @@ fn the_hashes_before_a_replaced_final_block_never_expire() {
     assert_eq!(hashes, [Some("11".to_owned()), None]);
 }
 
+#[test]
+fn a_replacement_after_a_recovery_is_checked_at_once_and_covers_the_earlier_blocks() {
+    let (mut first, mut second) = (Connection::open_in_memory(), Connection::open_in_memory());
+    let lost = Books::open(first.as_mut().unwrap(), CHAIN);
+    lost.report(&ALL, &paid(10, &deposit("replaced", CUSTOMER)));
+    lost.mine(&ALL, 11..=15);
+    let (page, books) = (lost.seal(), Books::open(second.as_mut().unwrap(), CHAIN));
+    pages::import(&books.tx, &[(page.clone(), page.encode())]).unwrap();
+    let is_doubtful = |amount: &str| {
+        let amount = SignedAmount::parse(amount).unwrap();
+        ledger::may_span_breach(&books.tx, CHAIN, (9, 10), amount).unwrap()
+    };
+    assert_eq!(["-1", "1"].map(is_doubtful), [true, false]);
+
+    books.report(&ALL, &Block { parent: "other".to_owned(), ..block(14, &[]) });
+    assert!(is_doubtful("1"));
+    let (due, _) = checks::due(&books.tx, CHAIN, (14, NOW_MS), 10).unwrap();
+    assert_eq!(due, [Holding { address: CHILD, asset: Asset::Native }]);
+}
+
+#[test]
+fn a_recovery_forgets_the_blocks_of_a_backup_that_were_not_final() {
+    let (mut first, mut second) = (Connection::open_in_memory(), Connection::open_in_memory());
+    let lost = Books::open(first.as_mut().unwrap(), CHAIN);
+    lost.mine(&ALL, 10..=20);
+    let (page, backup) = (lost.seal(), Books::open(second.as_mut().unwrap(), CHAIN));
+    backup.mine(&ALL, 10..=13);
+    pages::import(&backup.tx, &[(page.clone(), page.encode())]).unwrap();
+    let hashes = [11, 12].map(|height| ledger::hash_at(&backup.tx, CHAIN, height).unwrap());
+    assert_eq!(hashes, [Some("11".to_owned()), None]);
+}
+
 /// A recovery discards rows once for each batch of pages.
 #[test]
 fn discarding_reads_no_paged_row() {
