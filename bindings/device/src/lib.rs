@@ -1,0 +1,20 @@
+//! A device's half of a wallet, for the npm package and for Kotlin.
+//!
+//! All decisions are made here or in the core. A platform supplies only a [`host::Host`]: HTTP, a
+//! clock, and storage for one byte string.
+
+mod channel;
+mod device;
+mod error;
+mod guardian;
+mod host;
+#[cfg(not(target_arch = "wasm32"))]
+mod kotlin;
+mod recovery;
+mod store;
+mod values;
+#[cfg(target_arch = "wasm32")]
+mod wasm;
+
+#[cfg(not(target_arch = "wasm32"))]
+uniffi::setup_scaffolding!();

@@ -1,0 +1,195 @@
+import { type AddressFormat, type AddressOptions, encodeAddress } from "./addresses.js";
+import { checkSecret, copyItems, defaultIdempotencyKey, ensure, serverUrl } from "./arguments.js";
+import { WorkerConnection } from "./connection.js";
+import { messageOf, WalletError } from "./error.js";
+import type { Command } from "./messages.js";
+import type {
+  Guardians,
+  Item,
+  KeyOptions,
+  KeyType,
+  PendingRecovery,
+  RecoveryRequest,
+  Signature,
+  SignOptions,
+  WalletInfo,
+  WalletOptions,
+} from "./types.js";
+
+const LOGIN_WAIT_MS = 3_000;
+
+/**
+ * A device's half of one wallet. Its share stays in a worker and in the encrypted store. Calls take turns, also across
+ * tabs, and reject with a `WalletError`. After an error or a reload, repeat the same call.
+ */
+export class Wallet {
+  readonly #connection: WorkerConnection;
+  readonly #headers: WalletOptions["headers"];
+
+  private constructor(connection: WorkerConnection, headers: WalletOptions["headers"]) {
+    this.#connection = connection;
+    this.#headers = headers;
+  }
+
+  /** Starts the worker. The store may be empty; `info` tells. */
+  static async open({ name, url, serverKey, headers, secret, store }: WalletOptions): Promise<Wallet> {
+    ensure(
+      [name, serverKey, store ?? ""].every((it) => typeof it === "string"),
+      "invalid name, serverKey or store; pass strings",
+    );
+    if (secret !== undefined) checkSecret("secret", secret);
+    const settings = { name, url: serverUrl(url), serverKey, secret, store };
+    return new Wallet(await WorkerConnection.open({ kind: "openDevice", settings }), headers);
+  }
+
+  /** Describes the wallet on this device. There is none before its creation, or after the browser has evicted it. */
+  info(): Promise<WalletInfo | undefined> {
+    return this.#local("info");
+  }
+
+  /** Generates the wallet. It has no address until a rehearsal is confirmed. `exitKey` is in hexadecimal. */
+  create(keyType: KeyType, guardians: Guardians, { exitKey }: { exitKey?: string } = {}): Promise<WalletInfo> {
+    requestPersistence();
+    return this.#remote({ create: { keyType, guardians, exitKey } });
+  }
+
+  /** Returns a challenge for `GuardianKey.rehearse`, and the same one until it is confirmed. */
+  rehearse(): Promise<string> {
+    return this.#remote("rehearse");
+  }
+
+  /** Ends the rehearsal if the threshold of guardians, and at least `required`, have answered. Returns their DIDs. */
+  confirmRehearsal(answers: readonly string[], { required = 0 }: { required?: number } = {}): Promise<string[]> {
+    return this.#local({ confirmRehearsal: { answers, required } });
+  }
+
+  /** Returns a public key. That of a Taproot wallet is the internal key. */
+  publicKey({ path = "m" }: KeyOptions = {}): Promise<Uint8Array> {
+    return this.#local({ publicKey: { path } });
+  }
+
+  /** Returns a BIP 341 output key. */
+  taprootOutputKey({ path = "m", merkleRoot }: Pick<Item, "path" | "merkleRoot"> = {}): Promise<Uint8Array> {
+    return this.#local({ taprootOutputKey: { path, merkleRoot } });
+  }
+
+  async address(format: AddressFormat, options: AddressOptions = {}): Promise<string> {
+    const [info, path] = [await this.info(), options.path];
+    if (!info) throw new WalletError("notFound", "this device has no wallet; create or recover it");
+    const key = await (info.keyType === "taproot" ? this.taprootOutputKey({ path }) : this.publicKey({ path }));
+    return encodeAddress(info.keyType, key, format, options);
+  }
+
+  /** Connects, and prepares up to 16 ECDSA signatures, so that `sign` takes one request. They last about two minutes. */
+  prepare(count = 1): Promise<void> {
+    return this.#remote({ prepare: { count } });
+  }
+
+  /**
+   * Signs 1 to 16 items, all or none, and verifies the signatures. After an error, retry only with the same items and
+   * options. Store the signatures before you broadcast them.
+   */
+  async sign<const T extends readonly Item[]>(
+    items: T,
+    options: SignOptions = {},
+  ): Promise<{ [I in keyof T]: Signature }> {
+    const context = options.context ?? new Uint8Array();
+    const copies = copyItems(items, context);
+    const idempotencyKey = options.idempotencyKey ?? defaultIdempotencyKey(copies);
+    return this.#remote({ sign: { idempotencyKey, items: copies, context } });
+  }
+
+  /** Completes an interrupted refresh. Call it at every start, and show a pending recovery to the user. */
+  sync(): Promise<PendingRecovery | undefined> {
+    return this.#remote("sync", { needsLogin: false });
+  }
+
+  /** Replaces both shares, and keeps the addresses. Earlier copies of the store cannot sign, but can still veto. */
+  refresh(): Promise<WalletInfo> {
+    return this.#remote("refresh");
+  }
+
+  /** Returns the exit kit in base64url, if this device created the wallet with an exit key. */
+  exitKit(): Promise<string | undefined> {
+    return this.#local("exitKit");
+  }
+
+  /** Allows signing again after the server failed a check. Call it only on a person's decision. */
+  unblock(): Promise<void> {
+    return this.#local("unblock");
+  }
+
+  /**
+   * Requests a recovery on a new device, or a change of guardians on the current one. Take neither argument from the
+   * server. Store the result until the last step has succeeded.
+   */
+  requestRecovery(card: string, next: Guardians): Promise<RecoveryRequest> {
+    requestPersistence();
+    return this.#remote({ requestRecovery: { card, next } });
+  }
+
+  /** Starts the delay, and returns the Unix time of its end in milliseconds. */
+  startRecovery(request: string, approvals: readonly string[]): Promise<number> {
+    return this.#remote({ startRecovery: { request, approvals } });
+  }
+
+  /** Cancels the pending recovery. It needs no login. After any error, assume that the recovery is still pending. */
+  vetoRecovery(): Promise<void> {
+    return this.#remote("vetoRecovery", { needsLogin: false });
+  }
+
+  /** Ends the old device's right to veto, and returns the text for `GuardianKey.release`. */
+  releaseBackup(request: string): Promise<string> {
+    return this.#remote({ releaseBackup: { request } });
+  }
+
+  /** Moves the wallet to this device. The old one stops working. */
+  restore(request: string, parts: readonly string[]): Promise<WalletInfo> {
+    return this.#remote({ restore: { request, parts } });
+  }
+
+  /** Finishes a change of guardians after its delay. */
+  changeGuardians(request: string): Promise<WalletInfo> {
+    return this.#remote({ changeGuardians: { request } });
+  }
+
+  /** Wipes the open channel and its prepared signatures. */
+  disconnect(): Promise<void> {
+    return this.#connection.call({ kind: "disconnect" });
+  }
+
+  /** Wipes the worker's secrets and stops it. The store stays. */
+  close(): Promise<void> {
+    return this.#connection.close();
+  }
+
+  #local<T>(command: Command): Promise<T> {
+    return this.#connection.call({ kind: "run", command });
+  }
+
+  async #remote<T>(command: Command, { needsLogin = true } = {}): Promise<T> {
+    let headers: Record<string, string> | undefined;
+    try {
+      const login = typeof this.#headers === "function" ? this.#headers() : this.#headers;
+      headers = await (needsLogin ? login : unlessLate(login));
+    } catch (error) {
+      // Whoever has started a recovery may also have taken over the login.
+      if (needsLogin) throw new WalletError("loginRequired", `the login failed (${messageOf(error)}); log in again`);
+    }
+    return this.#connection.call({ kind: "run", command, headers });
+  }
+}
+
+/** A veto must not wait for a sign-in that may never come. */
+function unlessLate<T>(login: T | Promise<T>): Promise<T | undefined> {
+  let timer: ReturnType<typeof setTimeout>;
+  const late = new Promise<undefined>((resolve) => {
+    timer = setTimeout(() => resolve(undefined), LOGIN_WAIT_MS);
+  });
+  return Promise.race([login, late]).finally(() => clearTimeout(timer));
+}
+
+/** Asks the browser not to evict the store. It may refuse, or wait for the user. */
+function requestPersistence(): void {
+  globalThis.navigator?.storage?.persist?.().catch(() => {});
+}

@@ -1,0 +1,54 @@
+import { WalletError } from "../error.js";
+
+export class HttpClient {
+  #headers = new Headers();
+
+  constructor(private readonly url: string) {}
+
+  setHeaders(headers: Record<string, string>): void {
+    try {
+      this.#headers = new Headers(headers);
+    } catch {
+      // The exception would quote the login.
+      throw new WalletError(
+        "invalidArgument",
+        "a header is invalid; remove line breaks and characters outside Latin-1",
+      );
+    }
+  }
+
+  /** Returns the status and the body. The limits cover the whole response. */
+  async post(
+    path: string,
+    body: Uint8Array<ArrayBuffer>,
+    timeoutMs: number,
+    maxBytes: number,
+  ): Promise<[number, Uint8Array]> {
+    const controller = new AbortController();
+    const timer = setTimeout(() => controller.abort(new Error("timed out")), timeoutMs);
+    try {
+      const options = { method: "POST", body, headers: this.#headers, signal: controller.signal };
+      // With "error", Node 20 can lose the abort signal while it reads the body.
+      const response = await fetch(this.url + path, { ...options, redirect: "manual" });
+      const reader = response.body?.getReader();
+      let [bytes, length] = [new Uint8Array(), 0];
+      for (let chunk = await reader?.read(); chunk?.value; chunk = await reader?.read()) {
+        const end = length + chunk.value.length;
+        if (end > maxBytes) {
+          controller.abort();
+          throw new Error(`the reply has over ${maxBytes} bytes`);
+        }
+        if (end > bytes.length) {
+          const grown = new Uint8Array(2 * end);
+          grown.set(bytes);
+          bytes = grown;
+        }
+        bytes.set(chunk.value, length);
+        length = end;
+      }
+      return [response.status, bytes.subarray(0, length)];
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+}

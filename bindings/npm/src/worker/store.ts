@@ -1,0 +1,84 @@
+import { WalletError } from "../error.js";
+
+const VERSION = 1;
+const NONCE_LENGTH = 12;
+const CIPHER = { name: "AES-GCM", length: 256 };
+const USAGES: KeyUsage[] = ["encrypt", "decrypt"];
+
+export interface SealedSnapshot {
+  /** `u8 1 | nonce 12 | AES-256-GCM ciphertext and tag`. The wallet's name is the associated data. */
+  bytes: Uint8Array<ArrayBuffer>;
+  /** The non-extractable key of a store without a secret. */
+  key?: CryptoKey | undefined;
+}
+
+/** Durable storage for one snapshot. */
+export interface Slot {
+  read(): Promise<SealedSnapshot | undefined>;
+  /** Returns false unless the slot still has what this handle last read or wrote. */
+  swap(next: SealedSnapshot): Promise<boolean>;
+  /** Keeps other handles out where the platform has locks. Safety rests on `swap` alone. */
+  exclusively<T>(operation: () => Promise<T>): Promise<T>;
+}
+
+async function deriveKey(secret: Uint8Array, name: string): Promise<CryptoKey> {
+  const material = await crypto.subtle.importKey("raw", secret as BufferSource, "HKDF", false, ["deriveKey"]);
+  secret.fill(0);
+  const info = new TextEncoder().encode(`quorate/wallet-store/v1/${name}`);
+  return crypto.subtle.deriveKey(
+    { name: "HKDF", hash: "SHA-256", salt: new Uint8Array(), info },
+    material,
+    CIPHER,
+    false,
+    USAGES,
+  );
+}
+
+/** A snapshot that does not decrypt is never replaced: the user may still find its secret. */
+export class EncryptedStore {
+  #storedKey: CryptoKey | undefined;
+
+  private constructor(
+    private readonly slot: Slot,
+    private readonly additionalData: BufferSource,
+    private readonly derivedKey: CryptoKey | undefined,
+  ) {}
+
+  static async open(slot: Slot, name: string, secret: Uint8Array | undefined): Promise<EncryptedStore> {
+    return new EncryptedStore(slot, new TextEncoder().encode(name), secret && (await deriveKey(secret, name)));
+  }
+
+  async load(): Promise<Uint8Array | undefined> {
+    const sealed = await this.slot.read();
+    if (!sealed) return undefined;
+    if (sealed.bytes[0] !== VERSION)
+      throw new Error("the store is damaged or newer than this package; update the application");
+    // With a secret, a stored key is ignored. Otherwise whoever can write the disk could substitute a wallet.
+    if (!this.derivedKey) this.#storedKey = sealed.key;
+    const key = this.derivedKey ?? this.#storedKey;
+    if (!key) throw new WalletError("locked", "the wallet has a secret; open it with that");
+    const [nonce, ciphertext] = [sealed.bytes.subarray(1, 1 + NONCE_LENGTH), sealed.bytes.subarray(1 + NONCE_LENGTH)];
+    try {
+      return new Uint8Array(await crypto.subtle.decrypt(this.#parameters(nonce), key, ciphertext));
+    } catch {
+      throw new WalletError(
+        "locked",
+        "the wallet does not decrypt; open it as it was created, or recover it in a new store",
+      );
+    }
+  }
+
+  async save(snapshot: Uint8Array<ArrayBuffer>): Promise<boolean> {
+    const key = this.derivedKey ?? this.#storedKey ?? (await crypto.subtle.generateKey(CIPHER, false, USAGES));
+    const nonce = crypto.getRandomValues(new Uint8Array(NONCE_LENGTH));
+    const ciphertext = new Uint8Array(await crypto.subtle.encrypt(this.#parameters(nonce), key, snapshot));
+    const bytes = new Uint8Array(1 + NONCE_LENGTH + ciphertext.length);
+    bytes.set([VERSION, ...nonce]);
+    bytes.set(ciphertext, 1 + NONCE_LENGTH);
+    return this.slot.swap({ bytes, key: this.derivedKey ? undefined : key });
+  }
+
+  #parameters(iv: BufferSource): AesGcmParams {
+    return { name: CIPHER.name, iv, additionalData: this.additionalData };
+  }
+}

@@ -1,0 +1,81 @@
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { test } from "node:test";
+import { GuardianKey, Wallet } from "quorate-wallet";
+import { exitKey, newDevice } from "./support/server.js";
+import {
+  assertSigns,
+  cardOf,
+  collectParts,
+  confirm,
+  createWallet,
+  fails,
+  guardians,
+  keys,
+  MESSAGE,
+  startRecovery,
+} from "./support/wallets.js";
+
+test("nothing reveals an address until enough guardians have confirmed", async () => {
+  const wallet = await Wallet.open(newDevice("exit-1"));
+  await fails(wallet.address("bitcoin"), "notFound");
+  const { card } = await wallet.create("taproot", guardians, { exitKey });
+  await fails(confirm(wallet, [...keys.slice(2), ...keys.slice(2)]), "tooFewGuardians");
+  await fails(confirm(wallet, keys, { ...guardians, threshold: 1 }), "wrongWallet");
+  await wallet.requestRecovery(card, guardians);
+  await fails(wallet.address("bitcoin"), "notRecoverable");
+  await fails(wallet.publicKey(), "notRecoverable");
+  await fails(wallet.exitKit(), "notRecoverable");
+  await fails(wallet.sign([{ scheme: "taprootKeyPath", preimage: MESSAGE }]), "notRecoverable");
+
+  const rehearsal = await wallet.rehearse();
+  const answers = await Promise.all(keys.slice(1).map((key) => key.rehearse(card, rehearsal, guardians)));
+  const wrapped = answers.map((it) => ` ${it.replace(/.{60}/g, "$&\r\n")}`);
+  assert.deepEqual(
+    new Set(await wallet.confirmRehearsal(["?", ...wrapped])),
+    new Set(keys.slice(1).map((it) => it.guardian.did)),
+  );
+  assert.ok(Buffer.from((await wallet.exitKit()) ?? "", "base64url").includes(Buffer.from(await wallet.publicKey())));
+  await wallet.rehearse();
+  await fails(wallet.confirmRehearsal(answers), "tooFewGuardians");
+});
+
+test("a device without a login vetoes; otherwise the wallet moves", async () => {
+  const options = newDevice();
+  const [old, next] = [await createWallet("ecdsa", options), await Wallet.open(newDevice(options.name))];
+  const [card, key] = [await cardOf(old), await old.publicKey()];
+  await fails(next.create("ecdsa", guardians), "nameTaken");
+  await fails(next.requestRecovery(await cardOf(await createWallet("ed25519")), guardians), "wrongWallet");
+  await old.prepare();
+  const vetoed = await startRecovery(next, card);
+  for (const guardian of keys) {
+    await fails(guardian.approve(card, vetoed.request, "0".repeat(32), guardians), "codeMismatch");
+    await fails(guardian.approve(card, vetoed.request, vetoed.code, { ...guardians, threshold: 3 }), "wrongWallet");
+  }
+  await fails(assertSigns(old), "recoveryPending");
+  const loggedOut = await Wallet.open({ ...options, headers: () => Promise.reject(new Error("no session")) });
+  await fails(assertSigns(loggedOut), "loginRequired");
+  assert.equal((await loggedOut.sync())?.replacesDevice, true);
+  await (await Wallet.open({ ...options, headers: () => new Promise(() => {}) })).vetoRecovery();
+  await fails(next.releaseBackup(vetoed.request), "staleRequest");
+  await assertSigns(old);
+
+  const [request, parts] = await collectParts(next, card);
+  await fails(old.vetoRecovery(), "alreadyReleased");
+  await fails(next.restore(request, parts.slice(1)), "tooFewGuardians");
+  await next.restore(request, parts);
+  await assertSigns(next, key);
+  await fails(assertSigns(old), "wrongDevice");
+});
+
+test("former guardians can neither confirm nor recover", async () => {
+  const options = newDevice();
+  const [wallet, key] = [await createWallet("ed25519", options), await GuardianKey.open(randomBytes(32))];
+  const [card, next] = [await cardOf(wallet), { threshold: 1, members: [key.guardian] }];
+  await wallet.rehearse();
+  const { request } = await startRecovery(wallet, card, next);
+  assert.deepEqual((await wallet.changeGuardians(request)).guardians, next);
+  await fails(confirm(wallet, keys, next), "wrongWallet");
+  assert.deepEqual(await confirm(wallet, [key], next), [key.guardian.did]);
+  await fails(startRecovery(await Wallet.open(newDevice(options.name)), card), "tooFewGuardians");
+});
