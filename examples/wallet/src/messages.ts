@@ -1,0 +1,50 @@
+// The texts that a user and the guardians send each other directly, so that the server cannot replace them.
+
+import { base64urlnopad, utf8 } from "@scure/base";
+import type { Guardian, Guardians } from "quorate-wallet";
+import { copyable } from "./ui.js";
+
+export const THRESHOLD = 2;
+
+/** A guardian's copy of everything that a new device must not take from the server. */
+export interface WalletCopy {
+  card: string;
+  guardians: Guardians;
+}
+
+export interface GuardianTask extends WalletCopy {
+  step: "rehearse" | "approve" | "release";
+  payload: string;
+}
+
+interface Messages {
+  contact: Guardian;
+  card: WalletCopy & { from: string };
+  link: GuardianTask;
+}
+
+export function isSameCopy(a: WalletCopy, b: WalletCopy): boolean {
+  const [first, second] = [a, b].map(({ card, guardians }) =>
+    JSON.stringify([card, guardians.threshold, guardians.members.map((it) => it.did.trim()).sort()]),
+  );
+  return first === second;
+}
+
+export function pack<K extends keyof Messages>(kind: K, value: Messages[K]): string {
+  return `${kind}.${base64urlnopad.encode(utf8.decode(JSON.stringify(value)))}`;
+}
+
+/** The package verifies the content. */
+export function unpack<K extends keyof Messages>(kind: K, text: string): Messages[K] {
+  try {
+    const body = text.replace(/\s/g, "").split(`${kind}.`)[1] ?? "";
+    return { ...JSON.parse(utf8.encode(base64urlnopad.decode(body))) };
+  } catch {
+    throw new Error(`This is not a complete ${kind}. Copy the whole text again.`);
+  }
+}
+
+/** Browsers do not send a link's fragment to the server. */
+export function guardianLink(task?: GuardianTask): HTMLElement {
+  return copyable("Link for your guardians", `${location.origin}/#${task ? pack("link", task) : "guardian"}`);
+}

@@ -1,0 +1,98 @@
+// A payment is stored before it is signed, and its signature before it is sent. So a retry is always the same
+// transaction: the server charges it once, and the chain executes it once.
+
+import {
+  createTestClient,
+  type Hex,
+  http,
+  isAddress,
+  keccak256,
+  type LocalAccount,
+  parseEther,
+  parseTransaction,
+  publicActions,
+  serializeTransaction,
+  TransactionReceiptNotFoundError,
+} from "viem";
+import type { Saved } from "./saved.js";
+import type { Session } from "./session.js";
+
+const ANVIL_CHAIN_ID = 31_337;
+
+interface OpenPayment {
+  unsigned: Hex;
+  signed?: Hex;
+}
+
+export class Payments {
+  readonly open: Saved<OpenPayment>;
+  readonly #chain;
+
+  constructor(
+    session: Session,
+    private readonly account: LocalAccount,
+  ) {
+    this.open = session.saved("payment");
+    this.#chain = createTestClient({ mode: "anvil", transport: http(session.settings.rpcUrl) }).extend(publicActions);
+  }
+
+  balance(): Promise<bigint> {
+    return this.#chain.getBalance({ address: this.account.address });
+  }
+
+  async addTestCoins(): Promise<void> {
+    await this.#chain.setBalance({ address: this.account.address, value: (await this.balance()) + parseEther("5") });
+  }
+
+  /** Stores a payment for review, unless another tab has one open. */
+  async draft(to: string, amount: string): Promise<void> {
+    if (!isAddress(to)) throw new Error("This address is not valid. Copy it again.");
+    if (!/^(\d{1,12}|\d{0,12}\.\d{1,18})$/.test(amount))
+      throw new Error("This amount is not valid. Write it like 0.25.");
+    const [address, value] = [this.account.address, parseEther(amount)];
+    const [balance, fees] = [await this.balance(), await this.#chain.estimateFeesPerGas()];
+    const gas = value < balance ? await this.#chain.estimateGas({ account: address, to, value }) : 1n;
+    if (value + gas * fees.maxFeePerGas > balance)
+      throw new Error("Your balance does not cover this amount and its fee. Send less.");
+    await navigator.locks.request(this.open.key, async () => {
+      const nonce = await this.#chain.getTransactionCount({ address });
+      this.open.set(
+        this.open.get() ?? {
+          unsigned: serializeTransaction({ chainId: ANVIL_CHAIN_ID, nonce, to, value, gas, ...fees }),
+        },
+      );
+    });
+  }
+
+  /** A signed payment stays, because it may have been sent. No other can have been: only the device gets a signature. */
+  async cancel(): Promise<void> {
+    await navigator.locks.request(this.open.key, () => {
+      if (!this.open.get()?.signed) this.open.set(undefined);
+    });
+  }
+
+  /** Sends the payment that the user has reviewed, and describes the result. */
+  async send(unsigned: Hex): Promise<string> {
+    return await navigator.locks.request(this.open.key, async () => {
+      const [open, transaction] = [this.open.get(), parseTransaction(unsigned)];
+      if (open?.unsigned !== unsigned) return "Another tab has handled this payment";
+      const signed = open.signed ?? (await this.account.signTransaction(transaction));
+      this.open.set({ unsigned, signed });
+      const hash = keccak256(signed);
+      if ((await this.#chain.getTransactionCount({ address: this.account.address })) <= (transaction.nonce ?? 0)) {
+        await this.#chain.sendRawTransaction({ serializedTransaction: signed });
+        await this.#chain.waitForTransactionReceipt({ hash, pollingInterval: 250 });
+      }
+      const receipt = await this.#chain.getTransactionReceipt({ hash }).catch((error) => {
+        if (!(error instanceof TransactionReceiptNotFoundError)) throw error;
+      });
+      if (!receipt) return "Check your balance: this payment or another was sent earlier";
+      return receipt.status === "success" ? "Payment sent" : "The network reports a failure. Check with the recipient";
+    });
+  }
+
+  /** Forgets a payment once the user has seen its result. */
+  close(unsigned: Hex): void {
+    if (this.open.get()?.unsigned === unsigned) this.open.set(undefined);
+  }
+}

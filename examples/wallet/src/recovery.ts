@@ -1,0 +1,98 @@
+// Recovery on a new device: the card, approvals, the delay, and the guardians' parts.
+
+import type { RecoveryRequest } from "quorate-wallet";
+import { guardianLink, isSameCopy, unpack, type WalletCopy } from "./messages.js";
+import type { Saved } from "./saved.js";
+import type { Session } from "./session.js";
+import { type Content, field, form, grouped, panel, secondary, show, text } from "./ui.js";
+
+interface Recovery extends WalletCopy, RecoveryRequest {
+  readyAtMs?: number;
+  release?: string;
+}
+
+export function savedRecovery(session: Session): Saved<Recovery> {
+  return session.saved(`recovery-${session.store}`);
+}
+
+function advance(session: Session, recovery: Recovery | undefined): Promise<void> {
+  savedRecovery(session).set(recovery);
+  return session.resume();
+}
+
+function earlierStore(session: Session): Content {
+  return session.store > 0 ? secondary("Try this device's earlier key", () => session.useStore(session.store - 1)) : "";
+}
+
+function askForCards(session: Session): void {
+  show(
+    "Recover your wallet",
+    text(
+      "Your wallet is not on this device. Ask two guardians to open this link and each send you your card directly. Never accept a forwarded one.",
+    ),
+    guardianLink(),
+    form("Continue", [field("Card 1"), field("Card 2")], async (first, second) => {
+      // One guardian alone could name another wallet, or other guardians.
+      const [{ from, ...copy }, { from: other, ...otherCopy }] = [unpack("card", first), unpack("card", second)];
+      if (from === other) throw new Error("Both cards are from the same guardian. Ask a second one.");
+      if (!isSameCopy(copy, otherCopy)) throw new Error("The cards differ. Ask your third guardian.");
+      const { card, guardians } = copy;
+      await advance(session, { card, guardians, ...(await session.wallet.requestRecovery(card, guardians)) });
+    }),
+    earlierStore(session),
+  );
+}
+
+export function showRecovery(session: Session): void {
+  const [wallet, recovery] = [session.wallet, savedRecovery(session).get()];
+  if (!recovery) {
+    askForCards(session);
+    return;
+  }
+  const { card, guardians, request, readyAtMs, release } = recovery;
+  const replies = [field("Reply 1"), field("Reply 2")];
+  const code = panel("Your code", grouped(recovery.code), text("Read it to them in person or on the phone."));
+  const restart = secondary("Start again", () => advance(session, undefined));
+  if (readyAtMs === undefined) {
+    show(
+      "Ask two guardians to approve",
+      guardianLink({ step: "approve", card, guardians, payload: request }),
+      code,
+      form("Start the recovery", replies, async (...approvals) =>
+        advance(session, { ...recovery, readyAtMs: await wallet.startRecovery(request, approvals) }),
+      ),
+      restart,
+    );
+  } else if (release === undefined) {
+    show(
+      "Your recovery has started",
+      panel(
+        `Ready on ${new Date(readyAtMs).toLocaleString()}`,
+        text("Until then, your old device can cancel it. You can close this page."),
+      ),
+      form("Continue", [], async () => advance(session, { ...recovery, release: await wallet.releaseBackup(request) })),
+      restart,
+    );
+  } else {
+    show(
+      "Ask two guardians to finish",
+      guardianLink({ step: "release", card, guardians, payload: release }),
+      code,
+      form("Open my wallet", replies, async (...parts) => {
+        await wallet.restore(request, parts);
+        await session.resume();
+      }),
+      restart,
+    );
+  }
+}
+
+export function showLostShare(session: Session, title: string): void {
+  show(
+    title,
+    text("This device cannot pay. To use it again, recover your wallet with your guardians."),
+    form("Recover on this device", [], () => session.useStore(session.store + 1)),
+    secondary("Try again", () => location.reload()),
+    earlierStore(session),
+  );
+}
