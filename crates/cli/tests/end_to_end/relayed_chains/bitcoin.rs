@@ -1,6 +1,9 @@
 //! Bitcoin's consensus and mempool rules, as litecoind or Bitcoin Knots enforces them.
 
-use std::time::Duration;
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
 
 use bitcoin::{
     Address, Amount, Block, Network, OutPoint, Script, ScriptBuf, Transaction, TxIn, TxOut,
@@ -11,13 +14,14 @@ use bitcoin::{
 };
 use cli::internal::LocalRelayer;
 use quorate_client::{TransferState, TransferStatus};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{
     Backend, TestWallet,
     server::{Server, eventually},
     transfer,
 };
+use crate::end_to_end::world::WAIT_TIMEOUT;
 
 pub(crate) const CHAIN: &str = "bitcoin:regtest";
 /// A new node has no fee estimate.
@@ -56,6 +60,27 @@ pub(crate) fn script(address: &str) -> ScriptBuf {
 /// litecoind knows no Bitcoin addresses.
 pub(crate) fn descriptor(address: &str) -> String {
     format!("raw({})", script(address).to_hex_string())
+}
+
+/// Returns the result of `scantxoutset`. A node runs one scan at a time, and a service may have
+/// started one.
+pub(super) fn scan(node: &Server, address: &str) -> Value {
+    let params = json!(["start", [descriptor(address)]]);
+    let request = json!({"id": 1, "method": "scantxoutset", "params": params});
+    let started = Instant::now();
+    loop {
+        let mut response = node.post("", &request);
+        if response["result"]["success"] == true {
+            return response["result"].take();
+        }
+        assert!(started.elapsed() < WAIT_TIMEOUT, "scantxoutset: {response}");
+        thread::sleep(Duration::from_millis(20));
+    }
+}
+
+pub(crate) fn balance(node: &Server, address: &str) -> u64 {
+    let total = scan(node, address)["total_amount"].as_f64().expect("an amount");
+    Amount::from_btc(total).expect("satoshi").to_sat()
 }
 
 pub(crate) fn mine(node: &Server, blocks: u32) {

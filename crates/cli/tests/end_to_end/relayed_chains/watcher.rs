@@ -28,7 +28,7 @@ use serde_json::{Value, json};
 
 use super::{
     Backend, LITECOIND,
-    bitcoin::{descriptor, mine, payee, script},
+    bitcoin::{descriptor, mine, payee, scan, script},
     chain_tables,
     server::{self, Server},
     transfer, tron,
@@ -79,7 +79,7 @@ async fn refuses_the_next_payment(backend: &Backend, amount: &str, recipient: &s
 
 /// Spends a coin of an address with the leaked key.
 fn steal_coin(node: &Server, address: &str) -> Value {
-    let found = node.call("scantxoutset", &json!(["start", [descriptor(address)]]));
+    let found = scan(node, address);
     let coin = &found["unspents"][0];
     let value = Amount::from_btc(coin["amount"].as_f64().expect("an amount")).expect("satoshi");
     let outpoint = format!("{}:{}", coin["txid"].as_str().expect("a txid"), coin["vout"]);

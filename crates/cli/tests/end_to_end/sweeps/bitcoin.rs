@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::{Fixture, WalletSpec, chain_tables};
 use crate::end_to_end::relayed_chains::{
     LITECOIND,
-    bitcoin::{CHAIN, descriptor, mempool, mine, mine_empty, script},
+    bitcoin::{CHAIN, balance, descriptor, mempool, mine, mine_empty, script},
     server::{CREDENTIALS, Server, eventually},
 };
 
@@ -52,18 +52,6 @@ impl Customers {
         };
         self.node.call("sendrawtransaction", &json!([serialize_hex(&payment)]));
         mine(&self.node, 3);
-    }
-
-    fn balance(&self, address: &str) -> u64 {
-        let request =
-            json!({"id": 1, "method": "scantxoutset", "params": ["start", [descriptor(address)]]});
-        // The node runs one scan at a time.
-        let mut totals = std::iter::repeat_with(|| {
-            self.node.post("", &request)["result"]["total_amount"].as_f64()
-        });
-        Amount::from_btc(totals.by_ref().take(1_000).flatten().next().expect("a scan"))
-            .expect("an amount")
-            .to_sat()
     }
 
     fn unconfirmed(&self, txid: &str) -> Transaction {
@@ -135,8 +123,8 @@ async fn a_consolidation_takes_only_screened_mature_coins_and_survives_a_restart
     .await;
     mine(&customers.node, 2);
     let fee: u64 = fixture.is_paid(sweep).await.fee.expect("a fee").parse().expect("satoshi");
-    assert_eq!(customers.balance(&fixture.main), 4 * DEPOSIT - fee);
-    let left = Vec::from_iter(children.iter().map(|it| customers.balance(it)));
+    assert_eq!(balance(&customers.node, &fixture.main), 4 * DEPOSIT - fee);
+    let left = Vec::from_iter(children.iter().map(|it| balance(&customers.node, it)));
     assert_eq!(left, [0, 0, 50 * 100_000_000, 2 * DEPOSIT, DEPOSIT, 100_000]);
     assert_eq!(fixture.sweep(&OVER, &[])["skipped"], json!({"already_swept": 5}));
 
@@ -144,7 +132,7 @@ async fn a_consolidation_takes_only_screened_mature_coins_and_survives_a_restart
     fixture.until(&all, |it| it.state == TransferState::Sent).await;
     mine(&customers.node, 2);
     fixture.is_paid(&all).await;
-    assert_eq!(customers.balance(&children[3]), 0);
+    assert_eq!(balance(&customers.node, &children[3]), 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

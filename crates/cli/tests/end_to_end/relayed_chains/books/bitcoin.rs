@@ -15,7 +15,9 @@ use crate::end_to_end::{
     books::expected::{COIN, ExpectedBooks, ExpectedRow},
     relayed_chains::{
         LITECOIND,
-        bitcoin::{CHAIN, OPEN_PAYEE, OPEN_SCRIPT, descriptor, mine, payee, script, wallets},
+        bitcoin::{
+            CHAIN, OPEN_PAYEE, OPEN_SCRIPT, balance, descriptor, mine, payee, script, wallets,
+        },
         chain_tables,
         server::{CREDENTIALS, Server},
         transfer,
@@ -38,15 +40,6 @@ fn mine_to(node: &Server, address: &str) -> Transaction {
 
 fn reward(coinbase: &Transaction) -> u64 {
     coinbase.output[0].value.to_sat()
-}
-
-fn balance(node: &Server, address: &str) -> i128 {
-    // The node runs one scan at a time, and the watcher may have started one.
-    let request =
-        json!({"id": 1, "method": "scantxoutset", "params": ["start", [descriptor(address)]]});
-    let totals = (0..1_000).map(|_| node.post("", &request)["result"]["total_amount"].as_f64());
-    let total = totals.flatten().next().expect("a scan");
-    Amount::from_btc(total).expect("satoshi").to_sat().into()
 }
 
 /// Mines blocks until the future ends, because a scan counts only once its block is final.
@@ -155,7 +148,7 @@ async fn add_up_and_hold_a_coinbase_output_until_it_matures() {
     }
     let books = while_mining(&node, expected.are_reconciled(&watched, height(&node))).await;
     for address in &addresses {
-        assert_eq!(books.balance(address, COIN), balance(&node, address), "{address}");
+        assert_eq!(books.balance(address, COIN), balance(&node, address).into(), "{address}");
     }
     assert_eq!(confirmations().len(), 1);
     watched.is_quiet_up_to(&height(&node).into()).await;
