@@ -157,11 +157,9 @@ impl<'a> Search<'a> {
         let (is_affected, deposit) = history.await?;
         let is_replaced = match deposit {
             _ if is_affected => true,
-            Some(booked) => match unless_last(self.block(booked.height).await, of.is_last_try)? {
-                Some(read) => read.block.hash != booked.hash,
-                // Without a mark, a later search can ask other endpoints.
-                None => return Ok(true),
-            },
+            // An unreadable block counts too: without a mark, a recovered journal would credit the row.
+            Some(booked) => unless_last(self.block(booked.height).await, of.is_last_try)?
+                .is_none_or(|it| it.block.hash != booked.hash),
             None => false,
         };
         self.replaced.extend(is_replaced.then_some(of.holding));
