@@ -226,8 +226,11 @@ fn close_reason(error: &PartyError) -> Option<CloseReason> {
         PartyError::Channel(ChannelError::Refused(reason) | ChannelError::Stopped(reason)) => {
             Some(*reason)
         }
-        _ => {
-            (ServerRefusal::cause_of(error)? == ServerRefusal::Gone).then_some(CloseReason::Expired)
-        }
+        _ => match ServerRefusal::cause_of(error)? {
+            ServerRefusal::Gone => Some(CloseReason::Expired),
+            // Any proxy can send this status. A sync gets the server's signed answer.
+            ServerRefusal::WrongDevice => Some(CloseReason::StaleSharing),
+            _ => None,
+        },
     }
 }

@@ -79,6 +79,10 @@ impl From<WalletError> for DeviceError {
 
 impl From<PartyError> for DeviceError {
     fn from(error: PartyError) -> Self {
+        if ServerRefusal::cause_of(&error) == Some(ServerRefusal::WrongDevice) {
+            let reason = "the server or a proxy refused the request (HTTP 403); retry later";
+            return Self::new(ErrorCode::Unavailable, reason);
+        }
         let code = match &error {
             PartyError::Wallet(error) => wallet_code(*error),
             PartyError::Channel(error) => channel_code(error),
@@ -136,13 +140,15 @@ const fn channel_code(error: &ChannelError) -> ErrorCode {
     }
 }
 
+/// An HTTP status is not signed, so it gives no code that makes an application abandon its share or
+/// its arguments.
 const fn transport_code(error: Option<&RemoteError>) -> ErrorCode {
     match error {
-        Some(RemoteError::InvalidReply) => ErrorCode::InvalidReply,
+        Some(RemoteError::InvalidReply | RemoteError::Refused(ServerRefusal::InvalidRequest)) => {
+            ErrorCode::InvalidReply
+        }
         Some(RemoteError::Refused(ServerRefusal::Frozen)) => ErrorCode::Frozen,
-        Some(RemoteError::Refused(ServerRefusal::InvalidRequest)) => ErrorCode::InvalidArgument,
         Some(RemoteError::Refused(ServerRefusal::LoginRequired)) => ErrorCode::LoginRequired,
-        Some(RemoteError::Refused(ServerRefusal::WrongDevice)) => ErrorCode::WrongDevice,
         _ => ErrorCode::Unavailable,
     }
 }
