@@ -13,6 +13,8 @@ use crate::{device::Device, host::Host};
 const RECOVERABLE: &str = "device.recoverable";
 /// The wallet's guardians, then the open rehearsal. Guardians may take days to answer it.
 const REHEARSAL: &str = "device.rehearsal";
+/// The same for the last confirmed rehearsal, so that its confirmation can be repeated.
+const CONFIRMED_REHEARSAL: &str = "device.confirmed-rehearsal";
 
 fn parse_request(text: &str) -> Result<wallet::RecoveryRequest> {
     from_text("request", text, wallet::RecoveryRequest::decode)
@@ -25,14 +27,18 @@ impl<H: Host> Device<H> {
     }
 
     /// Ignores a rehearsal of former guardians.
-    async fn open_rehearsal(&mut self, guardians: &wallet::Guardians) -> Result<Option<Rehearsal>> {
-        let record = self.store.get(REHEARSAL).await?;
+    async fn stored_rehearsal(
+        &mut self,
+        key: &str,
+        guardians: &wallet::Guardians,
+    ) -> Result<Option<Rehearsal>> {
+        let record = self.store.get(key).await?;
         Ok(record.and_then(|it| Rehearsal::decode(it.strip_prefix(&*guardians.encode())?).ok()))
     }
 
     pub(crate) async fn rehearse(&mut self) -> Result<String> {
         let guardians = self.wallet().await?.guardians()?;
-        if let Some(open) = self.open_rehearsal(&guardians).await? {
+        if let Some(open) = self.stored_rehearsal(REHEARSAL, &guardians).await? {
             return Ok(to_text(&open.encode()));
         }
         let rehearsal = self.party().await?.rehearse_recovery(&self.name).await?.encode();
@@ -47,7 +53,9 @@ impl<H: Host> Device<H> {
     ) -> Result<Vec<String>> {
         let wallet = self.wallet().await?;
         let guardians = wallet.guardians()?;
-        let rehearsal = self.open_rehearsal(&guardians).await?.ok_or_else(|| {
+        let open = self.stored_rehearsal(REHEARSAL, &guardians).await?;
+        let last = self.stored_rehearsal(CONFIRMED_REHEARSAL, &guardians).await?;
+        let rehearsal = open.or(last).ok_or_else(|| {
             DeviceError::new(ErrorCode::StaleRequest, "no rehearsal is open; start one")
         })?;
         let confirmed = rehearsal.confirmed_by(&values::answers(answers, Approval::decode)?);
@@ -55,6 +63,8 @@ impl<H: Host> Device<H> {
             return Err(WalletError::TooFewGuardians.into());
         }
         self.store.put(RECOVERABLE, &wallet.card().encode()).await?;
+        let record = [guardians.encode(), rehearsal.encode()].concat();
+        self.store.put(CONFIRMED_REHEARSAL, &record).await?;
         self.store.erase(REHEARSAL).await?;
         Ok(confirmed.into_iter().map(wallet::Guardian::did).collect())
     }
@@ -99,6 +109,7 @@ impl<H: Host> Device<H> {
         let request = parse_request(request)?;
         self.disconnect();
         // Even the same guardians get new parts.
+        self.store.erase(CONFIRMED_REHEARSAL).await?;
         self.store.erase(REHEARSAL).await?;
         self.describe(self.party().await?.change_guardians(&request).await?).await
     }

@@ -35,6 +35,8 @@ test("nothing reveals an address until enough guardians have confirmed", async (
     new Set(await wallet.confirmRehearsal(["?", ...wrapped])),
     new Set(keys.slice(1).map((it) => it.guardian.did)),
   );
+  assert.equal((await wallet.confirmRehearsal(answers)).length, 2);
+  await fails(wallet.confirmRehearsal(answers, { required: 3 }), "tooFewGuardians");
   assert.ok(Buffer.from((await wallet.exitKit()) ?? "", "base64url").includes(Buffer.from(await wallet.publicKey())));
   await wallet.rehearse();
   await fails(wallet.confirmRehearsal(answers), "tooFewGuardians");
@@ -75,6 +77,7 @@ test("former guardians can neither confirm nor recover", async () => {
   await wallet.rehearse();
   const { request } = await startRecovery(wallet, card, next);
   assert.deepEqual((await wallet.changeGuardians(request)).guardians, next);
+  await fails(wallet.confirmRehearsal([]), "staleRequest");
   await fails(confirm(wallet, keys, next), "wrongWallet");
   assert.deepEqual(await confirm(wallet, [key], next), [key.guardian.did]);
   await fails(startRecovery(await Wallet.open(newDevice(options.name)), card), "tooFewGuardians");
