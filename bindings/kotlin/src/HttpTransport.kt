@@ -10,7 +10,12 @@ import java.util.concurrent.FutureTask
 import java.util.concurrent.TimeUnit
 import kotlin.concurrent.thread
 
-/** Reaches the wallet server at [url]. [headers] returns the account's login, without waiting for the user. */
+private val HEADER_NAME: Regex = Regex("[\\w!#$%&'*+.^`|~-]+")
+
+/**
+ * Reaches the wallet server at [url]. [headers] returns the account's login, without waiting for the user.
+ * A header that is not printable ASCII is left out.
+ */
 class HttpTransport(url: String, private val headers: () -> Map<String, String>) : Transport {
     private val baseUrl: String = url.trimEnd('/')
 
@@ -27,9 +32,7 @@ class HttpTransport(url: String, private val headers: () -> Map<String, String>)
         connection.setRequestProperty("Content-Type", "application/octet-stream")
         // A veto needs no login, and whoever has started a recovery may have broken it.
         for ((name, value) in runCatching(headers).getOrDefault(emptyMap())) {
-            // The connection's own exception would quote the login.
-            require(value.all { it in ' '..'~' }) { "the header $name is invalid; use printable ASCII" }
-            connection.setRequestProperty(name, value)
+            if (HEADER_NAME.matches(name) && value.all { it in ' '..'~' }) connection.setRequestProperty(name, value)
         }
         // The connection's timeout restarts with each byte, so a server could hold the call for ever.
         val exchange = FutureTask { exchange(connection, body, maxBytes.toInt()) }

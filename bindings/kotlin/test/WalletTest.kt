@@ -65,9 +65,12 @@ private fun createSignAndRecover(keyType: KeyType, folder: File, url: String, se
         assertFails(ErrorCode.TOO_FEW_GUARDIANS) { next.startRecovery(request, approvals.take(1)) }
         assertEquals(next.startRecovery(request, approvals), wallet.sync()?.readyAtMs)
     }
-    val vetoed = start()
-    loggedOut.vetoRecovery()
-    assertFails(ErrorCode.STALE_REQUEST) { next.releaseBackup(vetoed.request) }
+    val malformed = open(name, http = HttpTransport(url) { mapOf("Authorization" to "a\nb", "a\nb" to "c") })
+    for (device in listOf(loggedOut, malformed)) {
+        val vetoed = start()
+        device.vetoRecovery()
+        assertFails(ErrorCode.STALE_REQUEST) { next.releaseBackup(vetoed.request) }
+    }
     val (request, code) = start()
     val release = next.releaseBackup(request)
     next.restore(request, keys.drop(1).map { it.release(card, release, code) })

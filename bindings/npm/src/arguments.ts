@@ -8,6 +8,8 @@ import type { Item } from "./types.js";
 const MAX_BATCH = 16;
 const MAX_CONTENT = 256 * 1024;
 const LOCAL_HOSTS = ["localhost", "127.0.0.1", "[::1]"];
+const HEADER_NAME = /^[\w!#$%&'*+.^`|~-]+$/;
+const HEADER_VALUE = /^[ -~]*$/;
 
 export function ensure(condition: unknown, message: string): asserts condition {
   if (!condition) throw new WalletError("invalidArgument", message);
@@ -26,6 +28,16 @@ export function serverUrl(text: string): string {
   ensure(isPrivate, "the connection to the server would not be private; use an https URL");
   ensure(url.href === url.origin + url.pathname, "the url has a login, query or fragment; pass the login in headers");
   return url.href.replace(/\/$/, "");
+}
+
+/** Returns headers that `fetch` accepts. Its own exception would quote the login. */
+export function copyHeaders(headers: Record<string, string> | undefined): Record<string, string> {
+  const entries = Object.entries(headers ?? {});
+  ensure(
+    entries.every(([name, value]) => HEADER_NAME.test(name) && typeof value === "string" && HEADER_VALUE.test(value)),
+    "a header is invalid; use strings of printable ASCII, and no spaces in a name",
+  );
+  return Object.fromEntries(entries);
 }
 
 /** Copies the items, so that the caller cannot change them between the hash and the signature. */

@@ -1,5 +1,5 @@
 import { type AddressFormat, type AddressOptions, encodeAddress } from "./addresses.js";
-import { checkSecret, copyItems, defaultIdempotencyKey, ensure, serverUrl } from "./arguments.js";
+import { checkSecret, copyHeaders, copyItems, defaultIdempotencyKey, ensure, serverUrl } from "./arguments.js";
 import { WorkerConnection } from "./connection.js";
 import { messageOf, WalletError } from "./error.js";
 import type { Command } from "./messages.js";
@@ -25,6 +25,9 @@ const LOGIN_WAIT_MS = 3_000;
 export class Wallet {
   readonly #connection: WorkerConnection;
   readonly #headers: WalletOptions["headers"];
+  /** Unfinished calls. One that waits for its login is not yet in the worker's queue. */
+  readonly #started = new Set<Promise<unknown>>();
+  #closing: Promise<void> | undefined;
 
   private constructor(connection: WorkerConnection, headers: WalletOptions["headers"]) {
     this.#connection = connection;
@@ -73,11 +76,13 @@ export class Wallet {
     return this.#local({ taprootOutputKey: { path, merkleRoot } });
   }
 
-  async address(format: AddressFormat, options: AddressOptions = {}): Promise<string> {
-    const [info, path] = [await this.info(), options.path];
-    if (!info) throw new WalletError("notFound", "this device has no wallet; create or recover it");
-    const key = await (info.keyType === "taproot" ? this.taprootOutputKey({ path }) : this.publicKey({ path }));
-    return encodeAddress(info.keyType, key, format, options);
+  address(format: AddressFormat, options: AddressOptions = {}): Promise<string> {
+    return this.#start(async () => {
+      const [info, { path = "m" }] = [await this.#run<WalletInfo | undefined>("info"), options];
+      if (!info) throw new WalletError("notFound", "this device has no wallet; create or recover it");
+      const command = info.keyType === "taproot" ? "taprootOutputKey" : "publicKey";
+      return encodeAddress(info.keyType, await this.#run({ [command]: { path } }), format, options);
+    });
   }
 
   /** Connects, and prepares up to 16 ECDSA signatures, so that `sign` takes one request. They last about two minutes. */
@@ -133,7 +138,10 @@ export class Wallet {
     return this.#remote({ startRecovery: { request, approvals } });
   }
 
-  /** Cancels the pending recovery. It needs no login. After any error, assume that the recovery is still pending. */
+  /**
+   * Cancels the pending recovery. It needs no login, but without one it gives `loginRequired` if nothing is pending, as
+   * when it is repeated. After any error, assume that the recovery is still pending.
+   */
   vetoRecovery(): Promise<void> {
     return this.#remote("vetoRecovery", { needsLogin: false });
   }
@@ -153,35 +161,60 @@ export class Wallet {
     return this.#remote({ changeGuardians: { request } });
   }
 
-  /** Wipes the open channel and its prepared signatures. */
+  /** Waits for earlier calls, then wipes the open channel and its prepared signatures. */
   disconnect(): Promise<void> {
-    return this.#connection.call({ kind: "disconnect" });
+    return this.#start(async () => {
+      await Promise.allSettled(this.#started);
+      await this.#connection.call({ kind: "disconnect" });
+    });
   }
 
-  /** Wipes the worker's secrets and stops it. The store stays. */
+  /** Waits for earlier calls and their logins, then wipes the worker's secrets and stops it. The store stays. */
   close(): Promise<void> {
-    return this.#connection.close();
+    this.#closing ??= Promise.allSettled(this.#started).then(() => this.#connection.close());
+    return this.#closing;
+  }
+
+  async #start<T>(call: () => Promise<T>): Promise<T> {
+    if (this.#closing) throw new WalletError("closed", "the wallet is closed; open it again");
+    const result = call();
+    this.#started.add(result);
+    try {
+      return await result;
+    } finally {
+      this.#started.delete(result);
+    }
+  }
+
+  #run<T>(command: Command, headers?: Record<string, string>): Promise<T> {
+    return this.#connection.call({ kind: "run", command, headers });
   }
 
   #local<T>(command: Command): Promise<T> {
-    return this.#connection.call({ kind: "run", command });
+    return this.#start(() => this.#run(command));
   }
 
-  async #remote<T>(command: Command, { needsLogin = true } = {}): Promise<T> {
+  #remote<T>(command: Command, { needsLogin = true } = {}): Promise<T> {
+    return this.#start(async () => {
+      // Whoever has started a recovery may also have broken the login.
+      const login = needsLogin ? this.#login() : unlessLate(this.#login()).catch(() => undefined);
+      return this.#run(command, await login);
+    });
+  }
+
+  async #login(): Promise<Record<string, string>> {
     let headers: Record<string, string> | undefined;
     try {
-      const login = typeof this.#headers === "function" ? this.#headers() : this.#headers;
-      headers = await (needsLogin ? login : unlessLate(login));
+      headers = await (typeof this.#headers === "function" ? this.#headers() : this.#headers);
     } catch (error) {
-      // Whoever has started a recovery may also have taken over the login.
-      if (needsLogin) throw new WalletError("loginRequired", `the login failed (${messageOf(error)}); log in again`);
+      throw new WalletError("loginRequired", `the login failed (${messageOf(error)}); log in again`);
     }
-    return this.#connection.call({ kind: "run", command, headers });
+    return copyHeaders(headers);
   }
 }
 
 /** A veto must not wait for a sign-in that may never come. */
-function unlessLate<T>(login: T | Promise<T>): Promise<T | undefined> {
+function unlessLate<T>(login: Promise<T>): Promise<T | undefined> {
   let timer: ReturnType<typeof setTimeout>;
   const late = new Promise<undefined>((resolve) => {
     timer = setTimeout(() => resolve(undefined), LOGIN_WAIT_MS);

@@ -5,10 +5,11 @@ import { randomBytes } from "node:crypto";
 import * as fs from "node:fs";
 import { basename, join } from "node:path";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { type ErrorCode, Wallet } from "quorate-wallet";
 import { falsifyShare } from "./support/forgery.js";
 import { directUrl, type Exchange, intercept, newDevice } from "./support/server.js";
-import { assertSigns, createWallet, fails, guardians } from "./support/wallets.js";
+import { assertSigns, cardOf, createWallet, fails, guardians, startRecovery } from "./support/wallets.js";
 
 test("a false signature share blocks every handle until the user decides", async () => {
   const options = newDevice();
@@ -75,6 +76,8 @@ test("each bad reply gives a typed error after a bounded number of requests", as
     [{ reply: Buffer.alloc(0) }, "invalidReply", 1],
     [{ reply: Buffer.alloc(20 << 20) }, "unavailable", 5],
     [{ status: 307, location: `${directUrl}/${options.name}/any` }, "unavailable", 1],
+    [{ status: 400 }, "invalidReply", 1],
+    [{ status: 403 }, "unavailable", 2],
     [{ status: 410 }, "unavailable", 2],
     [{ status: 423 }, "frozen", 1],
   ];
@@ -90,6 +93,52 @@ test("each bad reply gives a typed error after a bounded number of requests", as
     );
     await assertSigns(wallet);
   }
+});
+
+test("an unsigned refusal does not say that the wallet has moved", async () => {
+  const wallet = await createWallet("ed25519");
+  const forbidden = { code: "unavailable", message: /HTTP 403/ };
+  await intercept(
+    () =>
+      Promise.all([wallet.sync(), wallet.refresh(), wallet.vetoRecovery()].map((it) => assert.rejects(it, forbidden))),
+    (it) => Object.assign(it, { status: 403 }),
+  );
+  await intercept(
+    () => assertSigns(wallet),
+    (it, index) => index === 0 && Object.assign(it, { status: 403 }),
+  );
+});
+
+test("close and disconnect wait for earlier calls", async () => {
+  const options = newDevice();
+  const slow = await createWallet("ecdsa", { ...options, headers: () => sleep(50, { authorization: "Bearer test" }) });
+  await Promise.all([slow.prepare(), slow.disconnect()]);
+  assert.equal((await intercept(() => assertSigns(slow))).length, 3);
+  await startRecovery(await Wallet.open(newDevice(options.name)), await cardOf(slow));
+  await Promise.all([slow.vetoRecovery(), slow.address("ethereum"), slow.close(), fails(slow.sync(), "closed")]);
+  assert.equal(await (await Wallet.open(options)).sync(), undefined);
+});
+
+test("neither a pending login nor a malformed one blocks a veto", async () => {
+  const options = newDevice();
+  const [card, next] = [
+    await cardOf(await createWallet("ed25519", options)),
+    await Wallet.open(newDevice(options.name)),
+  ];
+  const malformed: Record<string, string>[] = [{ authorization: "a\nb" }, { authorization: "a\x01b" }, { "a b": "c" }];
+  for (const headers of malformed) {
+    const wallet = await Wallet.open({ ...options, headers });
+    await fails(wallet.refresh(), "invalidArgument");
+    await startRecovery(next, card);
+    assert.ok(await wallet.sync());
+    await wallet.vetoRecovery();
+    await fails(wallet.vetoRecovery(), "loginRequired");
+  }
+  const waiting = await Wallet.open({ ...options, headers: () => new Promise(() => {}) });
+  await startRecovery(next, card);
+  void waiting.refresh();
+  void waiting.disconnect();
+  await waiting.vetoRecovery();
 });
 
 test("lost replies and lost channels are retried, and charged once", async () => {

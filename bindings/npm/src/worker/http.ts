@@ -1,21 +1,7 @@
-import { WalletError } from "../error.js";
-
 export class HttpClient {
-  #headers = new Headers();
+  headers: Record<string, string> = {};
 
   constructor(private readonly url: string) {}
-
-  setHeaders(headers: Record<string, string>): void {
-    try {
-      this.#headers = new Headers(headers);
-    } catch {
-      // The exception would quote the login.
-      throw new WalletError(
-        "invalidArgument",
-        "a header is invalid; remove line breaks and characters outside Latin-1",
-      );
-    }
-  }
 
   /** Returns the status and the body. The limits cover the whole response. */
   async post(
@@ -27,7 +13,7 @@ export class HttpClient {
     const controller = new AbortController();
     const timer = setTimeout(() => controller.abort(new Error("timed out")), timeoutMs);
     try {
-      const options = { method: "POST", body, headers: this.#headers, signal: controller.signal };
+      const options = { method: "POST", body, headers: this.headers, signal: controller.signal };
       // With "error", Node 20 can lose the abort signal while it reads the body.
       const response = await fetch(this.url + path, { ...options, redirect: "manual" });
       const reader = response.body?.getReader();

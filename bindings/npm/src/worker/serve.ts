@@ -67,7 +67,7 @@ export function serve(platform: Platform): (request: WorkerRequest) => void {
         const { command, headers = {} } = request;
         if (!device) return guardian?.run(command);
         const { handle, http, slot } = device;
-        http.setHeaders(headers);
+        http.headers = headers;
         if (typeof command === "object" && (command.sign || command.prepare)) restartIdleTimer();
         return slot.exclusively(() => handle.run(command));
       }
