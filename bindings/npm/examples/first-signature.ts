@@ -1,6 +1,7 @@
 // ANCHOR: sign
 import { GuardianKey, Wallet } from "quorate-wallet";
 import { toViemAccount } from "quorate-wallet/viem";
+import { hexToBytes } from "viem";
 
 const query = new URLSearchParams(location.search);
 const wallet = await Wallet.open({
@@ -11,9 +12,11 @@ const wallet = await Wallet.open({
   headers: { authorization: "Bearer test" },
 });
 
-if (!(await wallet.info())) {
-  // A real application has the user save the seed and the card off the device, and enter them for the rehearsal.
-  const recoveryKey = await GuardianKey.open(crypto.getRandomValues(new Uint8Array(32)));
+// After a reload, the same recovery key continues the creation.
+if (!(await wallet.info())?.isRecoverable) {
+  // A real application also has the user save the card off the device.
+  const seed = prompt("Enter your recovery key. Make one with `openssl rand -hex 32`, and keep it off this device.");
+  const recoveryKey = await GuardianKey.open(hexToBytes(`0x${seed?.trim()}`));
   const { card, guardians } = await wallet.create("ecdsa", { threshold: 1, members: [recoveryKey.guardian] });
   await wallet.confirmRehearsal([await recoveryKey.rehearse(card, await wallet.rehearse(), guardians)]);
   await recoveryKey.close();

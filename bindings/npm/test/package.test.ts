@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { execSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
@@ -7,14 +8,20 @@ import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { type Hex, recoverMessageAddress } from "viem";
 import { launch } from "./support/browser.js";
-import { directUrl, folder, serverKey } from "./support/server.js";
+import { folder, intercept, newDevice, serverKey } from "./support/server.js";
+
+const CREATION_REQUESTS = 5;
+
+test("the first example has fewer than 30 lines", () => {
+  assert.ok(readFileSync("examples/first-signature.ts", "utf8").trim().split("\n").length < 30);
+});
 
 test("the module has at most 700 kB gzipped", () => {
   const size = gzipSync(readFileSync("wasm/quorate_device_bg.wasm")).length;
   assert.ok(size <= 700_000, `${size} bytes`);
 });
 
-test("the tarball signs in a new Vite project without configuration", async (t) => {
+test("the tarball signs in a new Vite project without configuration, after an interrupted creation", async (t) => {
   const root = join(folder, "project");
   mkdirSync(root);
   const { vite: viteVersion, viem } = JSON.parse(readFileSync("package.json", "utf8")).devDependencies;
@@ -31,27 +38,33 @@ test("the tarball signs in a new Vite project without configuration", async (t) 
   const browser = await launch();
   t.after(() => browser.close());
   const page = await browser.newPage();
+  page.setDefaultTimeout(120_000);
   page.on("pageerror", (error) => t.diagnostic(error.message));
-  async function assertPageSigns(site: {
-    resolvedUrls: { local: string[] } | null;
-    close(): Promise<void>;
-  }): Promise<number> {
-    try {
-      await page.goto(`${site.resolvedUrls?.local[0]}?${new URLSearchParams({ url: directUrl, serverKey })}`, {
-        timeout: 120_000,
-      });
-      const [address, signature] = (await page.getByText("signed").innerText({ timeout: 120_000 })).split(" signed ");
-      assert.equal(await recoverMessageAddress({ message: "hello", signature: signature as Hex }), address);
-      return Number(new URL(page.url()).port);
-    } finally {
-      await page.goto("about:blank");
-      await site.close();
-    }
+  const seed = randomBytes(32).toString("hex");
+  page.on("dialog", (dialog) => dialog.accept(seed).catch(() => {}));
+  const query = new URLSearchParams({ url: newDevice().url, serverKey });
+  async function assertPageSigns(origin: string): Promise<void> {
+    await page.goto(`${origin}?${query}`);
+    const [address, signature] = (await page.getByText("signed").innerText()).split(" signed ");
+    assert.equal(await recoverMessageAddress({ message: "hello", signature: signature as Hex }), address);
+    await page.goto("about:blank");
   }
 
   const config = { root, logLevel: "warn", server: { host: "127.0.0.1", port: 0 } } as const;
-  const port = await assertPageSigns(await (await vite.createServer(config)).listen());
+  const development = await (await vite.createServer(config)).listen();
+  const origin = development.resolvedUrls?.local[0] ?? "";
+  try {
+    await intercept(
+      () => Promise.all([page.waitForEvent("pageerror"), page.goto(`${origin}?${query}`)]),
+      (it, index) => index >= CREATION_REQUESTS && Object.assign(it, { status: 500 }),
+    );
+    await assertPageSigns(origin);
+  } finally {
+    await development.close();
+  }
   await vite.build(config);
   // On the same port, the built page finds the stored wallet.
-  await assertPageSigns(await vite.preview({ ...config, preview: { port } }));
+  const built = await vite.preview({ ...config, preview: { port: Number(new URL(origin).port) } });
+  t.after(() => built.close());
+  await assertPageSigns(origin);
 });
