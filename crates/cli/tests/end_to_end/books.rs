@@ -193,3 +193,19 @@ async fn the_state_of_an_orphaned_final_block_proves_no_deposit() {
     exchange.open_books("").await;
     exchange.generator.insert_into_final_block(&exchange.deployment).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: waits for finality"]
+async fn a_replaced_deposit_that_returns_within_skipped_blocks_is_not_credited_again() {
+    let Some(mut exchange) = Exchange::create(21, 1, KeyOrigin::Generated).await else { return };
+    exchange.open_books("").await;
+    exchange.generator.return_within_skipped_blocks(&mut exchange.deployment).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: waits for finality"]
+async fn a_sweep_within_skipped_blocks_marks_no_address() {
+    let Some(mut exchange) = Exchange::create(22, 1, KeyOrigin::Generated).await else { return };
+    exchange.open_books("").await;
+    exchange.generator.sweep_within_skipped_blocks(&mut exchange.deployment).await;
+}

@@ -1,6 +1,8 @@
 //! Final blocks that the chain replaces. Coins that arrive through a contract afterwards may be the
 //! same money, so they must not be credited.
 
+use std::fs;
+
 use quorate_client::books::RowKind;
 use serde_json::{Value, json};
 
@@ -9,6 +11,17 @@ use crate::end_to_end::relayer::proxy::Profile;
 
 fn difference(address: &str, wei: impl Into<i128>) -> ExpectedRow {
     ExpectedRow::new(RowKind::Unexplained, address, COIN, wei).marked("replaced_block")
+}
+
+/// Starts the watcher after all present blocks.
+async fn skip_blocks(deployment: &mut Deployment) {
+    let next = deployment.chain.height().await + 1;
+    deployment.chain.call("anvil_mine", json!([16])).await;
+    let process = &mut deployment.watcher.process;
+    let text = fs::read_to_string(process.config()).expect("the configuration");
+    let text = text.replace("[chain.test]\n", &format!("[chain.test]\nskip_to_block = {next}\n"));
+    fs::write(process.config(), text).expect("written");
+    process.start().expect("a process");
 }
 
 impl Generator {
@@ -54,6 +67,37 @@ impl Generator {
             .await;
         chain.call("anvil_mine", json!([16])).await;
         self.expected.add(difference(&to, wei));
+        self.expected.are_booked(&deployment.watcher).await;
+    }
+
+    /// Replaces a deposit while the watcher is down, and pays a thousand times as much.
+    pub(crate) async fn return_within_skipped_blocks(&mut self, deployment: &mut Deployment) {
+        let (to, wei) = self.payment_terms();
+        let snapshot = deployment.chain.call("evm_snapshot", json!([])).await;
+        self.mine(deployment, vec![Payment::coins(&to, wei)]).await;
+        self.expected.are_booked(&deployment.watcher).await;
+        deployment.watcher.process.crash().expect("a running watcher");
+        let (chain, height) = (&deployment.chain, deployment.chain.height().await);
+        chain.call("evm_revert", json!([snapshot])).await;
+        chain.call("anvil_mine", json!([height + 3 - chain.height().await])).await;
+        let again = Payment::through(FORWARDER, &to, 1_000 * wei, false);
+        self.mine(deployment, vec![Payment { effect: Effect::None, ..again }]).await;
+        skip_blocks(deployment).await;
+        self.expected.add(difference(&to, 999 * wei));
+        self.expected.are_booked(&deployment.watcher).await;
+    }
+
+    /// Sweeps an address while the watcher is down, and pays it a little. No block is replaced.
+    pub(crate) async fn sweep_within_skipped_blocks(&mut self, deployment: &mut Deployment) {
+        deployment.watcher.process.crash().expect("a running watcher");
+        self.send(deployment, RowKind::Sweep, ("deposits/1", Some("deposits")), COIN).await;
+        self.record_own_transactions(deployment).await;
+        let to = self.addresses["deposits/1"].clone();
+        let payment = Payment::through(FORWARDER, &to, 1, false);
+        self.mine(deployment, vec![Payment { effect: Effect::None, ..payment }]).await;
+        skip_blocks(deployment).await;
+        // It has no mark, so a later search can credit it.
+        self.expected.add(ExpectedRow::new(RowKind::Unexplained, &to, COIN, 1));
         self.expected.are_booked(&deployment.watcher).await;
     }
 

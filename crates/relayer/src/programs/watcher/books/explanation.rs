@@ -29,7 +29,7 @@ pub(super) fn row_id(chain: Chain, text: &str) -> String {
 }
 
 /// Returns the id of the coins that contracts sent to an address in a block. It must never change.
-fn contract_deposit_id(chain: Chain, holding: Holding, height: u64) -> String {
+pub(super) fn contract_deposit_id(chain: Chain, holding: Holding, height: u64) -> String {
     row_id(chain, &format!("contract deposit {} {height}", holding.address))
 }
 

@@ -4,6 +4,7 @@
 //! which it changes. Whatever remains is an opening balance or `unexplained`.
 
 use std::{
+    cmp::Reverse,
     collections::{BTreeSet, HashMap, hash_map::Entry as Slot},
     sync::Arc,
 };
@@ -12,7 +13,7 @@ use quorate_policy::chain::{Asset, Family};
 use quorate_proto::books::{Row, RowKind, SignedAmount};
 
 use super::{
-    explanation::{Subject, may_return_in, row_id, total},
+    explanation::{Subject, contract_deposit_id, may_return_in, row_id, total},
     witnesses::{Comparison, RereadBlock, Witnesses},
 };
 use crate::{
@@ -151,7 +152,8 @@ impl<'a> Search<'a> {
         let chain = self.witnesses.chain;
         let history = self.query(of.holding, move |it| {
             let is_affected = ledger::may_span_breach(it.tx, chain, (low, of.height), of.amount)?
-                || ledger::has_marked_difference(it.tx, chain, it.holding, REPLACED_BLOCK)?;
+                || ledger::has_marked_difference(it.tx, chain, it.holding, REPLACED_BLOCK)?
+                || ledger::was_emptied_before_loss(it.tx, chain, it.holding, REPLACED_BLOCK)?;
             Ok((is_affected, it.deposit_before_breach()?))
         });
         let (is_affected, deposit) = history.await?;
@@ -212,16 +214,20 @@ impl<'a> Search<'a> {
         before: SignedAmount,
     ) -> Result<Vec<Entry>, StepError> {
         let change = of.amount.saturating_sub(before);
-        // The block of an earlier loss is not known yet.
-        let low = if before.is_negative() { 0 } else { of.height.saturating_sub(1) };
-        let is_replaced = self.may_be_replaced(of, low).await?;
-        let Some(read) = self.reread(of, of.height).await? else { return Ok(Vec::new()) };
-        let own = Arc::clone(&read);
-        let mut entries = self.query(of.holding, move |it| it.missed(&own)).await?;
+        let read = self.reread(of, of.height).await?;
+        let mut entries = match read.clone() {
+            Some(own) => self.query(of.holding, move |it| it.missed(&own)).await?,
+            None => Vec::new(),
+        };
         let rest = change.saturating_sub(total(&entries));
         if rest.is_zero() {
             return Ok(entries);
         }
+        // The block of an earlier loss is not known yet.
+        let low = if before.is_negative() { 0 } else { of.height.saturating_sub(1) };
+        // A loss that the block's transactions explain does not stem from a replaced block.
+        let is_replaced = self.may_be_replaced(Difference { amount: rest, ..of }, low).await?;
+        let Some(read) = read else { return Ok(Vec::new()) };
         if of.holding.asset != Asset::Native || is_replaced || may_return_in(before, rest) {
             return Ok(Vec::new());
         }
@@ -322,6 +328,13 @@ impl<'a> Search<'a> {
         }
         entries.sort_by_key(|it| it.row.block);
         let is_replaced = self.replaced.contains(&rest.holding);
+        // The search goes backwards, so it finds a returning deposit before the loss.
+        let may_be_returning = |it: &mut Entry| {
+            is_replaced && it.row.id == contract_deposit_id(chain, rest.holding, it.row.block)
+        };
+        let returning = entries.extract_if(.., may_be_returning);
+        unexplained.extend(returning.map(|it| (it.row.block, it.row.amount)));
+        unexplained.sort_by_key(|(height, _)| Reverse(*height));
         Ok(Progress { rest, entries, unexplained, anchor, is_replaced })
     }
 

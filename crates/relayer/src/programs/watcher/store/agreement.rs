@@ -320,6 +320,7 @@ pub(crate) fn skip_to(tx: &Tx<'_>, chain: Chain, extent: Extent, height: u64) ->
     checks::rewind(tx, chain, extent.final_height)?;
     let (name, last) = (chain.to_string(), integer(extent.final_height));
     execute(tx, "DELETE FROM ledger_block WHERE chain = ?1 AND height > ?2", params![name, last])?;
+    execute(tx, "INSERT OR IGNORE INTO skip VALUES (?1, ?2 + 1)", params![name, last])?;
     let of_chain = "follower IN (SELECT id FROM follower WHERE chain = ?1";
     for statement in [
         "UPDATE entry SET matures = ?2 WHERE chain = ?1 AND matures < ?2 \

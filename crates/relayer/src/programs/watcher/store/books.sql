@@ -29,6 +29,10 @@ CREATE TABLE IF NOT EXISTS ledger_block (
 CREATE TABLE IF NOT EXISTS finality_breach (
     chain TEXT NOT NULL, height INTEGER NOT NULL, PRIMARY KEY (chain, height)
 ) STRICT, WITHOUT ROWID;
+-- `skip_to_block` has left out the blocks from `height` on, so a replacement of the earlier ones went unnoticed.
+CREATE TABLE IF NOT EXISTS skip (
+    chain TEXT NOT NULL, height INTEGER NOT NULL, PRIMARY KEY (chain, height)
+) STRICT, WITHOUT ROWID;
 
 -- A row is `provisional` until the block `anchor` is final, then `final`, and `paged` once a page
 -- has it. `amount` is its effect on balance readings. A paged row keeps its `body` only if a later

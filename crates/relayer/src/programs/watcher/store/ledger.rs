@@ -128,7 +128,8 @@ pub(crate) fn breach_from(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<Opti
 
 /// Returns whether a difference that arose after `low`, up to `high`, may stem from a replaced final
 /// block. A recovered journal has neither earlier hashes nor earlier breaches, so without the hash a
-/// later breach or a loss suffices.
+/// later breach or a loss suffices. Skipped blocks hide a breach, so a loss across them counts too, as
+/// does any change in the first of them.
 pub(crate) fn may_span_breach(
     tx: &Tx<'_>,
     chain: Chain,
@@ -136,6 +137,11 @@ pub(crate) fn may_span_breach(
     difference: SignedAmount,
 ) -> Stored<bool> {
     let breach = breach_from(tx, chain, low.saturating_add(1))?;
+    let skipped = "SELECT 1 FROM skip WHERE chain = ?1 AND height > ?2 AND height <= ?3 AND (?4 OR height = ?3)";
+    let values = params![chain.to_string(), integer(low), integer(high), difference.is_negative()];
+    if row::<(u8,)>(tx, skipped, values)?.is_some() {
+        return Ok(true);
+    }
     Ok(match hash_at(tx, chain, high)? {
         Some(_) => breach.is_some_and(|height| height <= high),
         None => breach.is_some() || difference.is_negative(),
@@ -369,6 +375,33 @@ pub(crate) fn has_marked_difference(
     );
     let [chain, address, asset] = holding.key(chain);
     Ok(row::<(u8,)>(tx, &select, params![chain, address, asset, mark])?.is_some())
+}
+
+/// Returns whether a transaction left a holding empty before any loss on its chain with this mark.
+/// If the chain has replaced that transaction and the deposits before it, the holding shows no difference.
+pub(crate) fn was_emptied_before_loss(
+    tx: &Tx<'_>,
+    chain: Chain,
+    holding: Holding,
+    mark: &str,
+) -> Stored<bool> {
+    let select = "SELECT block FROM entry INDEXED BY retried_entries, json_each(body, '$.marks') \
+        WHERE chain = ?1 AND retry_ms NOT NULL AND amount LIKE '-%' AND value = ?2 ORDER BY block DESC LIMIT 1";
+    let loss: Option<(i64,)> = row(tx, select, params![chain.to_string(), mark])?;
+    let Some((last,)) = loss else { return Ok(false) };
+    let select = format!(
+        "SELECT amount, {IS_CORRECTION} FROM entry \
+        WHERE chain = ?1 AND address = ?2 AND asset = ?3 AND block <= ?4 ORDER BY block, number"
+    );
+    let ([chain, address, asset], mut sum) = (holding.key(chain), SignedAmount::ZERO);
+    let all: Vec<(String, bool)> = rows(tx, &select, params![chain, address, asset, last])?;
+    for (amount, is_correction) in all {
+        sum = sum.saturating_add(parse_amount(&amount)?);
+        if sum.is_zero() && !is_correction {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns the last retained block in which a holding has a row with the id for that height.

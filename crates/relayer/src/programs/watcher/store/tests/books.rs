@@ -371,6 +371,22 @@ fn the_books_continue_after_skipped_blocks() {
 }
 
 #[test]
+fn a_loss_across_skipped_blocks_may_stem_from_a_replaced_one() {
+    let mut connection = Connection::open_in_memory().unwrap();
+    let books = Books::open(&mut connection, CHAIN);
+    books.mine(&ALL, 10..=15);
+    let extent = ledger::extent(&books.tx, CHAIN).unwrap().unwrap();
+    agreement::skip_to(&books.tx, CHAIN, extent, 500).unwrap();
+    books.mine(&ALL, 500..=503);
+    let is_doubtful = |(span, amount): ((u64, u64), &str)| {
+        let amount = SignedAmount::parse(amount).unwrap();
+        ledger::may_span_breach(&books.tx, CHAIN, span, amount).unwrap()
+    };
+    let cases = [((9, 502), "-1"), ((13, 14), "1"), ((9, 502), "1"), ((501, 502), "-1")];
+    assert_eq!(cases.map(is_doubtful), [true, true, false, false]);
+}
+
+#[test]
 fn the_hashes_before_a_replaced_final_block_never_expire() {
     let mut connection = Connection::open_in_memory().unwrap();
     let books = Books::open(&mut connection, CHAIN);
@@ -401,6 +417,30 @@ fn a_replacement_after_a_recovery_is_checked_at_once_and_covers_the_earlier_bloc
     assert!(is_doubtful("1"));
     let (due, _) = checks::due(&books.tx, CHAIN, (14, NOW_MS), 10).unwrap();
     assert_eq!(due, [Holding { address: CHILD, asset: Asset::Native }]);
+}
+
+#[test]
+fn recovered_pages_show_that_an_address_was_emptied_before_a_marked_loss() {
+    for (swept, is_emptied) in [("-5", true), ("-4", false)] {
+        let (mut first, mut second) = (Connection::open_in_memory(), Connection::open_in_memory());
+        let lost = Books::open(first.as_mut().unwrap(), CHAIN);
+        lost.report(&ALL, &paid(10, &deposit("replaced", CUSTOMER)));
+        lost.mine(&ALL, 11..=15);
+        let mut page = lost.seal();
+        let (mut sweep, amount) = (page.rows[0].clone(), SignedAmount::parse(swept).unwrap());
+        (sweep.id, sweep.kind) = ("01".repeat(32), RowKind::Sweep);
+        (sweep.block, sweep.amount) = (11, amount);
+        let mut loss = sweep.clone();
+        (loss.id, loss.kind, loss.block) = ("02".repeat(32), RowKind::Unexplained, 12);
+        (loss.address, loss.marks) = (OWN.to_string(), vec!["mark".to_owned()]);
+        page.rows.extend([sweep, loss]);
+
+        let books = Books::open(second.as_mut().unwrap(), CHAIN);
+        pages::import(&books.tx, &[(page.clone(), page.encode())]).unwrap();
+        let holding = Holding { address: CHILD, asset: Asset::Native };
+        let found = ledger::was_emptied_before_loss(&books.tx, CHAIN, holding, "mark").unwrap();
+        assert_eq!(found, is_emptied);
+    }
 }
 
 #[test]
