@@ -32,18 +32,22 @@ check_example() {
   npm --prefix ../examples/wallet test --silent
 }
 
-check_kotlin() {
-  local PATH=$PATH:$PWD/target/kotlin/bin
+check_kotlin() (
   if ! command -v kotlinc >/dev/null || ! command -v ktlint >/dev/null; then
-    if ! command -v micromamba >/dev/null; then
-      ../.ci/skips.sh report "Kotlin bindings" kotlin "install kotlinc and ktlint"
-      return
+    # conda-forge's launchers need these variables.
+    export CONDA_PREFIX=$PWD/target/kotlin JAVA_HOME=$PWD/target/kotlin/lib/jvm
+    PATH=$CONDA_PREFIX/libexec/kotlin/bin:$JAVA_HOME/bin:$PATH:$CONDA_PREFIX/bin
+    if [ ! -x "$CONDA_PREFIX/bin/ktlint" ]; then
+      if ! command -v micromamba >/dev/null; then
+        ../.ci/skips.sh report "Kotlin bindings" kotlin "install kotlinc and ktlint"
+        return
+      fi
+      micromamba create --quiet --yes --prefix "$CONDA_PREFIX" --channel conda-forge kotlin ktlint >/dev/null
     fi
-    micromamba create --quiet --yes --prefix "$PWD/target/kotlin" --channel conda-forge kotlin ktlint >/dev/null
   fi
   ktlint kotlin/{src,test}/*.kt
   kotlin/test.sh
-}
+)
 
 check_vectors() {
   CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_RUNNER=$PWD/vectors/run.sh ./cargo-wasm.sh test --package core-vectors

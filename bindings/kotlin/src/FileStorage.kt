@@ -23,7 +23,11 @@ class FileStorage(private val file: File, private val key: SecretKey) : Storage 
     }
 
     override fun save(expected: ByteArray?, content: ByteArray): ByteArray? = exclusively {
-        val sealed = try { encrypt(content) } finally { content.fill(0) }
+        val sealed = try {
+            encrypt(content)
+        } finally {
+            content.fill(0)
+        }
         if (!read().contentEquals(expected)) return@exclusively null
         val draft = File("$file.draft")
         FileOutputStream(draft).use {
@@ -54,7 +58,11 @@ class FileStorage(private val file: File, private val key: SecretKey) : Storage 
         }
     }
 
-    private fun read(): ByteArray? = try { Files.readAllBytes(file.toPath()) } catch (_: NoSuchFileException) { null }
+    private fun read(): ByteArray? = try {
+        Files.readAllBytes(file.toPath())
+    } catch (_: NoSuchFileException) {
+        null
+    }
 
     private fun flushFolder(): Unit = FileChannel.open(file.absoluteFile.toPath().parent).use { it.force(true) }
 

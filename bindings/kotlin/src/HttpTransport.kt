@@ -47,12 +47,11 @@ class HttpTransport(url: String, private val headers: () -> Map<String, String>)
     }
 }
 
-private fun isPrivate(url: String): Boolean =
-    try {
-        with(URI(url)) { scheme == "https" || (scheme == "http" && host in setOf("localhost", "127.0.0.1", "[::1]")) }
-    } catch (_: URISyntaxException) {
-        false
-    }
+private fun isPrivate(url: String): Boolean = try {
+    with(URI(url)) { scheme == "https" || (scheme == "http" && host in setOf("localhost", "127.0.0.1", "[::1]")) }
+} catch (_: URISyntaxException) {
+    false
+}
 
 private fun exchange(connection: HttpURLConnection, body: ByteArray, maxBytes: Int): HttpResponse {
     connection.outputStream.use { it.write(body) }

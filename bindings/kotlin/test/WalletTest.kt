@@ -1,5 +1,22 @@
 // Creates, signs and recovers against the test server. Bouncy Castle verifies the signatures.
 
+import org.bouncycastle.asn1.sec.SECNamedCurves
+import org.bouncycastle.crypto.params.ECDomainParameters
+import org.bouncycastle.crypto.params.ECPublicKeyParameters
+import org.bouncycastle.crypto.signers.ECDSASigner
+import org.bouncycastle.math.ec.rfc8032.Ed25519
+import quorate.wallet.DeviceException
+import quorate.wallet.ErrorCode
+import quorate.wallet.FileStorage
+import quorate.wallet.GuardianKey
+import quorate.wallet.Guardians
+import quorate.wallet.HttpTransport
+import quorate.wallet.Item
+import quorate.wallet.KeyType
+import quorate.wallet.RecoveryRequest
+import quorate.wallet.Scheme
+import quorate.wallet.Transport
+import quorate.wallet.Wallet
 import java.io.File
 import java.math.BigInteger
 import java.security.MessageDigest
@@ -11,12 +28,6 @@ import kotlin.test.assertEquals
 import kotlin.test.assertFailsWith
 import kotlin.test.assertNull
 import kotlin.test.assertTrue
-import org.bouncycastle.asn1.sec.SECNamedCurves
-import org.bouncycastle.crypto.params.ECDomainParameters
-import org.bouncycastle.crypto.params.ECPublicKeyParameters
-import org.bouncycastle.crypto.signers.ECDSASigner
-import org.bouncycastle.math.ec.rfc8032.Ed25519
-import quorate.wallet.*
 
 private fun newKey(): SecretKey = KeyGenerator.getInstance("AES").generateKey()
 
@@ -43,6 +54,7 @@ private fun createSignAndRecover(keyType: KeyType, folder: File, url: String, se
     val wallet = Wallet(name, serverKey, transport, FileStorage(File(folder, name), storeKey))
     val guardians = Guardians(2u, keys.map { it.guardian() })
     val card = wallet.create(keyType, guardians).card
+
     // ANCHOR_END: create
     fun open(file: String, key: SecretKey = storeKey, http: Transport = transport): Wallet =
         Wallet(name, serverKey, http, FileStorage(File(folder, file), key))
