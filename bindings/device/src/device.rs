@@ -200,6 +200,12 @@ impl<H: Host> Device<H> {
         {
             result = self.attempt(&call).await?;
         }
+        // Any proxy can send this status. If the wallet has moved, the server signs that in a sync.
+        if result.as_ref().err().and_then(ServerRefusal::cause_of)
+            == Some(ServerRefusal::WrongDevice)
+        {
+            self.sync().await?;
+        }
         Ok(result?.into_iter().map(Signature::from).collect())
     }
 
@@ -226,11 +232,8 @@ fn close_reason(error: &PartyError) -> Option<CloseReason> {
         PartyError::Channel(ChannelError::Refused(reason) | ChannelError::Stopped(reason)) => {
             Some(*reason)
         }
-        _ => match ServerRefusal::cause_of(error)? {
-            ServerRefusal::Gone => Some(CloseReason::Expired),
-            // Any proxy can send this status. A sync gets the server's signed answer.
-            ServerRefusal::WrongDevice => Some(CloseReason::StaleSharing),
-            _ => None,
-        },
+        _ => {
+            (ServerRefusal::cause_of(error)? == ServerRefusal::Gone).then_some(CloseReason::Expired)
+        }
     }
 }

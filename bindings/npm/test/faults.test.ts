@@ -104,9 +104,10 @@ test("an unsigned refusal does not say that the wallet has moved", async () => {
     (it) => Object.assign(it, { status: 403 }),
   );
   await intercept(
-    () => assertSigns(wallet),
+    () => assert.rejects(assertSigns(wallet), forbidden),
     (it, index) => index === 0 && Object.assign(it, { status: 403 }),
   );
+  await assertSigns(wallet);
 });
 
 test("close and disconnect wait for earlier calls", async () => {
