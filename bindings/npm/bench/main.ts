@@ -11,6 +11,7 @@ import { type KeyType, type Scheme, Wallet } from "quorate-wallet";
 import { launchOptions, servePage, Tab } from "../test/support/browser.js";
 import { folder, intercept, newDevice } from "../test/support/server.js";
 import { confirm, type Device, guardians, MESSAGE } from "../test/support/wallets.js";
+import { longestTaskMs } from "./main-thread.js";
 import { comparePeers } from "./peers.js";
 import { median, RUNS } from "./runs.js";
 import { slowDown } from "./throttle.js";
@@ -80,8 +81,18 @@ const [profile, site] = [
 ];
 const tab = new Tab(await profile.newPage(), site);
 const open = (): Promise<Tab> => tab.open(newDevice());
+// Tracing costs time, so it has runs of its own, with the wallet that `measure` leaves open.
+const traceSigning = (): Promise<number> =>
+  longestTaskMs(tab.page, async () => {
+    for (let run = 0; run < RUNS; run++) {
+      await tab.wallet.disconnect();
+      await tab.wallet.sign([{ scheme: "ecdsaKeccak256", preimage: MESSAGE }], { idempotencyKey: crypto.randomUUID() });
+    }
+  });
 const inChromium = await measure({ open, roundTripMs: 0 });
+const taskMs = await traceSigning();
 const slowed = await slowDown(profile, () => measure({ open, roundTripMs: 100 }));
+const slowedTaskMs = await slowDown(profile, traceSigning);
 await Promise.all([profile.close(), site.close()]);
 
 console.log(
@@ -96,6 +107,9 @@ for (const name of inNode.keys()) {
     `| ${name} | ${of("requests")} | ${(of("up") / 1e3).toFixed(1)} / ${(of("down") / 1e3).toFixed(1)} | ${times.join(" | ")} |`,
   );
 }
+console.log(
+  `\nLongest main-thread task in ${RUNS} ECDSA signatures on new channels: ${taskMs.toFixed(1)} ms; slowed, ${slowedTaskMs.toFixed(1)} ms.`,
+);
 console.log(
   `\nThe module has ${Math.round(gzipSync(readFileSync("wasm/quorate_device_bg.wasm")).length / 1e3)} kB gzipped.\n`,
 );
