@@ -15,7 +15,6 @@ interface Guardianship {
 
 // A product keeps the seeds in an application of its own, with a backup.
 const saved = new Saved<Guardianship[]>("guardianships");
-const all = (): Guardianship[] => saved.get() ?? [];
 
 async function withKey<T>(seed: string, use: (key: GuardianKey) => T | Promise<T>): Promise<T> {
   const key = await GuardianKey.open(hex.decode(seed));
@@ -26,8 +25,8 @@ async function withKey<T>(seed: string, use: (key: GuardianKey) => T | Promise<T
   }
 }
 
-function showOverview(): void {
-  const cards = all().flatMap(({ owner, did, copy }) =>
+function showOverview(all: Guardianship[]): void {
+  const cards = all.flatMap(({ owner, did, copy }) =>
     copy
       ? [
           panel(
@@ -41,7 +40,7 @@ function showOverview(): void {
   const join = form("Become a guardian", [field("Who asked you?", { maxLength: 60 })], async (owner) => {
     const seed = hex.encode(crypto.getRandomValues(new Uint8Array(32)));
     const guardian = await withKey(seed, (key) => key.guardian);
-    saved.set([...all(), { owner, seed, did: guardian.did }]);
+    await saved.update((current = []) => [...current, { owner, seed, did: guardian.did }]);
     void navigator.storage.persist();
     show(
       `Send this to ${owner}`,
@@ -49,12 +48,7 @@ function showOverview(): void {
       text("Open their later links in this browser, and do not clear its data."),
     );
   });
-  show(
-    "Be a guardian",
-    text("You help someone recover their wallet. You cannot see it or pay from it."),
-    ...cards,
-    join,
-  );
+  show("Be a guardian", text("You help someone recover their wallet. You cannot pay from it."), ...cards, join);
 }
 
 /** A key accepts one card and one set of guardians, and a card belongs to one person. */
@@ -63,8 +57,11 @@ async function accept(own: Guardianship, { card, guardians, payload }: GuardianT
   const conflicts = ({ did, owner, copy }: Guardianship): boolean =>
     copy !== undefined &&
     (did === own.did ? !isSameCopy(copy, { card, guardians }) : copy.card === card && owner !== own.owner);
-  if (all().some(conflicts)) throw new Error(`This link conflicts with a card that you keep. Call ${own.owner}.`);
-  saved.set(all().map((it) => (it.did === own.did ? { ...it, copy: { card, guardians } } : it)));
+  await saved.update((all = []) => {
+    if (!all.some((it) => it.did === own.did)) throw new Error(`This browser has lost your key. Tell ${own.owner}.`);
+    if (all.some(conflicts)) throw new Error(`This link conflicts with a card that you keep. Call ${own.owner}.`);
+    return all.map((it) => (it.did === own.did ? { ...it, copy: { card, guardians } } : it));
+  });
   return answer;
 }
 
@@ -95,12 +92,13 @@ function taskPanel(own: Guardianship, task: GuardianTask): HTMLElement {
 }
 
 export async function showGuardian(fragment: string): Promise<void> {
-  if (fragment === "#guardian") return showOverview();
+  const all = (await saved.get()) ?? [];
+  if (fragment === "#guardian") return showOverview(all);
   const task = unpack("link", fragment);
   // The package ignores white space, so one card could otherwise pass for two.
   task.card = task.card.replace(/[^\w-]/g, "");
   const isNew = task.step === "rehearse";
-  const concerned = all().filter(({ did, copy }) =>
+  const concerned = all.filter(({ did, copy }) =>
     isNew ? task.guardians.members.some((it) => it.did === did) : copy?.card === task.card,
   );
   if (concerned.length === 0)

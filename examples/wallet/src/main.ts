@@ -2,21 +2,22 @@
 
 import { showGuardian } from "./guardian.js";
 import { showHome } from "./home.js";
-import { savedRecovery, showLostShare, showRecovery } from "./recovery.js";
+import { savedRecovery, showRecovery } from "./recovery.js";
 import { register, type Session, signIn } from "./session.js";
-import { savedSetup, showGuardianChoice, showRehearsal } from "./setup.js";
+import { savedIsNew, showGuardianChoice, showRehearsal } from "./setup.js";
 import { element, explain, form, hasCode, panel, secondary, show, text } from "./ui.js";
+import { showLostShare } from "./warning.js";
 
 async function route(session: Session): Promise<void> {
   try {
     const info = await session.wallet.info();
-    if (!info) return savedSetup(session).get() ? await showGuardianChoice(session) : showRecovery(session);
-    savedSetup(session).set(undefined);
-    savedRecovery(session).set(undefined);
+    if (!info) return (await savedIsNew(session).get()) ? showGuardianChoice(session) : await showRecovery(session);
+    // A full disk must not hide the wallet, which can still veto.
+    await Promise.allSettled([savedIsNew(session).set(false), savedRecovery(session).set(undefined)]);
     await (info.isRecoverable ? showHome(session, info) : showRehearsal(session, info));
   } catch (error) {
     if (!hasCode(error, "locked")) throw error;
-    showLostShare(session, "Your passkey did not unlock this wallet");
+    showLostShare(session, error);
   }
 }
 
@@ -29,11 +30,8 @@ function showWelcome(): void {
     ),
     panel("A daily limit", text("Even with your phone, a thief can send only a limited amount each day.")),
     panel("People you trust", text("If you lose this device, two of your three guardians help you move to a new one.")),
-    form("Create a wallet", [], async () => {
-      await register();
-      await (await signIn(route)).resume();
-    }),
-    secondary("Sign in with a passkey", async () => (await signIn(route)).resume()),
+    form("Create a wallet", [], () => register(route)),
+    secondary("Sign in with a passkey", () => signIn(route)),
     element("a", { href: "#guardian" }, "I am someone's guardian"),
   );
 }

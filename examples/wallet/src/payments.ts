@@ -54,30 +54,26 @@ export class Payments {
     const gas = value < balance ? await this.#chain.estimateGas({ account: address, to, value }) : 1n;
     if (value + gas * fees.maxFeePerGas > balance)
       throw new Error("Your balance does not cover this amount and its fee. Send less.");
-    await navigator.locks.request(this.open.key, async () => {
+    await this.open.lock(async (open) => {
+      if (open) return;
       const nonce = await this.#chain.getTransactionCount({ address });
-      this.open.set(
-        this.open.get() ?? {
-          unsigned: serializeTransaction({ chainId: ANVIL_CHAIN_ID, nonce, to, value, gas, ...fees }),
-        },
-      );
+      const unsigned = serializeTransaction({ chainId: ANVIL_CHAIN_ID, nonce, to, value, gas, ...fees });
+      await this.open.set({ unsigned });
     });
   }
 
   /** A signed payment stays, because it may have been sent. No other can have been: only the device gets a signature. */
-  async cancel(): Promise<void> {
-    await navigator.locks.request(this.open.key, () => {
-      if (!this.open.get()?.signed) this.open.set(undefined);
-    });
+  cancel(): Promise<void> {
+    return this.open.update((open) => (open?.signed ? open : undefined));
   }
 
   /** Sends the payment that the user has reviewed, and describes the result. */
-  async send(unsigned: Hex): Promise<string> {
-    return await navigator.locks.request(this.open.key, async () => {
-      const [open, transaction] = [this.open.get(), parseTransaction(unsigned)];
+  send(unsigned: Hex): Promise<string> {
+    return this.open.lock(async (open) => {
+      const transaction = parseTransaction(unsigned);
       if (open?.unsigned !== unsigned) return "Another tab has handled this payment";
       const signed = open.signed ?? (await this.account.signTransaction(transaction));
-      this.open.set({ unsigned, signed });
+      await this.open.set({ unsigned, signed });
       const hash = keccak256(signed);
       if ((await this.#chain.getTransactionCount({ address: this.account.address })) <= (transaction.nonce ?? 0)) {
         await this.#chain.sendRawTransaction({ serializedTransaction: signed });
@@ -92,7 +88,7 @@ export class Payments {
   }
 
   /** Forgets a payment once the user has seen its result. */
-  close(unsigned: Hex): void {
-    if (this.open.get()?.unsigned === unsigned) this.open.set(undefined);
+  close(unsigned: Hex): Promise<void> {
+    return this.open.update((open) => (open?.unsigned === unsigned ? undefined : open));
   }
 }

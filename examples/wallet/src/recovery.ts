@@ -4,7 +4,8 @@ import type { RecoveryRequest } from "quorate-wallet";
 import { guardianLink, isSameCopy, unpack, type WalletCopy } from "./messages.js";
 import type { Saved } from "./saved.js";
 import type { Session } from "./session.js";
-import { type Content, field, form, grouped, panel, secondary, show, text } from "./ui.js";
+import { showGuardianChoice } from "./setup.js";
+import { type Content, form, grouped, panel, pasteField, secondary, show, text } from "./ui.js";
 
 interface Recovery extends WalletCopy, RecoveryRequest {
   readyAtMs?: number;
@@ -15,12 +16,14 @@ export function savedRecovery(session: Session): Saved<Recovery> {
   return session.saved(`recovery-${session.store}`);
 }
 
-function advance(session: Session, recovery: Recovery | undefined): Promise<void> {
-  savedRecovery(session).set(recovery);
-  return session.resume();
+async function advance(session: Session, recovery: Recovery | undefined): Promise<void> {
+  await savedRecovery(session).set(recovery);
+  // Until the server has accepted a request, a sign-in opens the earlier store, which may still warn and veto.
+  if (recovery) await session.keepStore();
+  await session.resume();
 }
 
-function earlierStore(session: Session): Content {
+export function earlierStore(session: Session): Content {
   return session.store > 0 ? secondary("Try this device's earlier key", () => session.useStore(session.store - 1)) : "";
 }
 
@@ -31,31 +34,30 @@ function askForCards(session: Session): void {
       "Your wallet is not on this device. Ask two guardians to open this link and each send you your card directly. Never accept a forwarded one.",
     ),
     guardianLink(),
-    form("Continue", [field("Card 1"), field("Card 2")], async (first, second) => {
+    form("Continue", [pasteField("Card 1"), pasteField("Card 2")], async (first, second) => {
       // One guardian alone could name another wallet, or other guardians.
       const [{ from, ...copy }, { from: other, ...otherCopy }] = [unpack("card", first), unpack("card", second)];
       if (from === other) throw new Error("Both cards are from the same guardian. Ask a second one.");
       if (!isSameCopy(copy, otherCopy)) throw new Error("The cards differ. Ask your third guardian.");
       const { card, guardians } = copy;
+      await session.recordSecretUse();
       await advance(session, { card, guardians, ...(await session.wallet.requestRecovery(card, guardians)) });
     }),
-    earlierStore(session),
+    earlierStore(session) || secondary("I have not created a wallet yet", () => showGuardianChoice(session)),
   );
 }
 
-export function showRecovery(session: Session): void {
-  const [wallet, recovery] = [session.wallet, savedRecovery(session).get()];
-  if (!recovery) {
-    askForCards(session);
-    return;
-  }
+export async function showRecovery(session: Session): Promise<void> {
+  const [wallet, recovery] = [session.wallet, await savedRecovery(session).get()];
+  if (!recovery) return askForCards(session);
   const { card, guardians, request, readyAtMs, release } = recovery;
-  const replies = [field("Reply 1"), field("Reply 2")];
+  const replies = [pasteField("Reply 1"), pasteField("Reply 2")];
   const code = panel("Your code", grouped(recovery.code), text("Read it to them in person or on the phone."));
   const restart = secondary("Start again", () => advance(session, undefined));
   if (readyAtMs === undefined) {
     show(
       "Ask two guardians to approve",
+      text("Send them this link. A waiting time starts when you enter their replies."),
       guardianLink({ step: "approve", card, guardians, payload: request }),
       code,
       form("Start the recovery", replies, async (...approvals) =>
@@ -76,6 +78,7 @@ export function showRecovery(session: Session): void {
   } else {
     show(
       "Ask two guardians to finish",
+      text("Send them this new link. Their replies unlock your wallet on this device."),
       guardianLink({ step: "release", card, guardians, payload: release }),
       code,
       form("Open my wallet", replies, async (...parts) => {
@@ -85,14 +88,4 @@ export function showRecovery(session: Session): void {
       restart,
     );
   }
-}
-
-export function showLostShare(session: Session, title: string): void {
-  show(
-    title,
-    text("This device cannot pay. To use it again, recover your wallet with your guardians."),
-    form("Recover on this device", [], () => session.useStore(session.store + 1)),
-    secondary("Try again", () => location.reload()),
-    earlierStore(session),
-  );
 }

@@ -1,12 +1,41 @@
-/** A value that survives a reload, and that all tabs share. */
+const TABLE = "values";
+
+/**
+ * A value that all tabs share. A finished write is on disk, so it survives a crash of the browser. `localStorage` gives
+ * no such guarantee: it flushes seconds later.
+ */
 export class Saved<T> {
   constructor(readonly key: string) {}
 
-  get(): T | undefined {
-    return JSON.parse(localStorage.getItem(this.key) ?? "null") ?? undefined;
+  get(): Promise<T | undefined> {
+    return transact("readonly", (table) => table.get(this.key));
   }
 
-  set(value: T | undefined): void {
-    localStorage.setItem(this.key, JSON.stringify(value ?? null));
+  async set(value: T | undefined): Promise<void> {
+    await transact("readwrite", (table) => table.put(value, this.key));
   }
+
+  /** Runs `action` on the current value, while no other tab runs one. */
+  async lock<R>(action: (value: T | undefined) => Promise<R>): Promise<R> {
+    return await navigator.locks.request(this.key, async () => action(await this.get()));
+  }
+
+  update(change: (value: T | undefined) => T | undefined): Promise<void> {
+    return this.lock((value) => this.set(change(value)));
+  }
+}
+
+async function transact<R>(mode: IDBTransactionMode, use: (table: IDBObjectStore) => IDBRequest<R>): Promise<R> {
+  const database = await new Promise<IDBDatabase>((resolve, reject) => {
+    const request = indexedDB.open("example-wallet");
+    request.onupgradeneeded = () => request.result.createObjectStore(TABLE);
+    request.onsuccess = () => resolve(request.result);
+    request.onerror = () => reject(request.error);
+  });
+  return new Promise<R>((resolve, reject) => {
+    const transaction = database.transaction(TABLE, mode, { durability: "strict" });
+    const request = use(transaction.objectStore(TABLE));
+    transaction.oncomplete = () => resolve(request.result);
+    transaction.onabort = () => reject(new Error("The browser's storage failed. Free some disk space and try again."));
+  }).finally(() => database.close());
 }

@@ -18,7 +18,12 @@ export interface Session {
   resume(): Promise<void>;
   /** A recovery needs an empty store. The earlier ones stay, in case the server lied about them. */
   store: number;
+  /** The next sign-in opens it only if it has a wallet, or once `keepStore` is called. */
   useStore(store: number): Promise<void>;
+  keepStore(): Promise<void>;
+  /** Call it before a store's first write. A passkey can gain a PRF later, but a store opens only as it was created. */
+  recordSecretUse(): Promise<void>;
+  replaceAccount(): Promise<void>;
 }
 
 async function call<T>(path: string, body?: object): Promise<T> {
@@ -32,10 +37,12 @@ function toHex(buffer: ArrayBuffer | null): string {
   return hex.encode(new Uint8Array(buffer ?? []));
 }
 
-export async function register(): Promise<void> {
+type Router = (session: Session) => Promise<void>;
+
+export async function register(route: Router): Promise<void> {
   const id = crypto.getRandomValues(new Uint8Array(16));
   const name = `Wallet of ${new Date().toLocaleString()}`;
-  const credential = await navigator.credentials.create({
+  const credential = (await navigator.credentials.create({
     publicKey: {
       rp: { name: "Quorate Wallet" },
       user: { id, name, displayName: name },
@@ -48,19 +55,21 @@ export async function register(): Promise<void> {
       authenticatorSelection: { residentKey: "required", userVerification: "required" },
       extensions: passkeyExtensions(),
     },
-  });
-  const response = (credential as PublicKeyCredential).response as AuthenticatorAttestationResponse;
+  })) as PublicKeyCredential;
+  const response = credential.response as AuthenticatorAttestationResponse;
+  await new Saved<boolean>(`${hex.encode(id)}/is-new`).set(true);
   await call("register", { account: hex.encode(id), publicKey: toHex(response.getPublicKey()) });
-  new Saved(`${hex.encode(id)}/setup`).set({});
+  await signIn(route, [{ type: "public-key", id: credential.rawId }]);
 }
 
-export async function signIn(route: (session: Session) => Promise<void>): Promise<Session> {
+export async function signIn(route: Router, allowCredentials: PublicKeyCredentialDescriptor[] = []): Promise<void> {
   const settings = await call<Settings>("settings");
   // A device that has the wallet can veto a recovery even if its login fails.
   const challenge = await call<string>("challenge", {}).catch(() => "00".repeat(32));
   const credential = (await navigator.credentials.get({
     publicKey: {
       challenge: new Uint8Array(hex.decode(challenge)),
+      allowCredentials,
       userVerification: "required",
       extensions: passkeyExtensions(),
     },
@@ -77,14 +86,17 @@ export async function signIn(route: (session: Session) => Promise<void>): Promis
   const authorization = await login.catch(() => "");
 
   const saved = <T>(name: string): Saved<T> => new Saved(`${account}/${name}`);
-  const current = saved<number>("store").get() ?? 0;
-  const open = (store: number): Promise<Wallet> =>
+  const current = (await saved<number>("store").get()) ?? 0;
+  const usesSecret = (store: number): Saved<boolean> => saved(`uses-secret-${store}`);
+  const secretOf = async (store: number): Promise<Uint8Array | undefined> =>
+    (await usesSecret(store).get()) === false ? undefined : passkeySecret(credential);
+  const open = async (store: number): Promise<Wallet> =>
     Wallet.open({
       name: account,
       url: "/wallets",
       serverKey: settings.serverKey,
       headers: { authorization },
-      secret: passkeySecret(credential),
+      secret: await secretOf(store),
       store: `wallet-${store}`,
     });
   const session: Session = {
@@ -94,12 +106,20 @@ export async function signIn(route: (session: Session) => Promise<void>): Promis
     saved,
     resume: () => route(session),
     async useStore(store) {
-      await session.wallet.close();
+      const previous = session.wallet;
       [session.store, session.wallet] = [store, await open(store)];
-      saved("store").set(store);
+      await previous.close();
+      if (await session.wallet.info().catch(() => undefined)) await session.keepStore();
       await session.resume();
     },
+    keepStore: () => saved<number>("store").set(session.store),
+    async recordSecretUse() {
+      // This fails if another tab has created the store in the other way.
+      await session.wallet.info();
+      await usesSecret(session.store).set((await secretOf(session.store)) !== undefined);
+    },
+    replaceAccount: () => register(route).then(() => session.wallet.close()),
   };
   if (!authorization && current === 0 && !(await session.wallet.info())) await login;
-  return session;
+  await session.resume();
 }

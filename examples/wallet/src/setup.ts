@@ -4,37 +4,48 @@ import type { Guardians, WalletInfo } from "quorate-wallet";
 import { guardianLink, THRESHOLD, unpack } from "./messages.js";
 import type { Saved } from "./saved.js";
 import type { Session } from "./session.js";
-import { field, form, hasCode, panel, show, text } from "./ui.js";
+import { field, form, hasCode, panel, pasteField, secondary, show, text } from "./ui.js";
 
-/** An interrupted creation must be repeated with the same guardians. */
-export function savedSetup(session: Session): Saved<{ guardians?: Guardians }> {
-  return session.saved("setup");
+/** Whether the account seems to have no wallet yet. It only chooses the first screen; the server decides. */
+export function savedIsNew(session: Session): Saved<boolean> {
+  return session.saved("is-new");
 }
 
 /** The guardians' names, by DID. They stay on this device. */
-export function savedNames(session: Session): Saved<Record<string, string>> {
+function savedNames(session: Session): Saved<Record<string, string>> {
   return session.saved("names");
 }
 
-async function create(session: Session, chosen: Guardians): Promise<void> {
-  const setup = savedSetup(session);
-  const guardians = setup.get()?.guardians ?? chosen;
-  setup.set({ guardians });
+export async function guardianNames(session: Session, { members }: Guardians): Promise<string[]> {
+  const names = await savedNames(session).get();
+  return members.map(({ did }) => names?.[did] ?? `Guardian …${did.slice(-6)}`).sort();
+}
+
+/** An account has one wallet, and only its guardians can approve other guardians. */
+function startAgain(session: Session): HTMLElement {
+  return secondary("Start again with a new passkey", session.replaceAccount);
+}
+
+async function create(session: Session, guardians: Guardians): Promise<void> {
+  await session.recordSecretUse();
   try {
     await session.wallet.create("ecdsa", guardians);
   } catch (error) {
-    if (hasCode(error, "invalidArgument")) setup.set({});
     if (!hasCode(error, "nameTaken")) throw error;
-    setup.set(undefined);
+    await savedIsNew(session).set(false);
+    return show(
+      "This passkey already has a wallet",
+      text("It was created earlier, and keeps the guardians that you chose then."),
+      form("Continue with that wallet", [], session.resume),
+      startAgain(session),
+    );
   }
   await session.resume();
 }
 
-export async function showGuardianChoice(session: Session): Promise<void> {
-  const interrupted = savedSetup(session).get()?.guardians;
-  if (interrupted) return create(session, interrupted);
+export function showGuardianChoice(session: Session): void {
   const panels = [1, 2, 3].map((number) =>
-    panel(`Guardian ${number}`, field("Name", { maxLength: 60 }), field("Contact")),
+    panel(`Guardian ${number}`, field("Name", { maxLength: 60 }), pasteField("Contact")),
   );
   show(
     "Choose three guardians",
@@ -47,14 +58,14 @@ export async function showGuardianChoice(session: Session): Promise<void> {
       const names = Object.fromEntries(members.map(({ did }, index) => [did, values[2 * index] ?? ""]));
       if (Object.keys(names).length < members.length)
         throw new Error("Two contacts are the same. Ask three different people.");
-      savedNames(session).set({ ...savedNames(session).get(), ...names });
+      await savedNames(session).update((earlier) => ({ ...earlier, ...names }));
       await create(session, { threshold: THRESHOLD, members });
     }),
   );
 }
 
 export async function showRehearsal(session: Session, { card, guardians }: WalletInfo): Promise<void> {
-  const payload = await session.wallet.rehearse();
+  const [payload, names] = [await session.wallet.rehearse(), await guardianNames(session, guardians)];
   show(
     "Ask them to confirm",
     text(
@@ -63,12 +74,13 @@ export async function showRehearsal(session: Session, { card, guardians }: Walle
     guardianLink({ step: "rehearse", card, guardians, payload }),
     form(
       "Open my wallet",
-      guardians.members.map((_, index) => field(`Reply ${index + 1}`)),
+      names.map((name) => pasteField(`Reply from ${name}`)),
       async (...answers) => {
         // With only two, either of them could prevent a recovery.
         await session.wallet.confirmRehearsal(answers, { required: answers.length });
         await session.resume();
       },
     ),
+    startAgain(session),
   );
 }

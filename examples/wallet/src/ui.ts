@@ -5,6 +5,8 @@ import { BaseError } from "viem";
 
 export type Content = Node | string;
 
+const POLL_MS = 3_000;
+
 const EXPLANATIONS: { [C in ErrorCode]?: string } = {
   blocked: "The server sent a false answer, so payments are stopped. Ask its operator why.",
   codeMismatch: "The code does not match this request. Ask for it again.",
@@ -43,6 +45,17 @@ export function show(title: string, ...content: Content[]): void {
   heading.focus();
 }
 
+/** Repeats `update` while the node is on the page. */
+export function live(node: HTMLElement, update: () => Promise<void>): HTMLElement {
+  const tick = async (): Promise<void> => {
+    if (!node.isConnected) return;
+    await update();
+    setTimeout(tick, POLL_MS);
+  };
+  setTimeout(tick);
+  return node;
+}
+
 export function text(content: string): HTMLElement {
   return element("p", {}, content);
 }
@@ -58,6 +71,10 @@ export function field(label: string, properties: Partial<HTMLInputElement> = {})
     label,
     element("input", { required: true, autocomplete: "off", spellcheck: false, ...properties }),
   );
+}
+
+export function pasteField(label: string): HTMLElement {
+  return field(label, { placeholder: "Paste what they sent you" });
 }
 
 /** Shows an address or a code in groups of four, which are copied without spaces. */
@@ -92,11 +109,15 @@ export function secondary(label: string, action: () => unknown): HTMLElement {
   return form(label, [], action, "secondary");
 }
 
-export function copyable(label: string, value: string): HTMLElement {
-  const button = element("button", { className: "secondary" }, "Copy");
+export function copyButton(label: string, value: string): HTMLElement {
+  const button = element("button", { className: "secondary" }, label);
   button.onclick = async () => {
     await navigator.clipboard.writeText(value);
     button.textContent = "Copied";
   };
-  return element("div", { className: "copy" }, field(label, { value, readOnly: true }), button);
+  return button;
+}
+
+export function copyable(label: string, value: string): HTMLElement {
+  return element("div", { className: "copy" }, field(label, { value, readOnly: true }), copyButton("Copy", value));
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import type { Browser, CDPSession, Page } from "playwright-core";
+import type { Browser, BrowserContext, CDPSession, Page } from "playwright-core";
 
 /** A phone-sized browser profile with a virtual authenticator. */
 export class Person {
@@ -13,8 +13,9 @@ export class Person {
     private readonly authenticatorId: string,
   ) {}
 
-  static async at(browser: Browser, url: string, hasPrf = true): Promise<Person> {
-    const page = await browser.newPage({ viewport: { width: 375, height: 720 }, locale: "en-GB" });
+  static async at(browser: Browser | BrowserContext, url: string, hasPrf = true): Promise<Person> {
+    const page = await browser.newPage({ locale: "en-GB" });
+    await page.setViewportSize({ width: 375, height: 720 });
     page.setDefaultTimeout(60_000);
     page.on("pageerror", (error) => Person.faults.push(error.message));
     const cdp = await page.context().newCDPSession(page);
@@ -33,11 +34,21 @@ export class Person {
     return new Person(page, cdp, authenticatorId);
   }
 
-  /** As a password manager syncs it. */
+  /** Returns a function that gives the passkeys to another profile, as a password manager syncs them. */
+  async exportPasskeys(): Promise<(other: Person) => Promise<void>> {
+    const { credentials } = await this.cdp.send("WebAuthn.getCredentials", { authenticatorId: this.authenticatorId });
+    return async ({ cdp, authenticatorId }) => {
+      for (const credential of credentials) await cdp.send("WebAuthn.addCredential", { authenticatorId, credential });
+    };
+  }
+
   async copyPasskeyFrom(other: Person): Promise<void> {
-    const { credentials } = await other.cdp.send("WebAuthn.getCredentials", { authenticatorId: other.authenticatorId });
-    for (const credential of credentials)
-      await this.cdp.send("WebAuthn.addCredential", { authenticatorId: this.authenticatorId, credential });
+    await (await other.exportPasskeys())(this);
+  }
+
+  async evictStorage(): Promise<void> {
+    const origin = new URL(this.page.url()).origin;
+    await this.cdp.send("Storage.clearDataForOrigin", { origin, storageTypes: "all" });
   }
 
   async open(link: string): Promise<void> {

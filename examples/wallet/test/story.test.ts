@@ -1,29 +1,13 @@
 // The whole life of a wallet, through its pages. Each test continues the one before.
 
 import assert from "node:assert/strict";
-import { execSync, spawn } from "node:child_process";
-import { once } from "node:events";
-import { createInterface } from "node:readline";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { chromium } from "playwright-core";
-import { type Address, createPublicClient, http, parseEther } from "viem";
+import type { Address } from "viem";
 import { pack, unpack } from "../src/messages.js";
 import { Person } from "./person.js";
+import { assertReceived, browser, chain, DELAY_SECONDS, LINK, RECIPIENT, rpcUrl, url } from "./site.js";
 
-const DELAY_SECONDS = 15;
-const RECIPIENT = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
-const LINK = "Link for your guardians";
-
-const server = spawn("node", ["build/start.js", "--port", "0", "--delay", `${DELAY_SECONDS}`], {
-  stdio: ["ignore", "pipe", "inherit"],
-});
-process.on("exit", () => server.kill());
-const url = String(await once(createInterface(server.stdout), "line")).replace("Open ", "");
-const { rpcUrl } = await (await fetch(`${url}/api/settings`)).json();
-const chain = createPublicClient({ transport: http(rpcUrl) });
-const executablePath = process.env.CHROMIUM ?? execSync("command -v chromium").toString().trim();
-const browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic"] });
 const [phone, newPhone] = [await Person.at(browser, url), await Person.at(browser, url, false)];
 const guardians = [
   await Person.at(browser, url),
@@ -31,11 +15,6 @@ const guardians = [
   await Person.at(browser, url),
 ] as const;
 let address: string;
-
-after(async () => {
-  await browser.close();
-  server.kill();
-});
 
 /** Sends the link on the owner's screen to some guardians, and returns what they copy. */
 async function ask(
@@ -58,10 +37,6 @@ async function review(person: Person, amount: string): Promise<void> {
   await person.sees("You can send 1 ETH", "send");
   await person.submit("Review", RECIPIENT, amount);
   await person.sees("Review your payment", "review");
-}
-
-async function assertReceived(amount: string): Promise<void> {
-  assert.equal(await chain.getBalance({ address: RECIPIENT }), parseEther(amount));
 }
 
 async function startRecovery(): Promise<void> {
@@ -90,13 +65,20 @@ test("a passkey and three guardians make a wallet, which has no address before t
   await phone.sees("No seed phrase", "welcome");
   await phone.submit("Create a wallet");
   await phone.sees("Choose three guardians", "guardians");
-  const contacts = await ask(phone, guardians, "Contact", (it) => it.submit("Become a guardian", "My friend"));
+  const contacts = await ask(phone, guardians, "Contact", async (it) => {
+    await it.submit("Become a guardian", "Alice");
+    await it.sees("Send this to Alice", "guardian-contact");
+  });
   await phone.submit(
     "Continue",
     ...["Sister", "Neighbour", "Colleague"].flatMap((name, index) => [name, contacts[index] ?? ""]),
   );
   await phone.sees("Ask them to confirm", "confirm");
-  const replies = await ask(phone, guardians, "Reply", (it) => it.submit("Confirm"));
+  const replies = await ask(phone, guardians, "Reply", async (it) => {
+    await it.sees("Confirm only if Alice", "guardian-confirm");
+    await it.submit("Confirm");
+    await it.sees("Send this to Alice", "guardian-reply");
+  });
   await phone.signInAgain();
   await phone.submit("Open my wallet", ...replies.slice(1), "x");
   await phone.sees("needs a different guardian's reply");
@@ -177,6 +159,8 @@ test("without a veto, the same address pays from a new profile", async () => {
   await newPhone.signInAgain();
   await newPhone.submit("Continue");
   await newPhone.sees("Ask two guardians to finish", "finish");
+  await phone.submit("Cancel the recovery");
+  await phone.sees("It is too late to cancel", "too-late");
   const code = await newPhone.read();
   await newPhone.submit(
     "Open my wallet",
@@ -191,6 +175,10 @@ test("without a veto, the same address pays from a new profile", async () => {
   await assertReceived("0.9");
   assert.equal(await chain.getTransactionCount({ address: address as Address }), 2);
   await phone.sees("Your wallet has moved", "moved");
+  await phone.submit("Recover on this device");
+  await phone.sees("Your wallet is not on this device");
+  await phone.signInAgain();
+  await phone.sees("Your wallet has moved");
   await phone.submit("Recover on this device");
   await phone.submit("Try this device's earlier key");
   await phone.sees("Your wallet has moved");
