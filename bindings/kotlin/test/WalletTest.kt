@@ -54,12 +54,12 @@ private fun createSignAndRecover(keyType: KeyType, folder: File, url: String, se
     val wallet = Wallet(name, serverKey, transport, FileStorage(File(folder, name), storeKey))
     val guardians = Guardians(2u, keys.map { it.guardian() })
     val card = wallet.create(keyType, guardians).card
-
     // ANCHOR_END: create
+    assertFails(ErrorCode.NOT_RECOVERABLE) { wallet.publicKey() }
+
     fun open(file: String, key: SecretKey = storeKey, http: Transport = transport): Wallet =
         Wallet(name, serverKey, http, FileStorage(File(folder, file), key))
 
-    assertFails(ErrorCode.NOT_RECOVERABLE) { wallet.publicKey() }
     assertEquals(3, wallet.confirmRehearsal(keys.map { it.rehearse(card, wallet.rehearse(), guardians) }).size)
     val publicKey = wallet.publicKey("m/0/7")
     assertSigns(wallet, publicKey)
