@@ -311,11 +311,19 @@ async fn requests_that_find_the_pools_empty_do_not_take_each_others_commitments(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_late_signer_is_replaced_before_its_call_times_out() {
+    sign_beside_a_stalled_node(Script::Honest).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_signer_is_replaced_although_its_partner_was_late_too() {
+    sign_beside_a_stalled_node(Script::Slow).await;
+}
+
+async fn sign_beside_a_stalled_node(others: Script) {
     // Longer than a submission waits.
     let (cluster, running) = start("[signing]\nanswer_timeout = \"40s\"\nlate_after = \"200ms\"\n");
     cluster.install_policy(&running).await;
-    let scripts = [Script::Stalls, Script::Honest, Script::Honest];
-    let nodes = connect_all(&cluster, &running, scripts).await;
+    let nodes = connect_all(&cluster, &running, [Script::Stalls, others, others]).await;
     let mut client = cluster.client(&running).await;
     for number in (1..=200).take_while(|_| nodes[0].times_asked() == 0) {
         let intent = cluster.intent(number, 1_000);

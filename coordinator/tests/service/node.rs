@@ -53,6 +53,8 @@ pub(crate) enum Script {
     Silent,
     /// Gives commitments, and then no share.
     Stalls,
+    /// Honest, but takes a second for each share.
+    Slow,
     /// Honest, and holds quota of the policy's limit. The other behaviours model builds without
     /// quota accounting.
     Keeps,
@@ -317,6 +319,10 @@ impl Actor {
     async fn run(mut self, out: mpsc::Sender<NodeFrame>, mut stream: Streaming<CoordinatorFrame>) {
         while let Ok(Some(frame)) = stream.message().await {
             let Some(body) = frame.body else { continue };
+            let is_slow = *self.script.lock().expect("lock") == Script::Slow;
+            if is_slow && matches!(body, coordinator_frame::Body::Sign(_)) {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
             if let Some(body) = self.answer(body) {
                 let answer = NodeFrame { version: 1, call_id: frame.call_id, body: Some(body) };
                 if frame.call_id != 0 && out.send(answer).await.is_err() {
@@ -401,9 +407,10 @@ impl Actor {
                             Err(failure) => Answer::Failure(failure),
                         })
                     }
-                    Script::Honest | Script::ReportsPolicy(_) | Script::Thawed | Script::Lies => {
-                        Some(self.sign(&sign, script == Script::Lies))
+                    Script::Honest | Script::ReportsPolicy(_) | Script::Thawed | Script::Slow => {
+                        Some(self.sign(&sign, false))
                     }
+                    Script::Lies => Some(self.sign(&sign, true)),
                     Script::SpeaksLater => Some(later(self.sign(&sign, false))),
                 }
             }

@@ -477,6 +477,9 @@ impl<'a> Run<'a> {
         // Asking more signers because the links are busy would only add to the load.
         if !queued.is_empty() {
             self.check_later(attempt, late_after.div_f32(4.0));
+        } else if owing.len() > 1 {
+            // One of them may answer, and is then needed to replace another.
+            self.check_later(attempt, late_after);
         }
         for index in &owing {
             if let Some(link) = self.links.get(index) {
