@@ -72,8 +72,13 @@ pub(crate) fn records(
 
 /// Escapes a cell with an apostrophe if a spreadsheet would take it for anything but text.
 pub(crate) fn text(cell: &str) -> String {
-    // In a locale that splits at semicolons, a line break inside quotes would start a row.
-    let cell = inert(&cell.replace(char::is_control, " "));
+    let cell = if cell.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
+        // Most of an export is ids and addresses.
+        cell.to_owned()
+    } else {
+        // In a locale that splits at semicolons, a line break inside quotes would start a row.
+        inert(&cell.replace(char::is_control, " "))
+    };
     if !cell.starts_with('\'') && may_be_converted(&cell) { format!("'{cell}") } else { cell }
 }
 

@@ -4,6 +4,7 @@ use std::{io, sync::Arc};
 
 use futures_util::{
     StreamExt as _,
+    future::{OptionFuture, join},
     stream::{self, BoxStream},
 };
 use quorate_coordinator_engine::{
@@ -111,11 +112,11 @@ pub(crate) async fn csv(
 ) -> Result<CsvFile, Problem> {
     let (statement, list) = first(&calls, policy.document(), &scope, MAX_ROWS).await?;
     let name = scope.file_name(&statement.unit.name);
-    let mut encoder = CsvEncoder::new(statement, false);
-    let start = [encoder.head(), encoder.rows(&list.lines)].map(encoded);
-    let download = CsvDownload { calls, policy, scope, encoder, next: list.next };
+    let encoder = CsvEncoder::new(statement, false);
+    let head = encoded(encoder.head());
+    let download = CsvDownload { calls, policy, scope, encoder, list: Some(list) };
     let rest = stream::try_unfold(Some(download), CsvDownload::next_part);
-    Ok(CsvFile { name, parts: stream::iter(start).chain(rest).boxed() })
+    Ok(CsvFile { name, parts: stream::iter([head]).chain(rest).boxed() })
 }
 
 struct CsvDownload {
@@ -123,7 +124,8 @@ struct CsvDownload {
     policy: Arc<Installed>,
     scope: StatementScope,
     encoder: CsvEncoder,
-    next: Option<String>,
+    /// The lines of the next part; `None` before the tail.
+    list: Option<LineList>,
 }
 
 impl CsvDownload {
@@ -132,13 +134,16 @@ impl CsvDownload {
         let Some(mut download) = download else {
             return Ok(None);
         };
-        let Some(cursor) = download.next.take() else {
+        let Some(LineList { lines, next }) = download.list.take() else {
             return Ok(Some((encoded(download.encoder.tail())?, None)));
         };
-        let Self { calls, policy, scope, .. } = &download;
-        let list = following(calls, policy.document(), scope, &cursor, MAX_ROWS).await?;
-        download.next = list.next;
-        Ok(Some((encoded(download.encoder.rows(&list.lines))?, Some(download))))
+        let Self { calls, policy, scope, encoder, .. } = &mut download;
+        let read =
+            next.as_deref().map(|it| following(calls, policy.document(), scope, it, MAX_ROWS));
+        // The store's thread reads the next rows while this one encodes.
+        let (list, part) = join(OptionFuture::from(read), async { encoder.rows(&lines) }).await;
+        download.list = list.transpose()?;
+        Ok(Some((encoded(part)?, Some(download))))
     }
 }
 
