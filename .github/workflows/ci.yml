@@ -14,7 +14,7 @@ permissions:
 jobs:
   ci:
     runs-on: ubuntu-latest
-    timeout-minutes: 240
+    timeout-minutes: 300
     container:
       # The recorded API releases are in the rustdoc format of this compiler.
       image: rust:1.95-bookworm
@@ -26,6 +26,7 @@ jobs:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
+      - run: rustup target add wasm32-unknown-unknown
       - name: First tier
         if: github.event_name == 'push' || github.event_name == 'pull_request'
         run: .ci/run
