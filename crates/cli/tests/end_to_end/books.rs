@@ -209,3 +209,11 @@ async fn a_sweep_within_skipped_blocks_marks_no_address() {
     exchange.open_books("").await;
     exchange.generator.sweep_within_skipped_blocks(&mut exchange.deployment).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: waits for finality"]
+async fn a_deposit_that_returns_within_skipped_blocks_is_noticed_without_a_loss() {
+    let Some(mut exchange) = Exchange::create(23, 1, KeyOrigin::Generated).await else { return };
+    exchange.open_books("").await;
+    exchange.generator.return_without_a_loss(&mut exchange.deployment).await;
+}

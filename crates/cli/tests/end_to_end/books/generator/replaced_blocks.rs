@@ -87,6 +87,26 @@ impl Generator {
         self.expected.are_booked(&deployment.watcher).await;
     }
 
+    /// Replaces a contract's deposit by an equal payment while the watcher is down, so that no balance
+    /// shows a loss, and lets the deposit return.
+    pub(crate) async fn return_without_a_loss(&mut self, deployment: &mut Deployment) {
+        let (to, wei) = self.payment_terms();
+        let snapshot = deployment.chain.call("evm_snapshot", json!([])).await;
+        self.mine(deployment, vec![Payment::through(FORWARDER, &to, wei, false)]).await;
+        self.expected.are_booked(&deployment.watcher).await;
+        deployment.watcher.process.crash().expect("a running watcher");
+        let (chain, height) = (&deployment.chain, deployment.chain.height().await);
+        chain.call("evm_revert", json!([snapshot])).await;
+        self.mine(deployment, vec![Payment { effect: Effect::None, ..Payment::coins(&to, wei) }])
+            .await;
+        chain.call("anvil_mine", json!([height.saturating_sub(chain.height().await) + 3])).await;
+        let again = Payment::through(FORWARDER, &to, wei, false);
+        self.mine(deployment, vec![Payment { effect: Effect::None, ..again }]).await;
+        skip_blocks(deployment).await;
+        self.expected.add(difference(&to, wei));
+        self.expected.are_booked(&deployment.watcher).await;
+    }
+
     /// Sweeps an address while the watcher is down, and pays it a little. No block is replaced.
     pub(crate) async fn sweep_within_skipped_blocks(&mut self, deployment: &mut Deployment) {
         deployment.watcher.process.crash().expect("a running watcher");

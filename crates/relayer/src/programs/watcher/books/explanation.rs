@@ -63,17 +63,19 @@ impl Subject<'_> {
         Ok(entries)
     }
 
-    /// Returns the block of the last deposit from contracts, if the chain has replaced a final block
-    /// since. The last one suffices, because it was booked on top of the earlier ones.
-    pub(super) fn deposit_before_breach(self) -> Stored<Option<LedgerBlock>> {
+    /// Returns the block of the last deposit from contracts, if the chain may have replaced a final
+    /// block since, and whether it is known to have. The last one suffices, because it was booked on
+    /// top of the earlier ones.
+    pub(super) fn deposit_before_breach(self) -> Stored<Option<(LedgerBlock, bool)>> {
         let (chain, holding) = (self.directory.chain, self.holding);
-        if ledger::breach_from(self.tx, chain, 0)?.is_none() {
+        if !ledger::may_have_breach_from(self.tx, chain, 0)? {
             return Ok(None);
         }
         let id_at = |height| contract_deposit_id(chain, holding, height);
         let last = ledger::last_block_with(self.tx, chain, holding, id_at)?;
         let Some(last) = last else { return Ok(None) };
-        Ok(ledger::breach_from(self.tx, chain, last.height)?.map(|_| last))
+        let is_known = ledger::breach_from(self.tx, chain, last.height)?.is_some();
+        Ok(ledger::may_have_breach_from(self.tx, chain, last.height)?.then_some((last, is_known)))
     }
 
     /// Returns whether a gain of coins may be in the books already, under another id: as a transfer

@@ -159,9 +159,12 @@ impl<'a> Search<'a> {
         let (is_affected, deposit) = history.await?;
         let is_replaced = match deposit {
             _ if is_affected => true,
-            // An unreadable block counts too: without a mark, a recovered journal would credit the row.
-            Some(booked) => unless_last(self.block(booked.height).await, of.is_last_try)?
-                .is_none_or(|it| it.block.hash != booked.hash),
+            // After a known breach an unreadable block counts too: without a mark, a recovered
+            // journal would credit the row. Before a skip, blocks are usually just pruned.
+            Some((booked, is_known)) => {
+                unless_last(self.block(booked.height).await, of.is_last_try)?
+                    .map_or(is_known, |it| it.block.hash != booked.hash)
+            }
             None => false,
         };
         self.replaced.extend(is_replaced.then_some(of.holding));

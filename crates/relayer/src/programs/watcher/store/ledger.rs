@@ -126,6 +126,14 @@ pub(crate) fn breach_from(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<Opti
     Ok(found.map(|(height,)| unsigned(height)))
 }
 
+/// Returns whether a final block from this height on was replaced, or may have been while the next
+/// ones were skipped.
+pub(crate) fn may_have_breach_from(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<bool> {
+    let select = "SELECT 1 FROM skip WHERE chain = ?1 AND height >= ?2";
+    let skip: Option<(u8,)> = row(tx, select, params![chain.to_string(), integer(height)])?;
+    Ok(skip.is_some() || breach_from(tx, chain, height)?.is_some())
+}
+
 /// Returns whether a difference that arose after `low`, up to `high`, may stem from a replaced final
 /// block. A recovered journal has neither earlier hashes nor earlier breaches, so without the hash a
 /// later breach or a loss suffices. Skipped blocks hide a breach, so a loss across them counts too, as
