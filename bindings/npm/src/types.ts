@@ -11,7 +11,10 @@ export interface WalletOptions {
   url: string;
   /** The server's identity key, in hexadecimal. Ship it with the application. */
   serverKey: string;
-  /** The account's login. A function is asked before each call that uses the server. */
+  /**
+   * The account's login. A function is asked before each call that uses the server. It must not await `close` or
+   * `disconnect`, which wait for that call.
+   */
   headers?: Record<string, string> | (() => Record<string, string> | Promise<Record<string, string>>);
   /**
    * 32 random bytes that encrypt the store, such as those of `passkeySecret`. Node requires them. Without them, a

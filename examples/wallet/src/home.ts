@@ -31,7 +31,9 @@ function showReview(session: Session, payments: Payments, unsigned: Hex, isSigne
         if (hasCode(error, "blocked")) summary.append(unblock);
         throw error;
       });
-      show(result, recoveryWarning(session), summary, done);
+      // Without a result, the open payment is another one, which must not be forgotten.
+      const next = result ? done : form("Done", [], session.resume);
+      show(result ?? "Another tab has handled this payment", recoveryWarning(session), summary, next);
     }),
     text(isSigned ? "It may have been sent already. Finishing it cannot pay twice." : ""),
     secondary("Back", () => payments.cancel().then(session.resume)),

@@ -67,11 +67,11 @@ export class Payments {
     return this.open.update((open) => (open?.signed ? open : undefined));
   }
 
-  /** Sends the payment that the user has reviewed, and describes the result. */
-  send(unsigned: Hex): Promise<string> {
+  /** Sends the payment that the user has reviewed, and describes the result, unless another tab has handled it. */
+  send(unsigned: Hex): Promise<string | undefined> {
     return this.open.lock(async (open) => {
       const transaction = parseTransaction(unsigned);
-      if (open?.unsigned !== unsigned) return "Another tab has handled this payment";
+      if (open?.unsigned !== unsigned) return undefined;
       const signed = open.signed ?? (await this.account.signTransaction(transaction));
       await this.open.set({ unsigned, signed });
       const hash = keccak256(signed);

@@ -40,7 +40,6 @@ function askForCards(session: Session): void {
       if (from === other) throw new Error("Both cards are from the same guardian. Ask a second one.");
       if (!isSameCopy(copy, otherCopy)) throw new Error("The cards differ. Ask your third guardian.");
       const { card, guardians } = copy;
-      await session.recordSecretUse();
       await advance(session, { card, guardians, ...(await session.wallet.requestRecovery(card, guardians)) });
     }),
     earlierStore(session) || secondary("I have not created a wallet yet", () => showGuardianChoice(session)),

@@ -3,6 +3,7 @@
 import { hex } from "@scure/base";
 import { passkeyExtensions, passkeySecret, Wallet } from "quorate-wallet";
 import { Saved } from "./saved.js";
+import { hasCode } from "./ui.js";
 
 export interface Settings {
   serverKey: string;
@@ -21,8 +22,6 @@ export interface Session {
   /** The next sign-in opens it only if it has a wallet, or once `keepStore` is called. */
   useStore(store: number): Promise<void>;
   keepStore(): Promise<void>;
-  /** Call it before a store's first write. A passkey can gain a PRF later, but a store opens only as it was created. */
-  recordSecretUse(): Promise<void>;
   replaceAccount(): Promise<void>;
 }
 
@@ -87,18 +86,24 @@ export async function signIn(route: Router, allowCredentials: PublicKeyCredentia
 
   const saved = <T>(name: string): Saved<T> => new Saved(`${account}/${name}`);
   const current = (await saved<number>("store").get()) ?? 0;
-  const usesSecret = (store: number): Saved<boolean> => saved(`uses-secret-${store}`);
-  const secretOf = async (store: number): Promise<Uint8Array | undefined> =>
-    (await usesSecret(store).get()) === false ? undefined : passkeySecret(credential);
-  const open = async (store: number): Promise<Wallet> =>
+  const openWith = (store: number, secret?: Uint8Array): Promise<Wallet> =>
     Wallet.open({
       name: account,
       url: "/wallets",
       serverKey: settings.serverKey,
       headers: { authorization },
-      secret: await secretOf(store),
+      secret,
       store: `wallet-${store}`,
     });
+  async function open(store: number): Promise<Wallet> {
+    const wallet = await openWith(store, passkeySecret(credential));
+    const isLocked = await wallet.info().then(
+      () => false,
+      (error) => hasCode(error, "locked"),
+    );
+    // A passkey can gain a PRF later, but a store opens only as it was created.
+    return isLocked ? wallet.close().then(() => openWith(store)) : wallet;
+  }
   const session: Session = {
     settings,
     store: current,
@@ -113,11 +118,6 @@ export async function signIn(route: Router, allowCredentials: PublicKeyCredentia
       await session.resume();
     },
     keepStore: () => saved<number>("store").set(session.store),
-    async recordSecretUse() {
-      // This fails if another tab has created the store in the other way.
-      await session.wallet.info();
-      await usesSecret(session.store).set((await secretOf(session.store)) !== undefined);
-    },
     replaceAccount: () => register(route).then(() => session.wallet.close()),
   };
   if (!authorization && current === 0 && !(await session.wallet.info())) await login;

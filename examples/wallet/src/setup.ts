@@ -27,7 +27,6 @@ function startAgain(session: Session): HTMLElement {
 }
 
 async function create(session: Session, guardians: Guardians): Promise<void> {
-  await session.recordSecretUse();
   try {
     await session.wallet.create("ecdsa", guardians);
   } catch (error) {

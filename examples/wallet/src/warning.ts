@@ -37,7 +37,10 @@ export function recoveryWarning(session: Session, { isShareLost = false } = {}):
       if (!hasCode(error, ...LOST_SHARE)) {
         problem.textContent = `This page cannot check for recoveries. ${explain(error)}`;
         node.append(problem);
-      } else if (node.isConnected && !isShareLost) {
+      } else if (isShareLost) {
+        problem.textContent = "This device cannot check for recoveries. Ask your guardians to approve none but yours.";
+        node.append(problem);
+      } else if (node.isConnected) {
         showLostShare(session, error);
       }
     }

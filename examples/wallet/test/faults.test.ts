@@ -43,6 +43,10 @@ function newProfile(t: TestContext): () => Promise<[Person, () => Promise<void>]
   };
 }
 
+function hidePrf(): void {
+  PublicKeyCredential.prototype.getClientExtensionResults = () => ({});
+}
+
 async function loseReply(route: Route): Promise<void> {
   await route.fetch();
   await route.fulfill({ status: 500, body: "The reply was lost." });
@@ -99,6 +103,33 @@ test("a crash after the broadcast does not lead to a second payment", async (t) 
   await after.submit("Finish");
   await after.sees("Payment sent");
   await assertReceived("0.3");
+});
+
+test("a tab with a cancelled draft does not forget an equal payment that was sent", async (t) => {
+  const profile = await browser.newContext();
+  t.after(() => profile.close());
+  const first = await Person.at(profile, url, false);
+  await createWallet(first);
+  const second = await Person.at(profile, url, false);
+  await second.copyPasskeyFrom(first);
+  async function draft(): Promise<void> {
+    await first.submit("Send");
+    await first.submit("Review", `0x${"7".repeat(40)}`, "0.2");
+    await first.sees("Review your payment");
+  }
+  await draft();
+  await second.signInAgain();
+  await second.submit("Continue your payment");
+  await second.sees("Review your payment");
+  await first.submit("Back");
+  await first.sees("Your address");
+  await second.submit("Pay");
+  await second.sees("Another tab has handled");
+  await draft();
+  await first.submit("Pay");
+  await first.sees("Payment sent");
+  await second.submit("Done");
+  await second.sees("Continue your payment");
 });
 
 test("a guardian's key and card survive a crash as soon as the page shows them", async (t) => {
@@ -205,19 +236,30 @@ test("an account without a wallet can create one after a lost registration, and 
 
 test("a wallet opens after its passkey gains a PRF, or regains it", async (t) => {
   const [gains, regains] = [await newPerson(t), await newPerson(t)];
-  const hidePrf = (): void => {
-    PublicKeyCredential.prototype.getClientExtensionResults = () => ({});
-  };
   await gains.page.evaluate(hidePrf);
   await createWallet(gains);
   await createWallet(regains);
   await regains.page.reload();
   await regains.page.evaluate(hidePrf);
   await regains.submit("Sign in with a passkey");
-  await regains.sees("did not unlock", "locked");
+  await regains.sees("did not unlock");
+  await regains.sees("cannot check for recoveries", "locked");
   for (const phone of [gains, regains]) {
     await phone.signInAgain();
     await phone.sees("5 ETH");
   }
   assert.deepEqual(Person.faults, []);
+});
+
+test("a failed step without a PRF does not leave a later wallet's key beside its share", async (t) => {
+  const phone = await newPerson(t);
+  await phone.page.evaluate(hidePrf);
+  await phone.submit("Create a wallet");
+  const mistyped = contacts.slice(0, 3).map((it) => ({ ...it, contact: "AAAA" }));
+  await choose(phone, mistyped);
+  await phone.page.locator("[role=alert]:not(:empty)").waitFor();
+  await phone.signInAgain();
+  await choose(phone, contacts.slice(0, 3));
+  await phone.sees("Ask them to confirm");
+  assert.equal(await phone.hasStoredKey(), false);
 });
