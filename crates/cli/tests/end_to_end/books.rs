@@ -217,3 +217,16 @@ async fn a_deposit_that_returns_within_skipped_blocks_is_noticed_without_a_loss(
     exchange.open_books("").await;
     exchange.generator.return_without_a_loss(&mut exchange.deployment).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: waits for finality"]
+async fn a_deposit_that_was_replaced_without_a_loss_is_not_credited_again_by_a_recovered_journal() {
+    let Some(mut exchange) = Exchange::create(23, 1, KeyOrigin::Generated).await else { return };
+    exchange.open_books("").await;
+    let (to, wei) = exchange.generator.replace_without_a_loss(&mut exchange.deployment).await;
+    exchange.deployment.watcher.process.start().expect("a process");
+    let height = exchange.deployment.chain.height().await;
+    exchange.generator.expected.are_reconciled(&exchange.deployment.watcher, height + 5).await;
+    exchange.searches_again_without_its_journal().await;
+    exchange.generator.pay_again(&exchange.deployment, &to, wei).await;
+}

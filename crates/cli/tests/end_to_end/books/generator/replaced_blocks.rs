@@ -87,9 +87,12 @@ impl Generator {
         self.expected.are_booked(&deployment.watcher).await;
     }
 
-    /// Replaces a contract's deposit by an equal payment while the watcher is down, so that no balance
-    /// shows a loss, and lets the deposit return.
-    pub(crate) async fn return_without_a_loss(&mut self, deployment: &mut Deployment) {
+    /// Stops the watcher, and replaces a contract's deposit by an equal payment, so that no balance
+    /// shows a loss. Returns the address and the amount.
+    pub(crate) async fn replace_without_a_loss(
+        &mut self,
+        deployment: &mut Deployment,
+    ) -> (String, u64) {
         let (to, wei) = self.payment_terms();
         let snapshot = deployment.chain.call("evm_snapshot", json!([])).await;
         self.mine(deployment, vec![Payment::through(FORWARDER, &to, wei, false)]).await;
@@ -100,6 +103,12 @@ impl Generator {
         self.mine(deployment, vec![Payment { effect: Effect::None, ..Payment::coins(&to, wei) }])
             .await;
         chain.call("anvil_mine", json!([height.saturating_sub(chain.height().await) + 3])).await;
+        (to, wei)
+    }
+
+    /// Lets a deposit that was replaced without a loss return within skipped blocks.
+    pub(crate) async fn return_without_a_loss(&mut self, deployment: &mut Deployment) {
+        let (to, wei) = self.replace_without_a_loss(deployment).await;
         let again = Payment::through(FORWARDER, &to, wei, false);
         self.mine(deployment, vec![Payment { effect: Effect::None, ..again }]).await;
         skip_blocks(deployment).await;
@@ -137,7 +146,7 @@ impl Generator {
         self.expected.are_booked(&deployment.watcher).await;
     }
 
-    async fn pay_again(&mut self, deployment: &Deployment, to: &str, wei: u64) {
+    pub(crate) async fn pay_again(&mut self, deployment: &Deployment, to: &str, wei: u64) {
         let again = Payment::through(FORWARDER, to, wei, false);
         self.mine(deployment, vec![Payment { effect: Effect::None, ..again }]).await;
         self.expected.add(difference(to, wei));

@@ -20,6 +20,7 @@ use crate::{
     programs::watcher::store::{
         Stored, Tx, deposits,
         ledger::{self, Announcement, Entry, Holding, LedgerBlock},
+        pages,
     },
 };
 
@@ -63,19 +64,25 @@ impl Subject<'_> {
         Ok(entries)
     }
 
-    /// Returns the block of the last deposit from contracts, if the chain may have replaced a final
-    /// block since, and whether it is known to have. The last one suffices, because it was booked on
-    /// top of the earlier ones.
+    /// Returns the block of the last deposit from contracts, or else the first descendant that a page
+    /// states, if the chain may have replaced a final block since; and whether it is known to have.
+    /// The last deposit suffices, because it was booked on top of the earlier ones.
     pub(super) fn deposit_before_breach(self) -> Stored<Option<(LedgerBlock, bool)>> {
-        let (chain, holding) = (self.directory.chain, self.holding);
-        if !ledger::may_have_breach_from(self.tx, chain, 0)? {
+        let (tx, chain, holding) = (self.tx, self.directory.chain, self.holding);
+        if !ledger::may_have_breach_from(tx, chain, 0)? {
             return Ok(None);
         }
         let id_at = |height| contract_deposit_id(chain, holding, height);
-        let last = ledger::last_block_with(self.tx, chain, holding, id_at)?;
+        let last = ledger::last_height_with(tx, chain, holding, id_at)?;
         let Some(last) = last else { return Ok(None) };
-        let is_known = ledger::breach_from(self.tx, chain, last.height)?.is_some();
-        Ok(ledger::may_have_breach_from(self.tx, chain, last.height)?.then_some((last, is_known)))
+        if !ledger::may_have_breach_from(tx, chain, last)? {
+            return Ok(None);
+        }
+        let retained = ledger::block_from(tx, chain, last)?;
+        Ok(match retained.filter(|it| it.height == last && it.hash != pages::UNKNOWN_HASH) {
+            Some(own) => Some((own, ledger::breach_from(tx, chain, last)?.is_some())),
+            None => pages::block_from(tx, chain, last)?.map(|it| (it, false)),
+        })
     }
 
     /// Returns whether a gain of coins may be in the books already, under another id: as a transfer

@@ -160,7 +160,7 @@ impl<'a> Search<'a> {
         let is_replaced = match deposit {
             _ if is_affected => true,
             // After a known breach an unreadable block counts too: without a mark, a recovered
-            // journal would credit the row. Before a skip, blocks are usually just pruned.
+            // journal would credit the row. Otherwise, such a block is usually just pruned.
             Some((booked, is_known)) => {
                 unless_last(self.block(booked.height).await, of.is_last_try)?
                     .map_or(is_known, |it| it.block.hash != booked.hash)

@@ -33,6 +33,10 @@ CREATE TABLE IF NOT EXISTS finality_breach (
 CREATE TABLE IF NOT EXISTS skip (
     chain TEXT NOT NULL, height INTEGER NOT NULL, PRIMARY KEY (chain, height)
 ) STRICT, WITHOUT ROWID;
+-- The ledger up to `height` was taken from pages, so a replacement of those blocks may have been forgotten.
+CREATE TABLE IF NOT EXISTS recovery (
+    chain TEXT PRIMARY KEY, height INTEGER NOT NULL
+) STRICT, WITHOUT ROWID;
 
 -- A row is `provisional` until the block `anchor` is final, then `final`, and `paged` once a page
 -- has it. `amount` is its effect on balance readings. A paged row keeps its `body` only if a later

@@ -126,12 +126,22 @@ pub(crate) fn breach_from(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<Opti
     Ok(found.map(|(height,)| unsigned(height)))
 }
 
-/// Returns whether a final block from this height on was replaced, or may have been while the next
-/// ones were skipped.
+/// Returns whether a final block from this height on was replaced, or may have been: while the next
+/// ones were skipped, or before a recovery.
 pub(crate) fn may_have_breach_from(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<bool> {
-    let select = "SELECT 1 FROM skip WHERE chain = ?1 AND height >= ?2";
-    let skip: Option<(u8,)> = row(tx, select, params![chain.to_string(), integer(height)])?;
-    Ok(skip.is_some() || breach_from(tx, chain, height)?.is_some())
+    let select = "SELECT 1 FROM (SELECT * FROM finality_breach UNION ALL SELECT * FROM skip \
+        UNION ALL SELECT * FROM recovery) WHERE chain = ?1 AND height >= ?2";
+    Ok(row::<(u8,)>(tx, select, params![chain.to_string(), integer(height)])?.is_some())
+}
+
+/// Returns the first block from this height on that the ledger's next final block may not descend
+/// from, because of a breach or a skip.
+pub(super) fn branch_end_from(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<Option<u64>> {
+    let select = "SELECT last FROM (SELECT (SELECT max(height) FROM ledger_block WHERE chain = ?1 AND height < gap.height) AS last \
+        FROM (SELECT * FROM finality_breach UNION ALL SELECT * FROM skip) AS gap WHERE chain = ?1 AND height > ?2) \
+        WHERE last >= ?2 AND last < (SELECT final FROM ledger WHERE chain = ?1) ORDER BY last LIMIT 1";
+    let found = row(tx, select, params![chain.to_string(), integer(height)])?;
+    Ok(found.map(|(last,)| unsigned(last)))
 }
 
 /// Returns whether a difference that arose after `low`, up to `high`, may stem from a replaced final
@@ -412,22 +422,21 @@ pub(crate) fn was_emptied_before_loss(
     Ok(false)
 }
 
-/// Returns the last retained block in which a holding has a row with the id for that height.
-pub(crate) fn last_block_with(
+/// Returns the last height at which a holding has a row with the id for that height.
+pub(crate) fn last_height_with(
     tx: &Tx<'_>,
     chain: Chain,
     holding: Holding,
     id_at: impl Fn(u64) -> String,
-) -> Stored<Option<LedgerBlock>> {
+) -> Stored<Option<u64>> {
     let mut select = tx.prepare_cached(
-        "SELECT id, block FROM entry WHERE chain = ?1 AND address = ?2 AND asset = ?3 \
-        AND block >= (SELECT min(height) FROM ledger_block WHERE chain = ?1) ORDER BY block DESC",
+        "SELECT id, block FROM entry WHERE chain = ?1 AND address = ?2 AND asset = ?3 ORDER BY block DESC",
     )?;
     for found in select.query_map(holding.key(chain), |it| it.try_into())? {
         let (id, height): (Digest, i64) = found?;
         let height = unsigned(height);
         if hex::encode(id) == id_at(height) {
-            return Ok(block_from(tx, chain, height)?.filter(|it| it.height == height));
+            return Ok(Some(height));
         }
     }
     Ok(None)
