@@ -169,6 +169,16 @@ impl Budget {
         if balance < cost { Err(Obstacle::no_gas(cost.saturating_sub(balance))) } else { Ok(()) }
     }
 
+    /// Returns the terms of a first attempt. A transfer whose own cap cannot beat the last rejected
+    /// tip takes no nonce, because it would block those with the wallet's cap.
+    ///
+    /// The terms and the price use one floor, because other accounts raise the chain's during a step.
+    pub(super) fn first_terms(&self, job: &Job) -> PriceTerms {
+        let rejected_tip =
+            (self.floor > 0 && job.payment.fee_cap.is_some()).then_some(self.floor / 2);
+        PriceTerms { cap: to_u256(job.fee_cap), rejected_tip, ..PriceTerms::default() }
+    }
+
     /// Prices the first attempt of a payment, and reserves its funds.
     pub(super) fn start(
         &mut self,

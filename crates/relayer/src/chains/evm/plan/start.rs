@@ -3,15 +3,11 @@
 use alloy_rpc_types_eth::BlockNumberOrTag;
 use futures_util::future::join_all;
 
-use super::{
-    Planner, Step,
-    budget::{Obstacle, PriceTerms},
-    gas,
-};
+use super::{Planner, Step, budget::Obstacle, gas};
 use crate::{
     chains::{
         driver::{Job, Problem},
-        evm::transaction::{Call, to_u256},
+        evm::transaction::Call,
         rpc::RpcError,
     },
     time::to_ms,
@@ -58,8 +54,8 @@ impl Planner {
         let mut ready = Vec::new();
         for (job, gas, call) in join_all(simulations).await {
             self.note_simulation(job, gas.clone(), work.now_ms);
-            let terms = first_terms(step, job);
             let budget = step.budget().await?;
+            let terms = budget.first_terms(job);
             match gas.and_then(|gas| budget.start(&job.payment, call, gas, terms)) {
                 Ok(priced) => ready.push((job, priced)),
                 Err(obstacle) => obstacle.report(job, &mut step.plan),
@@ -88,7 +84,7 @@ impl Planner {
         call: &Call,
         has_turn: bool,
     ) -> Result<Result<(), Obstacle>, RpcError> {
-        let (reader, height, terms) = (step.reader, step.head.height, first_terms(step, job));
+        let (reader, height) = (step.reader, step.head.height);
         let (asset, jobs) = (job.payment.asset, &step.work.jobs);
         let last = self.simulations.get(&job.id);
         let last = last.filter(|it| !has_turn || step.work.now_ms < it.expires_ms);
@@ -107,6 +103,7 @@ impl Planner {
             }
             result => result?,
         }
+        let terms = budget.first_terms(job);
         let quote = |()| gas.map_or(Ok(()), |gas| budget.quote(call, gas, terms).map(drop));
         Ok(budget.check_funds(&job.payment).and_then(quote))
     }
@@ -122,12 +119,4 @@ impl Planner {
         let expires_ms = now_ms.saturating_add(lifetime_ms);
         self.simulations.insert(job.id, LastSimulation { gas, first_ms, expires_ms });
     }
-}
-
-/// Returns the terms of a first attempt. A transfer whose own cap cannot beat the last rejected tip
-/// takes no nonce, because it would block those with the wallet's cap.
-fn first_terms(step: &Step<'_>, job: &Job) -> PriceTerms {
-    let floor = step.chain.tracker.fee_floor();
-    let rejected_tip = (floor > 0 && job.payment.fee_cap.is_some()).then_some(floor / 2);
-    PriceTerms { cap: to_u256(job.fee_cap), rejected_tip, ..PriceTerms::default() }
 }

@@ -1,16 +1,17 @@
 //! The planner's answers to rejected broadcasts and failed estimates.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use quorate_policy::{amount::Amount, chain::Asset};
 use serde_json::json;
 
-use super::driver::{USDC, attempted, driver, growing, job, plan_after, problems, signed};
+use super::driver::{USDC, account, attempted, driver, growing, job, plan_after, problems, signed};
 use crate::chains::{
     driver::{AttemptRecord, Job, Plan, Problem},
-    evm::{fees::Fees, transaction::UnsignedTransaction},
+    evm::{FACTORY, fees::Fees, transaction::UnsignedTransaction},
     rpc::ErrorClass,
     scripted_chain::{MINUTE_MS, rejection},
+    tracker::ChainTracker,
 };
 
 /// Returns a job whose attempt, with a tip of 100 and a maximum fee of 300, is rejected.
@@ -73,6 +74,26 @@ async fn a_rejected_tip_rises_only_within_the_cap() {
         ];
         let plan = plan_after(&mut *driver(|_, _| None).await, &jobs, 0).await;
         assert_eq!((tips(&plan), problems(&plan)), (expected, blocked));
+    }
+}
+
+#[tokio::test]
+async fn a_rejection_of_another_account_during_a_step_is_not_blamed_on_the_cap() {
+    let tracker = Arc::new(OnceLock::<Arc<ChainTracker>>::new());
+    let shared = Arc::clone(&tracker);
+    let account = account(move |method, _| {
+        if method == "eth_estimateGas" {
+            shared.get()?.note_underpriced(100);
+        }
+        None
+    })
+    .await;
+    tracker.get_or_init(|| Arc::clone(&account.tracker));
+    let mut driver = (FACTORY.create)(account).expect("a driver");
+    let jobs = [capped(job(Asset::Native, 0), 1_000)];
+    for tip in [1, 200] {
+        let plan = plan_after(&mut *driver, &jobs, 0).await;
+        assert_eq!((tips(&plan), problems(&plan)), (vec![(0, Some(tip))], vec![]));
     }
 }
 
