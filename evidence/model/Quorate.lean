@@ -1,0 +1,3 @@
+import Quorate.Assumptions
+import Quorate.Classify
+import Quorate.Evaluate

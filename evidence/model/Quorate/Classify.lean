@@ -1,0 +1,160 @@
+import Quorate.Selection
+
+/-!
+Classifies a policy change (`classify.rs`, `classify/{rules,allow_list,tightening}.rs`).
+
+Each function returns true where its Rust counterpart finds no loosening. The Rust code first tries
+the rule with the same id; that changes no result and is left out.
+-/
+
+namespace Quorate
+
+/-- Returns whether the new limit counts at least the outflow that the old one counts. -/
+def Limit.spans (new old : Limit) : Bool :=
+  new.scope = old.scope && new.asset = old.asset &&
+    match new.windowMs, old.windowMs with
+    | none, none => true
+    | some new, some old => new = old || old + bucketMs old ≤ new
+    | _, _ => false
+
+def Limit.isImpliedBy (old : Limit) (limits : List Limit) : Bool :=
+  old.max.all (fun max => limits.any fun new => new.spans old && new.max.any (· ≤ max)) &&
+    old.count.all fun count => limits.any fun new => new.spans old && new.count.any (· ≤ count)
+
+/-- Returns whether some rules together impose every condition of an old one (`missing`). -/
+def imposes (rules : List Rule) (old : Rule) : Bool :=
+  old.limits.all (·.isImpliedBy (rules.flatMap (·.limits))) &&
+  old.require.all (fun one =>
+    (rules.flatMap (·.require)).any fun new => new.group = one.group && one.min ≤ new.min) &&
+  (old.delayMs = 0 || rules.any (old.delayMs ≤ ·.delayMs)) &&
+  old.expiresMs.all (fun expires => rules.any (·.expiresMs.any (· ≤ expires))) &&
+  (!old.isStrict || rules.any (·.isStrict))
+
+/-- Two versions of a policy. -/
+structure Change where
+  chains : Chains
+  old : Policy
+  new : Policy
+
+/-- The features of evaluation that a comparison of rules takes into account. -/
+structure Mode where
+  nesting : Nesting
+  semantics : Semantics
+  /-- Whether a rule is known to match through the allow-list entry of a called contract. -/
+  seesListedCalls : Bool
+
+namespace Change
+
+variable (c : Change) (mode : Mode)
+
+def requiredGroups : List Name := (c.old.rules.flatMap (·.require)).map (·.group)
+
+def addsNoPrincipal : Bool :=
+  c.new.principals.all fun new => c.old.principals.any fun old =>
+    old.id = new.id && old.isPerson = new.isPerson && old.mayCountAsHuman = new.mayCountAsHuman &&
+      (old.hasPasskey || !new.hasPasskey || c.new.wallets.all (!·.hasRelayer))
+
+def keepsRejecters : Bool :=
+  c.old.principals.all fun old =>
+    if old.isPerson then c.new.principals.any fun new => new.id = old.id && new.isPerson
+    else (old.groups.filter (· ∈ c.requiredGroups)).all fun group =>
+      c.new.principals.any fun new => new.id = old.id && group ∈ new.groups
+
+def addsNoMember : Bool :=
+  c.requiredGroups.all fun group => (c.new.members group).all (· ∈ c.old.members group)
+
+def narrowsWallets : Bool :=
+  c.new.wallets.all fun new => (c.old.wallet? new.id).any fun old =>
+    old.chain = new.chain && new.kinds.all (· ∈ old.kinds) && new.maxFee ≤ old.maxFee &&
+      (old.hasChildren || !new.hasChildren) && (old.hasRelayer || !new.hasRelayer)
+
+def narrowsAllowlist : Bool :=
+  c.new.allowlist.all fun new => c.old.allowlist.any fun old =>
+    old.chain = new.chain && old.label = new.label && old.to = new.to &&
+      new.assets.all (· ∈ old.assets) && old.usableAfterMs ≤ new.usableAfterMs
+
+/-- Returns whether no address leaves the allow-list or becomes usable later (`Losses`). -/
+def keepsAllowlist : Bool :=
+  c.old.allowlist.all fun old => old.assets.all fun asset => c.new.allowlist.any fun new =>
+    new.chain = old.chain && new.to = old.to && asset ∈ new.assets &&
+      new.usableAfterMs ≤ old.usableAfterMs
+
+/-- Returns whether an old rule allows whatever a new one does. -/
+def wasAllowed (new : Rule) : Bool :=
+  let containers := c.old.allowRules.filter (·.contains new)
+  !containers.isEmpty &&
+    (mode.semantics = .legacy || [.passkeyTransfer, .stakeMerge].all fun operation =>
+      !(new.isExplicit c.chains operation && new.mayMatch c.chains c.new operation) ||
+        containers.any (·.isExplicit c.chains operation))
+
+def mayNest (new old : Rule) : Bool :=
+  new.mayEnclose c.chains c.new mode.nesting || old.mayEnclose c.chains c.old mode.nesting
+
+/-- Returns the new rules that may allow a transfer to which an old one applies. -/
+def overlapping (old : Rule) : List Rule :=
+  c.new.allowRules.filter fun new =>
+    new.sharesSenders old && (c.mayNest mode new old || new.sharesTransfers c.chains old)
+
+/-- Returns whether a transfer may still be allowed after it lost the entry that `old` matched. -/
+def escapesList (old : Rule) : Bool :=
+  old.to = .allowlist && !c.keepsAllowlist &&
+    (c.overlapping mode old).any fun new =>
+      new.to ≠ .allowlist || (mode.seesListedCalls && c.mayNest mode new old && !imposes [new] old)
+
+/-- Returns whether an old rule's conditions remain wherever it matched (`dropped_conditions`). -/
+def keepsConditions (old : Rule) : Bool :=
+  let covering := c.new.allowRules.filter fun new =>
+    new.contains old && !(c.escapesList mode old && new.to = .allowlist)
+  c.new.denyRules.any (·.contains old) || (c.overlapping mode old).isEmpty || imposes covering old
+
+def mayAllowWrapped (new old : Rule) : Bool :=
+  (new.wrappedPayers c.chains c.new mode.semantics).any (old.wallets.has ·.id) &&
+    new.initiators.overlaps old.initiators && new.to.overlaps c.chains old.to
+
+/-- Like `keepsConditions`, for wrapped coins (`dropped_for_wrapped`). -/
+def keepsWrappedConditions (old : Rule) : Bool :=
+  let conditions : Rule := match mode.semantics with
+    | .current => old
+    | .legacy => { id := old.id, limits := old.limits.filter (·.asset = some .native) }
+  mode.nesting = .ignored || !old.coversCoins ||
+    c.new.allowRules.all (!c.mayAllowWrapped mode · old) ||
+    imposes (c.new.allowRules.filter (·.contains old)) conditions
+
+/-- Narrows old rules to the senders that remain. -/
+def remaining (rules : List Rule) : List Rule := (rules.map (·.narrow c.new)).filter (·.hasSenders)
+
+/-- Compares the rules (`compare_rules`). -/
+def narrowsRules : Bool :=
+  (c.remaining c.old.denyRules).all (fun old => c.new.denyRules.any (·.contains old)) &&
+  c.new.allowRules.all (c.wasAllowed mode) &&
+  (c.remaining c.old.allowRules).all fun old =>
+    c.keepsConditions mode old && c.keepsWrappedConditions mode old
+
+def hasDecodingSyntax : Bool := c.old.hasDecodingSyntax || c.new.hasDecodingSyntax
+
+/-- The mode of the oldest build that reads both versions. -/
+def stableMode : Mode where
+  nesting := if c.hasDecodingSyntax then .any else .ignored
+  semantics := if 3 ≤ max c.old.schema c.new.schema then .current else .legacy
+  seesListedCalls := false
+
+/-- The mode in which a newly submitted version is checked. -/
+def submissionMode : Mode where
+  nesting := if c.hasDecodingSyntax then .any else .builtIn
+  semantics := .current
+  seesListedCalls := true
+
+/-- Returns whether `classify` answers `Tighten`. -/
+def isClassifiedTightening : Bool :=
+  c.addsNoPrincipal && c.keepsRejecters && c.addsNoMember && c.narrowsWallets &&
+    c.narrowsAllowlist && c.narrowsRules c.stableMode
+
+/-- Returns whether `check_tightening` fails. -/
+def isRefused : Bool := c.isClassifiedTightening && !c.narrowsRules c.submissionMode
+
+/-- Returns whether a newly submitted version is accepted as a tightening. -/
+def isTightening : Bool := c.isClassifiedTightening && !c.isRefused
+
+end Change
+
+end Quorate

@@ -1,0 +1,56 @@
+import Quorate.Request
+
+/-! Checks a request's outflow against one limit (`evaluate/limits.rs`, `ledger.rs`). -/
+
+namespace Quorate
+
+/-- Returns the start of a rolling window, rounded down to a step. -/
+def windowStart (nowMs windowMs : Nat) : Nat :=
+  nowMs - windowMs - (nowMs - windowMs) % bucketMs windowMs
+
+/-- Returns whether a debit counts in a scope, for a request that pays `to`. -/
+def Scope.counts (scope : Scope) (asset : Option Asset) (request : Request) (to : Address)
+    (debit : Debit) : Bool :=
+  asset.all (· = debit.asset) &&
+    match scope with
+    | .tx => false
+    | .asset => asset.isSome && debit.chain = request.chain
+    | .wallet => debit.wallet = request.wallet
+    | .destination => debit.chain = request.chain && debit.destination = some to
+
+def Facts.shareOf (facts : Facts) (limit : Nat) : Nat :=
+  limit * facts.shareNumerator / facts.shareDenominator
+
+/-- Adds up the weights of the requests since an instant. -/
+def usedSince (weight : List Debit → Nat) (sinceMs : Nat) (ledger : List LedgerEntry) : Nat :=
+  (ledger.map fun entry => if sinceMs ≤ entry.atMs then weight entry.debits else 0).sum
+
+/-- Returns whether the request and those in the window weigh at most the party's share. -/
+def Query.fitsWindow (q : Query) (weight : List Debit → Nat) (windowMs limit : Nat) : Bool :=
+  usedSince weight (windowStart q.facts.nowMs windowMs) q.facts.ledger + weight q.debits
+    ≤ q.facts.shareOf limit
+
+namespace Limit
+
+variable (limit : Limit) (q : Query) (to : Address)
+
+def admitsAmount : Bool :=
+  let counts := limit.scope.counts limit.asset q.request to
+  limit.max.all fun max => limit.asset.all fun asset =>
+    match limit.windowMs with
+    | none => q.total asset ≤ max
+    | some windowMs =>
+      !q.debits.any counts ||
+        q.fitsWindow (fun debits => ((debits.filter counts).map (·.amount)).sum) windowMs max
+
+def admitsCount : Bool :=
+  let counts := limit.scope.counts limit.asset q.request to
+  limit.count.all fun count => limit.windowMs.all fun windowMs =>
+    !q.debits.any counts || q.fitsWindow (fun debits => (debits.any counts).toNat) windowMs count
+
+/-- Returns whether the request stays within the limit of a rule that applies to a payment to `to`. -/
+def admits : Bool := limit.admitsAmount q to && limit.admitsCount q to
+
+end Limit
+
+end Quorate

@@ -1,0 +1,107 @@
+import Quorate.Policy
+
+/-! A decoded request (`evaluate/request.rs`), and the evaluating party's knowledge. -/
+
+namespace Quorate
+
+/-- A form of a transfer with which a rule's kinds, assets and destinations are compared. -/
+structure View where
+  kind : Kind
+  asset : Asset
+  to : Address
+  /-- The address whose associated token account `to` is. -/
+  owner : Option Address := none
+  /-- Another Bitcoin address of the key that `to` pays. -/
+  sameKey : Option Address := none
+  /-- Whether nothing leaves the wallet: the transfer is empty or a sweep. -/
+  isInternal : Bool := false
+  deriving DecidableEq
+
+structure Call where
+  contract : Address
+  selector : Option Selector
+  /-- Whether it is a plain payment or a token function, which no rule allows by selector. -/
+  isToken : Bool := false
+  deriving DecidableEq
+
+/-- Returns a call as the transfer that it would be if it were not decoded. -/
+def Call.view (call : Call) : View :=
+  { kind := .contractCall, asset := .native, to := call.contract }
+
+/-- One movement of an asset. -/
+structure Transfer extends View where
+  amount : Nat
+  selector : Option Selector := none
+  /-- Whether limits count it. -/
+  isCounted : Bool := true
+  isStakeMerge : Bool := false
+  /-- The calls that lead to it, the innermost first. -/
+  calls : List Call := []
+
+structure Request where
+  wallet : Name
+  /-- Whether it names a deposit address as its sender or recipient. -/
+  namesChild : Bool := false
+  chain : Chain
+  initiator : Name
+  isByPasskey : Bool := false
+  feeMax : Nat := 0
+  rent : Nat := 0
+  /-- Whether the transaction writes data on the chain. -/
+  hasData : Bool := false
+  expiresMs : Nat
+  transfers : List Transfer
+
+structure Debit where
+  wallet : Name
+  chain : Chain
+  destination : Option Address
+  asset : Asset
+  amount : Nat
+
+/-- The outflow of one earlier request. -/
+structure LedgerEntry where
+  atMs : Nat
+  debits : List Debit
+
+structure Facts where
+  nowMs : Nat
+  firstSeenMs : Option Nat := none
+  frozen : Bool := false
+  /-- With `shareDenominator`, the party's fraction of each rolling limit. -/
+  shareNumerator : Nat := 1
+  shareDenominator : Nat := 1
+  /-- The signers of authentic approvals of the request. -/
+  approvers : List Name := []
+  /-- The signers of authentic rejections of the request. -/
+  rejecters : List Name := []
+  ledger : List LedgerEntry := []
+
+/-- Every input of an evaluation besides the policy. -/
+structure Query where
+  chains : Chains
+  request : Request
+  facts : Facts
+
+namespace Query
+
+/-- Returns the outflow: the counted transfers, wrapped coins again as the coin, and the fee. -/
+def debits (q : Query) : List Debit :=
+  let debit := Debit.mk q.request.wallet q.request.chain
+  let paid := (q.request.transfers.filter (·.isCounted)).map fun t => debit t.to t.asset t.amount
+  let coins := (paid.filter (·.asset ∈ q.chains.wrappedAssets)).map ({ · with asset := .native })
+  paid ++ coins ++ [debit none .native (q.request.feeMax + q.request.rent)]
+
+def total (q : Query) (asset : Asset) : Nat :=
+  ((q.debits.filter (·.asset = asset)).map (·.amount)).sum
+
+def seenMs (q : Query) : Nat := q.facts.firstSeenMs.getD q.facts.nowMs
+
+def explicitOperation (q : Query) (t : Transfer) : Option ExplicitOperation :=
+  if q.request.isByPasskey then some .passkeyTransfer
+  else if t.isStakeMerge then some .stakeMerge
+  else none
+
+end Query
+
+end Quorate
