@@ -87,7 +87,7 @@ def answer (case : Case) : Json :=
     Json.mkObj [
       ("old", verdict case.old q),
       ("new", verdict case.new q),
-      ("assumptionsHold", decide (Assumptions case.old case.new q))]
+      ("assumptionsHold", !request.transfers.isEmpty && Assumptions case.old case.new q)]
   .mkObj [
     ("change", if case.isClassifiedTightening then "tighten" else "loosen"),
     ("refused", case.isRefused),
@@ -103,6 +103,6 @@ def main : IO UInt32 := do
       output.putStrLn (answer case).compress
       output.flush
     | .error reason =>
-      IO.eprintln s!"invalid case ({reason}); write one JSON object per line with the fields of Case"
+      IO.eprintln s!"invalid case ({reason}); write one Case per line as a JSON object"
       return 1
   return 0

@@ -1,3 +1,2 @@
-import Quorate.Assumptions
-import Quorate.Classify
-import Quorate.Evaluate
+import Quorate.Examples
+import Quorate.Theorems

@@ -40,8 +40,6 @@ structure Change where
 structure Mode where
   nesting : Nesting
   semantics : Semantics
-  /-- Whether a rule is known to match through the allow-list entry of a called contract. -/
-  seesListedCalls : Bool
 
 namespace Change
 
@@ -99,7 +97,8 @@ def overlapping (old : Rule) : List Rule :=
 def escapesList (old : Rule) : Bool :=
   old.to = .allowlist && !c.keepsAllowlist &&
     (c.overlapping mode old).any fun new =>
-      new.to ≠ .allowlist || (mode.seesListedCalls && c.mayNest mode new old && !imposes [new] old)
+      new.to ≠ .allowlist ||
+        (mode.semantics = .current && c.mayNest mode new old && !imposes [new] old)
 
 /-- Returns whether an old rule's conditions remain wherever it matched (`dropped_conditions`). -/
 def keepsConditions (old : Rule) : Bool :=
@@ -136,20 +135,18 @@ def hasDecodingSyntax : Bool := c.old.hasDecodingSyntax || c.new.hasDecodingSynt
 def stableMode : Mode where
   nesting := if c.hasDecodingSyntax then .any else .ignored
   semantics := if 3 ≤ max c.old.schema c.new.schema then .current else .legacy
-  seesListedCalls := false
 
 /-- The mode in which a newly submitted version is checked. -/
 def submissionMode : Mode where
   nesting := if c.hasDecodingSyntax then .any else .builtIn
   semantics := .current
-  seesListedCalls := true
 
 /-- Returns whether `classify` answers `Tighten`. -/
 def isClassifiedTightening : Bool :=
   c.addsNoPrincipal && c.keepsRejecters && c.addsNoMember && c.narrowsWallets &&
     c.narrowsAllowlist && c.narrowsRules c.stableMode
 
-/-- Returns whether `check_tightening` fails. -/
+/-- Returns whether `check_tightening` fails. From schema 3, the two modes are equal. -/
 def isRefused : Bool := c.isClassifiedTightening && !c.narrowsRules c.submissionMode
 
 /-- Returns whether a newly submitted version is accepted as a tightening. -/

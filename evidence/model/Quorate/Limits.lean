@@ -48,7 +48,7 @@ def admitsCount : Bool :=
   limit.count.all fun count => limit.windowMs.all fun windowMs =>
     !q.debits.any counts || q.fitsWindow (fun debits => (debits.any counts).toNat) windowMs count
 
-/-- Returns whether the request stays within the limit of a rule that applies to a payment to `to`. -/
+/-- Returns whether the request stays within a limit that applies to its payment to `to`. -/
 def admits : Bool := limit.admitsAmount q to && limit.admitsCount q to
 
 end Limit

@@ -13,6 +13,10 @@ namespace Quorate
 def View.pays (v : View) (address : Address) : Bool :=
   v.to = address || (v.asset ≠ .native && v.owner = some address)
 
+/-- Returns the innermost call of a transfer. -/
+def Transfer.ownCall (t : Transfer) : Call :=
+  t.calls.headD { contract := t.to, selector := t.selector }
+
 def Policy.entriesFor (policy : Policy) (q : Query) (v : View) : List AddressEntry :=
   policy.allowlist.filter fun entry => entry.chain = q.request.chain && v.asset ∈ entry.assets
 
@@ -38,7 +42,8 @@ def matchesDestination : Bool :=
 def matchesIndirectly : Bool :=
   match rule.to with
   | .any => false
-  | .addresses named => named.any fun it => v.owner = some it || (rule.isDeny && v.sameKey = some it)
+  | .addresses named =>
+    named.any fun it => v.owner = some it || (rule.isDeny && v.sameKey = some it)
   | .allowlist =>
     let entries := policy.entriesFor q v
     entries.all (!v.pays ·.to) &&
@@ -50,7 +55,8 @@ def reaches : Bool :=
   rule.matchesValue q v && (rule.matchesDestination policy q v || rule.matchesIndirectly policy q v)
 
 def names (call : Call) : Bool :=
-  rule.contracts.any (call.contract ∈ ·) && rule.selectors.all fun all => call.selector.any (· ∈ all)
+  rule.contracts.any (call.contract ∈ ·) &&
+    rule.selectors.all fun all => call.selector.any (· ∈ all)
 
 /-- Returns the calls above a transfer with which the rule is compared. -/
 def enclosing : List Call :=
@@ -63,7 +69,7 @@ def decidesAlone : Bool :=
   if rule.contracts.isNone then
     rule.isDeny ||
       (t.kind ≠ .contractCall && t.kind ≠ .typedData && (t.kind ≠ .message || rule.kinds.isSome))
-  else t.kind = .contractCall && rule.names (t.calls.headD { contract := t.to, selector := t.selector })
+  else t.kind = .contractCall && rule.names t.ownCall
 
 /-- Returns whether the rule can allow a transfer as part of a call above it. -/
 def decidesAsCall : Bool :=

@@ -1,6 +1,6 @@
 import Quorate.Policy
 
-/-! Compares the transfers that two rules match, by their syntax (`classify/{matches,wrapped}.rs`). -/
+/-! Compares the matches of two rules by their syntax (`classify/{matches,wrapped}.rs`). -/
 
 namespace Quorate
 
@@ -87,10 +87,12 @@ def mayMatch (rule : Rule) (chains : Chains) (policy : Policy) : ExplicitOperati
   | .passkeyTransfer =>
     policy.principals.any (fun it => it.hasPasskey && rule.initiators.has it.id) &&
       (policy.walletsOf rule).any fun wallet =>
-        wallet.hasRelayer && wallet.kinds.any fun it => it ∈ chains.paymentKinds && rule.kinds.has it
+        wallet.hasRelayer &&
+          wallet.kinds.any fun it => it ∈ chains.paymentKinds && rule.kinds.has it
   | .stakeMerge =>
     rule.contracts.isNone && rule.kinds.has .ownAccount && rule.assets.has .native &&
-      (policy.walletsOf rule).any (fun it => it.chain ∈ chains.solanaChains && .ownAccount ∈ it.kinds) &&
+      (policy.walletsOf rule).any (fun wallet =>
+        wallet.chain ∈ chains.solanaChains && .ownAccount ∈ wallet.kinds) &&
       match rule.to with
       | .addresses named => named.any (· ∈ chains.solanaAddresses)
       | _ => true

@@ -1,0 +1,136 @@
+import Quorate.Theorems
+
+/-!
+Policies and requests that meet the hypotheses of each theorem, and changes that show why `classify`
+alone is not enough. The kernel evaluates the model on them.
+-/
+
+namespace Quorate.Examples
+
+def chains : Chains where
+  solanaChains := ["sol"]
+  solanaAddresses := ["shop", "account"]
+  derivedAddresses := ["account"]
+  wrappedAssets := [.token "wsol"]
+  paymentKinds := [.transfer, .splTransfer]
+  builtIns := [{ chain := "eth", contract := "safe", selector := "exec" }]
+
+def entry (to : Address) : AddressEntry := { label := to, chain := "eth", to, assets := [.native] }
+
+def policy (rules : List Rule) (listed : List Address := ["safe", "payee"]) : Policy where
+  schema := 1
+  hasDecodingSyntax := false
+  principals := [
+    { id := "bot", isPerson := false },
+    { id := "ann", groups := ["ops"] },
+    { id := "bob", groups := ["ops"] }]
+  wallets := [
+    { id := "eth", chain := "eth", kinds := [.transfer, .contractCall], maxFee := 5 },
+    { id := "sol", chain := "sol", kinds := [.transfer, .splTransfer], maxFee := 5 }]
+  allowlist := listed.map entry
+  rules
+
+def coins (approvals delayMs max : Nat) : Rule where
+  id := "coins"
+  assets := some [.native]
+  to := .allowlist
+  require := [{ group := "ops", min := approvals }]
+  delayMs
+  limits := [{ scope := .wallet, windowMs := some 600, asset := some .native, max }]
+
+def safeCalls : Rule :=
+  { id := "calls", contracts := some ["safe"], selectors := some ["exec"], to := .allowlist }
+
+def tokens : Rule := { id := "tokens", assets := some [.token "wsol"] }
+
+def ban : Rule :=
+  { id := "ban", isDeny := true, assets := some [.native], to := .addresses ["shop"] }
+
+/-- A payment that a Safe makes. -/
+def nested : Transfer where
+  kind := .transfer
+  asset := .native
+  to := "payee"
+  amount := 40
+  calls := [
+    { contract := "payee", selector := none, isToken := true },
+    { contract := "safe", selector := "exec" }]
+
+/-- A payment of wrapped coins to a token account. -/
+def wrapped : Transfer :=
+  { kind := .splTransfer, asset := .token "wsol", to := "account", owner := "shop", amount := 40 }
+
+/-- A request that was first seen at time 1000, from a wallet that spent 50 at time 900. -/
+def query (wallet : Name) (t : Transfer) (nowMs : Nat) (approvers : List Name) : Query where
+  chains
+  request := { wallet, chain := wallet, initiator := "bot", expiresMs := 9000, transfers := [t] }
+  facts := {
+    nowMs, approvers
+    firstSeenMs := some 1000
+    ledger := [{ atMs := 900, debits := [⟨wallet, wallet, none, .native, 50⟩] }] }
+
+def lax := policy [coins 1 10 100, safeCalls, tokens]
+def strict := policy [coins 2 20 90, safeCalls, tokens, ban]
+
+def ready := query "eth" nested 1020 ["ann", "bob"]
+def early := query "eth" nested 1010 ["ann"]
+def excessive := query "sol" { wrapped with amount := 51 } 1020 ["ann", "bob"]
+def banned := query "sol" wrapped 1020 ["ann", "bob"]
+
+/-! ## The hypotheses can be met -/
+
+theorem strict_is_tightening : Change.isTightening ⟨chains, lax, strict⟩ := by decide +kernel
+
+theorem ready_is_approved : evaluate strict ready = .approved := by decide +kernel
+
+example : (evaluate (policy [coins 1 10 100]) banned).isDenied :=
+  denied_without_allow_rule (t := wrapped) (.head _) (by decide +kernel)
+
+example := approved_has_allow_rule (by decide +kernel) ready_is_approved
+
+example : evaluate lax banned = .approved ∧ (evaluate strict banned).isDenied :=
+  ⟨by decide +kernel,
+    deny_rule_wins (rule := ban) (t := wrapped) (.head _) (.head _) (by decide +kernel)⟩
+
+example := approved_meets_conditions (rule := coins 2 20 90) (t := nested) ready_is_approved
+  (.head _) (.head _) (by decide +kernel)
+
+example : evaluate lax ready = .approved :=
+  tightening_allows_nothing_new strict_is_tightening (by decide +kernel) ready_is_approved
+
+example : (evaluate strict excessive).isDenied :=
+  tightening_keeps_denials strict_is_tightening (by decide +kernel) (by decide +kernel)
+
+example := tightening_allows_nothing_sooner (q := early) strict_is_tightening
+  (by decide +kernel) (by decide +kernel)
+
+example := tightening_needs_no_fewer_approvals (q := early) strict_is_tightening
+  (by decide +kernel) (by decide +kernel)
+
+/-- The two policies differ, and the reverse change is a loosening. -/
+example : evaluate lax early = .approved ∧ evaluate strict early = .needs ∧
+    ¬Change.isClassifiedTightening ⟨chains, strict, lax⟩ := by decide +kernel
+
+/-- Wrapped coins count against the coin's limit, until earlier spending leaves the window. -/
+example : evaluate lax excessive = .denied [.limit] ∧
+    evaluate lax { excessive with facts.nowMs := 1510 } = .approved := by decide +kernel
+
+/-! ## Below schema 3, the theorems need `check_tightening` -/
+
+/-- `classify` accepts a change that drops a request's conditions; `check_tightening` refuses it. -/
+def IsUnsafe (old new : Policy) (q : Query) : Prop :=
+  Change.isClassifiedTightening ⟨q.chains, old, new⟩ ∧ Assumptions old new q ∧
+    evaluate old q = .needs ∧ evaluate new q = .approved ∧ Change.isRefused ⟨q.chains, old, new⟩
+deriving Decidable
+
+/-- Without its entry, the payee is still paid through the listed Safe, but with no approval. -/
+theorem removing_an_entry_can_loosen :
+    IsUnsafe (policy [coins 1 10 100, safeCalls]) (policy [coins 1 10 100, safeCalls] ["safe"])
+      (query "eth" nested 1000 []) := by decide +kernel
+
+/-- Without the rule on the coin, wrapped coins lose its conditions. -/
+theorem removing_an_allow_rule_can_loosen :
+    IsUnsafe (policy [coins 1 10 100, tokens]) (policy [tokens]) (query "sol" wrapped 1000 []) := by
+  decide +kernel
+
+end Quorate.Examples
