@@ -61,5 +61,3 @@ def Assumptions (old new : Policy) (q : Query) : Prop :=
       -- Other calls are decoded only for smart accounts, whose table is decoding syntax.
       (old.hasDecodingSyntax ∨ new.hasDecodingSyntax ∨ t.NestsOnlyInBuiltIns q)
 deriving Decidable
-
-end Quorate

@@ -153,5 +153,3 @@ def isRefused : Bool := c.isClassifiedTightening && !c.narrowsRules c.submission
 def isTightening : Bool := c.isClassifiedTightening && !c.isRefused
 
 end Change
-
-end Quorate

@@ -115,5 +115,3 @@ def evaluate (policy : Policy) (q : Query) : Verdict :=
   if policy.denials q ≠ [] then .denied (policy.denials q)
   else if policy.isReady q then .approved
   else .needs
-
-end Quorate

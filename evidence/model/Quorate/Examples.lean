@@ -132,5 +132,3 @@ theorem removing_an_entry_can_loosen :
 theorem removing_an_allow_rule_can_loosen :
     IsUnsafe (policy [coins 1 10 100, tokens]) (policy [tokens]) (query "sol" wrapped 1000 []) := by
   decide +kernel
-
-end Quorate.Examples

@@ -52,5 +52,3 @@ def admitsCount : Bool :=
 def admits : Bool := limit.admitsAmount q to && limit.admitsCount q to
 
 end Limit
-
-end Quorate

@@ -111,5 +111,3 @@ def allowsAfterCoolOff : Bool :=
     (policy.entriesFor q t.toView).any (t.pays ·.to)
 
 end Rule
-
-end Quorate

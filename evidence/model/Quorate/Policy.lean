@@ -146,5 +146,3 @@ def Rule.isExplicit (rule : Rule) (chains : Chains) : ExplicitOperation → Bool
 /-- Returns whether a rule's kinds and assets include plain payments of the native coin. -/
 def Rule.coversCoins (rule : Rule) : Bool :=
   rule.contracts.isNone && rule.kinds.has .transfer && rule.assets.has .native
-
-end Quorate

@@ -103,5 +103,3 @@ def explicitOperation (q : Query) (t : Transfer) : Option ExplicitOperation :=
   else none
 
 end Query
-
-end Quorate

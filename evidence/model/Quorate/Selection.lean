@@ -106,5 +106,3 @@ def narrow (rule : Rule) (new : Policy) : Rule :=
 def hasSenders (rule : Rule) : Bool := rule.wallets ≠ some [] && rule.initiators ≠ some []
 
 end Rule
-
-end Quorate

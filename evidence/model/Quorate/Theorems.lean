@@ -80,5 +80,3 @@ theorem tightening_needs_no_fewer_approvals (tightening : Change.isTightening �
   have ⟨_, passes⟩ := not_denied_iff.1 undenied
   have h := TightenedRequest.of tightening assumptions passes
   ⟨h.required, fun _ mem => h.eligible mem⟩
-
-end Quorate

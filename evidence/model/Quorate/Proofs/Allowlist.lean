@@ -56,5 +56,3 @@ theorem reaches_new (narrows : c.narrowsAllowlist) (keeps : c.keepsAllowlist)
   have := entries_of_keeps (q := q) (v := v) keeps
   unfold matchesIndirectly EntriesWithin at *
   cases rule.to <;> simp <;> grind
-
-end Quorate.Rule

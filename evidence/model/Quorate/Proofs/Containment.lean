@@ -165,5 +165,3 @@ theorem allows (eligible : wide.isEligible q t) (m : narrow.allows policy q t) :
 end Contains
 
 end Rule
-
-end Quorate

@@ -58,5 +58,3 @@ theorem Limit.admits_of_implied {old : Limit} {limits : List Limit}
     have fits := (h new mem).2 low isLow long a
     simp only [sameScope, sameAsset, Bool.or_eq_true] at fits ⊢
     exact fits.imp_right (Query.fitsWindow_mono longer bound)
-
-end Quorate

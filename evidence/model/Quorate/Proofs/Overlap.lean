@@ -154,5 +154,3 @@ theorem mayMatch_of_allows {operation : ExplicitOperation} (passes : Passes poli
     exact ⟨_, by simpa [matchesDestination, named, View.pays, asset] using fit.2.2.2, to⟩
 
 end Rule
-
-end Quorate

@@ -200,5 +200,3 @@ theorem imposed (mem : old ∈ c.old.allowRules) (m : old.applies c.old q t) :
   · exact h.imposed_by_view paid allow (h.assumptions.1 old known) sender seen fit kept.1
 
 end TightenedRequest
-
-end Quorate

@@ -132,5 +132,3 @@ theorem old_passes : ∃ before, Passes c.old q before :=
       have := h.notBefore
       have := h.expires
       omega }⟩
-
-end Quorate.TightenedRequest

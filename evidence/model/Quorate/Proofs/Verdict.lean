@@ -124,5 +124,3 @@ theorem countDistinct_mono {few many : List Name} (h : ∀ name ∈ few, name �
     · have := ih (few := few.filter (· ≠ name)) (by grind)
       rw [countDistinct_remove name few, countDistinct, if_neg repeated]
       split <;> omega
-
-end Quorate
