@@ -416,6 +416,21 @@ async fn the_last_of_a_limit_is_signed_with_reservation_proofs_of_all_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_reservation_proofs_only_quota_holders_are_asked_to_sign() {
+    let (cluster, running) = start_with(QUICK, Cluster::ecdsa);
+    cluster.install(&running, cluster.policy() + "\n[ledger]\nnodes = [1, 2]\n", 1).await;
+    let scripts = [Script::Honest, Script::Refuses(FailureCode::Unavailable), Script::Honest];
+    let nodes = connect(&cluster, &running, &peers(&cluster), scripts).await;
+    let recover = async {
+        until("a second try", || opened(&nodes)[0] >= 2).await;
+        *nodes[1].script.lock().expect("lock") = Script::Honest;
+    };
+    let (status, ()) = tokio::join!(pay(&cluster, &running, 1), recover);
+    assert_eq!(status.signers, [1, 2], "{status:?}");
+    assert_eq!(opened(&nodes)[2], 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_silent_or_refusing_signer_costs_an_entry_and_another_set_signs() {
     for script in [Script::Silent, Script::SpeaksLater, Script::Refuses(FailureCode::Unavailable)] {
         let short_timeouts = "[signing]\nanswer_timeout = \"3s\"\nlate_after = \"400ms\"\n";

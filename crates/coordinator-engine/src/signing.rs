@@ -22,6 +22,7 @@ use quorate_coordinator_store::{
 use quorate_core::{envelope, id::Purpose};
 use quorate_policy::{
     evaluate::Approved,
+    keepers::Keepers,
     transaction::{Scheme, Task},
 };
 use quorate_proto::{
@@ -95,6 +96,8 @@ pub(crate) struct SigningJob {
     pub(crate) approved: Box<Approved>,
     /// Its division among the quota holders.
     pub(crate) plan: Plan,
+    /// The history of the quota holders.
+    pub(crate) quota_holders: Arc<Keepers>,
     /// The nodes' signed reservation proofs.
     pub(crate) reservation_proofs: BTreeMap<u16, Bytes>,
     /// The number of times that coordinators have taken the request over from each other.

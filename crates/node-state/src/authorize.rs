@@ -115,6 +115,8 @@ pub struct Authorization {
     threshold: u16,
     /// The limit counters on which it reserves a different amount.
     quota_shares: BTreeMap<Meter, Part>,
+    /// Set if no limit counter relies on the other signers to reserve their shares.
+    is_covered: bool,
     /// Identifies the requests of which the chain accepts at most one; see [`LimitCheck::version`].
     version: [u8; 32],
 }
@@ -204,6 +206,7 @@ impl<S> State<S> {
         let threshold = if is_signer && limit_check.is_quota_holder() { threshold } else { 0 };
         let threshold = self.limits.ledger().effective_threshold(&digest, threshold);
         let quota_shares = limit_check.quota_shares(approved.metered(), threshold);
+        let is_covered = approved.metered().iter().all(|asked| limit_check.is_covered(asked));
         let version = limit_check.version(approved.conflicts());
         let seen_ms = first_seen_ms.unwrap_or(now.wall_ms);
         let unannounced = self.requests.unannounced(&self.limits, now, signed, seen_ms)?;
@@ -221,6 +224,7 @@ impl<S> State<S> {
             quorum,
             threshold,
             quota_shares,
+            is_covered,
             version,
         })
     }
@@ -352,6 +356,22 @@ impl<S> State<S> {
         let Self { requests, governance, limits, .. } = self;
         let nodes = requests.acknowledging_nodes(governance, limits, now, acknowledgers, &signers);
         quorum.check(limits, now, &nodes)
+    }
+
+    /// Checks that the limits rely only on quota holders. Another signer has no quota, so a
+    /// malicious one would add its share of every payment to the limit.
+    pub fn check_reserved(
+        &self,
+        authorization: &Authorization,
+        signers: &[NodeId],
+    ) -> Result<(), Refusal> {
+        let holders = self.limits.quota_holders().at(authorization.now.witnessed_ms);
+        let is_holder = |node| Some(holders?.contains(&self.local.roster.index(node)?.get()));
+        if authorization.is_covered || signers.iter().all(|node| is_holder(node) == Some(true)) {
+            return Ok(());
+        }
+        let message = "a signer is not a quota holder, and no other nodes have reserved its share";
+        Err(Refusal::new(FailureCode::NotYet, message, "ask the quota holders to reserve the rest"))
     }
 
     /// Refuses if a freeze, the request's expiry, a new policy or a change of the key has overtaken

@@ -244,12 +244,29 @@ async fn a_node_without_quota_issues_no_proof_and_signs_what_others_have_reserve
     let signed = cluster.pay(SOL, 1);
     let half = share(SOL, 2);
     assert_eq!(code(cluster.reserve_quota(2, &signed, half).await), FailureCode::Limit);
-    assert_eq!(code(cluster.sign(&[1, 2], &signed, &[]).await), FailureCode::Limit);
+    assert_eq!(code(cluster.share_with(2, &[1, 2], &signed, &[]).await), FailureCode::Limit);
     let proofs = cluster.proofs(&[0, 1], &signed, half).await;
     for node in [1, 2] {
         cluster.share_with(node, &[1, 2], &signed, &proofs).await.unwrap();
     }
     assert_eq!(cluster.booked(2).await, Part::ZERO);
+}
+
+#[tokio::test]
+async fn a_malicious_signer_without_quota_cannot_spend_the_limit_with_each_holder() {
+    let mut cluster = Cluster::of(tempfile::tempdir().unwrap(), 3, 3).await;
+    cluster.generate("hot", "ed25519").await;
+    let policy = cluster.document(&["[ledger]\nnodes = [1, 2]\n", RULES]);
+    cluster.install(&policy, &["erin", "frank"]).await;
+    let mut answers = Vec::new();
+    for (salt, holder, other) in [(1, 0, 1), (2, 1, 0)] {
+        let signed = cluster.pay(LIMIT - FEE, salt);
+        let mut request = cluster.request(&[holder, 2], &signed, &[]).await;
+        request.receipts = vec![cluster.announce(other, &signed).await.unwrap().into()];
+        let answer = cluster.share(holder, &request).await;
+        answers.push((answer.err().map(|refusal| refusal.code()), cluster.booked(holder).await));
+    }
+    assert_eq!(answers, [(Some(FailureCode::NotYet), Part::ZERO); 2]);
 }
 
 #[tokio::test]

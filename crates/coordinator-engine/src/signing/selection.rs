@@ -92,8 +92,8 @@ impl Signing {
         if self.has_quorum(key) { nodes } else { nodes.all_up(now_ms) }
     }
 
-    /// Ranks the connected members of a key, best first: not suspected, with remaining quota, near,
-    /// idle. Ties rotate.
+    /// Ranks the connected members that can sign a job, best first: not suspected, with remaining
+    /// quota, near, idle. Ties rotate.
     pub(super) fn rank_members(&self, job: &SigningJob) -> Vec<Arc<Link>> {
         let now_ms = clock::now_ms();
         let members = job.key.package.nodes();
@@ -102,8 +102,13 @@ impl Signing {
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
         let wallet = wallet_id(&job.approved.intent().wallet);
         let planned = &job.plan.signers;
+        // Without reservation proofs, all signers refuse unless each of them is a quota holder.
+        let signers_reserve =
+            !job.plan.vouched && job.plan.divisions.iter().any(|it| !it.asked.is_zero());
+        let eligible = job.quota_holders.at(now_ms).filter(|_| signers_reserve);
         let mut ranked: Vec<_> = links
             .into_iter()
+            .filter(|link| eligible.is_none_or(|holders| holders.contains(&link.index())))
             .enumerate()
             .map(|(position, link)| {
                 let place =

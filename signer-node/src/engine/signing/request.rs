@@ -58,6 +58,7 @@ impl<'a> AuthorizedRequest<'a> {
                 acknowledgements,
                 signers.iter().copied(),
             )?;
+            self.state.check_reserved(self.authorization, signers)?;
             self.checked.push(signers.to_vec());
         }
         self.space.clone()

@@ -183,6 +183,7 @@ impl Requests {
             replaced: statements.replaced,
             approved: signing_plan.approved,
             plan: signing_plan.plan,
+            quota_holders: self.governance.quota_holders(),
             reservation_proofs: BTreeMap::new(),
             turn,
             leads: self.store.leads(),

@@ -100,6 +100,13 @@ impl LimitCheck<'_> {
         self.needed(asked).max(before)
     }
 
+    /// Returns whether this signer's reservation and the proofs shown to it cover the whole amount.
+    pub(crate) fn is_covered(&self, asked: &Metered) -> bool {
+        let LimitRole::Signer(proofs) = self.role else { return false };
+        let others = self.reserved_by_others(asked, proofs);
+        Part::of(asked.asked, 1) <= self.quota_share(asked).saturating_add(others)
+    }
+
     /// Returns the amounts to store explicitly beside a signer's share (one of `threshold`, or
     /// none): those of scopes in which an amount differs from that share, and earlier reservations
     /// on counters that the policy no longer limits.
