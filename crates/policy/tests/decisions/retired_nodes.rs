@@ -48,6 +48,23 @@ fn a_retirement_is_a_loosening_and_waits() {
 }
 
 #[test]
+fn from_schema_3_one_governor_cannot_change_the_quota_holders() {
+    for (schema, change) in [("schema = 1", Change::Tighten), ("schema = 3", Change::Loosen)] {
+        let policy = |holders: &str| {
+            parse(
+                &format!("{}[ledger]\nnodes = {holders}\n", document(""))
+                    .replace("schema = 1", schema),
+            )
+        };
+        let old = policy("[1, 2, 3]");
+        assert_eq!(classify(&old, &old).change, Change::Tighten);
+        for holders in ["[1, 2]", "[1, 2, 4]", "[1, 2, 3, 4]"] {
+            assert_eq!(classify(&old, &policy(holders)).change, change, "{schema}: {holders}");
+        }
+    }
+}
+
+#[test]
 fn a_retirement_cannot_be_undone() {
     let (book, text) = retired();
     let other_branch = after(&after(&document(""), ""), "");

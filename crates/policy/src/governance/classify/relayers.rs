@@ -2,6 +2,7 @@
 
 use crate::rules::document::Document;
 use crate::rules::document::relayer::{Relayer, relayers};
+use crate::rules::document::semantics::policy_needs_closing;
 use crate::rules::ledger::bucket_ms;
 use crate::rules::transfers::initiation::new_initiators;
 use crate::rules::transfers::terms::default_fee_cap;
@@ -39,6 +40,9 @@ pub(super) fn compare_relayers(old: &Document, new: &Document, loosened: &mut Ve
     // Adding one can also weaken the rule: two majorities of four share two nodes, and of five one.
     if old.keepers() != new.keepers() && !after.relayers.is_empty() {
         loosened.push("the quota holders, who acknowledge each transfer, change".to_owned());
+    } else if old.keepers() != new.keepers() && [old, new].into_iter().any(policy_needs_closing) {
+        // Nodes that are shown different lists each divide the whole of a limit.
+        loosened.push("the quota holders, who divide each rolling limit, change".to_owned());
     }
 }
 
