@@ -7,6 +7,7 @@
 
 mod cluster;
 mod honest_coordinator;
+mod model;
 mod policy;
 pub(super) mod rule;
 mod world;
@@ -99,7 +100,7 @@ fn a_node_restored_without_the_key_keeps_its_non_signing_commitment() {
                 |node| cluster.reserve(node, &request, &sharing, [Part::ENDLESS; LIMIT_COUNTERS]);
             let proofs = [0, 1].map(reserve).map(Option::unwrap);
             let commitment = cluster.commitment(2, &sharing).unwrap();
-            cluster.sign(2, &request, (&sharing, &commitment), &proofs)
+            cluster.sign((2, &[0, 2]), &request, (&sharing, &commitment), &proofs)
         });
         assert_eq!(is_signed, [false, true], "{} keys in the backup", keys.len() - 1);
     }

@@ -14,6 +14,7 @@ use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
 use quorate_node_state::limits::ledger::check::LimitRole;
 use quorate_node_state::limits::proofs::Refund;
 use quorate_policy::document::PolicyHash;
+use quorate_policy::ledger::window_start;
 use quorate_policy::meter::Meter;
 use quorate_policy::part::Part;
 use quorate_policy::records::Origin;
@@ -220,6 +221,14 @@ impl Cluster {
             .map(|limit_counter| real.remaining_quota(&request.digest, &limit_counter, limit, now))
     }
 
+    /// Returns a node's reservations in the current window of the first limit counter.
+    pub(super) fn used(&mut self, node: usize) -> Part {
+        let counter = self.limit_counters[0].clone();
+        let (real, now) = self.node(node);
+        let since_ms = now.witnessed(window_start(now.wall_ms, counter.window()));
+        real.state.limits.ledger().used(&counter, since_ms)
+    }
+
     /// Asks a node to reserve these amounts and prove it. A node that does not know the key takes
     /// its record from `shown`.
     pub(super) fn reserve(
@@ -276,12 +285,13 @@ impl Cluster {
     /// would fail the call, so the node is shown those that it accepts.
     pub(super) fn sign(
         &mut self,
-        node: usize,
+        (node, signers): (usize, &[usize]),
         request: &Request,
         (sharing, commitment): (&DealtSharing, &Commitment),
         proofs: &[Bytes],
     ) -> bool {
         let boot_ms = self.reading(&self.nodes[node]).boot_ms;
+        let signers = Vec::from_iter(signers.iter().map(|node| self.nodes[*node].real.local.node));
         let mut package = [0; 32];
         package[..8].copy_from_slice(&self.released.to_be_bytes());
         let ((real, now), call) = (self.node(node), call_for(request, sharing));
@@ -295,7 +305,9 @@ impl Cluster {
         else {
             return false;
         };
-        if key.take(commitment, boot_ms, 0).is_none() {
+        if real.state.check_reserved(&authorization, &signers).is_err()
+            || key.take(commitment, boot_ms, 0).is_none()
+        {
             return false;
         }
         let (approved, effects) = real.state.reserve(authorization, &[package], None, Vec::new());

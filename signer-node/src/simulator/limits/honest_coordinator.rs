@@ -82,10 +82,12 @@ impl HonestCoordinator {
                 proofs.push(proof.expect("a node can reserve the quota that it reported"));
             }
         }
-        for signer in division.signers.iter().take(threshold.into()).map(|node| usize::from(*node))
-        {
+        let signers = division.signers.iter().take(threshold.into());
+        let signers: Vec<usize> = signers.map(|node| usize::from(*node)).collect();
+        for &signer in &signers {
             let commitment = cluster.commitment(signer, &sharing).expect("a member has a share");
-            let is_signed = cluster.sign(signer, &request, (&sharing, &commitment), &proofs);
+            let is_signed =
+                cluster.sign((signer, &signers), &request, (&sharing, &commitment), &proofs);
             assert!(is_signed, "a signer refused its assigned part");
         }
         self.paid.push((now_ms, amounts));

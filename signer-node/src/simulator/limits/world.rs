@@ -397,13 +397,13 @@ impl World {
     /// Asks an honest signer for its share, showing it all existing proofs and maximal ones from
     /// hostile nodes.
     fn sign(&mut self, package: usize, signer: usize) -> Result<(), String> {
-        let Package { sharing, open, request, .. } = &mut self.packages[package];
+        let Package { sharing, signers, open, request } = &mut self.packages[package];
         let Some(Some(commitment)) = open.get(&signer) else {
             return Ok(());
         };
         let mut proofs = self.proofs.get(&request.digest).cloned().unwrap_or_default();
         proofs.extend(self.hostile.iter().map(|liar| self.cluster.false_proof(*liar, request)));
-        if !self.cluster.sign(signer, request, (sharing, commitment), &proofs) {
+        if !self.cluster.sign((signer, signers), request, (sharing, commitment), &proofs) {
             self.counters.refusals += 1;
             return Ok(());
         }
