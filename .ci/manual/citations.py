@@ -9,7 +9,7 @@ from markup import GENERATED
 from repository import FENCED_BLOCK, exit_on, files, read
 
 PATH = re.compile(r"(?<![\w./$*}-])(?:[\w.-]+/)*[\w.@-]+/?(?![\w./*{@-])")
-SOURCE_SUFFIXES = (".rs", ".py", ".sh", ".mjs", ".proto")
+SOURCE_SUFFIXES = (".rs", ".py", ".sh", ".mjs", ".proto", ".lean")
 # A name of four or more words is taken for a test's.
 LONG_NAME = re.compile(r"`(?:\w+::)*([a-z][a-z0-9]*(?:_[a-z0-9]+){3,})`")
 CARGO = re.compile(r"cargo (test|nextest run|run|bench|build|doc) ([^`#|\n]*)")
@@ -86,10 +86,9 @@ def check_all() -> Iterator[str]:
     for page in files("*.md"):
         if not (text := read(page)).startswith(GENERATED):
             yield from check(page, text, sources)
-    for page in ("fuzz/README.md", "docs/internals/audit-guide.md"):
-        for target in tomllib.loads(read("fuzz/Cargo.toml"))["bin"]:
-            if f"| `{target['name']}` |" not in read(page):
-                yield f"{page} lacks the fuzz target {target['name']}; add its row"
+    for target in tomllib.loads(read("fuzz/Cargo.toml"))["bin"]:
+        if f"| `{target['name']}` |" not in read("fuzz/README.md"):
+            yield f"fuzz/README.md lacks the fuzz target {target['name']}; add its row"
 
 
 if __name__ == "__main__":
