@@ -3,10 +3,10 @@
 mod residue;
 
 use k256::elliptic_curve::ff::PrimeField;
+use k256::elliptic_curve::group::CurveAffine;
 use k256::elliptic_curve::ops::{LinearCombination, MulByGeneratorVartime, Reduce};
 use k256::elliptic_curve::point::{AffineCoordinates, DecompressPoint};
-use k256::elliptic_curve::sec1::ToSec1Point;
-use k256::elliptic_curve::subtle::Choice;
+use k256::elliptic_curve::subtle::{Choice, ConditionallySelectable};
 use k256::elliptic_curve::{BatchNormalize, Field, Generate, Group as _};
 use k256::{AffinePoint, FieldBytes, ProjectivePoint, Scalar as KScalar, WideBytes};
 use rand_core::CryptoRng;
@@ -154,12 +154,11 @@ impl Curve for Secp256k1 {
     }
 }
 
-fn write(point: &AffinePoint, out: &mut [u8; MAX_POINT_LEN]) {
-    // SEC1 writes the identity as a single zero byte; the rest of `out` is zero already.
-    let encoded = point.to_sec1_point(true);
-    if let Some(out) = out.get_mut(..encoded.as_bytes().len()) {
-        out.copy_from_slice(encoded.as_bytes());
-    }
+/// Writes SEC1's compressed form, or zeros for the identity. The library's encoder branches on the
+/// prefix, which reveals the parity of a point that is still secret.
+fn write(point: &AffinePoint, [prefix, x @ ..]: &mut [u8; MAX_POINT_LEN]) {
+    *prefix = u8::conditional_select(&(2 + point.y_is_odd().unwrap_u8()), &0, point.is_identity());
+    *x = point.x().into();
 }
 
 /// 2^256 - 2^32 - 977, big-endian.
