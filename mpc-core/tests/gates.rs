@@ -135,6 +135,8 @@ fn a25_a81_variable_time_stays_away_from_secrets() {
         let (_, code) = sources().into_iter().find(|(file, _)| file == name).unwrap();
         assert!(!code.contains("_vartime"), "{name}");
     }
+    // The projective coordinates of a public point depend on the secret that it was computed from.
+    assert_eq!(mentioning("normalize_vartime"), Vec::<String>::new());
 }
 
 #[test]

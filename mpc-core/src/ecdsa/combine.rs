@@ -210,8 +210,8 @@ fn finish(
     let inverse = denominator * denominator * both;
     let message = message * inverse;
     // Checks the verification equation, including the sign of the point, which ECDSA ignores.
-    let point = Point::key_mul_vartime(&(r * inverse), (key, &key.encode_vartime()), &message);
-    if point.encode_vartime() != *nonce || r.is_zero() {
+    let point = Point::key_mul_vartime(&(r * inverse), (key, &key.encode()), &message);
+    if point.encode() != *nonce || r.is_zero() {
         return None;
     }
     let above_order = r.encode() != x;

@@ -185,14 +185,6 @@ impl Point<Secp256k1> {
         self.0.to_affine().x().into()
     }
 
-    /// As [`Self::encode`], for a point that was computed from public values alone.
-    pub(crate) fn encode_vartime(&self) -> PointBytes<Secp256k1> {
-        let [affine] = ProjectivePoint::batch_normalize_vartime(&[self.0]);
-        let mut bytes = [0; MAX_POINT_LEN];
-        write(&affine, &mut bytes);
-        PointBytes { bytes, group: core::marker::PhantomData }
-    }
-
     /// The point with this x coordinate and even y (BIP 340 `lift_x`).
     ///
     /// # Errors
@@ -292,8 +284,7 @@ mod tests {
         for _ in 0..8 {
             let point = Point::<Secp256k1>::mul_base(&Scalar::random(rng));
             let encoded = point.encode();
-            assert_eq!(point.encode_vartime(), encoded);
-            assert_eq!((point + -point).encode_vartime().as_slice(), [0; 33]);
+            assert_eq!((point + -point).encode().as_slice(), [0; 33]);
             assert_eq!(encoded.x_bytes(), point.x_bytes());
             assert_eq!(encoded.has_odd_y(), !point.has_even_y());
             let scalar = Scalar::<Secp256k1>::random(rng);
