@@ -7,6 +7,7 @@
 use core::fmt;
 
 use rand_core::CryptoRng;
+use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
 use super::Erased;
@@ -66,7 +67,8 @@ impl<G: Group> SecretPair<G> {
         rng.fill_bytes(hiding.as_mut());
         rng.fill_bytes(binding.as_mut());
         // A repeating generator would cause nonce reuse across sessions, which reveals the share.
-        if hiding == binding {
+        let is_repeated = hiding.ct_eq(binding.as_slice());
+        if bool::from(is_repeated) {
             return Err(Error::RandomnessUnavailable);
         }
         if let Some(Context { label, value }) = context {
