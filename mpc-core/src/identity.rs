@@ -153,13 +153,7 @@ impl ExchangeKey {
     /// The public key: an encoded ristretto255 point, as listed in a roster.
     #[must_use]
     pub fn public(&self) -> [u8; 32] {
-        let mut bytes = [0; 32];
-        self.0.mul_base().encode().as_slice().iter().enumerate().for_each(|(at, byte)| {
-            if let Some(slot) = bytes.get_mut(at) {
-                *slot = *byte;
-            }
-        });
-        bytes
+        self.0.mul_base().encode_array()
     }
 }
 

@@ -156,6 +156,10 @@ impl core::fmt::Debug for Multiples {
 }
 
 impl Point<Ristretto255> {
+    pub(crate) fn encode_array(&self) -> [u8; 32] {
+        self.0.compress().to_bytes()
+    }
+
     /// Maps 64 uniform bytes to a uniform point whose logarithm nobody knows (RFC 9496, section
     /// 4.3.4).
     #[must_use]

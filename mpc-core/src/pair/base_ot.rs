@@ -199,9 +199,9 @@ pub(crate) fn choose(
     let offered = Multiples::new(offer.point());
     for (column, ((drawn, bit), (seed, encoded))) in (0..).zip(drawn.zip(columns)) {
         let (exponent, other) = drawn;
-        let other_bytes = bytes(other);
+        let other_bytes = other.encode_array();
         let chosen = exponent.mul_base() - run.popf(column, bit, &other_bytes);
-        let chosen_bytes = bytes(&chosen);
+        let chosen_bytes = chosen.encode_array();
         let swap = Choice::from(bit);
         let [mut zero, mut one] = [chosen_bytes, other_bytes];
         <[u8; 32]>::conditional_swap(&mut zero, &mut one, swap);
@@ -212,12 +212,6 @@ pub(crate) fn choose(
     }
     let kept = SenderSeeds::boxed(delta, seeds);
     (kept, Reply { encoded, points })
-}
-
-fn bytes(point: &Point<Ristretto255>) -> [u8; 32] {
-    let mut out = [0; 32];
-    out.iter_mut().zip(point.encode().as_slice()).for_each(|(slot, byte)| *slot = *byte);
-    out
 }
 
 /// The id of a pair setup: `H("bot/pid"; nid_lo, nid_hi, u32 generation, H("bot/digest"; ..))` over
