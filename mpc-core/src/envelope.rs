@@ -200,6 +200,9 @@ impl Header {
     }
 
     fn digest(&self, version: u8, body: &[u8]) -> [u8; 32] {
+        let body_digest = transcript::body_digest(body);
+        #[cfg(quorate_constant_time)]
+        let body_digest = crate::constant_time::declassified("digest", body_digest);
         transcript::hash(Tag::ENV)
             .u8(version)
             .field(self.kind.as_str())
@@ -207,7 +210,7 @@ impl Header {
             .u8(self.round)
             .field(self.from)
             .field(self.to.bytes())
-            .field(transcript::body_digest(body))
+            .field(body_digest)
             .digest()
     }
 }

@@ -5,8 +5,8 @@
 //! subgroup (specification, 2). What has been decoded need not be checked again.
 //!
 //! # Timing
-//! Everything is constant time except functions whose name ends in `_vartime`, decoding and
-//! `is_identity`, which see public values only.
+//! Everything is constant time except functions whose name ends in `_vartime` and the decoding of
+//! points, which see public values only. Decoding a scalar reveals only whether it is valid.
 #![expect(
     clippy::arithmetic_side_effects,
     reason = "field and group operations wrap by definition"

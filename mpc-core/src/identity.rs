@@ -28,7 +28,10 @@ impl IdentityKey {
         reason = "taking the buffer by value wipes the caller's copy of the seed"
     )]
     pub fn from_seed(seed: Zeroizing<[u8; 32]>) -> Self {
-        Self(SigningKey::from_bytes(&seed))
+        let key = SigningKey::from_bytes(&seed);
+        #[cfg(quorate_constant_time)]
+        crate::constant_time::declassify("public key", AsRef::<VerifyingKey>::as_ref(&key));
+        Self(key)
     }
 
     /// A fresh key.
@@ -54,7 +57,10 @@ impl IdentityKey {
     /// Signs a tagged digest. 64 bytes.
     #[must_use]
     pub fn sign(&self, digest: &[u8; 32]) -> [u8; 64] {
-        self.0.sign(digest).to_bytes()
+        let signature = self.0.sign(digest);
+        #[cfg(quorate_constant_time)]
+        let signature = crate::constant_time::declassified("message field", signature);
+        signature.to_bytes()
     }
 }
 

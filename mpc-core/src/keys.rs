@@ -463,7 +463,10 @@ impl KeyShare {
             .verifying_shares
             .get(&index)
             .ok_or(Misuse::InvalidKey("the index is not a member"))?;
-        if secret.mul_base() != *expected {
+        let is_valid = secret.mul_base() == *expected;
+        #[cfg(quorate_constant_time)]
+        let is_valid = crate::constant_time::declassified("check result", is_valid);
+        if !is_valid {
             return Err(Misuse::InvalidKey("the secret does not match its verifying share"));
         }
         Ok(Self { index, public, secret: G::erase_secret(secret) })

@@ -17,8 +17,8 @@
 //! next.
 //!
 //! # Timing
-//! Operations on secrets run in constant time as far as the curve libraries provide it. Functions
-//! whose name ends in `_vartime` take public values only.
+//! Operations on secrets run in constant time; `docs/internals/constant-time.md` says how far that
+//! is checked. Functions whose name ends in `_vartime` take public values only.
 //!
 //! # Where to find a rule
 //! | rule | in `src/` |
@@ -44,6 +44,9 @@ mod ceremony;
 mod claim;
 #[cfg_attr(not(feature = "unstable"), doc(hidden))]
 pub mod codec;
+#[cfg(quorate_constant_time)]
+#[doc(hidden)]
+pub mod constant_time;
 pub mod dkg;
 #[cfg(not(quorate_node_only))]
 mod driver;

@@ -48,6 +48,11 @@ impl<G: Group> SecretPolynomial<G> {
         let x = Scalar::from_index(index);
         let mut value = Scalar::zero();
         for coefficient in self.0.iter().rev() {
+            #[cfg(quorate_constant_time)]
+            crate::constant_time::expect_secret(
+                "polynomial coefficient",
+                coefficient.expose_secret(),
+            );
             value = value * x + *coefficient.expose_secret();
         }
         SecretScalar::take(&mut value)

@@ -208,6 +208,8 @@ impl Write {
     /// A write of `bytes`.
     pub fn new(kind: WriteKind, bytes: Zeroizing<Vec<u8>>) -> Self {
         let id = transcript::body_digest(&bytes);
+        #[cfg(quorate_constant_time)]
+        let id = crate::constant_time::declassified("digest", id);
         let tagged = transcript::body_digest(&[&id[..], &[kind as u8]].concat());
         let subject = match kind {
             WriteKind::Entry | WriteKind::Replay => bytes.first_chunk().copied().unwrap_or(tagged),

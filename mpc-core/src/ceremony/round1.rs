@@ -256,6 +256,13 @@ impl<G: Group> Committed<G> {
             .map(|secret| Receiving { key: EncodedPoint::new(secret.mul_base()), pairs });
         let mut nonce = [0; 32];
         rng.fill_bytes(&mut nonce);
+        #[cfg(quorate_constant_time)]
+        let nonce = crate::constant_time::declassified("message field", nonce);
+        #[cfg(quorate_constant_time)]
+        crate::constant_time::declassify(
+            "public key",
+            receiving.as_ref().map_or(&[][..], |it| it.key.as_slice()),
+        );
         let commitment = dealing.as_ref().map(|dealing| {
             let opening = Opening {
                 commitment: &dealing.commitment,

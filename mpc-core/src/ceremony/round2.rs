@@ -266,6 +266,12 @@ impl<G: Group> Dealer<'_, G> {
         round: &CompleteRound<'_, round1::Commit>,
     ) -> Result<Deal<G>, Error> {
         let sending_key = self.sending_key;
+        #[cfg(quorate_constant_time)]
+        crate::constant_time::declassify("public key", sending_key.as_slice());
+        #[cfg(quorate_constant_time)]
+        crate::constant_time::declassify("public key", commitment.points());
+        #[cfg(quorate_constant_time)]
+        let chain_code = crate::constant_time::declassified("message field", chain_code);
         let prove = |((number, secret), public): ((u16, &SecretScalar<G>), &EncodedPoint<G>)| {
             let fields: [&[u8]; 2] = [self.session.as_bytes(), &number.to_be_bytes()];
             LogProof::prove(&coefficient_context(&fields, self.index), self.hedge, secret, public)
@@ -290,9 +296,13 @@ impl<G: Group> Dealer<'_, G> {
             };
             let shared = *receiving_key.point() * self.sending.expose_secret();
             let pad = channel.pad::<G>(&shared);
+            #[cfg(quorate_constant_time)]
+            crate::constant_time::expect_secret("share pad", pad.expose_secret());
             Ok(*self.polynomial.evaluate(receiver).expose_secret() + *pad.expose_secret())
         };
-        let shares = plan.roster.by_index().map(encrypt).collect::<Result<_, Error>>()?;
+        let shares = plan.roster.by_index().map(encrypt).collect::<Result<Vec<_>, Error>>()?;
+        #[cfg(quorate_constant_time)]
+        crate::constant_time::declassify("message field", shares.as_slice());
         Ok(Deal {
             commitment,
             sending_key,

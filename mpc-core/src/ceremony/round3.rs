@@ -135,6 +135,8 @@ impl<G: KeyGroup + FinalizeKey> Receiver<'_, G> {
         let possession = prover.and_then(|index| {
             let share = (secret.as_ref()?, *sharing.points.verifying_shares.get(&index)?);
             let proof = PossessionProof::prove(&sharing.transcript, index, share, &dealt.hedge);
+            #[cfg(quorate_constant_time)]
+            crate::constant_time::declassify("message field", proof.as_bytes());
             Some(proof)
         });
         Ok(Received::Certify(Box::new(SummedShare { sharing, secret, possession })))
@@ -162,7 +164,12 @@ impl<G: KeyGroup + FinalizeKey> Receiver<'_, G> {
             };
             let pad = channel.pad::<G>(&(*deal.sending_key.point() * receiving.expose_secret()));
             let share = SecretScalar::boxed(deal.share_for(index)? - *pad.expose_secret());
-            if share.mul_base() != deal.commitment.evaluate_vartime(index) {
+            #[cfg(quorate_constant_time)]
+            crate::constant_time::expect_secret("dealt share", share.expose_secret());
+            let is_valid = share.mul_base() == deal.commitment.evaluate_vartime(index);
+            #[cfg(quorate_constant_time)]
+            let is_valid = crate::constant_time::declassified("check result", is_valid);
+            if !is_valid {
                 let complaint = Complaint::new(entry.node, index, self.session, &channel, dealt)?;
                 return Ok(Err(Box::new(complaint)));
             }

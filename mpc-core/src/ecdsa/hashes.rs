@@ -32,7 +32,10 @@ pub(super) fn zero_commitment(
     point: &PointBytes,
 ) -> [u8; 32] {
     let hash = transcript::hash(Tag::SIG_Z).field(first_name).field(from);
-    hash.field(to).field(point).digest()
+    let commitment = hash.field(to).field(point).digest();
+    #[cfg(quorate_constant_time)]
+    let commitment = crate::constant_time::declassified("message field", commitment);
+    commitment
 }
 
 /// The final session id `ssid`, from all signers' contributions.

@@ -196,6 +196,8 @@ impl Preprocessing {
         checks::check_setup(&setup, &identity)?;
         let first_name = first_name(&setup.signers, &setup.pool_id);
         let contribution = *SecretBytes::<32>::random(rng).expose_secret();
+        #[cfg(quorate_constant_time)]
+        let contribution = crate::constant_time::declassified("message field", contribution);
         let nonce = SecretScalar::random(rng);
         let mut blind = [0; 32];
         rng.fill_bytes(&mut blind);
@@ -222,6 +224,8 @@ impl Preprocessing {
                 .map(|(peer, (_, point))| (*peer, zero_commitment(&first_name, &me, peer, point)))
                 .collect(),
         };
+        #[cfg(quorate_constant_time)]
+        crate::constant_time::declassify("message field", &commit.commitment);
         let mut run = Self {
             roster: setup.roster,
             me,

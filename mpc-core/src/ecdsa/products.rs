@@ -29,7 +29,11 @@ pub(super) struct Equation {
 impl Equation {
     /// Constant time, except for the answer.
     fn holds(&self) -> bool {
-        self.product.mul_base() == self.committed * self.factor.expose_secret() - self.masked
+        let expected = self.committed * self.factor.expose_secret() - self.masked;
+        let holds = self.product.mul_base() == expected;
+        #[cfg(quorate_constant_time)]
+        let holds = crate::constant_time::declassified("check result", holds);
+        holds
     }
 }
 
@@ -58,7 +62,10 @@ impl Seed<'_> {
 /// # Errors
 /// [`Fault::ProductCheck`] for the first one that does not hold.
 pub(super) fn check(equations: &[Equation], seed: &Seed<'_>) -> Result<(), Error> {
-    if batch_holds(equations, seed) {
+    let holds = batch_holds(equations, seed);
+    #[cfg(quorate_constant_time)]
+    let holds = crate::constant_time::declassified("check result", holds);
+    if holds {
         return Ok(());
     }
     let guilty = equations.iter().find(|equation| !equation.holds());
@@ -79,6 +86,8 @@ fn batch_holds(equations: &[Equation], seed: &Seed<'_>) -> bool {
     let mut masked = Vec::new();
     for (number, equation) in (1..).zip(rest) {
         let weight = seed.weight(number);
+        #[cfg(quorate_constant_time)]
+        let weight = crate::constant_time::declassified("batch weight", weight);
         let weighted =
             |secret: &SecretScalar| SecretScalar::boxed(*secret.expose_secret() * weight);
         product = SecretScalar::boxed(

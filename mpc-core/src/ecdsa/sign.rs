@@ -158,6 +158,8 @@ fn seal_opening(
 ) -> Signed<Opening> {
     let place = header(Kind::EcdsaOpen, session, me, Recipient::Everyone);
     let envelope = Envelope::sealed(identity, place, &message.encode());
+    #[cfg(quorate_constant_time)]
+    crate::constant_time::declassify("message", envelope.body());
     Signed { envelope, message }
 }
 
@@ -242,6 +244,8 @@ impl Opened {
         let verified = self.verify(&openings)?;
         let response = self.answer(&verified, openings_echo(self.session, &openings));
         let place = header(Kind::EcdsaRespond, self.session, self.entry.me, Recipient::Everyone);
+        #[cfg(quorate_constant_time)]
+        let response = crate::constant_time::declassified("message field", response);
         Ok(Envelope::sealed(identity, place, &response.encode()))
     }
 }

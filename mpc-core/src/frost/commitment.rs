@@ -20,7 +20,10 @@ impl<S: Suite> CommitmentPair<S> {
     /// The commitment to two secret nonces, in constant time.
     pub(crate) fn to_secrets(hiding: &Scalar<S::Group>, binding: &Scalar<S::Group>) -> Self {
         let points @ [hiding, binding] = [Point::mul_base(hiding), Point::mul_base(binding)];
-        Self { hiding, binding, encoded: Point::encode_pair(&points) }
+        let encoded = Point::encode_pair(&points);
+        #[cfg(quorate_constant_time)]
+        let encoded = crate::constant_time::declassified("message field", encoded);
+        Self { hiding, binding, encoded }
     }
 
     /// Builds a pair from unvalidated points, with the encodings of `like`.

@@ -33,6 +33,10 @@ impl<G: Group> SecretPair<G> {
     /// Consumes the pair and returns `d + factor * e`, its contribution to the signature's nonce.
     pub(crate) fn combine(self, factor: &Scalar<G>) -> Zeroizing<Scalar<G>> {
         let [hiding, binding] = &*self.0;
+        #[cfg(quorate_constant_time)]
+        crate::constant_time::expect_secret("FROST nonce", hiding.expose_secret());
+        #[cfg(quorate_constant_time)]
+        crate::constant_time::expect_secret("FROST nonce", binding.expose_secret());
         Zeroizing::new(*hiding.expose_secret() + *factor * *binding.expose_secret())
     }
 
@@ -68,6 +72,8 @@ impl<G: Group> SecretPair<G> {
         rng.fill_bytes(binding.as_mut());
         // A repeating generator would cause nonce reuse across sessions, which reveals the share.
         let is_repeated = hiding.ct_eq(binding.as_slice());
+        #[cfg(quorate_constant_time)]
+        let is_repeated = crate::constant_time::declassified("check result", is_repeated);
         if bool::from(is_repeated) {
             return Err(Error::RandomnessUnavailable);
         }

@@ -65,7 +65,10 @@ impl Curve for Ed25519 {
     }
 
     fn scalar_decode(bytes: &[u8; 32]) -> Option<DalekScalar> {
-        DalekScalar::from_canonical_bytes(*bytes).into_option()
+        let scalar = DalekScalar::from_canonical_bytes(*bytes);
+        #[cfg(quorate_constant_time)]
+        let scalar = crate::constant_time::declassify_is_some("check result", scalar);
+        scalar.into_option()
     }
 
     fn scalar_encode(scalar: &DalekScalar) -> [u8; 32] {

@@ -66,7 +66,10 @@ impl Curve for Secp256k1 {
     }
 
     fn scalar_decode(bytes: &[u8; 32]) -> Option<KScalar> {
-        KScalar::from_repr(FieldBytes::from(*bytes)).into_option()
+        let scalar = KScalar::from_repr(FieldBytes::from(*bytes));
+        #[cfg(quorate_constant_time)]
+        let scalar = crate::constant_time::declassify_is_some("check result", scalar);
+        scalar.into_option()
     }
 
     fn scalar_encode(scalar: &KScalar) -> [u8; 32] {

@@ -236,6 +236,8 @@ pub(crate) fn pair_id(
         .u32(generation)
         .field(messages)
         .digest();
+    #[cfg(quorate_constant_time)]
+    let name = crate::constant_time::declassified("message field", name);
     crate::id::PairId::from_bytes(name)
 }
 

@@ -266,6 +266,8 @@ pub fn receive_with(
     }
     let mut rows = bits::rows(&columns);
 
+    #[cfg(quorate_constant_time)]
+    crate::constant_time::declassify("message field", corrections.as_slice());
     let mut message = Extension { corrections, choices: [0; CHECK_ROWS / 8], rows: [0; 32] };
     let corrections_hash = message.corrections_hash(nonce, direction);
     let matrix = Matrix::new(&corrections_hash);
@@ -275,6 +277,8 @@ pub fn receive_with(
     rows.truncate(ROWS);
     let mut kept = Zeroizing::new([0; ROWS / 8]);
     kept.iter_mut().zip(choices.iter()).for_each(|(kept, byte)| *kept = *byte);
+    #[cfg(quorate_constant_time)]
+    crate::constant_time::expect_secret("extension choices", &*kept);
     let receiver = Receiver {
         choices: SecretStorage::boxed(*kept),
         rows,
@@ -325,7 +329,10 @@ pub fn send(
         rows,
         message: message.hash(&corrections_hash),
     };
-    if bool::from(expected.ct_eq(&message.rows)) { Ok(sender) } else { Err(CheckFailed) }
+    let is_valid = expected.ct_eq(&message.rows);
+    #[cfg(quorate_constant_time)]
+    let is_valid = crate::constant_time::declassified("check result", is_valid);
+    if bool::from(is_valid) { Ok(sender) } else { Err(CheckFailed) }
 }
 
 fn hash_rows(corrections_hash: &[u8; 32], combined: &[u128; CHECK_ROWS]) -> [u8; 32] {

@@ -289,6 +289,8 @@ pub fn send(
     let check = challenges.check(context, &combined);
     let factors = challenges.combine(&factors).encode();
     let gadget = challenges.gadget(context, &check, &factors);
+    #[cfg(quorate_constant_time)]
+    crate::constant_time::expect_secret("extension rows", sender.rows());
     let [k, x] = zero.weigh(&gadget);
     let output = SenderOutput {
         alpha_k,
@@ -343,12 +345,16 @@ pub fn receive(
             combined.extend_from_slice(&sum.encode());
         }
     }
-    let check = challenges.check(context, &combined);
-    if !bool::from(check.ct_eq(&message.check)) {
+    let is_valid = challenges.check(context, &combined).ct_eq(&message.check);
+    #[cfg(quorate_constant_time)]
+    let is_valid = crate::constant_time::declassified("check result", is_valid);
+    if !bool::from(is_valid) {
         return Err(VoleError::CheckFailed);
     }
 
     let gadget = challenges.gadget(context, &message.check, &message.factors);
+    #[cfg(quorate_constant_time)]
+    crate::constant_time::expect_secret("extension rows", receiver.rows());
     let mut beta = LazySum::new();
     for (weight, choice) in gadget.iter().zip(receiver.choices()) {
         beta.add(&weight.only_if(choice));

@@ -46,6 +46,8 @@ impl Preprocessing {
                     .map(SecretScalar::boxed)
                     .map_err(|error| accusation::malformed(&run(), envelope, error))?;
                 let theirs_point = theirs.mul_base().encode();
+                #[cfg(quorate_constant_time)]
+                crate::constant_time::expect_secret("zero share", theirs.expose_secret());
                 let (first_name, committed) = (&self.first_name, &commit.message);
                 if !is_committed(first_name, &peer, committed, (&self.me, &theirs_point)) {
                     let evidence = accusation::zero_share(&run(), &commit.envelope, envelope);

@@ -75,6 +75,12 @@ impl Opened {
     /// `u_i` and `w_i`.
     pub(super) fn answer(&self, verified: &VerifiedOpenings, echo: [u8; 32]) -> Response {
         let entry = &self.entry;
+        #[cfg(quorate_constant_time)]
+        crate::constant_time::expect_secret("ECDSA nonce", entry.nonce.expose_secret());
+        #[cfg(quorate_constant_time)]
+        crate::constant_time::expect_secret("ECDSA key part", self.key.expose_secret());
+        #[cfg(quorate_constant_time)]
+        crate::constant_time::expect_secret("ECDSA inversion mask", self.factor.expose_secret());
         let factor = *self.factor.expose_secret();
         // With two signers the common factor is the multiplication's `beta`, and there are no masks
         // to add.

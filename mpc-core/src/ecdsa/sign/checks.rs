@@ -146,7 +146,10 @@ impl Opened {
         let points = key_points(weighted.collect(), openings)
             .map_err(|(held, error)| accusation::malformed(&entry.run(), held, error))?;
         // This signer's own point is the identity exactly if its part of the key is zero.
-        if points.values().any(Point::is_identity) || self.key.expose_secret().is_zero() {
+        let is_zero = self.key.expose_secret().is_zero();
+        #[cfg(quorate_constant_time)]
+        let is_zero = crate::constant_time::declassified("check result", is_zero);
+        if points.values().any(Point::is_identity) || is_zero {
             return Err(Abort::unattributed(Fault::IdentityResult).into());
         }
         Ok(points.into_iter().map(|(peer, point)| (peer, (point, Scalar::one()))).collect())
@@ -194,8 +197,11 @@ impl Opened {
 /// Returns `R` and `r`, unless `R` is the identity or `r` is zero.
 fn signature_nonce(sum: &Point) -> Result<(PointBytes, Scalar), Error> {
     let encoded = sum.encode();
+    #[cfg(quorate_constant_time)]
+    let encoded = crate::constant_time::declassified("message field", encoded);
     let r = Scalar::from_be_reduced(&encoded.x_bytes());
-    if sum.is_identity() || r.is_zero() {
+    // The identity is encoded as zeros, so this refuses it too.
+    if r.is_zero() {
         return Err(Abort::unattributed(Fault::IdentityResult).into());
     }
     Ok((encoded, r))
