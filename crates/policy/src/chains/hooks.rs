@@ -3,7 +3,7 @@
 use super::family::{Decoded, WalletRef};
 use super::refusal::DecodeError;
 use super::transaction::{AssembleError, Refusal, Task};
-use super::types::{Address, Chain, Selector};
+use super::types::{Address, Asset, Chain, Selector};
 
 /// Token accounts whose addresses are derived from an owner and a mint.
 ///
@@ -83,6 +83,11 @@ pub trait ContractCalls {
         _contract: &Address,
         _: Selector,
     ) -> Option<&'static str> {
+        None
+    }
+
+    /// Returns the token that is an interface to the chain's coin, and is counted as that coin.
+    fn coin_token(&self, _: Chain) -> Option<Asset> {
         None
     }
 

@@ -32,11 +32,13 @@
 //! # Stability
 //! Nodes classify their stored history again at each start. For two documents that a release reads,
 //! [`Classification::change`] must therefore never change, not even towards a more precise result.
-//! The reasons may. Such a result can ignore nested calls, wrapped coins, passkeys and stake merges,
-//! so [`check_tightening`] refuses a new version for which that makes a difference.
+//! The reasons may. Such a result can ignore nested calls, wrapped coins, passkeys, stake merges
+//! and fee allowances, so [`check_tightening`] refuses a new version for which that matters.
 
 mod address_lists;
 mod allow_list;
+#[cfg(feature = "ethereum")]
+mod decoding;
 mod defence;
 mod definitions;
 mod matches;

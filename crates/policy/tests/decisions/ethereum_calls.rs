@@ -4,9 +4,9 @@ use alloy_consensus::{SignableTransaction as _, TxEip1559, TxEip7702};
 use alloy_primitives::{TxKind, U256, keccak256};
 use quorate_policy::chain::{Address, Asset};
 use quorate_policy::evaluate::{Code, Verdict};
-use quorate_policy::governance::Installed;
+use quorate_policy::governance::{Change, Installed, classify};
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::internal::{SummaryVersion, decode_request};
+use quorate_policy::internal::{SummaryVersion, check_tightening, decode_request};
 use quorate_policy::records::Book;
 use quorate_policy::transaction::{Scheme, WalletKeys};
 
@@ -160,6 +160,82 @@ fn the_coins_token_contract_meets_the_coins_limit() {
     let book = policy_with(42_220, KINDS, &rule("", &limit(Asset::Erc20(CELO), 10)));
     let said = check(&book, approve(uint(11)), Some(Code::KindNotAllowed));
     assert!(said.contains("counts as native"), "{said}");
+}
+
+#[test]
+fn a_tightening_cannot_end_the_denial_of_the_coins_token_contract() {
+    let approve = calldata("approve(address,uint256)", &[account(DESK), uint(11)]);
+    let on_token = limit(Asset::Erc20(CELO), 10);
+    let on_both = on_token.replace(']', ", { scope = 'tx', asset = 'native', max = '9000000' }]");
+    // On Ethereum, that address is an ordinary token.
+    for (chain, schema, allows_more) in [(42_220, 1, true), (42_220, 3, true), (1, 1, false)] {
+        let [old, new] = [&on_token, &on_both].map(|limits| {
+            let parts = [GOVERNANCE, &people(), &wallet_on("w", chain, KINDS), &rule("", limits)];
+            book(&document_of(1, None, &parts).replace("schema = 1", &format!("schema = {schema}")))
+        });
+        let passes = |book| is_approved(&decide_for(&keys(), book, call(chain, CELO, 0, &approve)));
+        assert_eq!((passes(&old), passes(&new)), (false, allows_more));
+        assert_eq!(is_refused_tightening(&old, &new), allows_more);
+        assert!(!is_refused_tightening(&old, &old));
+    }
+    // A restriction outlives the version, so it stops no tightening.
+    let open = policy_with(42_220, KINDS, &rule("", ""));
+    let closed = restrict(&open, &format!("deny = {{ asset = '{}' }}", Asset::Erc20(CELO)));
+    assert_eq!(check_tightening(policy(&closed).document(), policy(&open).document()), Ok(()));
+}
+
+fn deny(matches: &str) -> String {
+    format!("[[rule]]\nid = 'no'\neffect = 'deny'\nmatch = {{ {matches} }}\n")
+}
+
+fn is_refused_tightening(old: &Book, new: &Book) -> bool {
+    let [old, new] = [old, new].map(|it| policy(it).document());
+    assert_eq!(classify(old, new).change, Change::Tighten);
+    check_tightening(old, new).is_err()
+}
+
+#[test]
+fn denying_the_coin_does_not_lift_the_limit_of_its_token_contract() {
+    let payment = || call(42_220, CELO, 0, &token_transfer(DESK, 11));
+    let on_celo = |rules: &str| policy_with(42_220, KINDS, rules);
+    let (limited, coin) =
+        (rule("", &limit(Asset::Erc20(CELO), 10)), format!("asset = 'native', {}", to(OTHER)));
+    let (old, new) = (on_celo(&limited), on_celo(&(deny(&coin) + &limited)));
+    check(&old, payment(), Some(Code::KindNotAllowed));
+    check(&restrict(&old, &format!("deny = {{ {coin} }}")), payment(), Some(Code::KindNotAllowed));
+    check(&new, payment(), None);
+    assert!(is_refused_tightening(&old, &new));
+    for closed in [String::new(), deny("") + &rule("", "")] {
+        assert!(!is_refused_tightening(&old, &on_celo(&closed)), "{closed}");
+    }
+}
+
+#[test]
+fn a_tightening_cannot_hide_an_amount_from_a_shared_limit() {
+    let asset = Asset::Erc20(COLLECTION);
+    let entry = format!(
+        "[[asset]]\nchain = 'ethereum:1'\nasset = '{asset}'\nname = 'USDX'\ndecimals = 6\n"
+    );
+    for (scope, entry, counted, is_refused) in
+        [("asset", "", 1, true), ("wallet", "", 1, false), ("asset", &entry, 900, false)]
+    {
+        let limit = limit(asset, 1000).replace("\"tx\"", &format!("'{scope}', window = '1d'"));
+        let other = wallet_on("x", 1, KINDS)
+            + "path = 'm/2'\n"
+            + &rule("wallet = 'x'", &limit).replace("\"r\"", "'x'");
+        let [old, new] = [", amount_over = '5'", ""].map(|over| {
+            let rules = rule("wallet = 'w'", "")
+                + &deny(&format!("asset = '{asset}', {}{over}", to(OTHER)));
+            policy_with(1, KINDS, &format!("{other}{entry}{rules}"))
+        });
+        let debit =
+            |book| match decide_for(&keys(), book, call(1, COLLECTION, 0, &erc721(DESK, 900))) {
+                Verdict::Approved(approved) => approved.debits()[0].amount.to_u64().unwrap(),
+                other => panic!("{other:?}"),
+            };
+        assert_eq!((debit(&old), debit(&new)), (900, counted));
+        assert_eq!(is_refused_tightening(&old, &new), is_refused, "{scope} {entry}");
+    }
 }
 
 #[test]

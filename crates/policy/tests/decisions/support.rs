@@ -11,9 +11,10 @@ use quorate_policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Gover
 use quorate_policy::credential::CredentialKey;
 use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::evaluate::{Code, Facts, Fraction, Verdict, evaluate};
-use quorate_policy::governance::{Installed, SignedDocument, install};
+use quorate_policy::governance::{Change, Installed, SignedDocument, classify, install};
 use quorate_policy::id::{ClusterId, CredentialId, PersonId};
 use quorate_policy::intent::{Intent, SignedIntent};
+use quorate_policy::internal::check_tightening;
 use quorate_policy::ledger::{Entry, Ledger};
 use quorate_policy::solana::build::{self, Instruction};
 use quorate_policy::solana::{self, Version};
@@ -380,4 +381,20 @@ pub(crate) fn needs(verdict: &Verdict) -> Vec<Code> {
         Verdict::Needs(needs) => needs.reasons.iter().map(|reason| reason.code).collect(),
         other => panic!("expected a wait, found {other:?}"),
     }
+}
+
+/// Asserts that a change stays a tightening in stored history. If it `allows_more`, it must be
+/// refused as a new version, and be a loosening with schema 3.
+#[track_caller]
+pub(crate) fn assert_needs_schema_3(old: &str, new: &str, allows_more: bool) {
+    let [before, after, raised] = [old, new, &new.replace("schema = 1", "schema = 3")].map(parse);
+    assert_eq!(classify(&before, &after).change, Change::Tighten, "{new}");
+    let refusal = check_tightening(&before, &after).err().map(|it| it.to_string());
+    assert_eq!(
+        refusal.map(|it| it.contains("set schema = 3")),
+        allows_more.then_some(true),
+        "{new}"
+    );
+    assert_eq!(classify(&before, &raised).change == Change::Loosen, allows_more, "{new}");
+    assert_eq!(check_tightening(&before, &raised), Ok(()));
 }

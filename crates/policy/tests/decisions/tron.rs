@@ -76,3 +76,18 @@ fn a_listed_evm_address_is_found_in_arguments_and_as_the_owner_of_tokens() {
         assert_eq!(denied(&decide(&closed, name)), [Code::DeniedByRule], "{name}");
     }
 }
+
+#[test]
+fn a_higher_fee_allowance_cannot_lift_a_payment_over_a_threshold() {
+    let keys = Local::new(Scheme::Ecdsa, 7);
+    let passes = |text: &str| {
+        is_approved(&Case::new(&installed(text)).decide_with(&keys, &request("trx", "a"), &[]))
+    };
+    for (matches, allows_more) in [("asset = 'native', amount_over = '5 TRX'", true), ("", false)] {
+        let text = text().replace("match = {}", &format!("match = {{ {matches} }}"));
+        let [old, new] = [2, 3]
+            .map(|trx| text.replace("max_fee", &format!("fee_allowance = '{trx} TRX'\nmax_fee")));
+        assert_eq!((passes(&old), passes(&new)), (!allows_more, true));
+        assert_needs_schema_3(&old, &new, allows_more);
+    }
+}

@@ -20,7 +20,8 @@ pub(crate) trait PolicyQueries: fmt::Debug + Sync {
         selector: Selector,
     ) -> Option<FunctionDefinition<'_>>;
 
-    /// Returns whether a rule or restriction of a wallet matches or limits the native coin by name.
+    /// Returns whether a rule of a wallet matches or limits the native coin by name. That lets
+    /// payments pass, so restrictions do not count.
     fn names_coin(&self, wallet: &WalletId) -> bool;
 
     /// Finds a rule or restriction of a wallet that restricts a token, but not the native coin.

@@ -17,8 +17,8 @@ pub(crate) mod token;
 use std::collections::BTreeSet;
 
 pub(crate) use self::call::Call;
-pub(crate) use self::contracts::WITHDRAWAL_REQUESTS;
 pub use self::contracts::is_coin_contract;
+pub(crate) use self::contracts::{WITHDRAWAL_REQUESTS, coin_contract};
 pub use self::error::CallError;
 use self::render::{ANY_TIME, NativeUnit, TokenNotes};
 pub(crate) use self::render::{allowance_text, permit2_expiry};

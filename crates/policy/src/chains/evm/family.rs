@@ -176,6 +176,12 @@ impl ContractCalls for Evm {
         super::built_in_function(chain, contract, selector)
     }
 
+    #[cfg(feature = "ethereum")]
+    fn coin_token(&self, chain: Chain) -> Option<crate::chains::types::Asset> {
+        let Chain::Ethereum(id) = chain else { return None };
+        crate::chains::token_at(Address::Ethereum(super::calls::coin_contract(id)?.address))
+    }
+
     fn has_no_selectors(&self, contract: &Address) -> bool {
         super::is_withdrawal_request_contract(contract)
     }

@@ -186,7 +186,7 @@ impl<'m> Selection<'m> {
 
     /// Returns whether this may name a call or message that has other transfers inside it. It then
     /// matches those whatever their kind, asset and recipient.
-    fn may_enclose(&self, nesting: Nesting) -> bool {
+    pub(super) fn may_enclose(&self, nesting: Nesting) -> bool {
         let Match { contracts, types, kinds, assets, .. } = self.matches;
         match nesting {
             _ if contracts.is_none() || self.target.signature.is_some() => false,

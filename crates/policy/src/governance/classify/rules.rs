@@ -20,7 +20,7 @@ pub(super) fn compare_rules(
     loosened: &mut Vec<String>,
 ) {
     compare_definitions(old, new, loosened);
-    let (old_rules, new_rules) = (Rules::of(old, nesting), Rules::of(new, nesting));
+    let [old_rules, new_rules] = [old, new].map(|it| Rules::of(it, nesting, semantics));
     let losses = Losses::between(old, new);
 
     for (deny, _) in &old_rules.deny {
@@ -45,6 +45,12 @@ pub(super) fn compare_rules(
             let gained = ExplicitOperation::ALL.into_iter().filter(is_gained);
             loosened
                 .extend(gained.map(|it| format!("rule {} newly allows {}", allow.id, it.name())));
+            // The allowance is part of the total, so a higher one lets smaller payments match.
+            let is_raised = |id| new.fee_allowance_of(id) > old.fee_allowance_of(id);
+            let mut wallets = new.wallets_matching(&allow.matches);
+            if allow.matches.amount_over.is_some() && wallets.any(|it| is_raised(&it.id)) {
+                loosened.push(format!("rule {} matches more: a fee_allowance rises", allow.id));
+            }
         }
     }
     let mut is_unproven = false;
@@ -64,7 +70,7 @@ pub(super) fn compare_rules(
             dropped = new_rules.dropped_conditions(old_rule, &selection, false);
         }
         if dropped.is_empty() {
-            let wrapped = new_rules.dropped_for_wrapped(old_rule, &selection, semantics);
+            let wrapped = new_rules.dropped_for_wrapped(old_rule, &selection);
             dropped.extend(wrapped.iter().map(|what| format!("for wrapped coins, {what}")));
         }
         loosened.extend(dropped.into_iter().map(|what| format!("rule {}: {what}", allow.id)));
@@ -86,15 +92,16 @@ struct Rules<'d> {
     allow: Vec<Selected<'d>>,
     deny: Vec<Selected<'d>>,
     nesting: Nesting,
+    semantics: Semantics,
 }
 
 impl<'d> Rules<'d> {
-    fn of(document: &'d Document, nesting: Nesting) -> Self {
+    fn of(document: &'d Document, nesting: Nesting, semantics: Semantics) -> Self {
         let all = document.rules().iter();
         let (allow, deny) = all
             .map(|rule| (rule, Selection::of(document, rule)))
             .partition(|(rule, _)| rule.effect == Effect::Allow);
-        Self { document, allow, deny, nesting }
+        Self { document, allow, deny, nesting, semantics }
     }
 
     /// Returns whether one of these rules allows an operation wherever `narrow` matches it.
@@ -123,19 +130,18 @@ impl<'d> Rules<'d> {
         &self,
         (old, was_strict): (&Rule, bool),
         reach: &Selection<'_>,
-        semantics: Semantics,
     ) -> Vec<String> {
         if self.nesting == Nesting::Ignored || !covers_coins(&old.matches) {
             return Vec::new();
         }
-        let missing = |covering: &[&Rule]| match semantics {
+        let missing = |covering: &[&Rule]| match self.semantics {
             Semantics::Legacy => missing_conditions(&coin_limits(old), covering),
             Semantics::Current => self.missing((old, was_strict), covering),
         };
         let covers = |(_, selection): &&Selected<'_>| selection.contains(reach);
         let successor = same_name(&self.allow, old).filter(covers).map(|(rule, _)| *rule);
         if missing(successor.as_slice()).is_empty()
-            || !self.allow.iter().any(|(_, other)| other.may_allow_wrapped(reach, semantics))
+            || !self.allow.iter().any(|(_, other)| other.may_allow_wrapped(reach, self.semantics))
         {
             return Vec::new();
         }
@@ -147,7 +153,8 @@ impl<'d> Rules<'d> {
     /// `reach`.
     ///
     /// An address that has left the allow-list (`is_list_shorter`) is matched by no rule about the
-    /// list. That is harmless only if no other rule allows it.
+    /// list. That is harmless only if no other rule allows it. Even a rule about the list can, if
+    /// one of the two looks up the called contract and the other the recipient.
     fn dropped_conditions(
         &self,
         (old, was_strict): (&Rule, bool),
@@ -160,7 +167,13 @@ impl<'d> Rules<'d> {
             allow.filter(|(_, other)| other.may_allow_part_of(reach, self.nesting))
         };
         let is_listed = |rule: &Rule| rule.matches.to == Destinations::Allowlist;
-        let escapes_list = is_list_shorter && overlapping().any(|(rule, _)| !is_listed(rule));
+        let allows_unlisted = |(rule, other): &Selected<'_>| {
+            !is_listed(rule)
+                || (self.semantics == Semantics::Current
+                    && (other.may_enclose(self.nesting) || reach.may_enclose(self.nesting))
+                    && !missing(&[rule]).is_empty())
+        };
+        let escapes_list = is_list_shorter && overlapping().any(allows_unlisted);
         let covers = |(rule, selection): &&Selected<'_>| {
             !(escapes_list && is_listed(rule)) && selection.contains(reach)
         };

@@ -9,13 +9,10 @@ use crate::rules::installed::Change;
 
 /// Error for a version that is classified as a tightening, but may allow something new.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "this version is refused as a tightening, because it may allow more ({reason}); set schema = {schema} to submit it as a loosening, or keep the rules and add a deny rule"
-)]
+#[error("this version is refused as a tightening, because it may allow more ({reason}); {remedy}")]
 pub struct UnsafeTightening {
     reason: String,
-    /// The lowest schema under which it is classified as a loosening.
-    schema: u8,
+    remedy: String,
 }
 
 /// Checks a newly submitted version against its predecessor.
@@ -26,6 +23,14 @@ pub struct UnsafeTightening {
 /// # Errors
 /// [`UnsafeTightening`].
 pub fn check_tightening(old: &Document, new: &Document) -> Result<(), UnsafeTightening> {
+    #[cfg(feature = "ethereum")]
+    if let Some(reason) =
+        new.wallets().values().find_map(|it| super::decoding::weaker_decoding(old, new, it))
+        && classify(old, new).change == Change::Tighten
+    {
+        let remedy = "submit it together with a loosening, or add a restriction".to_owned();
+        return Err(UnsafeTightening { reason, remedy });
+    }
     if old.oldest_semantics().max(new.oldest_semantics()) == Semantics::Current {
         return Ok(());
     }
@@ -41,7 +46,10 @@ pub fn check_tightening(old: &Document, new: &Document) -> Result<(), UnsafeTigh
     match first_reason(Semantics::Current) {
         Some(reason) if classify(old, new).change == Change::Tighten => {
             let schema = if first_reason(Semantics::Legacy).is_some() { 2 } else { 3 };
-            Err(UnsafeTightening { reason, schema })
+            let remedy = format!(
+                "set schema = {schema} to submit it as a loosening, or keep the rules and add a deny rule"
+            );
+            Err(UnsafeTightening { reason, remedy })
         }
         _ => Ok(()),
     }

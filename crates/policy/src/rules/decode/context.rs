@@ -1,7 +1,7 @@
 //! Gives decoders the parts of a policy that they may know.
 
 #[cfg(feature = "ethereum")]
-mod queries;
+pub(crate) mod queries;
 
 use crate::chains::context::{DecodeContext, SummaryVersion, WalletPolicy};
 use crate::rules::document::{Document, Wallet};

@@ -92,3 +92,23 @@ fn a_creation_needs_the_hash_of_its_code() {
     let payment = call(DESK, 1, Vec::new());
     assert_eq!(denied(&decide(&allow("deploy", &hash, ""), &payment)), [Code::NoRule]);
 }
+
+#[test]
+fn a_shorter_allow_list_cannot_lift_conditions_from_a_nested_transfer() {
+    let listed = |to| {
+        address(&format!("{to}"), to, "2026-11-02T00:00:00Z").replace("solana:devnet", "ethereum:1")
+    };
+    let call = by_selector(SAFE, EXEC) + ", kind = 'contract_call', to = 'allowlist'";
+    let payment = through_safe(UNKNOWN_PARTY, &[]);
+    for (outer, inner, kept, allows_more) in [
+        ("", APPROVAL, SAFE, true),
+        (APPROVAL, "", UNKNOWN_PARTY, true),
+        (APPROVAL, APPROVAL, SAFE, false),
+    ] {
+        let rules = allow("safe", &call, outer) + &allow("pay", "to = 'allowlist'", inner);
+        let (old, new) = (listed(SAFE) + &listed(UNKNOWN_PARTY) + &rules, listed(kept) + &rules);
+        assert_eq!(needs(&decide(&old, &payment)), [Code::ApprovalsMissing]);
+        assert_eq!(is_approved(&decide(&new, &payment)), allows_more);
+        assert_needs_schema_3(&text_with(KINDS, &old), &text_with(KINDS, &new), allows_more);
+    }
+}

@@ -247,16 +247,7 @@ fn stored_tightenings_keep_their_class_and_new_ones_need_schema_3() {
         (without_sol(APPROVAL, ", to = 'allowlist'", ""), false),
         (without_sol(APPROVAL, ", to = 'allowlist'", "children = 'm/1/*'"), true),
     ] {
-        let [before, after, raised] = [&old, &new, &with_schema_3(&new)].map(|it| parse(it));
-        assert_eq!(classify(&before, &after).change, Change::Tighten, "{new}");
-        let refusal = check_tightening(&before, &after).err().map(|it| it.to_string());
-        assert_eq!(
-            refusal.map(|it| it.contains("set schema = 3")),
-            allows_more.then_some(true),
-            "{new}"
-        );
-        assert_eq!(classify(&before, &raised).change == Change::Loosen, allows_more, "{new}");
-        assert_eq!(check_tightening(&before, &raised), Ok(()));
+        assert_needs_schema_3(&old, &new, allows_more);
     }
 }
 

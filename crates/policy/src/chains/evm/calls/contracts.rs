@@ -11,8 +11,8 @@ pub(super) const CONSOLIDATION_REQUESTS: [u8; 20] =
 
 /// An ERC-20 interface to the balance of the chain's own coin.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct CoinContract {
-    pub(super) address: [u8; 20],
+pub(crate) struct CoinContract {
+    pub(crate) address: [u8; 20],
     /// The base units of the coin in one base unit of the token.
     pub(super) scale: u64,
     /// Whether `transfer` forwards the attached value, which must equal its amount.
@@ -20,7 +20,7 @@ pub(super) struct CoinContract {
 }
 
 /// Returns the chain's ERC-20 interface to its own coin.
-pub(super) const fn coin_contract(chain_id: u64) -> Option<CoinContract> {
+pub(crate) const fn coin_contract(chain_id: u64) -> Option<CoinContract> {
     /// The token has 6 decimals and the coin has 18.
     const SIX_DECIMALS: u64 = 1_000_000_000_000;
     let (address, scale, takes_value) = match chain_id {

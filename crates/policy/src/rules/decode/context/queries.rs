@@ -22,7 +22,7 @@ impl PolicyQueries for Document {
     }
 
     fn names_coin(&self, wallet: &WalletId) -> bool {
-        rules_of(self, wallet)
+        own_rules(self, wallet)
             .any(|rule| limits(rule, Asset::Native) || matches(rule, Asset::Native))
     }
 
@@ -39,21 +39,30 @@ impl PolicyQueries for Document {
     }
 
     fn bounds_amount(&self, wallet: &WalletId, asset: Asset) -> bool {
-        rules_of(self, wallet).any(|rule| {
-            let assets = rule.matches.assets.as_ref();
-            let has_threshold = rule.matches.amount_over.is_some()
-                && assets.is_none_or(|assets| assets.contains(&asset));
-            has_threshold
-                || rule.limits.iter().any(|it| it.asset == Some(asset) && it.max.is_some())
-        })
+        rules_of(self, wallet).flat_map(bounded_assets).any(|it| it == asset)
     }
 }
 
-/// Returns the rules and restrictions that cover a wallet.
+/// Returns the assets on whose amounts a rule depends.
+pub(crate) fn bounded_assets(rule: &Rule) -> impl Iterator<Item = Asset> {
+    let over = rule.matches.amount_over.and(rule.matches.assets.as_ref());
+    let limited = rule.limits.iter().filter_map(|it| it.max.and(it.asset));
+    over.into_iter().flatten().copied().chain(limited)
+}
+
+/// Returns the rules that cover a wallet, without restrictions.
+pub(crate) fn own_rules<'d>(policy: &'d Document, id: &WalletId) -> impl Iterator<Item = &'d Rule> {
+    policy.rules().iter().filter(|rule| covers(rule, id))
+}
+
+/// Returns the rules and then the restrictions that cover a wallet.
 fn rules_of<'d>(document: &'d Document, wallet: &WalletId) -> impl Iterator<Item = &'d Rule> {
     let all = document.rules().iter().chain(document.bounds());
-    all.chain(document.restrictions().denies())
-        .filter(|rule| rule.matches.wallets.as_ref().is_none_or(|ids| ids.contains(wallet)))
+    all.chain(document.restrictions().denies()).filter(|rule| covers(rule, wallet))
+}
+
+fn covers(rule: &Rule, wallet: &WalletId) -> bool {
+    rule.matches.wallets.as_ref().is_none_or(|ids| ids.contains(wallet))
 }
 
 fn limits(rule: &Rule, asset: Asset) -> bool {
