@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::chains::context::queries::PolicyQueries;
-use crate::chains::types::Asset;
+use crate::chains::types::Kind;
 use crate::rules::decode::context::queries::{bounded_assets, own_rules};
 use crate::rules::document::{Document, Effect, Match, Rule, Scope, Wallet};
 
@@ -35,7 +35,8 @@ pub(super) fn weaker_decoding(old: &Document, new: &Document, wallet: &Wallet) -
         |asset| new.assets().iter().any(|it| (it.chain, it.asset) == (wallet.chain, asset));
     let limits = new.rules().iter().chain(old.bounds()).flat_map(|rule| &rule.limits);
     let shared = limits.filter(|it| matches!(it.scope, Scope::Asset | Scope::Destination));
-    let mut tokens = shared.filter_map(|it| it.max.and(it.asset)).filter(|it| *it != Asset::Native);
+    let mut tokens =
+        shared.filter_map(|it| it.max.and(it.asset)).filter(|it| Kind::Erc20Transfer.moves(it));
     let token = tokens.find(|it| before.contains(it) && !after.contains(it) && !is_named(*it))?;
     Some(format!("a shared limit may count wallet {id}'s payments of {token} as single items"))
 }
