@@ -93,11 +93,18 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     ///
     /// # Errors
     /// [`WalletError::WrongDevice`] if the wallet has moved to another device, or
-    /// [`WalletError::StaleShare`] if either store was rolled back across a refresh.
+    /// [`WalletError::StaleShare`] if either store was rolled back across a refresh. A stale
+    /// device can still veto, so while a recovery is pending it gets its stored wallet with that
+    /// recovery instead of the error.
     pub async fn sync_wallet(&mut self, name: &str) -> Result<Wallet, PartyError> {
         let connection = &mut self.open_own_wallet(name).await?;
         self.close_exchange(connection, Ok(())).await?;
-        Ok(Wallet { recovery: connection.status()?.recovery.clone(), ..connection.current()? })
+        let recovery = connection.status()?.recovery.clone();
+        let wallet = match (connection.current(), connection.local.take()) {
+            (Err(WalletError::StaleShare), Some(stale)) if recovery.pending.is_some() => stale,
+            (current, _) => current?,
+        };
+        Ok(Wallet { recovery, ..wallet })
     }
 
     /// Cancels the pending recovery or change of guardians, and voids all approvals given so far.

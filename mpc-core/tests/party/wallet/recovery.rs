@@ -81,6 +81,24 @@ fn a_veto_needs_no_login_and_spends_the_approvals() {
 }
 
 #[test]
+fn a_device_with_a_stale_share_sees_a_pending_recovery_and_vetoes_it() {
+    let (fixture, card) = Fixture::with_wallet();
+    let before = fixture.snapshot(PHONE, "");
+    fixture.refresh(PHONE, 1).unwrap();
+    fixture.roll_back(PHONE, &before);
+    fixture.started(NEW_PHONE, &card);
+    assert_eq!(refusal(fixture.refresh(PHONE, 1)), WalletError::StaleShare);
+
+    fixture.backend.is_logged_out.set(true);
+    let wallet = fixture.sync(PHONE).unwrap();
+    assert_eq!(wallet.pending_recovery().unwrap().device(), fixture.identity(NEW_PHONE));
+    fixture.veto(PHONE).unwrap();
+    fixture.backend.is_logged_out.set(false);
+    assert_eq!(refusal(fixture.sync(PHONE)), WalletError::StaleShare);
+    assert_eq!(fixture.snapshot(PHONE, ""), before);
+}
+
+#[test]
 fn cancelling_after_a_rollback_voids_the_forgotten_approvals() {
     let (fixture, card) = Fixture::with_wallet();
     let before = fixture.snapshot(SERVER, "");
