@@ -208,7 +208,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         let (mut key, deadline_ms) = self.begin(name).await?;
         loop {
             let roster = self.committee(name, key.as_ref()).await?;
-            let is_joining = key.as_ref().is_some_and(KeyRecord::has_uncertified_share);
+            let is_joining = key.as_ref().is_some_and(|key| key.uncertified().next().is_some());
             if roster.get(&self.me).is_none() && !is_joining {
                 break;
             }

@@ -126,6 +126,10 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
                 Some(Event::Hello(peer)) if peers.contains(&peer) => {
                     self.send_hello(peer, &own).await?;
                 }
+                // The participants come from a stale committee, which may never answer.
+                Some(Event::Hello(peer)) if self.has_missing_certificate(&peer, key.as_ref()) => {
+                    self.link.send(peer, &Frame::Hello(own.clone())).await?;
+                }
                 Some(Event::History(peer, name, bytes)) if name == operation.name => {
                     if key.is_none() && sharing.is_some() {
                         *key = Some(known(&name, self.records.key(&name).await?)?);
@@ -213,6 +217,12 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             self.link.send(*peer, &confirmation).await?;
         }
         Ok(Some(Agreement { session, hellos, attempt }))
+    }
+
+    /// Whether the peer has activated a sharing whose certificate this node is waiting for.
+    fn has_missing_certificate(&self, peer: &NodeId, key: Option<&KeyRecord>) -> bool {
+        let theirs = self.link.hello(peer).and_then(|hello| hello.sharing);
+        key.is_some_and(|key| key.uncertified().any(|sharing| Some(sharing) == theirs))
     }
 
     /// Whether a peer has started over without entering the session. One that did enter it is

@@ -13,7 +13,7 @@ use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::dkg::{DkgCertificate, Pending};
 use crate::id::{Epoch, NodeId, SharingId};
 use crate::keys::KeyShare;
-use crate::lineage::{Lineage, Refusal};
+use crate::lineage::{Lineage, Refusal, Sharing};
 use crate::pair::PairRecord;
 use crate::reshare::{Certificate, MAX_CERTIFICATE};
 use crate::roster::Roster;
@@ -44,9 +44,10 @@ impl KeyRecord {
         certificate.map_or(&self.first_roster, |last| last.request().roster())
     }
 
-    pub(super) fn has_uncertified_share(&self) -> bool {
-        let mut held = self.lineage.held().iter();
-        held.any(|sharing| sharing.epoch > self.lineage.sharing().epoch)
+    /// The sharings above the active one that this node has a share of, but no certificate.
+    pub(super) fn uncertified(&self) -> impl Iterator<Item = Sharing> {
+        let held = self.lineage.held().iter().copied();
+        held.filter(|sharing| sharing.place() > self.lineage.sharing().place())
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -241,13 +242,18 @@ impl<S: RecordStore> Records<S> {
         let held: BTreeSet<String> =
             held.map(|sharing| share_key(name, sharing.epoch, sharing.id)).collect();
         // A peer may hold the certificate of another attempt of the key generation. Those shares
-        // stay until a reshare shows that the committee uses this key.
-        let is_first = key.lineage.chain().is_empty();
+        // stay until reshares show that every first member uses this key.
+        let is_confirmed = key.first_roster.nodes().all(|node| {
+            let mut requests = key.lineage.chain().iter().map(Certificate::request);
+            requests.any(|request| request.is_member(&node) || request.is_dealer(&node))
+        });
+        let first_share = share_key(name, Epoch(0), key.lineage.base().sharing());
         let pending = pending_prefix(name);
         for record in stored {
             let is_kept = held.contains(record)
                 || record.starts_with(&pending)
-                    && (is_first || self.is_of_other_committee(record, key).await?);
+                    && *record != first_share
+                    && (!is_confirmed || self.is_of_other_committee(record, key).await?);
             if !is_kept {
                 self.store.erase(record).await?;
             }

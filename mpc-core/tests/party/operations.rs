@@ -101,6 +101,17 @@ fn a_joining_member_that_missed_the_certificate_gets_it_by_sync() {
 }
 
 #[test]
+fn sync_takes_a_missing_certificate_from_a_member_of_the_new_committee() {
+    let (cluster, first) = Cluster::with_key(4, Purpose::Ed25519);
+    let spec = spec(&cluster, &first, &[0, 1], (2, &[0, 3]));
+    cluster.crashes[0].replace(Some(Crash { write: 3, applied: false }));
+    cluster.call(&[0, 1, 3], async |party| party.reshare(KEY, &spec).await);
+    // Node 0 knows only the old committee, whose other members have gone.
+    let public = cluster.agree(&[0, 3], async |party| party.sync(KEY).await);
+    assert_eq!(public.epoch(), Epoch(1));
+}
+
+#[test]
 fn a_former_member_rejoins_several_epochs_later() {
     let (cluster, mut public) = Cluster::with_key(3, Purpose::Ed25519);
     for members in [&[0, 1], &[0, 1], &[0, 1], &[0, 1], ALL] {
