@@ -69,8 +69,8 @@ pub enum Refusal {
         /// The active sharing.
         active: Sharing,
     },
-    /// Two sharings are certified for one epoch and attempt, so more holders are corrupt than the
-    /// protocol tolerates. Stop using the key and keep both certificates as evidence.
+    /// Two sharings are certified for one epoch and attempt, so their reshares have no honest
+    /// participant in common. Stop using the key and keep both certificates as evidence.
     #[error("two sharings are certified for the same epoch and attempt: {one} and {other}")]
     Conflict {
         /// The one that is active here.

@@ -40,6 +40,8 @@
 //! * A dishonest member that withholds its last message in two attempts of a key generation can
 //!   give honest members different keys under one name. No share is erased, and their next
 //!   operation fails. Run [`Party::sync`] before you publish a new key.
+//! * Approve one committee for each epoch. If two reshares have no honest participant in common, a
+//!   dishonest member can complete both. The conflict stops the key.
 
 mod active;
 pub mod channel;
