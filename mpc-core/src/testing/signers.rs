@@ -11,6 +11,7 @@ use super::{Committee, rng};
 use crate::Error;
 use crate::ecdsa::preprocess::{Preprocessing, Setup};
 use crate::ecdsa::{self, EcdsaSignature, Opened, Payload, PoolEntry, SigningRequest};
+use crate::envelope::sign_drafts;
 use crate::group::Secp256k1;
 use crate::hd::DerivationPath;
 use crate::id::{Attempt, Epoch, KeyId, NodeId, PartyIndex, PoolId, Purpose, RequestId, SharingId};
@@ -135,6 +136,20 @@ impl Signers {
         seed: u64,
         mut meddle: impl FnMut(Letter) -> Vec<Letter>,
     ) -> BTreeMap<NodeId, Option<Result<PoolEntry, Error>>> {
+        self.preprocess_batched(signers, &BTreeSet::new(), seed, &mut meddle)
+    }
+
+    /// As [`Self::preprocess_with`], but the nodes in `batching` hedge their randomness and sign
+    /// their first messages in one batch. It is not generic, so that the protocol is compiled in
+    /// this crate, which the fuzz targets optimise.
+    #[doc(hidden)]
+    pub fn preprocess_batched(
+        &self,
+        signers: &BTreeSet<NodeId>,
+        batching: &BTreeSet<NodeId>,
+        seed: u64,
+        meddle: &mut dyn FnMut(Letter) -> Vec<Letter>,
+    ) -> BTreeMap<NodeId, Option<Result<PoolEntry, Error>>> {
         let mut pool_id = [0; 32];
         rng(seed).fill_bytes(&mut pool_id);
         let mut runs = BTreeMap::new();
@@ -144,9 +159,15 @@ impl Signers {
             let setup = self.setup(signers, *node, PoolId::from_bytes(pool_id));
             let identity = Arc::clone(self.committee.identity_of(node));
             let mut source = rng(seed.wrapping_mul(1000).wrapping_add(number));
-            let (run, step) = Preprocessing::start_unhedged(setup, identity, &mut source, 0, 1000)
-                .expect("a setup");
-            letters.extend(post(*node, execute(step).send));
+            let started = if batching.contains(node) {
+                Preprocessing::start_batched(setup, identity, &mut source, 0, 1000)
+            } else {
+                Preprocessing::start_unhedged(setup, identity, &mut source, 0, 1000)
+            };
+            let (run, step) = started.expect("a setup");
+            let mut sent = execute(step).send;
+            sign_drafts(self.committee.identity_of(node), sent.iter_mut().map(|it| &mut it.bytes));
+            letters.extend(post(*node, sent));
             runs.insert(*node, run);
             results.insert(*node, None);
         }
