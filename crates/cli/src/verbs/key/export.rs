@@ -1,21 +1,21 @@
 //! `quorate key export`, the emergency exit. Approvers order it, two operators of each node
 //! consent, and the holder of the recovery key reconstructs the key offline.
 
+mod file;
+
 use std::path::Path;
 
 use quorate_client::ceremony;
-use quorate_core::export::{ExportError, Opened, RefusedGift, open};
-use quorate_core::identity::{ExchangeKey, IdentityKey};
-use quorate_core::keys::PublicKeyPackage;
+use quorate_core::identity::IdentityKey;
 use quorate_node_cli::config::ConfigFile;
 use quorate_policy::governance::Matter;
-use quorate_policy::statement::{Exportation, SignedStatement};
 use quorate_proto::v1::OrderStatus;
 use quorate_signer_node::export::consent_file;
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 use zeroize::Zeroizing;
 
+pub(in crate::verbs) use self::file::EncryptedExport;
+use self::file::{ExportFile, exportation, names};
 use crate::{
     args::{KeyExportArgs, KeyExportConsentArgs, KeyExportFetchArgs, KeyExportOpenArgs},
     backup::recovery,
@@ -31,19 +31,6 @@ use crate::{
 /// The warning shown to everyone involved.
 const WARNING: &str = "WARNING: this puts the whole key in one place. Anyone who has it can sign alone, outside every policy and limit, permanently; this cannot be undone. Do it only to move the funds when the nodes no longer can, move everything at once, then destroy every copy. Nodes that release their share stop signing with the key.";
 
-/// The file of the nodes' exported shares. It is not secret: only the recovery key decrypts it.
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ExportFile {
-    schema: u8,
-    /// One of the order's signed statements, in hex.
-    statement: String,
-    /// The public key package of the sharing, in hex.
-    package: String,
-    /// Each node's encrypted share, in hex.
-    gifts: Vec<String>,
-}
-
 /// Drafts the order, has it signed and sends it.
 pub(super) async fn begin(context: &Context, args: &KeyExportArgs) -> Result<Reply, Fail> {
     let recipient = backup::recipient(&args.to)?;
@@ -52,13 +39,6 @@ pub(super) async fn begin(context: &Context, args: &KeyExportArgs) -> Result<Rep
     context.output.must_see(WARNING);
     let matter = ceremony::draft_export(&key, recipient, &args.reason)?;
     order::place(context, &client, &Matter::Export(matter), &args.order).await
-}
-
-fn exportation(matter: Matter) -> Result<Exportation, Fail> {
-    match matter {
-        Matter::Export(matter) => Ok(matter),
-        Matter::Reshare(_) | Matter::Retire(_) => Err(Fail::invalid("the order is not an export")),
-    }
 }
 
 /// Writes one operator's consent, for one node and one order, to the node's consent directory.
@@ -141,62 +121,6 @@ pub(super) async fn fetch(context: &Context, args: &KeyExportFetchArgs) -> Resul
     Ok(Reply::new(human, json))
 }
 
-/// A parsed file from `key export-fetch`.
-pub(in crate::verbs) struct EncryptedExport {
-    pub(in crate::verbs) matter: Exportation,
-    pub(in crate::verbs) package: PublicKeyPackage,
-    /// The digest of the key operation, to which the shares are bound.
-    reason: [u8; 32],
-    gifts: Vec<Vec<u8>>,
-}
-
-impl EncryptedExport {
-    pub(in crate::verbs) fn read(path: &Path) -> Result<Self, Fail> {
-        let bad = |what: &str| {
-            Fail::invalid(format_args!("{}: {what}", path.display()))
-                .hint("pass an unmodified file from `quorate key export-fetch`")
-        };
-        let text = quorate_client::input::text(&bounded::read(path, bounded::EXPORT_FILE)?);
-        // The parser's message quotes the input, which may be a secret that was passed by mistake.
-        let file: ExportFile = serde_json::from_str(&text.ok_or_else(|| bad("not text"))?)
-            .map_err(|error| bad(&format!("not a key export (error on line {})", error.line())))?;
-        if file.schema != 1 {
-            return Err(bad("unsupported schema"));
-        }
-        let bytes = |text: &str| hex::decode(text).map_err(|_| bad("not hexadecimal"));
-        let statement = SignedStatement::decode(&bytes(&file.statement)?)
-            .map_err(|error| bad(&error.to_string()))?;
-        let matter = Matter::of(statement.statement())
-            .ok_or_else(|| bad("the statement is not a key operation"))?;
-        let matter = exportation(matter)?;
-        let package = PublicKeyPackage::decode(&bytes(&file.package)?)
-            .map_err(|error| bad(&error.to_string()))?;
-        if *package.key_id().as_bytes() != matter.key.key
-            || *package.sharing().as_bytes() != matter.key.sharing
-        {
-            return Err(bad("the public key package does not match the sharing in the order"));
-        }
-        let gifts = file.gifts.iter().map(|gift| bytes(gift)).collect::<Result<_, Fail>>()?;
-        let reason = matter.digest(&statement.statement().common().cluster);
-        Ok(Self { matter, package, reason, gifts })
-    }
-
-    /// Reconstructs the secret key, and checks it against the public key.
-    pub(in crate::verbs) fn open(&self, key: &ExchangeKey) -> Result<Opened, Fail> {
-        open(&self.gifts, key, &self.reason, &self.package).map_err(|error| {
-            let refused = match &error {
-                ExportError::TooFew { refused, .. } => names(refused, &self.package),
-                _ => Vec::new(),
-            };
-            Fail::new(Exit::Ended, error.to_string()).hint(if refused.is_empty() {
-                "have more nodes release their share, and fetch again".to_owned()
-            } else {
-                refused.join("; ")
-            })
-        })
-    }
-}
-
 /// Reconstructs the key.
 pub(super) fn open_file(context: &Context, args: &KeyExportOpenArgs) -> Result<Reply, Fail> {
     let export = EncryptedExport::read(&args.file)?;
@@ -229,15 +153,4 @@ pub(super) fn open_file(context: &Context, args: &KeyExportOpenArgs) -> Result<R
         "refused": refused, "file": file, "warning": WARNING, "dry_run": args.dry_run,
     });
     Ok(Reply::new(human, json))
-}
-
-/// Describes each refused share and the member that sent it.
-fn names(refused: &[RefusedGift], package: &PublicKeyPackage) -> Vec<String> {
-    let name = |one: &RefusedGift| {
-        let member = one.node.and_then(|node| package.index_of(&node));
-        let who =
-            member.map_or_else(|| "an unknown node".to_owned(), |index| format!("member {index}"));
-        format!("share {}, from {who}: {}", one.position.saturating_add(1), one.why)
-    };
-    refused.iter().map(name).collect()
 }
