@@ -29,6 +29,11 @@ pub const RECORDS: [(&str, Recode); 13] = [
     ("totals", recode::totals),
 ];
 
+/// The peer messages whose decoders drop or clamp fields. A second recoding must change nothing.
+#[doc(hidden)]
+pub const NORMALISED: [(&str, Recode); 2] =
+    [("restore attestation", recode::restore_attestation), ("versions", decoders::versions)];
+
 /// Decodes a key's history from a backup of node `me`, and re-encodes it without the side-branch
 /// certificates, which are unverified.
 #[must_use]

@@ -3,6 +3,7 @@
 use crate::governance::freezes::{decode_action_row, encode_action_row};
 use crate::governance::policies::{decode_policy_row, encode_policy_row};
 use crate::keyring::record::SharingRecord;
+use crate::keyring::restore::RestoreAttestation;
 use crate::limits::ledger::totals::{decode_totals, encode_totals};
 use crate::requests::intents::IntentRecord;
 
@@ -22,6 +23,11 @@ pub fn order(bytes: &[u8]) -> Option<Vec<u8>> {
 pub fn policy(bytes: &[u8]) -> Option<Vec<u8>> {
     let (signed, at, decision) = decode_policy_row(bytes).ok()?;
     Some(encode_policy_row(&signed, at, decision))
+}
+
+/// Recodes a peer's attestation for a restored node, without the fields of earlier builds.
+pub fn restore_attestation(bytes: &[u8]) -> Option<Vec<u8>> {
+    RestoreAttestation::decode(bytes).ok().map(|attestation| attestation.encode())
 }
 
 /// Recodes a row of the sharing log.

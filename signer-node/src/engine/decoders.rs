@@ -8,7 +8,8 @@ use crate::engine::ceremony_table::wire::{decode_ceremony_message, encode_ceremo
 use crate::engine::clone_detection::wire::MarkerMessage;
 use crate::engine::pairs::checks::PendingCheck;
 use crate::engine::pairs::record::PairLogRecord;
-use crate::engine::pools::wire::RunMessage;
+use crate::engine::peers::versions::{decode_versions, encode_versions};
+use crate::engine::pools::wire::{Greeting, RunMessage};
 use crate::engine::recovery::wire::Message;
 
 pub(crate) fn ceremony(bytes: &[u8]) -> Option<Vec<u8>> {
@@ -39,6 +40,9 @@ pub(crate) fn peer_message(bytes: &[u8]) -> Option<Vec<u8>> {
     if let Ok(note) = MarkerMessage::decode(bytes) {
         return Some(note.encode());
     }
+    if let Ok(greeting) = Greeting::decode(bytes) {
+        return Some(greeting.encode());
+    }
     if let Ok(message) = Message::decode(bytes) {
         return Some(message.encode());
     }
@@ -49,4 +53,8 @@ pub(crate) fn peer_message(bytes: &[u8]) -> Option<Vec<u8>> {
 pub(crate) fn run_message(bytes: &[u8]) -> Option<Vec<u8>> {
     let message = RunMessage::decode(bytes).ok()?;
     Some(message.run.encode(message.number, &message.envelope))
+}
+
+pub(crate) fn versions(bytes: &[u8]) -> Option<Vec<u8>> {
+    decode_versions(bytes).ok().map(encode_versions)
 }

@@ -6,6 +6,8 @@
 mod account;
 mod body;
 mod calls;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzzing;
 mod http;
 mod journal;
 mod methods;

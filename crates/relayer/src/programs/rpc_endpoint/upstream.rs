@@ -31,7 +31,11 @@ impl Upstream {
     pub(super) fn new(chain_id: u64, urls: &[String]) -> Result<Self, String> {
         let settings = RpcSettings::from_urls(urls)?;
         let endpoints = Endpoints::new(Chain::Ethereum(chain_id), &settings, FACTORY.identify)?;
-        Ok(Self { endpoints, reads: Semaphore::new(MAX_READS) })
+        Ok(Self::with_endpoints(endpoints))
+    }
+
+    pub(super) fn with_endpoints(endpoints: Endpoints) -> Self {
+        Self { endpoints, reads: Semaphore::new(MAX_READS) }
     }
 
     /// Checks that enough nodes answer for the right chain.
