@@ -241,19 +241,10 @@ impl<S: RecordStore> Records<S> {
         let held = key.lineage.held().iter();
         let held: BTreeSet<String> =
             held.map(|sharing| share_key(name, sharing.epoch, sharing.id)).collect();
-        // A peer may hold the certificate of another attempt of the key generation. Those shares
-        // stay until reshares show that every first member uses this key.
-        let is_confirmed = key.first_roster.nodes().all(|node| {
-            let mut requests = key.lineage.chain().iter().map(Certificate::request);
-            requests.any(|request| request.is_member(&node) || request.is_dealer(&node))
-        });
-        let first_share = share_key(name, Epoch(0), key.lineage.base().sharing());
         let pending = pending_prefix(name);
         for record in stored {
             let is_kept = held.contains(record)
-                || record.starts_with(&pending)
-                    && *record != first_share
-                    && (!is_confirmed || self.is_of_other_committee(record, key).await?);
+                || record.starts_with(&pending) && self.may_be_needed(record, key).await?;
             if !is_kept {
                 self.store.erase(record).await?;
             }
@@ -261,16 +252,26 @@ impl<S: RecordStore> Records<S> {
         Ok(())
     }
 
-    /// Returns whether a key generation's share belongs to another committee than `key`'s first.
-    /// That committee may have certified its own key under the same name, and may need the share.
-    async fn is_of_other_committee(
-        &mut self,
-        record: &str,
-        key: &KeyRecord,
-    ) -> Result<bool, PartyError> {
+    /// Returns whether a peer may use the attempt of the key generation to which a share belongs.
+    ///
+    /// No old share of `key` outlives a reshare, and every attempt of a migration shares that key.
+    /// A share of another key stays until reshares show that all of its members use `key`.
+    async fn may_be_needed(&mut self, record: &str, key: &KeyRecord) -> Result<bool, PartyError> {
+        if key.lineage.chain().is_empty() {
+            return Ok(true);
+        }
         let bytes = self.store.get(record).await?;
-        let pending = bytes.and_then(|bytes| Pending::dangerous_from_bytes(&bytes).ok());
-        Ok(pending.is_some_and(|pending| *pending.roster() != key.first_roster))
+        let Some(Ok(pending)) = bytes.map(|bytes| Pending::dangerous_from_bytes(&bytes)) else {
+            return Ok(false);
+        };
+        let has_reshared = |node| {
+            let mut requests = key.lineage.chain().iter().map(Certificate::request);
+            requests.any(|request| request.is_member(&node) || request.is_dealer(&node))
+        };
+        let is_abandoned =
+            *pending.roster() == key.first_roster && key.first_roster.nodes().all(has_reshared);
+        let public_key = pending.into_share().public().public_key();
+        Ok(!is_abandoned && public_key != key.lineage.base().public_key())
     }
 
     /// Stores a share write of a session that makes a sharing of `epoch`.
