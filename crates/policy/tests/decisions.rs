@@ -31,6 +31,7 @@ mod lint;
 mod long_history;
 mod manual;
 mod messages;
+mod model;
 mod orders;
 mod passkeys;
 mod properties;

@@ -1,0 +1,16 @@
+//! Runs seeded policies, policy changes and requests through this crate and through the Lean model;
+//! see docs/internals/model-comparison.md.
+
+mod case;
+mod changes;
+mod comparison;
+mod driver;
+mod fixture;
+mod outcome;
+mod payload;
+mod policy;
+mod random;
+mod request;
+mod rule;
+mod tally;
+mod tightening;

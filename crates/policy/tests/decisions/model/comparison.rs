@@ -1,0 +1,84 @@
+//! The code and the model give the same verdicts and classifications.
+
+use serde_json::json;
+
+use super::case::cases;
+use super::changes::name_initiators;
+use super::driver::ModelDriver;
+use super::fixture::{Features, Fixture};
+use super::outcome::ChangeClass;
+use super::tally::Tally;
+use crate::decisions::support::{installed, parse};
+
+/// The reasons for a denial that the model has.
+const DENIALS: [&str; 13] = [
+    "address_cooling_off",
+    "approvals_unreachable",
+    "chain_mismatch",
+    "denied_by_rule",
+    "expired",
+    "fee_too_high",
+    "frozen",
+    "initiator",
+    "kind_not_allowed",
+    "limit",
+    "no_rule",
+    "rejected",
+    "unknown_wallet",
+];
+
+#[test]
+#[ignore = "slow: parses thousands of policies"]
+fn classifications_agree() {
+    let Some(mut driver) = ModelDriver::start() else { return };
+    let (fixtures, mut tally) = (Fixture::all(), Tally::default());
+    for case in cases(&fixtures, Features::Modelled, 0..100) {
+        let old = parse(&case.old.to_string());
+        let changes = (0..8).map(|_| case.generator.change(&case.old));
+        for new in changes.chain([name_initiators(&case.old)]) {
+            let code = ChangeClass::of(&old, &parse(&new.to_string()));
+            let model = driver.ask(&case.old, &new, &[]).class;
+            assert!(
+                code == model,
+                "classifications differ {}\ncode: {code:?}\nmodel: {model:?}",
+                case.describe(&new)
+            );
+            tally.add(case.generator.fixture, "change", code.name());
+        }
+    }
+    println!("\n{}", tally.table(&fixtures));
+    for fixture in &fixtures {
+        tally.require(fixture, "change", &["tighten", "loosen", "refused"]);
+    }
+}
+
+#[test]
+#[ignore = "slow: evaluates thousands of signed requests"]
+fn verdicts_agree() {
+    let Some(mut driver) = ModelDriver::start() else { return };
+    let (fixtures, mut tally) = (Fixture::all(), Tally::default());
+    for case in cases(&fixtures, Features::Modelled, 0..120) {
+        let (generator, new) = (&case.generator, case.generator.change(&case.old));
+        let policy = installed(&new.to_string());
+        let scenarios = [(); 12].map(|()| generator.scenario(&case.old));
+        let verdicts = driver.ask(&case.old, &new, &scenarios).verdicts;
+        for (scenario, verdicts) in scenarios.iter().zip(verdicts) {
+            let inputs = || format!("{}\n{}", case.describe(&new), json!(scenario));
+            assert!(verdicts.assumptions_hold, "the theorem's assumptions fail {}", inputs());
+            let (code, model) = (scenario.evaluate(generator.fixture, &policy), verdicts.new);
+            assert!(
+                code.agrees_with(&model),
+                "verdicts differ {}\nunder the new policy\ncode: {code:?}\nmodel: {model:?}",
+                inputs()
+            );
+            tally.add_outcome(generator.fixture, &code, scenario.labels());
+        }
+    }
+    println!("\n{}", tally.table(&fixtures));
+    for fixture in &fixtures {
+        tally.require_verdicts(fixture);
+        tally.require(fixture, "approved", &["text", "transfer request", "passkey"]);
+        tally.require(fixture, "approved", fixture.labels);
+        tally.require(fixture, "denied", &DENIALS);
+    }
+}

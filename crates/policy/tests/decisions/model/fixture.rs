@@ -1,0 +1,95 @@
+//! The names from which the cases of one chain family are generated. There are few of each, so that
+//! rules overlap.
+
+use quorate_policy::transaction::WalletKeys;
+
+use super::payload::{self, Payload};
+use super::random::Random;
+
+pub(super) const NATIVE: &str = "native";
+
+/// The policy features and payloads that are generated.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Features {
+    /// Those that the Lean model has.
+    Modelled,
+    /// Also typed data, defined functions, creations, the risk gate and changing fee allowances.
+    Extended,
+}
+
+/// A contract function that rules can name.
+#[derive(Clone)]
+pub(super) struct Function {
+    pub(super) contract: String,
+    pub(super) selector: String,
+}
+
+/// The TOML of a rule's target that the model does not have.
+#[derive(Clone, PartialEq)]
+pub(super) struct ExtendedTarget {
+    pub(super) keys: String,
+    /// A constraint that an allow rule may add to `keys`.
+    pub(super) fields: Option<String>,
+    /// Set if `keys` defines a function, which only an allow rule may do.
+    pub(super) transfers: Option<String>,
+}
+
+/// One chain family.
+pub(super) struct Fixture {
+    pub(super) family: &'static str,
+    pub(super) chain: &'static str,
+    /// Another chain of the family.
+    pub(super) other_chain: &'static str,
+    pub(super) kinds: &'static [&'static str],
+    /// Whether a wallet's kind `transfer` includes `stake` and `own_account`.
+    pub(super) implies_staking: bool,
+    /// Amounts, fees and limits are small multiples of this, so that totals often equal a bound.
+    pub(super) unit: u64,
+    pub(super) assets: Vec<String>,
+    /// The addresses that policies name. Transfer requests pay the first.
+    pub(super) addresses: Vec<String>,
+    pub(super) functions: Vec<Function>,
+    pub(super) extended_targets: Vec<ExtendedTarget>,
+    pub(super) has_fee_allowance: bool,
+    /// The rent that a transfer request of the native coin reserves.
+    pub(super) transfer_rent: u64,
+    pub(super) keys: Box<dyn WalletKeys>,
+    pub(super) payload: fn(&Generator<'_>) -> Payload,
+    /// The labels of payloads that must be approved often enough.
+    pub(super) labels: &'static [&'static str],
+}
+
+impl Fixture {
+    pub(super) fn all() -> Vec<Self> {
+        vec![
+            payload::solana::fixture(),
+            payload::evm::fixture(),
+            payload::bitcoin::fixture(),
+            #[cfg(feature = "tron")]
+            payload::tron::fixture(),
+        ]
+    }
+}
+
+/// The source of one case's random choices.
+pub(super) struct Generator<'f> {
+    pub(super) fixture: &'f Fixture,
+    pub(super) features: Features,
+    pub(super) random: Random,
+}
+
+impl Generator<'_> {
+    /// Returns between one and `most` units.
+    pub(super) fn amount(&self, most: u64) -> u64 {
+        self.fixture.unit * (1 + self.random.below(most))
+    }
+
+    pub(super) fn fee(&self) -> u64 {
+        self.fixture.unit * if self.random.percent(10) { 3 } else { 2 }
+    }
+
+    /// Decides whether to use a feature that the model does not have.
+    pub(super) fn extends(&self, probability: u64) -> bool {
+        self.features == Features::Extended && self.random.percent(probability)
+    }
+}

@@ -1,0 +1,96 @@
+//! Verdicts and classifications in the form in which they are compared.
+
+use std::collections::BTreeSet;
+
+use quorate_policy::document::Document;
+use quorate_policy::evaluate::{Code, Needs, Verdict};
+use quorate_policy::governance::{Change, classify};
+use quorate_policy::internal::check_tightening;
+use quorate_policy::internal::transfers::is_ready;
+use serde::Deserialize;
+
+/// A verdict without its messages.
+#[derive(Debug, PartialEq, Deserialize)]
+#[serde(tag = "verdict", rename_all = "lowercase", rename_all_fields = "camelCase")]
+pub(super) enum Outcome {
+    /// A transfer request that is ready counts as approved. Its verdict has no `rules`.
+    Approved {
+        expires_ms: u64,
+        rules: Option<BTreeSet<String>>,
+    },
+    Needs {
+        not_before_ms: u64,
+        expires_ms: u64,
+        groups: Vec<MissingApprovals>,
+    },
+    Denied {
+        codes: BTreeSet<String>,
+    },
+}
+
+#[derive(Debug, PartialEq, Deserialize)]
+pub(super) struct MissingApprovals {
+    pub(super) group: String,
+    pub(super) min: u32,
+    pub(super) have: u32,
+}
+
+impl Outcome {
+    pub(super) fn of(verdict: Verdict) -> Self {
+        match verdict {
+            Verdict::Approved(approved) => Self::Approved {
+                expires_ms: approved.expires_ms(),
+                rules: Some(approved.outline().rules.iter().map(ToString::to_string).collect()),
+            },
+            Verdict::Needs(needs) if is_ready(&needs) => {
+                Self::Approved { expires_ms: needs.expires_ms, rules: None }
+            }
+            Verdict::Needs(Needs { not_before_ms, expires_ms, groups, .. }) => {
+                let groups = groups.iter().map(|it| MissingApprovals {
+                    group: it.group.to_string(),
+                    min: it.min,
+                    have: it.have,
+                });
+                Self::Needs { not_before_ms, expires_ms, groups: groups.collect() }
+            }
+            Verdict::Denied(denied) => {
+                let is_decoded = denied.reasons.iter().all(|it| it.code != Code::Undecodable);
+                assert!(is_decoded, "a generated payload is invalid; fix its builder: {denied:?}");
+                Self::Denied {
+                    codes: denied.reasons.iter().map(|it| it.code.to_string()).collect(),
+                }
+            }
+        }
+    }
+
+    pub(super) fn agrees_with(&self, model: &Self) -> bool {
+        match (self, model) {
+            (
+                Self::Approved { expires_ms, rules: None },
+                Self::Approved { expires_ms: other, .. },
+            ) => expires_ms == other,
+            _ => self == model,
+        }
+    }
+}
+
+/// The treatment of a newly submitted version.
+#[derive(Debug, PartialEq, Deserialize)]
+pub(super) struct ChangeClass {
+    change: String,
+    refused: bool,
+}
+
+impl ChangeClass {
+    pub(super) fn of(old: &Document, new: &Document) -> Self {
+        let change = match classify(old, new).change {
+            Change::Tighten => "tighten",
+            Change::Loosen => "loosen",
+        };
+        Self { change: change.to_owned(), refused: check_tightening(old, new).is_err() }
+    }
+
+    pub(super) fn name(&self) -> &str {
+        if self.refused { "refused" } else { &self.change }
+    }
+}
