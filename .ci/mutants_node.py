@@ -14,6 +14,7 @@ import sys
 import tomllib
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -85,18 +86,18 @@ def without_comments(source: str) -> str:
     return re.sub(r"(?m)^ *//.*", lambda comment: " " * len(comment[0]), source)
 
 
-def read_mutants() -> list[Mutant]:
-    rules = tomllib.loads((ROOT / LIST).read_text())
+def read_mutants(path: str) -> list[Mutant]:
+    rules = tomllib.loads((ROOT / path).read_text())
     return [Mutant(rule, **change) for rule, changes in rules.items() for change in changes]
 
 
-def weave(source: str, mutants: list[Mutant]) -> str:
+def weave(source: str, mutants: list[Mutant], switch: str) -> str:
     """Adds each mutant behind the switch. Text is only inserted, so with no rule broken the original code runs."""
     # Insertions at one offset are ordered so that they nest: ends, statements, then starts from the longest span on.
     insertions: list[tuple[int, int, int, str]] = []
     for mutant in mutants:
         start, end = mutant.locate(source)
-        condition = f'if {SWITCH}::on("{mutant.rule}")'
+        condition = f'if {switch}::on("{mutant.rule}")'
         if mutant.replace:
             insertions += [(start, 2, -end, f"({condition} {{ {mutant.by} }} else {{ "), (end, 0, 0, " })")]
         else:
@@ -104,6 +105,27 @@ def weave(source: str, mutants: list[Mutant]) -> str:
     for offset, _, _, text in sorted(insertions, reverse=True):
         source = source[:offset] + text + source[offset:]
     return source
+
+
+def edit_file(files: dict[str, str], name: str, old: str, new: str) -> None:
+    text = files.get(name) or (ROOT / name).read_text()
+    if old not in text:
+        sys.exit(f"{name} no longer has `{old.strip()}`; update {Path(sys.argv[0]).name}")
+    files[name] = text.replace(old, new)
+
+
+def weave_crates(crates: list[str], mutants: list[Mutant], switch: str) -> dict[str, str]:
+    """Returns the woven source files and the manifests of their crates."""
+    files = {
+        name: weave((ROOT / name).read_text(), [mutant for mutant in mutants if mutant.file == name], switch)
+        for name in {mutant.file for mutant in mutants}
+    }
+    # Another version gives the crates artifacts of their own in the shared target folder.
+    version = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
+    for manifest in (f"{crate}/Cargo.toml" for crate in crates):
+        edit_file(files, manifest, "\nversion.workspace = true", f'\nversion = "{version}+mutants"')
+        edit_file(files, manifest, "[lints]\nworkspace = true", '[lints.rust]\nwarnings = "allow"')
+    return files
 
 
 def declared_rules(files: str) -> set[str]:
@@ -145,16 +167,8 @@ def switches_in_trusted_source() -> Iterator[str]:
 
 def woven_files(mutants: list[Mutant]) -> dict[str, str]:
     """Returns the files in which the woven copy differs from the workspace."""
-    files = {
-        name: weave((ROOT / name).read_text(), [mutant for mutant in mutants if mutant.file == name])
-        for name in {mutant.file for mutant in mutants}
-    }
-
-    def edit(name: str, old: str, new: str) -> None:
-        text = files.get(name) or (ROOT / name).read_text()
-        if old not in text:
-            sys.exit(f"{name} no longer has `{old.strip()}`; update {Path(__file__).name}")
-        files[name] = text.replace(old, new)
+    files = weave_crates([STATE, NODE], mutants, SWITCH)
+    edit = partial(edit_file, files)
 
     # Connect the simulator to the switch.
     files[f"{STATE}/src/switch.rs"] = (ROOT / ".ci/mutants_node_switch.rs").read_text()
@@ -168,11 +182,6 @@ def woven_files(mutants: list[Mutant]) -> dict[str, str]:
         if WOVEN_TEST in file.read_text():
             edit(str(file.relative_to(ROOT)), WOVEN_TEST, "#[test]")
 
-    # Another version gives the two crates artifacts of their own in the shared target folder.
-    version = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
-    for manifest in f"{STATE}/Cargo.toml", f"{NODE}/Cargo.toml":
-        edit(manifest, "\nversion.workspace = true", f'\nversion = "{version}+mutants"')
-        edit(manifest, "[lints]\nworkspace = true", '[lints.rust]\nwarnings = "allow"')
     # Dependencies have the main build's features only with --workspace, where only a name selects one crate's tests.
     # So the node's source becomes a named test target, beside an empty library.
     edit(
@@ -195,10 +204,10 @@ def test_filters() -> Iterator[str]:
             yield f"{module}::"
 
 
-def write_copy(copy: Path, files: dict[str, str]) -> None:
+def write_copy(copy: Path, crates: list[str], files: dict[str, str]) -> None:
     """Writes the woven workspace. The other crates are links, so cargo reuses their artifacts from the main build."""
     shutil.rmtree(copy, ignore_errors=True)
-    for crate in STATE, NODE:
+    for crate in crates:
         shutil.copytree(ROOT / crate, copy / crate, copy_function=shutil.copy)
     shutil.copy(ROOT / "Cargo.lock", copy)
     for name, text in files.items():
@@ -212,7 +221,7 @@ def write_copy(copy: Path, files: dict[str, str]) -> None:
 def run(files: dict[str, str]) -> None:
     target = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
     copy = target / "node-mutants"
-    write_copy(copy, files)
+    write_copy(copy, [STATE, NODE], files)
     command = [
         "cargo",
         "test",
@@ -238,7 +247,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("action", choices=["check", "run"])
     action = parser.parse_args().action
-    mutants = read_mutants()
+    mutants = read_mutants(LIST)
     if problems := [*list_problems(mutants), *switches_in_trusted_source()]:
         sys.exit("\n".join(problems))
     files = woven_files(mutants)
