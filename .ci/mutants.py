@@ -137,7 +137,8 @@ class Trial:
 
     def run(self, test: str, limit: float, **variables: str) -> tuple[int, float]:
         """The exit code of a test, and its time."""
-        command = ["prlimit", f"--cpu={math.ceil(limit)}:", f"--as={MEMORY}", "--core=0", self.programs[test], "--exact", test.split()[1]]
+        command = ["prlimit", f"--cpu={math.ceil(limit)}:", f"--as={MEMORY}", "--core=0", self.programs[test]]
+        command += ["--include-ignored", "--exact", test.split()[1]]
         quiet = subprocess.DEVNULL
         with subprocess.Popen(
             command, cwd=self.copy / self.crate, env=os.environ | REPEATABLE | variables, stdout=quiet, stderr=quiet

@@ -7,9 +7,9 @@ use quorate_core::id::{Epoch, Purpose};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_core::lineage::{Refusal, Sharing};
 use quorate_core::party::{PartyError, RecordStore as _, ReshareSpec};
-use quorate_core::{Error, Misuse};
+use quorate_core::{Error, Misuse, Rejection};
 
-use super::cluster::{Cluster, Crash, KEY, TIMEOUT_MS, TestParty, now, sign};
+use super::cluster::{Cluster, Crash, KEY, TIMEOUT_MS, TestParty, envelope_of, now, sign};
 
 const ALL: &[usize] = &[0, 1, 2];
 
@@ -69,7 +69,8 @@ fn consecutive_operations_need_no_pause_and_no_timeout() {
             }
             party.refresh(KEY, Epoch(epoch.0 + 1)).await?;
             sign(party, KEY, &first, &three).await?;
-            party.key_names().await
+            assert_eq!(party.key_names().await?, [KEY]);
+            Ok(())
         });
     }
     assert_eq!(cluster.network.borrow().now_ms, 0);
@@ -236,6 +237,55 @@ fn an_outsider_gets_no_history() {
     });
     let network = cluster.network.borrow();
     assert!(network.sent[before..].iter().all(|sent| sent.from == cluster.id(3)));
+}
+
+#[test]
+fn an_outsider_gets_no_frame_from_a_party_in_a_reshare() {
+    let (cluster, first) = Cluster::with_key(4, Purpose::Ed25519);
+    let spec = spec(&cluster, &first, &[0, 1], (2, &[0, 3]));
+    cluster.network.borrow_mut().sent.clear();
+    cluster.run(&[0, 3], async |node| match node {
+        0 => cluster.open(0).refresh(KEY, Epoch(1)).await.unwrap_err(),
+        _ => cluster.open(3).reshare(KEY, &spec).await.unwrap_err(),
+    });
+    let network = cluster.network.borrow();
+    let own = network.sent.iter().filter(|sent| sent.from == cluster.id(0));
+    assert_eq!(own.count(), 2, "a hello for each other member");
+}
+
+#[test]
+fn a_signer_cannot_pass_off_the_commitment_of_another() {
+    let (cluster, key) = Cluster::two_of_two(Purpose::Ed25519);
+    let (signers, mut first) = (cluster.ids(&[0, 1]), None);
+    cluster.network.borrow_mut().tamper = Some(Box::new(move |_, frame| {
+        if envelope_of(frame, "FROST.C").is_some() {
+            *frame = first.get_or_insert_with(|| frame.clone()).clone();
+        }
+    }));
+    let results = cluster.call(&[0, 1], async |party| sign(party, KEY, &key, &signers).await);
+    assert!(results.iter().any(|result| {
+        matches!(result, Err(PartyError::InvalidMessage { source: Rejection::WrongSender, .. }))
+    }));
+}
+
+#[test]
+fn a_share_of_another_generation_stays_until_all_members_have_reshared() {
+    let cluster = Cluster::new(3);
+    let roster = cluster.roster(ALL);
+    let generate =
+        async |party: &mut TestParty| party.generate(KEY, Purpose::Ed25519, &roster, 2).await;
+    for crash in &cluster.crashes {
+        crash.replace(Some(Crash { write: 2, applied: false }));
+    }
+    cluster.call(ALL, generate);
+    let unfinished = cluster.records(0, "share.wallet.0.");
+    assert_eq!(unfinished.len(), 1);
+    let mut public = cluster.agree(ALL, generate);
+    for (members, kept) in [(&[0, 1][..], unfinished), (ALL, Vec::new())] {
+        let spec = spec(&cluster, &public, &[0, 1], (2, members));
+        public = cluster.agree(members, async |party| party.reshare(KEY, &spec).await);
+        assert_eq!(cluster.records(0, "share.wallet.0."), kept);
+    }
 }
 
 #[test]
