@@ -9,6 +9,7 @@ mod migration;
 mod operations;
 mod poison;
 mod records;
+mod search;
 mod stores;
 mod transport;
 mod wallet;

@@ -3,7 +3,7 @@
 mod approval;
 mod checks;
 mod frames;
-mod loopback;
+pub(super) mod loopback;
 mod signing;
 mod stores;
 mod wallets;

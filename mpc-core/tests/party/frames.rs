@@ -5,16 +5,19 @@ use quorate_core::envelope::Kind;
 use quorate_core::frost::{SigningRequest, Tweak};
 use quorate_core::hd::DerivationPath;
 use quorate_core::id::{Epoch, NodeId, Purpose};
-use quorate_core::party::{PartyError, SignError};
+use quorate_core::party::{Party, PartyError, RecordStore, SignError};
 use quorate_core::session::{Outbound, Recipient};
-use quorate_core::{Error, Transport as _};
+use quorate_core::{Error, Transport};
 
-use super::cluster::{Cluster, KEY, TIMEOUT_MS, TestParty, envelope_of, sign};
+use super::cluster::{Cluster, KEY, TIMEOUT_MS, envelope_of, sign};
 
 const BOTH: &[usize] = &[0, 1];
 
-async fn sign_tracked(
-    party: &mut TestParty,
+pub(super) async fn sign_tracked(
+    party: &mut Party<
+        impl RecordStore,
+        impl Transport<Error: std::error::Error + Send + Sync + 'static>,
+    >,
     purpose: Purpose,
     signers: &[NodeId],
     message: &[u8],
@@ -23,7 +26,8 @@ async fn sign_tracked(
         let (path, payload) = (DerivationPath::default(), Payload::Sha256(message));
         return party.sign_ecdsa_tracked(KEY, signers, &path, &payload).await.map(drop);
     }
-    let request = SigningRequest::new(purpose, message.to_vec(), Tweak::None).unwrap();
+    let tweak = if purpose == Purpose::Bip340 { Tweak::PlainBip340 } else { Tweak::None };
+    let request = SigningRequest::new(purpose, message.to_vec(), tweak).unwrap();
     party.sign_tracked(KEY, signers, &request).await.map(drop)
 }
 
