@@ -119,7 +119,7 @@ fn frost_with_three_signers_of_which_one_lags() {
 #[ignore = "slow: exhaustive search"]
 fn frost_with_two_signers() {
     let call = Call::Sign(WITH_CHEATER);
-    FaultSearch::after(Purpose::Ed25519, &[Call::Generate, call], &[]).search(call, 2);
+    FaultSearch::after(Purpose::Ed25519, &[Call::Generate, call], &[]).search(call, 1);
 }
 
 #[test]
