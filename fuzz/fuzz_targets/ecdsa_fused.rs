@@ -32,6 +32,7 @@ fuzz_target!(|bytes: &[u8]| {
     run.expire();
     match run.results.get(&trial.victim()) {
         Some(Ok(signature)) => {
+            quorate_fuzz::last_round::count();
             let (key, digest) = (trial.request.public_key(), trial.request.digest());
             assert!(ecdsa_verify(key.as_ref(), digest, &signature.to_bytes()));
         }

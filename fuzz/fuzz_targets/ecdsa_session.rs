@@ -13,6 +13,7 @@ use quorate_core::testing::{Letter, rng};
 use quorate_core::{Error, Fault};
 use quorate_fuzz::script::Script;
 use quorate_fuzz::signers::Trial;
+use quorate_fuzz::{batch, last_round};
 
 /// Whether a message was lost or the adversary deviated from the protocol.
 #[derive(Clone, Copy, Debug, Default)]
@@ -20,11 +21,14 @@ struct InjectedFaults(bool);
 
 fuzz_target!(|bytes: &[u8]| {
     let mut script = Script::new(bytes);
-    let trial = Trial::of(script.byte() % 2 == 1);
+    // Bit 0 selects three signers, and bit `n` makes signer `n` batch its signatures.
+    let choice = script.byte();
+    let trial = Trial::of(choice % 2 == 1);
+    let batching = trial.signers.set(&Vec::from_iter((1..=3).filter(|bit| choice >> bit & 1 == 1)));
     let mut faults = InjectedFaults::default();
-    let ended = trial
-        .signers
-        .preprocess_with(&trial.set, 7, |letter| carry(trial, &mut script, &mut faults, letter));
+    let ended = trial.signers.preprocess_batched(&trial.set, &batching, 7, &mut |letter| {
+        carry(trial, &mut script, &mut faults, letter)
+    });
     let mut entries = BTreeMap::new();
     for (node, end) in ended {
         match end {
@@ -74,7 +78,7 @@ fn carry(
 }
 
 fn lie(trial: &Trial, script: &mut Script<'_>, genuine: &[u8]) -> Vec<u8> {
-    trial.signers.committee.reseal(genuine, |header, body| {
+    batch::reseal(&trial.signers.committee, genuine, |header, body| {
         if script.byte() % 16 == 1 {
             header.round = script.byte();
         }
@@ -154,6 +158,7 @@ fn sign(
     let [openings, responses] =
         [&openings, &responses].map(|genuine| shown(trial, script, faults, genuine));
     let (roster, request) = (&committee.roster, &trial.request);
+    last_round::count();
     match combine(roster, request, &name, &openings, &responses) {
         Ok(_) => {}
         Err(Error::Aborted(abort)) if abort.fault == Fault::InvalidSignature => {

@@ -15,6 +15,7 @@ use quorate_fuzz::committee::{
     signing_request,
 };
 use quorate_fuzz::script::Script;
+use quorate_fuzz::{batch, last_round};
 use rand_chacha::ChaCha20Rng;
 
 /// Decisions per run.
@@ -35,12 +36,15 @@ struct Run {
     answers: BTreeMap<(u16, Attempt), Vec<u8>>,
     signature: Option<Signature>,
     lied: bool,
+    /// Bit `n` makes member `n` batch its signatures.
+    batching: u8,
 }
 
 fuzz_target!(|bytes: &[u8]| {
     let mut script = Script::new(bytes);
     let key = Key::of(PURPOSES[script.below(PURPOSES.len())]);
-    let root = (script.byte() % 2 == 1).then_some([6; 32]);
+    let choice = script.byte();
+    let root = (choice % 2 == 1).then_some([6; 32]);
     let request = signing_request(key.purpose, script.bytes(), root);
     let coordinator =
         Coordinator::new(key.public().clone(), request.clone()).expect("a key for the request");
@@ -55,6 +59,7 @@ fuzz_target!(|bytes: &[u8]| {
         answers: BTreeMap::new(),
         signature: None,
         lied: false,
+        batching: choice,
     };
     for _ in 0..MAX_STEPS {
         let Some(decision) = script.next() else { break };
@@ -106,6 +111,10 @@ impl Run {
         }
     }
 
+    fn batches(&self, number: u16) -> bool {
+        self.batching >> number & 1 == 1
+    }
+
     /// A signer sends a fresh commitment.
     fn publish(&mut self, number: u16) {
         let Some(pool) = self.pools.get_mut(&number) else {
@@ -113,12 +122,12 @@ impl Run {
         };
         let fresh = pool.generate(self.key.share(number), 1, &mut self.rng).expect("round one");
         for commitment in fresh {
-            let bytes = wire::seal_commitment(
-                committee().identity(number),
-                self.key.public(),
-                &BOOT,
-                &commitment,
-            );
+            let (identity, key) = (committee().identity(number), self.key.public());
+            let bytes = if self.batches(number) {
+                batch::sign(identity, wire::draft_commitment(identity, key, &BOOT, &commitment), 2)
+            } else {
+                wire::seal_commitment(identity, key, &BOOT, &commitment)
+            };
             self.published.push((number, bytes.clone()));
             self.receive_commitment(&bytes);
         }
@@ -164,9 +173,13 @@ impl Run {
             Package::new(self.key.share(number).public(), commitments.collect(), &self.request)
                 .expect("a package");
         let share = frost::sign(nonces, self.key.share(number), &rebuilt).expect("round two");
-        let bytes =
-            wire::seal_share(committee().identity(number), &rebuilt, REQUEST, attempt, &share)
-                .expect("a signer");
+        let identity = committee().identity(number);
+        let bytes = if self.batches(number) {
+            let draft = wire::draft_share(identity, &rebuilt, REQUEST, attempt, &share);
+            batch::sign(identity, draft.expect("a signer"), 3)
+        } else {
+            wire::seal_share(identity, &rebuilt, REQUEST, attempt, &share).expect("a signer")
+        };
         self.answers.insert((number, attempt), bytes.clone());
         Some(bytes)
     }
@@ -238,7 +251,7 @@ impl Run {
         let Some(right) = self.share(ADVERSARY, attempt) else {
             return;
         };
-        let bytes = committee().reseal(&right, |_, body| script.change(body));
+        let bytes = batch::reseal(committee(), &right, |_, body| script.change(body));
         let package = self.asked.get(&attempt).expect("it was asked for");
         match wire::open_share(&committee().roster, package, REQUEST, attempt, &bytes) {
             Ok(_) => {
@@ -277,6 +290,7 @@ impl Run {
                     assert_eq!((index, node), (crate::index(ADVERSARY), adversary()));
                 }
                 Action::Done(signature) => {
+                    last_round::count();
                     self.check(&signature);
                     self.signature = Some(signature);
                 }

@@ -1,11 +1,14 @@
-//! Statements and transaction summaries, with and without signatures: no panic, and canonical
-//! encodings.
+//! Statements, transaction summaries, signed documents, governance attestations and HTTP tokens: no
+//! panic, and canonical encodings.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
+use quorate_policy::governance::SignedDocument;
 use quorate_policy::internal::passkeys::{challenge_of, is_batched};
 use quorate_policy::reading::Reading;
+use quorate_policy::records::Testimony;
 use quorate_policy::statement::{SignedStatement, Statement};
+use quorate_policy::token::Token;
 
 fuzz_target!(|bytes: &[u8]| {
     if let Ok(statement) = Statement::parse(bytes) {
@@ -15,6 +18,17 @@ fuzz_target!(|bytes: &[u8]| {
         assert_eq!(reading.render(), bytes);
         // A node's summary is printed to terminals, so it must have no control characters.
         assert!(!reading.lines().all().concat().contains(char::is_control));
+    }
+    if let Ok(document) = SignedDocument::decode(bytes) {
+        assert_eq!(document.encode(), bytes);
+    }
+    if let Ok(attestation) = Testimony::decode(bytes) {
+        assert_eq!(attestation.encode(), bytes);
+    }
+    if let Ok(token) = String::from_utf8_lossy(bytes).parse::<Token>() {
+        assert!(token.name().bytes().all(|byte| byte.is_ascii_graphic()));
+        let text = token.to_string();
+        assert_eq!(text.parse::<Token>().map(|again| again.to_string()), Ok(text));
     }
     if let Ok(signed) = SignedStatement::decode(bytes) {
         assert_eq!(signed.encode(), bytes);

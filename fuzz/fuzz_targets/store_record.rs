@@ -1,5 +1,5 @@
-//! Records that a node reads from its store: no panic, canonical encodings, and modified ciphertext
-//! never decrypts.
+//! Records that a node reads from its store and its peers: no panic, canonical encodings, and
+//! modified ciphertext never decrypts.
 #![no_main]
 
 use std::sync::OnceLock;
@@ -7,7 +7,9 @@ use std::sync::OnceLock;
 use libfuzzer_sys::fuzz_target;
 use quorate_fuzz::script::Script;
 use quorate_fuzz::store::{DATA_KEY, owner, secret};
-use quorate_signer_node::fuzzing::RECORDS;
+use quorate_node_state::requests::sync::decode_bindings;
+use quorate_node_state::requests::sync::wire::{KeyPage, KeyQuery};
+use quorate_signer_node::fuzzing::{NORMALISED, RECORDS};
 use quorate_signer_node::seal::{Kind, Label, Vault};
 
 fn vault() -> &'static Vault {
@@ -17,12 +19,31 @@ fn vault() -> &'static Vault {
     })
 }
 
+/// Checks the messages with which nodes exchange idempotency keys.
+fn check_key_sync(bytes: &[u8]) {
+    if let Ok(query) = KeyQuery::decode(bytes) {
+        // The caller has checked the first two bytes.
+        assert_eq!(query.encode(Some(u32::MAX))[2..], bytes[2..]);
+    }
+    if let Ok(page) = KeyPage::decode(bytes) {
+        let is_valid = page.entries.iter().all(|entry| entry.len() == 64);
+        assert_eq!(decode_bindings(&page.entries).is_ok(), is_valid);
+    }
+}
+
 fuzz_target!(|bytes: &[u8]| {
     for (name, recode) in RECORDS {
         if let Some(again) = recode(bytes) {
             assert_eq!(again, bytes, "{name}");
         }
     }
+    for (name, recode) in NORMALISED {
+        if let Some(again) = recode(bytes) {
+            assert!(again.len() <= bytes.len(), "{name}");
+            assert_eq!(recode(&again), Some(again), "{name}");
+        }
+    }
+    check_key_sync(bytes);
     let unlocked = Vault::unlock(&secret(), owner(), bytes);
     assert_eq!(unlocked.is_ok(), bytes == DATA_KEY);
 

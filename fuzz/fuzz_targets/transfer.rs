@@ -8,9 +8,10 @@ use quorate_fuzz::wallet::{Keys, PATH};
 use quorate_policy::chain::Chain;
 use quorate_policy::internal::families;
 use quorate_policy::internal::transfers::{
-    ClosingCommitment, Marker, Payload, RoundEnd, SignedObservation, transaction_of,
+    ClosingCommitment, Marker, Payload, RoundEnd, RoundKey, SignedObservation, transaction_of,
 };
 use quorate_policy::transaction::{RootKey, Scheme, WalletKeys, decode};
+use quorate_proto::internal::non_signing::NonSigningSubject;
 
 fn check_summary(payload: &Payload, raw: &[u8], chain: Chain, keys: &dyn WalletKeys, path: &[u32]) {
     let Ok(decoded) = decode(chain, raw, keys, path) else {
@@ -35,6 +36,12 @@ fuzz_target!(|raw: &[u8]| {
     }
     if let Ok(commitment) = ClosingCommitment::verify(raw) {
         assert_eq!(commitment.sign(|_| *raw.last_chunk().expect("it has a signature")), raw);
+    }
+    if let Ok(key) = RoundKey::parse(&String::from_utf8_lossy(raw)) {
+        assert_eq!(key.to_string().as_bytes(), raw);
+    }
+    if let Ok(subject) = NonSigningSubject::decode(raw) {
+        assert_eq!(subject.encode(), raw);
     }
     if let Some(marker) = Marker::from_seed(raw) {
         assert_eq!(marker.seed().as_bytes(), raw);

@@ -8,8 +8,8 @@ use quorate_core::session::Session;
 use quorate_core::testing::{Committee, Flight, Stage};
 use quorate_core::{Abort, Error, Fault, Strength, dkg, evidence, reshare};
 
-use crate::batch;
 use crate::script::Script;
+use crate::{batch, last_round};
 
 /// A session whose IDs are known to its participants.
 pub trait IdentifiedSession: Session {
@@ -262,6 +262,9 @@ impl Participants<'_> {
                 }
                 Err(error) => panic!("{error:?}"),
             }
+        }
+        if !outputs.is_empty() {
+            last_round::count();
         }
         outputs
     }

@@ -66,19 +66,25 @@ pub fn history(purpose: Purpose) -> Vec<u8> {
     out.finish()
 }
 
+/// A genuine file of member 3.
+#[must_use]
+pub fn genuine(purpose: Purpose) -> BackupFile {
+    of_member(purpose, ADVERSARY)
+}
+
 /// A genuine file. Its secrets are sealed with fresh randomness.
 ///
 /// # Panics
 /// If the recovery key is invalid.
 #[must_use]
-pub fn genuine(purpose: Purpose) -> BackupFile {
-    let identity: &Arc<IdentityKey> = committee().identity(ADVERSARY);
+pub fn of_member(purpose: Purpose, number: u16) -> BackupFile {
+    let identity: &Arc<IdentityKey> = committee().identity(number);
     let secrets = Secrets {
         identity: IdentityKey::from_seed(identity.dangerous_to_seed()),
         exchange: exchange(),
         keys: Vec::new(),
     };
-    let share = crate::sharings::again(Key::of(purpose).share(ADVERSARY));
+    let share = crate::sharings::again(Key::of(purpose).share(number));
     let held = Held {
         name: "hot".to_owned(),
         history: history(purpose),
@@ -86,8 +92,7 @@ pub fn genuine(purpose: Purpose) -> BackupFile {
     };
     let made = "2026-01-01T00:00:00Z".to_owned();
     let id = cluster().cluster_id.as_str();
-    BackupFile::make(id, ADVERSARY, &secrets, &held, &[recovery().public()], made)
-        .expect("a backup")
+    BackupFile::make(id, number, &secrets, &held, &[recovery().public()], made).expect("a backup")
 }
 
 /// The node that created the backup.

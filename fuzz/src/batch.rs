@@ -9,7 +9,7 @@ use quorate_core::id::{NodeId, Purpose, SessionId};
 use quorate_core::identity::IdentityKey;
 use quorate_core::reshare::{Certificate, Session};
 use quorate_core::session::WriteKind;
-use quorate_core::testing::Stage;
+use quorate_core::testing::{Committee, Stage};
 use quorate_core::transcript::{self, Tag};
 
 use crate::committee::{Key, PURPOSES};
@@ -89,6 +89,30 @@ pub fn seal(identity: &IdentityKey, header: &Header, body: &[u8], path: &[[u8; 3
     [&draft[..], &[depth], path.as_flattened(), &signature].concat()
 }
 
+/// Changes a message and signs it again as its sender, in the form that it had.
+#[must_use]
+pub fn reseal(
+    committee: &Committee,
+    genuine: &[u8],
+    change: impl FnOnce(&mut Header, &mut Vec<u8>),
+) -> Vec<u8> {
+    if !is_batched(genuine) {
+        return committee.reseal(genuine, change);
+    }
+    let (mut header, body) = forge::parse(genuine).ok().flatten().expect("an envelope");
+    let mut body = body.to_vec();
+    change(&mut header, &mut body);
+    seal(committee.identity_of(&header.from), &header, &body, &[[1; 32]])
+}
+
+/// Signs a draft in one batch with `fillers` other messages.
+#[must_use]
+pub fn sign(identity: &IdentityKey, mut draft: Vec<u8>, fillers: u8) -> Vec<u8> {
+    let others = (0..fillers).map(|number| filler(identity.public().node_id(), number.into()));
+    sign_drafts(identity, Vec::from_iter(others).iter_mut().chain([&mut draft]));
+    draft
+}
+
 /// A draft of some other session, to give a tree more than one leaf.
 #[must_use]
 pub fn filler(from: NodeId, number: u16) -> Vec<u8> {
@@ -117,10 +141,7 @@ pub fn sign_pending(run: &mut Stage<Session>, fillers: u8) {
         }
         let from = flight.from;
         let sign = |draft: &Vec<u8>| {
-            let mut own = draft.clone();
-            let others = (0..fillers).map(|number| filler(from, number.into()));
-            let mut others: Vec<_> = others.collect();
-            sign_drafts(nodes().identity_of(&from), others.iter_mut().chain([&mut own]));
+            let own = sign(nodes().identity_of(&from), draft.clone(), fillers);
             let session = run.sessions.get_mut(&from).expect("a participant");
             session.note_sent(&own);
             own

@@ -8,8 +8,10 @@ pub mod backups;
 pub mod batch;
 pub mod committee;
 pub mod exports;
+pub mod files;
 pub mod forge;
 pub mod inputs;
+pub mod last_round;
 #[path = "../../mpc-core/tests/party/channel/loopback.rs"]
 mod loopback;
 pub mod parties;

@@ -4,20 +4,29 @@
 
 use std::collections::BTreeSet;
 
+use curve25519_dalek::{EdwardsPoint, Scalar};
+use quorate_core::envelope::Envelope;
 use quorate_core::frost::{SigningRequest, Tweak};
 use quorate_core::hd::DerivationPath;
 use quorate_core::id::{Epoch, Purpose};
 use quorate_core::keys::{PublicKeyPackage, Sharing};
 use quorate_core::party::channel::{Charge, Item, Scheme};
+use quorate_core::party::migration::{ChildKeys, MigrationSpec, OldShare};
 use quorate_core::party::{PartyError, ReshareSpec};
+use quorate_core::secret::SecretBytes;
 use quorate_core::transcript::ciphersuite::keccak256;
 use quorate_core::verify::{ecdsa_verify, ed25519_verify_strict};
+use quorate_core::{Error, evidence};
 
+use crate::last_round;
 use crate::loopback::{DEVICE, KEY, LoopbackParty, SERVER, TwoParties, deliver};
 use crate::script::Script;
 
 const MESSAGE: &[u8] = b"message";
+const MESSAGE_FRAME: u8 = 2;
 const HISTORY_FRAME: u8 = 3;
+/// The offset of the contents of a message frame.
+const CONTENTS: usize = 34;
 /// Offsets in a channel frame: the lowest byte of the request number, and the message type.
 const NUMBER: usize = 37;
 const MESSAGE_TYPE: usize = 40;
@@ -35,7 +44,7 @@ fn copy<K: Clone>((parties, key): &(TwoParties, K)) -> (TwoParties, K) {
 
 /// Delivers, repeats, drops or changes a frame, or injects one before it. The first two are
 /// harmless.
-fn disturb(script: &mut Script<'_>, decision: usize, mut frame: Vec<u8>) -> Vec<Vec<u8>> {
+pub fn disturb(script: &mut Script<'_>, decision: usize, mut frame: Vec<u8>) -> Vec<Vec<u8>> {
     match decision {
         0 => vec![frame],
         1 => vec![frame; 2],
@@ -92,7 +101,7 @@ pub fn channel_frames(bytes: &[u8]) {
         }
         Ok(())
     };
-    match parties.run(filter, device, server).0 {
+    match parties.run(filter, device, server).0.inspect(|_| last_round::count()) {
         Ok(signed) if is_ecdsa => {
             assert!(ecdsa_verify(&key.public_key(), &keccak256(MESSAGE), &signed[0].to_bytes()));
         }
@@ -129,6 +138,7 @@ pub fn party_frames(bytes: &[u8]) {
         disturb(script, decision, frame)
     };
     let (device, server) = parties.run(filter, call, call);
+    let server = server.inspect(|()| last_round::count());
     assert!(is_harmed || device.and(server).is_ok(), "an honest run failed");
     let (device, server) = parties.run(deliver, sign, sign);
     device.and(server).expect("both shares survive");
@@ -174,4 +184,60 @@ pub fn party_history(bytes: &[u8]) {
         assert!(!bytes.is_empty() || active == sharings[2], "no catch-up: {result:?}");
     };
     parties.run(filter, sync, sync);
+}
+
+/// Migrates two additive shares. The device is hostile, and signs its changed messages.
+pub fn share_migration(bytes: &[u8]) {
+    let (script, parties) = (&mut Script::new(bytes), TwoParties::default());
+    let secrets = [Scalar::from(3_u8), Scalar::from(4_u8)];
+    let public_key = EdwardsPoint::mul_base(&secrets.iter().sum()).compress().0;
+    let shares = secrets.map(|it| OldShare::additive(SecretBytes::take(&mut it.to_bytes())));
+    let (roster, hostile) = (parties.roster(), parties.keys(DEVICE).identity);
+    let holders = [DEVICE, SERVER].map(|side| parties.keys(side).identity.public());
+    let spec = MigrationSpec::new(
+        Purpose::Ed25519,
+        &public_key,
+        ChildKeys::None,
+        &holders,
+        roster.clone(),
+        2,
+    );
+    let (spec, mut is_harmed) = (spec.expect("a valid migration"), false);
+    let filter = |side, mut frame: Vec<u8>| {
+        let decision = if side == DEVICE { script.below(8) } else { 0 };
+        is_harmed |= decision > 1;
+        if decision < 5 || frame[1] != MESSAGE_FRAME {
+            return disturb(script, decision, frame);
+        }
+        let mut contents = frame.split_off(CONTENTS);
+        match Envelope::open(&roster, &contents) {
+            Ok(envelope) => {
+                let mut body = envelope.body().to_vec();
+                script.change(&mut body);
+                contents = Envelope::seal(&hostile, envelope.header(), &body);
+            }
+            // The point of the old share has no envelope.
+            Err(_) => script.change(&mut contents),
+        }
+        vec![[frame, contents].concat()]
+    };
+    let migrate = async |party: &mut LoopbackParty| {
+        let side = usize::from(party.node_id() == holders[SERVER].node_id());
+        let key = party.migrate(KEY, &spec, Some(&shares[side])).await?;
+        assert_eq!(key.public_key(), public_key, "the key changed");
+        assert!(party.share(KEY).await.is_ok_and(|share| *share.public() == key));
+        Ok(())
+    };
+    match parties.run(filter, migrate, migrate).1 {
+        Ok(()) => last_round::count(),
+        Err(PartyError::Protocol(Error::Aborted(abort))) if is_harmed => {
+            let hostile = holders[DEVICE].node_id();
+            assert!(abort.culprits.iter().all(|(node, _)| *node == hostile), "{abort:?}");
+            if let Some(proof) = &abort.evidence {
+                let verdict = evidence::verify(&roster, &proof.encode());
+                assert_eq!(verdict, Ok((hostile, abort.fault.clone())));
+            }
+        }
+        Err(error) => assert!(is_harmed, "{error} in an honest run"),
+    }
 }

@@ -36,12 +36,29 @@ impl<'a> Script<'a> {
         taken
     }
 
+    /// One of up to 65,536 positions; zero if there is none.
+    pub fn position(&mut self, count: usize) -> usize {
+        let at = usize::from(u16::from_be_bytes([self.byte(), self.byte()]));
+        at.checked_rem(count).unwrap_or_default()
+    }
+
+    /// Spends the rest of the script on replacing short ranges of a text.
+    #[must_use]
+    pub fn edit(&mut self, text: &[u8]) -> Vec<u8> {
+        let mut text = text.to_vec();
+        while let Some(lengths) = self.next() {
+            let start = self.position(text.len() + 1);
+            let end = text.len().min(start + usize::from(lengths >> 4));
+            text.splice(start..end, (0..lengths & 0xF).map_while(|_| self.next()));
+        }
+        text
+    }
+
     /// Mutates one byte, the end or all of `bytes`, as the script decides.
     pub fn change(&mut self, bytes: &mut Vec<u8>) {
         match self.byte() % 5 {
             0 | 1 => {
-                let at = usize::from(u16::from_be_bytes([self.byte(), self.byte()]));
-                let at = at.checked_rem(bytes.len()).unwrap_or_default();
+                let at = self.position(bytes.len());
                 let mask = self.byte().max(1);
                 if let Some(byte) = bytes.get_mut(at) {
                     *byte ^= mask;

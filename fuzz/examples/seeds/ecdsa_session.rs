@@ -8,10 +8,15 @@ pub fn seeds() -> Seeds {
     let flip = [4, 0, 0, 0, 40, 1];
     let flip_response = [4, 0, 0, 0, 31, 1];
     let script =
-        |three: u8, before: usize, then: &[u8]| [&[three], &pass(before)[..], then].concat();
+        |choice: u8, before: usize, then: &[u8]| [&[choice], &pass(before)[..], then].concat();
     named([
         ("two", vec![0]),
         ("three", vec![1]),
+        ("batched", vec![14]),
+        ("batched-by-one-of-three", vec![5]),
+        ("batched-lie-in-the-commitment", script(14, 2, &flip)),
+        ("batched-lie-in-the-opening", script(14, 6 + 1, &flip)),
+        ("batched-lie-in-the-response", script(14, 6 + 4 + 2 + 1, &flip_response)),
         ("lost", script(0, 2, &[1])),
         ("repeated", script(1, 0, &[2; 18])),
         ("changed-on-the-way", script(0, 0, &[3, 0, 0, 90, 1].repeat(6))),

@@ -12,6 +12,7 @@ mod ecdsa_fused;
 mod ecdsa_message;
 mod ecdsa_session;
 mod ed25519_verify;
+mod edited_files;
 mod evidence;
 mod export_gift;
 mod frost_session;
@@ -65,6 +66,7 @@ fn main() -> ExitCode {
         ("ecdsa_message", ecdsa_message::seeds()),
         ("ecdsa_session", ecdsa_session::seeds()),
         ("ed25519_verify", ed25519_verify::seeds()),
+        ("enrollment_files", edited_files::enrollment()),
         ("evidence", evidence::seeds()),
         ("export_gift", export_gift::seeds()),
         ("frost_session", frost_session::seeds()),
@@ -75,12 +77,18 @@ fn main() -> ExitCode {
         ("party_frames", parties::party_frames()),
         ("party_history", parties::party_history()),
         ("peer_message", peer_message::seeds()),
+        ("qr_frames", edited_files::qr_frames()),
+        ("receipt_file", edited_files::receipts()),
+        ("recovery_files", edited_files::recovery()),
         ("reshare_certificate", reshare_certificate::seeds()),
         ("reshare_session", reshare_session::seeds()),
+        ("share_migration", parties::share_migration()),
         ("statement", statements::texts()),
         ("store_record", store_record::seeds(folder)),
         ("tunnel", tunnel::seeds()),
         ("voucher", voucher::seeds()),
+        ("wallet_http", parties::wallet_http()),
+        ("wallet_recovery", parties::wallet_recovery()),
         ("wire", wire::seeds()),
     ];
     let mut status = ExitCode::SUCCESS;
@@ -117,4 +125,9 @@ fn is_current(committed: &[u8], generated: &[u8]) -> bool {
 
 fn named<const N: usize>(list: [(&str, Vec<u8>); N]) -> Seeds {
     list.into_iter().map(|(name, bytes)| (name.to_owned(), bytes)).collect()
+}
+
+/// One script for each name: the prefix, then the name's position.
+fn choices(prefix: &[u8], names: &str) -> Seeds {
+    (0..).zip(names.split(' ')).map(|(at, name)| (name.into(), [prefix, &[at]].concat())).collect()
 }

@@ -129,6 +129,7 @@ pub fn seeds(folder: &Path) -> Seeds {
                 out.u64(1).u64(2).u32(1).var(&statement).var(&FreezeState::new().encode());
             }),
         ),
+        ("greeting", [&[3][..], &[7; 52]].concat()),
         ("note-keep", [&[6, 1][..], &[7; 32], &[0; 7], &[3]].concat()),
         ("note-kept", [&[6, 2][..], &[7; 16], &[0; 7], &[2], &[8; 64]].concat()),
         (

@@ -34,7 +34,7 @@ type Positions = BTreeMap<Vec<u8>, BTreeSet<usize>>;
 impl AddressRecords {
     /// Returns the unverified records that allowed a payment, or `None` if there are none. `policy`
     /// is the one under which it was signed.
-    pub(in crate::receipt) async fn gather(
+    pub(in super::super) async fn gather(
         client: &Client,
         (policy, version): (&str, u64),
         payment: &ListPayment,

@@ -1,0 +1,97 @@
+//! Pages of the books, as a coordinator sends them to a client. The client delivers only the rows of
+//! an unbroken chain of pages that the watcher signed.
+//!
+//! The first line is the cursor. Each other line is a page after one character: `s` has it signed,
+//! `l` also links it to the page before it, and any other leaves it unsigned.
+#![no_main]
+
+#[path = "../../crates/client/src/books/cursor.rs"]
+mod cursor;
+#[expect(dead_code, reason = "the target uses a part of it")]
+#[path = "../../crates/client/src/books/verifier.rs"]
+mod verifier;
+
+use std::sync::LazyLock;
+
+use ed25519_dalek::{Signer as _, SigningKey};
+use libfuzzer_sys::fuzz_target;
+use quorate_proto::books::{ChainProgress, Page, PageHash, Row};
+use quorate_proto::internal::books::{SignedPage, SignedPages};
+
+use self::{cursor::BooksCursor, verifier::PageVerifier};
+
+const CLUSTER: &str = "c-01";
+static WATCHER: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::from_bytes(&[1; 32]));
+
+// The verifier's results. The client's own types cannot be constructed in another crate.
+#[expect(dead_code, reason = "the target treats all errors alike")]
+enum BooksError {
+    BadCursor,
+    BadSignature,
+    FuturePage { issued_ms: u64 },
+    NoWatcherKey,
+    OtherBook { book: String },
+    OtherCluster,
+    SkippedPage { number: u64 },
+    Stale { issued_ms: Option<u64> },
+    UnknownFormat,
+}
+
+struct RowBatch {
+    rows: Vec<Row>,
+    chains: Vec<ChainProgress>,
+    cursor: String,
+    is_rewound: bool,
+}
+
+fuzz_target!(|bytes: &[u8]| {
+    let mut lines = bytes.split(|byte| *byte == b'\n');
+    let cursor = lines.next().and_then(|it| str::from_utf8(it).ok()).filter(|it| !it.is_empty());
+    let keys = [WATCHER.verifying_key().to_bytes()];
+    let Ok(mut verifier) = PageVerifier::new(CLUSTER, &keys, cursor) else { return };
+    let start = cursor.and_then(BooksCursor::parse).map(|it| it.positions[0]);
+    let mut answer = SignedPages { pages: Vec::new(), has_more: true };
+    let mut previous = start.map(|it| it.hash);
+    for (mode, page) in lines.filter_map(<[u8]>::split_first) {
+        let page = prepare(*mode, page, previous);
+        previous = Some(PageHash::of(&page.page));
+        answer.pages.push(page);
+    }
+    let query = verifier.query();
+    match verifier.accept(Some(&answer)) {
+        Ok(Some(batch)) => check_batch(&batch, start.map(|it| (it.number, it.hash)), &answer.pages),
+        Ok(None) => assert!(answer.pages.is_empty()),
+        Err(_) => assert_eq!(verifier.query(), query, "an error moved the cursor"),
+    }
+});
+
+fn prepare(mode: u8, bytes: &[u8], previous: Option<PageHash>) -> SignedPage {
+    let mut bytes = bytes.to_vec();
+    if let Ok(mut page) = Page::decode(&bytes) {
+        assert_eq!(Page::decode(&page.encode()).as_ref(), Ok(&page));
+        assert!(page.rows.iter().all(|row| !row.is_creditable() || row.amount.is_positive()));
+        if mode == b'l' {
+            page.previous = previous;
+            bytes = page.encode();
+        }
+    }
+    let sign = || WATCHER.sign(&PageHash::of(&bytes).to_bytes()).to_bytes();
+    let signature = if b"sl".contains(&mode) { sign() } else { [0; 64] };
+    SignedPage { page: bytes.into(), signature: signature.to_vec().into() }
+}
+
+fn check_batch(batch: &RowBatch, mut last: Option<(u64, PageHash)>, pages: &[SignedPage]) {
+    assert!(pages.last().is_some_and(|it| *it.signature != [0; 64]), "the chain is unsigned");
+    let cursor = BooksCursor::parse(&batch.cursor).expect("a cursor that can be read again");
+    let (mut rows, mut chains) = (Vec::new(), Vec::new());
+    for signed in pages {
+        let page = Page::decode(&signed.page).expect("a page");
+        assert_eq!((page.number.checked_sub(1), page.previous), last.unzip());
+        assert_eq!((page.cluster_id.as_str(), &page.book), (CLUSTER, &cursor.book));
+        last = Some((page.number, PageHash::of(&signed.page)));
+        rows.extend(page.rows);
+        chains = page.chains;
+    }
+    assert_eq!(Some((cursor.positions[0].number, cursor.positions[0].hash)), last);
+    assert_eq!((&batch.rows, &batch.chains, batch.is_rewound), (&rows, &chains, false));
+}

@@ -1,0 +1,140 @@
+//! Edits to the files that pass between hosts and the offline CA. A request, renewal, certificate
+//! or revocation list that verifies has the fields and keys that were signed.
+#![no_main]
+
+#[expect(dead_code, unused_imports, reason = "the target uses a part of it")]
+#[path = "../../crates/cli/src"]
+mod cli {
+    pub mod bounded;
+    pub mod disk;
+    pub mod enrollment;
+    pub mod fail;
+    pub mod host_port;
+    pub mod interrupt;
+    pub mod layout;
+}
+
+/// Replaces the CLI's module, which needs its profiles. No decoder calls it.
+mod device_key {
+    use quorate_keystore::KeyFile;
+
+    use crate::fail::Fail;
+
+    pub fn read(path: &std::path::Path) -> Result<Option<KeyFile>, Fail> {
+        Ok(KeyFile::read(path)?)
+    }
+
+    pub fn forbid_core_files() -> Result<(), Fail> {
+        unreachable!("the target has no key in a device")
+    }
+}
+
+use std::fs;
+use std::sync::LazyLock;
+
+use libfuzzer_sys::fuzz_target;
+use quorate_fuzz::{files, script::Script};
+use quorate_policy::id::{ClusterId, PrincipalId};
+use quorate_proto::channel::config::Trust;
+use quorate_proto::channel::identity::{Role, Serial};
+use quorate_proto::channel::pki::{self, Issued, Validity};
+use quorate_proto::internal::renewals::verify_certificate;
+use rustls::pki_types::UnixTime;
+use rustls::pki_types::pem::{PemObject as _, SectionKind};
+
+use self::cli::{bounded, disk, enrollment, fail, host_port, interrupt, layout};
+use self::enrollment::{Party, Renewal, RenewalFile, Request, TlsKey};
+
+/// The PKCS#8 encoding of an Ed25519 key, up to its seed (RFC 8410).
+const KEY_PREFIX: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
+
+struct GenuineFiles {
+    cluster: ClusterId,
+    requests: [(Request, Vec<u8>); 3],
+    renewal: (Renewal, Vec<u8>),
+}
+
+static GENUINE: LazyLock<GenuineFiles> = LazyLock::new(|| {
+    let [current, next] = [1, 2].map(|seed| {
+        let pem = enrollment::pem("PRIVATE KEY", &[KEY_PREFIX, &[seed; 32]].concat());
+        TlsKey::open(files::temporary(pem.as_bytes()).path()).expect("a key")
+    });
+    let cluster = quorate_fuzz::backups::cluster();
+    let (node, cluster) = (&cluster.nodes[0], cluster.cluster_id.clone());
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let parties = [
+        Party::Node { identity: node.identity, exchange: node.exchange, joins: true },
+        Party::Coordinator { address: "coordinator.example:7443".parse().expect("an address") },
+        Party::Operator,
+    ];
+    let requests = parties.map(|party| {
+        let (name, path) = (PrincipalId::parse("alice").expect("a name"), folder.path().join("a"));
+        let request = Request::sign(cluster.clone(), name, party, &current).expect("a request");
+        request.write(&path).expect("a file");
+        (request, fs::read(path).expect("a file"))
+    });
+    let serial = Serial::from_bytes(&[7; 16]).expect("a serial number");
+    let text = Renewal::sign(&cluster, &serial, &current, &next).expect("a renewal");
+    let renewal = Renewal::verify(&text, &cluster).expect("a genuine renewal");
+    let file = RenewalFile::Requests { policy: String::new(), requests: vec![text] };
+    GenuineFiles { cluster, requests, renewal: (renewal, serde_json::to_vec(&file).expect("JSON")) }
+});
+
+/// A CA's certificate, its revocation list, and a valid and a revoked certificate.
+static ISSUED: LazyLock<(String, String, [Issued; 2])> = LazyLock::new(|| {
+    let now = UnixTime::now().as_secs();
+    let validity = Validity { from: now - 3_600, until: now + 30 * 86_400 };
+    let ca = pki::make_ca(&GENUINE.cluster, validity).expect("a CA");
+    let issued = [1, 2].map(|it| ca.issue(Role::Node(it), &[], validity).expect("a certificate"));
+    let crl = ca.crl(std::slice::from_ref(&issued[1].leaf.serial), 1, validity);
+    (ca.cert_pem().to_owned(), crl.expect("a revocation list"), issued)
+});
+
+fuzz_target!(|bytes: &[u8]| {
+    let script = &mut Script::new(bytes);
+    let choice = script.below(6);
+    match GENUINE.requests.get(choice) {
+        Some((genuine, text)) => {
+            let edited = script.edit(text);
+            match Request::read(files::temporary(&edited).path()) {
+                Ok(it) => assert_eq!((it.code(), &it.party), (genuine.code(), &genuine.party)),
+                Err(fail) => assert!(edited != *text, "{fail:?}"),
+            }
+        }
+        None if choice == 3 => check_renewals(script),
+        None => check_certificates(script, choice == 5),
+    }
+});
+
+fn check_renewals(script: &mut Script<'_>) {
+    let (genuine, text) = &GENUINE.renewal;
+    let edited = script.edit(text);
+    let file = RenewalFile::read(files::temporary(&edited).path());
+    let Ok(Some(RenewalFile::Requests { requests, .. })) = file else {
+        return assert!(edited != *text, "{file:?}");
+    };
+    for renewal in requests.iter().flat_map(|it| Renewal::verify(it, &GENUINE.cluster)) {
+        assert_eq!((&renewal.replaces, &renewal.spki), (&genuine.replaces, &genuine.spki));
+        assert_eq!(renewal.current, genuine.current);
+    }
+}
+
+/// Edits the DER of the revocation list or of the valid certificate.
+fn check_certificates(script: &mut Script<'_>, edits_list: bool) {
+    let (ca, crl, [valid, revoked]) = &*ISSUED;
+    let mut edit = |label, pem: &str| {
+        let (_, der) = <(SectionKind, Vec<u8>)>::from_pem_slice(pem.as_bytes()).expect("PEM");
+        enrollment::pem(label, &script.edit(&der))
+    };
+    let list = if edits_list { edit("X509 CRL", crl) } else { crl.clone() };
+    let Ok(trust) = Trust::parse(ca.as_bytes(), list.as_bytes(), UnixTime::now()) else {
+        return assert_ne!(list, *crl);
+    };
+    let verify = |pem: &str| verify_certificate(pem, quorate_fuzz::backups::cluster(), &trust);
+    assert!(!edits_list || verify(&revoked.cert_pem).is_err(), "a revocation was undone");
+    let certificate = edit("CERTIFICATE", &valid.cert_pem);
+    match verify(&certificate) {
+        Ok(leaf) => assert_eq!(leaf, valid.leaf),
+        Err(error) => assert!(list != *crl || certificate != valid.cert_pem, "{error}"),
+    }
+}

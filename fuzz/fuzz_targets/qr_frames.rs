@@ -1,0 +1,77 @@
+//! A QR scanner's output. A scan yields the file that was shown or is refused, and all fragments in
+//! any order yield it.
+#![no_main]
+
+#[path = "../../crates/cli/src/verbs/qr/cbor.rs"]
+mod cbor;
+#[expect(dead_code, reason = "the target uses a part of it")]
+#[path = "../../crates/cli/src"]
+mod cli {
+    pub mod fail;
+    pub mod output;
+}
+#[path = "../../crates/cli/src/verbs/qr/frames.rs"]
+mod frames;
+
+use libfuzzer_sys::fuzz_target;
+use quorate_fuzz::script::Script;
+use ur::bytewords::{self, Style};
+
+use self::cli::{fail, output};
+use self::frames::{Redundancy, Resource, ResourceType};
+
+fuzz_target!(|bytes: &[u8]| {
+    if let Some(contents) = cbor::decode_bytes(bytes) {
+        assert!(bytes.ends_with(contents) && cbor::encode_bytes(contents).len() <= bytes.len());
+    }
+    match bytes {
+        [0, script @ ..] => scan_changed_frames(&mut Script::new(script)),
+        _ => drop(scan(bytes)),
+    }
+});
+
+fn scan(text: &[u8]) -> Option<Resource> {
+    let result = frames::read(text, |known, total| assert!(known <= total));
+    match &result {
+        Ok(resource) => assert!(resource.file.len() < text.len()),
+        Err(fail) => assert!(!fail.message.contains(char::is_control), "{fail:?}"),
+    }
+    result.ok()
+}
+
+fn scan_changed_frames(script: &mut Script<'_>) {
+    let (fragment, file) = (u16::from(script.byte()) + 8, script.bytes());
+    let redundancy = [Redundancy::None, Redundancy::Double][script.below(2)];
+    let lines = frames::encode(ResourceType::State, file, fragment, redundancy);
+    let (mut lines, mut is_lossy, mut is_forged) = (lines.expect("a short file"), false, false);
+    while let Some(decision) = script.next() {
+        let [at, other] = [(); 2].map(|()| script.below(lines.len()));
+        match decision % 4 {
+            0 => lines.swap(at, other),
+            1 => lines.insert(at, lines[other].to_lowercase()),
+            2 => (lines[at], is_lossy) = (String::new(), true),
+            _ => (lines[at], is_forged) = (forge(script, &lines[at]).unwrap_or_default(), true),
+        }
+    }
+    match scan(lines.join("\n").as_bytes()) {
+        Some(resource) => assert!(is_forged || resource.file == file),
+        None => assert!(is_forged || is_lossy, "a complete scan was refused"),
+    }
+}
+
+/// Changes a frame's CBOR, and gives it the path and checksum that match.
+fn forge(script: &mut Script<'_>, line: &str) -> Option<String> {
+    let (_, mut body) = ur::decode(&line.to_lowercase()).ok()?;
+    if script.below(2) == 0 {
+        script.change(&mut body);
+    } else {
+        body = Script::new(script.bytes()).edit(&body);
+    }
+    let rest = &mut body.as_slice();
+    let heads = [cbor::ARRAY, cbor::UNSIGNED, cbor::UNSIGNED].map(|it| cbor::take_head(rest, it));
+    let path = match heads {
+        [Some(_), Some(sequence), Some(fragments)] => format!("{sequence}-{fragments}/"),
+        _ => String::new(),
+    };
+    Some(format!("ur:x-quorate-state/{path}{}", bytewords::encode(&body, Style::Minimal)))
+}

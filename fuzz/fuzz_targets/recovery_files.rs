@@ -1,0 +1,142 @@
+//! Edits to one input file of `quorate backup recover`. Only the genuine key is ever recovered, and a
+//! chain code that is reported as confirmed is the genuine one.
+#![no_main]
+#![expect(dead_code, unused_imports, reason = "the target uses a part of the CLI's modules")]
+
+// The CLI reaches the table reader through the coordinator, which is not built.
+extern crate self as quorate_coordinator;
+
+#[path = "../../crates/cli/src/args"]
+mod args {
+    pub mod recover;
+
+    #[derive(Debug, clap::Subcommand)]
+    pub enum BackupCommand {}
+}
+#[path = "../../crates/cli/src/verbs/backup/recover/backups.rs"]
+mod backups;
+#[path = "../../crates/cli/src/verbs/backup/recover/solana/balances.rs"]
+mod balances;
+#[path = "../../crates/cli/src"]
+mod cli {
+    pub mod backup;
+    pub mod bounded;
+    pub mod fail;
+    pub mod output;
+}
+#[path = "../../crates/coordinator-web/src/address_book/table.rs"]
+mod internal;
+#[path = "../../crates/cli/src/verbs/backup/recover/key.rs"]
+mod key;
+#[path = "../../crates/cli/src/verbs/backup/recover/source.rs"]
+mod source;
+#[path = "../../crates/cli/src/verbs"]
+mod verbs {
+    pub mod backup {
+        pub(crate) use crate as recover;
+    }
+    pub mod key {
+        #[path = "export/file.rs"]
+        pub mod export;
+    }
+}
+#[path = "../../crates/cli/src/verbs/backup/recover/wallet.rs"]
+mod wallet;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
+
+use clap::{Args as _, FromArgMatches as _};
+use libfuzzer_sys::fuzz_target;
+use quorate_core::{export, id::Purpose, testing::rng};
+use quorate_fuzz::backups::{of_member, recovery};
+use quorate_fuzz::{committee::Key, files, script::Script};
+use quorate_policy::statement::{Signature, SignedStatement, Statement};
+use serde_json::json;
+
+use self::args::recover::BackupRecoverArgs;
+use self::cli::{backup, bounded, fail, output};
+use self::{key::RecoveredKey, output::Output, wallet::RecoveredWallet};
+
+const OUTPUT: Output = Output::new(true, true);
+
+/// The files of each command line, by their option. The first is edited.
+const COMMANDS: [&[&str]; 6] = [
+    &["--export", "--recovery-key"],
+    &["--recovery-key", "--export"],
+    &["--package", "--export", "--recovery-key"],
+    &["--secret-file", "--package"],
+    &["--balances", "--secret-file", "--package"],
+    &["backup 1", "backup 2", "--recovery-key"],
+];
+
+static GENUINE: LazyLock<BTreeMap<&str, String>> = LazyLock::new(|| {
+    let (key, recipient) = (Key::of(Purpose::Ed25519), recovery().public());
+    let statement = Statement::parse(include_bytes!("../corpus/statement/export-text"));
+    let Ok(Statement::Export(mut order)) = statement else { panic!("{statement:?}") };
+    order.matter.key.key = *key.public().key_id().as_bytes();
+    order.matter.key.sharing = *key.public().sharing().as_bytes();
+    order.matter.recipient = recipient;
+    let reason = order.matter.digest(&order.common.cluster);
+    let seal =
+        |number| export::seal(key.share(number), &recipient, &reason, &mut rng(number.into()));
+    let shares = Vec::from_iter((1..=3).map(|number| seal(number).expect("a recipient")));
+    let opened = export::open(&shares, recovery(), &reason, key.public()).expect("all shares");
+    let signed =
+        SignedStatement::new(Statement::Export(order).render(), Signature::Ed25519([0; 64]));
+    let package = hex::encode(key.public().encode());
+    let export = json!({
+        "schema": 1,
+        "statement": hex::encode(signed.expect("a statement").encode()),
+        "package": package,
+        "gifts": Vec::from_iter(shares.iter().map(hex::encode)),
+    });
+    let (public, secret) =
+        (hex::encode(recipient), hex::encode(&recovery().dangerous_to_bytes()[..]));
+    let [owner, mint] =
+        [key.public().public_key(), vec![9; 32]].map(|it| bs58::encode(it).into_string());
+    let rows = format!("{owner},5\n{owner},7,{mint},6,spl-token\n");
+    BTreeMap::from([
+        ("--balances", format!("address,amount,mint,decimals,program\n{rows}")),
+        ("--export", export.to_string()),
+        ("--package", package),
+        ("--recovery-key", format!("schema = 1\npublic = \"{public}\"\nsecret = \"{secret}\"\n")),
+        ("--secret-file", hex::encode(opened.secret.expose_secret())),
+        ("backup 1", of_member(Purpose::Ed25519, 1).render()),
+        ("backup 2", of_member(Purpose::Ed25519, 2).render()),
+    ])
+});
+
+fuzz_target!(|bytes: &[u8]| {
+    let script = &mut Script::new(bytes);
+    // Verifying backups is slow, so only one value selects them.
+    let choice = usize::from(script.byte());
+    let names = COMMANDS.get(choice).unwrap_or(&COMMANDS[choice % 5]);
+    let files = names.iter().map(|it| files::temporary(&script.edit(GENUINE[it].as_bytes())));
+    let files = Vec::from_iter(files);
+    let mut words = vec!["recover", "--chain=solana:mainnet", "--path=m", "--dry-run"];
+    for (name, file) in names.iter().zip(&files).filter(|(name, _)| **name != "--balances") {
+        words.extend(name.starts_with("--").then_some(*name));
+        words.push(file.path().to_str().expect("a path in UTF-8"));
+    }
+    let matches = BackupRecoverArgs::augment_args(clap::Command::new("")).get_matches_from(words);
+    let mut args = BackupRecoverArgs::from_arg_matches(&matches).expect("valid arguments");
+    args.solana.balances = (names[0] == "--balances").then(|| files[0].path().into());
+    if let Err(fail) = source::read(OUTPUT, &args).and_then(|key| check(&key, &args)) {
+        assert!(bytes.len() > 1, "a genuine file was refused: {fail:?}");
+        assert!(!fail.message.contains(&GENUINE["--secret-file"][16..48]), "{fail:?}");
+    }
+});
+
+fn check(key: &RecoveredKey, args: &BackupRecoverArgs) -> Result<(), fail::Fail> {
+    let chain_code = Key::of(Purpose::Ed25519).public().chain_code();
+    assert_eq!(hex::encode(*key.secret_at(&args.path)?), GENUINE["--secret-file"]);
+    assert!(!key.has_confirmed_chain_code || key.package.chain_code() == chain_code);
+    let Some(path) = &args.solana.balances else { return Ok(()) };
+    let (wallet, mut mints) = (RecoveredWallet::derive(OUTPUT, key, args)?, BTreeSet::new());
+    for balance in balances::read(path, &wallet)? {
+        assert_eq!(balance.owner.to_string(), wallet.main.address);
+        assert!(mints.insert(balance.token.map(|it| it.mint)), "an asset is swept twice");
+    }
+    Ok(())
+}
