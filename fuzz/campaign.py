@@ -1,25 +1,29 @@
 #!/usr/bin/env python3
 """Runs the fuzz targets and reports their line coverage; see fuzz/README.md.
 
-Exit codes: 0 success, 1 a target failed, 2 bad usage or setup.
+Exit codes: 0 success, 1 a target failed, 2 bad usage or setup, 130 interrupted.
 """
 
 import argparse
+import fcntl
 import hashlib
 import json
+import math
 import os
 import re
-import shutil
+import resource
+import signal
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterable, Sequence
+import threading
+import time
+import tomllib
+from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass
 from functools import partial
 from pathlib import Path
-
-import tomllib
 
 FUZZ = Path(__file__).resolve().parent
 ROOT = FUZZ.parent
@@ -30,9 +34,13 @@ MAX_GENERATED_BYTES = 32 << 10
 # Test support that the `testing` feature compiles into the core.
 TEST_SUPPORT = re.compile(r"/(rigged|testing)(\.rs$|/)")
 CORE = "mpc-core/src/"
+LAST_ROUND = "fuzz/src/last_round.rs"
+# The CPU time by which a target may exceed its budget. It runs its whole corpus before it can stop.
+GRACE_SECONDS = 1800
+INTERRUPTED = threading.Event()
 
-# For each source file, whether each executable line has run.
-Coverage = dict[str, dict[int, bool]]
+# For each source file, how often each executable line has run.
+Coverage = dict[str, dict[int, int]]
 
 
 class SetupError(Exception):
@@ -61,14 +69,16 @@ class Target:
 
 @dataclass
 class Result:
-    """The outcome of one run of one target. The line counts are None if coverage was not measured."""
+    """The totals of one binary of a target. A count is None if it was not measured."""
 
     target: str
-    ok: bool
-    runs: int
-    cpu_seconds: float
+    ok: bool = True
+    runs: int = 0
+    cpu_seconds: float = 0
     lines_covered: int | None = None
     lines: int | None = None
+    last_round_runs: int | None = None
+    binary_sha256: str | None = None
 
 
 def files_in(folder: Path) -> list[Path]:
@@ -137,8 +147,29 @@ def dictionary(target: Target) -> str:
     return "".join(f'"{word}"\n' for word in sorted(words))
 
 
-def libfuzzer(target: Target, binary: Path, work: Path, arguments: Sequence[str | Path]) -> tuple[Result, str]:
+def cpu_seconds(pid: int) -> float:
+    """The user and system time of a child that has not been reaped."""
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def wait(process: subprocess.Popen[bytes], budget: float, stop_file: Path) -> float:
+    """Waits for a target, stops it after `budget` CPU seconds or an interrupt, and returns its CPU seconds."""
+    while not os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT):
+        # After a signal libFuzzer exits without writing the coverage profile.
+        if INTERRUPTED.is_set() or cpu_seconds(process.pid) >= budget:
+            stop_file.write_text("stop")
+        time.sleep(0.1)
+    used = cpu_seconds(process.pid)
+    process.wait()
+    return used
+
+
+def libfuzzer(
+    target: Target, binary: Path, work: Path, arguments: Sequence[str | Path], budget: float | None = None
+) -> tuple[Result, str]:
     """Runs a target with its log and profile in `work`. Returns the result and the log."""
+    (work / "stop").unlink(missing_ok=True)
     artifacts = FUZZ / "artifacts" / target.name
     artifacts.mkdir(parents=True, exist_ok=True)
     flags = [
@@ -149,18 +180,22 @@ def libfuzzer(target: Target, binary: Path, work: Path, arguments: Sequence[str 
         "-print_final_stats=1",
         "-report_slow_units=300",
         "-rss_limit_mb=4096",
+        f"-stop_file={work / 'stop'}",
         "-timeout=300",
     ]
     env = os.environ | {"LLVM_PROFILE_FILE": str(work / "profile.profraw")}
     with (work / "log").open("w") as out:
-        process = subprocess.Popen([binary, *flags, *arguments], stdout=out, stderr=out, env=env)
-        _, status, usage = os.wait4(process.pid, 0)
-        process.returncode = os.waitstatus_to_exitcode(status)
+        # Ctrl-C must not reach a target with a budget. The limit ends it if this program is killed.
+        group = 0 if budget else None
+        process = subprocess.Popen([binary, *flags, *arguments], stdout=out, stderr=out, env=env, process_group=group)
+        if budget:
+            limit = math.ceil(budget) + GRACE_SECONDS
+            resource.prlimit(process.pid, resource.RLIMIT_CPU, (limit, limit))
+        seconds = wait(process, budget or math.inf, work / "stop")
     log = (work / "log").read_text(errors="replace")
     if process.returncode != 0:
         print(f"{target.name} failed:", *log.splitlines()[-60:], sep="\n", file=sys.stderr)
     runs = re.search(r"number_of_executed_units: *(\d+)", log)
-    seconds = round(usage.ru_utime + usage.ru_stime, 1)
     return Result(target.name, process.returncode == 0, int(runs[1]) if runs else 0, seconds), log
 
 
@@ -179,54 +214,84 @@ def smoke(target: Target, binaries: Path, seconds: int) -> Result:
     return result
 
 
-def fuzz(target: Target, llvm: Path, seconds: int) -> Result:
+def fuzz(target: Target, llvm: Path, seconds: int) -> None:
+    """Continues a target until its current binary has failed or has run for `seconds` CPU seconds in total."""
+    if INTERRUPTED.is_set():
+        return
     work = target.work
     (work / "inputs").mkdir(parents=True, exist_ok=True)
-    for stale in ("result.json", "coverage.lcov", "profile.profraw"):
-        (work / stale).unlink(missing_ok=True)
-    # The profile can be read only with the binary that wrote it, and a build may replace that meanwhile.
-    binary = Path(shutil.copy(BUILD / "debug" / target.name, work / "binary"))
-    arguments: list[str | Path] = [f"-max_total_time={seconds}", work / "inputs", target.corpus, *target.inputs]
+    with (work / "lock").open("w") as lock, tempfile.TemporaryDirectory(dir=work) as folder:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        # The profile can be read only with the binary that wrote it, and a build may replace that meanwhile.
+        binary = Path(folder) / target.name
+        binary.hardlink_to(BUILD / "debug" / target.name)
+        total, digest = stored_result(target), hashlib.sha256(binary.read_bytes()).hexdigest()
+        if total.binary_sha256 != digest:
+            total = Result(target.name, binary_sha256=digest)
+            for stale in ("result.json", "coverage.lcov", "profile.profdata"):
+                (work / stale).unlink(missing_ok=True)
+        if total.ok and total.cpu_seconds < seconds:
+            add_run(target, binary, llvm, total, seconds - total.cpu_seconds)
+            replace_file(work / "result.json", json.dumps(asdict(total)))
+            print(f"{target.name}: {total.runs:,} runs, {'ok' if total.ok else 'FAILED'}", file=sys.stderr)
+
+
+def add_run(target: Target, binary: Path, llvm: Path, total: Result, budget: float) -> None:
+    work = target.work
+    arguments: list[str | Path] = [work / "inputs", target.corpus, *target.inputs]
     if words := dictionary(target):
         (work / "dictionary").write_text(words)
         arguments.append(f"-dict={work / 'dictionary'}")
-    result, _ = libfuzzer(target, binary, work, arguments)
-    if result.ok:
-        export_coverage(target, binary, llvm)
-        coverage = read_coverage([target])
-        result.lines_covered, result.lines = count_lines(coverage, map(source_name, target.sources))
-    binary.unlink()
-    (work / "result.json").write_text(json.dumps(asdict(result)))
-    print(f"{target.name}: {result.runs:,} runs, {'ok' if result.ok else 'FAILED'}", file=sys.stderr)
-    return result
+    result, _ = libfuzzer(target, binary, work, arguments, budget)
+    total.ok = result.ok
+    total.runs += result.runs
+    total.cpu_seconds = round(total.cpu_seconds + result.cpu_seconds, 2)
+    if not result.ok:
+        return
+    export_coverage(target, binary, llvm)
+    coverage, files = read_coverage([target]), [source_name(path) for path in target.sources]
+    total.lines_covered, total.lines = count_lines(coverage, files)
+    total.last_round_runs = max(coverage.get(LAST_ROUND, {}).values(), default=0) or None
+    if unreached := [file for file in files if file in coverage and not any(coverage[file].values())]:
+        print(f"{target.name} ran no line of {', '.join(unreached)}; add a seed", file=sys.stderr)
+
+
+def replace_file(path: Path, text: str) -> None:
+    """Writes a file atomically, because `report` may read it at any time."""
+    path.with_suffix(".new").write_text(text)
+    path.with_suffix(".new").replace(path)
 
 
 def export_coverage(target: Target, binary: Path, llvm: Path) -> None:
+    """Adds the last run to the target's profile, and exports the sum."""
     raw, profile = target.work / "profile.profraw", target.work / "profile.profdata"
-    subprocess.run([llvm / "llvm-profdata", "merge", "-sparse", raw, "-o", profile], check=True)
+    tool = partial(subprocess.check_output, text=True, process_group=0)
+    tool([llvm / "llvm-profdata", "merge", "-sparse", *filter(Path.exists, [raw, profile]), "-o", profile])
+    raw.unlink()
     flags = ["-format=lcov", "-skip-functions", "-skip-branches", f"-instr-profile={profile}"]
-    with (target.work / "coverage.lcov").open("w") as out:
-        command: list[str | Path] = [llvm / "llvm-cov", "export", *flags, binary, ROOT / CORE, *target.sources]
-        subprocess.run(command, stdout=out, check=True)
+    # Resolves the `..` in the names of files that a target includes with `#[path]`.
+    flags.append(f"-path-equivalence={ROOT},{ROOT}")
+    files = [ROOT / CORE, ROOT / LAST_ROUND, *(path for path in target.sources if not path.is_relative_to(ROOT / CORE))]
+    replace_file(target.work / "coverage.lcov", tool([llvm / "llvm-cov", "export", *flags, binary, *files]))
 
 
 def read_coverage(targets: Iterable[Target]) -> Coverage:
-    """The union of the coverage that the last campaigns of these targets recorded."""
+    """The sum of the coverage that these targets have recorded."""
     coverage: Coverage = {}
     for target in targets:
-        lines: dict[int, bool] = {}
+        lines: dict[int, int] = {}
         for record in (target.work / "coverage.lcov").read_text().splitlines():
             if record.startswith("SF:"):
                 lines = coverage.setdefault(source_name(Path(record[3:])), {})
             elif record.startswith("DA:"):
                 number, count = map(int, record[3:].split(",")[:2])
-                lines[number] = lines.get(number, False) or count > 0
+                lines[number] = lines.get(number, 0) + count
     return coverage
 
 
 def count_lines(coverage: Coverage, files: Iterable[str]) -> tuple[int, int]:
     """The covered and the executable lines of these files."""
-    lines = [covered for file in files for covered in coverage.get(file, {}).values()]
+    lines = [count > 0 for file in files for count in coverage.get(file, {}).values()]
     return sum(lines), len(lines)
 
 
@@ -285,11 +350,9 @@ def minimise(target: Target) -> bool:
     return True
 
 
-def last_result(target: Target) -> Result:
+def stored_result(target: Target) -> Result:
     path = target.work / "result.json"
-    if not path.is_file():
-        raise SetupError(f"target {target.name} has no result; run `fuzz/campaign.py run {target.name}`")
-    return Result(**json.loads(path.read_text()))
+    return Result(**json.loads(path.read_text())) if path.is_file() else Result(target.name)
 
 
 def share(covered: int | None, lines: int | None) -> str:
@@ -305,13 +368,16 @@ def report(targets: Sequence[Target], results: Sequence[Result], as_json: bool) 
         total = {"lines_covered": covered, "lines": lines} if lines else None
         print(json.dumps({"targets": [asdict(result) for result in results], "core": total}, indent=2))
         return
-    heading = f"{'target':20} {'result':6} {'runs':>12} {'CPU seconds':>12}"
-    print(f"{heading}  lines covered" if measured else heading)
+    print("| Target | Runs | CPU seconds | Runs per second | Last round | Lines covered |\n|---|--:|--:|--:|--:|--:|")
     for result in results:
-        row = f"{result.target:20} {'ok' if result.ok else 'FAILED':6} {result.runs:12,} {result.cpu_seconds:12.1f}"
-        print(f"{row}  {share(result.lines_covered, result.lines)}" if measured else row)
+        rate = f"{result.runs / result.cpu_seconds:,.0f}" if result.cpu_seconds else "-"
+        last_round = f"{result.last_round_runs / result.runs:.0%}" if result.last_round_runs else "-"
+        outcome = share(result.lines_covered, result.lines) if result.ok else "FAILED"
+        print(
+            f"| `{result.target}` | {result.runs:,} | {result.cpu_seconds:,.0f} | {rate} | {last_round} | {outcome} |"
+        )
     if lines:
-        print(f"Lines of quorate-core covered by these targets together: {share(covered, lines)}")
+        print(f"\nLines of `quorate-core` covered by these targets together: {share(covered, lines)}.")
 
 
 def positive(text: str) -> int:
@@ -329,10 +395,10 @@ def parse_arguments() -> argparse.Namespace:
         own.add_argument("targets", nargs="*", metavar="TARGET", help="the targets, in this order (default: all)")
         return own
 
-    run = command("run", "Build and fuzz the targets, then report runs, CPU time and line coverage")
-    run.add_argument("--seconds", type=positive, default=300, help="wall-clock time per target (default: 300)")
+    run = command("run", "Build the targets, fuzz each until it has its CPU time, and report")
+    run.add_argument("--seconds", type=positive, default=300, help="total CPU time per target (default: 300)")
     run.add_argument("--llvm-bin", type=Path, help="folder with llvm-cov and llvm-profdata (default: rustup's)")
-    show = command("report", "Print the result of the last campaign of each target")
+    show = command("report", "Print the totals of each target as a Markdown table")
     shrink = command("minimise", "Copy the most useful inputs of earlier campaigns into fuzz/corpus")
     check = command("smoke", "Run every corpus file and fuzz briefly, as CI does")
     check.add_argument("--seconds", type=positive, default=2, help="wall-clock time per target (default: 2)")
@@ -349,7 +415,6 @@ def parse_arguments() -> argparse.Namespace:
 def main() -> bool:
     arguments = parse_arguments()
     targets = load_targets(arguments.targets)
-    action: Callable[[Target], Result]
     if arguments.command == "minimise":
         if not arguments.no_build:
             build(targets)
@@ -359,22 +424,25 @@ def main() -> bool:
         llvm = find_llvm(arguments.llvm_bin)
         if not arguments.no_build:
             build(targets)
-        action = partial(fuzz, llvm=llvm, seconds=arguments.seconds)
-    elif arguments.command == "smoke":
+        for number in (signal.SIGINT, signal.SIGTERM):
+            signal.signal(number, lambda *_: INTERRUPTED.set())
+        with ThreadPoolExecutor(arguments.jobs) as pool:
+            list(pool.map(partial(fuzz, llvm=llvm, seconds=arguments.seconds), targets))
+    if arguments.command == "smoke":
         if not arguments.binaries:
             build(targets)
         action = partial(smoke, binaries=arguments.binaries or BUILD / "debug", seconds=arguments.seconds)
+        with ThreadPoolExecutor(arguments.jobs) as pool:
+            results = list(pool.map(action, targets))
     else:
-        action = last_result
-    with ThreadPoolExecutor(getattr(arguments, "jobs", 1)) as pool:
-        results = list(pool.map(action, targets))
+        results = [stored_result(target) for target in targets]
     report(targets, results, arguments.json)
     return all(result.ok for result in results)
 
 
 if __name__ == "__main__":
     try:
-        sys.exit(0 if main() else 1)
+        sys.exit(1 if not main() else 130 if INTERRUPTED.is_set() else 0)
     except (SetupError, OSError, subprocess.CalledProcessError) as error:
         print(f"error: {error}", file=sys.stderr)
         sys.exit(2)
