@@ -2,6 +2,7 @@
 
 mod arrows;
 mod attack_list;
+mod decoders;
 mod end_to_end;
 mod help;
 mod pages;
