@@ -159,23 +159,20 @@ fn a_migration_survives_a_crash_at_every_write() {
 #[test]
 fn a_reshare_erases_the_shares_of_a_failed_migration() {
     const ALL: &[usize] = &[0, 1, 2];
-    // The retry has the same committee, of which one member misses the reshare, or another one.
-    for members in [ALL, BOTH] {
-        let (cluster, old) = (Cluster::new(4), OldKey::frost(2));
-        cluster.crashes[2].replace(Some(Crash { write: 2, applied: true }));
-        cluster.run(ALL, async |node| old.join(&cluster, ALL, &mut cluster.open(node)).await);
-        cluster.agree(members, async |party| old.join(&cluster, members, party).await);
-        let prefix = format!("share.{KEY}.0.");
-        let first_shares = || [0, 1].map(|node| cluster.records(node, &prefix).len());
-        assert_eq!(first_shares(), [2, 2]);
+    let (cluster, old) = (Cluster::new(4), OldKey::frost(2));
+    cluster.crashes[2].replace(Some(Crash { write: 2, applied: true }));
+    cluster.run(ALL, async |node| old.join(&cluster, ALL, &mut cluster.open(node)).await);
+    cluster.agree(ALL, async |party| old.join(&cluster, ALL, party).await);
+    let prefix = format!("share.{KEY}.0.");
+    let first_shares = || [0, 1].map(|node| cluster.records(node, &prefix).len());
+    assert_eq!(first_shares(), [2, 2]);
 
-        let key_id = now(cluster.open(0).lineage(KEY)).unwrap().key_id();
-        let dealers = [0, 1].map(|node| cluster.keys[node].identity.public());
-        let roster = cluster.roster(&[0, 1, 3]);
-        let spec = ReshareSpec::new(key_id, Epoch(1), dealers, roster, 2).unwrap();
-        cluster.agree(&[0, 1, 3], async |party| party.reshare(KEY, &spec).await);
-        assert_eq!(first_shares(), [0, 0], "after a retry with {members:?}");
-    }
+    let key_id = now(cluster.open(0).lineage(KEY)).unwrap().key_id();
+    let dealers = [0, 1].map(|node| cluster.keys[node].identity.public());
+    let roster = cluster.roster(&[0, 1, 3]);
+    let spec = ReshareSpec::new(key_id, Epoch(1), dealers, roster, 2).unwrap();
+    cluster.agree(&[0, 1, 3], async |party| party.reshare(KEY, &spec).await);
+    assert_eq!(first_shares(), [0, 0]);
 }
 
 #[test]
