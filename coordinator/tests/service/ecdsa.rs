@@ -160,6 +160,7 @@ impl Actor {
                     ..Default::default()
                 })
             }
+            Call::Announce(_) => no(FailureCode::Unavailable, Vec::new()),
             Call::EcdsaOpen(open) => {
                 self.opened.fetch_add(1, Ordering::Relaxed);
                 match script {
@@ -417,9 +418,7 @@ async fn the_last_of_a_limit_is_signed_with_reservation_proofs_of_all_nodes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_reservation_proofs_only_quota_holders_are_asked_to_sign() {
-    // Scripted nodes acknowledge nothing, so each try first waits for the timeout.
-    let options = QUICK.replace("[signing]", "[signing]\nanswer_timeout = \"2s\"");
-    let (cluster, running) = start_with(&options, Cluster::ecdsa);
+    let (cluster, running) = start_with(QUICK, Cluster::ecdsa);
     cluster.install(&running, cluster.policy() + "\n[ledger]\nnodes = [1, 2]\n", 1).await;
     let scripts = [Script::Honest, Script::Refuses(FailureCode::Unavailable), Script::Honest];
     let nodes = connect(&cluster, &running, &peers(&cluster), scripts).await;
