@@ -62,7 +62,7 @@ const COMPONENTS: &[(&str, &str)] = &[
     ),
     ("retained", "state::keyring key_store audit startup backup"),
     ("clock", "identity inbox audit shared host startup backup"),
-    ("decoders", "state::keyring pools clone_detection ceremony_table pairs recovery"),
+    ("decoders", "state::keyring peers pools clone_detection ceremony_table pairs recovery"),
     (
         "wiring",
         "identity inbox time peers audit evidence pools clone_detection shared pairs status metrics \

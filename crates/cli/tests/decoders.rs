@@ -1,4 +1,5 @@
 //! Every source file with a decoder belongs to a fuzz target, or has a stated reason not to.
+#![expect(clippy::expect_used, reason = "a test should panic at the point of failure")]
 
 use std::{collections::BTreeSet, fs, path::Path};
 
