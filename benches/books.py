@@ -252,9 +252,9 @@ def measure(demo: Demo, address_count: int, row_count: int) -> dict[str, float]:
 
     query = f"wallet={WALLET}&asset=ETH&month={MONTH}"
     results["HTTP API: a month's statement with its first rows, s"] = seconds(lambda: demo.get(f"/v1/books/statement?{query}"), 5)
-    results["HTTP API: the month as CSV, s"] = seconds(lambda: demo.get(f"/v1/books/statement.csv?{query}"), 3)
+    results["HTTP API: the month as CSV, s"] = seconds(lambda: demo.get(f"/v1/books/statement.csv?{query}"), 5)
     statement = ["books", "statement", "--wallet", WALLET, "--asset", "ETH", "--month", MONTH, "--csv", "--allow-stale"]
-    results["CLI: the month as CSV, from verified pages, s"] = seconds(lambda: demo.cli(*statement))
+    results["CLI: the month as CSV, from verified pages, s"] = seconds(lambda: demo.cli(*statement), 5)
     return results
 
 

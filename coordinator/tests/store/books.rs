@@ -315,13 +315,19 @@ pub(super) async fn lists_of_pages_are_bounded(backend: &dyn Backend) {
         it
     };
     let books = Books::open(backend);
-    let pages: Vec<_> = book(vec![Vec::new(); 3]).into_iter().map(pad).collect();
+    // Four large pages, then 64 small ones.
+    let mut pages = book(vec![Vec::new(); 67]).into_iter();
+    let large: Vec<_> = pages.by_ref().take(4).map(pad).collect();
+    let pages: Vec<_> = large.into_iter().chain(pages).collect();
     books.append(&pages).await.expect("accepted");
     for (after, limit, expected) in [
         (None, 9, (2, true)),
         (Some(0), 1, (1, true)),
-        (Some(1), 2, (2, false)),
-        (Some(3), 9, (0, false)),
+        (Some(1), 99, (66, false)),
+        (Some(3), 16, (16, true)),
+        (Some(3), 63, (63, true)),
+        (Some(3), 64, (64, false)),
+        (Some(67), 9, (0, false)),
     ] {
         let list = books.store.book_pages(after.map(|it: usize| pages[it].hash), limit).await;
         let list = list.expect("read").expect("known");

@@ -1,6 +1,7 @@
 //! Downloads, and CSV that spreadsheets open without running or altering a cell.
 
 use std::{
+    borrow::Cow,
     collections::BTreeMap,
     io,
     sync::{Arc, Mutex, PoisonError, Weak},
@@ -19,8 +20,25 @@ use crate::http::Problem;
 pub(crate) const CSV: &str = "text/csv; charset=utf-8";
 
 /// Words that a spreadsheet accepts in a number or a time, in full or by their first letters.
-const NUMBER_WORDS: &str = "e t z am pm january february march april may june july august \
-    september october november december";
+const NUMBER_WORDS: [&str; 17] = [
+    "e",
+    "t",
+    "z",
+    "am",
+    "pm",
+    "january",
+    "february",
+    "march",
+    "april",
+    "may",
+    "june",
+    "july",
+    "august",
+    "september",
+    "october",
+    "november",
+    "december",
+];
 
 /// The running exports: at most one per owner, so that a slow reader cannot block others.
 pub(crate) struct RunningExports<K>(Mutex<BTreeMap<K, Weak<()>>>);
@@ -60,39 +78,48 @@ pub(crate) fn heading(columns: &[&str]) -> String {
 
 /// Encodes rows whose text cells are already escaped.
 pub(crate) fn records(
-    rows: impl Iterator<Item: IntoIterator<Item = String>>,
+    rows: impl Iterator<Item: IntoIterator<Item: AsRef<str>>>,
 ) -> io::Result<Vec<u8>> {
     let mut writer =
         csv::WriterBuilder::new().terminator(csv::Terminator::CRLF).from_writer(Vec::new());
+    // The writer's fast path takes only this type.
+    let mut record = csv::ByteRecord::new();
     for row in rows {
-        writer.write_record(row)?;
+        record.clear();
+        row.into_iter().for_each(|cell| record.push_field(cell.as_ref().as_bytes()));
+        writer.write_byte_record(&record)?;
     }
     writer.into_inner().map_err(csv::IntoInnerError::into_error)
 }
 
 /// Escapes a cell with an apostrophe if a spreadsheet would take it for anything but text.
-pub(crate) fn text(cell: &str) -> String {
-    let cell = if cell.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
-        // Most of an export is ids and addresses.
-        cell.to_owned()
+pub(crate) fn text(cell: &str) -> Cow<'_, str> {
+    let cell = if cell.bytes().all(|byte| byte.is_ascii_alphanumeric() | (byte == b'/')) {
+        // Most of an export is ids, addresses and wallet selectors.
+        Cow::Borrowed(cell)
     } else {
         // In a locale that splits at semicolons, a line break inside quotes would start a row.
-        inert(&cell.replace(char::is_control, " "))
+        inert(&cell.replace(char::is_control, " ")).into()
     };
-    if !cell.starts_with('\'') && may_be_converted(&cell) { format!("'{cell}") } else { cell }
+    if !cell.starts_with('\'') && may_be_converted(&cell) {
+        format!("'{cell}").into()
+    } else {
+        cell
+    }
 }
 
 /// Returns whether a cell may be read as a number, a date or a truth value.
 fn may_be_converted(cell: &str) -> bool {
     let is_number_word = |word: &str| {
-        NUMBER_WORDS.split(' ').any(|known| {
+        NUMBER_WORDS.iter().any(|known| {
             let is_long_enough = word.len() >= known.len().min(3);
             is_long_enough
                 && known.get(..word.len()).is_some_and(|it| it.eq_ignore_ascii_case(word))
         })
     };
     let mut words = cell.split(|c: char| !c.is_ascii_alphabetic()).filter(|word| !word.is_empty());
-    ["true", "false"].iter().any(|value| cell.trim().eq_ignore_ascii_case(value))
+    let trimmed = cell.trim();
+    ["true", "false"].iter().any(|value| trimmed.eq_ignore_ascii_case(value))
         || (cell.contains(char::is_numeric) && words.all(is_number_word))
 }
 

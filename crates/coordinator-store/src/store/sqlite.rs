@@ -164,8 +164,12 @@ impl Database for Connection {
         let mut rows = statement.query(params_from_iter(values))?;
         let mut found = Vec::new();
         while let Some(row) = rows.next()? {
-            let values = (0..columns).map(|column| value(row.get_ref(column)?));
-            found.push(Row::new(values.collect::<Result<_, StoreError>>()?));
+            // Collecting results would lose the length, and grow the list several times.
+            let mut values = Vec::with_capacity(columns);
+            for column in 0..columns {
+                values.push(value(row.get_ref(column)?)?);
+            }
+            found.push(Row::new(values));
         }
         Ok(found)
     }

@@ -274,7 +274,7 @@ fn spaced(items: impl Iterator<Item: ToString>) -> String {
 fn csv_rows(rows: &[Row], _first: bool) -> io::Result<Vec<u8>> {
     // Programs look up the other columns, such as the idempotency key, by their exact value.
     let escape = |(column, cell): (&str, &String)| match column {
-        "unit" | "fee_unit" | "label" | "note" => text(cell),
+        "unit" | "fee_unit" | "label" | "note" => text(cell).into_owned(),
         _ => inert(cell),
     };
     records(rows.iter().map(|row| COLUMNS.into_iter().zip(row).map(escape)))

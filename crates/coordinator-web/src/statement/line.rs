@@ -34,16 +34,20 @@ pub struct StatementLine {
     pub valuation: Option<Valuation>,
 }
 
-/// Makes the lines of consecutive rows, given the balance before the first.
+/// Makes the lines of consecutive rows of one chain and asset, given the balance before the first.
 pub(super) fn lines(
     policy: &Document,
     mut balance: SignedAmount,
     rows: impl Iterator<Item = (Row, Vec<PaymentReference>)>,
 ) -> Vec<StatementLine> {
     let labels = Labels::new(policy).with_address_book(clock::now_ms());
+    let mut rows = rows.peekable();
+    let first = rows.peek().map(|(row, _)| row);
+    let account =
+        first.and_then(|it| Chain::parse(&it.chain).ok().zip(Asset::parse(&it.asset).ok()));
     let label = |row: &Row| {
-        let address = Address::read(row.counterparty.as_deref()?).ok()?;
-        labels.of(Chain::parse(&row.chain).ok()?, Asset::read(&row.asset).ok()?, address)
+        let (chain, asset) = account?;
+        labels.of(chain, asset, Address::parse(row.counterparty.as_deref()?).ok()?)
     };
     let lines = rows.map(|(row, references)| {
         balance = balance.saturating_add(row.amount);

@@ -70,6 +70,17 @@ pub(crate) async fn first(
     scope: &StatementScope,
     limit: u32,
 ) -> Result<(AccountStatement, LineList), Problem> {
+    let (statement, rows) = first_rows(calls, policy, scope, limit).await?;
+    let list = LineList::new(policy, statement.opening, rows);
+    Ok((statement, list))
+}
+
+async fn first_rows(
+    calls: &Calls,
+    policy: &Document,
+    scope: &StatementScope,
+    limit: u32,
+) -> Result<(AccountStatement, RowList), Problem> {
     let found = calls.statement(query(scope), limit).await?;
     let status = &found.status;
     let sums = StatementSums {
@@ -80,8 +91,7 @@ pub(crate) async fn first(
         chains: &status.chains,
         stale_since_ms: status.is_silent(clock::now_ms()).then_some(status.issued_ms),
     };
-    let statement = AccountStatement::new(policy, scope, sums)?;
-    Ok((statement, LineList::new(policy, found.opening, found.rows)))
+    Ok((AccountStatement::new(policy, scope, sums)?, found.rows))
 }
 
 /// Returns the lines at a cursor, from the books as they were for the first lines.
@@ -110,7 +120,7 @@ pub(crate) async fn csv(
     policy: Arc<Installed>,
     scope: StatementScope,
 ) -> Result<CsvFile, Problem> {
-    let (statement, list) = first(&calls, policy.document(), &scope, MAX_ROWS).await?;
+    let (statement, list) = first_rows(&calls, policy.document(), &scope, MAX_ROWS).await?;
     let name = scope.file_name(&statement.unit.name);
     let encoder = CsvEncoder::new(statement, false);
     let head = encoded(encoder.head());
@@ -124,8 +134,8 @@ struct CsvDownload {
     policy: Arc<Installed>,
     scope: StatementScope,
     encoder: CsvEncoder,
-    /// The lines of the next part; `None` before the tail.
-    list: Option<LineList>,
+    /// The rows of the next part; `None` before the tail.
+    list: Option<RowList>,
 }
 
 impl CsvDownload {
@@ -134,14 +144,16 @@ impl CsvDownload {
         let Some(mut download) = download else {
             return Ok(None);
         };
-        let Some(LineList { lines, next }) = download.list.take() else {
+        let Some(mut rows) = download.list.take() else {
             return Ok(Some((encoded(download.encoder.tail())?, None)));
         };
         let Self { calls, policy, scope, encoder, .. } = &mut download;
-        let read =
-            next.as_deref().map(|it| following(calls, policy.document(), scope, it, MAX_ROWS));
+        let read = rows.next.take().map(|it| calls.statement_rows(query(scope), it, MAX_ROWS));
+        let encode = async {
+            encoder.rows(&LineList::new(policy.document(), encoder.running_balance(), rows).lines)
+        };
         // The store's thread reads the next rows while this one encodes.
-        let (list, part) = join(OptionFuture::from(read), async { encoder.rows(&lines) }).await;
+        let (list, part) = join(OptionFuture::from(read), encode).await;
         download.list = list.transpose()?;
         Ok(Some((encoded(part)?, Some(download))))
     }

@@ -40,8 +40,8 @@ impl Unit {
     /// Formats an amount as a plain number, such as `-1234.5`.
     #[must_use]
     pub fn number(&self, amount: SignedAmount) -> String {
-        let sign = if amount.is_negative() { "-" } else { "" };
-        format!("{sign}{}", decimal(&amount.magnitude().to_string(), self.decimals.into()))
+        let number = decimal(&amount.magnitude().to_string(), self.decimals.into());
+        if amount.is_negative() { ["-", &number].concat() } else { number }
     }
 
     /// Formats an amount for reading, such as `-1,234.5 USDC`.
@@ -60,11 +60,11 @@ impl Unit {
 /// Formats the integer `digits`, divided by ten to the power of `places`, without trailing zeros.
 #[must_use]
 pub fn decimal(digits: &str, places: usize) -> String {
-    let padded = format!("{digits:0>width$}", width = places.saturating_add(1));
     let (whole, fraction) =
-        padded.split_at_checked(padded.len().saturating_sub(places)).unwrap_or_default();
+        digits.split_at_checked(digits.len().saturating_sub(places)).unwrap_or_default();
+    let whole = if whole.is_empty() { "0" } else { whole };
     match fraction.trim_end_matches('0') {
         "" => whole.to_owned(),
-        fraction => format!("{whole}.{fraction}"),
+        rest => [whole, ".", &"0".repeat(places.saturating_sub(fraction.len())), rest].concat(),
     }
 }

@@ -14,6 +14,9 @@ use crate::store::{
     steps::pages::bound,
 };
 
+/// The number of sizes that the first step of [`count_fitting`] reads.
+const FIRST_SIZES: u32 = 16;
+
 /// A page of the current book, without its text.
 #[derive(Clone, Copy)]
 pub(super) struct PageEntry {
@@ -79,23 +82,41 @@ pub(in crate::store) fn list(
         Some(Some(number)) => to_sql(number.saturating_add(1))?,
         None => 0,
     };
-    let select = |columns: &str, limit: u32| {
-        let sql = format!(
-            "SELECT {columns} FROM book_page WHERE number >= ? AND is_abandoned = 0 ORDER BY number LIMIT ?"
-        );
-        db.rows(&sql, params![first, limit])
-    };
-    // The sizes come first, because `limit` full pages would take a gigabyte.
-    let (mut count, mut bytes, mut has_more) = (0_u32, 0_u64, false);
-    for mut row in select("size", limit.saturating_add(1))? {
-        bytes = bytes.saturating_add(row.count(0)?);
-        if count == limit || bytes > MAX_BATCH_BYTES as u64 {
-            has_more = true;
-            break;
-        }
-        count = count.saturating_add(1);
-    }
+    let (count, has_more) = count_fitting(db, first, limit)?;
     let read = |mut row: Row| Ok(SignedPage { page: row.take(0)?, signature: row.take(1)? });
-    let pages = select("page, signature", count)?.into_iter().map(read);
+    let pages = select(db, "page, signature", first, count)?.into_iter().map(read);
     Ok(Some(SignedPages { pages: pages.collect::<Result<_, StoreError>>()?, has_more }))
+}
+
+fn select(
+    db: &dyn Database,
+    columns: &str,
+    first: i64,
+    limit: u32,
+) -> Result<Vec<Row>, StoreError> {
+    let sql = format!(
+        "SELECT {columns} FROM book_page WHERE number >= ? AND is_abandoned = 0 ORDER BY number LIMIT ?"
+    );
+    db.rows(&sql, params![first, limit])
+}
+
+/// Returns the number of pages that fit into one answer, and whether others follow. Two full pages
+/// fill an answer, so it reads their sizes in growing steps.
+fn count_fitting(db: &dyn Database, first: i64, limit: u32) -> Result<(u32, bool), StoreError> {
+    let (mut count, mut bytes) = (0_u32, 0_u64);
+    loop {
+        let step = count.max(FIRST_SIZES);
+        let sizes = select(db, "size", first.saturating_add(count.into()), step)?;
+        let is_last = sizes.len() < step as usize;
+        for mut row in sizes {
+            bytes = bytes.saturating_add(row.count(0)?);
+            if count == limit || bytes > MAX_BATCH_BYTES as u64 {
+                return Ok((count, true));
+            }
+            count = count.saturating_add(1);
+        }
+        if is_last {
+            return Ok((count, false));
+        }
+    }
 }
