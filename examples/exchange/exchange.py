@@ -30,7 +30,7 @@ usdc = chain.eth.contract(demo["token"], abi=abi).functions
 # Each customer's number selects a deposit address.
 customers = {client.wallet(f"{deposits}/{number}").address: number for number in (101, 102, 103)}
 db = sqlite3.connect(f"exchange-{demo['cluster_id']}.db")
-db.execute("CREATE TABLE IF NOT EXISTS credits (id TEXT PRIMARY KEY, customer INT, asset TEXT, amount TEXT)")
+db.execute("CREATE TABLE IF NOT EXISTS credits (id TEXT PRIMARY KEY, customer INT, asset TEXT, amount TEXT, row TEXT)")
 db.execute("CREATE TABLE IF NOT EXISTS books AS SELECT NULL AS cursor")
 
 
@@ -45,8 +45,8 @@ def credit_deposits() -> int:
                 for row in batch.rows:
                     # A real exchange also holds the deposit for review if `row.marks` has `block_list`.
                     if row.creditable and row.address in customers:
-                        credit = (row.id, customers[row.address], row.asset, str(row.amount))
-                        if db.execute("INSERT OR IGNORE INTO credits VALUES (?, ?, ?, ?)", credit).rowcount:
+                        credit = (row.id, customers[row.address], row.asset, str(row.amount), row.model_dump_json())
+                        if db.execute("INSERT OR IGNORE INTO credits VALUES (?, ?, ?, ?, ?)", credit).rowcount:
                             print(f"credited {row.amount} of {row.asset} to customer {customers[row.address]}")
                             credited += 1
                 db.execute("UPDATE books SET cursor = ?", [batch.cursor])

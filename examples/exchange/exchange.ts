@@ -35,12 +35,12 @@ async function creditDeposits(): Promise<number> {
   let credited = 0;
   try {
     for await (const batch of client.readBooks({ watcherKeys: [demo.watcher_key], cursor: db.cursor })) {
-      for (const { id, creditable, address, asset, amount } of batch.rows) {
+      for (const { id, creditable, address, asset, amount, block, block_hash } of batch.rows) {
         const customer = customers.find((it) => it.address === address)?.id;
         // A row can come again, so credits are stored by its id.
         if (!creditable || !customer || id in db.credits) continue;
         // A real exchange also holds the deposit for review if the row's `marks` have `block_list`.
-        db.credits[id] = { customer, asset, amount: `${amount}` };
+        db.credits[id] = { customer, asset, amount: `${amount}`, block, block_hash };
         console.log(`credited ${amount} of ${asset} to customer ${customer}`);
         credited++;
       }

@@ -29,6 +29,7 @@ enum BooksError {
     BadCursor,
     BadSignature,
     FuturePage { issued_ms: u64 },
+    MissingPage { number: u64 },
     NoWatcherKey,
     OtherBook { book: String },
     OtherCluster,

@@ -51,7 +51,8 @@ def altered(it: Page) -> Page:
 
 def cursor(*pages: Page) -> str:
     positions = (f"{it.fields['number']}-{page_hash(it.text).hex()}" for it in pages)
-    return ".".join(["1", pages[0].fields["book"], str(pages[0].fields["issued_ms"]), *positions])
+    form = "2" if any(it in FROM_CONTRACTS for it in pages[-1].fields["rows"]) else "1"
+    return ".".join([form, pages[0].fields["book"], str(pages[0].fields["issued_ms"]), *positions])
 
 
 def call(after: Page | None, pages: list[Page] | None, has_more: bool = False) -> dict:
@@ -63,7 +64,7 @@ def call(after: Page | None, pages: list[Page] | None, has_more: bool = False) -
 
 def batch(pages: list[Page], *checkpoints: Page, rewound: bool = False) -> dict:
     rows = [it for one in pages for it in one.fields["rows"]]
-    rows = [{"id": it["id"], "amount": it["amount"], "creditable": it in CREDITABLE} for it in rows]
+    rows = [{"id": it["id"], "amount": it["amount"], "creditable": it in CREDITABLE + FROM_CONTRACTS} for it in rows]
     chains = pages[-1].fields["chains"]
     return {"rows": rows, "chains": chains, "cursor": cursor(pages[-1], *checkpoints), "rewound": rewound}
 
@@ -79,12 +80,13 @@ def refused(name: str, pages: list[Page], error: str) -> dict:
 
 CREDITABLE = [
     row(1, "deposit", 2**256 - 1, transaction_hash="0x" + "33" * 32, counterparty="0x" + "44" * 20),
-    row(2, "deposit", 5, marks=["unscreened"], reverses=None),
+    row(2, "deposit", 5, marks=["unscreened"], reverses=None, block_hash=None),
     row(3, "deposit", 7, later_field="caf\u00e9 \U0001f4b0"),
 ]
+FROM_CONTRACTS = [row(number, "deposit", 3, block_hash=f"0x{number:064x}") for number in (11, 12)]
 NOT_CREDITABLE = [
     row(4, "sweep", -5),
-    row(5, "internal", 5),
+    row(5, "internal", 5, block_hash="0x" + "55" * 32),
     row(6, "held", 5),
     row(7, "staking", 5, creditable=True),
     row(8, "deposit", -5),
@@ -97,6 +99,11 @@ for contents in ([CREDITABLE[0]], [CREDITABLE[1]], NOT_CREDITABLE, *[[]] * 767):
     A.append(page(str(len(A)), A[-1], *contents))
 B = page("2, forked", A[1], *CREDITABLE[1:], issued_ms=START_MS + 50_000)
 FORK = page("513, forked", A[512], CREDITABLE[2])
+# A branch with a floor at page 2.
+C = [*A[:2], page("2, floor", A[1], FROM_CONTRACTS[0])]
+while len(C) < 514:
+    C.append(page(f"{len(C)}, after a floor", C[-1]))
+NEXT_FLOOR = page("4, floor", C[3], FROM_CONTRACTS[1])
 ROTATED = page("2, next key", A[1], key=NEXT_WATCHER)
 NEW_BOOK = page("0, other book", None, CREDITABLE[2], book=OTHER_BOOK)
 AT_0, AT_2, AT_770 = cursor(A[0]), cursor(A[2], A[0]), cursor(A[770], A[768], A[512])
@@ -106,9 +113,10 @@ UNSIGNED = replace(A[1], name="1, unsigned", signature=b"")
 NOT_JSON = Page("not JSON", {}, "[", WATCHER.sign(page_hash("[")).signature)
 FORGED = page("1, other key", A[0], CREDITABLE[2], key=UNPINNED)
 LOST_2 = [call(A[2], None), call(A[0], None)]
+AT_C4, LOST_FLOOR = cursor(C[4], C[2]), [call(C[4], None), call(C[2], None)]
 BAD_CURSORS = {
     "is empty": "",
-    "has another version": "2" + AT_2[1:],
+    "has another version": "3" + AT_2[1:],
     "has no page": f"1.{BOOK}.{START_MS}",
     "has a short book id": AT_2.replace(BOOK, BOOK[2:]),
     "is truncated": AT_2[:-1],
@@ -118,6 +126,7 @@ BAD_CURSORS = {
     "has a sign": AT_2.replace(".2-", ".+2-"),
     "has a huge number": AT_2.replace(".2-", f".{2**64}-"),
     "has a checkpoint that is no multiple of 256": cursor(A[2], A[1]),
+    "has such a checkpoint before its floor": cursor(C[4], C[3], C[2]),
     "has checkpoints out of order": cursor(A[770], A[512], A[768]),
     "has three checkpoints": cursor(A[770], A[768], A[512], A[256]),
 }
@@ -164,6 +173,34 @@ CASES = [
     case("nothing after the checkpoint", AT_2, [call(A[2], None), call(A[0], [])], []),
     case("another book", AT_2, [*LOST_2, call(None, [NEW_BOOK])], [], "other_book"),
     case("another book, without a cursor", None, [call(None, [NEW_BOOK])], [batch([NEW_BOOK])]),
+    # Deposits from contracts
+    case("a floor", AT_0, [call(A[0], C[1:3], True), call(C[2], C[3:5])], [batch(C[1:3]), batch(C[3:5], C[2])]),
+    case("a later floor", cursor(C[3], C[2]), [call(C[3], [NEXT_FLOOR])], [batch([NEXT_FLOOR])]),
+    case(
+        "no checkpoint replaces the floor",
+        cursor(C[511], C[256], C[2]),
+        [call(C[511], [C[512]], True), call(C[512], [C[513]])],
+        [batch([C[512]], C[256], C[2]), batch([C[513]], C[512], C[2])],
+        **LATE,
+    ),
+    case(
+        "back to the floor",
+        AT_C4,
+        [call(C[4], None), call(C[2], [C[3], NEXT_FLOOR])],
+        [batch([C[3], NEXT_FLOOR], rewound=True)],
+    ),
+    case("not beyond the floor", AT_C4, [*LOST_FLOOR, call(None, A[:3])], [], "missing_page"),
+    case("a floor, and no book", AT_C4, [*LOST_FLOOR, call(None, [])], [], "missing_page"),
+    case("a floor, and another book", AT_C4, [*LOST_FLOOR, call(None, [NEW_BOOK])], [], "other_book"),
+    case("a floor, and a forged book", AT_C4, [*LOST_FLOOR, call(None, [altered(NEW_BOOK)])], [], "bad_signature"),
+    case(
+        "a floor lost during a pass",
+        None,
+        [call(None, C[:3], True), call(C[2], None), call(None, None)],
+        [batch(C[:3])],
+        "missing_page",
+    ),
+    case("another branch after the floor", cursor(C[2]), [call(C[2], [A[3]])], [], "skipped_page"),
     # A coordinator that lies
     case("has_more without pages", AT_2, [call(A[2], [], True)], [], "stale_books", **LATE),
     case("always unknown", AT_2, [*LOST_2, call(None, None)], [], "stale_books", **LATE),

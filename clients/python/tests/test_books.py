@@ -19,7 +19,7 @@ ERRORS: dict[str | None, object] = {
     "bad_cursor": (FixError, "cursor"),
     **{code: (StopError, code) for code in ("bad_signature", "other_cluster", "skipped_page")},
     **{code: (FixError, code) for code in ("unknown_format", "other_book")},
-    **{code: (RetryError, code) for code in ("stale_books", "future_page")},
+    **{code: (RetryError, code) for code in ("stale_books", "future_page", "missing_page")},
 }
 
 

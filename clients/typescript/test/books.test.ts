@@ -26,6 +26,7 @@ const ERRORS = {
   other_book: { name: "FixError", code: "other_book" },
   stale_books: { name: "RetryError", code: "stale_books" },
   future_page: { name: "RetryError", code: "future_page" },
+  missing_page: { name: "RetryError", code: "missing_page" },
 };
 
 const file = new URL("../../../../vectors/client/books.json", import.meta.url);

@@ -33,6 +33,8 @@ export interface Row {
   marks: string[];
   /** The id of the row that this one cancels. */
   reverses?: string;
+  /** The block's hash, for coins from contracts. */
+  block_hash?: string;
 }
 
 /** The extent of the books on one chain. */

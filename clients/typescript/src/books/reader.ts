@@ -13,6 +13,8 @@ import { type ChainProgress, decodePage, type Page, type Row } from "./page.js";
 /** A watcher issues a page at least every minute. */
 const DEFAULT_MAX_AGE_MS = 300_000;
 const CHECK_KEYS = "check the watcher keys, then investigate the coordinator";
+const WAIT_FOR_PAGE =
+  "wait until the watcher has resent it; if it is lost, follow docs/guides/books.md before you reset the cursor";
 
 type Answer = components["schemas"]["SignedPages"];
 
@@ -55,6 +57,14 @@ export async function* readBooks(http: Http, clusterId: string, options: BooksOp
   let [rewound, wasRewound] = [false, false];
   for (;;) {
     const answer = await listPages(http, positions[0]?.hash, signal);
+    const floor = cursor?.positions.find(({ isFloor }) => isFloor);
+    if (cursor && floor && positions.length === 0) {
+      // The answer only shows whether the coordinator has another book.
+      const [first] = authenticate(answer?.pages ?? [], keys);
+      if (first) checkSuccession(first, undefined, clusterId, cursor.book);
+      const lack = `the coordinator lacks page ${floor.number} of the books, which has a deposit from a contract`;
+      throw new RetryError("missing_page", `${lack}; ${WAIT_FOR_PAGE}`);
+    }
     if (!answer) {
       // An `unknown` that the reader cannot act on amounts to withholding pages.
       if (wasRewound || positions.length === 0) break;
@@ -110,7 +120,9 @@ function authenticate(signed: Answer["pages"], keys: Uint8Array[]): (Page & Page
     if (pages.at(-1)?.previous !== hash && !keys.some((key) => isSigned(key, digest, signature))) {
       throw new StopError("bad_signature", `a page of the books is altered, or no pinned key signed it; ${CHECK_KEYS}`);
     }
-    pages.push({ ...decodePage(bytes), hash });
+    const decoded = decodePage(bytes);
+    const isFloor = decoded.rows.some((row) => row.creditable && typeof row.block_hash === "string");
+    pages.push({ ...decoded, hash, isFloor });
   }
   return pages.reverse();
 }

@@ -24,7 +24,7 @@ pub(crate) enum BooksCommand {
     Statement(Box<BooksStatementArgs>),
     /// Print verified rows as JSON lines, in the order of the books
     #[command(
-        after_help = "Examples:\n  quorate books rows --kind deposit\n  quorate books rows --wallet deposits --after 1.5f0c…\nEach line has a `cursor`. Store it once you have processed the line, and continue with --after.\nA row can come again, so credit a deposit once per `id`."
+        after_help = "Examples:\n  quorate books rows --kind deposit\n  quorate books rows --wallet deposits --after 1.5f0c…\nEach line has a `cursor`. Store it once you have processed the line, and continue with --after.\nTo credit deposits, use --json and store its rows and cursor together. A row can come again, so credit once per `id`."
     )]
     Rows(BooksRowsArgs),
 }

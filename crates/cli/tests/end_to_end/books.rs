@@ -264,3 +264,11 @@ async fn a_withheld_deposit_is_credited_once_the_endpoints_have_the_earlier_bloc
     exchange.generator.expected.add(ExpectedRow::new(RowKind::Deposit, &to, COIN, wei));
     exchange.searches_again_without_its_journal().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: waits for finality"]
+async fn a_moved_deposit_is_not_credited_again_from_forked_books() {
+    let Some(mut exchange) = Exchange::create(26, 1, KeyOrigin::Generated).await else { return };
+    exchange.open_books("").await;
+    exchange.survives_a_fork_with_a_moved_deposit().await;
+}

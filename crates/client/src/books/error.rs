@@ -63,6 +63,16 @@ pub enum BooksError {
         /// The page's time.
         issued_ms: u64,
     },
+    /// The coordinator lacks the newest page from which a contract's deposit was delivered. Books
+    /// without that page may have the same deposit under another id.
+    #[error(
+        "the coordinator lacks page {number} of the books, which has a deposit from a contract; wait until the watcher has resent it; if it is lost, follow docs/guides/books.md before you reset the cursor"
+    )]
+    #[non_exhaustive]
+    MissingPage {
+        /// The page's number.
+        number: u64,
+    },
     /// The call to the coordinator failed.
     #[error(transparent)]
     Call(#[from] Error),
@@ -84,9 +94,9 @@ impl From<BooksError> for Error {
                 Fix::Malformed { message }.into()
             }
             BooksError::OtherBook { .. } => Fix::Conflict { message }.into(),
-            BooksError::Stale { .. } | BooksError::FuturePage { .. } => {
-                Retry::Unavailable { message }.into()
-            }
+            BooksError::Stale { .. }
+            | BooksError::FuturePage { .. }
+            | BooksError::MissingPage { .. } => Retry::Unavailable { message }.into(),
             BooksError::BadSignature
             | BooksError::OtherCluster
             | BooksError::SkippedPage { .. } => Self::wrong_answer(message),

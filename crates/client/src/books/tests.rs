@@ -70,6 +70,7 @@ fn the_reader_passes_the_vectors() {
             BooksError::OtherBook { .. } => "other_book",
             BooksError::Stale { .. } => "stale_books",
             BooksError::FuturePage { .. } => "future_page",
+            BooksError::MissingPage { .. } => "missing_page",
             BooksError::Call(error) => panic!("{error}"),
         });
         let name = &case["name"];

@@ -60,6 +60,7 @@ impl PageVerifier {
         &mut self,
         answer: Option<&SignedPages>,
     ) -> Result<Option<RowBatch>, BooksError> {
+        self.check_floor(answer)?;
         let Some(answer) = answer else {
             // An `unknown` that the reader cannot act on amounts to withholding pages.
             self.has_ended = self.was_rewound || self.positions().is_empty();
@@ -72,7 +73,8 @@ impl PageVerifier {
         for (hash, mut page) in self.authenticate(&answer.pages)? {
             let book = book.get_or_insert_with(|| page.book.clone());
             self.check_succession(&page, positions.first(), book)?;
-            advance(&mut positions, PagePosition { number: page.number, hash });
+            let is_floor = page.rows.iter().any(|it| it.is_creditable() && it.block_hash.is_some());
+            advance(&mut positions, PagePosition { number: page.number, hash, is_floor });
             rows.append(&mut page.rows);
             newest = Some(page);
         }
@@ -100,6 +102,21 @@ impl PageVerifier {
     fn positions(&self) -> &[PagePosition] {
         let cursor = self.cursor.as_ref();
         cursor.and_then(|cursor| cursor.positions.get(self.unknown_positions..)).unwrap_or_default()
+    }
+
+    /// Fails once the reader has gone back beyond its floor. The answer then only shows whether the
+    /// coordinator has another book.
+    fn check_floor(&self, answer: Option<&SignedPages>) -> Result<(), BooksError> {
+        if let Some(cursor) = self.cursor.as_ref().filter(|_| self.positions().is_empty())
+            && let Some(floor) = cursor.positions.last().filter(|page| page.is_floor)
+        {
+            let pages = self.authenticate(answer.map_or(&[], |it| &it.pages))?;
+            if let Some((_, first)) = pages.first() {
+                self.check_succession(first, None, &cursor.book)?;
+            }
+            return Err(BooksError::MissingPage { number: floor.number });
+        }
+        Ok(())
     }
 
     /// Decodes pages that the watcher wrote. It starts with the last, so that it parses only bytes

@@ -26,6 +26,7 @@ class Row(BaseModel):
         counterparty: The sender of a gain, or the recipient of a loss.
         marks: Warnings, such as `block_list`, `lookalike` or `unscreened`.
         reverses: The id of the row that this one cancels.
+        block_hash: The block's hash, for coins from contracts.
     """
 
     id: str
@@ -42,6 +43,7 @@ class Row(BaseModel):
     counterparty: str | None = None
     marks: list[str] = Field(default_factory=list)
     reverses: str | None = None
+    block_hash: str | None = None
 
     @property
     def creditable(self) -> bool:

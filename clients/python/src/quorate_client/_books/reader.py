@@ -16,6 +16,9 @@ from .page import ChainProgress, Page, Row, decode_page
 DEFAULT_MAX_AGE = 300
 CHECK_KEYS = "check the watcher keys, then investigate the coordinator"
 CHECK_SERVICES = "check the watcher and the coordinator, then read again"
+WAIT_FOR_PAGE = (
+    "wait until the watcher has resent it; if it is lost, follow docs/guides/books.md before you reset the cursor"
+)
 
 
 @dataclass(frozen=True)
@@ -52,6 +55,12 @@ async def read_books(
     rewound = was_rewound = False
     while True:
         answer = await _list_pages(http, positions[0].hash if positions else None)
+        if cursor and not positions and (floor := cursor.positions[-1]).is_floor:
+            # The answer only shows whether the coordinator has another book.
+            for _, first in _authenticate(answer.pages if answer else [], keys)[:1]:
+                _check_succession(first, None, cluster_id, cursor.book)
+            lack = f"the coordinator lacks page {floor.number} of the books, which has a deposit from a contract"
+            raise RetryError("missing_page", f"{lack}; {WAIT_FOR_PAGE}")
         if answer is None:
             # An `unknown` that the reader cannot act on amounts to withholding pages.
             if was_rewound or not positions:
@@ -64,7 +73,8 @@ async def read_books(
         book = cursor.book if cursor else newest.book
         for digest, page in pages:
             _check_succession(page, positions[0] if positions else None, cluster_id, book)
-            positions = advance(positions, PagePosition(page.number, digest))
+            is_floor = any(row.creditable and row.block_hash is not None for row in page.rows)
+            positions = advance(positions, PagePosition(page.number, digest, is_floor))
         cursor = BooksCursor(book, newest.issued_ms, positions)
         yield RowBatch([row for _, page in pages for row in page.rows], newest.chains, str(cursor), rewound)
         rewound, was_rewound = False, was_rewound or rewound

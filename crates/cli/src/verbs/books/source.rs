@@ -80,6 +80,7 @@ impl BooksSource {
                 match reader.next_batch().await {
                     // The sums may include rows of pages that the book no longer has.
                     Ok(Some(batch)) if batch.is_rewound => break,
+                    Err(BooksError::MissingPage { .. }) => break,
                     Ok(Some(batch)) => {
                         batch.rows.into_iter().for_each(|row| add(&mut sums, row));
                         (end.cursor, end.chains) = (batch.cursor, batch.chains);

@@ -1,7 +1,7 @@
 //! A model of an exchange's backend, which credits deposits as the manual says.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex},
 };
 
@@ -25,6 +25,8 @@ type Credit = (String, String, i128);
 pub(super) struct Backend {
     /// By `movement_id` or row id.
     credits: BTreeMap<String, Credit>,
+    /// The ids of all deposits from contracts that it has ever read.
+    from_contracts: BTreeSet<String>,
     cursor: Option<String>,
 }
 
@@ -36,12 +38,19 @@ impl Backend {
 
     /// Credits the rows after its cursor. Returns whether the book has forked.
     pub(super) async fn take_rows(&mut self, watcher: &Watched) -> bool {
-        let read = VerifiedRows::read(&watcher.into(), self.cursor.as_deref()).await;
+        let mut read = VerifiedRows::read(&watcher.into(), self.cursor.as_deref()).await;
+        let has_forked = read.is_rewound || read.is_page_missing;
+        if read.is_page_missing {
+            // The operator's steps after a lost page.
+            self.credits.retain(|id, _| !self.from_contracts.contains(id));
+            read = VerifiedRows::read(&watcher.into(), None).await;
+        }
         for row in read.rows.iter().filter(|row| row.is_creditable()) {
             self.credit(&row.id, &(row.address.clone(), row.asset.clone(), amount(row)));
+            self.from_contracts.extend(row.block_hash.is_some().then(|| row.id.clone()));
         }
         self.cursor = read.cursor;
-        read.is_rewound
+        has_forked
     }
 
     pub(super) fn take_webhooks(&mut self, webhooks: &WebhookReceiver) {
@@ -52,6 +61,11 @@ impl Backend {
                 self.credit(&text("movement_id"), &(text("address"), text("asset"), amount));
             }
         }
+    }
+
+    /// Returns the number of credits that it has reversed, and whose ids have not returned.
+    pub(super) fn reversed_credits(&self) -> usize {
+        self.from_contracts.iter().filter(|id| !self.credits.contains_key(*id)).count()
     }
 
     /// Returns its credits and the expected ones, in the same order.

@@ -197,6 +197,27 @@ impl Exchange {
         assert!(self.restart_watcher_after_traffic().await, "the book has not forked");
     }
 
+    /// Only the backend remembers a contract's deposit that the chain moves to another block.
+    pub(super) async fn survives_a_fork_with_a_moved_deposit(&mut self) {
+        self.kill_watcher();
+        copy_journal(self.deployment.watcher.process.dir(), self.old_journal.path());
+        self.deployment.watcher.process.start().expect("a process");
+        let snapshot = self.deployment.chain.call("evm_snapshot", json!([])).await;
+        let (to, wei) = self.generator.pay_through_contract(&self.deployment).await;
+        self.settle().await;
+
+        self.kill_watcher();
+        copy_journal(self.old_journal.path(), self.deployment.watcher.process.dir());
+        self.deployment.relayer.crash().expect("a running relayer");
+        self.lose_coordinator_store().await;
+        self.generator.move_deposit(&self.deployment, snapshot, &to, wei).await;
+        self.deployment.watcher.process.start().expect("a process");
+        self.generator.expected.are_booked(&self.deployment.watcher).await;
+        assert!(self.row_backend.take_rows(&self.deployment.watcher).await);
+        let [made, due] = self.row_backend.compare(&self.generator.expected);
+        assert_eq!((made, self.row_backend.reversed_credits()), (due, 1));
+    }
+
     /// The watcher is down until the endpoint has lost the state around a contract's deposit.
     pub(super) async fn reports_what_it_cannot_explain(&mut self) {
         self.kill_watcher();
@@ -239,7 +260,7 @@ impl Exchange {
         for backend in [&mut self.row_backend, &mut self.full_backend] {
             is_rewound &= backend.take_rows(watcher).await;
             let [made, due] = backend.compare(expected);
-            assert_eq!(made, due);
+            assert_eq!((made, backend.reversed_credits()), (due, 0));
         }
         is_rewound
     }

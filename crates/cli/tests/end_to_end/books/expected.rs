@@ -43,6 +43,8 @@ pub(crate) struct VerifiedRows {
     pub(super) cursor: Option<String>,
     /// Whether the book forked, so that rows from before the cursor can be among them.
     pub(super) is_rewound: bool,
+    /// Whether the reader stopped, because the book lacks a page with a contract's deposit.
+    pub(super) is_page_missing: bool,
     progress: Option<ChainProgress>,
 }
 
@@ -54,6 +56,9 @@ impl VerifiedRows {
         loop {
             let batch = match reader.next_batch().await {
                 Err(BooksError::Call(_) | BooksError::Stale { .. }) => None,
+                Err(BooksError::MissingPage { .. }) => {
+                    return Self { is_page_missing: true, ..read };
+                }
                 result => result.expect("verified pages"),
             };
             let Some(batch) = batch else { return read };

@@ -122,6 +122,21 @@ impl Generator {
         (to, wei)
     }
 
+    /// Moves the only deposit, which a contract made after the snapshot, to a later block.
+    pub(crate) async fn move_deposit(
+        &mut self,
+        deployment: &Deployment,
+        snapshot: Value,
+        to: &str,
+        wei: u64,
+    ) {
+        let (chain, height) = (&deployment.chain, deployment.chain.height().await);
+        chain.call("evm_revert", json!([snapshot])).await;
+        chain.call("anvil_mine", json!([height + 1 - chain.height().await])).await;
+        self.expected.reverse(RowKind::Deposit);
+        self.mine(deployment, vec![Payment::through(FORWARDER, to, wei, false)]).await;
+    }
+
     /// Pays again, behind an endpoint that has pruned the block of the first payment.
     pub(crate) async fn pay_again_without_history(
         &mut self,
