@@ -292,3 +292,14 @@ fn unclear_roles_are_reported_and_names_stay_text() {
     let unverified = json!({"status": "0", "result": "Contract source code not verified"});
     Folder::with(&unverified).refuses(&format!("--contract {CONTRACT}"), "not verified");
 }
+
+#[test]
+fn references_cannot_expand_a_descriptor_beyond_the_file_limit() {
+    let fields = vec![json!({"$ref": "$.long"}); 200];
+    let descriptor = json!({
+        "long": {"path": "a.".repeat(50_000)},
+        "display": {"formats": {"f(uint8 a)": {"fields": fields}}},
+    });
+    let flags = format!("--contract {CONTRACT} --chain ethereum:1");
+    Folder::with(&descriptor).refuses(&flags, "references expand to over");
+}

@@ -16,10 +16,13 @@ use super::{
     function::{Function, Interface, Skipped, plain},
     read_json,
 };
-use crate::fail::Fail;
+use crate::{bounded::ABI_FILE, fail::Fail};
 
 /// The maximum length of a chain of `includes`.
 const MAX_INCLUDES: usize = 4;
+
+/// The longest chain of references that [`FieldReader`] follows: a definition, a list, an item.
+const MAX_REFERENCES: u8 = 3;
 
 /// A descriptor, merged with the files that it includes.
 #[derive(Debug)]
@@ -47,6 +50,11 @@ impl Descriptor {
                 .hint(
                     "write a rule with `contract`, `type` and `fields` in `quorate policy edit`",
                 ));
+        }
+        let formats = merged.pointer("/display/formats").unwrap_or(&Value::Null);
+        if deduct_expanded_size(ABI_FILE, &merged, formats, MAX_REFERENCES).is_none() {
+            let message = format!("the descriptor's references expand to over {ABI_FILE} bytes");
+            return Err(Fail::invalid(message).hint("remove the formats that you do not need"));
         }
         Ok(Self(merged))
     }
@@ -97,6 +105,27 @@ impl Descriptor {
             }
         }
         interface
+    }
+}
+
+/// Returns the value that a reference (`$.`) names.
+fn referent<'d>(descriptor: &'d Value, reference: &Value) -> Option<&'d Value> {
+    let path = reference.as_str()?.strip_prefix("$.")?;
+    path.split('.').try_fold(descriptor, |value, key| value.get(key))
+}
+
+/// Deducts the size of a value and of everything that it refers to, or returns `None` if that
+/// exceeds the budget. Without this limit, many references to one large value would take quadratic
+/// time and memory.
+fn deduct_expanded_size(budget: u64, descriptor: &Value, value: &Value, hops: u8) -> Option<u64> {
+    let size = value.as_str().map_or(0, str::len).saturating_add(1);
+    let budget = budget.checked_sub(size.try_into().ok()?)?;
+    let deduct = |budget, item| deduct_expanded_size(budget, descriptor, item, hops);
+    match (value, referent(descriptor, value).zip(hops.checked_sub(1))) {
+        (Value::Array(items), _) => items.iter().try_fold(budget, deduct),
+        (Value::Object(members), _) => members.values().try_fold(budget, deduct),
+        (_, Some((named, hops))) => deduct_expanded_size(budget, descriptor, named, hops),
+        (_, None) => Some(budget),
     }
 }
 

@@ -7,7 +7,7 @@ use quorate_policy::chain::{Address, Chain};
 use serde_json::Value;
 
 use super::super::function::{Annotation, Function, Meaning, Unit, plain};
-use super::read_address;
+use super::{read_address, referent};
 
 /// The addresses that nodes take for the native coin in a token argument.
 const NATIVE_PLACEHOLDERS: [Address; 2] =
@@ -151,10 +151,7 @@ impl<'d> FieldReader<'d> {
     /// Follows a reference into the descriptor (`$.`), or into one of its maps by chain id. Any
     /// other value stands for itself.
     fn resolve(&self, value: &'d Value) -> Option<&'d Value> {
-        let follow = |reference: &Value| {
-            let path = reference.as_str()?.strip_prefix("$.")?;
-            path.split('.').try_fold(self.descriptor, |value, key| value.get(key))
-        };
+        let follow = |reference| referent(self.descriptor, reference);
         match (value.as_str(), value.get("map"), self.chain) {
             (Some(text), ..) if text.starts_with("$.") => follow(value),
             (_, Some(map), Chain::Ethereum(id)) if value.get("keyPath")? == "@.chainId" => {
