@@ -269,10 +269,11 @@ def export_coverage(target: Target, binary: Path, llvm: Path) -> None:
     tool([llvm / "llvm-profdata", "merge", "-sparse", *filter(Path.exists, [raw, profile]), "-o", profile])
     raw.unlink()
     flags = ["-format=lcov", "-skip-functions", "-skip-branches", f"-instr-profile={profile}"]
-    # Resolves the `..` in the names of files that a target includes with `#[path]`.
-    flags.append(f"-path-equivalence={ROOT},{ROOT}")
-    files = [ROOT / CORE, ROOT / LAST_ROUND, *(path for path in target.sources if not path.is_relative_to(ROOT / CORE))]
-    replace_file(target.work / "coverage.lcov", tool([llvm / "llvm-cov", "export", *flags, binary, *files]))
+    # A file that is both linked and included with `#[path]` has two names, and llvm-cov's filter keeps only one.
+    records = tool([llvm / "llvm-cov", "export", *flags, binary]).split("SF:")[1:]
+    wanted = (CORE, LAST_ROUND, *map(source_name, target.sources))
+    kept = (record for record in records if source_name(Path(record.partition("\n")[0])).startswith(wanted))
+    replace_file(target.work / "coverage.lcov", "".join(f"SF:{record}" for record in kept))
 
 
 def read_coverage(targets: Iterable[Target]) -> Coverage:
