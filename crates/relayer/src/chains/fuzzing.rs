@@ -5,6 +5,7 @@ mod script;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
+use alloy_primitives::{B256, Bytes, U256};
 use quorate_client::admin::Wallet;
 use quorate_policy::{
     amount::Amount,
@@ -16,16 +17,17 @@ use self::script::ReplyScript;
 use crate::{
     chains::{
         balances::{BalanceReader, BlockRef},
-        bitcoin::BitcoinBlocks,
+        bitcoin::{self, BitcoinBlocks},
         capabilities::{self, Service},
         changes::BalanceChange,
         driver::{Account, AttemptState, Blocked, DriverFactory, Job, Progress, SignedTransaction},
-        evm::EvmBlocks,
+        evm::{self, Allowances, EvmBlocks, nonce_use},
         families,
+        holdings::Snapshot,
         movement::{Block, MovementKind},
         rpc::{Endpoint, RpcError, scripted},
         scripted_chain::{abandoned, job, workload},
-        solana::SolanaBlocks,
+        solana::{self, SolanaBlocks},
         tracker::ChainTracker,
         tron::TronBlocks,
     },
@@ -78,12 +80,14 @@ struct Outcome {
     changes: usize,
     balances: usize,
     inner_transfers: usize,
+    reserves: usize,
+    allowances: usize,
     blocked: Vec<Blocked>,
     errors: Vec<String>,
 }
 
 impl Outcome {
-    fn note<T>(&mut self, result: Result<T, RpcError>) -> Option<T> {
+    fn note<T>(&mut self, result: Result<T, impl ToString>) -> Option<T> {
         result.map_err(|error| self.errors.push(error.to_string())).ok()
     }
 }
@@ -127,6 +131,9 @@ impl Scenario {
         assert_deposits_have_changes(&block);
         self.reconcile(&account, &block, outcome).await;
         outcome.note(capabilities::probe(endpoint, &account.settings, Service::Watcher).await);
+        let reserves = outcome.note(self.read_and_compare_reserves(&account).await).flatten();
+        outcome.reserves = reserves.map_or(0, |it| it.balances().count());
+        self.read_evm_history(&account, outcome).await;
     }
 
     fn assets(&self) -> impl Iterator<Item = Asset> {
@@ -211,6 +218,48 @@ impl Scenario {
         outcome.inner_transfers = outcome.note(found).flatten().map_or(0, |all| all.len());
     }
 
+    /// Reads a snapshot as a prover does, and compares it with the chain as a verifier does.
+    async fn read_and_compare_reserves(
+        &self,
+        account: &Account,
+    ) -> Result<Option<Snapshot>, RpcError> {
+        let (endpoints, sender) = (account.endpoints.clone(), address(self.sender));
+        let pairs = Vec::from_iter(self.assets().map(|asset| (sender, asset)));
+        let (comparison, snapshot) = match families::name(account.chain) {
+            "bitcoin" => {
+                let snapshot = bitcoin::holdings::read(endpoints.clone(), &[sender]).await?;
+                (bitcoin::holdings::compare(endpoints, &snapshot).await?, snapshot)
+            }
+            "solana" => {
+                let snapshot = solana::holdings::read(&endpoints, &pairs).await?;
+                (solana::holdings::compare(&endpoints, &snapshot).await?, snapshot)
+            }
+            "tron" => return Ok(None),
+            _ => {
+                let snapshot = evm::holdings::read(endpoints.clone(), Some(1), &pairs).await?;
+                (evm::holdings::compare(endpoints, &snapshot).await?, snapshot)
+            }
+        };
+        assert!(snapshot.balances().all(|(owner, asset, _)| pairs.contains(&(owner, asset))));
+        assert!(!comparison.mismatches.concat().contains(char::is_control), "{comparison:?}");
+        Ok(Some(snapshot))
+    }
+
+    /// Finds the use of the first nonce and the wallet's allowances, and drafts a revocation.
+    async fn read_evm_history(&self, account: &Account, outcome: &mut Outcome) -> Option<()> {
+        let mut search = Allowances::new(account.chain, &account.endpoints, 0)?;
+        let nonce = (self.sender.parse().expect("an address"), 0);
+        let call = (self.recipient.parse().expect("an address"), U256::from(10_000), Bytes::new());
+        let hash = Some(B256::repeat_byte(0x44));
+        outcome.note(nonce_use::find(account.endpoints.clone(), nonce, call, hash).await);
+
+        let policy = fixtures::directory(account, &[]).policy;
+        let list = outcome.note(search.list(&account.wallet, &policy, &|_, _| ()).await)?;
+        assert!(list.allowances.iter().all(|it| !it.amount.is_zero()));
+        outcome.allowances = list.allowances.len();
+        outcome.note(search.draft_revocation(&policy, list.allowances.first()?).await).map(drop)
+    }
+
     async fn read_newest_block(
         &self,
         account: &Account,
@@ -277,6 +326,10 @@ mod tests {
                     && outcome.balances == assets.len()
                     && (outcome.inner_transfers > 0) == ["ethereum", "tron"].contains(&family);
                 assert!(is_complete, "{family} {seed}: {outcome:?}");
+                if seed == "mined" {
+                    assert_eq!(outcome.reserves > 0, family != "tron", "{outcome:?}");
+                    assert_eq!(outcome.allowances > 0, family == "ethereum", "{outcome:?}");
+                }
             }
         }
     }
