@@ -10,8 +10,8 @@ use std::sync::LazyLock;
 use libfuzzer_sys::fuzz_target;
 use quorate_audit::export::Format;
 use quorate_audit::{
-    Checkpoint, Cosignature, Cursor, Entry, MAX_ENTRY, Offer, Proof, PublicKey, Reader, Record,
-    Trust,
+    Checkpoint, Cosignature, Cursor, Entry, Log, LogKey, MAX_ENTRY, Offer, Options, Proof,
+    PublicKey, Reader, Record, Trust, Witness,
 };
 use quorate_core::identity::IdentityKey;
 use tempfile::TempDir;
@@ -82,6 +82,21 @@ fn proves_nothing_new(proof: &Proof) {
     }
 }
 
+fn cosigns_nothing_new(offer: &Offer) {
+    static WITNESS: LazyLock<(TempDir, Log, Witness)> = LazyLock::new(|| {
+        let dir = TempDir::new().expect("a folder");
+        let key = LogKey::coordinator(&[3; 32], "c-01").expect("a key");
+        let log = Log::open(dir.path(), key, Options::default()).expect("a log");
+        let witness = Witness::open(&log).expect("a witness");
+        (dir, log, witness)
+    });
+    if let Ok(cosignature) = WITNESS.2.cosign(offer, &GENUINE.trust, 0) {
+        let log = Reader::open(GENUINE.dir.path()).expect("a log");
+        let [signed, genuine] = [cosignature.checkpoint(), log.checkpoint()];
+        assert_eq!((signed.origin(), signed.root()), (genuine.origin(), genuine.root()));
+    }
+}
+
 fn text(text: &str) {
     if let Some(checkpoint) = read::<Checkpoint>(text) {
         assert_eq!(checkpoint.to_string(), text);
@@ -90,7 +105,7 @@ fn text(text: &str) {
         assert_eq!(cursor.to_string(), text);
     }
     read::<PublicKey>(text);
-    read::<Offer>(text);
+    read::<Offer>(text).iter().for_each(cosigns_nothing_new);
     read::<Cosignature>(text);
     read::<Proof>(text).iter().for_each(proves_nothing_new);
     if let Ok(entry) = Entry::parse(text.as_bytes()) {

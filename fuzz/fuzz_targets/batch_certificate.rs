@@ -94,7 +94,9 @@ fn collect_votes(reshare: &BatchedReshare, script: &mut Script<'_>) {
                 script.change(&mut changed);
                 votes.push(changed);
             }
-            4 => votes.push(reshare.round(batch::RESHARE_ROUNDS[script.below(3)])[script.below(4)].clone()),
+            4 => votes.push(
+                reshare.round(batch::RESHARE_ROUNDS[script.below(3)])[script.below(4)].clone(),
+            ),
             5.. if open(vote).0.from == adversary() => votes.push(lie(vote, script)),
             _ => votes.push(vote.clone()),
         }

@@ -10,6 +10,8 @@ use quorate_fuzz::approval;
 use quorate_fuzz::wallet::{Keys, PATH};
 use quorate_policy::bitcoin::slim;
 use quorate_policy::chain::{Chain, Family, Network};
+use quorate_policy::internal::implementation;
+use quorate_policy::internal::transfers::PayloadKind;
 use quorate_policy::message::is_message;
 use quorate_policy::transaction::{Scheme, assemble, decode};
 
@@ -17,15 +19,19 @@ const CHAIN: Chain = Chain::Bitcoin(Network::Regtest);
 
 fuzz_target!(|raw: &[u8]| {
     static KEYS: OnceLock<[Keys; 2]> = OnceLock::new();
-    if is_message(Family::Bitcoin, raw) {
+    if PayloadKind::of(raw).is_some() || is_message(Family::Bitcoin, raw) {
         return; // another target's
     }
+    let advice = implementation(Family::Bitcoin).split_advice(raw);
     for keys in KEYS.get_or_init(|| [Scheme::Bip340, Scheme::Ecdsa].map(Keys::new)) {
         let Ok(transaction) = decode(CHAIN, raw, keys, &PATH) else {
             continue;
         };
         let inputs = transaction.tasks.len();
         assert!(inputs > 0 && !transaction.transfers.is_empty());
+        assert!(
+            advice.as_ref().is_some_and(|it| it.ends_with(&format!("its {inputs} inputs fit")))
+        );
         let used: BTreeSet<_> = transaction.conflicts.iter().collect();
         assert_eq!((used.len(), transaction.conflicts.len()), (inputs, inputs));
         let names: BTreeSet<_> = used.iter().map(|key| key.digest()).collect();

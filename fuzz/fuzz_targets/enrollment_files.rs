@@ -1,5 +1,6 @@
 //! Edits to the files that pass between hosts and the offline CA. A request, renewal, certificate
-//! or revocation list that verifies has the fields and keys that were signed.
+//! or revocation list that verifies has the fields and keys that were signed. The fingerprint
+//! covers the whole trust root, and no node joins with the key of another.
 #![no_main]
 
 #[expect(dead_code, unused_imports, reason = "the target uses a part of it")]
@@ -9,6 +10,8 @@ mod cli {
     pub mod disk;
     pub mod enrollment;
     pub mod fail;
+    #[path = "init/host.rs"]
+    pub mod host;
     pub mod host_port;
     pub mod interrupt;
     pub mod layout;
@@ -33,7 +36,8 @@ use std::fs;
 use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
-use quorate_fuzz::{files, script::Script};
+use quorate_fuzz::{committee::committee, files, script::Script};
+use quorate_policy::cluster::ClusterFile;
 use quorate_policy::id::{ClusterId, PrincipalId};
 use quorate_proto::channel::config::Trust;
 use quorate_proto::channel::identity::{Role, Serial};
@@ -43,7 +47,9 @@ use rustls::pki_types::UnixTime;
 use rustls::pki_types::pem::{PemObject as _, SectionKind};
 
 use self::cli::{bounded, disk, enrollment, fail, host_port, interrupt, layout};
-use self::enrollment::{Party, Renewal, RenewalFile, Request, TlsKey};
+use self::enrollment::{
+    Bundle, Party, PolicyFragment, Renewal, RenewalFile, Request, TlsKey, TrustRoot,
+};
 
 /// The PKCS#8 encoding of an Ed25519 key, up to its seed (RFC 8410).
 const KEY_PREFIX: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
@@ -61,17 +67,16 @@ static GENUINE: LazyLock<GenuineFiles> = LazyLock::new(|| {
     });
     let cluster = quorate_fuzz::backups::cluster();
     let (node, cluster) = (&cluster.nodes[0], cluster.cluster_id.clone());
-    let folder = tempfile::tempdir().expect("a temporary folder");
     let parties = [
         Party::Node { identity: node.identity, exchange: node.exchange, joins: true },
         Party::Coordinator { address: "coordinator.example:7443".parse().expect("an address") },
         Party::Operator,
     ];
     let requests = parties.map(|party| {
-        let (name, path) = (PrincipalId::parse("alice").expect("a name"), folder.path().join("a"));
+        let name = PrincipalId::parse("alice").expect("a name");
         let request = Request::sign(cluster.clone(), name, party, &current).expect("a request");
-        request.write(&path).expect("a file");
-        (request, fs::read(path).expect("a file"))
+        let text = written(|path| request.write(path));
+        (request, text)
     });
     let serial = Serial::from_bytes(&[7; 16]).expect("a serial number");
     let text = Renewal::sign(&cluster, &serial, &current, &next).expect("a renewal");
@@ -90,9 +95,39 @@ static ISSUED: LazyLock<(String, String, [Issued; 2])> = LazyLock::new(|| {
     (ca.cert_pem().to_owned(), crl.expect("a revocation list"), issued)
 });
 
+/// The cluster of the first two nodes, and the identity file of the third.
+static JOINING: LazyLock<(ClusterFile, String)> = LazyLock::new(|| {
+    let mut cluster = quorate_fuzz::backups::cluster().clone();
+    let node = cluster.nodes.pop().expect("a node");
+    for entry in &mut cluster.nodes {
+        entry.exchange =
+            committee().roster.get(&committee().node(entry.index)).expect("a member").exchange;
+    }
+    let ([identity, exchange], id) =
+        ([node.identity, node.exchange].map(hex::encode), &cluster.cluster_id);
+    let text = format!("cluster_id = '{id}'\nidentity = '{identity}'\nexchange = '{exchange}'\n");
+    (cluster, text)
+});
+
+/// A trust root, and a certificate file with it.
+static BUNDLE: LazyLock<(TrustRoot, Vec<u8>)> = LazyLock::new(|| {
+    let (ca, crl, [valid, _]) = &*ISSUED;
+    let [cluster, ca] = [&JOINING.0.render(), ca].map(|it| files::temporary(it.as_bytes()));
+    let root = TrustRoot::read(cluster.path(), ca.path()).expect("a trust root");
+    let bundle = Bundle::new(root.clone(), crl, &valid.cert_pem).expect("a bundle");
+    (root, written(|path| bundle.write(path)))
+});
+
+fn written(write: impl FnOnce(&std::path::Path) -> Result<(), fail::Fail>) -> Vec<u8> {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let path = folder.path().join("file");
+    write(&path).expect("a file");
+    fs::read(path).expect("a file")
+}
+
 fuzz_target!(|bytes: &[u8]| {
     let script = &mut Script::new(bytes);
-    let choice = script.below(6);
+    let choice = script.below(9);
     match GENUINE.requests.get(choice) {
         Some((genuine, text)) => {
             let edited = script.edit(text);
@@ -102,6 +137,9 @@ fuzz_target!(|bytes: &[u8]| {
             }
         }
         None if choice == 3 => check_renewals(script),
+        None if choice == 6 => check_bundle(script),
+        None if choice == 7 => check_fragment(script),
+        None if choice == 8 => check_identity(script),
         None => check_certificates(script, choice == 5),
     }
 });
@@ -136,5 +174,49 @@ fn check_certificates(script: &mut Script<'_>, edits_list: bool) {
     match verify(&certificate) {
         Ok(leaf) => assert_eq!(leaf, valid.leaf),
         Err(error) => assert!(list != *crl || certificate != valid.cert_pem, "{error}"),
+    }
+}
+
+fn check_bundle(script: &mut Script<'_>) {
+    let (genuine, text) = &*BUNDLE;
+    let edited = script.edit(text);
+    let root = match Bundle::read(files::temporary(&edited).path()) {
+        Ok(bundle) => bundle.root,
+        Err(fail) => return assert!(edited != *text, "{fail:?}"),
+    };
+    assert_eq!(root.fingerprint() == genuine.fingerprint(), root == *genuine);
+    assert_eq!(root.fingerprint().to_string().parse(), Ok(root.fingerprint()));
+    assert!(!root.lines().concat().contains(char::is_control));
+    assert!(enrollment::check_entries(&root.cluster).is_ok() || root != *genuine);
+}
+
+fn check_fragment(script: &mut Script<'_>) {
+    let key = "11".repeat(32);
+    let text = format!(
+        "format = \"quorate-fragment-1\"\ncluster_id = 'c'\nrole = 'relayer'\nid = 'a'\nkey = '{key}'\n\
+         top_up_id = 'b'\ntop_up_key = '{key}'\nchains = ['ethereum:1']\n"
+    );
+    let read = |bytes: &[u8]| PolicyFragment::read(files::temporary(bytes).path());
+    let edited = script.edit(text.as_bytes());
+    match read(&edited) {
+        Ok(fragment) => {
+            let again = read(&written(|path| fragment.write(path))).expect("a written fragment");
+            assert_eq!(format!("{again:?}"), format!("{fragment:?}"));
+        }
+        Err(fail) => assert!(edited != text.as_bytes(), "{fail:?}"),
+    }
+}
+
+fn check_identity(script: &mut Script<'_>) {
+    let (cluster, text) = &*JOINING;
+    let file = files::temporary(&script.edit(text.as_bytes()));
+    match cli::host::read(file.path(), cluster, 3) {
+        Ok(node) => {
+            let mut larger = cluster.clone();
+            larger.nodes.push(node);
+            let parsed = ClusterFile::parse(larger.render().as_bytes()).expect("a cluster file");
+            assert!(cli::host::read(file.path(), &parsed, 4).is_err(), "a node joined twice");
+        }
+        Err(fail) => assert!(fs::read(&file).expect("a file") != text.as_bytes(), "{fail:?}"),
     }
 }

@@ -10,8 +10,9 @@ use quorate_fuzz::wallet::Keys;
 use quorate_policy::chain::{Chain, Family};
 use quorate_policy::conflict::ConflictKey;
 use quorate_policy::document::Document;
+use quorate_policy::internal::transfers::PayloadKind;
 use quorate_policy::internal::{
-    DecodeContext, SummaryVersion, WalletRef, decode_context, decode_payload,
+    DecodeContext, SummaryVersion, WalletRef, decode_context, decode_payload, implementation,
 };
 use quorate_policy::message::is_message;
 use quorate_policy::transaction::{Hash, Scheme, Transaction, assemble, decode};
@@ -76,9 +77,10 @@ fn check(chain: Chain, raw: &[u8], transaction: &Transaction) {
 fuzz_target!(|raw: &[u8]| {
     static FIXTURE: OnceLock<(Keys, Document)> = OnceLock::new();
     let (keys, document) = FIXTURE.get_or_init(|| (Keys::new(Scheme::Ecdsa), policy()));
-    if is_message(Family::Ethereum, raw) {
+    if PayloadKind::of(raw).is_some() || is_message(Family::Ethereum, raw) {
         return; // another target's
     }
+    let is_underpriced = implementation(Family::Ethereum).is_underpriced_replacement(raw, raw);
     let mut understood = 0;
     for wallet in document.wallets().values() {
         let chain = wallet.chain;
@@ -97,6 +99,7 @@ fuzz_target!(|raw: &[u8]| {
             continue;
         }
         understood += 1;
+        assert!(is_underpriced, "a transaction replaces itself");
         // A signed transaction must never decode as an unsigned one.
         let signature = [&[1; 64][..], &[0]].concat();
         let signed = assemble(chain, raw, keys, &[], &[signature]).expect("it decodes");

@@ -26,6 +26,7 @@ const BOOT: [u8; 16] = [4; 16];
 struct Run {
     key: &'static Key,
     request: SigningRequest,
+    merkle_root: Option<[u8; 32]>,
     coordinator: Coordinator,
     rng: ChaCha20Rng,
     pools: BTreeMap<u16, Pool>,
@@ -51,6 +52,7 @@ fuzz_target!(|bytes: &[u8]| {
     let mut run = Run {
         key,
         request,
+        merkle_root: root,
         coordinator,
         rng: quorate_core::testing::rng(11),
         pools: (1..=PARTIES).map(|number| (number, Pool::new())).collect(),
@@ -306,6 +308,13 @@ impl Run {
         let keys: BTreeSet<_> = self.asked.values().map(|package| package.output_key()).collect();
         assert_eq!(keys.len(), 1);
         let (key, message) = (keys.first().expect("an attempt"), self.request.message());
+        let public = self.key.public();
+        let taproot = public.taproot_output_key(&Default::default(), self.merkle_root);
+        assert_eq!(
+            key[..],
+            taproot.map_or_else(|_| public.public_key(), Vec::from),
+            "not the wallet's key"
+        );
         assert!(match self.key.purpose {
             Purpose::Ed25519 => verify::ed25519_verify_strict(key, message, signature.as_bytes()),
             _ => verify::bip340_verify(key, message, signature.as_bytes()),

@@ -2,7 +2,7 @@
 //! message fits in an approval. Typed data is also decoded under a policy with a smart account.
 #![no_main]
 
-use std::sync::OnceLock;
+use std::sync::{LazyLock, OnceLock};
 
 use libfuzzer_sys::fuzz_target;
 use quorate_fuzz::approval;
@@ -17,13 +17,16 @@ use quorate_policy::message::{is_message, typed};
 use quorate_policy::transaction::{RootKey, Scheme, WalletKeys, assemble, decode};
 
 /// The chains of the seeds, with their signature schemes.
-const CHAINS: [(Chain, Scheme); 5] = [
-    (Chain::Bitcoin(Network::Regtest), Scheme::Bip340),
-    (Chain::Bitcoin(Network::Regtest), Scheme::Ecdsa),
-    (Chain::Ethereum(1), Scheme::Ecdsa),
-    (Chain::Ethereum(31_337), Scheme::Ecdsa),
-    (Chain::SolanaDevnet, Scheme::Ed25519),
-];
+static CHAINS: LazyLock<[(Chain, Scheme); 6]> = LazyLock::new(|| {
+    [
+        (Chain::Bitcoin(Network::Regtest), Scheme::Bip340),
+        (Chain::Bitcoin(Network::Regtest), Scheme::Ecdsa),
+        (Chain::Ethereum(1), Scheme::Ecdsa),
+        (Chain::Ethereum(31_337), Scheme::Ecdsa),
+        (Chain::SolanaDevnet, Scheme::Ed25519),
+        (Chain::parse("tron:mainnet").expect("a build with Tron"), Scheme::Ecdsa),
+    ]
+});
 
 fn keys(scheme: Scheme) -> Box<dyn WalletKeys + Send + Sync> {
     match scheme {
@@ -107,8 +110,8 @@ fuzz_target!(|raw: &[u8]| {
         approval::fits(raw, &message.rendering);
         // A signed message must never decode as an unsigned one.
         let signature = match chain {
-            Chain::Ethereum(_) => [&[1; 64][..], &[0]].concat(),
-            _ => vec![1; 64],
+            Chain::Bitcoin(_) | Chain::SolanaDevnet => vec![1; 64],
+            _ => [&[1; 64][..], &[0]].concat(),
         };
         if let Ok(signed) = assemble(*chain, raw, keys.as_ref(), &[], &[signature]) {
             assert!(decode(*chain, &signed, keys.as_ref(), &[]).is_err());

@@ -1,8 +1,9 @@
 //! Statements, transaction summaries, signed documents, governance attestations and HTTP tokens: no
-//! panic, and canonical encodings.
+//! panic, canonical encodings, and no forged signature.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
+use quorate_policy::credential::CredentialKey;
 use quorate_policy::governance::SignedDocument;
 use quorate_policy::internal::passkeys::{challenge_of, is_batched};
 use quorate_policy::reading::Reading;
@@ -33,9 +34,30 @@ fuzz_target!(|bytes: &[u8]| {
     if let Ok(signed) = SignedStatement::decode(bytes) {
         assert_eq!(signed.encode(), bytes);
         assert_eq!(signed.statement().render(), signed.body());
+        check_signature(&signed);
         if is_batched(&signed) && challenge_of(&signed).is_some() {
             assert!(matches!(signed.statement(), Statement::Approval(_)));
             assert!(signed.assertion().is_some());
         }
     }
 });
+
+/// The SSH keys have signed one statement each, and the Ed25519 key none.
+fn check_signature(signed: &SignedStatement) {
+    let signers: [(&str, &[u8]); 2] = [
+        (include_str!("../seeds/ecdsa.pub"), include_bytes!("../corpus/statement/freeze-ecdsa")),
+        (
+            include_str!("../seeds/ed25519.pub"),
+            include_bytes!("../corpus/statement/freeze-ed25519"),
+        ),
+    ];
+    for (key, genuine) in signers {
+        let genuine = SignedStatement::decode(genuine).expect("a signed statement");
+        match signed.verify(&CredentialKey::Ssh(key.to_owned())) {
+            Ok(()) => assert_eq!(signed.body(), genuine.body()),
+            Err(error) => assert!(signed.encode() != genuine.encode(), "{error}"),
+        }
+    }
+    let key = curve25519_dalek::constants::ED25519_BASEPOINT_COMPRESSED.to_bytes();
+    assert!(signed.verify(&CredentialKey::Ed25519(key)).is_err());
+}

@@ -11,6 +11,7 @@ use quorate_fuzz::wallet::Keys;
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Chain, Kind};
 use quorate_policy::internal::implementation;
+use quorate_policy::internal::transfers::PayloadKind;
 use quorate_policy::message::is_message;
 use quorate_policy::transaction::{Hash, Scheme, decode};
 
@@ -79,7 +80,7 @@ fuzz_target!(|bytes: &[u8]| {
         return;
     };
     approval::fits(bytes, &decoded.rendering);
-    if is_message(chain.family(), bytes) {
+    if PayloadKind::of(bytes).is_some() || is_message(chain.family(), bytes) {
         return;
     }
     let task = &decoded.tasks[0];

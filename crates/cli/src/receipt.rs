@@ -9,6 +9,7 @@ mod archive;
 mod attestation;
 mod delta;
 pub(crate) mod gather;
+mod hexadecimal;
 mod key;
 pub(crate) mod page;
 mod roster;
@@ -20,9 +21,9 @@ mod verify;
 use std::{fmt, path::Path};
 
 use quorate_policy::text::check_line;
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
+use serde::{Deserialize, Serialize};
 
-use self::{address_book::AddressRecords, key::Key};
+use self::{address_book::AddressRecords, hexadecimal::Hex, key::Key};
 pub(crate) use self::{
     address_book::VerifiedAddition,
     attestation::Logged,
@@ -149,24 +150,4 @@ pub(crate) fn as_text(text: &str) -> String {
         _ => c.escape_default().to_string(),
     };
     text.chars().map(shown).collect()
-}
-
-/// Bytes serialised as lower-case hexadecimal, the only accepted form.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Hex<T = Vec<u8>>(T);
-
-impl<T: AsRef<[u8]>> Serialize for Hex<T> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&hex::encode(&self.0))
-    }
-}
-
-impl<'de, T: hex::FromHex> Deserialize<'de> for Hex<T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        let is_lower = !text.bytes().any(|byte| byte.is_ascii_uppercase());
-        let bytes = T::from_hex(&text).ok().filter(|_| is_lower);
-        let wrong = "expected lower-case hexadecimal digits of the right length";
-        bytes.map(Self).ok_or_else(|| D::Error::custom(wrong))
-    }
 }

@@ -3,7 +3,10 @@
 use crate::{Seeds, choices, named};
 
 pub fn enrollment() -> Seeds {
-    let mut seeds = choices(&[], "node coordinator operator renewal certificate revocation-list");
+    let mut seeds = choices(
+        &[],
+        "node coordinator operator renewal certificate revocation-list bundle fragment identity",
+    );
     seeds.insert("edited-renewal".to_owned(), vec![3, 0x11, 1, 44, b'A']);
     seeds
 }

@@ -1,12 +1,17 @@
 //! Seeds of the `evidence` target.
 
+use quorate_core::dkg::{KeyGeneration, Setup};
 use quorate_core::envelope::Kind;
 use quorate_core::frost::wire;
 use quorate_core::group::{Ed25519, Group as _, Secp256k1};
-use quorate_core::id::Purpose;
-use quorate_core::testing::Simulator;
+use quorate_core::id::{Attempt, Params, Purpose};
+use quorate_core::identity::IdentityKey;
+use quorate_core::import::Announcement;
+use quorate_core::testing::{Stage, TIMEOUT_MS, rng};
 use quorate_core::{Error, evidence};
-use quorate_fuzz::committee::{Key, PURPOSES, SIGNED, Signing, adversary, committee, node};
+use quorate_fuzz::committee::{
+    ADVERSARY, Key, PARTIES, PURPOSES, SIGNED, Signing, THRESHOLD, adversary, committee, node,
+};
 use quorate_fuzz::forge;
 
 use crate::Seeds;
@@ -51,6 +56,7 @@ pub fn seeds() -> Seeds {
             let bytes = evidence_of(&run);
             out.insert(format!("{}-{name}", purpose.as_str()), bytes);
         }
+        out.insert(format!("{}-import", purpose.as_str()), import_evidence(purpose));
         let run = bad_share(purpose, base + 50);
         let bytes = evidence_of(&run);
         out.insert(format!("{}-complaint", purpose.as_str()), bytes);
@@ -79,8 +85,40 @@ pub fn seeds() -> Seeds {
     out
 }
 
-fn evidence_of(run: &Simulator) -> Vec<u8> {
-    let Error::Aborted(abort) = run.error(1) else { panic!("{:?}", run.error(1)) };
+/// Evidence about member 3's truncated first message in an import.
+fn import_evidence(purpose: Purpose) -> Vec<u8> {
+    let announcement = Announcement {
+        dealer: IdentityKey::from_seed([9; 32].into()).public(),
+        public_key: Key::of(purpose).public().public_key(),
+        chain_code: [0; 32],
+    };
+    let mut run = Stage::new([node(1), adversary()]);
+    for index in [1, ADVERSARY] {
+        let setup = Setup {
+            roster: committee().roster.clone(),
+            me: node(index),
+            purpose,
+            params: Params::new(THRESHOLD, PARTIES).expect("valid parameters"),
+            request_id: SIGNED.0,
+            attempt: Attempt(0),
+            pairs: [].into(),
+        };
+        let (identity, rng) = (committee().identity(index).clone(), &mut rng(index.into()));
+        let started =
+            KeyGeneration::import(setup, announcement.clone(), identity, rng, 0, TIMEOUT_MS);
+        let (session, step) = started.expect("a valid import");
+        run.enter(node(index), session, step);
+    }
+    let mut flight = run.network.drain(..).find(|it| it.to == node(1)).expect("a first message");
+    flight.bytes = committee().reseal(&flight.bytes, |_, body| body.truncate(1));
+    run.network.push_back(flight);
+    run.run();
+    evidence_of(&run)
+}
+
+fn evidence_of(run: &Stage<KeyGeneration>) -> Vec<u8> {
+    let result = &run.results[&node(1)];
+    let Err(Error::Aborted(abort)) = result else { panic!("{result:?}") };
     let bytes = abort.evidence.as_ref().expect("evidence").encode();
     assert_eq!(
         evidence::verify(&committee().roster, &bytes),

@@ -15,6 +15,7 @@ mod ed25519_verify;
 mod edited_files;
 mod evidence;
 mod export_gift;
+mod external_input;
 mod frost_session;
 mod key_package;
 mod misbehaviour;
@@ -22,6 +23,7 @@ mod pair_record;
 mod pair_setup;
 mod parties;
 mod peer_message;
+mod reserve_proof;
 mod reshare_certificate;
 mod reshare_session;
 mod statements;
@@ -57,10 +59,12 @@ fn main() -> ExitCode {
         Document::parse(&text).expect("a valid policy");
     }
     let all = [
+        ("api_input", external_input::api_input()),
         ("backup_file", backup_file::seeds()),
         ("batch_certificate", batches::certificate()),
         ("batch_session", batches::session()),
         ("channel_frames", parties::channel_frames()),
+        ("cli_files", external_input::cli_files()),
         ("dkg_session", dkg_session::seeds()),
         ("ecdsa_fused", ecdsa_fused::seeds()),
         ("ecdsa_message", ecdsa_message::seeds()),
@@ -80,8 +84,10 @@ fn main() -> ExitCode {
         ("qr_frames", edited_files::qr_frames()),
         ("receipt_file", edited_files::receipts()),
         ("recovery_files", edited_files::recovery()),
+        ("reserve_proof", reserve_proof::seeds()),
         ("reshare_certificate", reshare_certificate::seeds()),
         ("reshare_session", reshare_session::seeds()),
+        ("service_replies", external_input::service_replies()),
         ("share_migration", parties::share_migration()),
         ("statement", statements::texts()),
         ("store_record", store_record::seeds(folder)),

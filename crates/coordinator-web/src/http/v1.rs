@@ -25,6 +25,7 @@ mod requests;
 mod restrictions;
 mod statements;
 mod status;
+mod submission;
 mod summaries;
 mod transfer_status;
 mod transfers;

@@ -11,7 +11,8 @@ use utoipa::ToSchema;
 
 use super::{
     CURSOR, ID, LIMIT, NAME, WAIT, each, present,
-    requests::{REVISION, Submission, WALLET},
+    requests::{REVISION, WALLET},
+    submission::Submission,
     transfer_status::{TransferState, TransferStatus, is_settled, revision},
 };
 use crate::http::{

@@ -1,0 +1,190 @@
+//! Input from other programs: bodies and queries of the coordinator's HTTP API, and arguments of
+//! the device bindings. The first byte selects the reader.
+#![no_main]
+#![expect(dead_code, reason = "the target uses a part of the included modules")]
+
+extern crate empty_derives as uniffi;
+extern crate empty_derives as utoipa;
+// The coordinator is not built. The modules below supply the plain types that its files name.
+extern crate self as quorate_coordinator_engine;
+extern crate self as quorate_coordinator_store;
+
+#[path = "../../bindings/device/src"]
+mod device {
+    pub mod error;
+    pub mod values;
+}
+mod error {
+    pub(crate) use crate::device::error::*;
+
+    pub struct SubmitError {
+        pub failure: Box<quorate_proto::v1::Failure>,
+        pub key_holder: Option<crate::store::RequestId>,
+    }
+}
+mod intake {
+    pub mod limit {
+        pub type Account = ();
+    }
+}
+mod store {
+    pub use quorate_client::RequestId;
+}
+
+#[path = "../../crates/coordinator-web/src/http"]
+mod http {
+    mod budget;
+    mod hexadecimal;
+    mod input;
+    mod problem;
+    #[path = "v1/submission.rs"]
+    mod submission;
+
+    mod listener {
+        #[derive(Debug)]
+        pub struct Connection;
+
+        impl Connection {
+            pub fn account(&self) -> &() {
+                &()
+            }
+        }
+    }
+    mod route {
+        pub const MAX_NUMBER: u64 = (1 << 53) - 1;
+    }
+
+    use std::{sync::Arc, time::Duration};
+
+    use axum::{body, http::Request, response::IntoResponse as _};
+    use quorate_policy::intent::SignedIntent;
+    use serde_json::{Value, json};
+
+    use self::{budget::Budget, input::Query, problem::Problem, submission::Submission};
+
+    const MAX_BODY: usize = 2048;
+
+    /// The first line is the content type, the second the content encoding, and the rest the body.
+    pub async fn check_submission(bytes: &[u8]) -> Result<(), Problem> {
+        let mut lines = bytes.splitn(3, |byte| *byte == b'\n');
+        let [media_type, encoding, sent] = [(); 3].map(|()| lines.next().unwrap_or_default());
+        let connection = Arc::new(listener::Connection);
+        let request = Request::post("/")
+            .header("content-type", media_type)
+            .header("content-encoding", encoding)
+            .extension(Arc::<Budget>::default().allowance(connection, Duration::from_secs(600)));
+        let Ok(request) = request.body(sent.to_vec().into()) else { return Ok(()) };
+        let received = input::json_body(request, MAX_BODY).await?;
+        assert!(received == sent && sent.len() <= MAX_BODY && encoding == b"identity");
+
+        let encoded = input::parse::<Submission>(sent)?.encode()?;
+        let signed = SignedIntent::decode(&encoded).expect("an intent that gRPC accepts");
+        let (intent, sent) = (signed.intent(), sent.strip_prefix(b"\xef\xbb\xbf").unwrap_or(sent));
+        let mut given = serde_json::from_slice::<Value>(sent).expect("JSON")["intent"].take();
+        given["note"] = given["note"].as_str().unwrap_or_default().into();
+        for name in ["key_id", "raw_tx"] {
+            given[name] = given[name].as_str().map(str::to_ascii_lowercase).into();
+        }
+        let decoded = json!({
+            "cluster_id": intent.cluster_id, "key_id": hex::encode(intent.key_id),
+            "wallet": intent.wallet, "chain": intent.chain, "initiator": intent.initiator,
+            "raw_tx": hexadecimal::Hex::of(&intent.raw_tx), "note": intent.note,
+            "idempotency_key": intent.idempotency_key,
+            "created_ms": intent.created_ms, "expires_ms": intent.expires_ms,
+        });
+        assert_eq!(given, decoded);
+        Ok(())
+    }
+
+    pub fn check_query(text: &str) -> Result<(), Problem> {
+        let mut query = Query::parse(Some(text))?;
+        let values = ["limit", "time", "entry", "state"].map(|name| query.text(name));
+        assert!(values.iter().flatten().all(|it| !it.contains(char::is_control)));
+        values.iter().flatten().for_each(|it| super::check_parameter(it));
+        if let Some(limit) = &values[0] {
+            let number = input::number("limit", limit, 1..=500)?;
+            assert!(number <= 500 && limit.trim_start_matches('0') == number.to_string());
+        }
+        query.finish()?;
+        let given = text.split('&').filter(|it| !it.is_empty()).count();
+        assert_eq!(values.iter().flatten().count(), given, "a parameter was ignored");
+        Ok(())
+    }
+
+    pub async fn check_problem(problem: Problem) {
+        assert!(problem.status().is_client_error(), "{problem:?}");
+        let body = body::to_bytes(problem.into_response().into_body(), usize::MAX).await;
+        let document: Value = serde_json::from_slice(&body.expect("a body")).expect("JSON");
+        for name in ["detail", "field", "hint"] {
+            let text = document[name].as_str().expect(name);
+            assert!(text.len() < quorate_proto::convert::MAX_TEXT + 16, "{text}");
+            assert!(!text.contains(|c: char| c.is_control() && c != '\n'), "{text:?}");
+        }
+    }
+}
+
+use libfuzzer_sys::fuzz_target;
+use quorate_policy::internal::address_book::{EntryId, EntryState};
+use quorate_policy::{internal::parse_instant, time::format_utc};
+
+use self::device::values::{self, Guardian, Guardians, Item, Scheme};
+
+fuzz_target!(|bytes: &[u8]| {
+    let Some((reader, bytes)) = bytes.split_first() else { return };
+    let text = &String::from_utf8_lossy(bytes);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
+    runtime.expect("a runtime").block_on(async {
+        let result = match reader % 4 {
+            0 => http::check_submission(bytes).await,
+            1 => http::check_query(text),
+            2 => return check_guardians(text),
+            _ => return check_argument(text),
+        };
+        if let Err(problem) = result {
+            http::check_problem(problem).await;
+        }
+    });
+});
+
+fn check_parameter(text: &str) {
+    if let Ok(ms) = parse_instant(text) {
+        let whole_seconds = ms - ms % 1_000;
+        assert_eq!(parse_instant(&format_utc(whole_seconds)), Ok(whole_seconds));
+    }
+    if let Some(id) = EntryId::parse(text) {
+        assert_eq!(EntryId::parse(&id.to_string()), Some(id));
+    }
+    assert!(EntryState::parse(text).is_none_or(|state| state.as_str() == text));
+}
+
+/// The first line is the threshold. Each other line is a DID, a comma and a contact.
+fn check_guardians(text: &str) {
+    let mut lines = text.lines();
+    let threshold = lines.next().and_then(|it| it.parse().ok()).unwrap_or_default();
+    let members = lines.filter_map(|line| line.split_once(','));
+    let members = members.map(|(did, it)| Guardian { did: did.into(), contact: it.into() });
+    let given = Guardians { threshold, members: members.collect() };
+    let Ok(parsed) = given.parse().map(Guardians::from) else { return };
+    assert_eq!((parsed.threshold, parsed.members.len()), (threshold, given.members.len()));
+    assert!((1..=parsed.members.len()).contains(&threshold.into()));
+    for member in &parsed.members {
+        assert_eq!(given.members.iter().filter(|it| it.did.trim() == member.did).count(), 1);
+    }
+}
+
+fn check_argument(text: &str) {
+    let answers = values::answers(&[text.to_owned()], |it| Ok::<_, ()>(it.to_vec()));
+    for bytes in answers.expect("an invalid answer is skipped") {
+        assert_eq!(values::to_text(&bytes), text.replace(char::is_whitespace, ""));
+    }
+    if let Ok(key) = values::hex_key("key", text) {
+        assert!(hex::encode(key).eq_ignore_ascii_case(text.trim()));
+    }
+    let (path, root) = text.split_once(',').map_or((text, None), |(path, it)| (path, Some(it)));
+    for (scheme, root_length) in [(Scheme::Ed25519, None), (Scheme::TaprootKeyPath, Some(32))] {
+        let merkle_root = root.map(Vec::from);
+        let item = Item { scheme, preimage: Vec::new(), path: path.into(), merkle_root };
+        let root_fits = root.is_none() || root.map(str::len) == root_length;
+        assert_eq!(item.parse().is_ok(), root_fits && values::path(path).is_ok());
+    }
+}
