@@ -94,8 +94,14 @@ pub(crate) fn records(
 
 /// Escapes a cell with an apostrophe if a spreadsheet would take it for anything but text.
 pub(crate) fn text(cell: &str) -> Cow<'_, str> {
-    let cell = if cell.bytes().all(|byte| byte.is_ascii_alphanumeric() | (byte == b'/')) {
-        // Most of an export is ids, addresses and wallet selectors.
+    if cell.is_empty() {
+        return Cow::Borrowed(cell);
+    }
+    // Most of an export is ids and addresses. A branch between digits and letters would be
+    // mispredicted for half of their bytes.
+    let is_plain = cell.starts_with(char::is_alphanumeric)
+        && cell.bytes().all(|byte| byte.is_ascii_graphic() && byte != b';');
+    let cell = if is_plain {
         Cow::Borrowed(cell)
     } else {
         // In a locale that splits at semicolons, a line break inside quotes would start a row.
@@ -117,6 +123,9 @@ fn may_be_converted(cell: &str) -> bool {
                 && known.get(..word.len()).is_some_and(|it| it.eq_ignore_ascii_case(word))
         })
     };
+    if cell.starts_with("0x") {
+        return false;
+    }
     let mut words = cell.split(|c: char| !c.is_ascii_alphabetic()).filter(|word| !word.is_empty());
     let trimmed = cell.trim();
     ["true", "false"].iter().any(|value| trimmed.eq_ignore_ascii_case(value))
@@ -145,6 +154,8 @@ mod tests {
         for cell in ["", "may", "wd-777", "3 invoices", "deposits/7", "0x52", "12f345", "a1"] {
             assert_eq!(text(cell), cell);
         }
+        assert_eq!(text("a;=1"), "a;'=1");
+        assert_eq!(text("\"=1"), "'\"=1");
         assert_eq!(text("a\r\n=1;=2"), "a  =1;'=2");
     }
 }

@@ -189,5 +189,7 @@ fn base_units(amount: SignedAmount) -> Cow<'static, str> {
 /// Formats a time as spreadsheets recognise it in every locale: `2026-12-31 23:59:59`.
 fn time(time_ms: Option<u64>) -> Cow<'static, str> {
     let text = time_ms.map(format_utc).unwrap_or_default();
-    text.split(['.', 'Z']).next().unwrap_or_default().replace('T', " ").into()
+    let parts =
+        text.split_once('T').and_then(|(day, time)| Some([day, time.get(.."23:59:59".len())?]));
+    parts.map(|parts| parts.join(" ")).unwrap_or_default().into()
 }

@@ -2,8 +2,9 @@
 
 use quorate_coordinator_engine::{api::books::PaymentReference, clock};
 use quorate_policy::{
-    chain::{Address, Asset, Chain},
+    chain::{Asset, Chain},
     document::Document,
+    internal::implementation,
     reading::Labels,
 };
 use quorate_proto::books::{Row, SignedAmount};
@@ -47,7 +48,9 @@ pub(super) fn lines(
         first.and_then(|it| Chain::parse(&it.chain).ok().zip(Asset::parse(&it.asset).ok()));
     let label = |row: &Row| {
         let (chain, asset) = account?;
-        labels.of(chain, asset, Address::parse(row.counterparty.as_deref()?).ok()?)
+        // `Address::parse` would try every family, and encode the address again.
+        let address = implementation(chain.family()).parse_address(row.counterparty.as_deref()?)?;
+        labels.of(chain, asset, address)
     };
     let lines = rows.map(|(row, references)| {
         balance = balance.saturating_add(row.amount);

@@ -41,7 +41,7 @@ pub(super) fn listed(db: &dyn Database, numbers: &[i64]) -> Result<Vec<ListedRow
 
 fn read(mut columns: sql::Row) -> Result<IndexedRow, StoreError> {
     let mut row = Row::default();
-    row.id = hex::encode(columns.take::<[u8; 32]>(2)?);
+    row.id = id_text(columns.take(2)?);
     row.kind = RowKind::from_name(&columns.take::<String>(3)?);
     row.chain = columns.take(4)?;
     row.block = columns.count(5)?;
@@ -51,9 +51,16 @@ fn read(mut columns: sql::Row) -> Result<IndexedRow, StoreError> {
     row.asset = columns.take(10)?;
     row.amount = take_amount(&mut columns, 11)?;
     row.transaction_hash = columns.take(12)?;
-    row.request_id = columns.take::<Option<[u8; 32]>>(13)?.map(hex::encode);
+    row.request_id = columns.take::<Option<[u8; 32]>>(13)?.map(id_text);
     row.counterparty = columns.take(14)?;
     row.marks = columns.take::<String>(15)?.split_whitespace().map(str::to_owned).collect();
-    row.reverses = columns.take::<Option<[u8; 32]>>(16)?.map(hex::encode);
+    row.reverses = columns.take::<Option<[u8; 32]>>(16)?.map(id_text);
     Ok(IndexedRow { number: columns.take(0)?, earlier: columns.take(1)?, row })
+}
+
+/// `hex::encode` appends one character at a time, which is a tenth of the cost of reading a row.
+fn id_text(id: [u8; 32]) -> String {
+    let mut digits = vec![0; 64];
+    let encoded = hex::encode_to_slice(id, &mut digits).ok();
+    encoded.and_then(|()| String::from_utf8(digits).ok()).unwrap_or_default()
 }
