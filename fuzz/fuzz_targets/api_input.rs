@@ -24,7 +24,7 @@ mod error {
 }
 mod intake {
     pub mod limit {
-        pub type Account = ();
+        pub type Account = u8;
     }
 }
 mod store {
@@ -45,8 +45,8 @@ mod http {
         pub struct Connection;
 
         impl Connection {
-            pub fn account(&self) -> &() {
-                &()
+            pub fn account(&self) -> &u8 {
+                &0
             }
         }
     }

@@ -2,6 +2,7 @@
 //! nonce accounts, request archives and incident bundles. The first byte selects the reader.
 #![no_main]
 #![expect(dead_code, unused_imports, reason = "the target uses a part of the included modules")]
+#![expect(clippy::duplicate_mod, reason = "`receipt` keeps its modules private")]
 
 #[path = "../../crates/cli/src/receipt/archive.rs"]
 mod archive;

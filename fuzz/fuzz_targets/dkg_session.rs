@@ -21,7 +21,7 @@ fuzz_target!(|bytes: &[u8]| {
     let mut run = Simulator::start_with(committee().clone(), purpose, THRESHOLD, 5);
     let mut faults = InjectedFaults::default();
     for _ in 0..MAX_STEPS {
-        let Some(decision) = script.next() else { break };
+        let Some(decision) = script.try_byte() else { break };
         cast.step(&mut run, &mut script, decision, &mut faults);
     }
     run.run();

@@ -64,7 +64,7 @@ fuzz_target!(|bytes: &[u8]| {
         batching: choice,
     };
     for _ in 0..MAX_STEPS {
-        let Some(decision) = script.next() else { break };
+        let Some(decision) = script.try_byte() else { break };
         run.step(&mut script, decision);
     }
     run.finish();

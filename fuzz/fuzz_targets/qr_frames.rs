@@ -44,7 +44,7 @@ fn scan_changed_frames(script: &mut Script<'_>) {
     let redundancy = [Redundancy::None, Redundancy::Double][script.below(2)];
     let lines = frames::encode(ResourceType::State, file, fragment, redundancy);
     let (mut lines, mut is_lossy, mut is_forged) = (lines.expect("a short file"), false, false);
-    while let Some(decision) = script.next() {
+    while let Some(decision) = script.try_byte() {
         let [at, other] = [(); 2].map(|()| script.below(lines.len()));
         match decision % 4 {
             0 => lines.swap(at, other),

@@ -17,7 +17,7 @@ fuzz_target!(|bytes: &[u8]| {
     decoders(bytes);
     let mut script = Script::new(bytes);
     let tree = Tree::of(PURPOSES[script.below(PURPOSES.len())]);
-    if script.byte() % 2 == 0 {
+    if script.byte().is_multiple_of(2) {
         climb(tree, &mut script);
     } else {
         lineage(&compose(tree, &mut script));
@@ -69,7 +69,7 @@ fn climb(tree: &Tree, script: &mut Script<'_>) {
     let holds = tree.base.index_of(&me).is_some();
     let mut lineage = Lineage::new(tree.base.clone(), holds);
     for _ in 0..MAX_STEPS {
-        let Some(decision) = script.next() else { break };
+        let Some(decision) = script.try_byte() else { break };
         let certificate = &tree.certificates[script.below(tree.certificates.len())];
         let (before, held) = (lineage.sharing(), lineage.held().clone());
         match decision % 4 {

@@ -70,7 +70,7 @@ fuzz_target!(|bytes: &[u8]| {
     relay.ends[1].waiting.push_back(first);
     let mut script = Script::new(bytes);
     for _ in 0..MAX_STEPS {
-        let Some(decision) = script.next() else { break };
+        let Some(decision) = script.try_byte() else { break };
         relay.step(&mut script, decision);
     }
     while relay.ends.iter().any(|end| !end.waiting.is_empty()) {

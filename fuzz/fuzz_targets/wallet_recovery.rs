@@ -274,7 +274,7 @@ impl Recording {
                 let secret = changed!(ExitKit, self.exit_kit).and_then(|it| open(&it));
                 assert!(secret.is_none() || secret == open(&self.exit_kit));
             }
-            6 => drop(changed!(GuardianPart, self.parts[0])),
+            6 => _ = changed!(GuardianPart, self.parts[0]),
             _ => drop(changed!(Guardians, request.guardians())),
         }
     }

@@ -161,7 +161,7 @@ impl Participants<'_> {
         let Some((at, genuine)) = own.map(|(at, flight)| (at, flight.bytes.clone())) else {
             return;
         };
-        let to_all = script.byte() % 2 == 0;
+        let to_all = script.byte().is_multiple_of(2);
         let envelope = Envelope::open(&self.committee.roster, &genuine).expect("a signed message");
         let (mut header, mut body) = (*envelope.header(), envelope.body().to_vec());
         // The adversary also forwards others' messages, which it cannot re-sign.
@@ -169,7 +169,7 @@ impl Participants<'_> {
             return;
         }
         let variant = script.byte();
-        if variant % 8 == 0 {
+        if variant.is_multiple_of(8) {
             header.round = script.byte();
         }
         // Shares and signatures are at the end of a body, whose length the script does not know.
@@ -216,7 +216,11 @@ impl Participants<'_> {
             session: session.unwrap_or(SessionId::from_bytes([script.byte(); 32])),
             round: script.byte() % 4,
             from: self.adversary(),
-            to: if script.byte() % 8 == 0 { Recipient::One(to) } else { Recipient::Everyone },
+            to: if script.byte().is_multiple_of(8) {
+                Recipient::One(to)
+            } else {
+                Recipient::Everyone
+            },
         };
         faults.lied = true;
         let identity = self.committee.identity(self.adversary);

@@ -35,7 +35,7 @@ pub fn cluster() -> &'static ClusterFile {
         let entry = file.nodes.first().cloned().expect("a node");
         file.nodes = (1..=ADVERSARY)
             .map(|index| {
-                let mut entry = entry.clone();
+                let mut entry = entry;
                 entry.index = index;
                 entry.identity = *committee().identity(index).public().as_bytes();
                 if index == ADVERSARY {

@@ -65,11 +65,14 @@ pub fn evidence(claim: u8, context: &[u8], messages: &[Vec<u8>]) -> Vec<u8> {
     out.finish()
 }
 
-/// Splits evidence into its claim code, context and messages.
+/// The claim code, context and messages of evidence.
+pub type EvidenceParts<'a> = (u8, &'a [u8], Vec<&'a [u8]>);
+
+/// Splits evidence into its parts.
 ///
 /// # Errors
 /// The first field that is missing.
-pub fn open_evidence(bytes: &[u8]) -> Result<(u8, &[u8], Vec<&[u8]>), DecodeError> {
+pub fn open_evidence(bytes: &[u8]) -> Result<EvidenceParts<'_>, DecodeError> {
     let mut reader = Reader::new(bytes);
     reader.u8("version")?;
     let claim = reader.u8("claim")?;

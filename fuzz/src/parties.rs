@@ -170,7 +170,7 @@ pub fn party_history(bytes: &[u8]) {
     let filter = |side, mut frame: Vec<u8>| {
         let script = &mut Script::new(bytes);
         if (side, frame[1]) == (SERVER, HISTORY_FRAME) {
-            while script.next().is_some() {
+            while script.try_byte().is_some() {
                 script.change(&mut frame);
             }
         }

@@ -31,7 +31,7 @@ pub fn play(script: &mut Script<'_>, batching: &[u16], fillers: u8) {
     let mut run = start(&request, &shares(purpose), batching, 5);
     let mut faults = InjectedFaults::default();
     for _ in 0..MAX_STEPS {
-        let Some(decision) = script.next() else { break };
+        let Some(decision) = script.try_byte() else { break };
         batch::sign_pending(&mut run, fillers);
         cast.step(&mut run, script, decision, &mut faults);
     }

@@ -12,7 +12,7 @@ impl<'a> Script<'a> {
     }
 
     /// The next decision, or `None` at the end.
-    pub fn next(&mut self) -> Option<u8> {
+    pub fn try_byte(&mut self) -> Option<u8> {
         let (first, rest) = self.0.split_first()?;
         self.0 = rest;
         Some(*first)
@@ -20,7 +20,7 @@ impl<'a> Script<'a> {
 
     /// The next decision.
     pub fn byte(&mut self) -> u8 {
-        self.next().unwrap_or_default()
+        self.try_byte().unwrap_or_default()
     }
 
     /// One of `count` choices; zero if there is none.
@@ -46,10 +46,10 @@ impl<'a> Script<'a> {
     #[must_use]
     pub fn edit(&mut self, text: &[u8]) -> Vec<u8> {
         let mut text = text.to_vec();
-        while let Some(lengths) = self.next() {
+        while let Some(lengths) = self.try_byte() {
             let start = self.position(text.len() + 1);
             let end = text.len().min(start + usize::from(lengths >> 4));
-            text.splice(start..end, (0..lengths & 0xF).map_while(|_| self.next()));
+            text.splice(start..end, (0..lengths & 0xF).map_while(|_| self.try_byte()));
         }
         text
     }

@@ -53,7 +53,7 @@ pub fn nodes() -> &'static Committee {
 fn roster(numbers: &[u16]) -> Roster {
     let member = |(index, number): (u16, &u16)| {
         let node = nodes().node(*number);
-        let mut member = nodes().roster.get(&node).expect("a node").clone();
+        let mut member = *nodes().roster.get(&node).expect("a node");
         member.index = crate::committee::index(index);
         member
     };
@@ -144,8 +144,7 @@ impl Tree {
     /// The tree of the key of this purpose.
     pub fn of(purpose: Purpose) -> &'static Self {
         static TREES: OnceLock<[Tree; 2]> = OnceLock::new();
-        let [ed25519, bip340] =
-            TREES.get_or_init(|| crate::committee::PURPOSES.map(|purpose| Self::grow(purpose)));
+        let [ed25519, bip340] = TREES.get_or_init(|| crate::committee::PURPOSES.map(Self::grow));
         if purpose == Purpose::Ed25519 { ed25519 } else { bip340 }
     }
 
