@@ -84,7 +84,7 @@ impl Calls {
             let limit = bounded(limit, u32::try_from(MAX_BATCH_PAGES).unwrap_or(u32::MAX));
             self.books().book_pages(after, limit).await.map_err(from_store)?.ok_or_else(|| {
                 Failure::new(FailureCode::Unknown, "the current book has no page with this hash")
-                    .hint("continue from an earlier page, and credit each row id only once")
+                    .hint("go back only as far as docs/reference/books.md allows under Cursors")
             })
         })
     }
