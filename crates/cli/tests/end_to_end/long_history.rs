@@ -19,6 +19,7 @@ use crate::end_to_end::{
 };
 
 const UNFREEZES: usize = MAX_ENTRIES + 500;
+const EXIT_UNAVAILABLE: i32 = 6;
 
 /// Returns the cheapest record of which there can be any number: an unfreeze that lifts nothing.
 fn unfreeze(cluster: &LocalCluster, number: usize) -> v1::Record {
@@ -85,7 +86,9 @@ async fn a_long_history_is_replicated_exported_and_imported() {
     cluster.start_coordinator().expect("it starts");
     cluster.connected(0).await.expect("the coordinator");
     fs::write(root.join("export"), export.encode_to_vec()).expect("written");
-    ok(&quorate(root, &["policy", "import", "export", "--json"]));
+    // On a busy machine, a debug build can exceed a page's timeout. The hint says to repeat the command.
+    let mut imports = (0..3).map(|_| quorate(root, &["policy", "import", "export", "--json"]));
+    ok(&imports.find(|it| it.status.code() != Some(EXIT_UNAVAILABLE)).expect("an answer in time"));
     let imported = ok(&quorate(root, &["policy", "export", "--out", "again", "--json"]));
     assert_eq!(imported["records"], UNFREEZES + 2);
 }

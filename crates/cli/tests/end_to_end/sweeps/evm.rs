@@ -239,12 +239,15 @@ async fn the_sweeper_follows_the_books() {
     assert_eq!(fixture.are_paid(&first).await[..2], ["deposits/1 20 USDC", "deposits/2 30 USDC"]);
     fixture.books_show(&usdc, |units| units == u128::from(10 * USDC)).await;
 
-    // The coins of the second address follow its tokens. No remainder is swept after that.
+    // The coins of the second address follow its tokens. A sweep's remainder stays.
     let second = fixture.sweep(&thresholds, &[]);
     assert!(senders(&second).contains(&"deposits/1".to_owned()), "{second}");
     fixture.are_paid(&second).await;
     fixture.books_show("native", |wei| wei < ETHER + ETHER / 100).await;
-    assert_eq!(fixture.sweep(&thresholds, &[])["sweeps"], json!([]));
+    // The third address's unused gas is close to twice the fee cap, and the base fee falls with
+    // every block. Either pass may therefore be the first to find it worth a sweep.
+    let swept = [senders(&second), senders(&fixture.sweep(&thresholds, &[]))].concat();
+    assert!(swept == ["deposits/1"] || swept == ["deposits/1", "deposits/2"], "{swept:?}");
     assert_eq!(coins(&chain, &fixture.address(5).await).await, ETHER);
 
     for (flags, code) in [(["--over", "5"], 2), (["--over", "5 DOGE"], 3)] {
