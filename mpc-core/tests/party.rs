@@ -5,6 +5,8 @@ mod channel;
 mod cluster;
 mod crashes;
 mod frames;
+mod history;
+mod inbox;
 mod migration;
 mod operations;
 mod poison;

@@ -214,6 +214,12 @@ impl Cluster {
         Channel(self.id(node), Rc::clone(&self.network))
     }
 
+    /// Sends a frame in the name of any peer.
+    pub(super) fn inject(&self, from: NodeId, to: usize, bytes: Vec<u8>) {
+        let message = Outbound { to: Recipient::One(self.id(to)), bytes };
+        now(Channel(from, Rc::clone(&self.network)).send(message)).unwrap();
+    }
+
     /// Starts a node. What was sent to it before is lost.
     pub(super) fn open(&self, node: usize) -> TestParty {
         let (keys, store) = self.load(node);

@@ -260,3 +260,27 @@ fn a_holder_that_cannot_prove_its_term_is_blamed_with_evidence() {
     assert!(culprit == cluster.id(1) && matches!(fault, Fault::InvalidProof { number: 0, .. }));
     assert!(cluster.records(0, "share.").is_empty());
 }
+
+#[test]
+fn holders_deal_each_key_to_only_one_committee() {
+    let cluster = Cluster::new(6);
+    let deal = |old: &OldKey, members: &[usize]| {
+        let nodes = [BOTH, members].concat();
+        cluster.call(&nodes, async |party| old.join(&cluster, members, party).await).remove(0)
+    };
+    deal(&OldKey::frost(2), &[2, 3]).unwrap();
+    let again = refusal(deal(&OldKey::frost(2), &[4, 5]));
+    assert!(matches!(again, MigrationError::AlreadyMigrated(_)));
+    deal(&OldKey::bip32(Purpose::Bip340).0, &[4, 5]).unwrap();
+}
+
+#[test]
+fn a_migration_needs_at_least_two_holders_and_each_once() {
+    let (cluster, old) = (Cluster::new(2), OldKey::frost(2));
+    let [one, other] = [0, 1].map(|node| cluster.keys[node].identity.public());
+    for holders in [&[one][..], &[one, other, one]] {
+        let (key, roster) = (&old.public_key, cluster.roster(BOTH));
+        let spec = MigrationSpec::new(old.purpose, key, ChildKeys::None, holders, roster, 2);
+        assert!(matches!(spec, Err(PartyError::Protocol(Error::Misuse(_)))));
+    }
+}

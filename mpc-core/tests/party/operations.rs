@@ -170,6 +170,7 @@ fn two_sharings_for_one_attempt_stop_the_key_and_erase_nothing() {
         assert!(matches!(result, Err(PartyError::Lineage(Refusal::Conflict { .. }))));
     }
     assert_eq!(cluster.records(2, "share.").len(), 1);
+    assert_eq!(cluster.records(2, "conflict."), ["conflict.wallet"]);
 }
 
 #[test]
@@ -217,6 +218,7 @@ fn a_reshare_spec_has_one_encoding() {
     let spec = spec(&cluster, &first, &[0, 1], (3, ALL));
     let mut bytes = spec.encode();
     assert_eq!(ReshareSpec::decode(&bytes).unwrap(), spec);
+    assert_eq!(spec.threshold(), 3);
     let end = bytes.len();
     for length in [0, 40, end - 32, end - 1] {
         assert!(ReshareSpec::decode(&bytes[..length]).is_err());

@@ -1,5 +1,6 @@
 //! A failed check poisons the pair setup, whatever the caller or the disk does next.
 
+use std::fs;
 use std::sync::Arc;
 
 use quorate_core::ecdsa::{Preprocessing, Setup};
@@ -154,4 +155,25 @@ fn drive_refuses_a_pair_record_that_it_has_seen_poisoned() {
     assert!(matches!(preprocess(1), Some(Error::Aborted(abort)) if abort.poisons().is_some()));
     cluster.network.borrow_mut().tamper = None;
     assert!(matches!(preprocess(2), Some(Error::Misuse(Misuse::InvalidSigners(_)))));
+}
+
+#[test]
+fn a_share_that_is_repaired_under_an_open_handle_is_checked_before_its_next_use() {
+    let (cluster, key) = Cluster::with_key(3, Purpose::Ecdsa);
+    cheat(&cluster, "SIG/P1P", 100);
+    cluster.crashes[0].replace(Some(Crash { write: 2, applied: false }));
+    assert!(matches!(sign_with(&cluster, &key, 1), Err(PartyError::Store(_))));
+    let path = cluster.path(0).join(&cluster.records(0, "share.")[0]);
+    let intact = fs::read(&path).unwrap();
+    fs::write(&path, [1]).unwrap();
+    let (damaged, repair) = (path.clone(), move || fs::write(&path, &intact).unwrap());
+    let on_send = repair.clone();
+    cluster.network.borrow_mut().tamper = Some(Box::new(move |_, _| on_send()));
+    assert!(is_blocked(&cluster, &sign_with(&cluster, &key, 1)));
+
+    // A refresh would replace the pair setup that the check needs.
+    fs::write(damaged, [1]).unwrap();
+    let mut party = cluster.open(0);
+    repair();
+    assert!(is_blocked(&cluster, &now(party.refresh(KEY, Epoch(1)))));
 }

@@ -93,3 +93,11 @@ fn a_session_of_an_ended_period_sends_nothing() {
     assert!(matches!(results[0], Err(PartyError::Reused(_))));
     assert!(cluster.sent(0, "SIG/").is_empty());
 }
+
+#[test]
+fn a_signature_is_spent_in_the_stored_period() {
+    let (cluster, key) = Cluster::two_of_two(Purpose::Ecdsa);
+    fs::write(cluster.path(0).join("period"), [1, 0, 0, 0, 0, 0, 0, 1, 2]).unwrap();
+    cluster.agree(BOTH, async |party| sign(party, KEY, &key, &cluster.ids(BOTH)).await);
+    assert_eq!(cluster.records(0, "entry.p258.").len(), 1);
+}

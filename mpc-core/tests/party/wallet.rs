@@ -2,6 +2,7 @@
 
 mod crashes;
 mod dishonest;
+mod escrow;
 mod fixture;
 mod lifecycle;
 mod recovery;

@@ -136,3 +136,24 @@ fn a_full_ledger_declines_and_no_idempotency_key_is_forgotten() {
     let other = attempt(&parties, "0", &items(Purpose::Ed25519, 2), &mut deliver).device;
     assert_eq!(channel_error(other), ChannelError::Declined(Decline::IdempotencyMismatch));
 }
+
+#[test]
+fn a_proposal_has_the_digest_of_its_items_and_takes_at_most_64_charges() {
+    let (parties, _) = TwoParties::with_key(Purpose::Ed25519);
+    let digests = [("a", 1, 64), ("b", 1, 65), ("c", 2, 0)].map(|(name, count, charges)| {
+        let device = async |party: &mut LoopbackParty| {
+            let mut channel = party.connect(KEY, parties.id(SERVER)).await.unwrap();
+            channel.sign(name, &items(Purpose::Ed25519, count)).await.is_ok()
+        };
+        let server = async |party: &mut LoopbackParty| {
+            let mut channel = party.accept(KEY).await.unwrap();
+            let proposal = channel.next().await.unwrap().unwrap();
+            let charges = vec![Charge::new("coins", 1, 1000, DAY_MS); charges];
+            (proposal.digest(), proposal.approve(&charges, 0).await.is_ok())
+        };
+        let (is_signed, (digest, is_approved)) = parties.run(deliver, device, server);
+        assert_eq!([is_signed, is_approved], [charges <= 64; 2]);
+        digest
+    });
+    assert!(digests[0] == digests[1] && digests[0] != digests[2]);
+}

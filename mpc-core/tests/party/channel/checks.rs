@@ -152,3 +152,15 @@ fn with_a_repeating_generator_and_a_rolled_back_peer_no_frost_nonce_repeats() {
         assert_eq!(points.len(), 16);
     }
 }
+
+#[test]
+fn one_failed_check_leaves_the_other_channels_open() {
+    let ((parties, _), items) = (TwoParties::with_key(Purpose::Ecdsa), items(Purpose::Ecdsa, 1));
+    let device = async |party: &mut LoopbackParty| {
+        let mut open = party.connect(KEY, parties.id(SERVER)).await.unwrap();
+        let result = attempt(&parties, "a", &items, &mut cheat(&parties, DEVICE, &CHEATS[0]));
+        assert_failed(&channel_error(result.server), &CHEATS[0].2);
+        open.sign("b", &items).await.unwrap();
+    };
+    parties.run(deliver, device, serve).1.unwrap();
+}

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 use std::task::{Context, Waker};
 
-use quorate_core::Rejection;
 use quorate_core::codec::{DecodeError, Problem};
-use quorate_core::id::Purpose;
+use quorate_core::id::{NodeId, Purpose};
 use quorate_core::party::MAX_FRAME;
 use quorate_core::party::channel::{ChannelError, CloseReason, Outcome};
+use quorate_core::session::{Outbound, Recipient};
+use quorate_core::{Rejection, Transport as _};
 
 use super::loopback::{DEVICE, KEY, LoopbackParty, SERVER, TwoParties, deliver};
 use super::{LEDGER, MESSAGE, NUMBER, SUCCESS, attempt, channel_error, items, serve, unreleased};
+use crate::party::cluster::Cluster;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Fault {
@@ -186,4 +188,45 @@ fn a_cancelled_call_closes_the_channel_and_the_same_transport_connects_again() {
         [serve(party).await.unwrap(), serve(party).await.unwrap()]
     };
     assert_eq!(parties.run(deliver, device, server).1, [[Outcome::Signed], [Outcome::Repeated]]);
+}
+
+#[test]
+fn a_recorded_channel_cannot_be_replayed_to_a_restored_server() {
+    let ((parties, _), mut recorded) = (TwoParties::with_key(Purpose::Ed25519), Vec::new());
+    let original =
+        attempt(&parties.copy(), "a", &items(Purpose::Ed25519, 1), &mut |side, frame| {
+            recorded.extend((side == DEVICE).then(|| frame.clone()));
+            vec![frame]
+        });
+    assert_eq!(original.server.unwrap(), [Outcome::Signed]);
+    let replay = async |party: &mut LoopbackParty| {
+        for bytes in recorded {
+            let to = Recipient::One(parties.id(SERVER));
+            party.transport_mut().send(Outbound { to, bytes }).await.unwrap();
+        }
+    };
+    let ((), server) = parties.run(deliver, replay, serve);
+    assert_eq!(channel_error(server), ChannelError::InvalidFrame(Rejection::WrongSession));
+}
+
+#[test]
+fn only_the_peer_can_end_a_channel_by_starting_another_operation() {
+    let (cluster, _) = Cluster::two_of_two(Purpose::Ed25519);
+    let hello = cluster.network.borrow().sent[0].bytes.clone();
+    cluster.agree(&[SERVER, DEVICE], async |party| {
+        if party.node_id() == cluster.id(SERVER) {
+            let mut channel = party.accept(KEY).await?;
+            channel.next().await?.unwrap().approve(&[], 0).await.unwrap();
+            assert!(channel.next().await?.is_none());
+        } else {
+            let mut channel = party.connect(KEY, cluster.id(SERVER)).await?;
+            let (wallet_frame, invalid_frame) = (vec![1, 17], Vec::new());
+            for frame in [hello.clone(), wallet_frame, invalid_frame] {
+                cluster.inject(NodeId::from_bytes([7; 32]), SERVER, frame);
+            }
+            channel.sign("a", &items(Purpose::Ed25519, 1)).await.unwrap();
+        }
+        party.sync(KEY).await
+    });
+    assert_eq!(cluster.network.borrow().now_ms, 0);
 }

@@ -16,6 +16,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::loopback::{DEVICE, KEY, LoopbackParty, SERVER, TwoParties, deliver};
 use super::{LEDGER, attempt, items, serve};
+use crate::party::cluster::{Cluster, now};
 
 pub(super) fn verify(key: &PublicKeyPackage, items: &[Item], signatures: &[Signed]) {
     assert_eq!(items.len(), signatures.len());
@@ -139,4 +140,11 @@ fn a_key_for_raw_digests_has_no_channel() {
     let (parties, _) = TwoParties::with_key(Purpose::EcdsaRaw);
     let result = attempt(&parties, "a", &items(Purpose::Ecdsa, 1), &mut deliver);
     assert!(matches!(result.device, Err(PartyError::Protocol(Error::Misuse(_)))));
+}
+
+#[test]
+fn a_key_with_three_members_has_no_channel() {
+    let (cluster, _) = Cluster::with_key(3, Purpose::Ed25519);
+    let result = now(cluster.open(0).connect(KEY, cluster.id(1))).map(drop);
+    assert!(matches!(result, Err(PartyError::Protocol(Error::Misuse(_)))));
 }

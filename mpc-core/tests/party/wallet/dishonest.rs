@@ -226,3 +226,16 @@ fn old_frames_are_skipped_and_a_veto_cannot_be_replayed() {
     });
     assert!(wallet.pending_recovery().is_some());
 }
+
+#[test]
+fn only_the_wallets_device_gets_the_certificate_and_the_servers_half_of_the_exit_kit() {
+    let (fixture, exit_key) = (Fixture::new(), ExchangeKey::generate(&mut os_rng()).public());
+    fixture.backend.exit_key.set(Some(exit_key));
+    let wallet = fixture.generate(Purpose::Ed25519, &fixture.setup().with_exit_key(exit_key));
+    let proof = sent_body(&fixture, 0).split_off(1);
+    fixture.cluster.network.borrow_mut().sent.clear();
+    fixture.request(NEW_PHONE, &wallet.unwrap().card(), &fixture.guardians).unwrap();
+    for sent in &fixture.cluster.network.borrow().sent {
+        assert!(sent.bytes.windows(proof.len()).all(|window| window != proof));
+    }
+}

@@ -8,7 +8,8 @@ use quorate_core::id::{Epoch, Purpose};
 use quorate_core::identity::ExchangeKey;
 use quorate_core::party::migration::{ChildKeys, MigrationSpec, OldShare};
 use quorate_core::party::wallet::{
-    ExitKit, Guardian, GuardianKey, Guardians, RecoverySetup, WalletError, opened_wallet,
+    ExitKit, Guardian, GuardianKey, Guardians, PendingRecovery, RecoverySetup, WalletError,
+    WalletPolicy, opened_wallet,
 };
 use quorate_core::party::{Party, PartyError, ReshareSpec};
 use quorate_core::secret::SecretBytes;
@@ -16,7 +17,7 @@ use quorate_core::session::{Inbound, Outbound};
 use quorate_core::{Transport, Zeroizing, os_rng};
 
 use super::fixture::{Fixture, NEW_PHONE, PHONE, SERVER, THIRD_PHONE, refusal};
-use crate::party::cluster::{Channel, KEY, now, sign};
+use crate::party::cluster::{Channel, Crash, KEY, now, sign};
 
 #[test]
 fn an_ecdsa_wallet_is_created_in_four_requests_recovers_and_exits() {
@@ -236,4 +237,42 @@ fn the_server_flushes_its_last_reply() {
     );
     fixture.backend.is_logged_out.set(false);
     cluster.run(&[PHONE, SERVER], generate).remove(0).unwrap();
+}
+
+#[test]
+fn a_backend_confirms_no_exit_key_by_default() {
+    struct DefaultBackend;
+
+    impl WalletPolicy for DefaultBackend {
+        fn is_logged_in(&self) -> bool {
+            true
+        }
+
+        async fn notify(&mut self, _: &PendingRecovery) -> std::io::Result<()> {
+            Ok(())
+        }
+    }
+
+    assert_eq!(DefaultBackend.exit_key(), None);
+}
+
+#[test]
+fn a_device_keeps_the_share_that_another_server_has_committed_under_the_same_name() {
+    let fixture = Fixture::new();
+    let (cluster, other_server) = (&fixture.cluster, THIRD_PHONE);
+    // The device stores the session and its share, but not the wallet.
+    cluster.crashes[PHONE].replace(Some(Crash { write: 2, applied: false }));
+    cluster.run(&[other_server, PHONE], async |node| {
+        let (mut party, server) = (cluster.open(node), fixture.identity(other_server));
+        if node == PHONE {
+            let setup = fixture.setup();
+            party.generate_wallet(KEY, Purpose::Ed25519, &server, &setup).await.unwrap_err();
+        } else {
+            party.serve_wallet(KEY, cluster.id(PHONE), &mut &fixture.backend).await.unwrap();
+        }
+    });
+    fixture.wallet(other_server).unwrap();
+    let (record, share) = fixture.snapshot(PHONE, "wallet-share.").pop_first().unwrap();
+    fixture.generate(Purpose::Ed25519, &fixture.setup()).unwrap();
+    assert_eq!(fixture.snapshot(PHONE, "wallet-share.").get(&record), Some(&share));
 }

@@ -173,6 +173,8 @@ fn m_valid_parts_restore_and_shut_out_the_old_phone() {
         refusal(fixture.refresh(PHONE, 2)),
     ];
     assert_eq!(errors, [WalletError::WrongDevice; 3]);
+    // The new phone has seen the old one's identity key, so that must not get the wallet back.
+    assert_eq!(refusal(fixture.request(PHONE, &card, &fixture.guardians)), WalletError::StaleShare);
 }
 
 #[test]
@@ -209,6 +211,7 @@ fn a_change_of_guardians_waits_and_shuts_out_the_former_ones() {
     assert_eq!(refusal(fixture.release(PHONE, &request)), WalletError::AlreadyRestored);
     let wallet = fixture.change_guardians(&request).unwrap();
     assert_eq!((wallet.public().epoch().0, &wallet.guardians().unwrap()), (1, &guardians));
+    assert_eq!(fixture.change_guardians(&request).unwrap(), wallet);
 
     let request = fixture.request(NEW_PHONE, &card, &guardians).unwrap();
     let by_former = fixture.start(NEW_PHONE, &request, &fixture.approvals(&card, &request));
@@ -253,4 +256,25 @@ fn guardians_receive_their_parts_and_no_other_ciphertext() {
     let (request, _) = fixture.released(NEW_PHONE, &card);
     let release = fixture.release(NEW_PHONE, &request).unwrap();
     assert_eq!(release.encode().len(), request.encode().len() + split_key + 64);
+}
+
+#[test]
+fn a_start_skips_repeated_approvals_and_reports_its_times() {
+    let (fixture, card) = Fixture::with_wallet();
+    let now_ms = fixture.cluster.network.borrow().now_ms;
+    let request = fixture.request(NEW_PHONE, &card, &fixture.guardians).unwrap();
+    assert_eq!(request.expires_at_ms(), now_ms + 7 * 24 * 3_600_000);
+    let repeated = vec![fixture.approvals(&card, &request); 10].concat();
+    assert_eq!(fixture.start(NEW_PHONE, &request, &repeated).unwrap(), now_ms + DELAY_MS);
+    assert_eq!(fixture.backend.notified.borrow()[0].ready_at_ms(), now_ms + DELAY_MS);
+}
+
+/// The counter separates the server's nonces if its generator repeats.
+#[test]
+fn the_connection_counter_continues_after_a_recovery() {
+    let (fixture, card) = Fixture::with_wallet();
+    assert!(fixture.can_sign(PHONE));
+    fixture.recover(NEW_PHONE, &card);
+    assert!(fixture.can_sign(NEW_PHONE));
+    assert_eq!(fixture.snapshot(SERVER, "channels.")["channels.wallet"][1..9], 2_u64.to_be_bytes());
 }
