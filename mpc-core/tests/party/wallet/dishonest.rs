@@ -13,7 +13,7 @@ use quorate_core::transcript::{self, Tag};
 use quorate_core::{Transport, os_rng};
 
 use super::fixture::{DELAY_MS, Fixture, NEW_PHONE, PHONE, SERVER, THIRD_PHONE, refusal};
-use crate::party::cluster::{KEY, now};
+use crate::party::cluster::{Crash, KEY, now};
 
 /// Frame numbers of an Ed25519 ceremony.
 const COMMAND: u16 = 2;
@@ -227,15 +227,33 @@ fn old_frames_are_skipped_and_a_veto_cannot_be_replayed() {
     assert!(wallet.pending_recovery().is_some());
 }
 
+/// The server's half of an exit kit is sent with the certificate.
 #[test]
-fn only_the_wallets_device_gets_the_certificate_and_the_servers_half_of_the_exit_kit() {
-    let (fixture, exit_key) = (Fixture::new(), ExchangeKey::generate(&mut os_rng()).public());
-    fixture.backend.exit_key.set(Some(exit_key));
-    let wallet = fixture.generate(Purpose::Ed25519, &fixture.setup().with_exit_key(exit_key));
-    let proof = sent_body(&fixture, 0).split_off(1);
+fn only_the_wallets_device_gets_its_certificate() {
+    let (fixture, card) = Fixture::with_wallet();
+    let commit = sent_body(&fixture, 0);
+    let certificate = Reader::new(&commit[1..]).var("certificate", usize::MAX).unwrap();
     fixture.cluster.network.borrow_mut().sent.clear();
-    fixture.request(NEW_PHONE, &wallet.unwrap().card(), &fixture.guardians).unwrap();
+    fixture.request(NEW_PHONE, &card, &fixture.guardians).unwrap();
     for sent in &fixture.cluster.network.borrow().sent {
-        assert!(sent.bytes.windows(proof.len()).all(|window| window != proof));
+        assert!(sent.bytes.windows(certificate.len()).all(|window| window != certificate));
     }
+}
+
+#[test]
+fn a_server_cannot_replace_a_wallet_by_completing_the_recovery_of_another() {
+    let (fixture, card) = Fixture::with_wallet();
+    let (request, parts) = fixture.released(NEW_PHONE, &card);
+    fixture.cluster.crashes[NEW_PHONE].replace(Some(Crash { write: 2, applied: false }));
+    fixture.restore(NEW_PHONE, &request, &parts).unwrap_err();
+    assert_eq!(fixture.wallet(SERVER).unwrap().device(), fixture.identity(NEW_PHONE));
+
+    let (recovered, server) = (fixture.snapshot(SERVER, ""), fixture.identity(SERVER));
+    fixture.roll_back(SERVER, &fixture.snapshot(SERVER, "identity"));
+    let wallet = fixture.call(NEW_PHONE, async |party| {
+        party.generate_wallet(KEY, Purpose::Ed25519, &server, &fixture.setup()).await.unwrap()
+    });
+    fixture.roll_back(SERVER, &recovered);
+    assert_eq!(refusal(fixture.sync(NEW_PHONE)), WalletError::StaleShare);
+    assert_eq!(fixture.wallet(NEW_PHONE).unwrap(), wallet);
 }
