@@ -4,6 +4,7 @@ mod arrows;
 mod attack_list;
 mod decoders;
 mod end_to_end;
+mod evidence;
 mod help;
 mod pages;
 mod weight;
