@@ -276,3 +276,13 @@ fn a_device_keeps_the_share_that_another_server_has_committed_under_the_same_nam
     fixture.generate(Purpose::Ed25519, &fixture.setup()).unwrap();
     assert_eq!(fixture.snapshot(PHONE, "wallet-share.").get(&record), Some(&share));
 }
+
+#[test]
+fn a_device_does_not_replace_a_wallet_that_the_server_has_lost() {
+    let (fixture, _) = Fixture::with_wallet();
+    let before = fixture.snapshot(PHONE, "");
+    fixture.roll_back(SERVER, &fixture.snapshot(SERVER, "identity"));
+    let again = fixture.generate(Purpose::Ed25519, &fixture.setup());
+    assert_eq!(refusal(again), WalletError::NameTaken);
+    assert_eq!(fixture.snapshot(PHONE, ""), before);
+}
