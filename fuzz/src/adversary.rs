@@ -248,13 +248,7 @@ impl Participants<'_> {
             match run.results.get(&member).expect("every session has ended") {
                 Ok(output) => outputs.push((member, output)),
                 Err(Error::Aborted(abort)) => {
-                    // A pair setup that is incomplete at the deadline is named, without blame.
-                    let is_overdue_setup = faults.lost
-                        && abort.culprits.is_empty()
-                        && matches!(
-                            abort.fault,
-                            Fault::PairSetupFailed { .. } | Fault::PairFailureReported { .. }
-                        );
+                    let is_overdue_setup = faults.lost && names_only_a_pair(abort);
                     assert!(faults.lied || is_overdue_setup, "{abort:?} without misbehaviour");
                     self.assert_blames_only_adversary(abort);
                 }
@@ -295,14 +289,23 @@ impl Participants<'_> {
     }
 }
 
+/// A pair setup that is incomplete at the deadline is named, without blame.
+fn names_only_a_pair(abort: &Abort) -> bool {
+    abort.culprits.is_empty()
+        && matches!(abort.fault, Fault::PairSetupFailed { .. } | Fault::PairFailureReported { .. })
+}
+
 /// Delivers a message without a valid signature and checks that it is rejected.
 fn refused<S: IdentifiedSession>(run: &mut Stage<S>, flight: Flight) {
     let ended = run.results.contains_key(&flight.to);
+    let deadline_ms = run.sessions.get(&flight.to).and_then(Session::deadline_ms);
+    let is_overdue = deadline_ms.is_some_and(|deadline_ms| run.now_ms >= deadline_ms);
     match run.deliver(flight) {
         Err(Error::Rejected(_)) => {}
         Err(_) if ended => {}
         // The receiver's round may have just timed out.
         Err(Error::TimedOut { .. }) => {}
+        Err(Error::Aborted(abort)) if is_overdue && names_only_a_pair(&abort) => {}
         Err(error) => panic!("{error:?}"),
         Ok(()) => panic!("an unsigned message was accepted"),
     }
