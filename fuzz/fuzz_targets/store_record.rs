@@ -39,7 +39,8 @@ fuzz_target!(|bytes: &[u8]| {
     }
     for (name, recode) in NORMALISED {
         if let Some(again) = recode(bytes) {
-            assert!(again.len() <= bytes.len(), "{name}");
+            // An attestation's unused spending field may arrive empty, and is written as 4 bytes.
+            assert!(again.len() <= bytes.len().saturating_add(4), "{name}");
             assert_eq!(recode(&again), Some(again), "{name}");
         }
     }
