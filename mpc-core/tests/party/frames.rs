@@ -165,3 +165,22 @@ fn every_operation_flushes_its_last_frame() {
         assert_flushed();
     }
 }
+
+#[test]
+fn an_outsider_that_repeats_a_members_hello_gets_no_answer() {
+    let (cluster, _) = Cluster::with_key(4, Purpose::Ed25519);
+    cluster.call(&[1], async |party| party.refresh(KEY, Epoch(1)).await.unwrap_err());
+    let hello = cluster.network.borrow_mut().sent.pop().unwrap().bytes;
+    let frames_sent = |sender: Option<usize>| {
+        cluster.call(&[0], async |party| {
+            if let Some(sender) = sender {
+                cluster.inject(cluster.id(sender), 0, hello.clone());
+            }
+            cluster.network.borrow_mut().sent.clear();
+            party.refresh(KEY, Epoch(1)).await.unwrap_err()
+        });
+        cluster.network.borrow().sent.len()
+    };
+    assert_eq!(frames_sent(Some(3)), frames_sent(None));
+    assert!(frames_sent(Some(1)) > frames_sent(None));
+}

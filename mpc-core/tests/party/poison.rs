@@ -4,8 +4,8 @@ use std::fs;
 use std::sync::Arc;
 
 use quorate_core::ecdsa::{Preprocessing, Setup};
-use quorate_core::envelope::Envelope;
-use quorate_core::id::{Epoch, PoolId, Purpose};
+use quorate_core::envelope::{Envelope, Header};
+use quorate_core::id::{Epoch, PoolId, Purpose, SessionId};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_core::pair::PairRecord;
 use quorate_core::party::{PartyError, RecordStore as _};
@@ -39,6 +39,10 @@ fn sign_with(cluster: &Cluster, key: &PublicKeyPackage, peer: usize) -> Result<(
 
 fn is_blocked<T>(cluster: &Cluster, result: &Result<T, PartyError>) -> bool {
     matches!(result, Err(PartyError::PeerBlocked(peer)) if *peer == cluster.id(1))
+}
+
+fn timed_out(result: &Result<(), PartyError>) -> bool {
+    matches!(result, Err(PartyError::Protocol(Error::TimedOut { .. })))
 }
 
 #[test]
@@ -176,4 +180,45 @@ fn a_share_that_is_repaired_under_an_open_handle_is_checked_before_its_next_use(
     let mut party = cluster.open(0);
     repair();
     assert!(is_blocked(&cluster, &now(party.refresh(KEY, Epoch(1)))));
+}
+
+#[test]
+fn a_second_extension_does_not_replace_the_one_that_is_stored_for_the_recheck() {
+    let (cluster, key) = Cluster::two_of_two(Purpose::Ecdsa);
+    let (identity, roster) = (cluster.load(1).0.identity, cluster.roster(&[0, 1]));
+    let (peer, mut second) = (cluster.id(1), Vec::new());
+    cluster.network.borrow_mut().tamper = Some(Box::new(move |from, frame| {
+        if let Some(bytes) = envelope_of(frame, "SIG/P1P").filter(|_| from == peer) {
+            let first = Envelope::open(&roster, bytes).unwrap();
+            second = Envelope::seal(&identity, first.header(), b"nothing to check");
+        } else if from == peer && envelope_of(frame, "SIG/P2").is_some() {
+            frame.truncate(FRAME_HEADER);
+            frame.append(&mut second);
+        }
+    }));
+    assert!(timed_out(&sign_with(&cluster, &key, 1)));
+
+    let stored = now(cluster.load(0).1.get(&format!("recheck.{peer}"))).unwrap().unwrap();
+    let network = cluster.network.borrow();
+    let frames = network.sent.iter().filter(|sent| sent.from == peer);
+    let extensions = frames.filter_map(|sent| envelope_of(&sent.bytes, "SIG/P1P"));
+    let is_stored = |bytes: &[u8]| stored.windows(bytes.len()).any(|part| part == bytes);
+    assert_eq!(extensions.map(is_stored).collect::<Vec<_>>(), [true, false]);
+}
+
+#[test]
+fn an_extension_of_another_session_is_not_stored_for_the_recheck() {
+    let (cluster, key) = Cluster::two_of_two(Purpose::Ecdsa);
+    let (identity, roster) = (cluster.load(1).0.identity, cluster.roster(&[0, 1]));
+    let peer = cluster.id(1);
+    cluster.network.borrow_mut().tamper = Some(Box::new(move |from, frame| {
+        if let Some(bytes) = envelope_of(frame, "SIG/P1P").filter(|_| from == peer) {
+            let envelope = Envelope::open(&roster, bytes).unwrap();
+            let header = Header { session: SessionId::from_bytes([9; 32]), ..*envelope.header() };
+            frame.truncate(FRAME_HEADER);
+            frame.extend(Envelope::seal(&identity, &header, envelope.body()));
+        }
+    }));
+    assert!(timed_out(&sign_with(&cluster, &key, 1)));
+    assert_eq!([0, 1].map(|node| cluster.records(node, "recheck.").len()), [0, 1]);
 }
