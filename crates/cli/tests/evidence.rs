@@ -16,9 +16,10 @@ fn assert_needs(check: &str, program: &str, prerequisite: &str) {
     }
 
     // A version manager's shim would not start with the empty PATH below.
-    let python = Command::new("python3").args(["-c", "import sys; print(sys.executable)"]).output();
-    let Ok(python) = python else {
-        return skip::report("python", "install python3");
+    let locate = "import sys; assert sys.version_info >= (3, 9); print(sys.executable)";
+    let python = Command::new("python3").args(["-c", locate]).output();
+    let Some(python) = python.ok().filter(|python| python.status.success()) else {
+        return skip::report("python", "install Python 3.9 or later");
     };
     let out = tempfile::tempdir().expect("folder");
     let mut command = Command::new(String::from_utf8_lossy(&python.stdout).trim());
