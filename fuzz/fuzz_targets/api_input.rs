@@ -1,5 +1,5 @@
-//! Input from other programs: bodies and queries of the coordinator's HTTP API, and arguments of
-//! the device bindings. The first byte selects the reader.
+//! Input from other programs: bodies, queries and cursors of the coordinator's HTTP API, questions
+//! to the risk gate, and arguments of the device bindings. The first byte selects the reader.
 #![no_main]
 #![expect(dead_code, reason = "the target uses a part of the included modules")]
 
@@ -27,9 +27,24 @@ mod intake {
         pub type Account = u8;
     }
 }
+mod state {
+    pub type State = u8;
+}
+mod api {
+    pub use crate::store::books;
+}
+#[path = "../../crates/coordinator-store/src/store"]
 mod store {
+    #[path = "books/cursor.rs"]
+    pub mod books;
+    pub mod lists;
+
     pub use quorate_client::RequestId;
 }
+#[path = "../../crates/relayer/src/programs/risk/gate/question.rs"]
+mod question;
+#[path = "../../crates/coordinator-web/src/console/timeline.rs"]
+mod timeline;
 
 #[path = "../../crates/coordinator-web/src/http"]
 mod http {
@@ -125,20 +140,25 @@ mod http {
 
 use libfuzzer_sys::fuzz_target;
 use quorate_policy::internal::address_book::{EntryId, EntryState};
-use quorate_policy::{internal::parse_instant, time::format_utc};
+use quorate_policy::{id::ClusterId, internal::parse_instant, time::format_utc};
+use serde_json::Value;
 
 use self::device::values::{self, Guardian, Guardians, Item, Scheme};
+use self::store::books::{RowPosition, StatementCursor};
+use self::timeline::ListPosition;
 
 fuzz_target!(|bytes: &[u8]| {
     let Some((reader, bytes)) = bytes.split_first() else { return };
     let text = &String::from_utf8_lossy(bytes);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
     runtime.expect("a runtime").block_on(async {
-        let result = match reader % 4 {
+        let result = match reader % 6 {
             0 => http::check_submission(bytes).await,
             1 => http::check_query(text),
             2 => return check_guardians(text),
-            _ => return check_argument(text),
+            3 => return check_argument(text),
+            4 => return check_cursor(text),
+            _ => return check_question(bytes),
         };
         if let Err(problem) = result {
             http::check_problem(problem).await;
@@ -155,6 +175,30 @@ fn check_parameter(text: &str) {
         assert_eq!(EntryId::parse(&id.to_string()), Some(id));
     }
     assert!(EntryState::parse(text).is_none_or(|state| state.as_str() == text));
+}
+
+fn check_cursor(text: &str) {
+    if let Some(position) = ListPosition::parse(text) {
+        assert!(position.to_string().eq_ignore_ascii_case(text));
+        assert!(ListPosition::from(position.among_requests()).time_ms == position.time_ms);
+        assert!(position.among_rows().time_ms >= position.time_ms);
+    }
+    if let Some(position) = RowPosition::parse(text) {
+        assert_eq!(RowPosition::parse(&position.to_string()), Some(position));
+    }
+    if let Some(cursor) = StatementCursor::parse(text) {
+        assert_eq!(StatementCursor::parse(&cursor.to_string()), Some(cursor));
+    }
+}
+
+fn check_question(body: &[u8]) {
+    let cluster = ClusterId::parse("c-01").expect("an id");
+    let Ok(id) = question::request_id(body, &cluster) else { return };
+    // A `Value` refuses some unknown fields that the reader skips, such as huge numbers.
+    let Ok(Value::Object(given)) = serde_json::from_slice(body) else { return };
+    assert_eq!(given["cluster"], "c-01");
+    let request = given["request"].as_str().expect("a text");
+    assert!(request.to_ascii_lowercase().contains(&id.to_string()));
 }
 
 /// The first line is the threshold. Each other line is a DID, a comma and a contact.

@@ -1,11 +1,17 @@
-//! Request bodies of `quorate rpc serve`. Every response is JSON-RPC 2.0, and a transaction keeps
-//! the fields that its caller gave.
+//! Request bodies of `quorate rpc serve`. Every response is JSON-RPC 2.0, a transaction keeps the
+//! fields that its caller gave, and a message never becomes a transaction.
 #![no_main]
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::LazyLock};
 
 use libfuzzer_sys::fuzz_target;
+use quorate_client::admin::Wallet;
 use serde_json::value::RawValue;
+
+static WALLET: LazyLock<Wallet> = LazyLock::new(|| {
+    let [_, ethereum, _] = quorate_fuzz::inputs::wallets();
+    ethereum
+});
 
 /// The members of a batch, or the only value.
 fn members(json: &[u8]) -> Option<Vec<&RawValue>> {
@@ -14,7 +20,7 @@ fn members(json: &[u8]) -> Option<Vec<&RawValue>> {
 
 fuzz_target!(|bytes: &[u8]| {
     let calls = members(bytes).map_or(0, |calls| calls.len());
-    let Some(body) = quorate_relayer::internal::fuzz_calls(bytes) else {
+    let Some(body) = quorate_relayer::internal::fuzz_calls(bytes, &WALLET) else {
         return assert!(calls > 0, "only notifications get no response");
     };
     let responses = members(&body).expect("JSON");

@@ -1,10 +1,12 @@
 //! Replies of services: the coordinator's status of a request or transfer, an OTLP receiver's
-//! response, and a transit engine's. The first byte selects the reader.
+//! response, a transit engine's and a risk gate's. The first byte selects the reader.
 #![no_main]
 #![expect(dead_code, reason = "the target uses a part of the included modules")]
 
 #[path = "../../crates/client/src/error.rs"]
 mod error;
+#[path = "../../crates/coordinator-engine/src/engine/requests/risk_gate/answer.rs"]
+mod gate_answer;
 #[path = "../../crates/service/src/metrics/otlp.rs"]
 mod otlp;
 #[path = "../../crates/service/src/metrics/scrape.rs"]
@@ -54,7 +56,7 @@ use libfuzzer_sys::fuzz_target;
 use prost::Message as _;
 use quorate_fuzz::files;
 use quorate_keystore::{Device, Places};
-use quorate_policy::intent::SignedIntent;
+use quorate_policy::{gate::MAX_REASON, intent::SignedIntent};
 use quorate_proto::{settings::Reader, v1};
 use quorate_service::outbound;
 use serde_json::Value;
@@ -90,8 +92,8 @@ fn respond(listener: &TcpListener) -> io::Result<()> {
 
 fuzz_target!(|bytes: &[u8]| {
     let Some((reader, bytes)) = bytes.split_first() else { return };
-    let checks = [check_request, check_transfer, check_otlp, check_transit];
-    checks[usize::from(*reader) % checks.len()](bytes);
+    let checks = [check_request, check_transfer, check_otlp, check_transit, check_gate];
+    checks[usize::from(reader.wrapping_sub(b'0')) % checks.len()](bytes);
 });
 
 fn check_request(bytes: &[u8]) -> Option<()> {
@@ -164,5 +166,17 @@ fn check_transit(bytes: &[u8]) -> Option<()> {
             );
         }
     }
+    Some(())
+}
+
+fn check_gate(body: &[u8]) -> Option<()> {
+    let said = gate_answer::read(body).ok()?;
+    assert!(said.reason.len() <= MAX_REASON);
+    assert!(said.reason.bytes().all(|byte| (b' '..=b'~').contains(&byte)), "{:?}", said.reason);
+    // A `Value` refuses some unknown fields that the reader skips, such as huge numbers.
+    let json = serde_json::from_slice::<Value>(body).ok().filter(Value::is_object)?;
+    assert_eq!(json["answer"], said.answer.as_str());
+    let signature = json["signature"].as_str().expect("a text");
+    assert!(signature.eq_ignore_ascii_case(&hex::encode(said.signature)));
     Some(())
 }

@@ -5,8 +5,8 @@
 use std::sync::LazyLock;
 
 use libfuzzer_sys::fuzz_target;
-use prost::Message;
 use quorate_fuzz::approval;
+use quorate_fuzz::tron::{Raw, TransferContract, canonical};
 use quorate_fuzz::wallet::Keys;
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Chain, Kind};
@@ -15,57 +15,7 @@ use quorate_policy::internal::transfers::PayloadKind;
 use quorate_policy::message::is_message;
 use quorate_policy::transaction::{Hash, Scheme, decode};
 
-#[derive(Message)]
-struct Raw {
-    #[prost(bytes, tag = "1")]
-    ref_block_bytes: Vec<u8>,
-    #[prost(bytes, tag = "4")]
-    ref_block_hash: Vec<u8>,
-    #[prost(int64, tag = "8")]
-    expiration: i64,
-    #[prost(bytes, tag = "10")]
-    data: Vec<u8>,
-    #[prost(message, optional, tag = "11")]
-    contract: Option<Contract>,
-    #[prost(int64, tag = "14")]
-    timestamp: i64,
-    #[prost(int64, tag = "18")]
-    fee_limit: i64,
-}
-
-#[derive(Message)]
-struct Contract {
-    #[prost(int32, tag = "1")]
-    contract_type: i32,
-    #[prost(message, optional, tag = "2")]
-    parameter: Option<Any>,
-}
-
-#[derive(Message)]
-struct Any {
-    #[prost(string, tag = "1")]
-    type_url: String,
-    #[prost(bytes, tag = "2")]
-    value: Vec<u8>,
-}
-
-#[derive(Message)]
-struct TransferContract {
-    #[prost(bytes, tag = "1")]
-    owner_address: Vec<u8>,
-    #[prost(bytes, tag = "2")]
-    to_address: Vec<u8>,
-    #[prost(int64, tag = "3")]
-    amount: i64,
-}
-
 static KEYS: LazyLock<Keys> = LazyLock::new(|| Keys::new(Scheme::Ecdsa));
-
-fn canonical<T: Message + Default>(bytes: &[u8]) -> T {
-    let message = T::decode(bytes).expect("valid protobuf");
-    assert_eq!(message.encode_to_vec(), bytes);
-    message
-}
 
 fn amount(value: i64) -> Amount {
     Amount::from_u64(value.try_into().expect("not negative"))

@@ -14,7 +14,7 @@ use quorate_core::transcript::{self, Tag};
 
 use crate::committee::{Key, PURPOSES};
 use crate::forge;
-use crate::sharings::{RESHARE_PARAMS, nodes, request, shares, start};
+use crate::sharings::{PairSetups, RESHARE_PARAMS, nodes, request, shares, start};
 
 /// The first byte of a batched envelope.
 const VERSION: u8 = 0x81;
@@ -186,7 +186,7 @@ impl BatchedReshare {
 
     fn run(purpose: Purpose) -> Self {
         let request = request(Key::of(purpose).public(), &RESHARE_PARAMS[1], 0);
-        let mut run = start(&request, &shares(purpose), &[1, 2, 3, 4], 6);
+        let mut run = start(&request, &shares(purpose), &PairSetups::new(), &[1, 2, 3, 4], 6);
         let keyed = |bytes: Vec<u8>| {
             let (header, _) = forge::parse(&bytes).ok().flatten().expect("a message");
             ((header.kind, header.from), bytes)

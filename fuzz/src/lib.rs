@@ -4,6 +4,7 @@
 
 pub mod adversary;
 pub mod approval;
+pub mod attempts;
 pub mod backups;
 pub mod batch;
 pub mod committee;
@@ -20,4 +21,5 @@ pub mod script;
 pub mod sharings;
 pub mod signers;
 pub mod store;
+pub mod tron;
 pub mod wallet;

@@ -4,7 +4,7 @@ use crate::adversary::{InjectedFaults, Participants};
 use crate::batch;
 use crate::committee::{ADVERSARY, Key, PURPOSES};
 use crate::script::Script;
-use crate::sharings::{RESHARE_PARAMS, nodes, request, shares, start};
+use crate::sharings::{PairSetups, RESHARE_PARAMS, nodes, request, shares, start};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_core::lineage::{Learned, Lineage};
 use quorate_core::reshare::{Certificate, Prepared, Request, Session};
@@ -14,8 +14,8 @@ use quorate_core::testing::Stage;
 /// Decisions per run.
 const MAX_STEPS: usize = 96;
 
-/// Runs one reshare as the script says and checks its outcome. The nodes numbered in `batching`
-/// sign each round in a batch, together with `fillers` other messages.
+/// Runs a reshare of a Schnorr key as the script says and checks its outcome. The nodes numbered
+/// in `batching` sign each round in a batch, together with `fillers` other messages.
 ///
 /// # Panics
 /// If an honest node is blamed, honest nodes disagree, or the key changes.
@@ -23,23 +23,36 @@ pub fn play(script: &mut Script<'_>, batching: &[u16], fillers: u8) {
     let choice = script.byte();
     let purpose = PURPOSES[usize::from(choice & 1)];
     let cut = &RESHARE_PARAMS[usize::from(choice >> 1) % RESHARE_PARAMS.len()];
-    let mut honest = cut.participants();
-    honest.retain(|number| *number != ADVERSARY);
+    let request = request(Key::of(purpose).public(), cut, 0);
+    let mut run = start(&request, &shares(purpose), &PairSetups::new(), batching, 5);
+    finish(script, &mut run, &request, batching, fillers);
+}
+
+/// As [`play`], for a reshare that has started.
+///
+/// # Panics
+/// As [`play`].
+pub fn finish(
+    script: &mut Script<'_>,
+    run: &mut Stage<Session>,
+    request: &Request,
+    batching: &[u16],
+    fillers: u8,
+) {
+    let takes_part = |number: &u16| request.participants().contains(&nodes().node(*number));
+    let honest = Vec::from_iter((1..=4).filter(|it| *it != ADVERSARY).filter(takes_part));
     let cast = Participants { committee: nodes(), honest: &honest, adversary: ADVERSARY };
-    let old = Key::of(purpose).public();
-    let request = request(old, cut, 0);
-    let mut run = start(&request, &shares(purpose), batching, 5);
     let mut faults = InjectedFaults::default();
     for _ in 0..MAX_STEPS {
         let Some(decision) = script.try_byte() else { break };
-        batch::sign_pending(&mut run, fillers);
-        cast.step(&mut run, script, decision, &mut faults);
+        batch::sign_pending(run, fillers);
+        cast.step(run, script, decision, &mut faults);
     }
-    batch::deliver_all(&mut run, fillers);
+    batch::deliver_all(run, fillers);
     // Time out the sessions that are still waiting, and deliver their final messages.
     run.expire();
-    batch::deliver_all(&mut run, fillers);
-    check_outcome(&cast, &run, &request, faults);
+    batch::deliver_all(run, fillers);
+    check_outcome(&cast, run, request, faults);
 
     // Older builds cannot read version 2, so the adversary must not be able to impose it on a node
     // that does not batch.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use quorate_core::dkg::PairStatus;
 use quorate_core::id::{Attempt, NodeId, Purpose, RequestId};
 use quorate_core::identity::IdentityPublic;
 use quorate_core::keys::{KeyShare, PublicKeyPackage};
@@ -91,12 +92,16 @@ pub fn again(share: &KeyShare) -> Arc<KeyShare> {
     Arc::new(KeyShare::dangerous_from_bytes(&bytes).expect("a share"))
 }
 
+/// Pair setups, by holder and peer.
+pub type PairSetups = BTreeMap<NodeId, BTreeMap<NodeId, PairStatus>>;
+
 /// Starts every participant. `shares` are those of the active sharing; the nodes numbered in
 /// `batching` send drafts.
 #[must_use]
 pub fn start(
     request: &Request,
     shares: &BTreeMap<NodeId, Arc<KeyShare>>,
+    pairs: &PairSetups,
     batching: &[u16],
     seed: u64,
 ) -> Stage<Session> {
@@ -106,7 +111,7 @@ pub fn start(
             request: request.clone(),
             me,
             share: shares.get(&me).filter(|_| request.is_dealer(&me)).map(Arc::clone),
-            pairs: BTreeMap::new(),
+            pairs: pairs.get(&me).cloned().unwrap_or_default(),
         };
         let identity = Arc::clone(nodes().identity_of(&me));
         let rng = &mut rng(seed.wrapping_mul(16).wrapping_add(number));
@@ -181,7 +186,7 @@ fn reshare(
 ) -> (Certificate, Held) {
     let request = request(active, cut, attempt);
     let seed = u64::from(attempt) + 100 * u64::from(request.epoch().0);
-    let mut stage = start(&request, shares, &[], seed);
+    let mut stage = start(&request, shares, &PairSetups::new(), &[], seed);
     stage.run();
     let stored = stage.stores.values().flatten();
     prepared.extend(

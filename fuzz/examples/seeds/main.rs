@@ -5,11 +5,13 @@
 //!
 //! With `-- --check` it writes no seed, and fails if a committed one is missing or out of date.
 
+mod attempt;
 mod backup_file;
 mod batches;
 mod dkg_session;
 mod ecdsa_fused;
 mod ecdsa_message;
+mod ecdsa_reshare;
 mod ecdsa_session;
 mod ed25519_verify;
 mod edited_files;
@@ -60,6 +62,7 @@ fn main() -> ExitCode {
     }
     let all = [
         ("api_input", external_input::api_input()),
+        ("attempt", attempt::seeds()),
         ("backup_file", backup_file::seeds()),
         ("batch_certificate", batches::certificate()),
         ("batch_session", batches::session()),
@@ -68,6 +71,7 @@ fn main() -> ExitCode {
         ("dkg_session", dkg_session::seeds()),
         ("ecdsa_fused", ecdsa_fused::seeds()),
         ("ecdsa_message", ecdsa_message::seeds()),
+        ("ecdsa_reshare", ecdsa_reshare::seeds()),
         ("ecdsa_session", ecdsa_session::seeds()),
         ("ed25519_verify", ed25519_verify::seeds()),
         ("enrollment_files", edited_files::enrollment()),

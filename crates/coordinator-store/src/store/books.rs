@@ -3,7 +3,9 @@
 //! After every step, the index is exactly that of the pages from 0 to the newest one. Sums are kept
 //! for each address, wallet and day, so no query reads the whole history.
 
-use std::{fmt, sync::Arc};
+mod cursor;
+
+use std::sync::Arc;
 
 use prost::bytes::Bytes;
 use quorate_proto::{
@@ -11,6 +13,7 @@ use quorate_proto::{
     internal::books::{AddressBalances, SignedPage, SignedPages},
 };
 
+pub use self::cursor::{RowPosition, StatementCursor};
 use super::{
     Answer, RequestId,
     steps::books::{append, balances, head, lists, pages, statement},
@@ -168,51 +171,6 @@ pub struct RowFilter {
     pub transaction_hash: Option<String>,
     /// The watched address.
     pub address: Option<String>,
-}
-
-/// A row's place in the order of block time. Its text is a cursor.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RowPosition {
-    pub time_ms: u64,
-    /// It rises in the order of the book, with gaps.
-    pub number: u64,
-}
-
-impl RowPosition {
-    /// Reads the text that [`fmt::Display`] writes.
-    #[must_use]
-    pub fn parse(text: &str) -> Option<Self> {
-        let (time_ms, number) = text.split_once('.')?;
-        Some(Self { time_ms: time_ms.parse().ok()?, number: number.parse().ok()? })
-    }
-}
-
-impl fmt::Display for RowPosition {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{}.{}", self.time_ms, self.number)
-    }
-}
-
-/// The last listed row of a statement, and the newest page that its summary counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct StatementCursor {
-    pub(super) after: RowPosition,
-    pub(super) snapshot: PageHash,
-}
-
-impl StatementCursor {
-    /// Reads the text that [`fmt::Display`] writes.
-    #[must_use]
-    pub fn parse(text: &str) -> Option<Self> {
-        let (after, snapshot) = text.rsplit_once('.')?;
-        Some(Self { after: RowPosition::parse(after)?, snapshot: PageHash::parse(snapshot)? })
-    }
-}
-
-impl fmt::Display for StatementCursor {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{}.{}", self.after, self.snapshot)
-    }
 }
 
 /// A part of a list of rows.

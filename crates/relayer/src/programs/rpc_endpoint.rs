@@ -10,6 +10,7 @@ mod calls;
 pub(crate) mod fuzzing;
 mod http;
 mod journal;
+mod message;
 mod methods;
 mod protocol;
 mod signing;

@@ -4,6 +4,8 @@
 //! policy measures it from the time the request was first seen, so a restart or another coordinator
 //! reaches the same verdict.
 
+mod answer;
+
 use std::{
     collections::BTreeSet,
     sync::{Arc, Mutex, PoisonError},
@@ -27,7 +29,6 @@ use quorate_service::{
     metrics::{Figure, Scrape, Tally},
     outbound::Caller,
 };
-use serde::Deserialize;
 use tokio::sync::Semaphore;
 
 use super::Requests;
@@ -48,14 +49,6 @@ pub(super) struct RiskGateClient {
     asked: Mutex<BTreeSet<(u64, RequestId)>>,
     /// `None` counts queries without an answer.
     answers: Tally<Option<Answer>>,
-}
-
-/// The body of the gate's answer. Unknown fields are ignored.
-#[derive(Deserialize)]
-struct Body {
-    answer: String,
-    signature: String,
-    reason: Option<String>,
 }
 
 impl RiskGateClient {
@@ -103,24 +96,12 @@ impl RiskGateClient {
         if answer.status != 200 {
             return Err(format!("status {} in the place of 200", answer.status));
         }
-        let said = read(&answer.body)?;
+        let said = answer::read(&answer.body)?;
         if !said.verifies(gate, question) {
             return Err("the signature is not by the policy's key over answer and question".into());
         }
         Ok(said)
     }
-}
-
-/// Parses the gate's answer. The error never quotes the body, because it is logged.
-fn read(body: &[u8]) -> Result<Said, &'static str> {
-    let body: Body = serde_json::from_slice(body)
-        .map_err(|_| "the body is no JSON object with the texts answer and signature")?;
-    let answer = Answer::parse(&body.answer).ok_or("answer is none of go, ask and refuse")?;
-    let mut signature = [0; 64];
-    hex::decode_to_slice(&body.signature, &mut signature)
-        .map_err(|_| "signature is not 128 hexadecimal digits")?;
-    let reason = body.reason.unwrap_or_default();
-    Ok(Said::new(answer, &reason, signature))
 }
 
 impl Requests {
@@ -213,24 +194,6 @@ impl Requests {
                 return;
             }
             tokio::time::sleep(STORE_RETRY).await;
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_an_object_with_a_known_answer_and_a_whole_signature_is_read() {
-        let body = |answer: &str, digits: usize| {
-            let signature = "ab".repeat(digits);
-            format!(r#"{{"answer":"{answer}","signature":"{signature}","reason":null,"score":7}}"#)
-        };
-        let said = read(body("refuse", 64).as_bytes());
-        assert_eq!(said, Ok(Said::new(Answer::Refuse, "", [0xab; 64])));
-        for wrong in [body("GO", 64), body("go", 63), "<html>".into(), String::new()] {
-            assert!(read(wrong.as_bytes()).is_err(), "{wrong}");
         }
     }
 }

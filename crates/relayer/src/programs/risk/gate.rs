@@ -4,6 +4,7 @@
 //! answer to a request does not depend on the rest of a caller's text. Nodes rebuild the question,
 //! so a signature over any other text is useless.
 
+mod question;
 mod tracker;
 
 use std::{io, net::SocketAddr, sync::Arc};
@@ -11,9 +12,8 @@ use std::{io, net::SocketAddr, sync::Arc};
 use ed25519_dalek::{Signer as _, SigningKey};
 use futures_util::future::BoxFuture;
 use hyper::{Method, Request, StatusCode, body::Incoming, header::ORIGIN};
-use quorate_client::{Client, RequestId};
+use quorate_client::Client;
 use quorate_policy::gate::{Answer, signed_bytes};
-use serde::Deserialize;
 use serde_json::json;
 use tokio::net::TcpListener;
 
@@ -68,13 +68,6 @@ pub struct RiskGate {
 struct Responder {
     key: SigningKey,
     tracker: Tracker,
-}
-
-/// The fields of a question that are used.
-#[derive(Deserialize)]
-struct Question {
-    cluster: String,
-    request: String,
 }
 
 impl RiskGate {
@@ -151,12 +144,8 @@ impl Responder {
         }
         let invalid = |message| (StatusCode::BAD_REQUEST, message);
         let body = loopback::read_body(request, MAX_QUESTION).await.map_err(invalid)?;
-        let question: Question = serde_json::from_slice(&body)
-            .map_err(|error| invalid(format!("malformed question: {error}")))?;
-        if question.cluster != self.tracker.decoder().policy.cluster_id().as_str() {
-            return Err(invalid("the question is for another cluster".to_owned()));
-        }
-        let id = question.request.parse::<RequestId>().map_err(|it| invalid(it.to_string()))?;
+        let id = question::request_id(&body, self.tracker.decoder().policy.cluster_id());
+        let id = id.map_err(invalid)?;
         let reason = self.tracker.reason_to_ask(id).await;
         let reason = reason.map_err(|error| {
             (StatusCode::SERVICE_UNAVAILABLE, format!("failed to assess request {id}: {error}"))

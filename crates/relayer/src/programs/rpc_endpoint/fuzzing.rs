@@ -1,15 +1,18 @@
-//! Runs a request body up to the transaction that the cluster would sign, for the fuzz target.
+//! Runs a request body up to the bytes that the cluster would sign, for the fuzz target.
 #![expect(clippy::expect_used, reason = "a panic is a finding")]
 
 use alloy_consensus::{
     Transaction, TxEip1559, TxEip2930, TxLegacy, private::alloy_rlp::Decodable as _,
 };
-use alloy_primitives::Bytes;
+use alloy_primitives::{Bytes, utils::eip191_message};
 use alloy_rpc_types_eth::TransactionRequest;
 use hyper::body::Buf as _;
+use quorate_client::admin::Wallet;
+use quorate_policy::{chain::Family, message::is_message};
 use serde_json::json;
 
 use super::{
+    message::MessageCall,
     protocol::{Answer, Call, CallError, respond},
     transaction::TransactionCall,
     upstream::Upstream,
@@ -18,12 +21,12 @@ use crate::chains::rpc::scripted;
 
 const CHAIN_ID: u64 = 1;
 
-/// Returns the response to a body. Every call is answered with its unsigned transaction.
+/// Returns the response to a body. Every call is answered with its unsigned message or transaction.
 ///
 /// # Panics
-/// If a transaction differs from its call in a field that the caller gave.
+/// If one of those differs from its call in a field that the caller gave.
 #[must_use]
-pub fn fuzz_calls(body: &[u8]) -> Option<Vec<u8>> {
+pub fn fuzz_calls(body: &[u8], wallet: &Wallet) -> Option<Vec<u8>> {
     let mut builder = tokio::runtime::Builder::new_current_thread();
     let runtime = builder.enable_time().start_paused(true).build().expect("a runtime");
     runtime.block_on(async {
@@ -33,9 +36,24 @@ pub fn fuzz_calls(body: &[u8]) -> Option<Vec<u8>> {
             scripted::reply(200, json!({"jsonrpc": "2.0", "id": 1, "result": result}).to_string())
         });
         let upstream = Upstream::with_endpoints(endpoints);
-        let response = respond(body, |call| build_transaction(call, &upstream)).await;
+        let response = respond(body, |call| build(call, wallet, &upstream)).await;
         response.map(|response| response.chunk().to_vec())
     })
+}
+
+async fn build(call: Call, wallet: &Wallet, upstream: &Upstream) -> Result<Answer, CallError> {
+    let Some(message) = MessageCall::new(&call)? else {
+        return build_transaction(call, upstream).await;
+    };
+    let bytes = message.unsigned(wallet)?;
+    assert!(is_message(Family::Ethereum, &bytes), "a message became a transaction");
+    if call.method != "eth_signTypedData_v4" {
+        let data: String = call.param((call.method == "eth_sign").into(), "data")?;
+        let given =
+            if data.starts_with("0x") { data.parse() } else { Ok(Bytes::from(data.into_bytes())) };
+        assert_eq!(bytes, eip191_message(given.expect("hexadecimal")));
+    }
+    Answer::of(&Bytes::from(bytes))
 }
 
 async fn build_transaction(call: Call, upstream: &Upstream) -> Result<Answer, CallError> {

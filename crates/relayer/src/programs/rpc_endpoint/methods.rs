@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use alloy_primitives::{Address, Bytes};
-use quorate_client::{Fix, Released, input};
+use quorate_client::Released;
 use quorate_policy::intent::SignedIntent;
-use serde_json::value::RawValue;
 use tokio::time::timeout;
 
 use super::{
     account::Account,
+    message::MessageCall,
     protocol::{Answer, Call, CallError, METHOD_NOT_FOUND, UNAUTHORIZED, UNSUPPORTED},
     signing::{Signer, call_digest, timed_out},
     transaction::TransactionCall,
@@ -65,21 +65,19 @@ impl Methods {
             "health_status" | "web3_clientVersion" => Answer::of(&CLIENT_VERSION),
             "eth_sendTransaction" => self.send_transaction(&call).await,
             "eth_signTransaction" => self.sign_transaction(&call).await,
-            "personal_sign" => {
-                self.sign_text(call.param(1, "address")?, call.param(0, "data")?).await
-            }
-            "eth_sign" => self.sign_text(call.param(0, "address")?, call.param(1, "data")?).await,
-            "eth_signTypedData_v4" => self.sign_typed_data(&call).await,
             method if FORWARDED.contains(&method) => {
                 let result = self.upstream.read(method, call.params()?).await?;
                 Ok(Answer { result, call: None })
             }
             // viem tries this after some errors, and reports the first error only for this code.
             "wallet_sendTransaction" => Err(CallError::new(METHOD_NOT_FOUND, "method not found")),
-            method => Err(CallError::new(
-                UNSUPPORTED,
-                format_args!("method {method:.64} is not supported"),
-            )),
+            method => match MessageCall::new(&call)? {
+                Some(message) => self.sign_message(message).await,
+                None => Err(CallError::new(
+                    UNSUPPORTED,
+                    format_args!("method {method:.64} is not supported"),
+                )),
+            },
         }
     }
 
@@ -109,29 +107,10 @@ impl Methods {
         Answer::of(&Bytes::copy_from_slice(self.sign(account, &raw).await?.signed_tx()))
     }
 
-    async fn sign_text(&self, address: Address, data: String) -> Result<Answer, CallError> {
-        let account = self.account(address)?;
-        let bytes = match data.strip_prefix("0x") {
-            Some(digits) => hex::decode(digits).map_err(CallError::invalid_params)?,
-            None => data.into_bytes(),
-        };
-        let blind =
-            quorate_client::Error::from(Fix::Blind { what: "bytes that are not UTF-8 text" });
-        let text = String::from_utf8(bytes).map_err(|_| blind)?;
-        Answer::of(&self.sign(account, &account.wallet.message(&text)?).await?.message_signature())
-    }
-
-    async fn sign_typed_data(&self, call: &Call) -> Result<Answer, CallError> {
-        let account = self.account(call.param(0, "address")?)?;
-        let data: Box<RawValue> = call.param(1, "typed data")?;
-        // Most callers send the JSON inside a string.
-        let json = serde_json::from_str(data.get()).unwrap_or_else(|_| data.get().to_owned());
-        let data =
-            input::read(json.as_bytes(), &account.wallet).map_err(CallError::invalid_params)?;
-        if data.kind != input::Kind::TypedData {
-            return Err(CallError::invalid_params("the data is not EIP-712 typed data"));
-        }
-        Answer::of(&self.sign(account, &data.raw_tx).await?.message_signature())
+    async fn sign_message(&self, message: MessageCall) -> Result<Answer, CallError> {
+        let account = self.account(message.from)?;
+        let raw = message.unsigned(&account.wallet)?;
+        Answer::of(&self.sign(account, &raw).await?.message_signature())
     }
 
     /// Has exactly these bytes signed.
