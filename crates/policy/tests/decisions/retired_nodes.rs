@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::governance::{Change, check_keepers, classify};
+use quorate_policy::internal::lint_semantics;
 use quorate_policy::records::{Book, Origin, Record, Role, Testimony};
 
 use crate::decisions::restrictions::{at, book};
@@ -61,6 +62,28 @@ fn from_schema_3_one_governor_cannot_change_the_quota_holders() {
         for holders in ["[1, 2]", "[1, 2, 4]", "[1, 2, 3, 4]"] {
             assert_eq!(classify(&old, &policy(holders)).change, change, "{schema}: {holders}");
         }
+    }
+}
+
+#[test]
+fn lint_says_when_one_governor_can_change_the_holders_of_a_rolling_limit() {
+    let relayer = hex::encode(public("svc:relayer", "key"));
+    let relayer =
+        format!("[[relayer]]\nid = 'svc:relayer'\nkey = '{relayer}'\nwallets = ['hot-sol']\n");
+    let rolling = "scope = 'wallet', window = '24h'";
+    for (schema, scope, tables, is_noted) in [
+        ("schema = 1", rolling, "", true),
+        ("schema = 1", "scope = 'tx'", "", false),
+        ("schema = 1", rolling, &relayer, false),
+        ("schema = 3", rolling, "", false),
+    ] {
+        let rule = format!(
+            "[[rule]]\nid = 'pay'\neffect = 'allow'\nmatch = {{}}\n\
+             limits = [{{ {scope}, asset = 'native', max = '1000' }}]\n{tables}"
+        );
+        let found = lint_semantics(&parse(&document(&rule).replace("schema = 1", schema)));
+        let has_note = found.iter().any(|it| it.message.contains("quota holders"));
+        assert_eq!(has_note, is_noted, "{schema}: {rule}");
     }
 }
 

@@ -1,11 +1,12 @@
-//! Reports the rules under which this build allows less than builds before frame version 12.
+//! Reports where this build and those before frame version 12 treat a document differently.
 
 use std::collections::BTreeSet;
 
-use super::{Advice, Level};
+use super::{Advice, Level, has_rolling_limit};
 use crate::base::time::Period;
 use crate::chains::types::{Asset, Kind};
 use crate::governance::classify::wrapped::wrapped_payers;
+use crate::rules::document::relayer::relayers;
 use crate::rules::document::semantics::Semantics;
 use crate::rules::document::{Destinations, Document, Effect, Rule};
 use crate::rules::evaluate::explicit::ExplicitOperation;
@@ -13,7 +14,8 @@ use crate::rules::evaluate::wrapped::covers_coins;
 
 const SUBMISSION: &str = "set schema = 3 to submit that change as a loosening";
 
-/// Returns notes on the rules that allow less than their text suggests, with the remedies.
+/// Returns notes on the rules that allow less than their text suggests, and on a schema that leaves
+/// rolling limits unprotected, with the remedies.
 #[must_use]
 pub fn lint_semantics(document: &Document) -> Vec<Advice> {
     let note = |message, remedy: &str| {
@@ -46,7 +48,20 @@ pub fn lint_semantics(document: &Document) -> Vec<Advice> {
             found.push(Advice { rule: Some(rule.id.clone()), ..note(message.to_owned(), remedy) });
         }
     }
+    found.extend(unprotected_quota_holders(document));
     found
+}
+
+/// Notes that a tightening can change the quota holders. That cannot be refused, because released
+/// builds replace a lost node in this way.
+fn unprotected_quota_holders(document: &Document) -> Option<Advice> {
+    let is_tightening =
+        document.oldest_semantics() == Semantics::Legacy && relayers(document).next().is_none();
+    (is_tightening && has_rolling_limit(document)).then(|| {
+        let message = "the tighten quorum can change the quota holders, and with a malicious coordinator exceed rolling limits";
+        let remedy = "upgrade every host, then set schema = 3 to make that change a loosening";
+        Advice::new(Level::Note, message.to_owned(), &[remedy])
+    })
 }
 
 /// Returns whether a rule on the coin restricts wrapped coins that it does not match as a token.
