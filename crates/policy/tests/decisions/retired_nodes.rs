@@ -74,14 +74,18 @@ fn lint_says_when_one_governor_can_change_the_holders_of_a_rolling_limit() {
     for (schema, scope, tables, is_noted) in [
         ("schema = 1", rolling, "", true),
         ("schema = 1", "scope = 'tx'", "", false),
-        ("schema = 1", rolling, &relayer, false),
+        ("schema = 1", rolling, &relayer, true),
         ("schema = 3", rolling, "", false),
     ] {
         let rule = format!(
             "[[rule]]\nid = 'pay'\neffect = 'allow'\nmatch = {{}}\n\
-             limits = [{{ {scope}, asset = 'native', max = '1000' }}]\n{tables}"
+             limits = [{{ {scope}, asset = 'native', max = '1000' }}]\n"
         );
-        let found = lint_semantics(&parse(&document(&rule).replace("schema = 1", schema)));
+        let policy =
+            |rest: &str| parse(&document(&(rule.clone() + rest)).replace("schema = 1", schema));
+        let (old, new) = (policy(tables), policy("[ledger]\nnodes = [1, 2]\n"));
+        assert_eq!(classify(&old, &new).change == Change::Tighten, schema == "schema = 1");
+        let found = lint_semantics(&old);
         let has_note = found.iter().any(|it| it.message.contains("quota holders"));
         assert_eq!(has_note, is_noted, "{schema}: {rule}");
     }

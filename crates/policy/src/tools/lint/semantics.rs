@@ -6,7 +6,6 @@ use super::{Advice, Level, has_rolling_limit};
 use crate::base::time::Period;
 use crate::chains::types::{Asset, Kind};
 use crate::governance::classify::wrapped::wrapped_payers;
-use crate::rules::document::relayer::relayers;
 use crate::rules::document::semantics::Semantics;
 use crate::rules::document::{Destinations, Document, Effect, Rule};
 use crate::rules::evaluate::explicit::ExplicitOperation;
@@ -53,11 +52,9 @@ pub fn lint_semantics(document: &Document) -> Vec<Advice> {
 }
 
 /// Notes that a tightening can change the quota holders. That cannot be refused, because released
-/// builds replace a lost node in this way.
+/// builds replace a lost node in this way. A relayer is no protection: a tightening can remove it.
 fn unprotected_quota_holders(document: &Document) -> Option<Advice> {
-    let is_tightening =
-        document.oldest_semantics() == Semantics::Legacy && relayers(document).next().is_none();
-    (is_tightening && has_rolling_limit(document)).then(|| {
+    (document.oldest_semantics() == Semantics::Legacy && has_rolling_limit(document)).then(|| {
         let message = "the tighten quorum can change the quota holders, and with a malicious coordinator exceed rolling limits";
         let remedy = "upgrade every host, then set schema = 3 to make that change a loosening";
         Advice::new(Level::Note, message.to_owned(), &[remedy])
