@@ -5,7 +5,7 @@
 use std::sync::LazyLock;
 
 use alloy_consensus::{Transaction, TxEip1559, TxEip2930, TxLegacy};
-use alloy_primitives::U256;
+use alloy_primitives::{Address, U256};
 use alloy_rlp::Decodable as _;
 use bitcoin::{Psbt, ScriptBuf};
 use libfuzzer_sys::fuzz_target;
@@ -17,6 +17,9 @@ use quorate_fuzz::tron::{Raw, TransferContract, TriggerSmartContract, canonical}
 use quorate_policy::evaluate::Verdict;
 use quorate_policy::internal::transfers::SolanaOptions;
 use quorate_policy::solana::TokenProgram;
+
+/// Solana's fee for one signature.
+const SIGNATURE_LAMPORTS: u128 = 5_000;
 
 fuzz_target!(|bytes: &[u8]| {
     let Some((choice, raw)) = bytes.split_first() else { return };
@@ -34,6 +37,13 @@ fuzz_target!(|bytes: &[u8]| {
     assert!(fee.is_none_or(|fee| fee <= case.fee_limit().into()), "the fee can reach {fee:?}");
 });
 
+/// Returns the wallet's account on Ethereum, and on Tron without its prefix.
+fn account() -> [u8; 20] {
+    let key = Wallet::Ethereum.keys().public_key_at(&[]).expect("a key");
+    let key = bitcoin::secp256k1::PublicKey::from_slice(&key).expect("a point");
+    Address::from_raw_public_key(&key.serialize_uncompressed()[1..]).into_array()
+}
+
 fn check_ethereum(case: &Case, raw: &[u8]) -> Option<u128> {
     let tx: Box<dyn Transaction> = match raw.split_first() {
         Some((1, mut rlp)) => Box::new(TxEip2930::decode(&mut rlp).expect("RLP")),
@@ -42,12 +52,7 @@ fn check_ethereum(case: &Case, raw: &[u8]) -> Option<u128> {
     };
     let to = tx.to().expect("no creation").into_array();
     let expected = match case.claims {
-        Claims::None => {
-            let key = case.wallet.keys().public_key_at(&[]).expect("a key");
-            let key = bitcoin::secp256k1::PublicKey::from_slice(&key).expect("a point");
-            let key = &key.serialize_uncompressed()[1..];
-            (alloy_primitives::Address::from_raw_public_key(key).into_array(), 0, Vec::new())
-        }
+        Claims::None => (account(), 0, Vec::new()),
         Claims::Coin => ([RECIPIENT; 20], AMOUNT, Vec::new()),
         Claims::Token => ([TOKEN; 20], 0, token_call()),
     };
@@ -76,7 +81,7 @@ fn check_bitcoin(case: &Case, raw: &[u8]) -> Option<u128> {
 }
 
 /// Only the blockhash and the compute budget may differ from the message that the relayer builds.
-/// Returns the priority fee, or `None` for a message that reclaims markers.
+/// Returns the fee, or `None` for a message that reclaims markers.
 fn check_solana(case: &Case, raw: &[u8]) -> Option<u128> {
     case.transfers.first()?;
     let chosen = [TokenProgram::Token, TokenProgram::Token2022].into_iter().find_map(|program| {
@@ -92,7 +97,7 @@ fn check_solana(case: &Case, raw: &[u8]) -> Option<u128> {
     let chosen = chosen.expect("the relayer's message");
     let limit = u32::from_le_bytes(chosen[32..36].try_into().expect("four bytes"));
     let price = u64::from_le_bytes(chosen[36..].try_into().expect("eight bytes"));
-    Some((u128::from(limit) * u128::from(price)).div_ceil(1_000_000))
+    Some(SIGNATURE_LAMPORTS + (u128::from(limit) * u128::from(price)).div_ceil(1_000_000))
 }
 
 /// Returns the most that the transaction may burn for energy.
@@ -101,11 +106,12 @@ fn check_tron(case: &Case, raw: &[u8]) -> Option<u128> {
     let contract = raw.contract.expect("a contract");
     let parameter = contract.parameter.expect("a parameter").value;
     assert!(raw.data.is_empty());
-    match (case.claims, contract.contract_type) {
+    let owner = match (case.claims, contract.contract_type) {
         (Claims::Coin, 1) => {
             let payment: TransferContract = canonical(&parameter);
             assert_eq!(payment.to_address, tron_address(RECIPIENT));
             assert_eq!(u64::try_from(payment.amount), Ok(AMOUNT));
+            payment.owner_address
         }
         (Claims::Token, 31) => {
             let call: TriggerSmartContract = canonical(&parameter);
@@ -113,8 +119,10 @@ fn check_tron(case: &Case, raw: &[u8]) -> Option<u128> {
             prefixed[15..36].copy_from_slice(&tron_address(RECIPIENT));
             assert_eq!(call.contract_address, tron_address(TOKEN));
             assert!(call.data == token_call() || call.data == prefixed, "{:?}", call.data);
+            call.owner_address
         }
         other => panic!("{other:?}"),
-    }
+    };
+    assert_eq!(owner, [&tron_address(0)[..1], &account()].concat());
     Some(raw.fee_limit.try_into().expect("not negative"))
 }

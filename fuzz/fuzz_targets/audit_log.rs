@@ -45,11 +45,20 @@ static GENUINE: LazyLock<Genuine> = LazyLock::new(|| {
     Genuine { dir, records, trust }
 });
 
+/// The selector of the file `range`, which only an archived log has.
+const RANGE: u8 = b'R';
+
 // The first byte selects the file that the remaining bytes replace, or parses them as text.
 fuzz_target!(|bytes: &[u8]| {
     let Some((which, bytes)) = bytes.split_first() else {
         return;
     };
+    if *which == RANGE {
+        let path = GENUINE.dir.path().join("range");
+        fs::write(&path, bytes).expect("written");
+        folder(false);
+        return fs::remove_file(path).expect("removed");
+    }
     match FILES.get(usize::from(which % 8)) {
         Some((name, genuine)) => {
             let path = GENUINE.dir.path().join(name);

@@ -9,7 +9,7 @@ use toml::{Table, Value};
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 /// Code that defines a decoder, or that hands bytes to a general one.
-const MARKERS: [&str; 17] = [
+const MARKERS: [&str; 18] = [
     "fn decode",
     "fn deserialize",
     "fn from_json(",
@@ -25,6 +25,7 @@ const MARKERS: [&str; 17] = [
     "json::from_reader",
     "json::from_slice",
     "json::from_str",
+    "text_as_json!(",
     "toml::from_str",
     "wire_struct!(",
 ];

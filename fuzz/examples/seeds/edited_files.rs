@@ -36,3 +36,11 @@ pub fn recovery() -> Seeds {
     seeds.insert("edited-export".to_owned(), vec![0, 0x11, 0, 99, b'0']);
     seeds
 }
+
+/// Every chain unchanged, and two of them under the second version of TLS.
+pub fn postgres_certificates() -> Seeds {
+    let valid = "alternative-name wildcard intermediate version-1 pinned";
+    let mut out = choices(&[], &format!("{valid} other-host other-host-version-1 issued-by-leaf"));
+    out.extend([("tls12".to_owned(), vec![16]), ("tls12-version-1".to_owned(), vec![19])]);
+    out
+}

@@ -85,6 +85,7 @@ fn main() -> ExitCode {
         ("party_frames", parties::party_frames()),
         ("party_history", parties::party_history()),
         ("peer_message", peer_message::seeds()),
+        ("postgres_certificates", edited_files::postgres_certificates()),
         ("qr_frames", edited_files::qr_frames()),
         ("receipt_file", edited_files::receipts()),
         ("recovery_files", edited_files::recovery()),

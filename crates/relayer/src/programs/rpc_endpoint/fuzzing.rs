@@ -4,7 +4,7 @@
 use alloy_consensus::{
     Transaction, TxEip1559, TxEip2930, TxLegacy, private::alloy_rlp::Decodable as _,
 };
-use alloy_primitives::{Bytes, utils::eip191_message};
+use alloy_primitives::{Address, Bytes, utils::eip191_message};
 use alloy_rpc_types_eth::TransactionRequest;
 use hyper::body::Buf as _;
 use quorate_client::admin::Wallet;
@@ -24,7 +24,7 @@ const CHAIN_ID: u64 = 1;
 /// Returns the response to a body. Every call is answered with its unsigned message or transaction.
 ///
 /// # Panics
-/// If one of those differs from its call in a field that the caller gave.
+/// If a text or a transaction differs from its call, or a message becomes a transaction.
 #[must_use]
 pub fn fuzz_calls(body: &[u8], wallet: &Wallet) -> Option<Vec<u8>> {
     let mut builder = tokio::runtime::Builder::new_current_thread();
@@ -45,6 +45,8 @@ async fn build(call: Call, wallet: &Wallet, upstream: &Upstream) -> Result<Answe
     let Some(message) = MessageCall::new(&call)? else {
         return build_transaction(call, upstream).await;
     };
+    let from: Address = call.param((call.method == "personal_sign").into(), "address")?;
+    assert_eq!(message.from, from);
     let bytes = message.unsigned(wallet)?;
     assert!(is_message(Family::Ethereum, &bytes), "a message became a transaction");
     if call.method != "eth_signTypedData_v4" {
