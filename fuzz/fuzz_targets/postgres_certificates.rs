@@ -1,5 +1,5 @@
-//! The certificates of a database server, in a real handshake. The server has the key of every
-//! leaf, and the input edits one chain. Only a leaf that is valid for the host is accepted.
+//! The certificates of a database server, in a real handshake. The input edits one chain. A server
+//! is accepted only with a chain that is valid for the host, and with the key of its leaf.
 #![no_main]
 
 #[expect(dead_code, reason = "the target uses one kind of verification")]
@@ -64,20 +64,24 @@ fuzz_target!(|bytes: &[u8]| {
     let mut chain = genuine.clone();
     let edited = &mut chain[(choice >> 3) % genuine.len()];
     *edited = script.edit(edited);
-    let is_accepted = handshake(&chain, choice >> 4);
-    if chain == *genuine {
+    let has_key = choice & 32 == 0;
+    let is_accepted = handshake(&chain, if has_key { SERVER } else { INTERMEDIATE }, choice >> 4);
+    if !has_key {
+        assert!(!is_accepted, "a server without the leaf's key was accepted");
+    } else if chain == *genuine {
         assert_eq!(is_accepted, *is_valid);
     } else if is_accepted {
         // The signature does not cover the certificate's outer structure.
-        let is_issued =
-            |(it, is_valid): &(Chain, bool)| *is_valid && signed(&it[0]) == signed(&chain[0]);
+        let is_issued = |(issued, is_valid): &(Chain, bool)| {
+            *is_valid && issued.iter().zip(&chain).all(|(one, other)| signed(one) == signed(other))
+        };
         assert!(FIXTURE.chains.iter().any(is_issued), "a forged certificate was accepted");
     }
 });
 
 /// Returns whether the client completes a handshake.
-fn handshake(chain: &Chain, version: usize) -> bool {
-    let key = any_supported_type(&pkcs8(SERVER).into()).expect("a key");
+fn handshake(chain: &Chain, seed: u8, version: usize) -> bool {
+    let key = any_supported_type(&pkcs8(seed).into()).expect("a key");
     let chain = chain.iter().cloned().map(CertificateDer::from).collect();
     let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
         .with_protocol_versions(&[rustls::ALL_VERSIONS[version % rustls::ALL_VERSIONS.len()]])

@@ -37,10 +37,13 @@ pub fn recovery() -> Seeds {
     seeds
 }
 
-/// Every chain unchanged, and two of them under the second version of TLS.
+/// Every chain unchanged; two of them also under TLS 1.2, and with a wrong key.
 pub fn postgres_certificates() -> Seeds {
     let valid = "alternative-name wildcard intermediate version-1 pinned";
     let mut out = choices(&[], &format!("{valid} other-host other-host-version-1 issued-by-leaf"));
-    out.extend([("tls12".to_owned(), vec![16]), ("tls12-version-1".to_owned(), vec![19])]);
+    for (name, choice) in [("tls12", 16), ("wrong-key", 32), ("tls12-wrong-key", 48)] {
+        out.insert(name.to_owned(), vec![choice]);
+        out.insert(format!("{name}-version-1"), vec![choice + 3]);
+    }
     out
 }
