@@ -34,17 +34,6 @@ pub const RESHARE_PARAMS: [ReshareParams; 4] = [
     ReshareParams { dealers: &[2, 3], members: &[1, 2, 3, 4], threshold: 3 },
 ];
 
-impl ReshareParams {
-    /// The numbers of all participants.
-    #[must_use]
-    pub fn participants(&self) -> Vec<u16> {
-        let mut all: Vec<u16> = self.dealers.iter().chain(self.members).copied().collect();
-        all.sort_unstable();
-        all.dedup();
-        all
-    }
-}
-
 /// The key's committee plus a fourth node that holds no share yet.
 pub fn nodes() -> &'static Committee {
     static NODES: OnceLock<Committee> = OnceLock::new();

@@ -6,7 +6,7 @@ use crate::{Seeds, choices, named};
 pub fn seeds() -> Seeds {
     let mut out = choices(&[], "refresh newcomer leaver higher-threshold poisoned-pair");
     out.extend(named([("batched", vec![8]), ("batched-poisoned-pair", vec![12])]));
-    // A new pair setup is slow, so only its own rounds are corrupted in one.
+    // A run with a new pair setup is slow, so it gets only one lie for each round.
     let with_setup = lies(&[4], 5).into_iter().filter(|(name, _)| name.ends_with("-middle"));
     out.extend(with_setup.map(|(name, script)| (format!("{name}-of-setup"), script)));
     out.extend(lies(&[0], 3));
