@@ -12,17 +12,35 @@ limits = [{ scope = "tx", asset = "native", max = "2000000000" }]
 "#;
 
 #[tokio::test]
+async fn a_node_refuses_new_quota_holders_from_one_governor() {
+    let mut cluster = Cluster::new().await;
+    cluster.generate("hot", "ed25519").await;
+    let one = cluster.document(&["[ledger]\nnodes = [1, 2, 3]\n", RULE]);
+    cluster.install(&one, &["erin", "frank"]).await;
+    let two = cluster.document_version(2, Some(&one), &["[ledger]\nnodes = [1, 2]\n", RULE]);
+    let raised = two.replace("schema = 1", "schema = 3");
+    for (text, reason) in
+        [(&two, "changes the quota holders"), (&raised, "a loosening needs 1 more")]
+    {
+        let call = Call::InstallPolicy(cluster.signed_policy(text, &["erin"]));
+        let refused = cluster.call(0, call).await.unwrap_err();
+        assert!(refused.message.contains(reason), "{refused:?}");
+    }
+    let state = cluster.install(&raised, &["erin", "frank"]).await;
+    assert_eq!((state.version, state.pending_version), (1, 2));
+}
+
+#[tokio::test]
 async fn a_new_quota_holder_counts_once_it_knows_earlier_idempotency_keys() {
     let mut cluster = Cluster::new().await;
     cluster.generate("hot", "ed25519").await;
-    let quota_holders = |nodes: &str| format!("[ledger]\nnodes = {nodes}\n");
-    let one = cluster.document(&[&quota_holders("[1, 2]"), RULE]);
+    let one = cluster.document_with_holders(None, "[1, 2]", RULE);
     cluster.install(&one, &["erin", "frank"]).await;
     cluster.advance(HOUR);
     // One of the nodes that know the keys is down; the other alone may have missed earlier
     // requests.
     cluster.stop(0).await;
-    let two = cluster.document_version(2, Some(&one), &[&quota_holders("[1, 2, 3]"), RULE]);
+    let two = cluster.document_with_holders(Some(&one), "[1, 2, 3]", RULE);
     cluster.install(&two, &["erin", "frank", "grace"]).await;
     cluster.advance(72 * HOUR);
     let signed = cluster.pay(SOL, 1);
@@ -38,11 +56,10 @@ async fn a_new_quota_holder_counts_once_it_knows_earlier_idempotency_keys() {
 async fn a_new_quota_holder_requests_earlier_idempotency_keys_at_once() {
     let mut cluster = Cluster::new().await;
     cluster.generate("hot", "ed25519").await;
-    let quota_holders = |nodes: &str| format!("[ledger]\nnodes = {nodes}\n");
-    let one = cluster.document(&[&quota_holders("[1, 2]"), RULE]);
+    let one = cluster.document_with_holders(None, "[1, 2]", RULE);
     cluster.install(&one, &["erin", "frank"]).await;
     cluster.advance(HOUR);
-    let two = cluster.document_version(2, Some(&one), &[&quota_holders("[1, 2, 3]"), RULE]);
+    let two = cluster.document_with_holders(Some(&one), "[1, 2, 3]", RULE);
     cluster.install(&two, &["erin", "frank", "grace"]).await;
     // No heartbeat occurs before one of the nodes that know the keys is lost. There are no keys
     // yet: the only row marks them as copied.

@@ -405,13 +405,12 @@ async fn an_upgrade_keeps_the_bindings_of_open_transfers_and_allows_no_later_sol
 async fn a_former_quota_holder_completes_the_quorum_of_its_set() {
     let mut cluster = Cluster::new().await;
     cluster.generate("hot", "ed25519").await;
-    let holders = |nodes: &str| format!("[ledger]\nnodes = {nodes}\n{WALLET_RULES}");
-    let one = cluster.document(&[&holders("[1, 2]")]);
+    let one = cluster.document_with_holders(None, "[1, 2]", WALLET_RULES);
     cluster.install(&one, &["erin", "frank"]).await;
     cluster.advance(HOUR);
     let transfer = cluster.transfer(1);
     assert_eq!(cluster.close(2, &transfer, None).await, Err(Cause::KeysUnknown));
-    let two = cluster.document_version(2, Some(&one), &[&holders("[2, 3]")]);
+    let two = cluster.document_with_holders(Some(&one), "[2, 3]", WALLET_RULES);
     cluster.install(&two, &["erin", "frank", "grace"]).await;
     cluster.advance(HOUR);
 

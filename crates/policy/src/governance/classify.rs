@@ -32,8 +32,9 @@
 //! # Stability
 //! Nodes classify their stored history again at each start. For two documents that a release reads,
 //! [`Classification::change`] must therefore never change, not even towards a more precise result.
-//! The reasons may. Such a result can ignore nested calls, wrapped coins, passkeys, stake merges
-//! and fee allowances, so [`check_tightening`] refuses a new version for which that matters.
+//! The reasons may. Such a result can ignore nested calls, wrapped coins, passkeys, stake merges,
+//! fee allowances and quota holders, so [`check_tightening`] refuses a new version for which that
+//! matters.
 
 mod address_lists;
 mod allow_list;

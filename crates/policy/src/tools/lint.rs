@@ -207,13 +207,11 @@ pub fn waits_on_solana(document: &Document) -> Option<Warning> {
     })
 }
 
-fn has_rolling_limit(document: &Document) -> bool {
-    document.rules().iter().flat_map(|rule| &rule.limits).any(|limit| limit.scope != Scope::Tx)
-}
-
 /// Notes that without named quota holders, the quota shares change with the cluster file.
 fn quota_holders_unnamed(document: &Document) -> Option<Warning> {
-    (has_rolling_limit(document) && document.keepers().is_none()).then(|| Warning {
+    let mut limits = document.rules().iter().flat_map(|rule| &rule.limits);
+    let windowed = limits.any(|limit| limit.scope != Scope::Tx);
+    (windowed && document.keepers().is_none()).then(|| Warning {
         lint: Lint::KeepersUnnamed,
         rule: None,
         message: "no [ledger] nodes are named, so every node of the cluster file holds a quota share of each windowed limit".to_owned(),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::governance::{Change, check_keepers, classify};
-use quorate_policy::internal::lint_semantics;
+use quorate_policy::internal::check_tightening;
 use quorate_policy::records::{Book, Origin, Record, Role, Testimony};
 
 use crate::decisions::restrictions::{at, book};
@@ -49,46 +49,27 @@ fn a_retirement_is_a_loosening_and_waits() {
 }
 
 #[test]
-fn from_schema_3_one_governor_cannot_change_the_quota_holders() {
-    for (schema, change) in [("schema = 1", Change::Tighten), ("schema = 3", Change::Loosen)] {
-        let policy = |holders: &str| {
-            parse(
-                &format!("{}[ledger]\nnodes = {holders}\n", document(""))
-                    .replace("schema = 1", schema),
-            )
-        };
-        let old = policy("[1, 2, 3]");
-        assert_eq!(classify(&old, &old).change, Change::Tighten);
-        for holders in ["[1, 2]", "[1, 2, 4]", "[1, 2, 3, 4]"] {
-            assert_eq!(classify(&old, &policy(holders)).change, change, "{schema}: {holders}");
-        }
+fn a_tightening_cannot_change_the_quota_holders() {
+    let policy = |tables: &str| document("") + tables;
+    let holders = |nodes: &str| policy(&format!("[ledger]\nnodes = {nodes}\n"));
+    let old = holders("[1, 2, 3]");
+    assert_needs_schema_3(&old, &holders("[3, 1, 2]"), false);
+    for new in [holders("[1, 2]"), holders("[1, 2, 4]"), holders("[1, 2, 3, 4]"), policy("")] {
+        assert_needs_schema_3(&old, &new, true);
     }
-}
+    assert_needs_schema_3(&policy(""), &holders("[1, 2]"), true);
 
-#[test]
-fn lint_says_when_one_governor_can_change_the_holders_of_a_rolling_limit() {
     let relayer = hex::encode(public("svc:relayer", "key"));
     let relayer =
         format!("[[relayer]]\nid = 'svc:relayer'\nkey = '{relayer}'\nwallets = ['hot-sol']\n");
-    let rolling = "scope = 'wallet', window = '24h'";
-    for (schema, scope, tables, is_noted) in [
-        ("schema = 1", rolling, "", true),
-        ("schema = 1", "scope = 'tx'", "", false),
-        ("schema = 1", rolling, &relayer, true),
-        ("schema = 3", rolling, "", false),
-    ] {
-        let rule = format!(
-            "[[rule]]\nid = 'pay'\neffect = 'allow'\nmatch = {{}}\n\
-             limits = [{{ {scope}, asset = 'native', max = '1000' }}]\n"
-        );
-        let policy =
-            |rest: &str| parse(&document(&(rule.clone() + rest)).replace("schema = 1", schema));
-        let (old, new) = (policy(tables), policy("[ledger]\nnodes = [1, 2]\n"));
-        assert_eq!(classify(&old, &new).change == Change::Tighten, schema == "schema = 1");
-        let found = lint_semantics(&old);
-        let has_note = found.iter().any(|it| it.message.contains("quota holders"));
-        assert_eq!(has_note, is_noted, "{schema}: {rule}");
-    }
+    assert_needs_schema_3(&(old + &relayer), &holders("[1, 2]"), true);
+}
+
+#[test]
+fn a_loosening_can_change_the_quota_holders_under_every_schema() {
+    let (old, new) = (parse(&document("")), parse(&after(&document(""), RETIRED)));
+    assert_eq!(classify(&old, &new).change, Change::Loosen);
+    assert_eq!(check_tightening(&old, &new), Ok(()));
 }
 
 #[test]

@@ -14,7 +14,7 @@ use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::records::Origin;
 use quorate_policy::solana::{Version, build};
 
-use super::{DAY_MS, HOUR_MS, RETENTION_MS, START_MS};
+use super::{DAY_MS, RETENTION_MS, START_MS};
 use crate::engine::identity::NodeIdentity;
 use crate::simulator::records::governors::{self, APPROVERS, CLUSTER, GOVERNORS};
 use crate::simulator::row_store::Rows;
@@ -22,8 +22,6 @@ use crate::simulator::state_node::{StateNode, correct_reading, identities};
 
 const INITIATOR: &str = "svc:payout";
 const CHAIN: &str = "solana:devnet";
-/// Delay before a new list of quota holders takes effect.
-pub(super) const LOOSEN_MS: u64 = HOUR_MS;
 
 /// The cluster configuration of a run.
 #[derive(Debug)]
@@ -110,7 +108,7 @@ impl Fixture {
         let prev_hash =
             previous.map_or_else(String::new, |(_, hash)| format!("prev_hash = \"{hash}\""));
         let text = format!(
-            r#"schema = 1
+            r#"schema = 3
 policy_id = "treasury"
 version = {version}
 {prev_hash}
@@ -118,7 +116,7 @@ cluster_id = "{CLUSTER}"
 not_before = "2026-11-01T00:00:00Z"
 [governance]
 tighten = {{ quorum = [{{ group = "security", min = 1 }}] }}
-loosen = {{ quorum = [{{ group = "security", min = 2 }}], delay = "{loosen_hours}h" }}
+loosen = {{ quorum = [{{ group = "security", min = 2 }}], delay = "0s" }}
 freeze = {{ any_of = ["security"] }}
 unfreeze = {{ quorum = [{{ group = "security", min = 2 }}], delay = "4h" }}
 [ledger]
@@ -140,7 +138,6 @@ id = "pay"
 effect = "allow"
 match = {{ wallet = "hot", to = "any", initiator = ["{INITIATOR}"] }}
 "#,
-            loosen_hours = LOOSEN_MS / HOUR_MS,
             holders = Vec::from_iter(holders),
             retention_days = RETENTION_MS / DAY_MS,
             approvers = *APPROVERS,

@@ -11,7 +11,7 @@ use quorate_policy::records::Origin;
 use tonic::codegen::Bytes;
 
 use super::rule::Rule;
-use super::setting::{Fixture, LOOSEN_MS};
+use super::setting::Fixture;
 use super::{DAY_MS, HOUR_MS, RETENTION_MS, START_MS, calls};
 use crate::clock::Now;
 use crate::simulator::Report;
@@ -247,7 +247,7 @@ impl World {
         for number in 2..=self.fixture.setting.nodes {
             self.node(number).0.apply_decision(&decision);
         }
-        self.now_ms += LOOSEN_MS;
+        self.now_ms += HOUR_MS;
         self.say(&format!("the quota holders are now {:?}", self.holders));
     }
 

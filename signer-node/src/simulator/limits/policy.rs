@@ -45,7 +45,7 @@ impl Limit {
         holders: &[usize],
         now_ms: u64,
     ) -> SignedDocument {
-        let mut text = treasury::preamble(previous, "0s");
+        let mut text = treasury::preamble(previous, "0s").replace("schema = 1", "schema = 3");
         let holders: Vec<usize> = holders.iter().map(|node| node + 1).collect();
         text += &format!("[ledger]\nnodes = {holders:?}\n");
         for key in 0..WALLETS {

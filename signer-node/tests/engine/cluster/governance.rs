@@ -38,6 +38,20 @@ impl Cluster {
         self.document_with(version, prev, &people, parts)
     }
 
+    /// Builds version 1, or the version after it, with these quota holders. A change of them is a
+    /// loosening that takes effect at once.
+    pub(crate) fn document_with_holders(
+        &self,
+        prev: Option<&str>,
+        nodes: &str,
+        rules: &str,
+    ) -> String {
+        let ledger = format!("[ledger]\nnodes = {nodes}\n");
+        self.document_version(if prev.is_some() { 2 } else { 1 }, prev, &[&ledger, rules])
+            .replace("schema = 1", "schema = 3")
+            .replace(r#"delay = "48h""#, r#"delay = "0s""#)
+    }
+
     pub(crate) fn document_with(
         &self,
         version: u64,

@@ -34,6 +34,14 @@ pub fn check_tightening(old: &Document, new: &Document) -> Result<(), UnsafeTigh
     if old.oldest_semantics().max(new.oldest_semantics()) == Semantics::Current {
         return Ok(());
     }
+    // Nodes that are shown different lists each divide the whole of a limit, and can form quorums
+    // for a transfer that have no node in common.
+    if old.keepers() != new.keepers() && classify(old, new).change == Change::Tighten {
+        let reason = "it changes the quota holders in `[ledger] nodes`".to_owned();
+        let remedy =
+            "upgrade every host and set schema = 3, or submit it together with a loosening";
+        return Err(UnsafeTightening { reason, remedy: remedy.to_owned() });
+    }
     let nesting = match Nesting::between(old, new) {
         Nesting::Ignored => Nesting::BuiltIn,
         nesting => nesting,

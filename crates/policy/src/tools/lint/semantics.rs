@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Advice, Level, has_rolling_limit};
+use super::{Advice, Level};
 use crate::base::time::Period;
 use crate::chains::types::{Asset, Kind};
 use crate::governance::classify::wrapped::wrapped_payers;
@@ -47,18 +47,7 @@ pub fn lint_semantics(document: &Document) -> Vec<Advice> {
             found.push(Advice { rule: Some(rule.id.clone()), ..note(message.to_owned(), remedy) });
         }
     }
-    found.extend(unprotected_quota_holders(document));
     found
-}
-
-/// Notes that a tightening can change the quota holders. That cannot be refused, because released
-/// builds replace a lost node in this way. A relayer is no protection: a tightening can remove it.
-fn unprotected_quota_holders(document: &Document) -> Option<Advice> {
-    (document.oldest_semantics() == Semantics::Legacy && has_rolling_limit(document)).then(|| {
-        let message = "the tighten quorum can change the quota holders, and with a malicious coordinator exceed rolling limits";
-        let remedy = "upgrade every host, then set schema = 3 to make that change a loosening";
-        Advice::new(Level::Note, message.to_owned(), &[remedy])
-    })
 }
 
 /// Returns whether a rule on the coin restricts wrapped coins that it does not match as a token.
