@@ -288,7 +288,7 @@ pub enum NodeCommand {
     Order(NodeRecordArgs),
     /// Make the node on this host accept governance records that too few other nodes attest
     #[command(
-        after_help = "Examples:\n  quorate node accept kept.records --config node-1/node.toml\nBefore you confirm, compare the record ids that it prints with those on the other nodes, and ask the governors whether each policy version is theirs."
+        after_help = "Examples:\n  quorate node accept kept.records --config node-1/node.toml\nBefore you confirm, compare the record ids that it prints with those on the other nodes, and have the `loosen` quorum confirm the hash of each policy version."
     )]
     Accept(NodeRecordArgs),
     /// Show whether the node on this host trusts the host's clock, or confirm that the clock is

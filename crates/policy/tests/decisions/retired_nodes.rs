@@ -56,6 +56,8 @@ fn a_tightening_cannot_change_the_quota_holders() {
     assert_needs_schema_3(&old, &holders("[3, 1, 2]"), false);
     for new in [holders("[1, 2]"), holders("[1, 2, 4]"), holders("[1, 2, 3, 4]"), policy("")] {
         assert_needs_schema_3(&old, &new, true);
+        let [old, new] = [&old, &new].map(|it| parse(&it.replace("schema = 1", "schema = 3")));
+        assert_eq!(classify(&old, &new).change, Change::Loosen);
     }
     assert_needs_schema_3(&policy(""), &holders("[1, 2]"), true);
 
@@ -66,10 +68,24 @@ fn a_tightening_cannot_change_the_quota_holders() {
 }
 
 #[test]
-fn a_loosening_can_change_the_quota_holders_under_every_schema() {
+fn another_loosening_can_change_the_quota_holders_below_schema_3() {
     let (old, new) = (parse(&document("")), parse(&after(&document(""), RETIRED)));
     assert_eq!(classify(&old, &new).change, Change::Loosen);
     assert_eq!(check_tightening(&old, &new), Ok(()));
+}
+
+#[test]
+fn quota_holders_that_older_builds_changed_by_a_tightening_need_a_threshold_of_attestations() {
+    let book = book(&document(""));
+    let shown = record(&after(&document(""), "[ledger]\nnodes = [1, 2]\n"), &["erin"], NOW);
+    let now = at(LATER);
+    let entries = book.with(shown.clone(), at(NOW)).unwrap().attestation(&now);
+    let by =
+        |node| Testimony { node, said_ms: LATER, entries: entries.clone(), signature: [0; 64] };
+    for (attested, holders) in [(vec![by(1)], None), (vec![by(1), by(2)], Some([1, 2].into()))] {
+        let after = book.replicate([shown.clone()], &attested, Role::Node, now).book;
+        assert_eq!(after.in_force(&now).unwrap().document().keepers(), holders.as_ref());
+    }
 }
 
 #[test]

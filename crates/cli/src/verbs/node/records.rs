@@ -41,7 +41,7 @@ pub(super) async fn accept(context: &Context, args: &NodeRecordArgs) -> Result<R
     for name in names {
         context.output.must_see(&name);
     }
-    context.output.must_see("This node will apply these records as if it had verified them itself. Compare them with those of another node.");
+    context.output.must_see("This node will apply these records as if it had verified them itself. Compare them with those of another node, and have the `loosen` quorum confirm the hash of each policy version.");
     ask(args.yes, "accept")?;
     deliver(context, args, host::VOUCHED).await
 }
