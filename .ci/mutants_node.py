@@ -19,7 +19,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 LIST = ".ci/mutants_node.toml"
-STATE, NODE = "crates/node-state", "signer-node"
+STATE, NODE = "signer-node/state", "signer-node"
 SIMULATOR = f"{NODE}/src/simulator"
 TRUSTED = [
     STATE,
@@ -221,7 +221,7 @@ def write_copy(copy: Path, crates: list[str], files: dict[str, str]) -> None:
 def run(files: dict[str, str]) -> None:
     target = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
     copy = target / "node-mutants"
-    write_copy(copy, [STATE, NODE], files)
+    write_copy(copy, [NODE], files)
     command = [
         "cargo",
         "test",

@@ -10,12 +10,7 @@ from pathlib import Path
 from merge import Json, merge
 
 # The facade of each implementation crate, by folder. Such a crate has no API of its own: what its facade re-exports is the facade's API.
-FACADES = {
-    "node-state": "signer-node",
-    "coordinator-store": "coordinator",
-    "coordinator-engine": "coordinator",
-    "coordinator-web": "coordinator",
-}
+FACADES = {"state": "signer-node", "store": "coordinator", "engine": "coordinator", "web": "coordinator"}
 # Packages whose libraries no external program uses.
 WITHOUT_API = {"all-chains", "benches", "quickstart", "quorate-node-cli", "quorate-testkit"}
 

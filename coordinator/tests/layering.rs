@@ -21,7 +21,7 @@ const COMPONENTS: [(&str, &str); 6] = [
 const LAYERS: [&str; 3] = ["store", "engine", "web"];
 
 fn sources(layer: &str) -> Vec<SourceFile> {
-    read_crate(format!("{}/../crates/coordinator-{layer}", env!("CARGO_MANIFEST_DIR")))
+    read_crate(format!("{}/{layer}", env!("CARGO_MANIFEST_DIR")))
 }
 
 #[test]

@@ -33,7 +33,7 @@ mod state {
 mod api {
     pub use crate::store::books;
 }
-#[path = "../../crates/coordinator-store/src/store"]
+#[path = "../../coordinator/store/src/store"]
 mod store {
     #[path = "books/cursor.rs"]
     pub mod books;
@@ -43,10 +43,10 @@ mod store {
 }
 #[path = "../../crates/relayer/src/programs/risk/gate/question.rs"]
 mod question;
-#[path = "../../crates/coordinator-web/src/console/timeline.rs"]
+#[path = "../../coordinator/web/src/console/timeline.rs"]
 mod timeline;
 
-#[path = "../../crates/coordinator-web/src/http"]
+#[path = "../../coordinator/web/src/http"]
 mod http {
     mod budget;
     mod hexadecimal;

@@ -3,7 +3,7 @@
 #![no_main]
 
 #[expect(dead_code, reason = "the target uses one kind of verification")]
-#[path = "../../crates/coordinator-store/src/store/postgres/tls.rs"]
+#[path = "../../coordinator/store/src/store/postgres/tls.rs"]
 mod tls;
 
 use std::sync::{Arc, LazyLock};

@@ -24,7 +24,7 @@ mod cli {
     pub mod fail;
     pub mod output;
 }
-#[path = "../../crates/coordinator-web/src/address_book/table.rs"]
+#[path = "../../coordinator/web/src/address_book/table.rs"]
 mod internal;
 #[path = "../../crates/cli/src/verbs/backup/recover/key.rs"]
 mod key;

@@ -5,7 +5,7 @@
 
 #[path = "../../crates/client/src/error.rs"]
 mod error;
-#[path = "../../crates/coordinator-engine/src/engine/requests/risk_gate/answer.rs"]
+#[path = "../../coordinator/engine/src/engine/requests/risk_gate/answer.rs"]
 mod gate_answer;
 #[path = "../../crates/service/src/metrics/otlp.rs"]
 mod otlp;

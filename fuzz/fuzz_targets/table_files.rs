@@ -48,7 +48,7 @@ mod cli {
     pub mod payouts;
     pub mod prices;
 }
-#[path = "../../crates/coordinator-web/src"]
+#[path = "../../coordinator/web/src"]
 mod internal {
     mod address_book;
     #[path = "statement/unit.rs"]

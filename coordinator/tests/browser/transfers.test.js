@@ -1,7 +1,7 @@
 // Transfers against anvil: the form, batch approvals, chain status, retries, and a server that lies.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { concat, fields, hex, unhex } from "../../../crates/coordinator-web/src/console/assets/encoding.js";
+import { concat, fields, hex, unhex } from "../../web/src/console/assets/encoding.js";
 import { Cluster, until } from "./cluster.js";
 import { Person, launch } from "./person.js";
 

@@ -250,10 +250,10 @@ type Spent = Vec<(Part, Option<u64>)>;
 
 /// The schema of a store that predates quota reservations.
 const RELEASED: [&str; 4] = [
-    include_str!("../../../crates/coordinator-store/src/store/sqlite/schema.sql"),
-    include_str!("../../../crates/coordinator-store/src/store/sqlite/held.sql"),
-    include_str!("../../../crates/coordinator-store/src/store/sqlite/failed_set.sql"),
-    include_str!("../../../crates/coordinator-store/src/store/sqlite/lifecycle.sql"),
+    include_str!("../../store/src/store/sqlite/schema.sql"),
+    include_str!("../../store/src/store/sqlite/held.sql"),
+    include_str!("../../store/src/store/sqlite/failed_set.sql"),
+    include_str!("../../store/src/store/sqlite/lifecycle.sql"),
 ];
 
 #[tokio::test]

@@ -25,8 +25,10 @@ fn tests_in_the_tree() -> io::Result<BTreeSet<(String, String)>> {
     let root = root();
     let mut crates =
         ["mpc-core", "proto", "signer-node", "coordinator"].map(|name| root.join(name)).to_vec();
-    for entry in fs::read_dir(root.join("crates"))? {
-        crates.push(entry?.path());
+    for folder in ["crates", "signer-node", "coordinator"] {
+        for entry in fs::read_dir(root.join(folder))? {
+            crates.push(entry?.path());
+        }
     }
     let folders = crates.iter().flat_map(|path| [path.join("src"), path.join("tests")]);
     let files = folders.filter(|folder| folder.is_dir()).flat_map(|folder| rust_files(&folder));

@@ -41,7 +41,8 @@ fn has_decoder(text: &str) -> bool {
 /// Finds the files with a decoder, in every crate that users run or link.
 fn decoders() -> BTreeSet<String> {
     let root = Path::new(ROOT);
-    let folders = ["", "bindings", "crates"].map(|it| root.join(it).read_dir().expect("a folder"));
+    let folders = ["", "bindings", "coordinator", "crates", "signer-node"];
+    let folders = folders.map(|it| root.join(it).read_dir().expect("a folder"));
     let packages = folders.into_iter().flatten().map(|entry| entry.expect("an entry").path());
     let is_product = |path: &Path| {
         path.join("src").is_dir()
