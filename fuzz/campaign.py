@@ -123,7 +123,7 @@ def load_targets(chosen: Sequence[str]) -> list[Target]:
 
 
 def build(targets: Iterable[Target]) -> None:
-    env = {"RUSTC_WRAPPER": str(ROOT / ".ci/instrument.sh"), "QUORATE_FUZZ_COVERAGE": "1", "CARGO_INCREMENTAL": "0"}
+    env = {"RUSTC_WRAPPER": str(ROOT / "fuzz/instrument.sh"), "QUORATE_FUZZ_COVERAGE": "1", "CARGO_INCREMENTAL": "0"}
     command = ["cargo", "build", f"--manifest-path={FUZZ / 'Cargo.toml'}", f"--target-dir={BUILD}"]
     subprocess.run([*command, *(f"--bin={target.name}" for target in targets)], env=os.environ | env, check=True)
 

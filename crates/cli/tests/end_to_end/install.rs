@@ -1,4 +1,4 @@
-//! `quorate install`, and the services' systemd notifications. `.ci/install.sh` tests the same with
+//! `quorate install`, and the services' systemd notifications. `tests/deploy/install.sh` tests the same with
 //! real systemd.
 
 use std::{

@@ -1,5 +1,5 @@
 //! `quorate backup recover` and the independent script, without any service.
-//! `.ci/spend_recovered.py` runs the third-party software.
+//! `tests/chains/spend_recovered.py` runs the third-party software.
 
 use std::{
     env,
@@ -58,7 +58,7 @@ fn python_command(python: &OsString, dir: &Path, file: &str) -> Command {
 
 #[track_caller]
 fn assert_checks_pass(python: &OsString, dir: &Path, line: &str, anvil: &str) {
-    let mut command = python_command(python, dir, ".ci/spend_recovered.py");
+    let mut command = python_command(python, dir, "tests/chains/spend_recovered.py");
     command.arg(super::world::QUORATE).args(line.split(' ')).env("ANVIL_URL", anvil);
     let output = command.output().expect("Python");
     assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));

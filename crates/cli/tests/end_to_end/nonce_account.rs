@@ -1,5 +1,5 @@
 //! The lifecycle of a Solana durable nonce account, and a payment that uses it.
-//! `.ci/solana_runtime.py` checks such transactions against Solana's own runtime.
+//! `tests/chains/solana_runtime.py` checks such transactions against Solana's own runtime.
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use cli::sample::SampleWallet;

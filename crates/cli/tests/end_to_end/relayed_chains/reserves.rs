@@ -186,7 +186,8 @@ fn with_another_challenge(proof: &Value) -> Value {
 }
 
 fn third_party_check(python: &OsStr, dir: &Path, proof: &Value) -> (bool, String) {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../.ci/verify_reserves.py");
+    let script =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/chains/verify_reserves.py");
     fs::write(dir.join("python.json"), proof.to_string()).expect("a file");
     let output = Command::new(python).arg("-B").arg(script).arg(dir.join("python.json")).output();
     let Output { status, stdout, stderr } = output.expect("Python");

@@ -66,9 +66,9 @@ impl Server {
         server
     }
 
-    /// Starts a script of `.ci`, which prints its URL.
+    /// Starts a script of `tests/chains`, which prints its URL.
     pub(crate) fn python(python: &OsStr, script: &str) -> Self {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../.ci").join(script);
+        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/chains").join(script);
         let mut command = Command::new(python);
         command.arg("-B").arg(script).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut server = Self { process: command.spawn().expect("Python"), address: String::new() };

@@ -1,4 +1,4 @@
-//! Solana's own runtime, behind `.ci/solana_rpc.py`.
+//! Solana's own runtime, behind `tests/chains/solana_rpc.py`.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A model of Tron that verifies transactions with tronpy: `.ci/tron_api.py`.
+//! A model of Tron that verifies transactions with tronpy: `tests/chains/tron_api.py`.
 
 use quorate_client::TransferState;
 use serde_json::json;
