@@ -22,8 +22,7 @@ summary() {
   allowed=$(awk '/^[^#]/ && NF > 1 { printf "%s ", $1 }' "$(dirname "$0")/allowed-skips.txt")
   # A developer may run CI without root. As root, tests that need root must not be skipped.
   if [ "$(id -u)" != 0 ]; then allowed+=root; fi
-  touch "${QUORATE_SKIP_LOG:?name the log of skipped tests}"
-  sort -u "$QUORATE_SKIP_LOG" | awk -F '\t' -v allowed=" $allowed " -v output="$1" '
+  sort -u "${QUORATE_SKIP_LOG:?name the log of skipped tests}" | awk -F '\t' -v allowed=" $allowed " -v output="$1" '
     {
       listed = index(allowed, " " $3 " ") > 0
       printf "%s %s: needs %s; %s\n", (listed ? "allowed skip:" : "UNEXPECTED SKIP:"), $2, $3, $4
@@ -45,7 +44,7 @@ summary() {
       if (unexpected) print "install what is missing, or list it with a reason in .ci/allowed-skips.txt"
       ignored -= slow
       if (ignored) print "UNEXPECTED SKIP: only slow tests may be ignored; report a missing prerequisite with `skip::report` instead"
-      if (slow && !has_run_slow) { print slow " slow tests run only with --full"; skipped += slow }
+      if (slow && !has_run_slow) { print slow " slow tests run only in the parts slow-* and proofs"; skipped += slow }
       printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped + ignored
       exit (failed > 0 || passed <= 0 || unexpected > 0 || ignored > 0)
     }'

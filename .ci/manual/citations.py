@@ -32,7 +32,7 @@ class Sources:
         self.paths = files()
         self.top_folders = tuple({path.split("/")[0] + "/" for path in self.paths if "/" in path})
         self.listing = "".join(f"/{path}/\n" for path in self.paths)
-        code = files(*(f"*{suffix}" for suffix in SOURCE_SUFFIXES), "*.ts", "*.yml", ".ci/run")
+        code = files(*(f"*{suffix}" for suffix in SOURCE_SUFFIXES), "*.ts", "*.yml", ".ci/parts/*")
         self.words = {path: set(re.findall(r"\w+", read(path))) for path in code}
         self.all_words = set[str]().union(*self.words.values())
         manifests = {path: tomllib.loads(read(path)) for path in files("*/Cargo.toml")}

@@ -1,3 +1,4 @@
+# One job for each script in .ci/parts. The first tier runs on every change, and every part nightly and on request.
 name: CI
 
 on:
@@ -12,24 +13,162 @@ permissions:
   contents: read
 
 jobs:
-  ci:
-    runs-on: ubuntu-latest
-    timeout-minutes: 300
-    container:
-      # The recorded API releases are in the rustdoc format of this compiler.
-      image: rust:1.95-bookworm
-      # The package test boots systemd in a nested container.
-      options: --privileged --init
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          persist-credentials: false
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: rustup component add clippy rustfmt
-      - run: rustup target add wasm32-unknown-unknown
-      - name: First tier
-        if: github.event_name == 'push' || github.event_name == 'pull_request'
-        run: .ci/run
-      - name: Both tiers
-        if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
-        run: .ci/run --full
+  static:
+    uses: ./.github/workflows/part.yml
+    with: { part: static }
+
+  build:
+    uses: ./.github/workflows/part.yml
+    with: { part: build, is-build: true }
+
+  tests:
+    needs: [build]
+    uses: ./.github/workflows/part.yml
+    with: { part: tests }
+
+  demo:
+    needs: [build]
+    uses: ./.github/workflows/part.yml
+    with: { part: demo }
+
+  manual:
+    needs: [build]
+    uses: ./.github/workflows/part.yml
+    with: { part: manual }
+
+  api:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    uses: ./.github/workflows/part.yml
+    with: { part: api }
+
+  benches:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: [build]
+    uses: ./.github/workflows/part.yml
+    with: { part: benches }
+
+  bindings:
+    needs: [wasm]
+    uses: ./.github/workflows/part.yml
+    with: { part: bindings }
+
+  browser:
+    needs: [release]
+    uses: ./.github/workflows/part.yml
+    with: { part: browser }
+
+  chains:
+    needs: [release]
+    uses: ./.github/workflows/part.yml
+    with: { part: chains }
+
+  constant-time:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    uses: ./.github/workflows/part.yml
+    with: { part: constant-time }
+
+  containers:
+    needs: [release]
+    uses: ./.github/workflows/part.yml
+    with: { part: containers }
+
+  deploy:
+    needs: [release, node]
+    uses: ./.github/workflows/part.yml
+    with: { part: deploy }
+
+  full-size:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: [build]
+    uses: ./.github/workflows/part.yml
+    with: { part: full-size }
+
+  fuzz:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: [build]
+    uses: ./.github/workflows/part.yml
+    with: { part: fuzz }
+
+  interop:
+    needs: [release]
+    uses: ./.github/workflows/part.yml
+    with: { part: interop }
+
+  knots:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: [build]
+    uses: ./.github/workflows/part.yml
+    with: { part: knots }
+
+  mutants:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: [build]
+    uses: ./.github/workflows/part.yml
+    with: { part: mutants }
+
+  node:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    uses: ./.github/workflows/part.yml
+    with: { part: node, is-build: true }
+
+  packages:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: [build]
+    uses: ./.github/workflows/part.yml
+    with: { part: packages }
+
+  proofs:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: [build]
+    uses: ./.github/workflows/part.yml
+    with: { part: proofs }
+
+  readme:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    uses: ./.github/workflows/part.yml
+    with: { part: readme }
+
+  release:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    uses: ./.github/workflows/part.yml
+    with: { part: release, is-build: true }
+
+  slow-1:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: [build]
+    uses: ./.github/workflows/part.yml
+    with: { part: slow-1 }
+
+  slow-2:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: [build]
+    uses: ./.github/workflows/part.yml
+    with: { part: slow-2 }
+
+  slow-3:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: [build]
+    uses: ./.github/workflows/part.yml
+    with: { part: slow-3 }
+
+  system:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: [build]
+    uses: ./.github/workflows/part.yml
+    with: { part: system }
+
+  system-node:
+    needs: [release, node]
+    uses: ./.github/workflows/part.yml
+    with: { part: system-node }
+
+  vectors:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: [build]
+    uses: ./.github/workflows/part.yml
+    with: { part: vectors }
+
+  wasm:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    uses: ./.github/workflows/part.yml
+    with: { part: wasm, is-build: true }
