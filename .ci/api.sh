@@ -22,10 +22,13 @@ install_semver_checks() {
 }
 
 # Describes every library of the workspace at hand in $work/$1/FOLDER.json, without optional chain families; the other arguments are for
-# rustdoc. With the examples, third-party crates have the features that they have in tests, so the lints have already checked them.
+# rustdoc. Selecting an example or a test would enable those families, through the development dependencies.
 describe() {
+  local features
+  features=$(cargo metadata --no-deps --format-version 1 | python3 "$api/features.py")
   RUSTDOC=$api/rustdoc RUSTDOCFLAGS="-Zunstable-options --output-format=json --document-hidden-items ${*:2}" \
-    cargo doc --quiet --keep-going --workspace --exclude all-chains --no-deps --lib --examples 2>"$work/$1.log" || { cat "$work/$1.log" >&2 && exit 1; }
+    cargo doc --quiet --keep-going --workspace --exclude all-chains --no-deps --lib --features "$features" 2>"$work/$1.log" ||
+    { cat "$work/$1.log" >&2 && exit 1; }
   mkdir "$work/$1"
   cargo metadata --no-deps --format-version 1 | python3 "$api/collect.py" "$work/$1"
 }
@@ -119,7 +122,7 @@ case ${1:-check} in
     ;;
   release)
     if git diff --quiet "${2:?name a commit}" -- '*.rs' '*.toml' Cargo.lock; then
-      # The sources are those of the release, so what the lints have compiled is reused.
+      # The sources are those of the release, so what the check has compiled is reused.
       describe_private
     else
       mkdir "$work/tree"

@@ -9,8 +9,13 @@ from pathlib import Path
 
 from merge import Json, merge
 
-# The facade of each implementation crate, by folder. Such a crate has no API of its own: what its facade re-exports is the facade's API.
-FACADES = {"state": "signer-node", "store": "coordinator", "engine": "coordinator", "web": "coordinator"}
+# The folder of each implementation crate's facade. Such a crate has no API of its own: what its facade re-exports is the facade's API.
+FACADES = {
+    "quorate_node_state": "signer-node",
+    "quorate_coordinator_store": "coordinator",
+    "quorate_coordinator_engine": "coordinator",
+    "quorate_coordinator_web": "coordinator",
+}
 # Packages whose libraries no external program uses.
 WITHOUT_API = {"all-chains", "benches", "quickstart", "quorate-node-cli", "quorate-testkit"}
 
@@ -68,11 +73,11 @@ folders = {
     if target["kind"] == ["lib"] and package["name"] not in WITHOUT_API
 }
 for library, folder in folders.items():
-    if folder in FACADES:
+    if library in FACADES:
         continue
     doc = read(library)
-    if parts := [read(name) for name in folders if FACADES.get(folders[name]) == folder]:
+    if parts := [read(name) for name in folders if FACADES.get(name) == folder]:
         merge(doc, parts)
     shrink(doc)
-    rename(doc, {name: FACADES.get(folder, folder).replace("-", "_") for name, folder in folders.items()})
+    rename(doc, {name: FACADES.get(name, folder).replace("-", "_") for name, folder in folders.items()})
     Path(sys.argv[1], f"{folder}.json").write_text(json.dumps(doc, sort_keys=True, separators=(",", ":")))
