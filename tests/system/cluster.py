@@ -7,6 +7,7 @@ from clock import Clock
 from history import History
 from model import BACKEND, KEY_SCHEMES, QUORUM, THRESHOLD, Wallet
 from party import Json, Party, free_port
+from programs import Programs
 from waiting import until
 
 FOUNDERS = ("alice", "bob", "carol")
@@ -21,9 +22,10 @@ INITIATOR_KEY = f"{OWN}/client/initiator.key"
 class Cluster:
     """The parties of one cluster."""
 
-    def __init__(self, root: Path, binary: Path, history: History) -> None:
-        self._root, self._binary, self._history = root, binary, history
-        self.clock = Clock()
+    def __init__(self, root: Path, programs: Programs, history: History) -> None:
+        self._root, self._programs, self._history = root, programs, history
+        # The packaged node ignores an offset, so no other process may follow one.
+        self.clock = Clock(is_adjustable=programs.node is None)
         self.parties: list[Party] = []
         self.authority = self.new_party("authority")
         self.coordinator = self.new_party("coordinator")
@@ -46,7 +48,7 @@ class Cluster:
         self.key_ids: dict[str, str] = {}
 
     def new_party(self, name: str) -> Party:
-        party = Party(name, self._root, self._binary, self._history, self.clock)
+        party = Party(name, self._root, self._programs, self._history, self.clock)
         self.parties.append(party)
         return party
 

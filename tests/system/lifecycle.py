@@ -12,17 +12,18 @@ from cluster import FOUNDERS, INITIATOR_KEY, OWN, Cluster
 from history import History
 from model import JSON_RPC, SKEW_SECONDS, WALLETS, Decisions, Policy
 from operations import payments, policies, recovery, stops
+from programs import Programs
 from waiting import until
 from world import World
 
 
 @contextlib.contextmanager
-def founded(root: Path, binary: Path, anvil_binary: str, seed: str, transfer_seconds: int) -> Iterator[World]:
+def founded(root: Path, programs: Programs, anvil_binary: str, seed: str, transfer_seconds: int) -> Iterator[World]:
     """Founds a cluster with a policy, an address book, a relayer and a recovery key, for one run."""
     history = History(root / "history.jsonl")
     with (
         contextlib.closing(Anvil(anvil_binary, root / "anvil.log")) as anvil,
-        contextlib.closing(Cluster(root, binary, history)) as cluster,
+        contextlib.closing(Cluster(root, programs, history)) as cluster,
     ):
         cluster.found()
         anvil.wait_until_ready()

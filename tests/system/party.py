@@ -16,6 +16,7 @@ from typing import Any, TypeVar
 
 from clock import Clock
 from history import Fault, History
+from programs import Programs
 from waiting import DEADLINE_SECONDS, check_interrupt, poll
 
 Json = dict[str, Any]
@@ -62,11 +63,11 @@ class Answer:
 class Party:
     """A person, backend or host. Its commands see only its own folder and profile."""
 
-    def __init__(self, name: str, root: Path, binary: Path, history: History, clock: Clock) -> None:
+    def __init__(self, name: str, root: Path, programs: Programs, history: History, clock: Clock) -> None:
         self.name = name
         self.home = root / name
         self.home.mkdir(mode=0o700)
-        self._binary = binary
+        self._programs = programs
         self._history = history
         self._clock = clock
         self._service: subprocess.Popen[bytes] | None = None
@@ -80,7 +81,7 @@ class Party:
         """Runs a subcommand once."""
         words = [str(argument) for argument in arguments]
         started = time.monotonic()
-        done = self._execute("--json", "--quiet", *words)
+        done = self._execute(*words, "--json", "--quiet")
         try:
             body = json.loads(done.stdout)
         except ValueError:
@@ -145,7 +146,7 @@ class Party:
         self._history.record("start", party=self.name)
         with (self.home / "service.log").open("ab") as log:
             self._service = subprocess.Popen(
-                [self._binary, *arguments],
+                self._programs.command(arguments),
                 cwd=self.home,
                 env=self._environment | self._clock.environment(),
                 stdin=subprocess.DEVNULL,
@@ -170,7 +171,7 @@ class Party:
         limit = 2 * DEADLINE_SECONDS
         try:
             return subprocess.run(
-                [self._binary, *words],
+                self._programs.command(words),
                 cwd=self.home,
                 env=self._environment | self._clock.environment(),
                 stdin=subprocess.DEVNULL,

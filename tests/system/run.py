@@ -21,6 +21,7 @@ from pathlib import Path
 from chain import find_anvil
 from history import Fault
 from lifecycle import conclude, founded
+from programs import Programs
 from steps import noise
 from templates import GROUPS, TEMPLATES, mix
 from waiting import Interrupted, interrupted
@@ -55,6 +56,7 @@ def positive(text: str) -> int:
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("quorate", type=Path, help="the binary to test")
+    parser.add_argument("--node", type=Path, metavar="FILE", help="a `quorate-node` binary for the nodes' hosts")
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument(
         "--template",
@@ -72,9 +74,11 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--keep", action="store_true", help="also keep the folders of templates that pass")
     parser.add_argument("--json", action="store_true", help="print one JSON object instead of text")
     arguments = parser.parse_args()
-    arguments.quorate, arguments.anvil = arguments.quorate.resolve(), find_anvil()
-    if not (arguments.quorate.is_file() and os.access(arguments.quorate, os.X_OK)):
-        parser.error(f"{arguments.quorate} is not an executable; build it with `cargo build`")
+    arguments.programs = Programs(arguments.quorate.resolve(), arguments.node and arguments.node.resolve())
+    arguments.anvil = find_anvil()
+    for binary in filter(None, (arguments.quorate, arguments.node)):
+        if not (binary.is_file() and os.access(binary, os.X_OK)):
+            parser.error(f"{binary} is not an executable; build it with `cargo build`")
     if not (arguments.anvil and shutil.which(arguments.anvil)):
         parser.error("anvil was not found; put it on PATH or set QUORATE_ANVIL")
     if not shutil.which("curl"):
@@ -101,7 +105,7 @@ def run_templates(arguments: argparse.Namespace, names: list[str], seed: int) ->
     root, started, fault = Path(tempfile.mkdtemp(prefix="quorate-system-")), time.monotonic(), None
     name, *remaining = names
     try:
-        with founded(root, arguments.quorate, arguments.anvil, f"{name} {seed}", arguments.transfer_seconds) as world:
+        with founded(root, arguments.programs, arguments.anvil, f"{name} {seed}", arguments.transfer_seconds) as world:
             while True:
                 world.history.record("operation", name=name, seed=seed)
                 if name in GROUPED:
