@@ -11,10 +11,7 @@ use rand_core::UnwrapErr;
 use serde_json::json;
 
 use crate::{
-    args::{
-        Against, BackupCommand, BackupCreateArgs, BackupJoinArgs, BackupKeygenArgs,
-        BackupRestoreArgs, BackupSplitArgs, BackupVerifyArgs,
-    },
+    args::{Against, BackupCommand, BackupJoinArgs, BackupKeygenArgs, BackupSplitArgs},
     backup::recovery,
     context::Context,
     fail::{Exit, Fail},
@@ -33,43 +30,28 @@ pub async fn run(context: &Context, command: BackupCommand) -> Result<Reply, Fai
         BackupCommand::Keygen(args) => return keygen(&args),
         BackupCommand::Split(args) => return split(&args),
         BackupCommand::Join(args) => return join(&args),
-        BackupCommand::Create(BackupCreateArgs { config, recipients, keys, out }) => {
-            shared::BackupCommand::Create(shared::BackupCreateArgs {
-                config,
-                recipients,
-                keys,
-                out,
-            })
-        }
-        BackupCommand::Verify(BackupVerifyArgs { files, against: expected }) => {
-            shared::BackupCommand::Verify(shared::BackupVerifyArgs {
-                files,
-                against: against(expected),
-            })
-        }
-        BackupCommand::Restore(args) => {
-            let BackupRestoreArgs {
-                files,
-                config,
-                recovery_key,
-                passphrase,
-                parts,
-                against: expected,
-                lost,
-                dry_run,
-            } = args;
-            shared::BackupCommand::Restore(shared::BackupRestoreArgs {
-                files,
-                config,
-                recovery_key,
-                passphrase,
-                parts,
-                against: against(expected),
-                lost,
-                dry_run,
-            })
-        }
+        BackupCommand::Create(args) => shared::BackupCommand::Create(shared::BackupCreateArgs {
+            config: args.config,
+            recipients: args.recipients,
+            keys: args.keys,
+            out: args.out,
+        }),
+        BackupCommand::Verify(args) => shared::BackupCommand::Verify(shared::BackupVerifyArgs {
+            files: args.files,
+            against: against(args.against),
+        }),
+        BackupCommand::Restore(args) => shared::BackupCommand::Restore(shared::BackupRestoreArgs {
+            files: args.files,
+            config: args.config,
+            recovery_key: args.recovery_key,
+            passphrase: args.passphrase,
+            parts: args.parts,
+            against: against(args.against),
+            lost: args.lost,
+            dry_run: args.dry_run,
+        }),
     };
+
     let (cluster, owned) = (context.common.cluster.clone(), context.clone());
     let keys = Box::pin(async move { cluster_keys(&owned).await.map_err(Fail::into_shared) });
     output::from_shared(commands::backup(context.output.shared(), cluster, command, keys).await)
