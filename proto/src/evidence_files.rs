@@ -5,14 +5,13 @@
 
 use std::{
     fs, io,
-    io::Write as _,
-    os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _},
+    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
 };
 
 use sha2::{Digest as _, Sha256};
 
-use crate::settings::sync_folder_of;
+use crate::{internal::disk::replace_private, settings::sync_folder_of};
 
 /// The maximum number of files per blamed node.
 pub const PER_NODE: usize = 16;
@@ -73,18 +72,12 @@ impl EvidenceFiles {
         if self.against(node) >= PER_NODE {
             return Ok(Kept::Enough);
         }
+
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.folder)?;
         sync_folder_of(&self.folder)?;
+
         let name = format!("node-{node}-{}.evidence", digest(bytes));
-        let draft = self.folder.join(format!("{name}.part"));
-        // Remove a leftover temporary file instead of writing to it, because it may be a symlink.
-        let _absent = fs::remove_file(&draft);
-        let mut file =
-            fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        fs::rename(&draft, self.folder.join(name))?;
-        sync_folder_of(&draft)?;
+        replace_private(&self.folder.join(name), bytes)?;
         Ok(Kept::New)
     }
 

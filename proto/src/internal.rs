@@ -9,6 +9,7 @@ pub mod cause;
 #[cfg(not(quorate_node_only))]
 pub mod closings;
 pub mod compat;
+pub mod disk;
 #[cfg(not(quorate_node_only))]
 pub mod key_holder;
 pub mod link;

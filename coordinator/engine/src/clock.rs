@@ -5,9 +5,8 @@
 //! request is accepted and nothing is signed: see `check_trusted`.
 
 use std::{
-    ffi::OsString,
     fs,
-    io::{self, Read as _, Write as _},
+    io::{self, Read as _},
     path::{Path, PathBuf},
     sync::{Mutex, PoisonError},
     time::{Duration, Instant},
@@ -20,6 +19,7 @@ use quorate_proto::{
     clock::{
         About, Clock, ClockFault, ClockLimits, Mark, Reading, Wait, Witnesses, check_namespace,
     },
+    internal::disk::{with_suffix, write_and_rename},
     v1::{ClockState, Failure, FailureCode},
 };
 use tokio_util::sync::CancellationToken;
@@ -167,9 +167,7 @@ fn median(mut values: Vec<i64>) -> Option<i64> {
 /// Returns the checkpoint's path. It is a separate file because it describes this host, not the
 /// store's contents.
 fn file(store: &Path) -> PathBuf {
-    let mut name = OsString::from(store);
-    name.push(".clock");
-    name.into()
+    with_suffix(store, ".clock")
 }
 
 fn read(path: &Path) -> io::Result<Option<Mark>> {
@@ -184,10 +182,8 @@ fn read(path: &Path) -> io::Result<Option<Mark>> {
 
 fn write(path: &Path, mark: &Mark) -> io::Result<()> {
     let draft = path.with_extension("part");
-    let mut file = quorate_keystore::create_draft(&draft)?;
-    file.write_all(&mark.encode())?;
-    file.sync_all()?;
-    fs::rename(&draft, path)
+    let file = quorate_keystore::create_draft(&draft)?;
+    write_and_rename(file, &mark.encode(), &draft, path)
 }
 
 /// Saves the checkpoint periodically and at shutdown.

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use quorate_proto::settings::sync_folder_of;
+use quorate_proto::{internal::disk::folder_of, settings::sync_folder_of};
 
 use crate::{fail::Fail, interrupt};
 
@@ -39,13 +39,9 @@ pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
 pub(crate) fn replace_with_mode(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Fail> {
     use std::os::unix::fs::PermissionsExt as _;
     let _whole = interrupt::defer()?;
-    let folder = match path.parent() {
-        Some(folder) if !folder.as_os_str().is_empty() => folder,
-        _ => Path::new("."),
-    };
     let write = || {
         let mode = std::fs::Permissions::from_mode(mode);
-        let mut file = tempfile::Builder::new().permissions(mode).tempfile_in(folder)?;
+        let mut file = tempfile::Builder::new().permissions(mode).tempfile_in(folder_of(path))?;
         file.write_all(bytes)?;
         file.as_file().sync_all()?;
         file.persist(path).map_err(|error| error.error)?;

@@ -1,15 +1,18 @@
 //! Reads files with a size limit and writes them durably.
 
 use std::{
-    fs::{self, File, OpenOptions},
-    io::Write as _,
-    os::unix::fs::OpenOptionsExt as _,
+    fs::{self, File, Permissions},
+    io::{self, Write},
+    os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
     path::Path,
 };
 
 use quorate_policy::cluster::ClusterFile;
 pub(crate) use quorate_proto::internal::bounded::{CONFIG_FILE, KEY_FILE, POLICY_FILE};
-use quorate_proto::{internal::bounded, settings::sync_folder_of};
+use quorate_proto::{
+    internal::{bounded, disk::folder_of},
+    settings::sync_folder_of,
+};
 
 use crate::{fail::Fail, interrupt};
 
@@ -32,17 +35,7 @@ pub(crate) fn read_cluster(path: &Path) -> Result<ClusterFile, Fail> {
 /// # Errors
 /// The file exists or cannot be written.
 pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
-    let _whole = interrupt::defer()?;
-    File::options()
-        .write(true)
-        .create_new(true)
-        .open(path)
-        .and_then(|mut f| {
-            f.write_all(bytes)?;
-            f.sync_all()?;
-            sync_folder_of(path)
-        })
-        .map_err(|e| Fail::write(path, &e))
+    write_with_mode(path, bytes, 0o666)
 }
 
 /// Writes a new file that only its owner can read, and syncs it to disk.
@@ -50,18 +43,39 @@ pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
 /// # Errors
 /// The file exists or cannot be written.
 pub fn write_secret(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
+    write_with_mode(path, bytes, 0o600)
+}
+
+fn write_with_mode(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Fail> {
     let _whole = interrupt::defer()?;
-    OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)
-        .and_then(|mut file| {
-            file.write_all(bytes)?;
-            file.sync_all()?;
-            sync_folder_of(path)
-        })
-        .map_err(|e| Fail::write(path, &e))
+    let write = || {
+        let mut file = File::options().write(true).create_new(true).mode(mode).open(path)?;
+        file.write_all(bytes)?;
+        file.sync_all()?;
+        sync_folder_of(path)
+    };
+    write().map_err(|e| Fail::write(path, &e))
+}
+
+/// Creates a file that gets its name only once it is complete and synced.
+///
+/// # Errors
+/// The file exists or cannot be written.
+pub fn create_atomically(
+    path: &Path,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+) -> Result<(), Fail> {
+    let create = || {
+        let mode = Permissions::from_mode(0o666);
+        let mut file = tempfile::Builder::new().permissions(mode).tempfile_in(folder_of(path))?;
+        let _unfinished = interrupt::Unfinished::new(file.path());
+
+        write(&mut file)?;
+        file.as_file().sync_all()?;
+        file.persist_noclobber(path).map_err(|error| error.error)?;
+        sync_folder_of(path)
+    };
+    create().map_err(|e| Fail::write(path, &e))
 }
 
 /// Creates a directory, or accepts an empty one.

@@ -5,6 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use crate::internal::disk::folder_of;
+
 /// Locates a public file of the cluster: at the configured path or, if that does not exist, under
 /// the same name next to the configuration.
 ///
@@ -79,11 +81,7 @@ pub fn check_secret_file(path: &Path) -> Result<(), String> {
 /// # Errors
 /// The folder cannot be opened or synced.
 pub fn sync_folder_of(file: &Path) -> std::io::Result<()> {
-    let folder = match file.parent() {
-        Some(folder) if !folder.as_os_str().is_empty() => folder,
-        _ => Path::new("."),
-    };
-    std::fs::File::open(folder)?.sync_all()
+    std::fs::File::open(folder_of(file))?.sync_all()
 }
 
 #[cfg(test)]

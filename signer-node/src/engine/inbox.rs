@@ -4,12 +4,12 @@
 //! followed, every step starts from an open folder, and everything created belongs to the owner of
 //! the store.
 
-use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
+use quorate_proto::internal::disk::{folder_of, with_suffix};
 use quorate_proto::settings::check_secret_file;
 use rustix::fs::{AtFlags, Dir, Mode, OFlags, fstat, mkdirat, openat, renameat, statat, unlinkat};
 use rustix::io::Errno;
@@ -22,9 +22,7 @@ pub const ANSWER: &str = "answer";
 /// Returns the submission folder of the node with this store.
 #[must_use]
 pub fn folder(store: &Path) -> PathBuf {
-    let mut name = OsString::from(store);
-    name.push(".orders");
-    name.into()
+    with_suffix(store, ".orders")
 }
 
 /// The largest file or answer that is read, in bytes.
@@ -104,8 +102,7 @@ pub(crate) fn open_folder(
         io::Error::other(format!("{path} {why}; find out who put it there, and move it away"))
     };
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-    let home = store.parent().filter(|home| !home.as_os_str().is_empty());
-    let home = rustix::fs::open(home.unwrap_or_else(|| Path::new(".")), flags, Mode::empty())?;
+    let home = rustix::fs::open(folder_of(store), flags, Mode::empty())?;
     let store_name = store.file_name().unwrap_or_default();
     let owner = statat(&home, store_name, AtFlags::empty())?;
     if let Some(user) = required_owner

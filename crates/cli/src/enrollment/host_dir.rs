@@ -3,7 +3,7 @@
 use std::{
     env,
     fs::{self, File, Metadata},
-    io::{self, Write as _},
+    io,
     os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown},
     path::{Path, PathBuf},
 };
@@ -14,7 +14,7 @@ use quorate_proto::{
         config::Files,
         identity::{Leaf, Role},
     },
-    internal::bounded::read_open,
+    internal::{bounded::read_open, disk::write_and_rename},
     settings::sync_folder_of,
 };
 use rustix::fs::Mode;
@@ -262,11 +262,9 @@ fn write_as(path: &Path, bytes: &[u8], owner: Option<&Metadata>, mode: u32) -> R
     let _whole = interrupt::defer()?;
     let draft = path.with_added_extension("new");
     let write = || {
-        let mut file = quorate_keystore::create_draft(&draft)?;
+        let file = quorate_keystore::create_draft(&draft)?;
         set_access(&file, owner, mode)?;
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        fs::rename(&draft, path)?;
+        write_and_rename(file, bytes, &draft, path)?;
         sync_folder_of(path)
     };
     write().map_err(|e| Fail::write(path, &e))

@@ -1,13 +1,13 @@
 //! Both services as subcommands.
 
-use std::{io, path::Path};
+use std::io;
 
 use quorate_coordinator::{
     Config, RunError,
     store::{Sqlite, StoreError},
 };
 use quorate_node_cli::{Outcome, args::RunArgs, commands, config::ConfigFile, service};
-use quorate_proto::settings::sync_folder_of;
+use quorate_proto::{internal::disk::folder_of, settings::sync_folder_of};
 use quorate_service::systemd::Supervision;
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
@@ -81,9 +81,7 @@ fn copy(args: &CoordinatorCopyArgs) -> Result<Reply, Fail> {
     if args.out.exists() {
         return Err(unwritten(io::ErrorKind::AlreadyExists.into()));
     }
-    let folder = args.out.parent().filter(|path| !path.as_os_str().is_empty());
-    let folder = folder.unwrap_or_else(|| Path::new("."));
-    let file = tempfile::Builder::new().suffix(".part").tempfile_in(folder);
+    let file = tempfile::Builder::new().suffix(".part").tempfile_in(folder_of(&args.out));
     let file = file.map_err(unwritten)?;
     Sqlite::copy(&config.store, file.path()).map_err(Fail::failed)?;
     let bytes = file.path().metadata().map_err(unwritten)?.len();

@@ -5,14 +5,13 @@ use std::{
     cmp::Reverse,
     collections::BTreeMap,
     fs,
-    io::Write as _,
     path::{Path, PathBuf},
 };
 
 use quorate_policy::{cluster::ClusterFile, time};
 
 use super::{Problem, file::BackupFile, records};
-use crate::fail::Fail;
+use crate::{disk, fail::Fail};
 
 const END: &str = ".backup";
 
@@ -34,18 +33,8 @@ pub(super) fn date(made_ms: u64) -> String {
 /// # Errors
 /// The file exists, or the directory is not writable.
 pub fn put(folder: &Path, name: &str, contents: impl AsRef<[u8]>) -> Result<PathBuf, Fail> {
-    use std::os::unix::fs::PermissionsExt as _;
     let path = folder.join(name);
-    let write = || {
-        let mut file = tempfile::Builder::new()
-            .permissions(fs::Permissions::from_mode(0o666))
-            .tempfile_in(folder)?;
-        file.write_all(contents.as_ref())?;
-        file.as_file().sync_all()?;
-        file.persist_noclobber(&path).map_err(|error| error.error)?;
-        quorate_proto::settings::sync_folder_of(&path)
-    };
-    write().map_err(|e| Fail::write(&path, &e))?;
+    disk::create_atomically(&path, |file| file.write_all(contents.as_ref()))?;
     Ok(path)
 }
 

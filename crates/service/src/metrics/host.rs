@@ -1,10 +1,10 @@
 //! Metrics common to nodes and coordinators: disk, memory, clock, certificates and governance
 //! state.
 
-use std::{collections::BTreeMap, ffi::OsString, fs, path::Path};
+use std::{collections::BTreeMap, fs, path::Path};
 
 use quorate_proto::{
-    internal::bounded,
+    internal::{bounded, disk},
     v1::{PairState, PolicyState},
 };
 use x509_parser::{
@@ -48,13 +48,10 @@ const PEM_BYTES: u64 = 8 << 20;
 /// Reports the store's disk, the store's size if it is a file, and this process's memory.
 pub fn resources(scrape: &mut Scrape, store: &Path) {
     if let Ok(file) = fs::metadata(store) {
-        let mut log = OsString::from(store);
-        log.push("-wal");
-        let log = fs::metadata(log).map_or(0, |log| log.len());
+        let log = fs::metadata(disk::with_suffix(store, "-wal")).map_or(0, |log| log.len());
         scrape.put(&STORE, &[], file.len().saturating_add(log));
     }
-    let folder = store.parent().filter(|it| !it.as_os_str().is_empty());
-    if let Ok(disk) = rustix::fs::statvfs(folder.unwrap_or_else(|| Path::new("."))) {
+    if let Ok(disk) = rustix::fs::statvfs(disk::folder_of(store)) {
         scrape.put(&FREE, &[], disk.f_bavail.saturating_mul(disk.f_frsize));
         scrape.put(&SIZE, &[], disk.f_blocks.saturating_mul(disk.f_frsize));
     }

@@ -1,11 +1,8 @@
 //! `[audit]` and `[sink.NAME]`, the same in both configurations.
 
-use std::{
-    ffi::OsString,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
-use quorate_proto::settings::Reader;
+use quorate_proto::{internal::disk::with_suffix, settings::Reader};
 
 use crate::sinks;
 
@@ -57,11 +54,5 @@ impl Settings {
 
 /// Returns a folder name that is unique to this store.
 pub(super) fn own_folder(store: &Path) -> PathBuf {
-    with_ending(store, ".audit")
-}
-
-pub(super) fn with_ending(path: &Path, ending: &str) -> PathBuf {
-    let mut name = OsString::from(path);
-    name.push(ending);
-    name.into()
+    with_suffix(store, ".audit")
 }

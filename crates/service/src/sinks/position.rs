@@ -4,14 +4,13 @@
 //! consumes.
 
 use std::{
-    fs,
-    io::{self, Write as _},
+    fs, io,
     os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
 };
 
 use quorate_audit::{Cursor, Error, Reader};
-use quorate_proto::internal::bounded;
+use quorate_proto::internal::{bounded, disk::write_and_rename};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 /// The maximum size of either file, in bytes.
@@ -135,10 +134,9 @@ fn replace(path: &Path, value: &impl Serialize) -> io::Result<()> {
     let draft = path.with_added_extension("part");
     // The administrator also writes here, so never follow a link left by the service's user.
     let _absent = fs::remove_file(&draft);
-    let mut file = fs::File::create_new(&draft)?;
+    let file = fs::File::create_new(&draft)?;
     // The service must be able to read the file, whatever the administrator's umask.
     file.set_permissions(fs::Permissions::from_mode(0o644))?;
-    file.write_all(&serde_json::to_vec(value)?)?;
-    file.sync_data()?;
-    fs::rename(&draft, path)
+
+    write_and_rename(file, &serde_json::to_vec(value)?, &draft, path)
 }

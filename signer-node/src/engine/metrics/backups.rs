@@ -5,14 +5,14 @@
 //! backed up.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use quorate_core::keys::PublicKeyPackage;
 use quorate_node_state::keyring::known_key::position_of;
+use quorate_proto::internal::disk::{with_suffix, write_and_rename};
 use rustix::fs::{Mode, OFlags};
 
 /// Maximum file size in bytes: enough for far more keys than a node may have.
@@ -23,18 +23,12 @@ const MAX_FILE_BYTES: u64 = 4 << 20;
 #[derive(Debug, Default)]
 pub(super) struct BackupTimes(BTreeMap<[u8; 32], ((u32, u32), u64)>);
 
-fn beside(store: &Path, ending: &str) -> PathBuf {
-    let mut name = OsString::from(store);
-    name.push(ending);
-    name.into()
-}
-
 impl BackupTimes {
     pub(super) fn read(store: &Path) -> Self {
         let mut bytes = Vec::new();
         // Root reads this file too: do not follow a link to another file, or block on a pipe.
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        let file = rustix::fs::open(beside(store, ".backups"), flags, Mode::empty());
+        let file = rustix::fs::open(with_suffix(store, ".backups"), flags, Mode::empty());
         let file = file.map(File::from).map_err(io::Error::from);
         let _unread = file.and_then(|file| file.take(MAX_FILE_BYTES).read_to_end(&mut bytes));
         let row = |line: &str| {
@@ -69,16 +63,17 @@ pub fn note(store: &Path, sharings: &[PublicKeyPackage], at_ms: u64) -> io::Resu
     let lines = known.iter().map(|(key, ((epoch, attempt), at_ms))| {
         format!("{} {epoch} {attempt} {at_ms}\n", hex::encode(key))
     });
-    let draft = beside(store, &format!(".backups.{}-{at_ms}", std::process::id()));
+    let text: String = lines.collect();
+
+    let path = with_suffix(store, ".backups");
+    let draft = with_suffix(&path, &format!(".{}-{at_ms}", std::process::id()));
     // Create a new file, so that root follows no link planted by the service user.
-    let mut file = File::create_new(&draft)?;
+    let file = File::create_new(&draft)?;
+    // Root may write it, and the service user must read it. The folder's permissions exclude
+    // others.
     let written = file
-        .write_all(lines.collect::<String>().as_bytes())
-        // Root may write it, and the service user must read it. The folder's permissions exclude
-        // others.
-        .and_then(|()| file.set_permissions(fs::Permissions::from_mode(0o644)))
-        .and_then(|()| file.sync_all())
-        .and_then(|()| fs::rename(&draft, beside(store, ".backups")));
+        .set_permissions(fs::Permissions::from_mode(0o644))
+        .and_then(|()| write_and_rename(file, text.as_bytes(), &draft, &path));
     if written.is_err() {
         let _left = fs::remove_file(&draft);
     }

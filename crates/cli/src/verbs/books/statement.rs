@@ -3,15 +3,13 @@
 use std::{
     collections::BTreeSet,
     io::{self, ErrorKind, Write},
-    os::unix::fs::PermissionsExt as _,
-    path::Path,
 };
 
 use quorate_coordinator::internal::{
     AccountStatement, CsvEncoder, Period, StatementLine, StatementScope, StatementTally,
 };
+use quorate_node_cli::disk::create_atomically;
 use quorate_policy::time::format_utc;
-use quorate_proto::settings::sync_folder_of;
 use serde_json::{Value, json};
 
 use super::{
@@ -23,7 +21,6 @@ use crate::{
     bounded,
     context::Context,
     fail::{Exit, Fail},
-    interrupt::Unfinished,
     output::{Output, Reply, printable},
     payouts::shortened,
     prices::PriceList,
@@ -64,7 +61,8 @@ pub(super) async fn run(context: &Context, args: &BooksStatementArgs) -> Result<
     let has_prices = prices.is_some();
     let json = summary_json(&statement, source.is_pinned, unpriced.as_ref());
     if let Some(path) = &args.out {
-        write_file(path, |file| write_csv(file, &statement, &lines, has_prices))?;
+        create_atomically(path, |file| write_csv(file, &statement, &lines, has_prices))
+            .map_err(Fail::from_shared)?;
         let human = format!("{}\n\nwrote {}", describe(&statement, None), path.display());
         return Ok(Reply::new(human, json).field("file", path.to_string_lossy().into()));
     }
@@ -141,25 +139,6 @@ fn write_csv(
     }
     out.write_all(&encoder.tail()?)?;
     out.flush()
-}
-
-/// Creates a file that gets its name only once it is complete.
-fn write_file(
-    path: &Path,
-    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
-) -> Result<(), Fail> {
-    let folder = path.parent().filter(|it| !it.as_os_str().is_empty());
-    let create = || {
-        let mut builder = tempfile::Builder::new();
-        builder.permissions(std::fs::Permissions::from_mode(0o666));
-        let mut file = builder.tempfile_in(folder.unwrap_or_else(|| Path::new(".")))?;
-        let _unfinished = Unfinished::new(file.path());
-        write(&mut file)?;
-        file.as_file().sync_all()?;
-        file.persist_noclobber(path).map_err(|error| error.error)?;
-        sync_folder_of(path)
-    };
-    create().map_err(|error| Fail::write(path, &error))
 }
 
 /// Describes a statement for a terminal, with the table of its rows if that is given.

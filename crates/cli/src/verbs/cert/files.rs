@@ -2,7 +2,7 @@
 
 use std::{
     fs,
-    io::{ErrorKind, Write as _},
+    io::ErrorKind,
     os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
 };
@@ -13,7 +13,10 @@ use quorate_proto::channel::{
     identity::{Leaf, Role, SpkiPin},
     pki::{Authority, Issued, Revocations},
 };
-use quorate_proto::settings::sync_folder_of;
+use quorate_proto::{
+    internal::disk::{folder_of, write_and_rename},
+    settings::sync_folder_of,
+};
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use zeroize::Zeroizing;
 
@@ -35,13 +38,11 @@ pub(crate) struct ClusterDir {
 fn replace(path: &Path, bytes: &[u8], secret: bool) -> Result<(), Fail> {
     let new = path.with_extension("new");
     let write = || {
-        let mut file = quorate_keystore::create_draft(&new)?;
+        let file = quorate_keystore::create_draft(&new)?;
         if !secret {
             file.set_permissions(fs::Permissions::from_mode(0o644))?;
         }
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        fs::rename(&new, path)?;
+        write_and_rename(file, bytes, &new, path)?;
         sync_folder_of(path)
     };
     write().map_err(|e| Fail::write(path, &e))
@@ -60,11 +61,8 @@ fn text(path: &Path) -> Result<Zeroizing<String>, Fail> {
 
 impl ClusterDir {
     pub(crate) fn open(context: &Context, place: &args::Place) -> Result<Self, Fail> {
-        let beside = || match context.common.cluster.parent() {
-            Some(dir) if !dir.as_os_str().is_empty() => dir.to_owned(),
-            _ => PathBuf::from("."),
-        };
-        let layout = Layout::new(&place.dir.clone().unwrap_or_else(beside));
+        let dir = place.dir.as_deref().unwrap_or_else(|| folder_of(&context.common.cluster));
+        let layout = Layout::new(dir);
         let cluster = parse(&layout.cluster())?;
         Ok(Self { layout, cluster })
     }

@@ -1,17 +1,17 @@
 //! The file with the seed of a coordinator's log key.
 
 use std::{
-    fs,
-    io::{self, Write as _},
-    os::unix::fs::OpenOptionsExt as _,
+    io,
     path::{Path, PathBuf},
 };
 
-use quorate_proto::settings::{check_secret_file, read_text, sync_folder_of};
+use quorate_proto::{
+    internal::disk::replace_private,
+    settings::{check_secret_file, read_text},
+};
 use zeroize::Zeroizing;
 
 use super::OpenError;
-use crate::record::settings::with_ending;
 
 /// Returns the file of [`coordinator_seed()`]. Its name is chosen so that removing `coordinator.db*`
 /// spares it.
@@ -55,14 +55,5 @@ pub fn coordinator_seed(
 fn write_seed(path: &Path, seed: &[u8; 32]) -> io::Result<()> {
     let mut digits = Zeroizing::new([0; 64]);
     hex::encode_to_slice(seed, &mut *digits).map_err(io::Error::other)?;
-    let draft = with_ending(path, ".part");
-    // A leftover file may be a link, or readable by others.
-    let _absent = fs::remove_file(&draft);
-    let mut options = fs::OpenOptions::new();
-    options.write(true).create_new(true).mode(0o600);
-    let mut file = options.open(&draft)?;
-    file.write_all(&*digits)?;
-    file.sync_all()?;
-    fs::rename(&draft, path)?;
-    sync_folder_of(path)
+    replace_private(path, &*digits)
 }
