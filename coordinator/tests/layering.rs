@@ -82,7 +82,7 @@ fn lower_layers_do_not_import_higher_ones() {
         "collection division keys links",
         "intake signing",
         "engine",
-        "api",
+        "api fuzzing",
     ]);
     let web = ImportGraph::of_children(&sources("web"), "");
     assert!(!web.reaches("address_book", "http") && !web.reaches("address_book", "console"));

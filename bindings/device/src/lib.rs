@@ -6,6 +6,9 @@
 mod channel;
 mod device;
 mod error;
+#[cfg(any(test, feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod fuzzing;
 mod guardian;
 mod host;
 #[cfg(not(target_arch = "wasm32"))]

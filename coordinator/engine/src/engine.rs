@@ -46,6 +46,9 @@ mod requests;
 mod resources;
 mod supervisor;
 
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) use self::requests::read_gate_answer;
+
 /// The assembled components. Only the server and the API hold it; it has no logic of its own.
 pub struct Engine {
     pub(crate) cluster: Arc<ClusterFile>,

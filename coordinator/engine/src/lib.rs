@@ -50,6 +50,9 @@ mod division;
 #[doc(hidden)]
 pub mod engine;
 pub mod error;
+#[cfg(any(test, feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod fuzzing;
 #[doc(hidden)]
 pub mod intake;
 mod keys;

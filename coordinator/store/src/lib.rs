@@ -32,6 +32,9 @@
 
 #[doc(hidden)]
 pub mod failure;
+#[cfg(any(test, feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod fuzzing;
 #[doc(hidden)]
 pub mod log;
 pub mod state;

@@ -41,6 +41,8 @@ mod display;
 mod enrolment;
 mod export;
 mod filter;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzzing;
 mod incoming;
 mod layout;
 mod outgoing;

@@ -23,6 +23,8 @@ pub(crate) use self::problem::Problem;
 
 mod auth;
 mod budget;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzzing;
 mod guard;
 pub(crate) mod hexadecimal;
 pub(crate) mod input;

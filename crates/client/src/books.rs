@@ -21,6 +21,8 @@
 
 mod cursor;
 mod error;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzzing;
 #[cfg(test)]
 mod tests;
 mod verifier;

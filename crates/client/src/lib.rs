@@ -66,6 +66,9 @@ pub mod ceremony;
 pub mod connect;
 pub mod deposit;
 pub mod error;
+#[cfg(any(test, feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod fuzzing;
 pub mod import;
 pub mod input;
 #[doc(hidden)]

@@ -4,7 +4,10 @@
 //! crate that awaits it, so the CLI would otherwise compile much of this crate a second time.
 
 #[cfg(any(test, feature = "fuzzing"))]
-pub use crate::{chains::fuzzing::fuzz_replies, programs::rpc_endpoint::fuzzing::fuzz_calls};
+pub use crate::{
+    chains::fuzzing::fuzz_replies,
+    programs::{risk::fuzzing::parse_gate_question, rpc_endpoint::fuzzing::fuzz_calls},
+};
 pub use crate::{
     chains::{
         access::{ChainAccess, ChainError},

@@ -10,6 +10,9 @@
 //! | permissions of secret files | `secrets.rs` |
 #![forbid(unsafe_code)]
 
+#[cfg(all(any(test, feature = "fuzzing"), not(quorate_node_only)))]
+#[doc(hidden)]
+pub mod fuzzing;
 #[doc(hidden)]
 pub mod internal;
 pub mod metrics;

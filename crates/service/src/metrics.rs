@@ -9,7 +9,7 @@ mod counting;
 mod endpoint;
 mod exporter;
 pub mod host;
-mod otlp;
+pub(crate) mod otlp;
 pub mod record;
 mod scrape;
 mod settings;

@@ -58,6 +58,9 @@ mod submit;
 mod summaries;
 mod transfers;
 
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) use self::risk_gate::answer::read as read_gate_answer;
+
 /// A request that has not ended.
 struct LiveRequest {
     record: Arc<Record>,

@@ -13,7 +13,7 @@ use super::{
 mod address;
 mod connection;
 mod peers;
-mod tls;
+pub(crate) mod tls;
 mod url;
 
 pub use address::Address;

@@ -63,6 +63,11 @@ pub(super) struct Connection {
 }
 
 impl Connection {
+    pub(super) fn new(address: IpAddr) -> Self {
+        let account = Mutex::new(Remote::of(address).into());
+        Self { address, certificate: OnceLock::new(), account }
+    }
+
     /// Returns the account of the latest call. A proxy uses one connection for many callers.
     pub(super) fn account(&self) -> MutexGuard<'_, Account> {
         self.account.lock().unwrap_or_else(PoisonError::into_inner)
@@ -129,11 +134,7 @@ impl Listener {
                     }
                 };
                 open.evict_if_full(guard.config.connections);
-                let connection = Arc::new(Connection {
-                    address,
-                    certificate: OnceLock::new(),
-                    account: Mutex::new(Remote::of(address).into()),
-                });
+                let connection = Arc::new(Connection::new(address));
                 let served =
                     serve_connection(tcp, tls.clone(), Arc::clone(&connection), Arc::clone(&guard));
                 let task = tasks.spawn(async move {

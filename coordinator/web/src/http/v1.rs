@@ -25,7 +25,7 @@ mod requests;
 mod restrictions;
 mod statements;
 mod status;
-mod submission;
+pub(super) mod submission;
 mod summaries;
 mod transfer_status;
 mod transfers;

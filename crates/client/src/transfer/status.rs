@@ -188,7 +188,7 @@ pub struct TransferStatus {
 
 impl TransferStatus {
     /// Decodes a status, and checks that it is consistent and for this cluster.
-    pub(super) fn from_wire(wire: v1::TransferStatus, cluster_id: &str) -> Result<Self, Error> {
+    pub(crate) fn from_wire(wire: v1::TransferStatus, cluster_id: &str) -> Result<Self, Error> {
         let signed = SignedIntent::decode(&wire.signed_intent).map_err(Error::wrong_answer)?;
         let intent = signed.intent();
         let payment = TransferIntent::decode(&intent.raw_tx).map_err(Error::wrong_answer)?;

@@ -3,6 +3,8 @@
 
 mod baseline;
 mod finding;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzzing;
 mod gate;
 mod history;
 mod payment;

@@ -56,7 +56,7 @@ async fn once(caller: &Caller, source: &Arc<Source>) -> Result<(), String> {
 }
 
 /// Checks that the receiver accepted all data points.
-pub(super) fn check_response(status: u16, body: &[u8]) -> Result<(), String> {
+pub(crate) fn check_response(status: u16, body: &[u8]) -> Result<(), String> {
     let response: Json = serde_json::from_slice(body).unwrap_or_default();
     let words = |pointer| -> String {
         let text = response.pointer(pointer).and_then(Json::as_str);

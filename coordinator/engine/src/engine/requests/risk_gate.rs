@@ -4,7 +4,7 @@
 //! policy measures it from the time the request was first seen, so a restart or another coordinator
 //! reaches the same verdict.
 
-mod answer;
+pub(super) mod answer;
 
 use std::{
     collections::BTreeSet,

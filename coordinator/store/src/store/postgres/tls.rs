@@ -26,7 +26,7 @@ use x509_parser::{
 
 /// The checks of the server's certificate.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Verification<'a> {
+pub(crate) enum Verification<'a> {
     /// None: the server is on this machine.
     None,
     /// It must be in this file, or be issued by a CA in it.
@@ -36,7 +36,7 @@ pub(super) enum Verification<'a> {
 }
 
 /// Loads the files. `identity` is a client certificate and its key.
-pub(super) fn client_config(
+pub(crate) fn client_config(
     verification: Verification<'_>,
     identity: Option<(&Path, &Path)>,
 ) -> Result<ClientConfig, String> {

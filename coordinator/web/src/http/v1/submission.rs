@@ -19,7 +19,7 @@ use crate::http::{
 /// An intent, signed by its initiator.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Submission {
+pub(in crate::http) struct Submission {
     #[serde(deserialize_with = "input::object")]
     intent: Intent,
     /// Ed25519, over the tagged hash of the intent's digest.
@@ -62,7 +62,7 @@ struct Intent {
 
 impl Submission {
     /// Encodes the submission as the bytes that gRPC takes.
-    pub(super) fn encode(self) -> Result<Bytes, Problem> {
+    pub(in crate::http) fn encode(self) -> Result<Bytes, Problem> {
         let Self { intent, signature } = self;
         let intent = intent::Intent {
             cluster_id: intent.cluster_id,

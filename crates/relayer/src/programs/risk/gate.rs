@@ -4,7 +4,7 @@
 //! answer to a request does not depend on the rest of a caller's text. Nodes rebuild the question,
 //! so a signature over any other text is useless.
 
-mod question;
+pub(super) mod question;
 mod tracker;
 
 use std::{io, net::SocketAddr, sync::Arc};

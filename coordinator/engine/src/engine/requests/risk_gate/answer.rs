@@ -12,7 +12,7 @@ struct Body {
 }
 
 /// Parses the gate's answer. The error never quotes the body, because it is logged.
-pub(super) fn read(body: &[u8]) -> Result<Said, &'static str> {
+pub(crate) fn read(body: &[u8]) -> Result<Said, &'static str> {
     let body: Body = serde_json::from_slice(body)
         .map_err(|_| "the body is no JSON object with the texts answer and signature")?;
     let answer = Answer::parse(&body.answer).ok_or("answer is none of go, ask and refuse")?;
