@@ -21,6 +21,8 @@ pub mod size;
 pub mod skip;
 pub mod sources;
 
+#[cfg(feature = "archives")]
+pub mod archives;
 #[cfg(feature = "cluster")]
 pub mod certificates;
 #[cfg(feature = "cluster")]

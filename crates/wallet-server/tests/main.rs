@@ -38,6 +38,7 @@ macro_rules! assert_fails {
 
 mod bounds;
 mod cluster;
+mod compat;
 mod device;
 mod durability;
 mod memory_store;

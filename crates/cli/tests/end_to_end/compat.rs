@@ -1,18 +1,20 @@
-//! Backward compatibility: this build opens a cluster written by the released build, keeps its
-//! guarantees and continues to sign.
+//! Backward compatibility: this build opens the clusters that released builds wrote, keeps their
+//! guarantees and continues to sign. `tests/compat/README.md` describes the archives.
+//!
+//! This module tests the oldest, of cc94118, through the client library.
 
 mod archives;
+mod unpack;
 
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
-    process::Command,
     time::Instant,
 };
 
 use cli::{
     backup::{file::BackupFile, recovery},
-    local::{Process, free_address},
+    local::Process,
     people, sample,
     transactions::{TRANSFER_GAS, ethereum},
     verbs::request::transfer,
@@ -29,15 +31,11 @@ use quorate_proto::v1::ClusterInfo;
 use rand_core::UnwrapErr;
 use serde_json::Value;
 
+use self::unpack::{SERVICES, unpack_cluster};
 use crate::end_to_end::{
     verbs::{ok, quorate},
     world::{QUORATE, WAIT_TIMEOUT},
 };
-
-/// See the README.md beside it.
-const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/released-cluster.tar.gz");
-/// The coordinator address in the archived files.
-const OLD_ADDRESS: &str = "127.0.0.1:19443";
 
 /// The account that the archived policy allows the Solana wallet to pay.
 const EXCHANGE: [u8; 32] = [0x66; 32];
@@ -66,26 +64,12 @@ fn start(root: &Path, service: &str) -> Process {
 }
 
 impl ReleasedCluster {
-    /// Unpacks the cluster and starts it on a free address. The archived certificates will expire,
-    /// so they are reissued first.
+    /// Unpacks the cluster and starts it.
     async fn start() -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let mut tar = Command::new("tar");
-        let tar = tar.args(["xzf", ARCHIVE, "-C"]).arg(dir.path());
-        assert!(tar.status().expect("tar").success());
-        let root = dir.path().join("custody");
-        let address = free_address().expect("a port").to_string();
-        for file in ["cluster.toml", "coordinator/coordinator.toml"] {
-            let text = std::fs::read_to_string(root.join(file)).expect("a file");
-            assert!(text.contains(OLD_ADDRESS), "{file}");
-            let text = text.replace(OLD_ADDRESS, &address);
-            std::fs::write(root.join(file), text).expect("written");
-        }
-        run(&root, &["cert", "rotate", "all"]);
-        run(&root, &["cert", "crl"]);
+        let root = unpack_cluster("cc94118", dir.path());
 
-        let names = ["coordinator", "node-1", "node-2", "node-3"];
-        let services = names.map(|name| (name.to_owned(), start(&root, name)));
+        let services = SERVICES.map(|name| (name.to_owned(), start(&root, name)));
         let begun = Instant::now();
         let client = loop {
             let options = Options::beside(&root.join("cluster.toml"), "client");

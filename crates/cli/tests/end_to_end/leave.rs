@@ -13,7 +13,7 @@ use bip39::Language;
 use cli::internal::{Anvil, find_anvil};
 use quorate_client::ceremony::Change;
 use quorate_policy::chain::Chain;
-use quorate_testkit::skip;
+use quorate_testkit::{archives, skip};
 use serde_json::{Value, json};
 
 use crate::end_to_end::{
@@ -74,17 +74,12 @@ fn assert_script_refuses(python: &OsString, dir: &Path, options: &str, cause: &s
     assert!(!output.status.success() && !dir.join("refused").exists(), "{options}");
 }
 
-/// Unpacks an archive, and keeps only its backups and recovery keys.
-fn unpack(archive: &Path) -> tempfile::TempDir {
+/// Unpacks the oldest archive, and keeps only its backups and recovery keys.
+fn released_backups() -> tempfile::TempDir {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let unpacked = Command::new("tar").arg("xf").arg(archive).arg("-C").arg(dir.path()).status();
-    assert!(unpacked.expect("tar").success(), "{archive:?}");
+    archives::unpack("store-cc94118", dir.path());
     fs::remove_dir_all(dir.path().join("custody")).expect("the cluster");
     dir
-}
-
-fn released_backups() -> tempfile::TempDir {
-    unpack(&Path::new(REPOSITORY).join("crates/cli/tests/data/released-cluster.tar.gz"))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -163,11 +158,8 @@ async fn recovered_keys_spend_after_the_cluster_is_deleted() {
 #[ignore = "slow: decrypts backups many times"]
 fn the_script_and_the_cli_agree_on_the_oldest_archive() {
     let Some(python) = python() else { return };
-    let archive = Path::new(REPOSITORY).join("../shared/compat/store-cc94118.tar.xz");
-    if !archive.exists() {
-        return skip::report("store-archives", "put the released stores in ../shared/compat");
-    }
-    assert_checks_pass(&python, unpack(&archive).path(), &format!("script -- {ARCHIVED_KEYS}"), "");
+    let dir = released_backups();
+    assert_checks_pass(&python, dir.path(), &format!("script -- {ARCHIVED_KEYS}"), "");
 }
 
 #[test]

@@ -1,39 +1,37 @@
-//! The archived clusters in `../shared/compat`: each opens and signs, and the backups of the latest
-//! release restore. Each archive from 69b2c29 on has a README that lists its contents.
+//! The archived clusters from 69b2c29 on, through the CLI: each opens and signs, and the backups of
+//! the last two releases restore. Each archive has a README that lists its contents.
 
 mod journals;
+mod recorded;
 
 use std::{
     collections::BTreeMap,
     fs::{self, File},
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::{Child, Command, Output, Stdio},
     time::{Duration, Instant},
 };
 
-use cli::{
-    local::free_address,
-    transactions::{TRANSFER_GAS, ethereum},
-};
-use quorate_policy::cluster::ClusterFile;
-use quorate_testkit::skip;
+use cli::transactions::{TRANSFER_GAS, ethereum};
 use serde_json::{Value, json};
 
+use super::unpack::{SERVICES, unpack_cluster};
 use crate::end_to_end::{
     verbs::ok,
     world::{QUORATE, WAIT_TIMEOUT},
 };
 
-const ARCHIVES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/compat");
-const SERVICES: [&str; 4] = ["coordinator", "node-1", "node-2", "node-3"];
 const INITIATOR: &str = "--initiator backend --initiator-key client/initiator.key";
 /// A Solana payment that every archived policy allows.
 const SOLANA_PAYMENT: &str = "--wallet hot --to 7tj9biW3KRJ7EEWmVUGigHiouCTXhV2dzcyvwma7Cyu7 \
     --lamports 1000 --blockhash LbUiWL3xVV8hTFYBVdbTNrpDo41NKS6o3LHHuDzjfcY";
-/// The allowed Ethereum recipient from 69b2c29 on.
+/// The allowed Ethereum recipient.
 const EXCHANGE: [u8; 20] = alloy_primitives::hex!("5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed");
-/// The recipient that was removed from the address book of a45eb382.
+/// The recipient that was removed from the address book, from a45eb382 on.
 const REMOVED: [u8; 20] = [0x77; 20];
+/// The options that open the backups: with the recovery key, or from 5a494c80 on with its parts.
+const RECOVERY_KEY: &str = "--recovery-key ../recovery.key";
+const RECOVERY_PARTS: &str = "--part ../parts/part-1.txt --part ../parts/part-3.txt";
 
 /// A running service. Dropping it closes its standard input, which stops it.
 struct Service(Child);
@@ -54,25 +52,24 @@ struct ArchivedCluster {
 }
 
 impl ArchivedCluster {
-    /// Starts the cluster of a release on a free address, or reports a skip. The archived
-    /// certificates will expire, so they are reissued first.
-    fn open(release: &str) -> Option<Self> {
-        if !Path::new(ARCHIVES).exists() {
-            skip::report("store-archives", "put the released stores in ../shared/compat");
-            return None;
-        }
+    /// Starts the cluster of a release.
+    fn open(release: &str) -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let archive = format!("{ARCHIVES}/store-{release}.tar.xz");
-        let unpacked = Command::new("tar").args(["xJf", &archive, "-C"]).arg(dir.path()).status();
-        assert!(unpacked.expect("tar").success(), "{archive}");
-        let root = dir.path().join("custody");
-        move_to_free_address(&root);
+        let root = unpack_cluster(release, dir.path());
+
         let mut cluster = Self { services: BTreeMap::new(), root, is_ahead: false, _dir: dir };
-        cluster.run("cert rotate all");
-        cluster.run("cert crl");
         cluster.start(&SERVICES);
         cluster.await_ready();
-        Some(cluster)
+        cluster
+    }
+
+    /// Reads a file in the archive's top directory.
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.root.join("..").join(file)).expect("a file")
+    }
+
+    fn read_json(&self, file: &str) -> Value {
+        serde_json::from_str(&self.read(file)).expect("JSON")
     }
 
     fn command(&self, line: &str) -> Command {
@@ -148,9 +145,8 @@ impl ArchivedCluster {
     }
 
     fn restore(&self, node: &str, options: &str) {
-        let restored = self.run(&format!(
-            "backup restore ../backups --recovery-key ../recovery.key --config {node}/node.toml {options}"
-        ));
+        let restored =
+            self.run(&format!("backup restore ../backups --config {node}/node.toml {options}"));
         assert_eq!(restored["backups"].as_array().map(Vec::len), Some(3));
     }
 
@@ -209,45 +205,24 @@ impl ArchivedCluster {
         self.assert_refused("removed", &self.ethereum_payment("eth", 31337, REMOVED), "denied");
     }
 
-    /// Waits until dora's suspension and the archived address book are in force.
+    /// Waits until dora's suspension, the restriction and the archived address book are in force.
     #[track_caller]
     fn await_archived_decisions(&self) {
         self.until("cluster status", |status| status["suspended"][0]["person"] == "dora");
+        self.until("tighten list", |list| list["restrictions"].as_array().map(Vec::len) == Some(1));
+
         let states = |entries: &Value| -> BTreeMap<String, Value> {
             let entries = entries.as_array().expect("a list").iter();
             entries.map(|entry| (entry["address"].to_string(), entry["state"].clone())).collect()
         };
-        let archived = fs::read(self.root.join("../addresses.json")).expect("a file");
-        let archived = states(&serde_json::from_slice(&archived).expect("JSON"));
+        let archived = states(&self.read_json("addresses.json"));
         self.until("address list --state all", |list| states(&list["entries"]) == archived);
     }
 }
 
-/// Replaces the coordinator's address in its configuration and in every copy of the cluster file.
-fn move_to_free_address(root: &Path) {
-    let file = fs::read(root.join("cluster.toml")).expect("a file");
-    let old = ClusterFile::parse(&file).expect("a cluster file").coordinator.addr;
-    let new = free_address().expect("a port").to_string();
-    let copies = SERVICES.map(|service| root.join(service).join("cluster.toml"));
-    let others = ["cluster.toml", "coordinator/coordinator.toml"].map(|file| root.join(file));
-    for path in copies.iter().filter(|copy| copy.exists()).chain(&others) {
-        let text = fs::read_to_string(path).expect("a file");
-        fs::write(path, text.replace(&old, &new)).expect("written");
-    }
-}
-
-#[test]
-fn the_cluster_of_cc94118_opens_and_signs() {
-    let Some(cluster) = ArchivedCluster::open("cc94118") else { return };
-    cluster.assert_refused("p1", SOLANA_PAYMENT, "conflict");
-    // The third key has no wallet; the parent module signs with its backups.
-    cluster.sign("today-hot", SOLANA_PAYMENT);
-    cluster.sign("today-eth", &cluster.ethereum_payment("eth-hot", 1, [0xee; 20]));
-}
-
 #[test]
 fn the_cluster_of_69b2c29_opens_and_signs() {
-    let Some(cluster) = ArchivedCluster::open("69b2c29") else { return };
+    let cluster = ArchivedCluster::open("69b2c29");
     assert_eq!(cluster.run("cluster status")["suspended"][0]["person"], "dora");
     assert_eq!(cluster.run("receipt verify ../receipt-p3.json")["idempotency_key"], "p3");
     cluster.assert_refused("p1", SOLANA_PAYMENT, "conflict");
@@ -256,7 +231,7 @@ fn the_cluster_of_69b2c29_opens_and_signs() {
 
 #[test]
 fn the_cluster_of_a45eb382_opens_and_signs() {
-    let Some(cluster) = ArchivedCluster::open("a45eb382") else { return };
+    let cluster = ArchivedCluster::open("a45eb382");
     cluster.await_archived_decisions();
     assert_eq!(cluster.run("receipt verify ../receipt-p3.json")["idempotency_key"], "p3");
     let transfer = cluster.run("transfer status --idempotency-key w1 --initiator backend");
@@ -267,10 +242,50 @@ fn the_cluster_of_a45eb382_opens_and_signs() {
 }
 
 #[test]
+fn the_cluster_of_5a494c80_opens_whole_and_signs() {
+    let mut cluster = ArchivedCluster::open("5a494c80");
+    cluster.await_archived_decisions();
+
+    recorded::assert_address_book(&cluster);
+    recorded::assert_payments(&cluster);
+    recorded::assert_transfers(&cluster);
+    recorded::assert_books(&cluster);
+    recorded::assert_backups(&cluster);
+
+    cluster.assert_removal_holds();
+    cluster.sign_with_every_key(31337);
+
+    cluster.services.clear();
+    recorded::assert_audit_logs(&cluster);
+}
+
+#[test]
+#[ignore = "slow: restores a node and refreshes a key"]
 fn backups_of_a45eb382_restore_a_node_among_its_peers() {
-    let Some(mut cluster) = ArchivedCluster::open("a45eb382") else { return };
+    restore_a_node_among_its_peers("a45eb382");
+}
+
+#[test]
+#[ignore = "slow: restores a node and refreshes a key"]
+fn backups_of_5a494c80_restore_a_node_among_its_peers() {
+    restore_a_node_among_its_peers("5a494c80");
+}
+
+#[test]
+#[ignore = "slow: restores every node and refreshes a key"]
+fn backups_of_a45eb382_and_a_policy_export_recover_from_total_loss() {
+    recover_from_total_loss("a45eb382", RECOVERY_KEY);
+}
+
+#[test]
+fn backups_of_5a494c80_and_a_policy_export_recover_from_total_loss() {
+    recover_from_total_loss("5a494c80", RECOVERY_PARTS);
+}
+
+fn restore_a_node_among_its_peers(release: &str) {
+    let mut cluster = ArchivedCluster::open(release);
     cluster.lose("node-3");
-    cluster.restore("node-3", "");
+    cluster.restore("node-3", RECOVERY_KEY);
     cluster.start(&["node-3"]);
     cluster.await_ready();
     cluster.refresh_and_pass_limit_windows();
@@ -281,16 +296,16 @@ fn backups_of_a45eb382_restore_a_node_among_its_peers() {
     assert_eq!(cluster.sign_with_every_key(31337), [(); 3].map(|()| json!([2, 3])));
 }
 
-#[test]
-fn backups_of_a45eb382_and_a_policy_export_recover_from_total_loss() {
-    let Some(mut cluster) = ArchivedCluster::open("a45eb382") else { return };
+fn recover_from_total_loss(release: &str, key_options: &str) {
+    let mut cluster = ArchivedCluster::open(release);
     let policy = cluster.run("policy show")["hash"].as_str().expect("a hash").to_owned();
     let records = cluster.run("policy export --out before.records")["records"].clone();
+
     for service in SERVICES {
         cluster.lose(service);
     }
     for node in &SERVICES[1..] {
-        cluster.restore(node, "--offline");
+        cluster.restore(node, &format!("{key_options} --offline"));
     }
     cluster.start(&SERVICES);
 

@@ -21,10 +21,20 @@ use crate::end_to_end::{
     verbs::ok,
 };
 
-/// The main address of the wallet `eth`, and its deposit address 3, which has received 2 ETH.
-const MAIN: &str = "0xE857398aBD8548bA784cF733a5f9F310887aE12E";
-const CUSTOMER: &str = "0xb211C04be68C3eb74E2CDAF9B72436F77dbA02eb";
 const ETHER: i128 = 1_000_000_000_000_000_000;
+/// The fee of the archived transfer of 1 ETH, which left a balance of 10 ETH.
+const ARCHIVED_FEE: i128 = 37_084_556_901_000;
+
+/// The values that differ between the archives.
+struct ArchivedJournals {
+    release: &'static str,
+    /// The chain's URL in the archived configurations.
+    url: &'static str,
+    /// The main address of the wallet `eth`.
+    main: &'static str,
+    /// Its deposit address 3, which has received 2 ETH.
+    customer: &'static str,
+}
 
 async fn start_chain(anvil: &Path, archive: &Path) -> Anvil {
     let (script, state) = (archive.join("anvil.sh"), archive.join("anvil-state.json"));
@@ -34,13 +44,21 @@ async fn start_chain(anvil: &Path, archive: &Path) -> Anvil {
     Anvil::start(&script, &archive.join("anvil.log")).await.expect("anvil")
 }
 
-/// Starts the relayer or the watcher with the chain's new URL and a reissued certificate.
-fn start(cluster: &mut ArchivedCluster, role: &'static str, subcommand: &str, chain: &Anvil) {
-    let path = cluster.root.join(format!("../{role}.toml"));
-    let text = fs::read_to_string(&path).expect("a configuration");
-    let text = text.replace("http://127.0.0.1:18744", chain.url());
-    fs::write(&path, text.replace(&format!("clients/{role}/"), "")).expect("written");
-    let log = File::create(path.with_extension("log")).expect("a log");
+/// Gives the relayer and the watcher the chain's new URL and a reissued certificate.
+fn reconfigure(archive: &Path, old_url: &str, chain: &Anvil) {
+    for role in ["relayer", "watcher"] {
+        let path = archive.join(format!("{role}.toml"));
+        let text = fs::read_to_string(&path).expect("a configuration");
+        assert!(text.contains(old_url), "{text}");
+
+        let text = text.replace(old_url, chain.url());
+        fs::write(&path, text.replace(&format!("clients/{role}/"), "")).expect("written");
+    }
+}
+
+/// Starts the relayer or the watcher.
+fn start(cluster: &mut ArchivedCluster, role: &'static str, subcommand: &str) {
+    let log = File::create(cluster.root.join(format!("../{role}.log"))).expect("a log");
     let mut command =
         cluster.command(&format!("relayer {subcommand} --config ../{role}.toml --stop-on-eof"));
     let child = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).spawn();
@@ -69,23 +87,59 @@ async fn receipt(chain: &Anvil, hash: &Value) -> (u64, i128) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow: starts a cluster and waits for finality"]
 async fn the_journals_of_a45eb382_migrate_and_repeat_no_deposit_or_payment() {
+    let journals = ArchivedJournals {
+        release: "a45eb382",
+        url: "http://127.0.0.1:18744",
+        main: "0xE857398aBD8548bA784cF733a5f9F310887aE12E",
+        customer: "0xb211C04be68C3eb74E2CDAF9B72436F77dbA02eb",
+    };
+
+    // This release kept no books, so they open with the balances of the archived chain.
+    let mut books = ExpectedBooks::default();
+    books.add(ExpectedRow::new(RowKind::Opening, journals.main, COIN, 9 * ETHER - ARCHIVED_FEE));
+    books.add(ExpectedRow::new(RowKind::Opening, journals.customer, COIN, 2 * ETHER));
+    continue_journals(&journals, books).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: starts a cluster and waits for finality"]
+async fn the_journals_of_5a494c80_continue_the_books_and_repeat_no_deposit_or_payment() {
+    let journals = ArchivedJournals {
+        release: "5a494c80",
+        url: "http://127.0.0.1:25744",
+        main: "0xcD6c1E2e6BBf12Ac7413595AEDCBB56FBAb067a2",
+        customer: "0xD30a6e4685AA9d5ce83D49F2922F8e71cC8FfbbE",
+    };
+
+    // The rows of the archive's `books.json`.
+    let mut books = ExpectedBooks::default();
+    books.add(ExpectedRow::new(RowKind::Opening, journals.main, COIN, 10 * ETHER));
+    books.add(ExpectedRow::new(RowKind::Deposit, journals.customer, COIN, 2 * ETHER));
+    books.add(ExpectedRow::new(RowKind::Withdrawal, journals.main, COIN, -ETHER));
+    books.add(ExpectedRow::new(RowKind::Fee, journals.main, COIN, -ARCHIVED_FEE));
+    continue_journals(&journals, books).await;
+}
+
+/// Makes one deposit and one transfer, and asserts that nothing else is added to the `expected`
+/// books, to the events or to the recipient's balance.
+async fn continue_journals(journals: &ArchivedJournals, mut expected: ExpectedBooks) {
     let Some(anvil) = find_anvil() else {
         return skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
     };
-    let Some(mut cluster) = ArchivedCluster::open("a45eb382") else { return };
+
+    let mut cluster = ArchivedCluster::open(journals.release);
     let archive = cluster.root.join("..");
     let chain = start_chain(&anvil, &archive).await;
-    let (mut expected, mut expected_events) = (ExpectedBooks::default(), events(&archive));
-    let coins = chain.number("eth_getBalance", json!([MAIN, "latest"])).await.expect("anvil");
-    expected.add(ExpectedRow::new(RowKind::Opening, MAIN, COIN, coins.to::<i128>()));
-    expected.add(ExpectedRow::new(RowKind::Opening, CUSTOMER, COIN, 2 * ETHER));
+    let mut expected_events = events(&archive);
     cluster.await_archived_decisions();
-    start(&mut cluster, "relayer", "run", &chain);
-    start(&mut cluster, "watcher", "watch", &chain);
+
+    reconfigure(&archive, journals.url, &chain);
+    start(&mut cluster, "relayer", "run");
+    start(&mut cluster, "watcher", "watch");
 
     // An upgraded watcher reads only the balances of addresses that transactions touch.
     let payer = &chain.call("eth_accounts", json!([])).await.expect("anvil")[0];
-    let payment = json!({"from": payer, "to": CUSTOMER, "value": "0x7"});
+    let payment = json!({"from": payer, "to": journals.customer, "value": "0x7"});
     let deposit = chain.call("eth_sendTransaction", json!([payment])).await.expect("anvil");
     let to = alloy_primitives::Address::from(EXCHANGE);
     let send = format!("transfer send --wallet eth --to {to} --idempotency-key w2 {INITIATOR}");
@@ -98,11 +152,11 @@ async fn the_journals_of_a45eb382_migrate_and_repeat_no_deposit_or_payment() {
     cluster.until(status, |transfer| transfer["state"] == "final");
     let withdrawal = &cluster.run(status)["transaction_hash"];
 
-    let row = ExpectedRow::new(RowKind::Deposit, CUSTOMER, COIN, 7);
+    let row = ExpectedRow::new(RowKind::Deposit, journals.customer, COIN, 7);
     expected.add_mined(&deposit, receipt(&chain, &deposit).await.0, [row]);
     let (block, fee) = receipt(&chain, withdrawal).await;
     let losses = [(RowKind::Withdrawal, ETHER), (RowKind::Fee, fee)];
-    let rows = losses.map(|(kind, loss)| ExpectedRow::new(kind, MAIN, COIN, -loss));
+    let rows = losses.map(|(kind, loss)| ExpectedRow::new(kind, journals.main, COIN, -loss));
     expected.add_mined(withdrawal, block, rows);
     let options = Options::beside(&cluster.root.join("cluster.toml"), "client");
     let source = BookSource {
