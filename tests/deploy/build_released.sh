@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
-# Builds the program of the released commit out of the repository's history, for tests/deploy/rolling_upgrade.sh.
+# Builds the program of a released commit out of the repository's history, for tests/deploy/rolling_upgrade.sh.
 #
-#   tests/deploy/build_released.sh FOLDER    writes FOLDER/quorate
+#   tests/deploy/build_released.sh FOLDER [COMMIT]    writes FOLDER/quorate
+#
+# COMMIT defaults to the latest release. The oldest that the rolling upgrade supports is a45eb382.
 #
 # Takes minutes; honours CARGO_HOME and CARGO_TARGET_DIR.
 set -euo pipefail
-released=a45eb382
+released=${2:-5a494c80}
 mkdir -p "${1:?name a folder for the program}"
 folder=$(realpath "$1")
 cd "$(dirname "$0")/../.."
