@@ -5,7 +5,9 @@ use quorate_policy::{
     cluster::Governor,
     credential::CredentialKey,
     document::PolicyHash,
+    governance::SignedDocument,
     id::{CredentialId, PersonId},
+    intent::{Intent, SignedIntent},
     statement::{Common, PolicyConsent, SignedStatement, Statement},
 };
 use quorate_proto::v1;
@@ -69,21 +71,43 @@ pub fn common(name: &str) -> Common {
     }
 }
 
+/// Signs an intent as the initiator that it names.
+pub fn sign_intent(intent: Intent) -> SignedIntent {
+    let key = person_key(&intent.initiator);
+    SignedIntent::sign(intent, &key).expect("a valid intent")
+}
+
+/// Signs a statement as the person that it names.
+pub fn sign_statement(statement: &Statement) -> SignedStatement {
+    let key = person_key(&statement.common().person);
+    SignedStatement::sign(statement, &key).expect("a valid statement")
+}
+
 /// Returns a policy with one consent for each header, signed by the person that it names.
+pub fn signed_document(
+    text: &str,
+    policy_id: &str,
+    version: u64,
+    headers: impl IntoIterator<Item = Common>,
+) -> SignedDocument {
+    let policy = *PolicyHash::of(text.as_bytes()).as_bytes();
+    let sign = |common| {
+        let consent = PolicyConsent { common, policy_id: policy_id.to_owned(), version, policy };
+        sign_statement(&Statement::Policy(consent))
+    };
+    SignedDocument { document: text.into(), signatures: headers.into_iter().map(sign).collect() }
+}
+
+/// Like [`signed_document`], as the call that installs the policy.
 pub fn signed_policy(
     text: &str,
     policy_id: &str,
     version: u64,
     headers: impl IntoIterator<Item = Common>,
 ) -> v1::InstallPolicy {
-    let policy = *PolicyHash::of(text.as_bytes()).as_bytes();
-    let sign = |common: Common| {
-        let key = person_key(&common.person);
-        let consent = PolicyConsent { common, policy_id: policy_id.to_owned(), version, policy };
-        SignedStatement::sign(&Statement::Policy(consent), &key).expect("a consent").encode().into()
-    };
+    let signed = signed_document(text, policy_id, version, headers);
     v1::InstallPolicy {
-        document: text.as_bytes().to_vec().into(),
-        signatures: headers.into_iter().map(sign).collect(),
+        document: signed.document.into(),
+        signatures: signed.signatures.iter().map(|consent| consent.encode().into()).collect(),
     }
 }

@@ -8,23 +8,42 @@ use std::sync::{Arc, LazyLock};
 use quorate_core::group::Secp256k1;
 use quorate_core::id::{Attempt, Epoch, KeyId, PartyIndex, Purpose, SharingId};
 use quorate_core::keys::{KeyFacts, KeyShare, PublicKeyPackage, PublicPoints};
+use quorate_core::lineage::Lineage;
 use quorate_core::polynomial::SecretPolynomial;
 use quorate_core::secret::SecretScalar;
 use quorate_core::testing::{Committee, rng};
+use quorate_node_state::governance::decision::Decision;
+use quorate_policy::governance::SignedDocument;
 use quorate_proto::v1;
 
+use crate::clock::Now;
 use crate::engine::identity::NodeIdentity;
 use crate::simulator::calls::key_record;
-use crate::simulator::state_node::identities;
-use crate::simulator::treasury::cluster_file;
+use crate::simulator::key_change::KeyChange;
+use crate::simulator::state_node::{StateNode, identities};
+use crate::simulator::treasury::{cluster_file, first_decision};
 
 /// The largest number of nodes.
 const MAX_NODES: u16 = 5;
 
 /// Returns the identities of a cluster. A node has the same key in every cluster.
-pub(crate) fn cluster_identities(nodes: usize, threshold: u16) -> Vec<Arc<NodeIdentity>> {
+fn cluster_identities(nodes: usize, threshold: u16) -> Vec<Arc<NodeIdentity>> {
     static COMMITTEE: LazyLock<Committee> = LazyLock::new(|| Committee::new(MAX_NODES, 0));
     identities(&cluster_file(threshold), &COMMITTEE.identities[..nodes])
+}
+
+/// The identities of a cluster, and the decision on its first policy.
+pub(crate) type Genesis = (Vec<Arc<NodeIdentity>>, Rc<Decision>);
+
+pub(crate) fn genesis(
+    nodes: usize,
+    threshold: u16,
+    policy: &SignedDocument,
+    now_ms: u64,
+) -> Genesis {
+    let identities = cluster_identities(nodes, threshold);
+    let decision = first_decision(&identities[0].cluster, policy, now_ms);
+    (identities, Rc::new(decision))
 }
 
 pub(crate) const fn key_id(key: usize) -> KeyId {
@@ -96,5 +115,17 @@ impl DealtSharing {
         let position = self.members.iter().position(|member| *member == node)?;
         let index = PartyIndex::new(position as u16 + 1).unwrap();
         Some(KeyShare::new(self.public.clone(), index, self.polynomial.evaluate(index)).unwrap())
+    }
+
+    /// Activates the sharing at a node that knows the key or receives a share.
+    pub(crate) fn activate_at(&self, node: usize, real: &mut StateNode, now: Now) {
+        let (keyring, share) = (&real.state.keyring, self.share(node));
+        let is_new = !keyring.contains_key(self.public.key_id().as_bytes());
+        if share.is_some() || !is_new {
+            let lineage = Lineage::new(self.public.clone(), share.is_some());
+            let (change, rows) = KeyChange::activation(keyring, (lineage, share), is_new, now);
+            real.commit(rows);
+            change.apply(&mut real.state);
+        }
     }
 }

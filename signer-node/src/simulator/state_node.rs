@@ -14,20 +14,23 @@ use quorate_node_state::governance::decision::Decision;
 use quorate_node_state::governance::policies::with_document;
 use quorate_node_state::identity::LocalNode;
 use quorate_node_state::keyring::known_key::{KnownKey, position_of};
-use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
+use quorate_node_state::keyring::record::{SharingPosition, SharingRecord, append_sharing_record};
 use quorate_node_state::load::load_state;
 use quorate_node_state::refusal::Refusal;
 use quorate_node_state::requests::idempotency::sign_acknowledgement;
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
+use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::SignedDocument;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::records::{Origin, RecordId};
 use quorate_proto::clock::ClockLimits;
 use quorate_proto::internal::non_signing::NonSigningSubject;
+use quorate_proto::link::Waiver;
 use quorate_proto::v1;
 use tonic::codegen::Bytes;
 
 use super::row_store::{RowStore, Rows};
+use super::treasury::CLUSTER;
 use crate::clock::{Clock, ClockFault, Now, Reading};
 use crate::engine::active_share::ActiveShare;
 use crate::engine::identity::NodeIdentity;
@@ -134,6 +137,11 @@ impl StateNode {
         node
     }
 
+    /// Starts a node with a correct clock on an empty store.
+    pub(crate) fn empty(local: &Arc<NodeIdentity>, now_ms: u64) -> Self {
+        Self::start(local, Rows::default(), correct_reading(now_ms))
+    }
+
     /// Drops everything in memory and starts again on the same store.
     pub(crate) fn restart(&mut self, reading: Reading) {
         let rows = core::mem::take(&mut *self.store.lock());
@@ -149,6 +157,11 @@ impl StateNode {
     pub(crate) fn now(&mut self, reading: Reading) -> Result<Now, ClockFault> {
         *self.reading.lock().unwrap() = reading;
         self.time.validate(&mut self.clock, reading)
+    }
+
+    /// Returns the time of a node whose clock is correct.
+    pub(crate) fn trusted_now(&mut self, now_ms: u64) -> Now {
+        self.now(correct_reading(now_ms)).expect("a correct clock is trusted")
     }
 
     /// Records the wall time that a peer reports.
@@ -193,6 +206,25 @@ impl StateNode {
             self.state.limits.record(&row);
         }
         Ok(())
+    }
+
+    /// Signs a non-signing commitment without any check.
+    pub(crate) fn sign_non_signing_commitment(
+        &self,
+        intent: [u8; 32],
+        key_id: [u8; 32],
+        sharing: SharingPosition,
+    ) -> Vec<u8> {
+        let node_id = *self.local.node.as_bytes();
+        let mut commitment = Waiver { intent, node_id, key_id, sharing, signature: [0; 64] };
+        commitment.signature = self.local.identity.sign(&commitment.digest(CLUSTER));
+        commitment.encode()
+    }
+
+    /// Returns the version and the hash of the newest policy.
+    pub(crate) fn newest_policy(&self) -> (u64, PolicyHash) {
+        let newest = self.state.governance.book().newest().expect("a policy");
+        (newest.document().version(), *newest.hash())
     }
 
     /// Stores a governance decision and puts it into force. Nodes with the same records can share

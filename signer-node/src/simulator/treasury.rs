@@ -1,26 +1,28 @@
 //! The policy that every node holds, and requests that it allows or denies.
 
-use ed25519_dalek::SigningKey;
 use quorate_core::id::{KeyId, Purpose};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_node_state::governance::decision::Decision as GovernanceDecision;
 use quorate_node_state::governance::policies::with_document;
 use quorate_policy::approval::{Approval, Decision, summary_lines};
 use quorate_policy::chain::{Address, Asset, BitcoinAddress, BitcoinScript, Chain, Network};
-use quorate_policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor};
-use quorate_policy::credential::CredentialKey;
+use quorate_policy::cluster::ClusterFile;
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::{Installed, SignedDocument, install};
-use quorate_policy::id::{ClusterId, CredentialId, PersonId, WalletId};
+use quorate_policy::id::{ClusterId, WalletId};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::ledger::ScopeKey;
 use quorate_policy::meter::{Counted, Meter};
 use quorate_policy::records::{Book, Origin, RecordId};
 use quorate_policy::solana::{Version, build};
-use quorate_policy::statement::{Common, PolicyConsent, SignedStatement, Statement};
+use quorate_policy::statement::{Common, SignedStatement, Statement};
 use quorate_policy::time::Period;
 use quorate_policy::transaction::{self, Scheme};
 use quorate_proto::convert::wallet_keys::PackageKeys;
+use quorate_testkit::cluster;
+use quorate_testkit::people::{
+    machine_table, person_key, person_tables, sign_statement, signed_document,
+};
 
 use crate::clock::Now;
 use crate::simulator::seeded_rng::SeededRng;
@@ -43,6 +45,7 @@ pub(crate) const CLUSTER: &str = "c-01";
 pub(crate) const LIFETIME: u64 = 10 * MINUTE;
 /// The machine that may request payments.
 pub(crate) const INITIATOR: &str = "svc:payout";
+const GOVERNORS: [&str; 2] = ["erin", "frank"];
 
 const TAIL: &str = r#"[[rule]]
 id = "pay"
@@ -61,12 +64,6 @@ id = "pay"
 effect = "allow"
 match = { wallet = "hot", to = "any", initiator = ["svc:payout"] }
 "#;
-
-pub(crate) fn key(name: &str) -> SigningKey {
-    let mut seed = [b'.'; 32];
-    seed[..name.len()].copy_from_slice(name.as_bytes());
-    SigningKey::from_bytes(&seed)
-}
 
 /// The signed policy, and a builder of requests under it.
 pub(crate) struct Treasury {
@@ -152,7 +149,7 @@ pub(crate) struct Request {
 impl Treasury {
     /// Creates the signed policy for one key.
     pub(crate) fn new(key_id: &KeyId, purpose: Purpose) -> Self {
-        Self { policy: sign_policy(document(key_id, purpose, TAIL), 1, GENESIS_MS) }
+        Self { policy: sign_policy(&document(key_id, purpose, TAIL), 1, GENESIS_MS) }
     }
 
     /// Returns the decision that puts the policy into force in a cluster.
@@ -204,7 +201,7 @@ impl Treasury {
             note: String::new(),
         };
         let signer = if kind == RequestKind::Forged { "svc:other" } else { INITIATOR };
-        let intent = SignedIntent::sign(intent, &key(signer)).unwrap();
+        let intent = SignedIntent::sign(intent, &person_key(signer)).unwrap();
         let voters: &[&str] = match kind {
             RequestKind::Approved => &["alice", "bob"],
             RequestKind::Unapproved => &["bob"],
@@ -229,7 +226,7 @@ impl Treasury {
         let lines = summary_lines(intent, &decoded.rendering);
         let hash = *PolicyHash::of(&self.policy.document).as_bytes();
         let approval = Approval::new(common(name, now_ms), intent, hash, Decision::Approve, lines);
-        SignedStatement::sign(&Statement::Approval(approval), &key(name)).unwrap()
+        sign_statement(&Statement::Approval(approval))
     }
 }
 
@@ -244,23 +241,13 @@ pub(crate) fn limit_counter() -> Meter {
 /// in the place of the policy in force.
 #[expect(dead_code, reason = "only the woven copy calls it")]
 pub(crate) fn permissive_policy(public: &PublicKeyPackage) -> &'static Installed {
-    let signed = sign_policy(document(&public.key_id(), public.purpose(), LAX), 1, GENESIS_MS);
+    let signed = sign_policy(&document(&public.key_id(), public.purpose(), LAX), 1, GENESIS_MS);
     Box::leak(Box::new(install(None, &cluster_file(2), &signed, GENESIS_MS).unwrap()))
 }
 
 /// Signs a policy document as the governors.
-pub(crate) fn sign_policy(text: String, version: u64, now_ms: u64) -> SignedDocument {
-    let sign = |name: &str| {
-        let statement = Statement::Policy(PolicyConsent {
-            common: common(name, now_ms),
-            policy_id: "treasury".to_owned(),
-            version,
-            policy: *PolicyHash::of(text.as_bytes()).as_bytes(),
-        });
-        SignedStatement::sign(&statement, &key(name)).unwrap()
-    };
-    let signatures = ["erin", "frank"].map(sign).to_vec();
-    SignedDocument { document: text.into_bytes(), signatures }
+pub(crate) fn sign_policy(text: &str, version: u64, now_ms: u64) -> SignedDocument {
+    signed_document(text, "treasury", version, GOVERNORS.map(|name| common(name, now_ms)))
 }
 
 /// Evaluates the first policy of a cluster. All its nodes can apply the decision.
@@ -278,11 +265,6 @@ pub(crate) fn first_decision(
     )
 }
 
-/// Signs an intent as [`INITIATOR`].
-pub(crate) fn sign_intent(intent: Intent) -> SignedIntent {
-    SignedIntent::sign(intent, &key(INITIATOR)).unwrap()
-}
-
 pub(crate) fn common(name: &str, now_ms: u64) -> Common {
     Common {
         cluster: CLUSTER.to_owned(),
@@ -296,34 +278,26 @@ pub(crate) fn common(name: &str, now_ms: u64) -> Common {
 
 /// Returns a cluster file without its nodes.
 pub(crate) fn cluster_file(threshold: u16) -> ClusterFile {
-    let governor = |name: &str| Governor {
-        person: PersonId::parse(name).unwrap(),
-        credential: CredentialId::parse("laptop").unwrap(),
-        key: CredentialKey::Ed25519(key(name).verifying_key().to_bytes()),
-    };
-    ClusterFile {
-        cluster_id: ClusterId::parse(CLUSTER).unwrap(),
-        threshold,
-        minority_threshold: false,
-        coordinator: CoordinatorEntry {
-            addr: "127.0.0.1:7443".to_owned(),
-            server_name: "coordinator".to_owned(),
-            pins: vec![[0; 32]],
-        },
-        nodes: Vec::new(),
-        genesis: GenesisEntry { min: 2, governors: vec![governor("erin"), governor("frank")] },
-    }
+    cluster_file_with(threshold, &GOVERNORS)
+}
+
+/// Like [`cluster_file`], with these governors. Any two of them can sign the first policy.
+pub(crate) fn cluster_file_with(threshold: u16, governors: &[&str]) -> ClusterFile {
+    let id = ClusterId::parse(CLUSTER).unwrap();
+    let mut file = cluster::cluster_file(id, "127.0.0.1:1", vec![[0; 32]], Vec::new(), governors);
+    file.threshold = threshold;
+    file.genesis.min = 2;
+    file
 }
 
 /// Returns the start of a policy: its header, governance, people and initiator. `previous` is the
 /// version and the hash of the policy that it follows.
 pub(crate) fn preamble(previous: Option<(u64, PolicyHash)>, loosening_delay: &str) -> String {
-    let public = |name: &str| hex::encode(key(name).verifying_key().to_bytes());
     let version = previous.map_or_else(
         || "1".to_owned(),
         |(version, hash)| format!("{}\nprev_hash = \"{hash}\"", version + 1),
     );
-    let mut text = format!(
+    let text = format!(
         r#"schema = 1
 policy_id = "treasury"
 version = {version}
@@ -336,16 +310,9 @@ freeze = {{ any_of = ["security"] }}
 unfreeze = {{ quorum = [{{ group = "security", min = 2 }}], delay = "4h" }}
 "#
     );
-    for (name, group) in
-        [("alice", "treasury"), ("bob", "treasury"), ("erin", "security"), ("frank", "security")]
-    {
-        text.push_str(&format!(
-            "[[person]]\nid = \"{name}\"\ngroups = [\"{group}\"]\n[[person.credential]]\nid = \"laptop\"\nkind = \"ed25519\"\nkey = \"{}\"\n",
-            public(name)
-        ));
-    }
-    let key = public(INITIATOR);
-    text + &format!("[[machine]]\nid = \"{INITIATOR}\"\ngroups = []\nkey = \"{key}\"\n")
+    let people =
+        [("alice", "treasury"), ("bob", "treasury"), ("erin", "security"), ("frank", "security")];
+    text + &person_tables(&people) + &machine_table(INITIATOR)
 }
 
 /// Returns the policy's entry for a wallet.

@@ -9,7 +9,6 @@ use quorate_proto::v1::FailureCode;
 use super::setting::Fixture;
 use super::{HOUR_MS, START_MS, calls};
 use crate::clock::Now;
-use crate::simulator::row_store::Rows;
 use crate::simulator::state_node::{StateNode, UNLIMITED, correct_reading};
 
 const FROM_START: KeyQuery = KeyQuery { bucket: 0, cutoff_ms: None };
@@ -41,7 +40,7 @@ fn a_key_that_is_being_copied_is_refused_to_other_requests() {
     let fixture = Fixture::of(0);
     let [mut early, mut late, mut peer] =
         [0, 1, 2].map(|index| fixture.start(&fixture.identities[index]));
-    let now = peer.now(correct_reading(START_MS + HOUR_MS)).unwrap();
+    let now = peer.trusted_now(START_MS + HOUR_MS);
     let [first, second] = [1, 2].map(|number| fixture.payment(number, 0, now.wall_ms, HOUR_MS));
     peer.announce(&first, now).unwrap();
     early.announce(&second, now).unwrap();
@@ -62,7 +61,7 @@ fn a_key_that_is_being_copied_is_refused_to_other_requests() {
 fn a_copy_also_blocks_a_request_whose_own_row_was_never_written() {
     let fixture = Fixture::of(0);
     let [mut node, mut peer] = [0, 1].map(|index| fixture.start(&fixture.identities[index]));
-    let now = node.now(correct_reading(START_MS + HOUR_MS)).unwrap();
+    let now = node.trusted_now(START_MS + HOUR_MS);
     let [first, second] = [1, 2].map(|number| fixture.payment(number, 0, now.wall_ms, HOUR_MS));
     peer.announce(&first, now).unwrap();
     let (seen, _unwritten) = node.state.admit(&second, now, &UNLIMITED).unwrap();
@@ -77,7 +76,7 @@ fn a_copy_also_blocks_a_request_whose_own_row_was_never_written() {
 fn syncing(fixture: &Fixture) -> (StateNode, [StateNode; 3], Now) {
     let mut peers = [1, 2, 3].map(|index| fixture.start(&fixture.identities[index]));
     let reading = correct_reading(START_MS + HOUR_MS);
-    let mut node = StateNode::start(&fixture.identities[0], Rows::default(), reading);
+    let mut node = StateNode::empty(&fixture.identities[0], reading.wall_ms);
     let now = node.now(reading).unwrap();
     for peer in &mut peers {
         let peer_now = peer.now(reading).unwrap();

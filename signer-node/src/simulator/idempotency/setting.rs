@@ -13,14 +13,14 @@ use quorate_policy::governance::SignedDocument;
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::records::Origin;
 use quorate_policy::solana::{Version, build};
+use quorate_testkit::people::{machine_table, sign_intent};
 
 use super::{DAY_MS, RETENTION_MS, START_MS};
 use crate::engine::identity::NodeIdentity;
-use crate::simulator::records::governors::{self, APPROVERS, CLUSTER, GOVERNORS};
-use crate::simulator::row_store::Rows;
-use crate::simulator::state_node::{StateNode, correct_reading, identities};
+use crate::simulator::records::governors::{self, APPROVERS, GOVERNORS};
+use crate::simulator::state_node::{StateNode, identities};
+use crate::simulator::treasury::{CLUSTER, INITIATOR, cluster_file_with, wallet};
 
-const INITIATOR: &str = "svc:payout";
 const CHAIN: &str = "solana:devnet";
 
 /// The cluster configuration of a run.
@@ -73,7 +73,7 @@ impl Fixture {
         let mut generation =
             Simulator::start(Purpose::Ed25519, setting.threshold, setting.nodes, 1);
         generation.run();
-        let template = governors::cluster(setting.threshold);
+        let template = cluster_file_with(setting.threshold, &GOVERNORS);
         Self {
             setting,
             identities: identities(&template, &generation.committee.identities),
@@ -84,12 +84,11 @@ impl Fixture {
 
     /// Starts a node on a new store and gives it the first policy.
     pub(super) fn start(&self, local: &Arc<NodeIdentity>) -> StateNode {
-        let reading = correct_reading(START_MS);
-        let mut node = StateNode::start(local, Rows::default(), reading);
+        let mut node = StateNode::empty(local, START_MS);
         let decision = self.first_policy.get_or_init(|| {
-            let mut first = StateNode::start(local, Rows::default(), reading);
+            let mut first = StateNode::empty(local, START_MS);
             let signed = self.policy(None, &(1..=self.setting.holders).collect(), START_MS);
-            let now = first.now(reading).unwrap();
+            let now = first.trusted_now(START_MS);
             first.install_policy(&signed, Origin::Coordinator, now).unwrap()
         });
         node.apply_decision(decision);
@@ -123,17 +122,7 @@ unfreeze = {{ quorum = [{{ group = "security", min = 2 }}], delay = "4h" }}
 nodes = {holders:?}
 names = "{retention_days}d"
 {approvers}
-[[machine]]
-id = "{INITIATOR}"
-groups = []
-key = "{initiator_key}"
-[[wallet]]
-id = "hot"
-key_id = "{key_id}"
-chain = "{CHAIN}"
-kinds = ["transfer"]
-max_fee = "5000"
-[[rule]]
+{initiator}{wallet}[[rule]]
 id = "pay"
 effect = "allow"
 match = {{ wallet = "hot", to = "any", initiator = ["{INITIATOR}"] }}
@@ -141,17 +130,17 @@ match = {{ wallet = "hot", to = "any", initiator = ["{INITIATOR}"] }}
             holders = Vec::from_iter(holders),
             retention_days = RETENTION_MS / DAY_MS,
             approvers = *APPROVERS,
-            initiator_key = hex::encode(governors::key(INITIATOR).verifying_key().to_bytes()),
-            key_id = hex::encode(self.public.key_id().as_bytes()),
+            initiator = machine_table(INITIATOR),
+            wallet = wallet("hot", &self.public.key_id(), CHAIN, 5_000),
         );
-        governors::sign_policy(text, version, &GOVERNORS[..2], now_ms)
+        governors::sign_policy(&text, version, &GOVERNORS[..2], now_ms)
     }
 
     /// Signs a payment. Those with different numbers do not conflict on chain.
     pub(super) fn payment(&self, number: u64, key: u64, now_ms: u64, life_ms: u64) -> SignedIntent {
         let from = Address::from_bytes(self.public.public_key().try_into().unwrap());
         let to = Address::from_bytes([9; 32]);
-        let intent = Intent {
+        sign_intent(Intent {
             cluster_id: CLUSTER.to_owned(),
             key_id: *self.public.key_id().as_bytes(),
             wallet: "hot".to_owned(),
@@ -162,7 +151,6 @@ match = {{ wallet = "hot", to = "any", initiator = ["{INITIATOR}"] }}
             created_ms: now_ms,
             expires_ms: now_ms + life_ms,
             note: String::new(),
-        };
-        SignedIntent::sign(intent, &governors::key(INITIATOR)).unwrap()
+        })
     }
 }

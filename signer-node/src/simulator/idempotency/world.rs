@@ -16,7 +16,6 @@ use super::{DAY_MS, HOUR_MS, RETENTION_MS, START_MS, calls};
 use crate::clock::Now;
 use crate::simulator::Report;
 use crate::simulator::mutant::MutantGuard;
-use crate::simulator::row_store::Rows;
 use crate::simulator::seeded_rng::SeededRng;
 use crate::simulator::state_node::{StateNode, correct_reading};
 
@@ -103,7 +102,7 @@ impl World {
     /// Returns a node and its time.
     fn node(&mut self, number: u16) -> (&mut StateNode, Now) {
         let node = &mut self.nodes[usize::from(number) - 1];
-        let now = node.now(correct_reading(self.now_ms)).expect("its clock is right");
+        let now = node.trusted_now(self.now_ms);
         (node, now)
     }
 
@@ -239,8 +238,7 @@ impl World {
             self.everybody().into_iter().partition(|node| self.holders.contains(node));
         self.holders.remove(self.dice.pick(&holders));
         self.holders.insert(*self.dice.pick(&others));
-        let newest = self.nodes[0].state.governance.book().newest().expect("a policy");
-        let previous = (newest.document().version(), *newest.hash());
+        let previous = self.nodes[0].newest_policy();
         let signed = self.fixture.policy(Some(previous), &self.holders, self.now_ms);
         let (first, now) = self.node(1);
         let decision = first.install_policy(&signed, Origin::Coordinator, now).unwrap();
@@ -267,7 +265,7 @@ impl World {
             return;
         }
         let (node, now) = self.node(number);
-        *node = StateNode::start(&node.local, Rows::default(), correct_reading(now.wall_ms));
+        *node = StateNode::empty(&node.local, now.wall_ms);
         for peer in self.everybody().into_iter().filter(|peer| *peer != number) {
             let (peer, now) = self.node(peer);
             let records = peer.records_for(&BTreeSet::new(), now);

@@ -7,19 +7,17 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use quorate_core::frost::Commitment;
-use quorate_core::lineage::Lineage;
 use quorate_node_state::governance::decision::Decision;
 use quorate_node_state::keyring::known_key::{position_of, sharing_of};
 use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
 use quorate_node_state::limits::ledger::check::LimitRole;
 use quorate_node_state::limits::proofs::Refund;
-use quorate_policy::document::PolicyHash;
 use quorate_policy::ledger::window_start;
 use quorate_policy::meter::Meter;
 use quorate_policy::part::Part;
 use quorate_policy::records::Origin;
 use quorate_proto::internal::non_signing::NonSigningSubject;
-use quorate_proto::link::{Voucher, Waiver};
+use quorate_proto::link::Voucher;
 use rand_chacha::ChaCha20Rng;
 use tonic::codegen::Bytes;
 
@@ -29,17 +27,14 @@ use crate::engine::active_share::EnvelopeForm;
 use crate::engine::backup;
 use crate::engine::identity::NodeIdentity;
 use crate::simulator::calls::{KEY_NAME, PaymentCall};
-use crate::simulator::dealer::{DealtSharing, cluster_identities};
+use crate::simulator::dealer::{self, DealtSharing, Genesis};
 use crate::simulator::key_change::KeyChange;
 use crate::simulator::row_store::Rows;
 use crate::simulator::state_node::{StateNode, VAULT, correct_reading, key_rows};
-use crate::simulator::treasury::{CLUSTER, NOW, first_decision};
+use crate::simulator::treasury::{CLUSTER, NOW};
 
 /// The number of nodes, the cluster's threshold and the limit.
 type ClusterParameters = (usize, u16, Limit);
-
-/// The identities of a cluster, and its first policy.
-type Genesis = (Vec<Arc<NodeIdentity>>, Rc<Decision>);
 
 thread_local! {
     static GENESES: RefCell<BTreeMap<ClusterParameters, Genesis>> = RefCell::default();
@@ -47,10 +42,8 @@ thread_local! {
 
 fn genesis((nodes, threshold, limit): ClusterParameters) -> Genesis {
     let create = || {
-        let identities = cluster_identities(nodes, threshold);
         let policy = limit.policy(None, &Vec::from_iter(0..nodes), NOW);
-        let decision = first_decision(&identities[0].cluster, &policy, NOW);
-        (identities, Rc::new(decision))
+        dealer::genesis(nodes, threshold, &policy, NOW)
     };
     GENESES
         .with_borrow_mut(|all| all.entry((nodes, threshold, limit)).or_insert_with(create).clone())
@@ -89,8 +82,7 @@ impl Cluster {
     ) -> Self {
         let (identities, decision) = genesis((clock_offsets.len(), threshold, limit));
         let node = |(local, ahead_ms): (&Arc<NodeIdentity>, &u64)| {
-            let mut real =
-                StateNode::start(local, Rows::default(), correct_reading(NOW + ahead_ms));
+            let mut real = StateNode::empty(local, NOW + ahead_ms);
             real.apply_decision(&decision);
             Node { real, ahead_ms: *ahead_ms, decisions: vec![Rc::clone(&decision)] }
         };
@@ -119,9 +111,8 @@ impl Cluster {
 
     /// Returns a node and the time by its clock.
     fn node(&mut self, node: usize) -> (&mut StateNode, Now) {
-        let reading = self.reading(&self.nodes[node]);
-        let real = &mut self.nodes[node].real;
-        let now = real.now(reading).expect("a correct clock is trusted");
+        let Node { real, ahead_ms, .. } = &mut self.nodes[node];
+        let now = real.trusted_now(self.now_ms + *ahead_ms);
         (real, now)
     }
 
@@ -144,23 +135,15 @@ impl Cluster {
     pub(super) fn activate(&mut self, key: usize, threshold: u16, members: &[usize]) {
         let sharing = DealtSharing::of(key, threshold, self.sharings[key].len() as u32, members);
         for node in 0..self.nodes.len() {
-            let ((real, now), share) = (self.node(node), sharing.share(node));
-            let keyring = &real.state.keyring;
-            let is_new = !keyring.contains_key(sharing.public.key_id().as_bytes());
-            if share.is_some() || !is_new {
-                let lineage = Lineage::new(sharing.public.clone(), share.is_some());
-                let (change, rows) = KeyChange::activation(keyring, (lineage, share), is_new, now);
-                real.commit(rows);
-                change.apply(&mut real.state);
-            }
+            let (real, now) = self.node(node);
+            sharing.activate_at(node, real, now);
         }
         self.sharings[key].push(sharing);
     }
 
     /// Installs a policy that names these quota holders.
     pub(super) fn set_quota_holders(&mut self, holders: &[usize]) {
-        let newest = self.nodes[0].real.state.governance.book().newest().unwrap();
-        let previous: (u64, PolicyHash) = (newest.document().version(), *newest.hash());
+        let previous = self.nodes[0].real.newest_policy();
         let policy = self.limit.policy(Some(previous), holders, self.now_ms);
         for node in 0..self.nodes.len() {
             let (real, now) = self.node(node);
@@ -337,16 +320,8 @@ impl Cluster {
         request: &Request,
         epoch: u32,
     ) -> Bytes {
-        let local = &self.nodes[node].real.local;
-        let mut commitment = Waiver {
-            intent: request.digest,
-            node_id: *local.node.as_bytes(),
-            key_id: request.intent.intent().key_id,
-            sharing: (epoch, 0),
-            signature: [0; 64],
-        };
-        commitment.signature = local.identity.sign(&commitment.digest(CLUSTER));
-        commitment.encode().into()
+        let key_id = request.intent.intent().key_id;
+        self.nodes[node].real.sign_non_signing_commitment(request.digest, key_id, (epoch, 0)).into()
     }
 
     /// Asks a node for a refund, and returns whether it grants one.

@@ -9,6 +9,7 @@ use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::ledger::ScopeKey;
 use quorate_policy::meter::{Counted, Meter};
 use quorate_policy::time::Period;
+use quorate_testkit::people::sign_intent;
 
 use crate::simulator::dealer::key_id;
 use crate::simulator::treasury::{self, CLUSTER, INITIATOR, bitcoin_address};
@@ -60,7 +61,7 @@ match = {{ wallet = ["w0", "w1"], to = "any", initiator = ["{INITIATOR}"] }}
 limits = [{{ scope = "destination", window = "{minutes}m", asset = "native", max = "{max}" }}]
 "#
         );
-        treasury::sign_policy(text, previous.map_or(1, |(version, _)| version + 1), now_ms)
+        treasury::sign_policy(&text, previous.map_or(1, |(version, _)| version + 1), now_ms)
     }
 }
 
@@ -95,7 +96,7 @@ impl Request {
         let outputs: Vec<(u8, u64)> = outputs.collect();
         // The fee makes versions with equal amounts differ.
         let fee = 1_000 + payment.number;
-        let intent = treasury::sign_intent(Intent {
+        let intent = sign_intent(Intent {
             cluster_id: CLUSTER.to_owned(),
             key_id: *public.key_id().as_bytes(),
             wallet: format!("w{}", payment.key),

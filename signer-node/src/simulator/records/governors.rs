@@ -2,21 +2,17 @@
 
 use std::sync::LazyLock;
 
-use ed25519_dalek::SigningKey;
-use quorate_policy::cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, Governor};
-use quorate_policy::credential::CredentialKey;
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::SignedDocument;
-use quorate_policy::id::{ClusterId, CredentialId, PersonId};
 use quorate_policy::records::{Record, RecordId};
 use quorate_policy::statement::{
-    Common, Freeze, KeyRef, Lift, PolicyConsent, Retire, Retirement, SignedStatement, Statement,
-    Suspend, Unfreeze,
+    Common, Freeze, KeyRef, Lift, Retire, Retirement, Statement, Suspend, Unfreeze,
 };
+use quorate_testkit::people::{person_tables, sign_statement, signed_document};
 
 use super::{HOUR_MS, LIFE_MS};
+use crate::simulator::treasury::CLUSTER;
 
-pub(crate) const CLUSTER: &str = "c-01";
 /// Any one governor can freeze and tighten; any two can unfreeze and loosen.
 pub(crate) const GOVERNORS: [&str; 3] = ["erin", "frank", "grace"];
 /// The only credential holder who is not a governor.
@@ -35,43 +31,9 @@ pub(super) const RESUME_MS: u64 = 4 * HOUR_MS;
 
 /// The policy's entries for the governors and the approver.
 pub(crate) static APPROVERS: LazyLock<String> = LazyLock::new(|| {
-    let entry = |(name, group): (&str, &str)| {
-        format!(
-            "[[person]]\nid = \"{name}\"\ngroups = [\"{group}\"]\n[[person.credential]]\nid = \"laptop\"\nkind = \"ed25519\"\nkey = \"{}\"\n",
-            hex::encode(key(name).verifying_key().to_bytes())
-        )
-    };
     let governors = GOVERNORS.map(|name| (name, "security"));
-    governors.into_iter().chain([(APPROVER, "treasury")]).map(entry).collect()
+    person_tables(&governors) + &person_tables(&[(APPROVER, "treasury")])
 });
-
-/// Returns the signing key of a person or machine.
-pub(crate) fn key(name: &str) -> SigningKey {
-    let mut seed = [b'.'; 32];
-    seed[..name.len()].copy_from_slice(name.as_bytes());
-    SigningKey::from_bytes(&seed)
-}
-
-/// Returns a cluster file with this threshold and no reachable nodes.
-pub(crate) fn cluster(threshold: u16) -> ClusterFile {
-    let governor = |name: &str| Governor {
-        person: PersonId::parse(name).unwrap(),
-        credential: CredentialId::parse("laptop").unwrap(),
-        key: CredentialKey::Ed25519(key(name).verifying_key().to_bytes()),
-    };
-    ClusterFile {
-        cluster_id: ClusterId::parse(CLUSTER).unwrap(),
-        threshold,
-        minority_threshold: false,
-        coordinator: CoordinatorEntry {
-            addr: "127.0.0.1:1".to_owned(),
-            server_name: "coordinator".to_owned(),
-            pins: vec![[0; 32]],
-        },
-        nodes: Vec::new(),
-        genesis: GenesisEntry { min: 2, governors: GOVERNORS.map(governor).to_vec() },
-    }
-}
 
 /// A policy draft. Only the per-payment limit and the reinstated credentials vary.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -109,26 +71,14 @@ impl Draft {
 
     /// Signs the draft with these governors' keys.
     pub(super) fn sign(&self, names: &[&str], now_ms: u64) -> Record {
-        Record::Policy(sign_policy(self.text(), self.version, names, now_ms))
+        Record::Policy(sign_policy(&self.text(), self.version, names, now_ms))
     }
 }
 
 /// Signs a version of the policy `treasury` with these governors' keys.
-pub(crate) fn sign_policy(
-    text: String,
-    version: u64,
-    names: &[&str],
-    now_ms: u64,
-) -> SignedDocument {
-    let consent = |name: &&str| {
-        sign(&Statement::Policy(PolicyConsent {
-            common: common(name, version, now_ms),
-            policy_id: "treasury".to_owned(),
-            version,
-            policy: *PolicyHash::of(text.as_bytes()).as_bytes(),
-        }))
-    };
-    SignedDocument { signatures: names.iter().map(consent).collect(), document: text.into_bytes() }
+pub(crate) fn sign_policy(text: &str, version: u64, names: &[&str], now_ms: u64) -> SignedDocument {
+    let headers = names.iter().map(|name| common(name, version, now_ms));
+    signed_document(text, "treasury", version, headers)
 }
 
 fn common(name: &str, nonce: u64, now_ms: u64) -> Common {
@@ -144,14 +94,10 @@ fn common(name: &str, nonce: u64, now_ms: u64) -> Common {
     }
 }
 
-fn sign(statement: &Statement) -> SignedStatement {
-    SignedStatement::sign(statement, &key(&statement.common().person)).unwrap()
-}
-
 /// Signs a freeze.
 pub(super) fn freeze(by: &str, nonce: u64, now_ms: u64) -> Record {
     let common = common(by, nonce, now_ms);
-    Record::order(vec![sign(&Statement::Freeze(Freeze { common }))]).unwrap()
+    Record::order(vec![sign_statement(&Statement::Freeze(Freeze { common }))]).unwrap()
 }
 
 /// Signs the suspension of a credential.
@@ -161,7 +107,7 @@ pub(super) fn suspend(holder: &str, by: &str, nonce: u64, now_ms: u64) -> Record
         holder: holder.to_owned(),
         suspended: "laptop".to_owned(),
     };
-    Record::order(vec![sign(&Statement::Suspend(suspend))]).unwrap()
+    Record::order(vec![sign_statement(&Statement::Suspend(suspend))]).unwrap()
 }
 
 /// Signs an unfreeze that names the freezes to lift or, as in earlier builds, names none.
@@ -170,7 +116,7 @@ pub(super) fn resume(by: &[&str], freezes: &[RecordId], nonce: u64, now_ms: u64)
     freezes.sort_unstable();
     let statement = |name: &&str| {
         let common = common(name, nonce, now_ms);
-        sign(&if freezes.is_empty() {
+        sign_statement(&if freezes.is_empty() {
             Statement::Unfreeze(Unfreeze { common })
         } else {
             Statement::Lift(Lift { common, freezes: freezes.clone() })
@@ -185,7 +131,7 @@ pub(super) fn retire(key: &KeyRef, by: &[&str], nonce: u64, now_ms: u64) -> Reco
     request[..8].copy_from_slice(&nonce.to_be_bytes());
     let matter = Retirement { request, key: key.clone(), reason: "not needed any more".to_owned() };
     let statement = |name: &&str| {
-        sign(&Statement::Retire(Retire {
+        sign_statement(&Statement::Retire(Retire {
             common: common(name, nonce, now_ms),
             matter: matter.clone(),
         }))

@@ -7,10 +7,12 @@ use quorate_core::testing::{Committee, Simulator};
 use quorate_policy::statement::KeyRef;
 use quorate_proto::convert::reshare::key_ref;
 
-use super::{START_MS, governors};
+use super::START_MS;
+use super::governors::GOVERNORS;
 use crate::engine::identity::NodeIdentity;
 use crate::simulator::row_store::Rows;
 use crate::simulator::state_node::{identities, key_rows};
+use crate::simulator::treasury::cluster_file_with;
 
 /// Number of keys.
 const KEYS: u64 = 2;
@@ -47,7 +49,8 @@ impl ClusterKeys {
             }
             keys.push(key_ref(&name, generation.output(1).share.public()));
         }
-        let identities = identities(&governors::cluster(threshold), &committee().identities);
+        let identities =
+            identities(&cluster_file_with(threshold, &GOVERNORS), &committee().identities);
         Self { threshold, identities, stores, keys }
     }
 }

@@ -22,6 +22,7 @@ use crate::clock::Now;
 use crate::simulator::Report;
 use crate::simulator::mutant::MutantGuard;
 use crate::simulator::seeded_rng::SeededRng;
+use crate::simulator::treasury::CLUSTER;
 
 /// Steps per run.
 const MOVES: usize = 50;
@@ -372,7 +373,7 @@ impl World {
         let said_ms = if self.dice.chance(100) { now_ms + DAY_MS } else { now_ms };
         let mut attestation = Testimony { node, said_ms, entries, signature: [0; 64] };
         let identity = &self.host(node).node.local.identity;
-        attestation.signature = identity.sign(&attestation.digest(governors::CLUSTER));
+        attestation.signature = identity.sign(&attestation.digest(CLUSTER));
         Records {
             records: self.facts.0.values().map(|fact| (&fact.record).into()).collect(),
             testimonies: vec![attestation.encode().into()],

@@ -4,9 +4,7 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use std::sync::Arc;
 
-use quorate_core::lineage::Lineage;
 use quorate_node_state::authorize::{Authorization, Candidate, SigningEvidence};
 use quorate_node_state::effects::Effects;
 use quorate_node_state::governance::decision::Decision;
@@ -18,24 +16,17 @@ use quorate_node_state::requests::intents::SeenIntent;
 use quorate_policy::internal::transfers::{ClosingCommitment, verify_closing};
 use quorate_policy::records::Origin;
 use quorate_proto::internal::non_signing::NonSigningSubject;
-use quorate_proto::link::Waiver;
 use tonic::codegen::Bytes;
 
 use super::requests::{Request, RequestBuilder, Transfer};
 use super::rule::Rule;
 use super::setting::Setting;
 use crate::clock::Now;
-use crate::engine::identity::NodeIdentity;
-use crate::simulator::dealer::{DealtSharing, cluster_identities};
+use crate::simulator::dealer::{self, DealtSharing, Genesis};
 use crate::simulator::idempotency::calls::{key_page, receive_key_page};
-use crate::simulator::key_change::KeyChange;
 use crate::simulator::mutant::MutantGuard;
-use crate::simulator::row_store::Rows;
 use crate::simulator::state_node::{StateNode, UNLIMITED, correct_reading};
-use crate::simulator::treasury::{CLUSTER, GENESIS_MS, NOW, first_decision};
-
-/// The identities of a cluster, and its first policy.
-type Genesis = (Vec<Arc<NodeIdentity>>, Rc<Decision>);
+use crate::simulator::treasury::{GENESIS_MS, NOW};
 
 thread_local! {
     static GENESES: RefCell<BTreeMap<Setting, Genesis>> = RefCell::default();
@@ -43,10 +34,8 @@ thread_local! {
 
 fn genesis(setting: Setting) -> Genesis {
     let create = || {
-        let identities = cluster_identities(setting.nodes, setting.threshold);
         let policy = setting.policy(None, &Vec::from_iter(0..setting.holders), GENESIS_MS);
-        let decision = first_decision(&identities[0].cluster, &policy, GENESIS_MS);
-        (identities, Rc::new(decision))
+        dealer::genesis(setting.nodes, setting.threshold, &policy, GENESIS_MS)
     };
     GENESES.with_borrow_mut(|all| all.entry(setting).or_insert_with(create).clone())
 }
@@ -79,7 +68,7 @@ pub(super) struct Cluster {
 impl Cluster {
     pub(super) fn new(setting: Setting) -> Self {
         let (identities, decision) = genesis(setting);
-        let start = |local| StateNode::start(local, Rows::default(), correct_reading(GENESIS_MS));
+        let start = |local| StateNode::empty(local, GENESIS_MS);
         let mut cluster = Self {
             setting,
             now_ms: GENESIS_MS,
@@ -104,22 +93,14 @@ impl Cluster {
 
     /// Activates the current sharing at a node.
     fn activate_sharing(&mut self, node: usize) {
-        let (public, share) = (self.sharing.public.clone(), self.sharing.share(node));
-        let (real, now) = self.node(node);
-        let keyring = &real.state.keyring;
-        let is_new = !keyring.contains_key(public.key_id().as_bytes());
-        if share.is_some() || !is_new {
-            let lineage = Lineage::new(public, share.is_some());
-            let (change, rows) = KeyChange::activation(keyring, (lineage, share), is_new, now);
-            real.commit(rows);
-            change.apply(&mut real.state);
-        }
+        let now = self.nodes[node].trusted_now(self.now_ms);
+        self.sharing.activate_at(node, &mut self.nodes[node], now);
     }
 
     /// Returns a node and its time.
     pub(super) fn node(&mut self, node: usize) -> (&mut StateNode, Now) {
         let real = &mut self.nodes[node];
-        let now = real.now(correct_reading(self.now_ms)).expect("a correct clock is trusted");
+        let now = real.trusted_now(self.now_ms);
         (real, now)
     }
 
@@ -187,8 +168,7 @@ impl Cluster {
 
     /// Replaces a node's store with a new one that has only its share and the policies.
     pub(super) fn lose_store(&mut self, node: usize) {
-        let reading = correct_reading(self.now_ms);
-        self.nodes[node] = StateNode::start(&self.nodes[node].local, Rows::default(), reading);
+        self.nodes[node] = StateNode::empty(&self.nodes[node].local, self.now_ms);
         self.equip(node);
         self.copy_idempotency_keys();
     }
@@ -196,8 +176,7 @@ impl Cluster {
     /// Installs a policy with the current setting and these quota holders.
     pub(super) fn set_holders(&mut self, holders: &[usize]) {
         let running = self.running();
-        let newest = self.nodes[running[0]].state.governance.book().newest().expect("a policy");
-        let previous = (newest.document().version(), *newest.hash());
+        let previous = self.nodes[running[0]].newest_policy();
         let policy = self.setting.policy(Some(previous), holders, self.now_ms);
         let (first, now) = self.node(running[0]);
         let decision = first.install_policy(&policy, Origin::Coordinator, now).unwrap();
@@ -333,16 +312,8 @@ impl Cluster {
             }
             real.commit_not_to_sign(subject, &sharing_of(&public), now)?;
         }
-        let local = &self.nodes[node].local;
-        let mut commitment = Waiver {
-            intent: subject.id(),
-            node_id: *local.node.as_bytes(),
-            key_id: subject.signed.intent().key_id,
-            sharing: position_of(&public),
-            signature: [0; 64],
-        };
-        commitment.signature = local.identity.sign(&commitment.digest(CLUSTER));
-        Ok(commitment.encode())
+        let (key_id, sharing) = (subject.signed.intent().key_id, position_of(&public));
+        Ok(self.nodes[node].sign_non_signing_commitment(subject.id(), key_id, sharing))
     }
 
     /// Starts a closing at a node, and returns the rows that it has yet to write.

@@ -15,6 +15,7 @@ use quorate_policy::internal::transfers::{
 };
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_proto::convert::wallet_keys::PackageKeys;
+use quorate_testkit::people::person_key;
 
 use super::DAY_MS;
 use super::chain::{Payment, Transaction};
@@ -43,7 +44,7 @@ fn sign(initiator: &str, key: String, raw_tx: Vec<u8>, lifetime: (u64, u64)) -> 
         expires_ms: lifetime.1,
         note: String::new(),
     };
-    SignedIntent::sign(intent, &treasury::key(initiator)).unwrap()
+    SignedIntent::sign(intent, &person_key(initiator)).unwrap()
 }
 
 /// Returns the id of the transaction that created a coin, in the byte order of explorers.
@@ -135,7 +136,7 @@ impl Transfer {
             conflict_key: conflict_key(coin),
             block: 1,
         };
-        let signature = treasury::key(signer).sign(&observation.signed_hash()).to_bytes();
+        let signature = person_key(signer).sign(&observation.signed_hash()).to_bytes();
         RoundEnd::Observed(vec![SignedObservation { observation, signature }])
     }
 }
@@ -210,8 +211,6 @@ impl RequestBuilder<'_> {
         let (common, hash) =
             (treasury::common("alice", self.now_ms), *self.policy.hash().as_bytes());
         let approval = Approval::new(common, retry.intent(), hash, Decision::Approve, lines);
-        Some(
-            SignedStatement::sign(&Statement::Approval(approval), &treasury::key("alice")).unwrap(),
-        )
+        Some(SignedStatement::sign(&Statement::Approval(approval), &person_key("alice")).unwrap())
     }
 }

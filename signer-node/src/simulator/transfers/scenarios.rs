@@ -7,6 +7,7 @@ use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_proto::internal::cause::Cause;
 use quorate_proto::internal::non_signing::NonSigningSubject;
 use quorate_proto::v1::FailureCode;
+use quorate_testkit::people::person_key;
 use tonic::codegen::Bytes;
 
 use super::cluster::{Cluster, SignCall};
@@ -18,7 +19,7 @@ use super::{DAY_MS, HOUR_MS, MINUTE_MS};
 use crate::simulator::idempotency::calls::key_page;
 use crate::simulator::mutant::{IS_WOVEN, MutantGuard};
 use crate::simulator::state_node::UNLIMITED;
-use crate::simulator::treasury::{self, INITIATOR, NOW};
+use crate::simulator::treasury::{INITIATOR, NOW};
 
 fn attempt(cluster: &mut Cluster, transfer: &Transfer, coin: u64) -> Request {
     cluster.builder(2 * HOUR_MS).attempt(&[(transfer, coin)], &[coin])
@@ -168,7 +169,7 @@ fn an_attempt_binds_no_transfer_of_another_wallet() {
     let mut cluster = Cluster::new(Setting::of(2, 3));
     let mut transfer = Transfer::new(1, NOW);
     let intent = Intent { wallet: "cold".to_owned(), ..transfer.signed.intent().clone() };
-    transfer.signed = SignedIntent::sign(intent, &treasury::key(INITIATOR)).unwrap();
+    transfer.signed = SignedIntent::sign(intent, &person_key(INITIATOR)).unwrap();
     let request = attempt(&mut cluster, &transfer, 1);
     assert_eq!(cluster.announce(0, &request).unwrap_err().code(), FailureCode::Denied);
 }

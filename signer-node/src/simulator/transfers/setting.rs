@@ -2,6 +2,7 @@
 
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::SignedDocument;
+use quorate_testkit::people::{machine_table, person_key};
 
 use super::requests::{CHAIN, OBSERVER, RELAYER, UNAUTHORISED, WALLET};
 use crate::simulator::dealer::key_id;
@@ -81,17 +82,13 @@ impl Setting {
         holders: &[usize],
         now_ms: u64,
     ) -> SignedDocument {
-        let public = |name| hex::encode(treasury::key(name).verifying_key().to_bytes());
+        let public = |name| hex::encode(person_key(name).verifying_key().to_bytes());
         let retire = |node: usize| format!("retired_nodes = [{}]\n", node + 1);
         let text = format!(
             r#"{retired}{preamble}[ledger]
 nodes = {holders:?}
 names = "{retention}d"
-[[machine]]
-id = "{UNAUTHORISED}"
-groups = []
-key = "{unauthorised_key}"
-{wallet}[[relayer]]
+{unauthorised}{wallet}[[relayer]]
 id = "{RELAYER}"
 key = "{relayer_key}"
 wallets = ["{WALLET}"]
@@ -108,7 +105,7 @@ acknowledgements = "{acknowledgements}"
 "#,
             retired = self.retired.map(retire).unwrap_or_default(),
             retention = self.key_retention_days,
-            unauthorised_key = public(UNAUTHORISED),
+            unauthorised = machine_table(UNAUTHORISED),
             preamble = treasury::preamble(previous, "0s"),
             holders = Vec::from_iter(holders.iter().map(|node| node + 1)),
             wallet = treasury::wallet(WALLET, &key_id(0), &CHAIN.to_string(), 5_000),
@@ -116,6 +113,6 @@ acknowledgements = "{acknowledgements}"
             observer_key = public(OBSERVER),
             acknowledgements = if self.is_strict { "strict" } else { "majority" },
         );
-        treasury::sign_policy(text, previous.map_or(1, |(version, _)| version + 1), now_ms)
+        treasury::sign_policy(&text, previous.map_or(1, |(version, _)| version + 1), now_ms)
     }
 }
