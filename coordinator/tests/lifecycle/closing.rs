@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use ed25519_dalek::Signer as _;
 use quorate_policy::{
-    amount::Amount,
-    chain::{Address, Asset},
+    chain::Address,
     intent::{Intent, SignedIntent},
     internal::transfers::{
         Attempt, Claim, Marker, Observation, SignedObservation, SolanaOptions, TransferIntent,
@@ -21,18 +20,14 @@ use quorate_proto::{
         transfers_client::TransfersClient,
     },
 };
-use quorate_testkit::people::{common, person_key};
+use quorate_testkit::people::{common, person_key, sign_intent};
 use tonic::transport::Channel;
 
 use super::world::{self, WAIT_TIMEOUT, World};
+use crate::fixtures::relayed_transfer;
 
 /// More than the policy's limit.
 const TOO_MUCH: u64 = 3_000_000_000;
-
-fn sign(intent: Intent) -> SignedIntent {
-    let key = person_key(&intent.initiator);
-    SignedIntent::sign(intent, &key).expect("signs")
-}
 
 fn query(transfer: &SignedIntent) -> v1::TransferQuery {
     v1::TransferQuery { transfer_id: transfer.digest().to_vec().into(), ..Default::default() }
@@ -64,17 +59,10 @@ impl Payouts {
 
     /// Submits a transfer, and returns it with the state in the answer.
     async fn send(&self, number: u8, lamports: u64) -> (SignedIntent, String) {
-        let payment = TransferIntent {
-            asset: Asset::Native,
-            amount: Amount::from_u64(lamports),
-            stated_amount: String::new(),
-            recipient: Address::from_bytes([9; 32]),
-            memo: String::new(),
-            fee_cap: None,
-            authorization: Vec::new(),
-        };
-        let signed =
-            sign(Intent { raw_tx: payment.encode(), ..world::transfer(&self.key, 1, number) });
+        let signed = sign_intent(Intent {
+            raw_tx: relayed_transfer(lamports),
+            ..world::transfer(&self.key, 1, number)
+        });
         let request = v1::SubmitRequest { signed_intent: signed.encode().into() };
         let status = TransfersClient::new(self.channel().await).submit_transfer(request).await;
         (signed, status.expect("accepted").into_inner().state)
@@ -133,7 +121,7 @@ impl Payouts {
         let transaction = solana_attempt(wallet, &Marker::of(transfer), &payment, None, options);
         let conflict_key = round_id(&transfer.digest(), 0);
         let claims = vec![Claim { conflict_key, transfer: transfer.clone(), ended: Vec::new() }];
-        let attempt = sign(Intent {
+        let attempt = sign_intent(Intent {
             raw_tx: Attempt { transaction: transaction.expect("builds"), number: 0, claims }
                 .encode(),
             initiator: "relayer".into(),

@@ -1,18 +1,16 @@
 //! The test cluster. Every service has its own runtime, so that it can be killed like a process.
 
-use std::{collections::BTreeMap, future::Future, path::PathBuf, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use ed25519_dalek::{Signature, VerifyingKey};
 use quorate_core::identity::IdentityPublic;
 use quorate_core::roster::Roster;
 use quorate_policy::{
-    chain::Address,
     cluster::{ClusterFile, NodeEntry},
     document::PolicyHash,
     governance::Matter,
-    intent::{Intent, SignedIntent},
-    solana::{Version, build},
-    statement::{Plan, SignedStatement},
+    intent::Intent,
+    statement::Plan,
 };
 use quorate_proto::{
     channel::{dial, identity::Role},
@@ -28,55 +26,31 @@ use quorate_signer_node::{
 };
 use quorate_testkit::{
     certificates::{CertificateFolder, coordinator_target},
-    cluster::{CLUSTER, SERVER_NAME, cluster_file, cluster_id, now_ms, reserve_port},
+    cluster::{CLUSTER, SERVER_NAME, ServiceRuntime, cluster_file, cluster_id, reserve_port},
     files::{until_released, write_private},
-    people::{common, machine_table, person_key, person_tables, signed_policy},
+    people::{common, sign_statement, signed_policy},
 };
-use tokio::{net::TcpSocket, runtime::Runtime, sync::oneshot};
+use tokio::{net::TcpSocket, sync::oneshot};
 use tonic::{Status, transport::Channel};
+
+use crate::fixtures::{self, submission};
 
 /// Timeout for anything in these tests.
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// A service in a runtime of its own.
-struct Service {
-    runtime: Option<Runtime>,
-}
-
-impl Service {
-    fn start(work: impl Future<Output = ()> + Send + 'static) -> Self {
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(1)
-            .enable_all()
-            .build()
-            .expect("a runtime");
-        runtime.spawn(work);
-        Self { runtime: Some(runtime) }
-    }
-
-    /// Kills the service, as in a crash.
-    async fn crash(mut self) {
-        let runtime = self.runtime.take().expect("runs");
-        tokio::task::spawn_blocking(move || runtime.shutdown_timeout(Duration::from_secs(10)))
-            .await
-            .expect("ends");
-    }
-}
-
-impl Drop for Service {
-    fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
-        }
-    }
-}
+const RULE: &str = r#"[[rule]]
+id = "all"
+effect = "allow"
+match = { wallet = "hot", kind = ["transfer"], to = "any", initiator = ["svc:payout"] }
+limits = [{ scope = "wallet", window = "24h", asset = "native", max = "2000000000" }]
+"#;
 
 pub(crate) struct World {
     folder: tempfile::TempDir,
     certificates: CertificateFolder,
     file: ClusterFile,
-    coordinator: Option<Service>,
-    nodes: BTreeMap<u16, Service>,
+    coordinator: Option<ServiceRuntime>,
+    nodes: BTreeMap<u16, ServiceRuntime>,
     payments: u8,
     policies: Vec<PolicyHash>,
     /// Bound to the coordinator's port without listening, so that the port stays reserved while no
@@ -149,10 +123,10 @@ impl World {
         let config = coordinator::Config::load(&self.path("coordinator.toml")).expect("valid");
         until_released(&self.path("coordinator.db"));
         let (ready, address) = oneshot::channel();
-        self.coordinator = Some(Service::start(async move {
+        self.coordinator.insert(ServiceRuntime::new(1)).handle().spawn(async move {
             let ended = coordinator::run_with_ready(config, ready, std::future::pending()).await;
             panic!("the coordinator ended: {ended:?}");
-        }));
+        });
         address.await.expect("it starts");
     }
 
@@ -162,10 +136,7 @@ impl World {
 
     /// Deletes the coordinator's store, as after a disk failure.
     pub(crate) fn lose_store(&self) {
-        for suffix in ["", "-wal", "-shm"] {
-            let path = self.path(&format!("coordinator.db{suffix}"));
-            assert!(!path.exists() || std::fs::remove_file(&path).is_ok());
-        }
+        fixtures::delete_store(self.folder.path());
     }
 
     /// Backs up the store of the running coordinator.
@@ -194,11 +165,12 @@ impl World {
         let config = self.path(&format!("node-{index}.toml"));
         let config = quorate_signer_node::Config::load(&config).expect("valid");
         until_released(&config.store);
-        let service = Service::start(async move {
+        let runtime = ServiceRuntime::new(1);
+        runtime.handle().spawn(async move {
             let ended = quorate_signer_node::run(config, std::future::pending()).await;
             panic!("node {index} ended: {ended:?}");
         });
-        self.nodes.insert(index, service);
+        self.nodes.insert(index, runtime);
     }
 
     /// Kills a node and waits until its store is closed.
@@ -348,11 +320,8 @@ impl World {
 
     /// Returns one signed statement for each of these approvers.
     pub(crate) fn signed(matter: &Matter, people: &[&str]) -> v1::KeyOrderRequest {
-        let sign = |name: &&str| {
-            let statement = matter.clone().statement(common(name));
-            let signed = SignedStatement::sign(&statement, &person_key(name));
-            signed.expect("signs").encode().into()
-        };
+        let sign =
+            |name: &&str| sign_statement(&matter.clone().statement(common(name))).encode().into();
         v1::KeyOrderRequest { statements: people.iter().map(sign).collect(), dry_run: false }
     }
 
@@ -405,18 +374,9 @@ impl World {
 
     /// Like [`Self::install_policy`], with the `top`-level keys and tables given.
     pub(crate) async fn install_policy_with(&mut self, key: &v1::KeyInfo, top: &str, more: &str) {
-        let people = person_tables(&[("erin", "security"), ("frank", "security")]);
-        let machine = machine_table("svc:payout");
-        let text = format!(
-            "schema = 1\npolicy_id = \"main\"\nversion = 1\ncluster_id = \"{CLUSTER}\"\nnot_before = \"2020-01-01T00:00:00Z\"\n\
-             {top}[governance]\ntighten = {{ quorum = [{{ group = \"security\", min = 2 }}] }}\nloosen = {{ quorum = [{{ group = \"security\", min = 2 }}], delay = \"0s\" }}\n\
-             freeze = {{ any_of = [\"security\"] }}\nunfreeze = {{ quorum = [{{ group = \"security\", min = 2 }}], delay = \"0s\" }}\n\
-             {people}{machine}\
-             [[wallet]]\nid = \"hot\"\nkey_id = \"{}\"\nchain = \"solana:devnet\"\nkinds = [\"transfer\"]\nmax_fee = \"100000\"\n{more}\n\
-             [[rule]]\nid = \"all\"\neffect = \"allow\"\nmatch = {{ wallet = \"hot\", kind = [\"transfer\"], to = \"any\", initiator = [\"svc:payout\"] }}\n\
-             limits = [{{ scope = \"wallet\", window = \"24h\", asset = \"native\", max = \"2000000000\" }}]\n",
-            hex::encode(&key.key_id)
-        );
+        let people = [("erin", "security"), ("frank", "security")];
+        let head = fixtures::policy_head(top, &people, &key.key_id, "solana:devnet");
+        let text = format!("{head}{more}\n{RULE}");
         let hash = PolicyHash::of(text.as_bytes());
         let install = signed_policy(&text, "main", 1, ["erin", "frank"].map(common));
         let info = self.operator().await.install_policy(install).await;
@@ -431,9 +391,7 @@ impl World {
         loop {
             let mut denied = Vec::new();
             for asked in [lamports, lamports + 1] {
-                let intent = transfer(key, asked, self.payments + 1);
-                let signed = SignedIntent::sign(intent, &person_key("svc:payout")).expect("signs");
-                let request = v1::SubmitRequest { signed_intent: signed.encode().into() };
+                let request = submission(transfer(key, asked, self.payments + 1));
                 let status = client.explain(request).await.expect("answers").into_inner();
                 denied.push(status.state() == v1::RequestState::Denied);
             }
@@ -459,9 +417,8 @@ impl World {
         let public: [u8; 32] = key.public_key.as_ref().try_into().expect("32 bytes");
         let intent = transfer(key, lamports, self.payments);
         let message = intent.raw_tx.clone();
-        let signed = SignedIntent::sign(intent, &person_key("svc:payout")).expect("signs");
         let mut client = QuorateClient::new(self.channel(Role::Client).await);
-        let submit = v1::SubmitRequest { signed_intent: signed.encode().into() };
+        let submit = submission(intent);
         let end = tokio::time::Instant::now() + WAIT_TIMEOUT;
         loop {
             let status = client.submit(submit.clone()).await.expect("is taken").into_inner();
@@ -486,23 +443,7 @@ impl World {
 /// A payment of the wallet; `number` makes it different from others.
 pub(crate) fn transfer(key: &v1::KeyInfo, lamports: u64, number: u8) -> Intent {
     let public: [u8; 32] = key.public_key.as_ref().try_into().expect("32 bytes");
-    let raw_tx = build::transfer(
-        Address::from_bytes(public),
-        Address::from_bytes([9; 32]),
-        lamports,
-        [number; 32],
-        Version::V0,
-    );
-    Intent {
-        cluster_id: CLUSTER.into(),
-        key_id: key.key_id.as_ref().try_into().expect("32 bytes"),
-        wallet: "hot".into(),
-        chain: "solana:devnet".into(),
-        raw_tx: raw_tx.expect("builds"),
-        initiator: "svc:payout".into(),
-        idempotency_key: format!("pay-{number}"),
-        created_ms: now_ms(),
-        expires_ms: now_ms() + 600_000,
-        note: String::new(),
-    }
+    let key_id = key.key_id.as_ref().try_into().expect("32 bytes");
+    let raw_tx = fixtures::solana_transfer(public, number, lamports);
+    fixtures::intent(key_id, "solana:devnet", raw_tx, number)
 }

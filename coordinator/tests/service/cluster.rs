@@ -5,7 +5,6 @@ use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
     sync::Arc,
-    time::Duration,
 };
 
 use coordinator::{
@@ -20,25 +19,27 @@ use quorate_core::{
 };
 use quorate_policy::{
     approval::{Approval, Decision},
-    chain::Address,
     cluster::{ClusterFile, NodeEntry},
     document::{Document, PolicyHash},
-    intent::{Intent, SignedIntent},
-    solana::{Version, build},
-    statement::{Cancel, Freeze, SignedStatement, Statement},
+    intent::Intent,
+    statement::{Cancel, Freeze, Statement},
 };
 use quorate_proto::{
     channel::{config::Files, dial, identity::Role},
-    v1::{self, operator_client::OperatorClient, quorate_client::QuorateClient},
+    v1::{operator_client::OperatorClient, quorate_client::QuorateClient},
 };
+pub(crate) use quorate_testkit::people::sign_intent as signed;
 use quorate_testkit::{
     certificates::{CertificateFolder, coordinator_target},
-    cluster::{SERVER_NAME, cluster_file, cluster_id, now_ms},
+    cluster::{SERVER_NAME, ServiceRuntime, cluster_file, cluster_id, now_ms},
     files::{until_released, write_private},
-    people::{common, machine_table, person_key, person_tables, signed_policy},
+    people::{common, sign_statement, signed_policy},
 };
 use tokio::{runtime::Runtime, sync::oneshot};
 use tonic::transport::Channel;
+
+use crate::fixtures;
+pub(crate) use crate::fixtures::submission;
 
 pub(crate) const FEE: u64 = 5_000;
 
@@ -100,9 +101,10 @@ pub(crate) struct Cluster {
 /// A running coordinator.
 pub(crate) struct Running {
     pub(crate) address: SocketAddr,
-    runtime: Option<Runtime>,
-    stop: Option<oneshot::Sender<()>>,
-    ended: Option<tokio::task::JoinHandle<Result<(), coordinator::RunError>>>,
+    runtime: ServiceRuntime,
+    /// Dropping it stops the coordinator in an orderly way, so a crash ends the runtime first.
+    stop: oneshot::Sender<()>,
+    ended: tokio::task::JoinHandle<Result<(), coordinator::RunError>>,
 }
 
 impl Cluster {
@@ -233,10 +235,7 @@ impl Cluster {
     /// Deletes the store, as after a disk failure.
     pub(crate) fn lose_store(&self) {
         until_released(&self.store_file());
-        for suffix in ["", "-wal", "-shm"] {
-            let path = self.folder.path().join(format!("coordinator.db{suffix}"));
-            assert!(!path.exists() || std::fs::remove_file(&path).is_ok());
-        }
+        fixtures::delete_store(self.folder());
     }
 
     /// Copies the store's keys into a database that coordinators share.
@@ -276,19 +275,15 @@ impl Cluster {
     }
 
     fn start_as(config: &Path) -> Running {
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(2)
-            .enable_all()
-            .build()
-            .expect("runtime");
+        let runtime = ServiceRuntime::new(2);
         let config = Config::load(config).expect("valid");
         let (ready, address) = oneshot::channel();
         let (stop, stopped) = oneshot::channel::<()>();
-        let ended = runtime.spawn(coordinator::run_with_ready(config, ready, async {
+        let ended = runtime.handle().spawn(coordinator::run_with_ready(config, ready, async {
             let _dropped = stopped.await;
         }));
-        let address = runtime.block_on(async { address.await.expect("starts") });
-        Running { address, runtime: Some(runtime), stop: Some(stop), ended: Some(ended) }
+        let address = runtime.handle().block_on(address).expect("starts");
+        Running { address, runtime, stop, ended }
     }
 
     pub(crate) async fn channel(&self, role: Role, running: &Running) -> Channel {
@@ -345,17 +340,9 @@ impl Cluster {
     }
 
     pub(crate) fn policy(&self) -> String {
-        let key = hex::encode(self.shares[0].public().key_id().as_bytes());
-        let chain = self.chain();
-        let people = person_tables(&[("alice", "treasury"), ("erin", "security")]);
-        format!(
-            "schema = 1\npolicy_id = \"main\"\nversion = 1\ncluster_id = \"c-test\"\nnot_before = \"2020-01-01T00:00:00Z\"\n\
-             [governance]\ntighten = {{ quorum = [{{ group = \"security\", min = 1 }}] }}\nloosen = {{ quorum = [{{ group = \"security\", min = 1 }}], delay = \"0s\" }}\n\
-             freeze = {{ any_of = [\"security\"] }}\nunfreeze = {{ quorum = [{{ group = \"security\", min = 1 }}], delay = \"0s\" }}\n\
-             {people}{machine}\
-             [[wallet]]\nid = \"hot\"\nkey_id = \"{key}\"\nchain = \"{chain}\"\nkinds = [\"transfer\"]\nmax_fee = \"100000\"\n{RULES}",
-            machine = machine_table("svc:payout")
-        )
+        let people = [("alice", "treasury"), ("erin", "security")];
+        let key_id = self.shares[0].public().key_id();
+        fixtures::policy_head("", &people, key_id.as_bytes(), self.chain()) + RULES
     }
 
     fn chain(&self) -> &'static str {
@@ -371,26 +358,9 @@ impl Cluster {
         let raw_tx = if self.signers.is_some() {
             ethereum_transfer(number, amount)
         } else {
-            self.solana_transfer(number, amount)
+            fixtures::solana_transfer(self.wallet_key(), number, amount)
         };
-        Intent {
-            cluster_id: "c-test".into(),
-            key_id: *self.shares[0].public().key_id().as_bytes(),
-            wallet: "hot".into(),
-            chain: self.chain().into(),
-            raw_tx,
-            initiator: "svc:payout".into(),
-            idempotency_key: format!("pay-{number}"),
-            created_ms: now_ms(),
-            expires_ms: now_ms() + 600_000,
-            note: String::new(),
-        }
-    }
-
-    fn solana_transfer(&self, number: u8, lamports: u64) -> Vec<u8> {
-        let from = Address::from_bytes(self.wallet_key());
-        build::transfer(from, Address::from_bytes([9; 32]), lamports, [number; 32], Version::V0)
-            .expect("builds")
+        fixtures::intent(*self.shares[0].public().key_id().as_bytes(), self.chain(), raw_tx, number)
     }
 }
 
@@ -418,18 +388,8 @@ fn ethereum_transfer(nonce: u8, wei: u64) -> Vec<u8> {
     raw
 }
 
-pub(crate) fn signed(intent: Intent) -> SignedIntent {
-    let key = person_key(&intent.initiator);
-    SignedIntent::sign(intent, &key).expect("signs")
-}
-
-pub(crate) fn submission(intent: Intent) -> v1::SubmitRequest {
-    v1::SubmitRequest { signed_intent: signed(intent).encode().into() }
-}
-
 pub(crate) fn sign(statement: &Statement) -> prost::bytes::Bytes {
-    let key = person_key(&statement.common().person);
-    SignedStatement::sign(statement, &key).expect("signs").encode().into()
+    sign_statement(statement).encode().into()
 }
 
 /// Signs a vote by `name` on the summary that the coordinator shows.
@@ -455,28 +415,14 @@ pub(crate) fn freeze(name: &str) -> prost::bytes::Bytes {
 
 impl Running {
     /// Kills the coordinator, as in a crash.
-    pub(crate) fn crash(mut self) {
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_timeout(Duration::from_secs(10));
-        }
+    pub(crate) async fn crash(self) {
+        self.runtime.crash().await;
     }
 
     /// Stops it as an operator would.
-    pub(crate) async fn stop(mut self) {
-        drop(self.stop.take());
-        let ended = self.ended.take().expect("runs");
-        ended.await.expect("no panic").expect("ends well");
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
-        }
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
-        }
+    pub(crate) async fn stop(self) {
+        drop(self.stop);
+        self.ended.await.expect("no panic").expect("ends well");
     }
 }
 

@@ -393,7 +393,7 @@ async fn two_of_three_sign_for_ethereum_and_the_answer_survives_a_crash() {
     let before = opened(&nodes);
     assert_eq!(before.iter().sum::<usize>(), 4, "two openings per signature");
     drop(nodes);
-    tokio::task::spawn_blocking(move || running.crash()).await.expect("ends");
+    running.crash().await;
     let running = start_again(&cluster);
     let intent = first.signed_intent.clone();
     let mut client = cluster.client(&running).await;

@@ -199,7 +199,7 @@ async fn a96_a_request_that_was_being_signed_at_a_crash_goes_on_and_is_debited_o
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     drop(nodes);
-    tokio::task::spawn_blocking(move || running.crash()).await.expect("ends");
+    running.crash().await;
     drop(waiting);
 
     let running = start_again(&cluster);

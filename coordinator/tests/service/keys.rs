@@ -202,7 +202,7 @@ async fn a_generation_that_a_crash_interrupted_is_completed_from_what_the_nodes_
     }
     assert_eq!(key(&cluster, &running).await.state, "running");
     drop((progress, nodes));
-    tokio::task::spawn_blocking(move || running.crash()).await.expect("ends");
+    running.crash().await;
 
     let running = start_again(&cluster);
     let _nodes = connect(&cluster, &running, &memories).await;

@@ -166,7 +166,7 @@ async fn a_request_of_a_coordinator_that_died_is_finished_by_the_other() {
     assert_eq!(begun.state(), RequestState::Signing);
     let asked = |nodes: &[Node]| nodes.iter().map(Node::times_asked).sum::<usize>();
     assert_eq!(asked(&at_two), 0, "it is in the hands of the first");
-    tokio::task::spawn_blocking(move || one.crash()).await.expect("ends");
+    one.crash().await;
     until(&cluster, &two, &begun.request_id, RequestState::Released).await;
     assert!(asked(&at_two) >= 2);
 }

@@ -5,9 +5,8 @@ use std::{path::Path, sync::atomic::Ordering, time::Duration};
 use ed25519_dalek::Signer as _;
 use prost::{Message as _, bytes::Bytes};
 use quorate_policy::{
-    amount::Amount,
     approval::Decision,
-    chain::{Address, Asset},
+    chain::Address,
     document::PolicyHash,
     intent::{Intent, SignedIntent},
     internal::transfers::{
@@ -116,16 +115,10 @@ impl<'a> Client<'a> {
     }
 
     fn intent(&self, number: u8, lamports: u64) -> Intent {
-        let payment = TransferIntent {
-            asset: Asset::Native,
-            amount: Amount::from_u64(lamports),
-            stated_amount: String::new(),
-            recipient: Address::from_bytes([9; 32]),
-            memo: String::new(),
-            fee_cap: None,
-            authorization: Vec::new(),
-        };
-        Intent { raw_tx: payment.encode(), ..self.cluster.intent(number, 0) }
+        Intent {
+            raw_tx: crate::fixtures::relayed_transfer(lamports),
+            ..self.cluster.intent(number, 0)
+        }
     }
 
     async fn send(&self, intent: Intent) -> Result<v1::TransferStatus, tonic::Status> {

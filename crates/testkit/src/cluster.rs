@@ -1,15 +1,18 @@
-//! The cluster file, the ports and the clock of a test cluster.
+//! The cluster file, the ports, the clock and the runtimes of a test cluster.
 
 use std::{
     net::{Ipv4Addr, SocketAddr},
-    time::{SystemTime, UNIX_EPOCH},
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use quorate_policy::{
     cluster::{ClusterFile, CoordinatorEntry, GenesisEntry, NodeEntry},
     id::ClusterId,
 };
-use tokio::net::TcpSocket;
+use tokio::{
+    net::TcpSocket,
+    runtime::{Builder, Handle, Runtime},
+};
 
 use crate::people::governor;
 
@@ -61,4 +64,38 @@ pub fn reserve_port() -> (SocketAddr, TcpSocket) {
 pub fn now_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("a time after 1970");
     u64::try_from(since.as_millis()).expect("a time that fits")
+}
+
+/// The runtime of one service, so that a test can kill the service like a process. Dropping it ends
+/// all its tasks without waiting for them.
+#[derive(Debug)]
+pub struct ServiceRuntime(Option<Runtime>);
+
+impl ServiceRuntime {
+    /// Starts a runtime with this many worker threads.
+    pub fn new(workers: usize) -> Self {
+        let runtime = Builder::new_multi_thread().worker_threads(workers).enable_all().build();
+        Self(Some(runtime.expect("a runtime")))
+    }
+
+    /// Returns the handle on which the service's tasks are spawned.
+    pub fn handle(&self) -> &Handle {
+        self.0.as_ref().expect("a running service").handle()
+    }
+
+    /// Kills the service as a crash would, and waits for its threads.
+    pub async fn crash(mut self) {
+        let runtime = self.0.take().expect("a running service");
+        let shut_down = move || runtime.shutdown_timeout(Duration::from_secs(10));
+        tokio::task::spawn_blocking(shut_down).await.expect("a shutdown");
+    }
+}
+
+impl Drop for ServiceRuntime {
+    fn drop(&mut self) {
+        // A runtime's own drop blocks, which panics inside an asynchronous test.
+        if let Some(runtime) = self.0.take() {
+            runtime.shutdown_background();
+        }
+    }
 }

@@ -21,7 +21,7 @@ use quorate_policy::id::ClusterId;
 use quorate_proto::v1::coordinator_frame::Body as Call;
 use quorate_proto::v1::node_frame::Body as Answer;
 use quorate_proto::v1::{self, CoordinatorFrame, Failure, FailureCode};
-use quorate_testkit::cluster::cluster_file;
+use quorate_testkit::cluster::{ServiceRuntime, cluster_file};
 use quorate_testkit::files::write_private;
 pub(crate) use quorate_testkit::people::person_key as key;
 use signer_node::clock::Reading;
@@ -29,7 +29,7 @@ use signer_node::config::{Config, Unlock};
 use signer_node::engine::{Engine, FRAME_VERSION, OpenError};
 use signer_node::init::{InitError, PublicIdentity, create_store};
 use signer_node::store::StoreError;
-use tokio::runtime::{Handle, Runtime};
+use tokio::runtime::Handle;
 
 /// 2026-12-01T00:00:00Z.
 pub(crate) const NOW: u64 = 1_796_083_200_000;
@@ -72,6 +72,8 @@ impl TestClock {
 
 /// The nodes, and everything the tests need to talk to them.
 pub(crate) struct Cluster {
+    /// The runtimes of the running nodes. They are dropped first, before the nodes' files.
+    runtimes: BTreeMap<usize, ServiceRuntime>,
     pub(crate) dir: tempfile::TempDir,
     pub(crate) clocks: Vec<Arc<TestClock>>,
     pub(crate) roster: Roster,
@@ -110,7 +112,6 @@ pub(crate) type Announced = BTreeMap<(usize, Vec<u32>), Vec<Vec<u8>>>;
 struct Node {
     engine: Engine,
     runtime: Handle,
-    stop: Arc<Mutex<Option<Runtime>>>,
 }
 
 pub(crate) fn place(byte: u8) -> Address {
@@ -164,6 +165,7 @@ impl Cluster {
         let clock = || TestClock { wall: NOW.into(), boot: 1_000_000.into(), machine: 1.into() };
         let clocks = (0..count).map(|_| Arc::new(clock())).collect();
         let mut cluster = Self {
+            runtimes: BTreeMap::new(),
             dir,
             clocks,
             roster,
@@ -220,14 +222,12 @@ impl Cluster {
     }
 
     /// Starts serving a node, and relays its tunnel frames as a coordinator would.
-    fn run(&self, node: usize, engine: Engine) {
+    fn run(&mut self, node: usize, engine: Engine) {
         // The node dials at once, and must be registered before the answer arrives.
         let mut nodes = self.switch.lock().unwrap();
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(1)
-            .enable_all()
-            .build()
-            .unwrap();
+        let service = ServiceRuntime::new(1);
+        let runtime = service.handle().clone();
+        self.runtimes.insert(node, service);
         let ticking = engine.clone();
         runtime.spawn(async move {
             let mut ticks = tokio::time::interval(Duration::from_millis(20));
@@ -288,12 +288,7 @@ impl Cluster {
                 }
             }
         });
-        let running = Node {
-            engine,
-            runtime: runtime.handle().clone(),
-            stop: Arc::new(Mutex::new(Some(runtime))),
-        };
-        nodes[node] = Some(running);
+        nodes[node] = Some(Node { engine, runtime });
     }
 
     pub(crate) async fn restart(&mut self, node: usize) {
@@ -307,9 +302,8 @@ impl Cluster {
         let Some(running) = self.switch.lock().unwrap()[node].take() else {
             return;
         };
-        let runtime = running.stop.lock().unwrap().take().unwrap();
         drop(running);
-        runtime.shutdown_background();
+        self.runtimes.remove(&node);
         let store = std::fs::File::open(self.config(node).store).unwrap();
         while store.try_lock().is_err() {
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -323,7 +317,7 @@ impl Cluster {
         for node in 0..self.clocks.len() {
             self.stop(node).await;
         }
-        core::mem::replace(&mut self.dir, tempfile::tempdir().unwrap())
+        self.dir
     }
 
     pub(crate) async fn start(&mut self, node: usize) -> Result<(), OpenError> {
@@ -394,16 +388,6 @@ impl Cluster {
         match answer.body.unwrap() {
             Answer::Failure(failure) => Err(failure),
             body => Ok(body),
-        }
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for running in self.switch.lock().unwrap().iter_mut().filter_map(Option::take) {
-            if let Some(runtime) = running.stop.lock().unwrap().take() {
-                runtime.shutdown_background();
-            }
         }
     }
 }

@@ -2,13 +2,13 @@
 
 use quorate_core::id::Purpose;
 use quorate_policy::document::PolicyHash;
-use quorate_policy::statement::{Common, Freeze, SignedStatement, Statement, Unfreeze};
+use quorate_policy::statement::{Common, Freeze, Statement, Unfreeze};
 use quorate_proto::v1;
 use quorate_proto::v1::coordinator_frame::Body as Call;
 use quorate_proto::v1::node_frame::Body as Answer;
-use quorate_testkit::people::{machine_table, person_tables, signed_policy};
+use quorate_testkit::people::{machine_table, person_tables, sign_statement, signed_policy};
 
-use super::{Cluster, FINNEY, HOUR, key, place};
+use super::{Cluster, FINNEY, HOUR, place};
 
 const GOVERNANCE: &str = r#"[governance]
 tighten = { quorum = [{ group = "security", min = 1 }] }
@@ -119,17 +119,13 @@ impl Cluster {
 
     pub(crate) fn freeze(&self, name: &str, nonce: u8) -> v1::Order {
         let statement = Statement::Freeze(Freeze { common: self.common(name, nonce) });
-        v1::Order {
-            statements: vec![
-                SignedStatement::sign(&statement, &key(name)).unwrap().encode().into(),
-            ],
-        }
+        v1::Order { statements: vec![sign_statement(&statement).encode().into()] }
     }
 
     pub(crate) fn unfreeze(&self, names: &[&str], nonce: u8) -> v1::Order {
         let sign = |name: &&str| {
             let statement = Statement::Unfreeze(Unfreeze { common: self.common(name, nonce) });
-            SignedStatement::sign(&statement, &key(name)).unwrap().encode().into()
+            sign_statement(&statement).encode().into()
         };
         v1::Order { statements: names.iter().map(sign).collect() }
     }
