@@ -71,7 +71,7 @@ fn approval() -> Approval {
     Approval::new(common(), &intent(), POLICY, Decision::Approve, lines(&intent()))
 }
 
-fn key_ref() -> KeyRef {
+pub(crate) fn key_ref() -> KeyRef {
     KeyRef {
         key: [5; 32],
         name: "hot".into(),
@@ -82,7 +82,7 @@ fn key_ref() -> KeyRef {
     }
 }
 
-fn seat(index: u16, node: u16) -> Seat {
+pub(crate) fn seat(index: u16, node: u16) -> Seat {
     Seat { index, node, id: [u8::try_from(node).unwrap(); 32] }
 }
 

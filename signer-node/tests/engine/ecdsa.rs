@@ -260,6 +260,15 @@ impl Cluster {
         }
     }
 
+    /// Runs the first round at each signer in turn, and returns their messages.
+    pub(crate) async fn open_at_all(&self, quorum: &[usize], call: &v1::EcdsaOpen) -> Vec<Vec<u8>> {
+        let mut messages = Vec::new();
+        for node in quorum {
+            messages.push(self.open_entry(*node, call).await.unwrap());
+        }
+        messages
+    }
+
     pub(crate) async fn finish_entry(
         &self,
         node: usize,

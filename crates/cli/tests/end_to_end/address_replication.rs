@@ -15,7 +15,7 @@ use quorate_policy::{
 };
 use quorate_proto::{limits::record_pages, v1};
 
-use crate::end_to_end::world::{WAIT_TIMEOUT, start_cluster};
+use crate::end_to_end::world::{WAIT_TIMEOUT, restore_all_nodes, start_cluster};
 
 /// The number of additions. Each has one entry and is so large that an import takes two messages.
 const ENTRIES: u8 = 2;
@@ -113,16 +113,7 @@ async fn an_address_book_is_restored_from_nodes_and_from_an_export() {
     cluster.connected(3).await.expect("all nodes");
     wait_for_book(&cluster, &digest).await;
 
-    let recovery =
-        quorate_core::identity::ExchangeKey::generate(&mut rand_core::UnwrapErr(getrandom::SysRng));
-    cluster.crash_coordinator().expect("the process was running");
-    cluster.lose_coordinator_store().expect("a store");
-    for node in cluster.indexes() {
-        cluster.crash_node(node).expect("the process was running");
-        let files = cluster.back_up(node, recovery.public()).expect("a backup");
-        cluster.lose_store(node).expect("a store");
-        cluster.restore(node, &files, &recovery).expect("a new store");
-    }
+    restore_all_nodes(&mut cluster);
     cluster.start().await.expect("all services come up");
     let operator = cluster.client("operator").await.expect("a client");
     operator.import_records(export).await.expect("imported");

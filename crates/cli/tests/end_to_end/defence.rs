@@ -12,7 +12,7 @@ use std::{
 use cli::local::free_address;
 use cli::{people, sample, verbs::request::transfer};
 use ed25519_dalek::{Signer as _, SigningKey};
-use quorate_client::{Order, Prepared, State, Status};
+use quorate_client::{Order, Prepared, State};
 use quorate_policy::{
     approval::Decision,
     document::{Document, draft},
@@ -112,29 +112,13 @@ async fn submit(world: &TestCluster, name: &str, to: [u8; 32], lamports: u64) ->
     prepared
 }
 
-async fn until(
-    world: &TestCluster,
-    prepared: &Prepared,
-    holds: impl Fn(&Status) -> bool,
-) -> Status {
-    let begun = Instant::now();
-    loop {
-        let status = world.client.status(prepared.id()).await.expect("there");
-        if holds(&status) {
-            return status;
-        }
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "{}: {}", status.state, status.why());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
-
 async fn is_signed(world: &TestCluster, prepared: &Prepared) {
-    until(world, prepared, |status| status.state == State::Released).await;
+    world.wait_for_status(prepared, |status| status.state == State::Released).await;
     world.assert_signed(&world.client.fetch(prepared.id()).await.expect("released"));
 }
 
 async fn is_refused(world: &TestCluster, prepared: &Prepared, why: &str) {
-    let status = until(world, prepared, |status| status.state == State::Denied).await;
+    let status = world.wait_for_status(prepared, |status| status.state == State::Denied).await;
     assert!(status.why().contains(why), "{}", status.why());
 }
 
@@ -404,7 +388,7 @@ async fn the_risk_gate_is_asked_once_and_its_verdict_is_kept() {
     let refused = submit(&world, "refuse", PAYEE, 1).await;
     is_refused(&world, &refused, "risk gate risk said refuse: \"score 87\"").await;
     let held = submit(&world, "ask", PAYEE, 1).await;
-    until(&world, &held, |status| status.why().contains("said ask")).await;
+    world.wait_for_status(&held, |status| status.why().contains("said ask")).await;
     for prepared in &silent {
         is_refused(&world, prepared, "no valid answer within 10s").await;
     }

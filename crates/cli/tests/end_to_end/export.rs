@@ -6,12 +6,12 @@ use std::path::Path;
 use std::process::Output;
 
 use bitcoin::secp256k1::{PublicKey, Secp256k1, SecretKey};
-use cli::{local::LocalCluster, people, sample};
+use cli::{people, sample};
 use serde_json::Value;
 
 use crate::end_to_end::leave::assert_refused;
 use crate::end_to_end::verbs::{ok, quorate};
-use crate::end_to_end::world::{QUORATE, WAIT_TIMEOUT};
+use crate::end_to_end::world::{WAIT_TIMEOUT, stopped_cluster};
 
 /// Standard output and error of a command that failed.
 fn said(output: &Output) -> String {
@@ -58,9 +58,7 @@ fn assert_wallet_is_recovered(root: &Path, address: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_is_exported_only_with_all_consents_and_is_then_disabled() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let mut cluster =
-        LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false).expect("a cluster");
+    let (mut cluster, _dir) = stopped_cluster();
     let root = cluster.layout().root().to_owned();
     for node in 1..=2 {
         configure_operators(&root, node);

@@ -22,7 +22,7 @@ use serde_json::Value;
 use self::postgres::Instance;
 use crate::end_to_end::{
     verbs::{ok, quorate},
-    world::{QUORATE, TestCluster, WAIT_TIMEOUT},
+    world::{QUORATE, TestCluster, WAIT_TIMEOUT, stopped_cluster},
 };
 
 const LIMITS: (u64, u64) = (1_000_000_000, 1_000_000);
@@ -146,12 +146,6 @@ impl Drop for SmallDisk {
     }
 }
 
-fn create() -> (LocalCluster, tempfile::TempDir) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let cluster = LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false);
-    (cluster.expect("a cluster"), dir)
-}
-
 fn edit(path: &Path, change: impl FnOnce(String) -> String) {
     let text = fs::read_to_string(path).expect("a configuration");
     fs::write(path, change(text)).expect("written");
@@ -166,7 +160,7 @@ async fn pay(world: &mut TestCluster, name: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn payments_are_blocked_while_administration_stays_reachable() {
-    let (mut cluster, dir) = create();
+    let (mut cluster, dir) = stopped_cluster();
     let checks = Checks::enable(&cluster);
     let limit = "[limits]\nlive_requests = 1\n";
     cluster.configure_coordinator(limit).expect("written");
@@ -202,7 +196,7 @@ async fn full_disks_under_audit_logs_or_the_sqlite_store_block_payments() {
     let Some((logs, store)) = SmallDisk::mount().zip(SmallDisk::mount()) else {
         return;
     };
-    let (mut cluster, dir) = create();
+    let (mut cluster, dir) = stopped_cluster();
     let checks = Checks::enable(&cluster);
     for node in [2, 3] {
         let folder = logs.0.path().join(node.to_string());

@@ -1,15 +1,14 @@
 //! Key import: every node's operator must allow the exact key, and its derived keys stay the same.
 
-use std::{fs, path::Path};
+use std::fs;
 
 use bitcoin::bip32::{DerivationPath, Xpriv};
 use bitcoin::secp256k1::Secp256k1;
 use bitcoin::{Address, KnownHrp};
-use cli::local::LocalCluster;
 use quorate_client::keys::path;
 
 use crate::end_to_end::verbs::{ok, quorate};
-use crate::end_to_end::world::QUORATE;
+use crate::end_to_end::world::{reconfigure_nodes, stopped_cluster};
 
 /// The first test vector of BIP 39.
 const WORDS: &str =
@@ -18,9 +17,7 @@ const PATH: &str = "m/44'/60'/0'/0";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_is_imported_where_every_operator_has_allowed_it() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let mut cluster =
-        LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false).expect("a cluster");
+    let (mut cluster, _dir) = stopped_cluster();
     cluster.start().await.expect("all services come up");
     let root = cluster.layout().root().to_owned();
     let words = root.join("words.txt");
@@ -57,18 +54,8 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
         + &String::from_utf8_lossy(&refused.stderr);
     assert!(said.contains("has not allowed the import"), "{said}");
 
-    for index in cluster.indexes() {
-        cluster.crash_node(index).expect("it stops");
-    }
-    // Otherwise the old links could be taken for the new ones.
-    cluster.connected(0).await.expect("all nodes disconnect");
-    for index in cluster.indexes() {
-        let file = root.join(format!("node-{index}/node.toml"));
-        let text = fs::read_to_string(&file).expect("a configuration");
-        fs::write(&file, format!("import = \"old-1 {public_key}\"\n{text}")).expect("written");
-        cluster.start_node(index).expect("it starts");
-    }
-    cluster.connected(3).await.expect("all nodes reconnect");
+    reconfigure_nodes(&mut cluster, |text| format!("import = \"old-1 {public_key}\"\n{text}"))
+        .await;
     let done = ok(&import("old-1", &[]));
     assert_eq!(done["public_key"], public_key.as_str());
     assert_eq!(done["imported"], true);
@@ -91,18 +78,7 @@ async fn a_key_is_imported_where_every_operator_has_allowed_it() {
     }
 
     // Imported as a Taproot key, it has its BIP 86 addresses.
-    for index in cluster.indexes() {
-        cluster.crash_node(index).expect("it stops");
-    }
-    // Otherwise the old links could be taken for the new ones.
-    cluster.connected(0).await.expect("all nodes disconnect");
-    for index in cluster.indexes() {
-        let file = root.join(format!("node-{index}/node.toml"));
-        let text = fs::read_to_string(&file).expect("a configuration");
-        fs::write(&file, text.replacen("old-1 ", "tap ", 1)).expect("written");
-        cluster.start_node(index).expect("it starts");
-    }
-    cluster.connected(3).await.expect("all nodes reconnect");
+    reconfigure_nodes(&mut cluster, |text| text.replacen("old-1 ", "tap ", 1)).await;
     let args = ["key", "import", "tap", "--scheme", "bip340", "--json"];
     let internal = account.public_key.x_only_public_key().0;
     let address = Address::p2tr(&curve, internal, None, KnownHrp::Mainnet).to_string();

@@ -5,8 +5,8 @@ use std::{fs, path::Path, process::Command};
 use serde_json::Value;
 
 use crate::end_to_end::{
-    receipts::{approvers, expect_exit},
-    verbs::{ok, quorate},
+    receipts::approvers,
+    verbs::{expect_exit, ok, quorate},
     world::{TestCluster, WAIT_TIMEOUT},
 };
 

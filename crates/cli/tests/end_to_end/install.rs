@@ -16,7 +16,7 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use crate::end_to_end::{
-    verbs::{ok, quorate},
+    verbs::{assert_output, ok, quorate},
     world::{WAIT_TIMEOUT, start_cluster},
 };
 
@@ -35,14 +35,6 @@ fn install(home: &Path, folder: &str, more: &[&str]) -> Output {
     let usual = ["install", folder, "--json", "--user", me.trim()];
     let places = ["--config-dir", "etc", "--state-dir", "var"];
     quorate(home, &[&usual[..], &places, more].concat())
-}
-
-#[track_caller]
-fn refused(output: &Output, code: i32, words: &str) {
-    let said = [&output.stdout[..], &output.stderr].concat();
-    let said = String::from_utf8_lossy(&said);
-    assert_eq!(output.status.code(), Some(code), "{said}");
-    assert!(said.contains(words), "{said}");
 }
 
 fn mode(path: &Path) -> u32 {
@@ -128,7 +120,7 @@ fn installed_services_use_their_config_and_state_directories_and_notify_systemd(
     let coordinator = ok(&install(&home, "c/coordinator", &["--name", "main"]));
     assert_eq!(coordinator["unit"], "quorate-coordinator@main.service");
     assert!(!home.join("c/node-2/node.db").exists(), "never two stores");
-    refused(&install(&home, "c/node-1", &["--name", "2"]), 3, "already exists");
+    assert_output(&install(&home, "c/node-1", &["--name", "2"]), 3, "already exists");
     fs::remove_dir_all(home.join("c")).expect("removed");
     for (path, expected) in [
         ("etc/node-2", 0o750),
@@ -170,13 +162,13 @@ fn under_systemd_the_exit_code_shows_whether_a_restart_can_help() {
     let first = Supervised::start("node", &config);
     first.runs();
     assert_eq!(Supervised::start("node", &config).code(), Some(1), "busy");
-    refused(&install(home.path(), "c/node-1", &[]), 8, "is in use");
+    assert_output(&install(home.path(), "c/node-1", &[]), 8, "is in use");
     first.stop();
     let key = |node: &str| home.path().join("c").join(node).join("store.key");
     fs::copy(key("node-2"), key("node-1")).expect("another node's key");
     assert_eq!(Supervised::start("node", &config).code(), Some(3));
     let by_hand = ["node", "run", "--config", "c/node-1/node.toml"];
-    refused(&quorate(home.path(), &by_hand), 1, "does not unlock");
+    assert_output(&quorate(home.path(), &by_hand), 1, "does not unlock");
 }
 
 #[test]
@@ -187,7 +179,7 @@ fn install_reads_and_creates_no_file_outside_the_directory() {
     let text = fs::read_to_string(&config).expect("a configuration");
     for public in ["\"cluster.toml\"", "\"ca.pem\"", "\"crl.pem\""] {
         fs::write(&config, text.replace(public, "\"../ca/ca.key\"")).expect("written");
-        refused(&install(home, "c/node-1", &[]), 3, "is not the public file");
+        assert_output(&install(home, "c/node-1", &[]), 3, "is not the public file");
     }
     let lock = home.join("c/node-2/node.db.lock");
     let _absent = fs::remove_file(&lock);
@@ -200,14 +192,14 @@ fn install_reads_and_creates_no_file_outside_the_directory() {
 fn a_failed_install_changes_nothing() {
     let home = cluster();
     let home = home.path();
-    refused(&install(home, "c", &[]), 3, "neither a node.toml nor");
-    refused(&install(home, "c/node-1", &["--name", "../x"]), 2, "lowercase letters");
+    assert_output(&install(home, "c", &[]), 3, "neither a node.toml nor");
+    assert_output(&install(home, "c/node-1", &["--name", "../x"]), 2, "lowercase letters");
     symlink("../ca/ca.key", home.join("c/node-1/link")).expect("a link");
-    refused(&install(home, "c/node-1", &[]), 3, "is a link");
+    assert_output(&install(home, "c/node-1", &[]), 3, "is a link");
     let config = home.join("c/node-2/node.toml");
     let text = fs::read_to_string(&config).expect("a configuration");
     fs::write(&config, text.replace("\"tls.key\"", "\"../node-3/tls.key\"")).expect("written");
-    refused(&install(home, "c/node-2", &[]), 3, "nothing was changed");
+    assert_output(&install(home, "c/node-2", &[]), 3, "nothing was changed");
     for node in ["c/node-1", "c/node-2"] {
         assert!(home.join(node).join("node.db").exists());
     }
@@ -243,18 +235,18 @@ fn a_store_that_was_made_on_its_host_is_enrolled_by_its_public_keys() {
         let dir = dir.to_str().expect("a UTF-8 path");
         quorate(home, &[&usual[..], &["--dir", dir, "--from", from]].concat())
     };
-    refused(&enroll(other.path(), "host/identity.toml"), 3, "another cluster");
-    refused(&enroll(home, "c/cluster.toml"), 3, "identity is missing");
+    assert_output(&enroll(other.path(), "host/identity.toml"), 3, "another cluster");
+    assert_output(&enroll(home, "c/cluster.toml"), 3, "identity is missing");
     let text = fs::read_to_string(home.join("host/identity.toml")).expect("a file");
     let (keys, _) = text.split_once("exchange").expect("the last line");
     let no_point = format!("{keys}exchange = \"{}\"\n", "ff".repeat(32));
     fs::write(home.join("wrong.toml"), no_point).expect("written");
-    refused(&enroll(home, "wrong.toml"), 3, "not a point");
+    assert_output(&enroll(home, "wrong.toml"), 3, "not a point");
     let saved = format!("\u{feff}{}", text.replace('\n', "\r\n"));
     fs::write(home.join("mailed.toml"), saved).expect("written");
     let enrolled = ok(&enroll(home, "mailed.toml"));
     assert_eq!((&enrolled["index"], &enrolled["identity"]), (&json!(4), &made["identity"]));
-    refused(&enroll(home, "host/identity.toml"), 3, "node 4 already has these keys");
+    assert_output(&enroll(home, "host/identity.toml"), 3, "node 4 already has these keys");
     assert!(!home.join("c/node-4/node.db").exists());
 
     for file in home.join("c/node-4").read_dir().expect("a folder").flatten() {

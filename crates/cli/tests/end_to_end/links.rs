@@ -6,19 +6,12 @@ use std::{
     path::Path,
 };
 
-use cli::local::LocalCluster;
 use quorate_signer_node::host::{self, Submission};
 use quorate_testkit::skip;
 
-use crate::end_to_end::{verbs::quorate, world::QUORATE};
+use crate::end_to_end::{verbs::quorate, world::stopped_cluster};
 
 const SERVICE_USER: u32 = 54321;
-
-fn stopped_cluster() -> (LocalCluster, tempfile::TempDir) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let cluster = LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false);
-    (cluster.expect("a cluster"), dir)
-}
 
 #[track_caller]
 fn assert_fails(root: &Path, line: &str, message: &str) {

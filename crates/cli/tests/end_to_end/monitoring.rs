@@ -11,7 +11,7 @@ use std::{
 
 use cli::{
     demo::rogue::Reaction,
-    local::{LocalCluster, MetricsPorts, free_address},
+    local::{MetricsPorts, free_address},
     people, sample,
 };
 use quorate_core::identity::ExchangeKey;
@@ -21,7 +21,7 @@ use quorate_testkit::skip;
 use self::replay::{COSIGNING, MetricsSnapshot, SINK, assert_alerts, assert_all_alerts, promtool};
 use crate::end_to_end::{
     hostile::take_over,
-    world::{QUORATE, TestCluster, WAIT_TIMEOUT},
+    world::{TestCluster, WAIT_TIMEOUT, stopped_cluster},
 };
 
 /// The daily limit in lamports.
@@ -44,9 +44,7 @@ struct MonitoredCluster {
 
 impl MonitoredCluster {
     async fn start() -> Self {
-        let dir = tempfile::tempdir().expect("a temporary directory");
-        let cluster = LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false);
-        let mut cluster = cluster.expect("a cluster");
+        let (mut cluster, dir) = stopped_cluster();
         let ports = cluster.serve_metrics().expect("ports");
         // The last table is `[metrics]`. The port is reserved for this test, and nothing listens on
         // it.

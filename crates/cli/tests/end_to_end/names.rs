@@ -6,9 +6,8 @@ use prost::Message as _;
 use quorate_client::connect::ClusterState;
 
 use crate::end_to_end::{
-    receipts::expect_exit,
     transfer_commands::{Backend, text},
-    verbs::quorate,
+    verbs::{expect_exit, quorate},
 };
 
 const STATE_HEADER: &[u8] = b"quorate/v1 cluster state\n";

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use crate::end_to_end::{
     console::Browser,
     verbs::quorate,
-    world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET, start_cluster_with},
+    world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET, restore_all_nodes, start_cluster_with},
 };
 
 /// Runs a command line in `root`, expects the exit code, and returns its JSON.
@@ -216,17 +216,8 @@ async fn an_export_larger_than_one_message_restores_a_cluster() {
     let size = root.join("records").metadata().expect("the export").len();
     assert!(size > quorate_proto::limits::REQUEST as u64);
 
-    let recovery =
-        quorate_core::identity::ExchangeKey::generate(&mut rand_core::UnwrapErr(getrandom::SysRng));
     let cluster = &mut world.cluster;
-    cluster.crash_coordinator().expect("the process was running");
-    cluster.lose_coordinator_store().expect("a store");
-    for node in cluster.indexes() {
-        cluster.crash_node(node).expect("the process was running");
-        let files = cluster.back_up(node, recovery.public()).expect("a backup");
-        cluster.lose_store(node).expect("a store");
-        cluster.restore(node, &files, &recovery).expect("a new store");
-    }
+    restore_all_nodes(cluster);
     cluster.start_node(1).expect("it starts");
     let taken = run(root, "node order records --config node-1/node.toml", 0);
     assert_eq!(taken["records"].as_array().map(Vec::len), Some(4), "{taken}");

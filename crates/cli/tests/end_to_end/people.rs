@@ -2,17 +2,16 @@
 
 use std::{
     fs,
-    io::Write as _,
     path::Path,
-    process::{Command, Output, Stdio},
+    process::Output,
     time::{Duration, Instant},
 };
 
 use serde_json::{Value, json};
 
 use crate::end_to_end::{
-    verbs::{ok, quorate},
-    world::{QUORATE, TestCluster, WAIT_TIMEOUT},
+    verbs::{assert_output, ok, quorate, run_on_terminal},
+    world::{TestCluster, WAIT_TIMEOUT},
 };
 
 const SIGN: &str =
@@ -27,35 +26,10 @@ fn done(dir: &Path, line: &str) -> Value {
     ok(&run(dir, line))
 }
 
-#[track_caller]
-fn assert_output(output: &Output, code: i32, words: &str) {
-    let said = [output.stdout.as_slice(), &output.stderr].concat();
-    let said = String::from_utf8_lossy(&said);
-    assert_eq!(output.status.code(), Some(code), "{said}");
-    assert!(said.contains(words), "{said}");
-}
-
 fn edit(dir: &Path, editor: &str, file: &str) -> Output {
     let mut command = crate::end_to_end::world::command();
     command.args(["policy", "edit", "--json", file]).current_dir(dir);
     command.env("VISUAL", editor).output().expect("it runs")
-}
-
-/// Runs the CLI on a terminal and types `keys`. The editor introduces a typo, and reverts it when
-/// it is opened again.
-fn run_on_terminal(dir: &Path, line: &str, keys: &str) -> Output {
-    let mut child = Command::new("script")
-        .args(["-qec", &format!("\"$QUORATE\" {line}"), "/dev/null"])
-        .env("QUORATE_PROFILE", "none")
-        .envs([("QUORATE", QUORATE), ("VISUAL", "sed -i 's/^schema/typo/;t;s/^typo/schema/'")])
-        .current_dir(dir)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("`script` runs");
-    let mut keyboard = child.stdin.take().expect("a pipe");
-    keyboard.write_all(keys.as_bytes()).expect("typed");
-    child.wait_with_output().expect("it ends")
 }
 
 #[tokio::test(flavor = "multi_thread")]

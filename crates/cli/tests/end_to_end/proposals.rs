@@ -1,20 +1,15 @@
 //! Policy changes without file hand-overs: signature collection, the status of what waits, and the
 //! notices of what a change cancels.
 
-use std::{
-    fs,
-    io::Write as _,
-    path::Path,
-    process::{Command, Output, Stdio},
-};
+use std::{fs, path::Path, process::Output};
 
 use cli::sample::SampleWallet;
 use quorate_policy::time::format_utc;
 use serde_json::{Value, json};
 
 use crate::end_to_end::{
-    verbs::{ok, quorate},
-    world::{PAYEE, QUORATE, TestCluster, WALLET, start_cluster},
+    verbs::{expect_exit, ok, quorate, run_on_terminal},
+    world::{PAYEE, TestCluster, WALLET, start_cluster},
 };
 
 const DAILY: &str = "\"1000000000\"";
@@ -34,8 +29,7 @@ fn signer(name: &str) -> String {
 
 #[track_caller]
 fn assert_says(output: &Output, code: i32, phrases: &[&str]) {
-    let said = String::from_utf8_lossy(&[&output.stderr[..], &output.stdout].concat()).into_owned();
-    assert_eq!(output.status.code(), Some(code), "{said}");
+    let said = expect_exit(output, code);
     for phrase in phrases {
         assert!(said.contains(phrase), "{phrase:?} is missing from:\n{said}");
     }
@@ -47,20 +41,6 @@ fn draft(dir: &Path, file: &str, daily: u64) {
     let text = fs::read_to_string(dir.join(file)).expect("a draft");
     assert!(text.contains(DAILY));
     fs::write(dir.join(file), text.replace(DAILY, &format!("\"{daily}\""))).expect("written");
-}
-
-fn run_on_terminal(dir: &Path, line: &str, keys: &str) -> Output {
-    let mut child = Command::new("script")
-        .args(["-qec", &format!("\"$QUORATE\" {line}"), "/dev/null"])
-        .envs([("QUORATE", QUORATE), ("QUORATE_PROFILE", "none")])
-        .current_dir(dir)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("`script` runs");
-    let mut keyboard = child.stdin.take().expect("a pipe");
-    keyboard.write_all(keys.as_bytes()).expect("typed");
-    child.wait_with_output().expect("it ends")
 }
 
 /// The command that a reply prints for the next signer.

@@ -29,7 +29,7 @@ use serde_json::{Value, json};
 
 use self::approvers::Approver;
 use crate::end_to_end::{
-    verbs::{ok, quorate},
+    verbs::{expect_exit, ok, quorate},
     world::{PAYEE, TestCluster, WAIT_TIMEOUT, start_cluster},
 };
 
@@ -38,15 +38,6 @@ const ACCOUNT: [u8; 20] = [0xee; 20];
 const VAULT: BitcoinScript = BitcoinScript::P2wsh([0xaa; 32]);
 /// The recipient of the Safe transaction in the test vectors.
 const SAFE_PAYEE: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
-
-/// Asserts a command's exit code and returns its standard output and standard error.
-#[track_caller]
-pub(crate) fn expect_exit(output: &Output, code: i32) -> String {
-    let said = [&output.stdout[..], &output.stderr].concat();
-    let said = String::from_utf8_lossy(&said).into_owned();
-    assert_eq!(output.status.code(), Some(code), "{said}");
-    said
-}
 
 /// Runs the CLI as on a machine without any cluster files.
 fn elsewhere(dir: &Path, args: &[&str]) -> Output {

@@ -17,8 +17,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use crate::end_to_end::{
-    receipts::expect_exit,
-    verbs::{ok, quorate},
+    verbs::{expect_exit, ok, quorate},
     world::{TestCluster, WAIT_TIMEOUT},
 };
 

@@ -96,18 +96,6 @@ async fn submit(world: &mut TestCluster, name: &str) -> Prepared {
     prepared
 }
 
-async fn until(world: &TestCluster, request: &Prepared, holds: impl Fn(&Status) -> bool) {
-    let begun = Instant::now();
-    loop {
-        let status = world.client.status(request.id()).await.expect("a status");
-        if holds(&status) {
-            return;
-        }
-        assert!(begun.elapsed() < WAIT_TIMEOUT, "{}: {}", status.state, status.why());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
-
 /// Sends one HTTP request to the gate, and returns the raw response.
 fn call(address: SocketAddr, method: &str, headers: &str, body: &str) -> String {
     let mut stream = TcpStream::connect(address).expect("the gate");
@@ -130,19 +118,19 @@ async fn a_first_payment_waits_for_approval_and_the_replay_lists_it() {
     let is_released = |status: &Status| status.state == State::Released;
 
     let first = submit(&mut world, "first").await;
-    until(&world, &first, |status| status.why().contains(&reason)).await;
+    world.wait_for_status(&first, |status| status.why().contains(&reason)).await;
     let shown =
         run(&world, &format!("approve {} --yes {}", first.id(), signer(&world, "alice")), 0);
     assert!(shown.contains(&reason), "{shown}");
-    until(&world, &first, is_released).await;
+    world.wait_for_status(&first, is_released).await;
     let second = submit(&mut world, "second").await;
-    until(&world, &second, is_released).await;
+    world.wait_for_status(&second, is_released).await;
 
     // A restarted gate learns the recipient from the history, and repeats its answers.
     drop(gate);
     let _gate = GateProcess::start(&world, address).await;
     let third = submit(&mut world, "third").await;
-    until(&world, &third, is_released).await;
+    world.wait_for_status(&third, is_released).await;
     let question = |cluster: &str, id: &str| json!({"cluster": cluster, "request": id}).to_string();
     let (cluster, id) = (world.cluster.id(), first.id().to_string());
     assert!(call(address, "POST", "", &question(cluster, &id)).contains(&reason));

@@ -6,10 +6,7 @@ use std::{
     process::{Command, Output},
 };
 
-use cli::{
-    internal::{ChainCluster, find_anvil},
-    local::LocalCluster,
-};
+use cli::internal::{ChainCluster, find_anvil};
 use ed25519_dalek::SigningKey;
 use quorate_client::TransferState;
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
@@ -17,7 +14,7 @@ use quorate_testkit::skip;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::end_to_end::world::QUORATE;
+use crate::end_to_end::world::{QUORATE, stopped_cluster};
 
 /// A cluster on a chain, and a profile of its backend.
 pub(crate) struct Backend {
@@ -35,9 +32,7 @@ impl Backend {
             skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
             return None;
         };
-        let dir = tempfile::tempdir().expect("a temporary directory");
-        let cluster = LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false);
-        let cluster = cluster.expect("the cluster's files");
+        let (cluster, dir) = stopped_cluster();
         let chain =
             ChainCluster::start_with(Path::new(QUORATE), &anvil, cluster, edit_policy).await;
         let backend = Self { chain: chain.expect("a cluster"), dir };

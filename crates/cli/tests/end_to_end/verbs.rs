@@ -1,7 +1,8 @@
 //! The CLI itself: a payment as in the quick start, exit codes and invalid configurations.
 
 use std::{
-    path::Path,
+    io::Write as _,
+    path::{Path, PathBuf},
     process::{Command, Output, Stdio},
 };
 
@@ -37,6 +38,47 @@ pub(crate) fn ok(output: &Output) -> Value {
         String::from_utf8_lossy(&output.stderr)
     );
     json(output)
+}
+
+/// Asserts a command's exit code and returns its standard output and standard error.
+#[track_caller]
+pub(crate) fn expect_exit(output: &Output, code: i32) -> String {
+    let said = [&output.stdout[..], &output.stderr].concat();
+    let said = String::from_utf8_lossy(&said).into_owned();
+    assert_eq!(output.status.code(), Some(code), "{said}");
+    said
+}
+
+/// Asserts a command's exit code, and that it has printed `words`.
+#[track_caller]
+pub(crate) fn assert_output(output: &Output, code: i32, words: &str) {
+    let said = expect_exit(output, code);
+    assert!(said.contains(words), "{words:?} is missing from:\n{said}");
+}
+
+/// Runs the CLI on a terminal and types `keys`. Its editor introduces a typo, and reverts it when it
+/// is opened again.
+pub(crate) fn run_on_terminal(dir: &Path, line: &str, keys: &str) -> Output {
+    let mut child = Command::new("script")
+        .args(["-qec", &format!("\"$QUORATE\" {line}"), "/dev/null"])
+        .env("QUORATE_PROFILE", "none")
+        .envs([("QUORATE", QUORATE), ("VISUAL", "sed -i 's/^schema/typo/;t;s/^typo/schema/'")])
+        .current_dir(dir)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .expect("`script` runs");
+    let mut keyboard = child.stdin.take().expect("a pipe");
+    keyboard.write_all(keys.as_bytes()).expect("typed");
+    child.wait_with_output().expect("it ends")
+}
+
+/// Creates the files of a cluster whose coordinator is unreachable, and returns their folder.
+fn init_cluster(home: &Path) -> PathBuf {
+    let dir = home.join("c");
+    let path = dir.to_str().expect("a UTF-8 path");
+    ok(&quorate(home, &["cluster", "init", "--json", "--dir", path, "--listen", "127.0.0.1:1"]));
+    dir
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -283,18 +325,6 @@ fn submit_to(dir: &Path, to: &str, blockhash: &str) -> Output {
     quorate(dir, &order)
 }
 
-/// Asserts a command's exit code and returns its standard output and standard error.
-#[track_caller]
-fn expect_exit(output: &Output, code: i32) -> String {
-    let said = format!(
-        "{}{}",
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr)
-    );
-    assert_eq!(output.status.code(), Some(code), "{said}");
-    said
-}
-
 /// Asserts that `request status` shows the same remedies with and without `--wait`.
 #[track_caller]
 fn remedies_are_the_same(dir: &Path, id: &str, code: i32) {
@@ -363,19 +393,7 @@ async fn a_node_directory_is_self_contained() {
 #[test]
 fn unknown_keys_and_wrong_files_are_refused_all_at_once() {
     let home = tempfile::tempdir().expect("a temporary directory");
-    let dir = home.path().join("c");
-    ok(&quorate(
-        home.path(),
-        &[
-            "cluster",
-            "init",
-            "--json",
-            "--dir",
-            dir.to_str().expect("a UTF-8 path"),
-            "--listen",
-            "127.0.0.1:1",
-        ],
-    ));
+    let dir = init_cluster(home.path());
     let again =
         quorate(home.path(), &["cluster", "init", "--dir", dir.to_str().expect("a UTF-8 path")]);
     assert_eq!(again.status.code(), Some(3), "nothing is overwritten");
@@ -427,19 +445,7 @@ fn unknown_keys_and_wrong_files_are_refused_all_at_once() {
 #[test]
 fn an_unreachable_coordinator_and_usage_errors_have_their_exit_codes() {
     let home = tempfile::tempdir().expect("a temporary directory");
-    let dir = home.path().join("c");
-    ok(&quorate(
-        home.path(),
-        &[
-            "cluster",
-            "init",
-            "--json",
-            "--dir",
-            dir.to_str().expect("a UTF-8 path"),
-            "--listen",
-            "127.0.0.1:1",
-        ],
-    ));
+    let dir = init_cluster(home.path());
     let away = quorate(&dir, &["cluster", "status", "--json"]);
     assert_eq!(away.status.code(), Some(6));
     assert_eq!(json(&away)["error"]["code"], "unavailable");

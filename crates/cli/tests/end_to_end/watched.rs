@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use crate::end_to_end::{
     verbs::{ok, quorate},
-    world::QUORATE,
+    world::{QUORATE, reconfigure_nodes},
 };
 
 /// The secret of every imported key.
@@ -34,17 +34,7 @@ pub(crate) async fn import_leaked_key(cluster: &mut LocalCluster, scheme: &str) 
     let import = ["key", "import", "leaked", "--scheme", scheme, flag, "leaked.txt", "--json"];
     let shown = ok(&quorate(&root, &[import.as_slice(), &["--dry-run"]].concat()));
     let consent = format!("import = \"leaked {}\"\n", shown["public_key"].as_str().expect("a key"));
-    for index in cluster.indexes() {
-        cluster.crash_node(index).expect("it stops");
-    }
-    cluster.connected(0).await.expect("all nodes disconnect");
-    for index in cluster.indexes() {
-        let file = root.join(format!("node-{index}/node.toml"));
-        let text = fs::read_to_string(&file).expect("a configuration");
-        fs::write(&file, format!("{consent}{text}")).expect("written");
-        cluster.start_node(index).expect("it starts");
-    }
-    cluster.connected(3).await.expect("all nodes reconnect");
+    reconfigure_nodes(cluster, |text| format!("{consent}{text}")).await;
     ok(&quorate(&root, &import));
     let client = cluster.client("operator").await.expect("an operator");
     hex::encode(client.key("leaked").await.expect("the key").key_id)

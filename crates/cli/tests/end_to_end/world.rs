@@ -1,6 +1,10 @@
 //! A cluster of real processes, with one key and one wallet, for one test.
 
-use std::path::Path;
+use std::{
+    fs,
+    path::Path,
+    time::{Duration, Instant},
+};
 
 use cli::{
     local::{Key, LocalCluster},
@@ -9,13 +13,14 @@ use cli::{
     verbs::request::transfer,
 };
 use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
-use quorate_client::{Client, Order, Prepared, Released};
+use quorate_client::{Client, Order, Prepared, Released, Status};
+use quorate_core::identity::ExchangeKey;
 
 /// The binary under test. Only a debug build lets tests set its clock ahead.
 pub(crate) const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
 pub(crate) const WALLET: &str = "hot";
 pub(crate) const PAYEE: [u8; 32] = [0xee; 32];
-pub(crate) const WAIT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The size of the ECDSA pools. Filling pools of the default size costs more than most tests sign.
 pub(crate) const POOL_ENTRIES: u32 = 8;
 
@@ -35,6 +40,13 @@ pub(crate) fn command() -> std::process::Command {
     command
 }
 
+/// The files of a new cluster, none of whose services runs yet.
+pub(crate) fn stopped_cluster() -> (LocalCluster, tempfile::TempDir) {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let cluster = LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false);
+    (cluster.expect("a cluster"), dir)
+}
+
 /// A running cluster without keys.
 pub(crate) async fn start_cluster() -> (LocalCluster, tempfile::TempDir) {
     start_cluster_with("").await
@@ -42,14 +54,43 @@ pub(crate) async fn start_cluster() -> (LocalCluster, tempfile::TempDir) {
 
 /// A running cluster without keys, with these tables in the coordinator's configuration.
 pub(crate) async fn start_cluster_with(tables: &str) -> (LocalCluster, tempfile::TempDir) {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let mut cluster =
-        LocalCluster::create(Path::new(QUORATE), &dir.path().join("c"), false).expect("a cluster");
+    let (mut cluster, dir) = stopped_cluster();
     cluster.configure_coordinator(tables).expect("the configuration");
     let limits = format!("[limits]\npool_entries = {POOL_ENTRIES}\n");
     cluster.configure_nodes(&limits).expect("the configuration");
     cluster.start().await.expect("all services come up");
     (cluster, dir)
+}
+
+/// Restarts all nodes after the same edit of each one's configuration.
+pub(crate) async fn reconfigure_nodes(cluster: &mut LocalCluster, edit: impl Fn(&str) -> String) {
+    for index in cluster.indexes() {
+        cluster.crash_node(index).expect("it stops");
+    }
+    // Otherwise the old links could be taken for the new ones.
+    cluster.connected(0).await.expect("all nodes disconnect");
+
+    for index in cluster.indexes() {
+        let file = cluster.layout().root().join(format!("node-{index}/node.toml"));
+        let text = fs::read_to_string(&file).expect("a configuration");
+        fs::write(&file, edit(&text)).expect("written");
+        cluster.start_node(index).expect("it starts");
+    }
+    cluster.connected(3).await.expect("all nodes reconnect");
+}
+
+/// Crashes every service and deletes every store. Then restores the nodes from their backups.
+pub(crate) fn restore_all_nodes(cluster: &mut LocalCluster) {
+    let recovery = ExchangeKey::generate(&mut rand_core::UnwrapErr(getrandom::SysRng));
+    cluster.crash_coordinator().expect("the process was running");
+    cluster.lose_coordinator_store().expect("a store");
+
+    for node in cluster.indexes() {
+        cluster.crash_node(node).expect("the process was running");
+        let files = cluster.back_up(node, recovery.public()).expect("a backup");
+        cluster.lose_store(node).expect("a store");
+        cluster.restore(node, &files, &recovery).expect("a new store");
+    }
 }
 
 impl TestCluster {
@@ -93,6 +134,23 @@ impl TestCluster {
         let raw = self.raw(lamports);
         let order = Order::new(WALLET, raw, name, sample::INITIATOR);
         self.client.prepare(&order, &self.initiator).await.expect("a valid request")
+    }
+
+    /// Waits until the status of a request satisfies `holds`.
+    pub(crate) async fn wait_for_status(
+        &self,
+        request: &Prepared,
+        holds: impl Fn(&Status) -> bool,
+    ) -> Status {
+        let begun = Instant::now();
+        loop {
+            let status = self.client.status(request.id()).await.expect("a status");
+            if holds(&status) {
+                return status;
+            }
+            assert!(begun.elapsed() < WAIT_TIMEOUT, "{}: {}", status.state, status.why());
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
     }
 
     /// Verifies independently that the transaction is signed by the wallet.

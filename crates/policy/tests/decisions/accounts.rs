@@ -22,7 +22,7 @@ use quorate_policy::transaction::Transaction;
 use serde_json::{Value, json};
 
 use crate::decisions::block_lists::list;
-use crate::decisions::messages::{KINDS, ask, keys, text_with};
+use crate::decisions::messages::{KINDS, ask, text_with};
 use crate::decisions::restrictions::{SIEM, book, guardian, policy, restrict};
 use crate::decisions::support::*;
 

@@ -153,7 +153,7 @@ fn addresses_inside_typed_data_are_checked() {
             data["domain"]["verifyingContract"] = json!(contract.to_string());
             data["message"]["to"]["wallet"] = json!(to.to_string());
         });
-        Case::new(policy(book)).decide_with(&messages::keys(), &mail, &[])
+        Case::new(policy(book)).decide_with(&keys(), &mail, &[])
     };
     for book in blocking_policies(&text, blocked) {
         assert!(is_approved(&decide(&book, other)));
@@ -194,9 +194,8 @@ fn recipients_spenders_and_contracts_count_on_ethereum_also_in_typed_data() {
     );
     let open = book(&messages::text_with(messages::KINDS, &rules));
     let closed = restrict(&open, &list(&[Address::Ethereum(listed)]));
-    let decide = |book, intent: &SignedIntent| {
-        Case::new(policy(book)).decide_with(&messages::keys(), intent, &[])
-    };
+    let decide =
+        |book, intent: &SignedIntent| Case::new(policy(book)).decide_with(&keys(), intent, &[]);
     let (transfer, approve) = ("transfer(address,uint256)", "approve(address,uint256)");
     for (intent, role) in [
         (call(other, transfer, listed), "the destination"),

@@ -8,7 +8,7 @@ use quorate_policy::document::Document;
 use quorate_policy::evaluate::{Code, Verdict};
 use quorate_policy::governance::{Change, Installed, classify};
 use quorate_policy::intent::{Intent, SignedIntent};
-use quorate_policy::transaction::{RootKey, Scheme};
+use quorate_policy::transaction::Scheme;
 
 use crate::chains::psbt::{self, CHAIN, unknown_party};
 use crate::decisions::support::*;
@@ -20,12 +20,6 @@ const GWEI: u64 = 1_000_000_000;
 
 pub(crate) fn at(bytes: [u8; 20]) -> Address {
     Address::Ethereum(bytes)
-}
-
-pub(crate) fn keys() -> RootKey {
-    // The point of the secret key 1.
-    let point = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
-    RootKey { scheme: Scheme::Ecdsa, public_key: hex::decode(point).unwrap() }
 }
 
 pub(crate) fn ethereum(rules: &str) -> String {

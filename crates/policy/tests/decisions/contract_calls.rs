@@ -14,7 +14,7 @@ use quorate_policy::evaluate::{Outline, Verdict};
 use quorate_policy::intent::SignedIntent;
 
 use crate::decisions::block_lists::list;
-use crate::decisions::messages::{KINDS, ask, keys, text_with};
+use crate::decisions::messages::{KINDS, ask, text_with};
 use crate::decisions::restrictions::{SIEM, book, guardian, policy, restrict};
 use crate::decisions::support::*;
 

@@ -203,7 +203,7 @@ fn a_safe_pays_in_the_coin_of_its_chain() {
     let wallet = document.wallets().values().next().unwrap();
     let intent = typed("safe", |data| data["domain"]["chainId"] = json!(56));
     for (version, coin) in [(SummaryVersion::V1, "(1 ETH)"), (SummaryVersion::V2, "(1 BNB)")] {
-        let keys = crate::decisions::messages::keys();
+        let keys = keys();
         let decoded = quorate_policy::internal::decode_request(
             &document,
             wallet,

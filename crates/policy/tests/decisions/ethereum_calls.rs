@@ -10,7 +10,7 @@ use quorate_policy::internal::{SummaryVersion, check_tightening, decode_request}
 use quorate_policy::records::Book;
 use quorate_policy::transaction::{Scheme, WalletKeys};
 
-use crate::chains::ethereum_payloads::*;
+use crate::chains::ethereum_payloads::{keys, *};
 use crate::chains::keys::Local;
 use crate::decisions::block_lists::list;
 use crate::decisions::restrictions::{SIEM, book, guardian, policy, restrict};

@@ -12,7 +12,7 @@ use quorate_policy::transaction::{Scheme, decode};
 use serde_json::{Value, json};
 
 use crate::chains::psbt::{self, Output, unknown_party};
-use crate::decisions::chains::{DESK, OTHER, TOKEN, at, call, coins, ethereum, keys, number, word};
+use crate::decisions::chains::{DESK, OTHER, TOKEN, at, call, coins, ethereum, number, word};
 use crate::decisions::readings::{asset, decoded, fitting, on_solana, token};
 use crate::decisions::support::*;
 

@@ -12,7 +12,6 @@ use quorate_policy::governance::{Change, Installed, classify};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::lint::{Lint, lint};
 use quorate_policy::message::from_text;
-use quorate_policy::transaction::{RootKey, Scheme};
 use serde_json::{Value, json};
 
 use crate::decisions::support::*;
@@ -22,12 +21,6 @@ const TOKEN: &str = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48";
 const MAIL: &str = "0xCcCCccccCCCCcCCCCCCcCcCccCcCCCcCcccccccC";
 const SAFE: &str = "0x41675C099F32341bf84BFc5382aF534df5C7461a";
 const FEE: u64 = 1_000_000;
-
-pub(crate) fn keys() -> RootKey {
-    // The point of the secret key 1.
-    let point = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
-    RootKey { scheme: Scheme::Ecdsa, public_key: hex::decode(point).unwrap() }
-}
 
 pub(crate) fn text_with(kinds: &str, rules: &str) -> String {
     let wallet = format!(

@@ -5,29 +5,15 @@ use quorate_policy::governance::{
     Matter, NotDue, OrderError, STANDING_ATTEMPTS, authorise, classify, refresh_every,
     standing_refresh,
 };
-use quorate_policy::statement::reshare::{LAST_ATTEMPT, ReshareKey, Seat};
+use quorate_policy::statement::reshare::{LAST_ATTEMPT, ReshareKey};
 use quorate_policy::statement::{
-    Exportation, KeyRef, Plan, Retirement, SignedStatement, Statement, StatementError,
+    Exportation, Plan, Retirement, SignedStatement, Statement, StatementError,
 };
 
 use crate::decisions::support::*;
+use crate::statements::{key_ref, seat};
 
 const RULE: &str = "[[rule]]\nid = \"pay\"\neffect = \"allow\"\nmatch = { wallet = \"hot-sol\" }\nlimits = [{ scope = \"tx\", asset = \"native\", max = \"1000\" }]\nrequire = [{ group = \"treasury\", min = 1 }]\n";
-
-fn key_ref() -> KeyRef {
-    KeyRef {
-        key: [5; 32],
-        name: "hot".into(),
-        scheme: "ecdsa".into(),
-        epoch: 3,
-        attempt: 1,
-        sharing: [6; 32],
-    }
-}
-
-fn seat(index: u16, node: u16) -> Seat {
-    Seat { index, node, id: [u8::try_from(node).unwrap(); 32] }
-}
 
 fn refresh() -> Plan {
     let holders = vec![seat(1, 1), seat(2, 2), seat(3, 3)];

@@ -19,9 +19,7 @@ use quorate_policy::transaction::{Scheme, Transaction, Transfer, WalletKeys, dec
 use sha2::{Digest as _, Sha256};
 
 use crate::chains::psbt::{self, Output, unknown_party};
-use crate::decisions::chains::{
-    DESK, OTHER, TOKEN, at, call, coins, ethereum, keys, transfer, word,
-};
+use crate::decisions::chains::{DESK, OTHER, TOKEN, at, call, coins, ethereum, transfer, word};
 use crate::decisions::support::*;
 
 const PAST: &str = "2026-11-02T00:00:00Z";

@@ -13,7 +13,7 @@ use quorate_policy::internal::SummaryVersion;
 use quorate_policy::internal::summary::{accepts_v1, details};
 use quorate_policy::ledger::{Earlier, LedgerView, ScopeKey};
 use quorate_policy::statement::{SignedStatement, Statement};
-use quorate_policy::transaction::{self, RootKey, Scheme, WalletKeys};
+use quorate_policy::transaction::{self, Scheme, WalletKeys};
 
 use crate::chains::psbt;
 use crate::decisions::support::*;
@@ -47,12 +47,6 @@ impl LedgerView for LedgerWithEarlier {
     fn earlier(&self, _: &[ConflictKey], _: u64) -> Option<Earlier> {
         Some(self.0.clone())
     }
-}
-
-/// A wallet with the public key of secret key 1.
-fn keys() -> RootKey {
-    let point = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
-    RootKey { scheme: Scheme::Ecdsa, public_key: hex::decode(point).unwrap() }
 }
 
 fn document_with(chain: &str, bound: &str, rule: &str) -> String {

@@ -18,7 +18,7 @@ use quorate_policy::statement::{SignedStatement, Statement};
 use serde_json::json;
 
 use crate::decisions::accounts::typed_data;
-use crate::decisions::chains::{DESK, OTHER, TOKEN, at, call, coins, ethereum, keys, number, word};
+use crate::decisions::chains::{DESK, OTHER, TOKEN, at, call, coins, ethereum, number, word};
 use crate::decisions::readings::{asset, decoded, token};
 use crate::decisions::support::*;
 

@@ -358,6 +358,12 @@ pub(crate) fn is_approved(verdict: &Verdict) -> bool {
     matches!(verdict, Verdict::Approved(_))
 }
 
+/// An ECDSA wallet with the public key of secret key 1.
+pub(crate) fn keys() -> RootKey {
+    let point = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
+    RootKey { scheme: Scheme::Ecdsa, public_key: hex::decode(point).unwrap() }
+}
+
 /// The codes of a denial, in order.
 pub(crate) fn denied(verdict: &Verdict) -> Vec<Code> {
     match verdict {

@@ -38,10 +38,8 @@ impl Cluster {
     ) -> [Vec<Vec<u8>>; 2] {
         let approval = self.approve_ecdsa(signed, policy);
         let call = self.open_call(quorum, signed, &approval, entry);
-        let (mut first, mut second) = (Vec::new(), Vec::new());
-        for node in quorum {
-            first.push(self.open_entry(*node, &call).await.unwrap());
-        }
+        let first = self.open_at_all(quorum, &call).await;
+        let mut second = Vec::new();
         for node in quorum {
             second.push(self.finish_entry(*node, entry, &first).await.unwrap());
         }
@@ -120,10 +118,7 @@ async fn explanations_end_with_a_timeout_a_restart_or_the_pair() {
                 let other = cluster.withdrawal(9, FINNEY);
                 let approval = cluster.approve_ecdsa(&other, &policy);
                 let call = cluster.open_call(&quorum, &other, &approval, &entries[1]);
-                let mut opened = Vec::new();
-                for node in quorum {
-                    opened.push(cluster.open_entry(node, &call).await.unwrap());
-                }
+                let mut opened = cluster.open_at_all(&quorum, &call).await;
                 opened[1] = spoil(&cluster, &opened[1], &cluster.identity(1));
                 let failure = cluster.finish_entry(0, &entries[1], &opened).await;
                 assert_eq!(code(failure), FailureCode::SecurityAbort);
@@ -144,10 +139,7 @@ async fn evidence_is_verified_and_stored_in_a_file() {
     let signed = cluster.withdrawal(0, FINNEY);
     let approval = cluster.approve_ecdsa(&signed, &policy);
     let call = cluster.open_call(&quorum, &signed, &approval, &entries[0]);
-    let mut first = Vec::new();
-    for node in quorum {
-        first.push(cluster.open_entry(node, &call).await.unwrap());
-    }
+    let mut first = cluster.open_at_all(&quorum, &call).await;
     let opened = Envelope::open(&cluster.roster, &first[1]).unwrap();
     let mut body = opened.body().to_vec();
     // hreq 32, echo 32, R 33, then the blinding of the commitment.

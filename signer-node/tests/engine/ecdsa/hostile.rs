@@ -104,10 +104,7 @@ async fn a26_a_failed_check_poisons_the_pair_for_ever_and_kills_everything_that_
         let signed = cluster.withdrawal(nonce, FINNEY);
         let approval = cluster.approve_ecdsa(&signed, &policy);
         let call = cluster.open_call(&quorum, &signed, &approval, entry);
-        let mut first = Vec::new();
-        for node in quorum {
-            first.push(cluster.open_entry(node, &call).await.unwrap());
-        }
+        let first = cluster.open_at_all(&quorum, &call).await;
         opened.push(first);
     }
     let bad = vec![opened[0][0].clone(), spoil(&cluster, &opened[0][1], &hostile)];
@@ -176,10 +173,7 @@ async fn a_full_disk_stops_the_pair() -> bool {
     let signed = cluster.withdrawal(0, FINNEY);
     let approval = cluster.approve_ecdsa(&signed, &policy);
     let call = cluster.open_call(&quorum, &signed, &approval, &entries[0]);
-    let mut first = Vec::new();
-    for node in quorum {
-        first.push(cluster.open_entry(node, &call).await.unwrap());
-    }
+    let mut first = cluster.open_at_all(&quorum, &call).await;
     first[1] = spoil(&cluster, &first[1], &cluster.identity(1));
     let _ = std::fs::remove_file(cluster.dir.path().join("stolen-1.db"));
     let ballast = place.path().join("ballast");
@@ -404,10 +398,7 @@ async fn a86_a_freeze_while_an_entry_is_burned_withholds_the_opening() {
     let approval = cluster.approve_ecdsa(&signed, &policy);
     // Opened before the freeze, with the second round requested after it.
     let early = cluster.open_call(&quorum, &signed, &approval, &entries[0]);
-    let mut round1 = Vec::new();
-    for node in quorum {
-        round1.push(cluster.open_entry(node, &early).await.unwrap());
-    }
+    let round1 = cluster.open_at_all(&quorum, &early).await;
     let late = cluster.open_call(&quorum, &signed, &approval, &entries[1]);
     let blocked = cluster.block_disk(0);
     let pause = |ms| tokio::time::sleep(Duration::from_millis(ms));

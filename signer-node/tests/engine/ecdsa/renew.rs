@@ -15,10 +15,7 @@ impl Cluster {
         let signed = self.withdrawal(nonce, FINNEY);
         let approval = self.approve_ecdsa(&signed, policy);
         let call = self.open_call(&quorum, &signed, &approval, &entry);
-        let mut first = Vec::new();
-        for node in quorum {
-            first.push(self.open_entry(node, &call).await.unwrap());
-        }
+        let mut first = self.open_at_all(&quorum, &call).await;
         first[1] = spoil(self, &first[1], &self.identity(1));
         let failure = self.finish_entry(0, &entry, &first).await;
         let failure = failure.expect_err("a failed check");

@@ -211,10 +211,7 @@ async fn a69_entries_and_nonces_of_before_a_refresh_are_dead() {
     let withdrawal = cluster.withdrawal(1, FINNEY);
     let consent = cluster.approve_ecdsa(&withdrawal, &policy);
     let call = cluster.open_call(&quorum, &withdrawal, &consent, &entries[0]);
-    let mut round1 = Vec::new();
-    for node in quorum {
-        round1.push(cluster.open_entry(node, &call).await.unwrap());
-    }
+    let round1 = cluster.open_at_all(&quorum, &call).await;
     let payment = cluster.pay(SOL / 100, 1);
     let approval = [cluster.approve(&payment, &policy, "alice")];
     let frost = cluster.request(&quorum, &payment, &approval).await;
