@@ -22,6 +22,7 @@ pub mod quotes;
 pub mod receipts;
 #[cfg(not(quorate_node_only))]
 pub mod renewals;
+pub mod states;
 pub mod summary_version;
 
 /// The metadata key in the response to a freeze or a suspension. Its value has the numbers of the

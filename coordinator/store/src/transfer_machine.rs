@@ -81,6 +81,8 @@ mod tests;
 mod text;
 mod transition;
 
+pub use quorate_proto::internal::states::{ReportOutcome, TransferState};
+
 pub use self::{
     closing::{CLOSING_GRACE_MS, Closing, ClosingDetail},
     record::{
@@ -88,13 +90,12 @@ pub use self::{
         payload_of,
     },
     rounds::RoundSigning,
-    state::{Outcome, Source},
+    state::Source,
 };
 pub use self::{
     closing::{ClosingObstacle, ClosingOutcome, UnknownReason},
     record::TransferRecord,
     reports::NewReport,
-    state::TransferState,
 };
 pub(crate) use self::{
     closing_answers::non_signing_detail,

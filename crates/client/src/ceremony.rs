@@ -15,6 +15,7 @@ use quorate_policy::{
 };
 use quorate_proto::{
     convert::reshare::{self, PlanError},
+    internal::states::{CeremonyStage, KeyStatus, Stateful as _},
     keys::PublicKeyPackage,
     v1,
 };
@@ -189,7 +190,7 @@ impl Client {
             last = Some(progress);
         }
         match last {
-            Some(progress) if progress.stage == "active" => Ok(progress),
+            Some(progress) if progress.is(CeremonyStage::Active) => Ok(progress),
             Some(progress) => Err(Error::wrong_answer(format_args!(
                 "key generation ended at stage {}",
                 progress.stage
@@ -218,7 +219,7 @@ impl Client {
     /// [`keys`](Self::keys).
     pub async fn key(&self, name: &str) -> Result<v1::KeyInfo, Error> {
         let mut keys = self.keys().await?.into_iter();
-        let found = keys.find(|key| key.state != "aborted" && is_named(key, name));
+        let found = keys.find(|key| !key.is(KeyStatus::Aborted) && is_named(key, name));
         found.ok_or_else(|| Fix::Unknown { message: format!("there is no key {name}") }.into())
     }
 

@@ -1,6 +1,9 @@
 //! Health predicates on a node's status.
 
-use crate::v1::{NodeStatus, PairState};
+use crate::{
+    internal::states::{PairSetupState, Stateful as _},
+    v1::{NodeStatus, PairState},
+};
 
 impl NodeStatus {
     /// Returns whether the node can sign: its clock is trusted, it has enough disk space, and it is
@@ -16,6 +19,6 @@ impl PairState {
     /// yet stored.
     #[must_use]
     pub fn is_disputed(&self) -> bool {
-        matches!(self.status.as_str(), "poisoned" | "stopped")
+        matches!(self.state(), Some(PairSetupState::Poisoned | PairSetupState::Stopped))
     }
 }

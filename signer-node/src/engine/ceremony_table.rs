@@ -11,6 +11,7 @@ use quorate_core::id::NodeId;
 use quorate_core::session::{Inbound, Outbound, Recipient};
 use quorate_node_state::keyring::record::SharingPosition;
 use quorate_node_state::refusal::Refusal;
+use quorate_proto::internal::states::ShareState;
 use quorate_proto::v1::{FailureCode, KeyState};
 use tokio::sync::mpsc;
 
@@ -140,7 +141,7 @@ impl CeremonyTable {
         self.uncertified.values().map(|pending| KeyState {
             name: pending.order.name.clone(),
             scheme: pending.order.purpose.as_str().to_owned(),
-            state: "pending".to_owned(),
+            state: ShareState::Pending.to_string(),
             request_id: pending.order.request.to_vec().into(),
             certificate_part: pending.part.clone().into(),
             threshold: pending.order.threshold.into(),

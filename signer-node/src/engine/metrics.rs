@@ -14,6 +14,7 @@ use quorate_policy::document::PolicyHash;
 use quorate_policy::ledger::window_start;
 use quorate_policy::meter::{Counted, Meter, standing};
 use quorate_policy::part::Part;
+use quorate_proto::internal::states::ShareState;
 use quorate_service::metrics::{Figure, Milliseconds, Number as _, Scrape, Tally, host, record};
 
 use self::backups::BackupTimes;
@@ -85,8 +86,15 @@ const SEAL_FAILURES: Figure =
 /// Maximum number of limits reported, most used first. A policy may have thousands of wallets.
 const LIMITS: usize = 256;
 
-/// The possible results of `KnownKey::state_name`.
-const KEY_STATES: [&str; 6] = ["active", "lost", "left", "retired", "exported", "conflict"];
+/// The possible results of `KnownKey::share_state`.
+const KEY_STATES: [ShareState; 6] = [
+    ShareState::Active,
+    ShareState::Lost,
+    ShareState::Left,
+    ShareState::Retired,
+    ShareState::Exported,
+    ShareState::Conflict,
+];
 
 /// The limit amounts, keyed by the policy hash and the digest of all governance records, because a
 /// restriction adds limits without changing the policy.
@@ -198,15 +206,17 @@ impl MetricsReporter {
             let retained = state.keyring.values().map(|held| held.lineage.retained().len());
             scrape.put(&RETAINED, &[], retained.sum::<usize>());
             for (key, held) in state.keyring.iter() {
-                let label = held.state_name(&self.local.node);
+                let label = held.share_state(&self.local.node);
                 states.count(label);
-                if label == "active" && !backups.has(key, position_of(held.lineage.active())) {
+                if label == ShareState::Active
+                    && !backups.has(key, position_of(held.lineage.active()))
+                {
                     unsaved.push(held.since_ms);
                 }
             }
         }
         for label in KEY_STATES {
-            scrape.put(&KEYS, &[("state", label)], states.of(&label));
+            scrape.put(&KEYS, &[("state", label.as_str())], states.of(&label));
         }
         scrape.put(&UNSAVED, &[], unsaved.len());
         if let Some(since_ms) = unsaved.into_iter().min() {

@@ -114,7 +114,7 @@ pub fn list(config: &Config) -> Result<Vec<KeySharings>, OpenError> {
     let (keys, _) = load_keys(&contents, &vault)?;
     let describe = |held: &KnownKey| KeySharings {
         name: held.name.clone(),
-        state: held.state_name(&node),
+        state: held.share_state(&node).as_str(),
         requires_proofs: held.lineage.requires_possession_proofs(),
         sharings: summaries(&held.lineage),
     };

@@ -196,7 +196,7 @@ fn key_state(key: &KnownKey, local: &NodeIdentity, running: &[SharingPosition]) 
         name: key.name.clone(),
         scheme: public.purpose().as_str().to_owned(),
         epoch: public.epoch().0,
-        state: key.state_name(me).to_owned(),
+        state: key.share_state(me).to_string(),
         public_key: public.public_key().into(),
         request_id: key.request.to_vec().into(),
         certificate_part: key.part.clone().into(),

@@ -6,7 +6,10 @@ use std::{sync::Arc, time::Duration};
 use futures_util::future::BoxFuture;
 use prost::bytes::Bytes;
 use quorate_policy::statement::{SignedStatement, Statement};
-use quorate_proto::v1::{self, Failure, proposals_server::Proposals};
+use quorate_proto::{
+    internal::states::{OperationState, Stateful as _},
+    v1::{self, Failure, proposals_server::Proposals},
+};
 use tonic::{Request, Response, Status};
 
 use super::{Api, Calls};
@@ -61,7 +64,7 @@ impl Calls {
     pub fn waiting_without_proposals(&self) -> Vec<v1::WaitingItem> {
         let engine = &self.api.engine;
         let operations = engine.key_lifecycle.list_operations(false, 0).into_iter();
-        let operations = operations.filter(|status| status.state == "waiting");
+        let operations = operations.filter(|status| status.is(OperationState::Waiting));
         let mut changes = engine.governance.delayed_changes();
         changes.extend(operations.map(describe_operation));
         changes

@@ -11,6 +11,7 @@ use std::{
 };
 
 use quorate_coordinator_store::store::FailedSet;
+use quorate_proto::internal::states::{PairSetupState, Stateful as _};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::entries::SignerSet;
@@ -28,9 +29,6 @@ const MAX_ACCUSATIONS: u32 = 16;
 
 /// Maximum steps of the search for a signer set.
 const SEARCH: usize = 20_000;
-
-/// States of a pair setup in which it must not be used.
-const UNUSABLE: [&str; 3] = ["poisoned", "rekeying", "stopped"];
 
 #[derive(Debug, Default)]
 struct DisputeState {
@@ -143,10 +141,18 @@ impl Disputes {
                 let Ok(peer) = u16::try_from(pair.peer) else {
                     continue;
                 };
-                if UNUSABLE.contains(&pair.status.as_str()) {
-                    pairs.insert(ordered(link.index(), peer));
-                } else if pair.status == "active" {
-                    renewed.insert((link.index(), peer, pair.generation));
+                match pair.state() {
+                    Some(
+                        PairSetupState::Poisoned
+                        | PairSetupState::Rekeying
+                        | PairSetupState::Stopped,
+                    ) => {
+                        pairs.insert(ordered(link.index(), peer));
+                    }
+                    Some(PairSetupState::Active) => {
+                        renewed.insert((link.index(), peer, pair.generation));
+                    }
+                    Some(PairSetupState::Prepared) | None => {}
                 }
             }
         }

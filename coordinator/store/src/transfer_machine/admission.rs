@@ -9,7 +9,7 @@ use quorate_policy::{
 };
 use quorate_proto::v1;
 
-use super::{Outcome, Progress, TRANSFER_CLOSED, TransferRecord, TransferState};
+use super::{Progress, ReportOutcome, TRANSFER_CLOSED, TransferRecord, TransferState};
 use crate::{
     state::State,
     store::{Decision, Record, RequestId},
@@ -195,7 +195,7 @@ fn check_retry(transfer: &TransferRecord, retry: &RetryIntent) -> Result<(), Adm
     if fixed.zip(retry.conflict_digest()).is_some_and(|(fixed, named)| *fixed != named[..]) {
         return Err(AdmissionRefusal::RetryOfOtherConflictKey { round });
     }
-    if transfer.chain_outcome() != Some(Outcome::Unpaid) {
+    if transfer.chain_outcome() != Some(ReportOutcome::Unpaid) {
         return Err(AdmissionRefusal::NotReportedUnpaid(transfer.state));
     }
     let mut retries = transfer.retries.iter();

@@ -10,7 +10,7 @@ use quorate_proto::{
     v1::{self, RequestState},
 };
 
-use super::{Closing, Outcome, TransferState};
+use super::{Closing, ReportOutcome, TransferState};
 use crate::{
     state::State,
     store::{Record, RequestId},
@@ -209,15 +209,15 @@ impl TransferRecord {
     }
 
     /// Returns the relayer's account of the chain. Of an earlier round, only a payment counts.
-    pub(crate) fn chain_outcome(&self) -> Option<Outcome> {
+    pub(crate) fn chain_outcome(&self) -> Option<ReportOutcome> {
         let report = self.progress.chain_state.as_ref()?;
         let is_current = report.round == u32::from(self.round());
-        Outcome::parse(&report.outcome).filter(|outcome| is_current || outcome.is_paid())
+        ReportOutcome::parse(&report.outcome).filter(|outcome| is_current || outcome.is_paid())
     }
 
     /// Returns the report on the included attempt.
     pub(crate) fn inclusion(&self) -> Option<&v1::ChainReport> {
-        let is_paid = self.chain_outcome().is_some_and(Outcome::is_paid);
+        let is_paid = self.chain_outcome().is_some_and(ReportOutcome::is_paid);
         self.progress.chain_state.as_ref().filter(|_| is_paid)
     }
 

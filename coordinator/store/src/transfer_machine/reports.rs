@@ -12,7 +12,9 @@ use quorate_proto::{
 };
 use serde_json::json;
 
-use super::{Outcome, Refusal, TransferRecord, Transition, Write, payment_events::MAX_REPORTED};
+use super::{
+    Refusal, ReportOutcome, TransferRecord, Transition, Write, payment_events::MAX_REPORTED,
+};
 
 /// A verified report of a relayer, with valid fields.
 #[derive(Clone, Debug, Default)]
@@ -41,7 +43,7 @@ impl NewReport {
         let status = &transfer.request.status;
         let is_blocked = self.transfers.iter().any(|entry| {
             (&entry.transfer_id, entry.round) == (&status.request_id, round)
-                && Outcome::parse(&entry.outcome) == Some(Outcome::Blocked)
+                && ReportOutcome::parse(&entry.outcome) == Some(ReportOutcome::Blocked)
         });
         let is_recent = now_ms <= self.issued_ms.saturating_add(MAX_SKEW_MS);
         is_blocked && is_recent && self.wallets.contains(&status.wallet)
@@ -58,13 +60,13 @@ impl Transition {
         if !report.wallets.contains(wallet_id(&transfer.signed.intent().wallet)) {
             return Err(Refusal::OtherWallet);
         }
-        let outcome = Outcome::parse(&entry.outcome).ok_or(Refusal::UnsupportedReport)?;
+        let outcome = ReportOutcome::parse(&entry.outcome).ok_or(Refusal::UnsupportedReport)?;
         let round = round_of(transfer, entry, outcome).ok_or(Refusal::UnsupportedReport)?;
         let entry = v1::ChainReport { round, ..entry.clone() };
         let progress = &transfer.progress;
         let known = progress.report.as_ref();
         let is_repeat = known == Some(&entry);
-        let known_outcome = known.and_then(|known| Outcome::parse(&known.outcome));
+        let known_outcome = known.and_then(|known| ReportOutcome::parse(&known.outcome));
         let is_later = (report.issued_ms, Some(outcome)) > (progress.reported_ms, known_outcome);
         if !is_later || transfer.state.is_terminal() {
             let refusal = if is_later { Refusal::Ended } else { Refusal::StaleReport };
@@ -85,10 +87,10 @@ impl Transition {
         self.log_report(&report.relayer, &entry);
         let progress = &mut self.transfer.progress;
         progress.reported_by.clone_from(&report.relayer);
-        if outcome != Outcome::Blocked {
+        if outcome != ReportOutcome::Blocked {
             progress.chain_state = Some(entry.clone());
         }
-        if outcome == Outcome::Final {
+        if outcome == ReportOutcome::Final {
             let is_about_entry = |it: &&ReceivedAmount| {
                 it.transfer_id == entry.transfer_id && it.transaction_hash == entry.transaction_hash
             };
@@ -117,13 +119,19 @@ impl Transition {
 }
 
 /// Returns the round that a report is about, or `None` if no stored attempt supports it.
-fn round_of(transfer: &TransferRecord, entry: &v1::ChainReport, outcome: Outcome) -> Option<u32> {
+fn round_of(
+    transfer: &TransferRecord,
+    entry: &v1::ChainReport,
+    outcome: ReportOutcome,
+) -> Option<u32> {
     let attempt = match outcome {
-        Outcome::Blocked => {
+        ReportOutcome::Blocked => {
             return Some(entry.round).filter(|it| *it == u32::from(transfer.round()));
         }
-        Outcome::Unpaid => transfer.possibly_signed().find(|it| u32::from(it.round) == entry.round),
-        Outcome::Sent | Outcome::Included | Outcome::Final => {
+        ReportOutcome::Unpaid => {
+            transfer.possibly_signed().find(|it| u32::from(it.round) == entry.round)
+        }
+        ReportOutcome::Sent | ReportOutcome::Included | ReportOutcome::Final => {
             let mut attempts = transfer.attempts.iter().rev();
             attempts.find(|it| it.transaction_hash.as_ref() == Some(&entry.transaction_hash))
         }

@@ -10,7 +10,7 @@ use quorate_policy::{
 };
 use serde_json::json;
 
-use super::{Outcome, Refusal, TransferRecord, Transition, Write, is_ready};
+use super::{Refusal, ReportOutcome, TransferRecord, Transition, Write, is_ready};
 use crate::{state::State, store::RequestId};
 
 /// The current policy's rules for the observations of one round.
@@ -126,7 +126,7 @@ impl Transition {
         let mut retries = transfer.retries.iter();
         let approved = retries.find(|retry| retry.round == round && is_ready(&retry.status));
         // A reorg or a late inclusion holds the retry back.
-        let is_unpaid = transfer.chain_outcome() == Some(Outcome::Unpaid);
+        let is_unpaid = transfer.chain_outcome() == Some(ReportOutcome::Unpaid);
         let Some(retry) = approved.filter(|_| is_unpaid) else {
             return Ok(());
         };

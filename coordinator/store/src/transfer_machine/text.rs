@@ -4,7 +4,7 @@
 use quorate_policy::internal::transfers::round_id;
 use quorate_proto::v1;
 
-use super::{Outcome, TransferRecord, TransferState, UnknownReason};
+use super::{ReportOutcome, TransferRecord, TransferState, UnknownReason};
 use crate::state::State;
 
 const CHECK_RELAYER: &str = "Check the relayer's log";
@@ -104,7 +104,7 @@ impl TransferRecord {
     /// Returns the latest report if it says that the relayer cannot proceed in this round.
     fn blocked(&self) -> Option<&v1::ChainReport> {
         let report = self.progress.report.as_ref()?;
-        let is_blocked = Outcome::parse(&report.outcome) == Some(Outcome::Blocked);
+        let is_blocked = ReportOutcome::parse(&report.outcome) == Some(ReportOutcome::Blocked);
         let is_current = report.round == u32::from(self.round()) && !report.problem.is_empty();
         (is_blocked && is_current && !self.state.is_terminal()).then_some(report)
     }

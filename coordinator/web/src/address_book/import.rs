@@ -12,7 +12,7 @@ use quorate_audit::export::inert;
 use quorate_policy::{
     chain::{Address, Misspelt},
     document::Document,
-    internal::address_book::{AddressList, Entry, MAX_BOOK_ENTRIES},
+    internal::address_book::{AddressList, Entry, EntryState, MAX_BOOK_ENTRIES},
 };
 use quorate_proto::v1;
 
@@ -272,11 +272,16 @@ impl<'t> Layout<'t> {
             };
             return Err(format!("cell {} {cause}", quoted(cell)));
         }
+
+        let is_gone = |cell: &str| {
+            let state = EntryState::parse(&cell.to_ascii_lowercase());
+            matches!(state, Some(EntryState::Removed | EntryState::Vetoed))
+        };
         match (self.cell(row, Column::List), self.cell(row, Column::State)) {
             (other, _) if !other.is_empty() && other != list.id.as_str() => {
                 Err(format!("the row is for list {}, not for {}", quoted(other), list.id))
             }
-            (_, state) if ["removed", "vetoed"].iter().any(|it| state.eq_ignore_ascii_case(it)) => {
+            (_, state) if is_gone(state) => {
                 Err(format!("the entry is marked as {state}; delete the row, or clear its state"))
             }
             _ => Ok(()),

@@ -7,7 +7,13 @@ use quorate_policy::{
     document::Document,
     internal::format_amount,
 };
-use quorate_proto::{internal::closings::TransferClosing, v1};
+use quorate_proto::{
+    internal::{
+        closings::TransferClosing,
+        states::{ReportOutcome, Stateful as _, TransferState},
+    },
+    v1,
+};
 
 use super::{
     display::{self, Fact, Mark, Tone},
@@ -16,30 +22,42 @@ use super::{
 };
 
 /// The states through which a transfer passes on its way to being paid.
-const STEPS: [&str; 5] = ["approved", "signed", "sent", "included", "final"];
+const STEPS: [TransferState; 5] = [
+    TransferState::Approved,
+    TransferState::Signed,
+    TransferState::Sent,
+    TransferState::Included,
+    TransferState::Final,
+];
 
 /// Returns the status of a payment: that of its transfer, or else that of its request.
 pub(super) fn mark(t: Text, request: State, transfer: Option<&v1::TransferStatus>) -> Mark {
     let Some(transfer) = transfer else {
         return display::state(t, request);
     };
-    let (tone, state) = match transfer.state.as_str() {
-        "void" if matches!(request, State::Denied | State::Expired | State::Cancelled) => {
+
+    let state = transfer.state().unwrap_or(TransferState::Unknown);
+    let tone = match state {
+        TransferState::Void
+            if matches!(request, State::Denied | State::Expired | State::Cancelled) =>
+        {
             return display::state(t, request);
         }
-        state @ "void" => (Tone::Calm, state),
-        state @ "final" => (Tone::Good, state),
-        state @ "failed" => (Tone::Bad, state),
-        state @ "waiting" => (Tone::Wait, state),
-        state @ ("approved" | "signed" | "sent" | "included") => (Tone::Info, state),
-        _ => (Tone::Bad, "unknown"),
+        TransferState::Void => Tone::Calm,
+        TransferState::Final => Tone::Good,
+        TransferState::Waiting => Tone::Wait,
+        TransferState::Approved
+        | TransferState::Signed
+        | TransferState::Sent
+        | TransferState::Included => Tone::Info,
+        TransferState::Failed | TransferState::Unknown => Tone::Bad,
     };
-    tone.says(t.name("transfer_state", state))
+    tone.says(t.name("transfer_state", state.as_str()))
 }
 
 /// Returns whether an open transfer has no signed transaction in its current round.
 pub(super) fn is_unsigned(transfer: &v1::TransferStatus) -> bool {
-    matches!(transfer.state.as_str(), "waiting" | "approved")
+    matches!(transfer.state(), Some(TransferState::Waiting | TransferState::Approved))
 }
 
 /// Names the source of a state that describes the chain.
@@ -53,8 +71,11 @@ pub(super) fn source(t: Text, transfer: &v1::TransferStatus) -> Option<String> {
 
 /// Returns the obstacle that the relayer reports for a transfer that it cannot send.
 pub(super) fn obstacle(t: Text, transfer: &v1::TransferStatus) -> Option<String> {
-    let is_open = matches!(transfer.state.as_str(), "approved" | "signed" | "sent");
-    let report = transfer.report.as_ref().filter(|it| is_open && it.outcome == "blocked")?;
+    let is_open = matches!(
+        transfer.state(),
+        Some(TransferState::Approved | TransferState::Signed | TransferState::Sent)
+    );
+    let report = transfer.report.as_ref().filter(|it| is_open && it.is(ReportOutcome::Blocked))?;
     Some(t.name("problem", &report.problem).to_owned())
 }
 
@@ -133,16 +154,17 @@ impl Progress {
         transfer: &v1::TransferStatus,
         closing: &TransferClosing,
     ) -> Option<Self> {
-        let reached = STEPS.iter().position(|step| *step == transfer.state);
-        let (tone, state) = match transfer.state.as_str() {
-            "waiting" | "void" => return None,
-            state if reached.is_some() => (Tone::Calm, state),
-            state @ "failed" => (Tone::Bad, state),
-            _ => (Tone::Bad, "unknown"),
+        let state = transfer.state().unwrap_or(TransferState::Unknown);
+        let reached = STEPS.iter().position(|step| *step == state);
+        let tone = match state {
+            TransferState::Waiting | TransferState::Void => return None,
+            _ if reached.is_some() => Tone::Calm,
+            _ => Tone::Bad,
         };
-        let step = |(at, name): (usize, &'static str)| {
+
+        let step = |(at, step): (usize, TransferState)| {
             let (is_reached, is_current) = (at <= reached?, at == reached?);
-            Some(Step { name: t.name("transfer_state", name), is_reached, is_current })
+            Some(Step { name: t.name("transfer_state", step.as_str()), is_reached, is_current })
         };
         let report = transfer.report.as_ref().filter(|report| !report.problem.is_empty());
         let source = source(t, transfer)
@@ -155,7 +177,7 @@ impl Progress {
         Some(Self {
             steps: STEPS.into_iter().enumerate().filter_map(step).collect(),
             tone,
-            meaning: t.name("transfer_meaning", state).to_owned(),
+            meaning: t.name("transfer_meaning", state.as_str()).to_owned(),
             reason: (!closing.unknown_reason.is_empty()).then(|| {
                 Fact::new(t.name("unknown_reason", &closing.unknown_reason), &transfer.detail)
             }),

@@ -18,6 +18,7 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use prost::bytes::Bytes;
 use quorate_client::{Options, Prepared, Status};
+use quorate_coordinator::state::State;
 use quorate_policy::{
     intent::SignedIntent,
     token::{self, Call, Token},
@@ -192,7 +193,8 @@ struct Answer {
 impl Answer {
     /// Converts the response to its gRPC form, so that the same code verifies it.
     fn released(self) -> Result<v1::RequestStatus, Fail> {
-        let ("released", Some(signed_tx)) = (self.state.as_str(), &self.signed_tx) else {
+        let (Some(State::Released), Some(signed_tx)) = (State::parse(&self.state), &self.signed_tx)
+        else {
             return Err(failed(format_args!("the request is {}", self.state)));
         };
         let bytes = |text: &String| hex::decode(text).map(Bytes::from).map_err(failed);

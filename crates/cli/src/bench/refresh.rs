@@ -10,7 +10,10 @@ use quorate_client::Client;
 use quorate_client::ceremony::{self, Change};
 use quorate_policy::governance::Matter;
 use quorate_policy::statement::reshare::MAX_KEYS;
-use quorate_proto::v1::KeyInfo;
+use quorate_proto::{
+    internal::states::{OperationState, Stateful as _},
+    v1::KeyInfo,
+};
 use serde_json::json;
 
 use super::rate;
@@ -151,10 +154,10 @@ async fn order(
     let common = people::common(cluster.id(), &person.id, sample::CREDENTIAL)?;
     let statement = cluster.sign(&person.id, &matter.clone().statement(common))?;
     let mut status = operator.submit_order(&[statement], false).await?;
-    if status.state == "running" {
+    if status.is(OperationState::Running) {
         status = operator.watch_order(matter.request(), |_| ()).await?;
     }
-    if status.state == "done" {
+    if status.is(OperationState::Done) {
         return Ok(());
     }
     let why = status.failure.map_or(status.state, |failure| failure.message);

@@ -11,7 +11,10 @@ use quorate_node_cli::{
     output::Output,
 };
 use quorate_policy::{cluster::ClusterFile, document::PolicyHash, governance::Matter, time};
-use quorate_proto::v1::OrderStatus;
+use quorate_proto::{
+    internal::states::{OperationState, Stateful as _},
+    v1::OrderStatus,
+};
 use quorate_signer_node::{Config, backup::Secrets};
 
 use super::LocalCluster;
@@ -30,7 +33,7 @@ impl Ended {
     /// Returns whether the operation succeeded.
     #[must_use]
     pub fn is_done(&self) -> bool {
-        self.status.state == "done"
+        self.status.is(OperationState::Done)
     }
 
     /// Describes the final state, with any failures.
@@ -100,7 +103,7 @@ impl LocalCluster {
             statements.push(self.sign(person, &matter.clone().statement(common))?);
         }
         let mut status = operator.submit_order(&statements, false).await?;
-        if status.state == "running" {
+        if status.is(OperationState::Running) {
             status = operator.watch_order(matter.request(), |_| ()).await?;
         }
         Ok(Ended { lines: matter.lines(), status })

@@ -8,6 +8,7 @@ use std::{
 
 use quorate_audit::{Kind, Reader};
 use quorate_client::{Client, Error, Fix, PublicKey, Released, RequestId, Status};
+use quorate_coordinator::state::State;
 use quorate_policy::{
     document::Document,
     intent::SignedIntent,
@@ -170,7 +171,7 @@ impl Sources<'_> {
         found: &mut Vec<Vec<u8>>,
     ) -> Result<(Hex, Outcome), Fail> {
         if let Some(line) = archive::find(self.archives, id)? {
-            if line.state != "released" {
+            if State::parse(&line.state) != Some(State::Released) {
                 let message = format!("the request ended as {}, without a signature", line.state);
                 return Err(Fail::new(Exit::Ended, message));
             }

@@ -77,6 +77,26 @@ fn day(seconds: u64) -> String {
     time::format_utc(seconds.saturating_mul(1000))
 }
 
+/// The state of a certificate or of the revocation list.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CertificateState {
+    Good,
+    ExpiresSoon,
+    Expired,
+    Revoked,
+}
+
+impl CertificateState {
+    const fn as_str(self) -> &'static str {
+        match self {
+            Self::Good => "good",
+            Self::ExpiresSoon => "expires soon",
+            Self::Expired => "EXPIRED",
+            Self::Revoked => "revoked",
+        }
+    }
+}
+
 /// One line of `cert status`.
 struct Row {
     who: String,
@@ -84,7 +104,7 @@ struct Row {
     kind: Option<&'static str>,
     serial: String,
     until: u64,
-    state: &'static str,
+    state: CertificateState,
 }
 
 impl Row {
@@ -96,13 +116,13 @@ impl Row {
         (now, warn): (u64, u64),
     ) -> Self {
         let state = if revoked {
-            "revoked"
+            CertificateState::Revoked
         } else if until <= now {
-            "EXPIRED"
+            CertificateState::Expired
         } else if until < now.saturating_add(warn) {
-            "expires soon"
+            CertificateState::ExpiresSoon
         } else {
-            "good"
+            CertificateState::Good
         };
         Self { who, kind: None, serial, until, state }
     }
@@ -136,14 +156,16 @@ fn status(context: &Context, args: &CertStatusArgs) -> Result<Reply, Fail> {
         });
     }
     // A revoked holder needs no action.
-    let good =
-        rows.iter().all(|row| row.state == "good" || row.kind.is_some() && row.state == "revoked");
+    let good = rows.iter().all(|row| {
+        row.state == CertificateState::Good
+            || row.kind.is_some() && row.state == CertificateState::Revoked
+    });
     let mut human = String::new();
     for row in &rows {
         human.push_str(&format!(
             "{:<16} {:<13} until {} ({} days)  {}{}\n",
             row.who,
-            row.state,
+            row.state.as_str(),
             day(row.until),
             row.until.saturating_sub(now) / DAY,
             row.serial,
@@ -158,7 +180,7 @@ fn status(context: &Context, args: &CertStatusArgs) -> Result<Reply, Fail> {
         .map(|row| {
             json!({
                 "who": row.who, "serial": row.serial, "not_after": row.until,
-                "days": row.until.saturating_sub(now) / DAY, "state": row.state, "kind": row.kind,
+                "days": row.until.saturating_sub(now) / DAY, "state": row.state.as_str(), "kind": row.kind,
             })
         })
         .collect();
@@ -421,4 +443,21 @@ fn new_key(place: &ClusterDir, args: &CertRotateArgs, step: NewKey) -> Result<Re
     };
     let pins: Vec<String> = place.reread()?.coordinator.pins.iter().map(hex::encode).collect();
     Ok(Reply::new(human, json!({"pins": pins})))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Row;
+
+    #[test]
+    fn the_states_keep_their_released_names() {
+        let state = |until, revoked| {
+            Row::new(String::new(), String::new(), until, revoked, (100, 10)).state.as_str()
+        };
+
+        assert_eq!(state(110, false), "good");
+        assert_eq!(state(109, false), "expires soon");
+        assert_eq!(state(100, false), "EXPIRED");
+        assert_eq!(state(110, true), "revoked");
+    }
 }

@@ -6,7 +6,10 @@ mod readiness;
 mod upgrade;
 
 use quorate_policy::time::format_utc;
-use quorate_proto::v1;
+use quorate_proto::{
+    internal::states::{PairSetupState, Stateful as _},
+    v1,
+};
 use serde_json::{Value, json};
 
 use super::waiting::MAX_IN_STATUS;
@@ -107,7 +110,7 @@ fn alarms(info: &v1::ClusterInfo) -> String {
     }
     for node in &info.nodes {
         let pairs = node.status.iter().flat_map(|status| &status.pairs);
-        for pair in pairs.filter(|pair| pair.status == "poisoned") {
+        for pair in pairs.filter(|pair| pair.is(PairSetupState::Poisoned)) {
             lines.push_str(&format!(
                 "POISONED  nodes {} and {} since {}: node {} reports: {}\n          they cannot sign together; find out which one is faulty, then replace it, or run quorate node pair renew {} {}\n",
                 node.index, pair.peer, format_utc(pair.at_ms), node.index, printable(&pair.why), node.index, pair.peer,

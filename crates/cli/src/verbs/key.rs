@@ -14,7 +14,10 @@ use quorate_client::{
     keys::{self, Child},
 };
 use quorate_policy::{cluster::ClusterFile, governance::Matter};
-use quorate_proto::v1::KeyInfo;
+use quorate_proto::{
+    internal::states::{ShareState, Stateful as _},
+    v1::KeyInfo,
+};
 use serde_json::{Value, json};
 
 use self::watch::WatchOnlyWallet;
@@ -358,7 +361,9 @@ fn holders(key: &KeyInfo) -> String {
         .map(|holder| match &holder.state {
             _ if !holder.connected => format!("{} (away)", holder.node),
             // A new key is pending until its holder's next status report.
-            Some(told) if !matches!(told.state.as_str(), "active" | "pending") => {
+            Some(told)
+                if !matches!(told.state(), Some(ShareState::Active | ShareState::Pending)) =>
+            {
                 format!("{} ({})", holder.node, told.state)
             }
             _ => holder.node.to_string(),

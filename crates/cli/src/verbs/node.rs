@@ -13,6 +13,7 @@ use quorate_policy::{
 };
 use quorate_proto::{
     channel::pki::{Authority, Validity},
+    internal::states::{KeyStatus, ShareState, Stateful as _},
     v1::{KeyHolder, KeyInfo, NodeInfo},
 };
 use serde_json::{Value, json};
@@ -116,11 +117,11 @@ async fn stuck_without(client: &Client, index: u32) -> Result<Vec<String>, Fail>
         // A node may not have reported a new key yet.
         let signs = |holder: &&KeyHolder| {
             let told = holder.state.as_ref();
-            let holds = |state: &str| matches!(state, "active" | "pending");
-            ready.contains(&holder.node) && told.is_none_or(|told| holds(&told.state))
+            let holds = |state| matches!(state, Some(ShareState::Active | ShareState::Pending));
+            ready.contains(&holder.node) && told.is_none_or(|told| holds(told.state()))
         };
         let left = members.clone().filter(signs).count();
-        key.state == "active"
+        key.is(KeyStatus::Active)
             && members.into_iter().any(|holder| holder.node == index)
             && u32::try_from(left).is_ok_and(|left| left < key.threshold)
     });
@@ -308,7 +309,10 @@ async fn replace(context: &Context, args: &NodeReplaceArgs) -> Result<Reply, Fai
         let named = args.keys.is_empty() || args.keys.contains(&key.name);
         if !named
             || key.public_package.is_empty()
-            || matches!(key.state.as_str(), "retired" | "exported" | "conflict")
+            || matches!(
+                key.state(),
+                Some(KeyStatus::Retired | KeyStatus::Exported | KeyStatus::Conflict)
+            )
         {
             continue;
         }

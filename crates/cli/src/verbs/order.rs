@@ -12,7 +12,10 @@ use quorate_policy::{
     governance::Matter,
     statement::{SignedStatement, Statement},
 };
-use quorate_proto::v1::{OrderKey, OrderStatus};
+use quorate_proto::{
+    internal::states::{OperationState, Stateful as _},
+    v1::{OrderKey, OrderStatus},
+};
 use serde_json::{Value, json};
 
 use crate::{
@@ -267,7 +270,7 @@ async fn follow(
     order: OrderStatus,
     wait: bool,
 ) -> Result<Reply, Fail> {
-    if !wait || order.state != "running" {
+    if !wait || !order.is(OperationState::Running) {
         return Ok(status_reply(&order));
     }
     watch(context, client, order).await
@@ -290,7 +293,7 @@ async fn watch(context: &Context, client: &Client, order: OrderStatus) -> Result
     };
     let mut end = client
         .watch_order(id(&order)?, |now| {
-            if now.state == "waiting" {
+            if now.is(OperationState::Waiting) {
                 tell(format!("waiting for {}", now.missing.join(", ")));
             }
             for key in &now.keys {
@@ -298,7 +301,7 @@ async fn watch(context: &Context, client: &Client, order: OrderStatus) -> Result
                     Some(held) => held.clone_from(key),
                     None => keys.push(key.clone()),
                 }
-                if now.state != "waiting" {
+                if !now.is(OperationState::Waiting) {
                     tell(stage(key, now));
                 }
             }
@@ -409,9 +412,11 @@ fn describe(order: &OrderStatus) -> String {
 }
 
 fn exit_of(order: &OrderStatus) -> Exit {
-    match order.state.as_str() {
-        "waiting" => Exit::Waiting,
-        "failed" | "cancelled" | "expired" => Exit::Ended,
+    match order.state() {
+        Some(OperationState::Waiting) => Exit::Waiting,
+        Some(OperationState::Failed | OperationState::Cancelled | OperationState::Expired) => {
+            Exit::Ended
+        }
         _ => Exit::Done,
     }
 }

@@ -9,7 +9,10 @@ use std::collections::BTreeSet;
 use quorate_client::ceremony::{self, Change};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::{cluster::ClusterFile, governance::Matter, time::format_utc};
-use quorate_proto::v1::{ClusterInfo, KeyInfo, PairState};
+use quorate_proto::{
+    internal::states::{KeyStatus, PairSetupState, Stateful as _},
+    v1::{ClusterInfo, KeyInfo, PairState},
+};
 use serde_json::{Value, json};
 
 use super::{node, order};
@@ -41,7 +44,7 @@ struct PairReport {
 
 impl PairReport {
     fn works(&self) -> bool {
-        matches!(self.state.status.as_str(), "active" | "prepared")
+        matches!(self.state.state(), Some(PairSetupState::Active | PairSetupState::Prepared))
     }
 
     fn words(&self) -> String {
@@ -51,22 +54,22 @@ impl PairReport {
             1 => ", one failure in total".to_owned(),
             more => format!(", {more} failures in total"),
         };
-        match state.status.as_str() {
-            "poisoned" => format!(
+        match state.state() {
+            Some(PairSetupState::Poisoned) => format!(
                 "node {node} has refused to use it since {}: {}{failures}",
                 format_utc(state.at_ms),
                 printable(&state.why),
             ),
-            "stopped" => format!(
+            Some(PairSetupState::Stopped) => format!(
                 "node {node} has stopped it and cannot record why: writing to its disk fails{failures}"
             ),
-            "rekeying" => format!(
+            Some(PairSetupState::Rekeying) => format!(
                 "node {node} has a different setup than its peer, through no fault of either{failures}"
             ),
-            status => format!(
+            _ => format!(
                 "node {node} has setup {}, {}{failures}",
                 state.generation,
-                printable(status)
+                printable(&state.status)
             ),
         }
     }
@@ -142,7 +145,7 @@ fn check_renewable(info: &ClusterInfo, one: u16, other: u16) -> Result<Vec<PairR
         return Err(Fail::invalid(format_args!("the setup of nodes {one} and {other} works"))
             .hint("`quorate key refresh KEY --fresh-pairs` renews working setups"));
     }
-    if let Some(stopped) = sides.iter().find(|report| report.state.status == "stopped") {
+    if let Some(stopped) = sides.iter().find(|report| report.state.is(PairSetupState::Stopped)) {
         return Err(Fail::invalid(stopped.words())
             .hint("free space on that node, then check its status again"));
     }
@@ -160,7 +163,7 @@ fn choose<'a>(
     for key in keys {
         let package = PublicKeyPackage::decode(&key.public_package);
         let needs_pairs = package.is_ok_and(|package| package.purpose().needs_pairs());
-        if !needs_pairs || key.state == "retired" {
+        if !needs_pairs || key.is(KeyStatus::Retired) {
             continue;
         }
         let held: BTreeSet<u16> = node::committee(cluster, key)?;

@@ -1,6 +1,7 @@
 //! `quorate audit report`.
 
 use quorate_policy::{document::Document, time::format_utc};
+use quorate_proto::internal::states::{KeyStatus, Stateful as _};
 use serde_json::json;
 
 use crate::{
@@ -42,7 +43,7 @@ pub(super) async fn run(context: &Context, command: ReportCommand) -> Result<Rep
     facts.now_ms = now_ms()?;
     facts.cluster = client.cluster_info().await?;
     facts.keys = client.keys().await?;
-    facts.keys.retain(|key| key.state == "active");
+    facts.keys.retain(|key| key.is(KeyStatus::Active));
     let policy = client.policy(0).await.map_err(|e| e.to_string());
     match policy.and_then(|info| Document::parse(&info.document).map_err(|e| e.to_string())) {
         Ok(document) => facts.policy = Some(document),

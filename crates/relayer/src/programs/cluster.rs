@@ -14,11 +14,17 @@ use quorate_policy::{
     document::Document, evaluate::Code, initiator::InitiatorKey, intent::SignedIntent,
     internal::transfers::report_hash,
 };
-use quorate_proto::{internal::quotes::RelayerReportAdditions, v1};
+use quorate_proto::{
+    internal::{
+        quotes::RelayerReportAdditions,
+        states::{Stateful as _, TransferState},
+    },
+    v1,
+};
 use tokio::sync::Semaphore;
 
 use crate::{
-    programs::{feed::is_terminal, metrics::Metrics, settings::Config},
+    programs::{metrics::Metrics, settings::Config},
     text::printable,
     time::now_ms,
 };
@@ -217,7 +223,9 @@ impl Cluster {
             Ok(status) if status.attempts.iter().any(is_signed) => {
                 Err(Fix::Conflict { message: "the round has a signed attempt".to_owned() }.into())
             }
-            Ok(status) => Ok(status.round > round || is_terminal(&status.state)),
+            Ok(status) => {
+                Ok(status.round > round || status.state().is_some_and(TransferState::is_terminal))
+            }
             // An unknown transfer was archived, or lost in a failover.
             Err(Error::Fix(Fix::Unknown { .. })) => Ok(true),
             Err(error) => Err(error),

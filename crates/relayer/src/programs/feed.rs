@@ -17,7 +17,7 @@ use quorate_policy::{
         transfers::{MAX_ROUNDS, RoundEnd, TransferIntent, authenticate, fee_cap},
     },
 };
-use quorate_proto::v1;
+use quorate_proto::{internal::states::TransferState, v1};
 
 use crate::programs::{
     cluster::{Cluster, RETRY_PAUSE},
@@ -41,7 +41,8 @@ pub(crate) struct TransferUpdate {
     pub(crate) transfer: SignedIntent,
     pub(crate) payment: Arc<TransferIntent>,
     pub(crate) fee_cap: Amount,
-    pub(crate) state: String,
+    /// `None` for a state that this build does not know.
+    pub(crate) state: Option<TransferState>,
     pub(crate) may_attempt: bool,
     /// Whether it accepts no more attempts for another reason than its expiry.
     pub(crate) is_stopped: bool,
@@ -94,7 +95,7 @@ impl TransferUpdate {
             ended: ended.collect::<Option<_>>()?,
             fee_cap: fee_cap(wallet, &payment).min(wallet.max_fee),
             payment: Arc::new(payment),
-            state: status.state,
+            state: TransferState::parse(&status.state),
             may_attempt: status.may_attempt && authenticate(policy, &transfer),
             report: status.report,
             transfer,
@@ -103,7 +104,7 @@ impl TransferUpdate {
 
     /// Returns whether the coordinator says that the transfer has ended.
     pub(crate) fn is_closed(&self) -> bool {
-        is_terminal(&self.state)
+        self.state.is_some_and(TransferState::is_terminal)
     }
 
     /// Returns the selector of the sending address: `ID` or `ID/7`.
@@ -114,11 +115,6 @@ impl TransferUpdate {
             _ => wallet_id(text).to_owned(),
         }
     }
-}
-
-/// Returns whether a transfer in this state has ended.
-pub(crate) fn is_terminal(state: &str) -> bool {
-    matches!(state, "final" | "void" | "failed")
 }
 
 /// The result of one poll.

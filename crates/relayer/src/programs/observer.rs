@@ -8,7 +8,10 @@ use quorate_policy::{
     initiator::InitiatorKey,
     internal::transfers::{Observation, RoundEnd, SignedObservation},
 };
-use quorate_proto::v1;
+use quorate_proto::{
+    internal::states::{ReportOutcome, Stateful as _, TransferState},
+    v1,
+};
 
 use crate::{
     chains::{
@@ -19,7 +22,7 @@ use crate::{
         cluster::Cluster,
         feed::{Feed, ListedAttempt, TransferUpdate},
         metrics::{Event, Metrics},
-        relayer::worker::{UNPAID, record_of},
+        relayer::worker::record_of,
         service::{self, RunError},
         settings::Config,
     },
@@ -116,16 +119,16 @@ fn track(candidates: &mut BTreeMap<Digest, Vec<Candidate>>, update: &TransferUpd
     let rounds = rounds.filter(|(_, end)| match end {
         None | Some(RoundEnd::Retry(_)) => true,
         // The policy's observers may have changed since, which keeps the transfer from closing.
-        Some(RoundEnd::Observed(_)) => update.state == "unknown",
+        Some(RoundEnd::Observed(_)) => update.state == Some(TransferState::Unknown),
         Some(RoundEnd::Waived(_)) => false,
     });
     let candidate = |(round, end): (u8, Option<&RoundEnd>)| {
         let job = job_of(update, round)?;
         let newest_ms = job.attempts.last().map_or(0, |attempt| attempt.created_ms);
         let report = update.report.as_ref().filter(|it| it.round == u32::from(round));
-        let suspicion = if end.is_some() || report.is_some_and(|it| it.outcome == UNPAID) {
+        let suspicion = if end.is_some() || report.is_some_and(|it| it.is(ReportOutcome::Unpaid)) {
             Suspicion::Reported
-        } else if update.is_stopped || update.state == "unknown" {
+        } else if update.is_stopped || update.state == Some(TransferState::Unknown) {
             Suspicion::Abandoned
         } else {
             Suspicion::None
@@ -279,7 +282,7 @@ mod tests {
             transfer: fixtures::transfer(),
             payment: Arc::new(fixtures::payment(Asset::Native)),
             fee_cap: Amount::ZERO,
-            state: "unknown".to_owned(),
+            state: TransferState::parse("unknown"),
             may_attempt: false,
             is_stopped: true,
             ended: vec![retry.clone()],
@@ -300,7 +303,7 @@ mod tests {
             Vec::from_iter(candidates.values().flatten().map(|it| (it.proven_at, it.due_ms)))
         };
         update.report =
-            Some(v1::ChainReport { round: 1, outcome: UNPAID.to_owned(), ..Default::default() });
+            Some(v1::ChainReport { round: 1, outcome: "unpaid".to_owned(), ..Default::default() });
         assert_eq!(after(&update), [(Some(7), 9), (Some(7), 0)]);
         update.attempts[0].attempt = fixtures::attempt(Vec::new(), 3);
         assert_eq!(after(&update), [(None, 0), (Some(7), 0)]);

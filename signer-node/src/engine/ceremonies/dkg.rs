@@ -16,6 +16,7 @@ use quorate_core::id::{Attempt, Params, PartyIndex, Purpose, RequestId};
 use quorate_core::roster::{Member, Roster};
 use quorate_node_state::refusal::Refusal;
 use quorate_proto::convert::array;
+use quorate_proto::internal::states::CeremonyStage;
 use quorate_proto::v1::{DkgCertificate, DkgProgress, FailureCode, StartDkg};
 use rand_core::UnwrapErr;
 
@@ -36,10 +37,10 @@ use crate::seal::Vault;
 /// Maximum time by which a request may be ahead of this node's clock, in milliseconds.
 const AHEAD_MS: u64 = 10 * 60_000;
 
-fn progress(order: &DkgRequest, stage: &str) -> DkgProgress {
+fn progress(order: &DkgRequest, stage: CeremonyStage) -> DkgProgress {
     DkgProgress {
         request_id: order.request.to_vec().into(),
-        stage: stage.to_owned(),
+        stage: stage.to_string(),
         ..DkgProgress::default()
     }
 }
@@ -153,7 +154,7 @@ impl KeyGenerator {
         };
         tracing::info!(request = %hex::encode(order.request), name = %order.name, "key generation started");
         self.audit.note_generation(&order.request, &order.name, None);
-        let answer = progress(&order, "round1");
+        let answer = progress(&order, CeremonyStage::Round1);
         tokio::spawn(Arc::clone(&self.sessions).drive(
             Arc::clone(self),
             session,
@@ -233,7 +234,7 @@ impl KeyGenerator {
         state
             .ceremonies
             .is_running_attempt(&order.request, order.attempt)
-            .then(|| progress(order, "round1"))
+            .then(|| progress(order, CeremonyStage::Round1))
     }
 
     /// Checks the timestamp in a request id, on which all nodes agree. A restored node has lost its

@@ -26,6 +26,7 @@ use quorate_node_state::refusal::Refusal;
 use quorate_policy::governance::MAX_STATEMENTS;
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_proto::convert::array;
+use quorate_proto::internal::states::CeremonyStage;
 use quorate_proto::limits;
 use quorate_proto::v1::{
     Chain, ChainQuery, FailureCode, NodeFrame, ReshareProgress, StartReshare, StopReshare,
@@ -71,13 +72,13 @@ struct ApprovedReshare {
 }
 
 /// Builds the progress report of a reshare.
-fn progress(approved: &ApprovedReshare, stage: &str) -> ReshareProgress {
+fn progress(approved: &ApprovedReshare, stage: CeremonyStage) -> ReshareProgress {
     ReshareProgress {
         request_id: approved.digest.to_vec().into(),
         key_id: approved.key.to_vec().into(),
         epoch: approved.position.0,
         attempt: approved.position.1,
-        stage: stage.to_owned(),
+        stage: stage.to_string(),
         ..ReshareProgress::default()
     }
 }
@@ -187,7 +188,7 @@ impl Resharer {
         let inbox = self.sessions.open_slot(slot)?;
         self.join_lockstep(&approved);
         drop(start_guard);
-        let answer = progress(&approved, "round1");
+        let answer = progress(&approved, CeremonyStage::Round1);
         let begun = self.sessions.begin(&**self, &approved, &mut session, step).await;
         let effects = match begun {
             Ok(effects) => effects,
@@ -272,12 +273,12 @@ impl Resharer {
         let (key, position, digest) =
             (*request.key_id().as_bytes(), position_of_request(request), request.digest());
         let state = self.state.lock();
-        let said = |stage: &str| ReshareProgress {
+        let said = |stage: CeremonyStage| ReshareProgress {
             request_id: digest.to_vec().into(),
             key_id: key.to_vec().into(),
             epoch: position.0,
             attempt: position.1,
-            stage: stage.to_owned(),
+            stage: stage.to_string(),
             ..ReshareProgress::default()
         };
         if let Some(held) = state.keyring.get(&key) {
@@ -294,11 +295,11 @@ impl Resharer {
                         attempt: position.1,
                         id: stored.sharing.to_vec().into(),
                     }),
-                    ..said("prepared")
+                    ..said(CeremonyStage::Prepared)
                 });
             }
         }
-        state.ceremonies.is_running(&digest).then(|| said("round1"))
+        state.ceremonies.is_running(&digest).then(|| said(CeremonyStage::Round1))
     }
 
     /// Returns the progress report for a key whose certificate is durable here.
@@ -309,7 +310,7 @@ impl Resharer {
             key_id: public.key_id().as_bytes().to_vec().into(),
             epoch: public.epoch().0,
             attempt: public.attempt().0,
-            stage: "active".to_owned(),
+            stage: CeremonyStage::Active.to_string(),
             sharing: Some(sharing_of(public)),
             holds: held.lineage.holds_active(),
             certificate: certificate.unwrap_or_default().into(),

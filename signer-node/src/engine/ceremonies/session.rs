@@ -9,6 +9,7 @@ use quorate_core::id::{NodeId, PairId};
 use quorate_core::session::{Effects, Inbound, Outbound, Ready, Session, Step, Write, WriteKind};
 use quorate_core::{Error, Fault, Rejection};
 use quorate_node_state::refusal::Refusal;
+use quorate_proto::internal::states::CeremonyStage;
 use quorate_proto::v1::{DkgProgress, FailureCode, node_frame};
 use tokio::sync::{MutexGuard, mpsc};
 
@@ -145,7 +146,7 @@ impl SessionRunner {
             if recipients.dealer {
                 let said = DkgProgress {
                     request_id: request.to_vec().into(),
-                    stage: "import".to_owned(),
+                    stage: CeremonyStage::Import.to_string(),
                     said: outbound.bytes.clone().into(),
                     ..DkgProgress::default()
                 };

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use quorate_core::dkg::PairStatus;
 use quorate_core::id::{NodeId, PairId};
 use quorate_core::pair::PairRecord;
+use quorate_proto::internal::states::PairSetupState;
 use quorate_proto::v1::PairState;
 
 use super::record::{PairFailure, PairLogRecord, pair_label};
@@ -191,11 +192,13 @@ impl PairTable {
     pub(crate) fn states(&self, local: &NodeIdentity) -> Vec<PairState> {
         let state = |(peer, state): (&NodeId, &PairEntry)| {
             let (status, generation) = match (&state.poison, &state.live, state.rekeying) {
-                (Some(poison), _, _) if poison.stored => ("poisoned", poison.generation),
-                (Some(poison), _, _) => ("stopped", poison.generation),
-                (None, Some(live), _) => ("active", live.generation()),
-                (None, None, Some(generation)) => ("rekeying", generation),
-                (None, None, None) => ("prepared", state.last),
+                (Some(poison), _, _) if poison.stored => {
+                    (PairSetupState::Poisoned, poison.generation)
+                }
+                (Some(poison), _, _) => (PairSetupState::Stopped, poison.generation),
+                (None, Some(live), _) => (PairSetupState::Active, live.generation()),
+                (None, None, Some(generation)) => (PairSetupState::Rekeying, generation),
+                (None, None, None) => (PairSetupState::Prepared, state.last),
             };
             let poison = state.poison.as_ref().filter(|poison| poison.stored);
             let unstored = u32::from(poison.is_none() && state.poison.is_some());
@@ -208,7 +211,7 @@ impl PairTable {
                     .map(|live| live.name().as_bytes().to_vec())
                     .unwrap_or_default()
                     .into(),
-                status: status.to_owned(),
+                status: status.to_string(),
                 why: poison.map(|poison| poison.why.clone()).unwrap_or_default(),
                 session: poison.map(|poison| poison.session.to_vec()).unwrap_or_default().into(),
                 at_ms: poison.map_or(0, |poison| poison.at_ms),

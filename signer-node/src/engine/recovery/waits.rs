@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_policy::internal::catch_up::Obstacle;
+use quorate_proto::internal::states::RecoveryStage;
 use quorate_proto::v1::{FailureCode, RecoveryWait};
 
 use super::Recovery;
@@ -16,14 +17,15 @@ fn flags(nodes: &BTreeSet<u16>) -> String {
 impl Recovery {
     /// Returns the reasons for the stage that this node is in; none once it has caught up.
     pub(crate) fn waits(&self) -> Vec<RecoveryWait> {
-        let wait =
-            |stage: &str, peers: &BTreeSet<u16>, cause: String, remedy: String| RecoveryWait {
+        let wait = |stage: RecoveryStage, peers: &BTreeSet<u16>, cause: String, remedy: String| {
+            RecoveryWait {
                 node: self.local.index.get().into(),
-                stage: stage.to_owned(),
+                stage: stage.to_string(),
                 peers: peers.iter().map(|node| (*node).into()).collect(),
                 cause,
                 remedy,
-            };
+            }
+        };
         if self.awaits_governance() {
             let obstacles = self.progress().obstacles.clone();
             let causes: Vec<String> = obstacles.iter().map(ToString::to_string).collect();
@@ -32,7 +34,7 @@ impl Recovery {
                 "start the other nodes; if too few of them have kept their stores, run on its host, with the hash of the policy in force from the governors' own records: {RECOVER}"
             );
             let peers = obstacles.iter().filter_map(Obstacle::node).collect();
-            return vec![wait("governance", &peers, cause, remedy)];
+            return vec![wait(RecoveryStage::Governance, &peers, cause, remedy)];
         }
         let mut state = self.state.lock();
         let Ok(now) = state.now() else { return Vec::new() };
@@ -54,7 +56,7 @@ impl Recovery {
                 )
             };
             let cause = format!("its share of key {name} is not confirmed: {refusal}");
-            return vec![wait("sharing", &peers, cause, remedy)];
+            return vec![wait(RecoveryStage::Sharing, &peers, cause, remedy)];
         }
         let peers = state.requests.awaited_sources();
         if peers.is_empty() || state.knows_all_keys(now) {
@@ -66,6 +68,6 @@ impl Recovery {
             "start or restore them; if they are lost, retire them with `quorate node retire`, and run on its host: {RECOVER}{}",
             flags(&peers)
         );
-        vec![wait("idempotency_keys", &peers, cause.to_owned(), remedy)]
+        vec![wait(RecoveryStage::IdempotencyKeys, &peers, cause.to_owned(), remedy)]
     }
 }

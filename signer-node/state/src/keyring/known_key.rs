@@ -8,6 +8,7 @@ use quorate_core::keys::PublicKeyPackage;
 use quorate_core::lineage::{Lineage, Sharing};
 use quorate_core::reshare::Certificate;
 use quorate_proto::convert::reshare;
+use quorate_proto::internal::states::ShareState;
 use quorate_proto::link::KeyRecord;
 use quorate_proto::v1::{self, FailureCode};
 
@@ -52,12 +53,11 @@ pub enum DisableReason {
 }
 
 impl DisableReason {
-    /// Returns the reason as one word.
-    pub(crate) const fn name(self) -> &'static str {
+    pub(crate) const fn share_state(self) -> ShareState {
         match self {
-            Self::Retired => "retired",
-            Self::Conflict => "conflict",
-            Self::Exported => "exported",
+            Self::Retired => ShareState::Retired,
+            Self::Conflict => ShareState::Conflict,
+            Self::Exported => ShareState::Exported,
         }
     }
 
@@ -243,13 +243,13 @@ impl KnownKey {
         Ok(Self { stopped, ..Self::new(name, request, (part, parts), lineage, since_ms) })
     }
 
-    /// Returns the key's state at this node as one word.
-    pub fn state_name(&self, me: &NodeId) -> &'static str {
+    /// Returns the key's state at this node.
+    pub fn share_state(&self, me: &NodeId) -> ShareState {
         match (self.stopped, self.lineage.holds_active(), self.lineage.active().index_of(me)) {
-            (Some(stop), ..) => stop.name(),
-            (None, true, _) => "active",
-            (None, false, Some(_)) => "lost",
-            (None, false, None) => "left",
+            (Some(stop), ..) => stop.share_state(),
+            (None, true, _) => ShareState::Active,
+            (None, false, Some(_)) => ShareState::Lost,
+            (None, false, None) => ShareState::Left,
         }
     }
 

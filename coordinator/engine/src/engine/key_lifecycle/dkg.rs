@@ -22,7 +22,10 @@ use quorate_core::{
     id::{Params, PartyIndex, Purpose},
     roster::{Member, Roster},
 };
-use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame};
+use quorate_proto::{
+    internal::states::{CeremonyStage, Stateful as _},
+    v1::{self, Failure, FailureCode, coordinator_frame},
+};
 use tokio::sync::mpsc;
 
 pub(super) use self::ceremony::Ceremonies;
@@ -48,8 +51,8 @@ fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure 
     Failure::new(code, message).hint(hint)
 }
 
-fn stage(name: &str) -> v1::DkgProgress {
-    v1::DkgProgress { stage: name.to_owned(), ..Default::default() }
+fn stage(stage: CeremonyStage) -> v1::DkgProgress {
+    v1::DkgProgress { stage: stage.to_string(), ..Default::default() }
 }
 
 impl KeyLifecycle {
@@ -279,8 +282,11 @@ impl KeyLifecycle {
                     format!("node {}: {error}", link.index()),
                     "see its log",
                 );
-                let aborted =
-                    v1::DkgProgress { request_id, failure: Some(failure), ..stage("aborted") };
+                let aborted = v1::DkgProgress {
+                    request_id,
+                    failure: Some(failure),
+                    ..stage(CeremonyStage::Aborted)
+                };
                 lifecycle.ceremonies.route_progress(link.index(), aborted);
             }
         });
@@ -361,10 +367,10 @@ impl KeyLifecycle {
             ceremony.report(progress);
             return Ok(());
         }
-        if progress.stage != "aborted" {
+        if !progress.is(CeremonyStage::Aborted) {
             // The final stage is reported once, at the end, for all nodes together.
-            let shown = if progress.stage == "active" {
-                "certified".to_owned()
+            let shown = if progress.is(CeremonyStage::Active) {
+                CeremonyStage::Certified.to_string()
             } else {
                 progress.stage.clone()
             };
@@ -413,7 +419,7 @@ impl KeyLifecycle {
                 ceremony.row = row;
             }
             ceremony.certified = Some(certificate.key_id());
-            ceremony.report(stage("certified"));
+            ceremony.report(stage(CeremonyStage::Certified));
             for link in self.links.all() {
                 self.send_dkg_certificate(link, &ceremony.row);
             }
@@ -439,7 +445,7 @@ impl KeyLifecycle {
             key_id: Bytes::copy_from_slice(&key.id()),
             public_key: Bytes::copy_from_slice(&key.public_key),
             public_package: key.row.package.clone(),
-            ..stage("active")
+            ..stage(CeremonyStage::Active)
         });
         Ok(true)
     }
@@ -454,7 +460,8 @@ impl KeyLifecycle {
             Ok(row) => self.ceremonies.record(row),
             Err(error) => log::error!(%error, "failed to store the end of a key generation"),
         }
-        ceremony.report(v1::DkgProgress { failure: Some(failure), ..stage("aborted") });
+        ceremony
+            .report(v1::DkgProgress { failure: Some(failure), ..stage(CeremonyStage::Aborted) });
     }
 
     /// Sends a node all parts of a certificate. Its answer is routed like any other progress

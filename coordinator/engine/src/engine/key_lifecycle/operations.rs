@@ -15,7 +15,10 @@ use quorate_coordinator_store::{
 };
 use quorate_core::id::RequestId;
 use quorate_policy::{governance::Matter, statement::SignedStatement};
-use quorate_proto::v1::{self, Failure, FailureCode};
+use quorate_proto::{
+    internal::states::{OperationStage, OperationState, Stateful as _},
+    v1::{self, Failure, FailureCode},
+};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -56,13 +59,21 @@ fn subject_of(status: &v1::OrderStatus) -> Option<Matter> {
 }
 
 fn has_ended(key: &v1::OrderKey) -> bool {
-    matches!(key.stage.as_str(), "done" | "failed")
+    matches!(key.state(), Some(OperationStage::Done | OperationStage::Failed))
 }
 
 /// Returns whether an operation has reached a final state.
 #[must_use]
 pub fn is_final(status: &v1::OrderStatus) -> bool {
-    matches!(status.state.as_str(), "done" | "failed" | "cancelled" | "expired")
+    matches!(
+        status.state(),
+        Some(
+            OperationState::Done
+                | OperationState::Failed
+                | OperationState::Cancelled
+                | OperationState::Expired
+        )
+    )
 }
 
 fn refuse(code: FailureCode, message: impl Into<String>, hint: &str) -> Failure {
@@ -116,7 +127,7 @@ impl KeyLifecycle {
     /// refresh is marked as failed, and started again if it is still due.
     pub(in crate::engine) async fn resume_operations(self: &Arc<Self>) {
         for (id, status) in self.operations.statuses() {
-            if status.state != "running" || self.operations.runs_here(&id) {
+            if !status.is(OperationState::Running) || self.operations.runs_here(&id) {
                 continue;
             }
             if status.kind == SCHEDULED {
@@ -125,7 +136,7 @@ impl KeyLifecycle {
                     "the coordinator was restarted",
                     "the refresh will be scheduled again",
                 );
-                self.end_operation(&id, "failed", Some(failure)).await;
+                self.end_operation(&id, OperationState::Failed, Some(failure)).await;
             } else {
                 self.start_operation(id);
             }
@@ -138,11 +149,12 @@ impl KeyLifecycle {
             entry.status.send_modify(|status| {
                 change(status);
                 status.updated_ms = clock::now_ms();
-                let ended = |stage: &str| {
-                    let count = status.keys.iter().filter(|key| key.stage == stage).count();
+                let ended = |stage: OperationStage| {
+                    let count = status.keys.iter().filter(|key| key.is(stage)).count();
                     u32::try_from(count).unwrap_or(u32::MAX)
                 };
-                (status.finished, status.failed) = (ended("done"), ended("failed"));
+                (status.finished, status.failed) =
+                    (ended(OperationStage::Done), ended(OperationStage::Failed));
             });
         }
     }
@@ -177,17 +189,22 @@ impl KeyLifecycle {
     }
 
     /// Ends an operation, unless it has already ended.
-    async fn end_operation(&self, id: &OperationId, state: &str, failure: Option<Failure>) {
+    async fn end_operation(
+        &self,
+        id: &OperationId,
+        state: OperationState,
+        failure: Option<Failure>,
+    ) {
         self.update_status(id, |status| {
             if !is_final(status) {
-                state.clone_into(&mut status.state);
+                status.set_state(state);
                 status.failure = failure;
             }
         });
         if let Err(error) = self.store_operation(id).await {
             log::error!(order = hex::encode(id), %error, "failed to store the end of a key operation");
         }
-        log::warn!(order = hex::encode(id), state, "key operation ended");
+        log::warn!(order = hex::encode(id), state = state.as_str(), "key operation ended");
     }
 
     /// Subscribes to an operation's status.
@@ -228,7 +245,7 @@ impl KeyLifecycle {
         let id: OperationId = id.try_into().map_err(|_| unknown())?;
         let _one_at_a_time = self.governance.lock_administration().await;
         let status = self.operations.status(&id).ok_or_else(unknown)?;
-        let stoppable = status.state == "waiting"
+        let stoppable = status.is(OperationState::Waiting)
             || matches!(status.kind.as_str(), "refresh" | "reshare" | "export" | SCHEDULED);
         if is_final(&status) || !stoppable {
             let hint = if is_final(&status) {
@@ -242,7 +259,7 @@ impl KeyLifecycle {
         if let Some(entry) = self.operations.table().get(&id) {
             entry.stop.cancel();
         }
-        self.end_operation(&id, "cancelled", None).await;
+        self.end_operation(&id, OperationState::Cancelled, None).await;
         self.operations.status(&id).ok_or_else(unknown)
     }
 }

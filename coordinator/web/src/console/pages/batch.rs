@@ -5,6 +5,7 @@ use std::sync::Arc;
 use askama::Template;
 use futures_util::future::try_join_all;
 use quorate_coordinator_store::state::State;
+use quorate_proto::internal::states::{Stateful as _, TransferState};
 
 use super::{inbox::Item, review::Review};
 use crate::{
@@ -57,7 +58,7 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         }
         let mut item = Item::of_request(t, &record, &review.summary, review.payment.as_ref());
         let transfer = transfers.get(&record.id);
-        if !waits || transfer.is_some_and(|transfer| transfer.state != "waiting") {
+        if !waits || transfer.is_some_and(|transfer| !transfer.is(TransferState::Waiting)) {
             item.state = transfer_status::mark(t, record.state, transfer);
             item.expires_ms = None;
         }

@@ -20,7 +20,13 @@ use quorate_policy::{
     ledger::ScopeKey,
     meter::{Counted, Metered},
 };
-use quorate_proto::{internal::closings::TransferClosing, v1};
+use quorate_proto::{
+    internal::{
+        closings::TransferClosing,
+        states::{Stateful as _, TransferState},
+    },
+    v1,
+};
 
 use super::{
     inbox::deadline_ms,
@@ -269,7 +275,7 @@ async fn closing_of(
     visit: &Visit,
     transfer: Option<&v1::TransferStatus>,
 ) -> Result<TransferClosing, v1::Failure> {
-    let Some(transfer) = transfer.filter(|it| it.state == "unknown") else {
+    let Some(transfer) = transfer.filter(|it| it.is(TransferState::Unknown)) else {
         return Ok(TransferClosing::default());
     };
     let transfer_id = transfer.transfer_id.clone();

@@ -5,7 +5,7 @@ use quorate_policy::{
     chain::{Address, Asset, Chain},
     reading::Labels,
 };
-use quorate_proto::v1;
+use quorate_proto::{internal::states::TransferState, v1};
 
 use super::inbox::Item;
 use crate::console::{display::Tone, visit::Visit};
@@ -23,7 +23,7 @@ fn label<'l>(labels: &'l Labels<'_>, transfer: &v1::TransferStatus) -> Option<&'
 
 /// Returns the newest of them, except those with a retry, which the inbox lists as a request.
 pub(super) async fn items(visit: &Visit) -> Result<Vec<Item>, v1::Failure> {
-    let state = "unknown".to_owned();
+    let state = TransferState::Unknown.to_string();
     let query = v1::ListTransfersQuery { state, limit: TRANSFERS, ..Default::default() };
     let (transfers, _) = visit.calls.list_transfers(query).await?;
     let (t, now_ms) = (visit.guest.t, clock::now_ms());

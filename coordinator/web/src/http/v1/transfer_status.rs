@@ -2,7 +2,10 @@
 
 use prost::Message as _;
 use quorate_coordinator_engine::api::ShownTransfer;
-use quorate_proto::v1 as wire;
+use quorate_proto::{
+    internal::states::{self, Stateful as _},
+    v1 as wire,
+};
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use utoipa::{
@@ -15,16 +18,17 @@ use super::{
     status::{Needs, Reason, RequestState},
 };
 
-const STATES: [&str; 9] =
-    ["waiting", "approved", "signed", "sent", "included", "final", "void", "failed", "unknown"];
+fn state_names() -> [&'static str; 9] {
+    states::TransferState::ALL.map(states::TransferState::as_str)
+}
 
 /// The schema of a transfer's state in a filter.
 pub(super) struct TransferState;
 
 impl TransferState {
     pub(super) fn parse(word: &str) -> Result<&'static str, String> {
-        let state = STATES.into_iter().find(|state| *state == word);
-        state.ok_or_else(|| format!("a state is one of: {}", STATES.join(", ")))
+        let state = states::TransferState::parse(word).map(states::TransferState::as_str);
+        state.ok_or_else(|| format!("a state is one of: {}", state_names().join(", ")))
     }
 }
 
@@ -32,7 +36,7 @@ impl PartialSchema for TransferState {
     fn schema() -> RefOr<Schema> {
         let about =
             "`final` is paid. `void` and `failed` are unpaid; `getClosing` returns the proof.";
-        let words = ObjectBuilder::new().schema_type(Type::String).enum_values(Some(STATES));
+        let words = ObjectBuilder::new().schema_type(Type::String).enum_values(Some(state_names()));
         words.description(Some(about)).into()
     }
 }
@@ -108,7 +112,9 @@ pub(super) struct TransferStatus {
 
 /// Returns whether a transfer has ended, or cannot continue until somebody acts.
 pub(super) fn is_settled(status: &wire::TransferStatus) -> bool {
-    matches!(status.state.as_str(), "final" | "void" | "failed" | "unknown")
+    status
+        .state()
+        .is_some_and(|state| state.is_terminal() || state == states::TransferState::Unknown)
 }
 
 /// Returns a transfer's revision: a digest, which is the same on every coordinator.

@@ -2,6 +2,7 @@
 
 use quorate_client::Client;
 use quorate_coordinator::internal::write_entries;
+use quorate_policy::internal::address_book::EntryState;
 use quorate_policy::{internal::address_book::MAX_BOOK_ENTRIES, time::format_utc};
 use quorate_proto::v1;
 use serde_json::{Value, json};
@@ -66,9 +67,9 @@ pub(super) async fn run(context: &Context, args: &ListArgs) -> Result<Reply, Fai
 
 /// Formats an entry. The label comes last, so that one written from right to left reorders nothing.
 pub(super) fn line(it: &v1::ListedAddress) -> String {
-    let state = match it.state.as_str() {
-        "waiting" => format!("waiting until {}", format_utc(it.effective_ms)),
-        other => other.to_owned(),
+    let state = match EntryState::parse(&it.state) {
+        Some(EntryState::Waiting) => format!("waiting until {}", format_utc(it.effective_ms)),
+        _ => it.state.clone(),
     };
     let facts = printable(&format!("{}  {}  {}  {state}", it.list, it.chain, it.address));
     let assets = Vec::from_iter(it.assets.iter().map(|asset| printable(asset))).join(",");

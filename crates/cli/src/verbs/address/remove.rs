@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, path::Path};
 use quorate_coordinator::internal::{read_address, read_recipients};
 use quorate_policy::{
     chain::{Address, Chain},
-    internal::address_book::{AddressList, AddressRecord, Header, Recipient, Removal},
+    internal::address_book::{AddressList, AddressRecord, EntryState, Header, Recipient, Removal},
     statement::{Common, SignedStatement, Statement},
 };
 use quorate_proto::v1;
@@ -48,7 +48,7 @@ async fn find(
 }
 
 fn is_gone(entry: &v1::ListedAddress) -> bool {
-    matches!(entry.state.as_str(), "removed" | "vetoed")
+    matches!(EntryState::parse(&entry.state), Some(EntryState::Removed | EntryState::Vetoed))
 }
 
 /// Returns the list from `--list`, or else the only one that has the entries.

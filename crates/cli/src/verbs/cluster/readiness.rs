@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use quorate_client::Client;
-use quorate_proto::v1;
+use quorate_proto::{
+    internal::states::{ShareState, Stateful as _},
+    v1,
+};
 use serde_json::{Value, json};
 
 use crate::{fail::Fail, output::printable, verbs::waiting::Waiting};
@@ -91,12 +94,17 @@ fn spare_nodes(info: &v1::ClusterInfo) -> i64 {
         let can_sign = !node.drained && status.can_sign();
         able = able.saturating_add(can_sign.into());
         let in_use = |key: &&v1::KeyState| {
-            matches!(key.state.as_str(), "active" | "lost" | "left" | "conflict")
+            matches!(
+                key.state(),
+                Some(
+                    ShareState::Active | ShareState::Lost | ShareState::Left | ShareState::Conflict
+                )
+            )
         };
         for key in status.keys.iter().filter(in_use) {
             let sharing = sharings.entry((&key.key_id, key.epoch));
             let (_, holders) = sharing.or_insert((key.threshold, 0));
-            *holders = holders.saturating_add((can_sign && key.state == "active").into());
+            *holders = holders.saturating_add((can_sign && key.is(ShareState::Active)).into());
         }
     }
     let beyond = |nodes: usize, threshold: u32| {

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 
 use quorate_policy::evaluate::MAX_SKEW_MS;
 use quorate_proto::{
+    internal::states::{KeyStatus, OperationState, PairSetupState, Stateful as _},
     v1::{ClusterInfo, KeyInfo, NodeInfo, NodeStatus, OrderStatus},
     versions::{self, SOFTWARE},
 };
@@ -143,12 +144,13 @@ fn common_version(nodes: &[NodeInfo]) -> u32 {
 
 /// Lists the operations that must not be interrupted.
 fn operations_in_progress(facts: &ClusterSnapshot) -> Vec<String> {
-    let orders = facts.orders.iter().filter(|order| order.state == "running");
+    let orders = facts.orders.iter().filter(|order| order.is(OperationState::Running));
     let orders = orders.map(|order| {
         let id: String = hex::encode(&order.request_id).chars().take(8).collect();
         format!("order {id} is in progress: follow it with `quorate proposal watch {id}`")
     });
-    let made = |key: &&KeyInfo| matches!(key.state.as_str(), "running" | "pending");
+    let made =
+        |key: &&KeyInfo| matches!(key.state(), Some(KeyStatus::Running | KeyStatus::Pending));
     let keys = facts.keys.iter().filter(made);
     let keys = keys.map(|key| {
         let name = printable(&key.name);
@@ -205,7 +207,14 @@ fn signers_without(facts: &ClusterSnapshot, key: &KeyInfo, stopped: u32) -> u32 
         let mut pairs = node.status.iter().flat_map(|status| &status.pairs);
         let apart = pairs.any(|pair| {
             able.contains(&pair.peer)
-                && matches!(pair.status.as_str(), "poisoned" | "stopped" | "rekeying")
+                && matches!(
+                    pair.state(),
+                    Some(
+                        PairSetupState::Poisoned
+                            | PairSetupState::Stopped
+                            | PairSetupState::Rekeying
+                    )
+                )
         });
         if apart {
             able.remove(&node.index);
@@ -220,7 +229,7 @@ fn dependent_keys<'a>(
     node: &'a NodeInfo,
 ) -> impl Iterator<Item = &'a KeyInfo> {
     facts.keys.iter().filter(|key| {
-        key.state == "active"
+        key.is(KeyStatus::Active)
             && node.connected
             && key.nodes.contains(&node.index)
             && signers_without(facts, key, node.index) < key.threshold

@@ -1,7 +1,10 @@
 //! Formats the age of a key's shares and their next refresh.
 
 use quorate_policy::time::format_utc;
-use quorate_proto::v1::KeyInfo;
+use quorate_proto::{
+    internal::states::{KeyStatus, Stateful as _},
+    v1::KeyInfo,
+};
 use serde_json::{Value, json};
 
 const SECOND: u64 = 1000;
@@ -32,7 +35,7 @@ pub(super) fn short(key: &KeyInfo, now_ms: u64) -> String {
     let Some(age) = of(key, now_ms) else {
         return "-".to_owned();
     };
-    let next = if key.state == "retired" || key.refresh_due_ms == 0 {
+    let next = if key.is(KeyStatus::Retired) || key.refresh_due_ms == 0 {
         "no refresh set".to_owned()
     } else if key.refresh_overdue || key.refresh_due_ms <= now_ms {
         "refresh OVERDUE".to_owned()
@@ -48,7 +51,7 @@ pub(super) fn lines(key: &KeyInfo, now_ms: u64) -> String {
     let Some(age) = of(key, now_ms) else {
         return String::new();
     };
-    let next = if key.state == "retired" {
+    let next = if key.is(KeyStatus::Retired) {
         "never: the key is retired".to_owned()
     } else if key.refresh_due_ms == 0 {
         "manual only; set refresh_every on a wallet of this key to refresh automatically".to_owned()

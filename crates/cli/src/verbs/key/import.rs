@@ -24,6 +24,7 @@ use quorate_core::secret::SecretBytes;
 use quorate_core::session::{Inbound, Ready, Session as _, Step};
 use quorate_policy::cluster::ClusterFile;
 use quorate_proto::convert::reshare::roster_of;
+use quorate_proto::internal::states::{CeremonyStage, Stateful as _};
 use quorate_proto::v1;
 use rand_core::UnwrapErr;
 use serde_json::json;
@@ -136,7 +137,7 @@ pub(super) async fn run(context: &Context, args: &KeyImportArgs) -> Result<Reply
             if let Some(step) = step {
                 certificate = send_step(&import, step).await?.or(certificate);
             }
-        } else if told.stage == "active" {
+        } else if told.is(CeremonyStage::Active) {
             break told;
         } else {
             progress.message(&format!("import: {}", told.stage));

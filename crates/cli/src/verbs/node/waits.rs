@@ -1,7 +1,10 @@
 //! Shows what and whom restored and joining nodes wait for.
 
 use quorate_client::Client;
-use quorate_proto::v1::{NodeInfo, RecoveryWait};
+use quorate_proto::{
+    internal::states::{RecoveryStage, Stateful as _},
+    v1::{NodeInfo, RecoveryWait},
+};
 use serde_json::{Value, json};
 
 use crate::{fail::Fail, output::printable};
@@ -29,11 +32,11 @@ impl Waits {
     /// The lines below a node's status.
     pub(crate) fn lines(&self, node: &NodeInfo) -> String {
         let lines = self.of(node).map(|wait| {
-            let stage = match wait.stage.as_str() {
-                "governance" => "stage 1 of 3, governance",
-                "sharing" => "stage 2 of 3, sharing",
-                "idempotency_keys" => "stage 3 of 3, idempotency keys",
-                other => other,
+            let stage = match wait.state() {
+                Some(RecoveryStage::Governance) => "stage 1 of 3, governance",
+                Some(RecoveryStage::Sharing) => "stage 2 of 3, sharing",
+                Some(RecoveryStage::IdempotencyKeys) => "stage 3 of 3, idempotency keys",
+                None => &wait.stage,
             };
             let peers: Vec<String> = wait.peers.iter().map(|peer| format!("node {peer}")).collect();
             let peers = match peers.is_empty() {

@@ -31,7 +31,7 @@ use quorate_policy::{
     id::WalletId,
     internal::{deposit::wallet_id, transfers::relayer_of},
 };
-use quorate_proto::v1;
+use quorate_proto::{internal::states::ReportOutcome, v1};
 use tokio::{sync::Notify, task::JoinSet, time::sleep};
 
 use self::{
@@ -44,10 +44,7 @@ use self::{
     tasks::TaskResult,
     throttle::Throttle,
 };
-pub(crate) use self::{
-    report::{UNPAID, take_received},
-    state::record_of,
-};
+pub(crate) use self::{report::take_received, state::record_of};
 use crate::{
     chains::{
         configured::OpenAccount,
@@ -350,9 +347,9 @@ impl Worker {
         for v1::ChainReport { transfer_id, round, outcome, transaction_hash, problem, .. } in
             &outcomes
         {
-            let (event, outcome) = match outcome.as_str() {
-                report::FINAL => (Event::Final, report::FINAL),
-                UNPAID => (Event::Unpaid, UNPAID),
+            let (event, outcome) = match ReportOutcome::parse(outcome) {
+                Some(ReportOutcome::Final) => (Event::Final, outcome.as_str()),
+                Some(ReportOutcome::Unpaid) => (Event::Unpaid, outcome.as_str()),
                 _ => (Event::Waived, "waived"),
             };
             self.relayer.cluster.metrics.count(event);

@@ -21,7 +21,10 @@ use quorate_policy::{
 
 use super::{
     StepError, Task, Wait, Watcher,
-    store::outflows::{self, Finding, IndexedRequest, Outflow},
+    store::{
+        MovementState,
+        outflows::{self, Finding, IndexedRequest, Outflow},
+    },
 };
 use crate::{
     chains::{
@@ -230,7 +233,10 @@ pub(super) async fn record(
 }
 
 /// Reads the due outflows in a state. Those of chains without a directory wait.
-pub(super) async fn due(watcher: &Watcher, state: &'static str) -> Result<Vec<Outflow>, StepError> {
+pub(super) async fn due(
+    watcher: &Watcher,
+    state: MovementState,
+) -> Result<Vec<Outflow>, StepError> {
     let mut all = watcher.database.transact(move |tx| outflows::due(tx, state, now_ms())).await?;
     all.retain(|outflow| watcher.directories.get(outflow.chain).is_some());
     Ok(all)
@@ -249,7 +255,7 @@ impl Task for Matcher {
     }
 
     async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
-        let new = due(watcher, "new").await?;
+        let new = due(watcher, MovementState::New).await?;
         if !new.is_empty() || self.indexed_at.is_none_or(|at| at.elapsed() > INDEX_INTERVAL) {
             index_requests(watcher, OVERLAP_MS).await?;
             self.indexed_at = Some(Instant::now());

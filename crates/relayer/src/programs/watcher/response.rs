@@ -16,7 +16,7 @@ use quorate_proto::v1::ClusterInfo;
 
 use super::{
     OpenIncident, StepError, Task, Wait, Watcher, events,
-    store::{self, outflows},
+    store::{self, MovementState, outflows},
 };
 use crate::{chains::configured::Chains, time::now_ms};
 
@@ -155,7 +155,9 @@ impl Task for Responder {
                 "move the remaining funds if the key has leaked; a quorum lifts the freeze",
             );
         let answer = watcher.write(move |tx| {
-            unsigned.iter().try_for_each(|it| outflows::set_state(tx, &it.id, "answered"))?;
+            unsigned
+                .iter()
+                .try_for_each(|it| outflows::set_state(tx, &it.id, MovementState::Answered))?;
             if has_frozen { store::queue(tx, &event) } else { Ok(()) }
         });
         answer.await?;

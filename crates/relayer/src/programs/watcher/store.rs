@@ -10,6 +10,7 @@ pub(crate) mod coins;
 pub(super) mod deposits;
 mod finality;
 pub(super) mod ledger;
+mod movement_state;
 pub(super) mod outflows;
 pub(super) mod pages;
 pub(super) mod postings;
@@ -20,6 +21,7 @@ mod tests;
 use quorate_audit::Entry;
 use rusqlite::{OptionalExtension as _, Params, Row};
 
+pub(crate) use self::movement_state::MovementState;
 use crate::{
     chains::movement::Movement,
     programs::journal::{JournalError, storage},

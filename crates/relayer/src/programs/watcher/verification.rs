@@ -10,7 +10,10 @@ use quorate_proto::v1;
 
 use super::{
     StepError, Task, Wait, Watcher, requests,
-    store::outflows::{Finding, Outflow},
+    store::{
+        MovementState,
+        outflows::{Finding, Outflow},
+    },
     trust,
 };
 use crate::{
@@ -103,7 +106,7 @@ impl Task for Verifier {
     }
 
     async fn step(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
-        let matched = requests::due(watcher, "matched").await?;
+        let matched = requests::due(watcher, MovementState::Matched).await?;
         if matched.is_empty() {
             return Ok(Wait::ForChange);
         }

@@ -10,6 +10,7 @@ use quorate_core::session::{Effects, Write, WriteKind};
 use quorate_node_state::keyring::known_key::{KnownKey, position_of};
 use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
 use quorate_node_state::refusal::Refusal;
+use quorate_proto::internal::states::{CeremonyStage, Stateful as _};
 use quorate_proto::v1::{DkgProgress, FailureCode, node_frame};
 
 use super::{KeyGenerator, progress};
@@ -64,9 +65,9 @@ impl Ceremony for DkgRequest {
         effects: Effects<DkgOutput>,
     ) -> bool {
         if !effects.send.is_empty() {
-            let mut update = progress(self, "round2");
+            let mut update = progress(self, CeremonyStage::Round2);
             if let Some(pending) = generator.state.lock().ceremonies.uncertified(&self.request) {
-                "round3".clone_into(&mut update.stage);
+                update.set_state(CeremonyStage::Round3);
                 update.certificate_part = pending.part.clone().into();
             }
             for outbound in &effects.send {
@@ -92,7 +93,7 @@ impl Ceremony for DkgRequest {
         let (failure, evidence) = generator.sessions.explain_end(end);
         tracing::error!(request = %hex::encode(self.request), reason = %failure, "key generation aborted");
         generator.audit.note_generation_failed(&self.request, &self.name, &failure);
-        let mut update = progress(self, "aborted");
+        let mut update = progress(self, CeremonyStage::Aborted);
         update.evidence = evidence.into();
         update.failure = Some(failure.into());
         generator.peers.broadcast(&node_frame::Body::DkgProgress(update));
@@ -205,7 +206,7 @@ impl KeyGenerator {
         let public = held.lineage.active();
         DkgProgress {
             request_id: held.request.to_vec().into(),
-            stage: "active".to_owned(),
+            stage: CeremonyStage::Active.to_string(),
             key_id: public.key_id().as_bytes().to_vec().into(),
             certificate_part: held.part.clone().into(),
             public_key: public.public_key().into(),

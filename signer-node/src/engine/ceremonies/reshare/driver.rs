@@ -8,6 +8,7 @@ use quorate_core::session::{Effects, Write, WriteKind};
 use quorate_node_state::keyring::known_key::PreparedSharing;
 use quorate_node_state::keyring::record::{SharingRecord, append_sharing_record};
 use quorate_node_state::refusal::Refusal;
+use quorate_proto::internal::states::CeremonyStage;
 use quorate_proto::v1::{ReshareProgress, node_frame};
 
 use super::{ApprovedReshare, Resharer, progress};
@@ -85,11 +86,11 @@ impl Ceremony for ApprovedReshare {
                     return ended;
                 };
                 session.note_sent(&vote.bytes);
-                ReshareProgress { part: vote.bytes.into(), ..progress(self, "round3") }
+                ReshareProgress { part: vote.bytes.into(), ..progress(self, CeremonyStage::Round3) }
             }
             // Per-round progress is not reported for a batch of keys.
             None if self.together => return ended,
-            None => progress(self, "round2"),
+            None => progress(self, CeremonyStage::Round2),
         };
         resharer.peers.broadcast(&node_frame::Body::ReshareProgress(update));
         ended
@@ -104,7 +105,7 @@ impl Ceremony for ApprovedReshare {
         let update = ReshareProgress {
             evidence: evidence.into(),
             failure: Some(failure.into()),
-            ..progress(self, "aborted")
+            ..progress(self, CeremonyStage::Aborted)
         };
         resharer.peers.broadcast(&node_frame::Body::ReshareProgress(update));
     }

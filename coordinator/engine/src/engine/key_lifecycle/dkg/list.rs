@@ -10,6 +10,7 @@ use quorate_coordinator_store::store::{KeyRow, KeyStage};
 use quorate_core::id::{NodeId, PartyIndex};
 use quorate_proto::{
     convert::reshare::{sharing_of, sharing_to_wire},
+    internal::states::{KeyStatus, ShareState, Stateful as _},
     v1,
 };
 
@@ -38,13 +39,12 @@ impl KeyLifecycle {
             imported: row.imported,
             ..Default::default()
         };
-        let state = match row.stage {
-            KeyStage::Running => "running",
-            KeyStage::Certified => "pending",
-            KeyStage::Active => "active",
-            KeyStage::Aborted => "aborted",
-        };
-        state.clone_into(&mut info.state);
+        info.set_state(match row.stage {
+            KeyStage::Running => KeyStatus::Running,
+            KeyStage::Certified => KeyStatus::Pending,
+            KeyStage::Active => KeyStatus::Active,
+            KeyStage::Aborted => KeyStatus::Aborted,
+        });
         if let Some(key) = key {
             self.describe(key, &mut info);
         }
@@ -66,16 +66,18 @@ impl KeyLifecycle {
         let states = info.holders.iter().filter_map(|one| one.state.as_ref());
         // A new store lacks the operation. One report is too little, because this state ends the
         // reminders to refresh.
-        let retired = states.clone().filter(|state| state.state == "retired");
+        let retired = states.clone().filter(|state| state.is(ShareState::Retired));
         let is_retired = retired.count() >= usize::from(key.package.params().threshold());
-        let reported: BTreeSet<&str> = states.map(|state| state.state.as_str()).collect();
+        let reported: BTreeSet<ShareState> = states.filter_map(|state| state.state()).collect();
         // Show the worst state that any node reports: a false report can only cause an alert.
-        if self.operations.exported_keys().contains(&key_id) || reported.contains("exported") {
-            "exported".clone_into(&mut info.state);
-        } else if reported.contains("conflict") {
-            "conflict".clone_into(&mut info.state);
+        if self.operations.exported_keys().contains(&key_id)
+            || reported.contains(&ShareState::Exported)
+        {
+            info.set_state(KeyStatus::Exported);
+        } else if reported.contains(&ShareState::Conflict) {
+            info.set_state(KeyStatus::Conflict);
         } else if key.ended || is_retired {
-            "retired".clone_into(&mut info.state);
+            info.set_state(KeyStatus::Retired);
         }
         if let Some(due) = self.refresh_schedule(key, now_ms) {
             info.refresh_every_ms = due.every_ms;
@@ -115,7 +117,7 @@ impl KeyLifecycle {
         let (key_id, sharing) = (key.id(), sharing_to_wire(sharing_of(&key.package)));
         let is_active = |state: &v1::KeyState| {
             let is_same = state.sharing.as_ref().is_none_or(|own| *own == sharing);
-            (state.state == "active" && is_same).then_some(())
+            (state.is(ShareState::Active) && is_same).then_some(())
         };
         let links = self.links.all();
         let active = links.iter().filter(|link| link.of_key(&key_id, is_active).is_some());

@@ -12,7 +12,10 @@ use quorate_coordinator_store::{
     log,
     store::{KeyRow, KeyStage, KeyStep},
 };
-use quorate_proto::v1::{self, FailureCode};
+use quorate_proto::{
+    internal::states::{CeremonyStage, ShareState, Stateful as _},
+    v1::{self, FailureCode},
+};
 use tokio::sync::mpsc;
 
 use super::{ceremony::Ceremony, refuse, stage};
@@ -26,7 +29,7 @@ fn part_of(state: &v1::KeyState) -> v1::DkgProgress {
     v1::DkgProgress {
         request_id: state.request_id.clone(),
         certificate_part: state.certificate_part.clone(),
-        ..stage("round3")
+        ..stage(CeremonyStage::Round3)
     }
 }
 
@@ -71,7 +74,7 @@ impl KeyLifecycle {
             let aborted = v1::DkgProgress {
                 request_id: Bytes::copy_from_slice(&request_id),
                 failure: Some(failure),
-                ..stage("aborted")
+                ..stage(CeremonyStage::Aborted)
             };
             self.ceremonies.route_progress(index, aborted);
         }
@@ -207,7 +210,7 @@ impl KeyLifecycle {
                 continue;
             };
             let is_done = |row: &KeyRow| {
-                let pending = state.state == "pending";
+                let pending = state.is(ShareState::Pending);
                 row.stage == KeyStage::Active && !pending
                     || row.stage == KeyStage::Aborted && pending
             };

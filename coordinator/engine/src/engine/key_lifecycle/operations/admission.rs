@@ -7,7 +7,10 @@ use quorate_policy::{
     governance::{Matter, OrderError},
     statement::SignedStatement,
 };
-use quorate_proto::v1::{Failure, FailureCode};
+use quorate_proto::{
+    internal::states::{OperationState, Stateful as _},
+    v1::{Failure, FailureCode},
+};
 
 use super::{
     Operations, refuse,
@@ -87,7 +90,7 @@ impl Operations {
             let status = entry.status.borrow();
             let is_recent = now_ms.saturating_sub(status.updated_ms) < EXPIRED_WINDOW_MS;
             let first = status.statements.first();
-            (status.state == "waiting" || status.state == "expired" && is_recent)
+            (status.is(OperationState::Waiting) || status.is(OperationState::Expired) && is_recent)
                 && first.is_some_and(|bytes| {
                     SignedStatement::decode(bytes).is_ok_and(|signed| signed.person() == person)
                 })

@@ -13,7 +13,10 @@ use quorate_core::{
     id::{Attempt, Epoch, NodeId},
     reshare::Request,
 };
-use quorate_proto::v1::{self, Failure, FailureCode, coordinator_frame, node_frame};
+use quorate_proto::{
+    internal::states::{CeremonyStage, OperationStage, Stateful as _},
+    v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
+};
 use tokio::sync::mpsc::{self, error::TrySendError};
 use tokio_util::sync::CancellationToken;
 
@@ -216,7 +219,7 @@ impl KeyLifecycle {
         let Ok(name) = <KeyIdBytes>::try_from(progress.key_id.as_ref()) else {
             return;
         };
-        if progress.stage == "active" && self.keys.get(&name).is_some() {
+        if progress.is(CeremonyStage::Active) && self.keys.get(&name).is_some() {
             self.record_ack(&name, link.index(), progress.sharing.as_ref());
         }
         let place = (Epoch(progress.epoch), Attempt(progress.attempt));
@@ -293,7 +296,7 @@ impl KeyLifecycle {
                     key_id: Bytes::copy_from_slice(&key.id()),
                     epoch: place.0.0,
                     attempt: place.1.0,
-                    stage: "aborted".to_owned(),
+                    stage: CeremonyStage::Aborted.to_string(),
                     failure: Some(failure),
                     ..Default::default()
                 },
@@ -392,13 +395,16 @@ impl KeyLifecycle {
             return Ok(());
         }
         self.update_key_status(id, &running.name, |key| {
-            let stage = progress.stage.as_str();
-            if matches!(stage, "round1" | "round2" | "round3") {
-                stage.clone_into(&mut key.stage);
+            match progress.state() {
+                Some(CeremonyStage::Round1) => key.set_state(OperationStage::Round1),
+                Some(CeremonyStage::Round2) => key.set_state(OperationStage::Round2),
+                Some(CeremonyStage::Round3) => key.set_state(OperationStage::Round3),
+                _ => {}
             }
+
             let nodes = key.nodes.iter_mut();
             if let Some(node) = nodes.into_iter().find(|node| node.node == u32::from(number)) {
-                stage.clone_into(&mut node.stage);
+                node.stage.clone_from(&progress.stage);
             }
         });
         if !progress.part.is_empty() {
@@ -415,7 +421,7 @@ impl KeyLifecycle {
         {
             log::warn!(node = number, reason = failure.message, "failed to process a certificate");
         }
-        if progress.stage != "aborted" || running.parts.contains_key(&number) {
+        if !progress.is(CeremonyStage::Aborted) || running.parts.contains_key(&number) {
             return Ok(());
         }
         Err(named(number, progress.failure.unwrap_or_default()))

@@ -5,7 +5,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
-use quorate_proto::v1::{self, coordinator_frame, node_frame};
+use quorate_proto::{
+    internal::states::{OperationState, ShareState, Stateful as _},
+    v1::{self, coordinator_frame, node_frame},
+};
 
 use super::{KeyIdBytes, sharings::reported_sharing};
 use crate::{clock, engine::key_lifecycle::KeyLifecycle, links::Link, tasks::join_all};
@@ -69,7 +72,7 @@ impl KeyLifecycle {
             let Some(key) = self.keys.get(&name) else {
                 continue;
             };
-            if state.state == "conflict" {
+            if state.is(ShareState::Conflict) {
                 self.alert_key_stopped(&name, &key, link.index()).await;
             }
             let Some(place) = reported_sharing(link, &name) else {
@@ -82,7 +85,9 @@ impl KeyLifecycle {
             } else {
                 self.update_node(link, &key).await;
             }
-            if ended.contains_key(&name) && matches!(state.state.as_str(), "active" | "lost") {
+            if ended.contains_key(&name)
+                && matches!(state.state(), Some(ShareState::Active | ShareState::Lost))
+            {
                 self.retire_at(link, &name).await;
             }
         }
@@ -94,7 +99,7 @@ impl KeyLifecycle {
         for link in self.links.all() {
             let status = link.status();
             let states = status.iter().flat_map(|status| &status.keys);
-            for state in states.filter(|state| state.state != "pending") {
+            for state in states.filter(|state| !state.is(ShareState::Pending)) {
                 let Ok(name) = <KeyIdBytes>::try_from(state.key_id.as_ref()) else {
                     continue;
                 };
@@ -158,8 +163,8 @@ impl KeyLifecycle {
     async fn expire_operations(&self) {
         let now_ms = clock::now_ms();
         for (id, status) in self.operations.statuses() {
-            if status.state == "waiting" && status.expires_ms <= now_ms {
-                self.end_operation(&id, "expired", None).await;
+            if status.is(OperationState::Waiting) && status.expires_ms <= now_ms {
+                self.end_operation(&id, OperationState::Expired, None).await;
             }
         }
     }

@@ -12,6 +12,7 @@ use quorate_policy::{
 };
 use quorate_proto::{
     convert::reshare,
+    internal::states::{OperationStage, OperationState, Stateful as _},
     v1::{self, Failure, FailureCode},
     versions::POSSESSION_PROOFS,
 };
@@ -124,17 +125,17 @@ impl KeyLifecycle {
         if !status.keys.iter().all(has_ended) {
             return;
         }
-        let failed = status.keys.iter().find(|key| key.stage == "failed");
+        let failed = status.keys.iter().find(|key| key.is(OperationStage::Failed));
         match failed {
-            None => self.end_operation(id, "done", None).await,
-            Some(key) => self.end_operation(id, "failed", key.failure.clone()).await,
+            None => self.end_operation(id, OperationState::Done, None).await,
+            Some(key) => self.end_operation(id, OperationState::Failed, key.failure.clone()).await,
         }
     }
 
     async fn fail_key(&self, id: &OperationId, name: &KeyIdBytes, failure: Failure) {
         log::error!(key = hex::encode(name), reason = failure.message, "failed to reshare a key");
         self.update_key_status(id, name, |key| {
-            "failed".clone_into(&mut key.stage);
+            key.set_state(OperationStage::Failed);
             key.failure = Some(failure);
             key.ended_ms = clock::now_ms();
         });
@@ -156,7 +157,7 @@ impl KeyLifecycle {
             return false;
         };
         if has_ended(&known) {
-            return known.stage == "done";
+            return known.is(OperationStage::Done);
         }
         let _pairs = if makes_pairs { Some(self.operations.pairs.lock().await) } else { None };
         let Ok(slot) = self.operations.slots.acquire().await else {
@@ -169,7 +170,7 @@ impl KeyLifecycle {
         match tried {
             Ok(()) => {
                 self.update_key_status(id, name, |key| {
-                    "done".clone_into(&mut key.stage);
+                    key.set_state(OperationStage::Done);
                     key.ended_ms = clock::now_ms();
                 });
                 if let Err(error) = self.store_operation(id).await {
@@ -200,7 +201,8 @@ impl KeyLifecycle {
         let (first, last) = authority.attempts(name).ok_or_else(unknown)?;
         // An attempt interrupted by a restart may still be running on the nodes, so it is rejoined
         // under the same number.
-        let interrupted = !matches!(known.stage.as_str(), "" | "queued") && known.attempt > 0;
+        let is_queued = known.stage.is_empty() || known.is(OperationStage::Queued);
+        let interrupted = !is_queued && known.attempt > 0;
         let mut attempt =
             if interrupted { known.attempt } else { self.next_attempt(name, epoch).max(first) };
         let mut pause = PAUSE;
@@ -228,7 +230,7 @@ impl KeyLifecycle {
             // From here on the attempt number is used up, whatever happens.
             self.update_key_status(id, name, |one| {
                 one.attempt = attempt;
-                "started".clone_into(&mut one.stage);
+                one.set_state(OperationStage::Started);
                 one.started_ms = clock::now_ms();
                 one.nodes = self.nodes_of(&request);
             });
@@ -241,7 +243,7 @@ impl KeyLifecycle {
                     }
                     log::warn!(key = %key.row.name, epoch, attempt, reason = failure.message, "reshare attempt failed");
                     self.update_key_status(id, name, |one| {
-                        "queued".clone_into(&mut one.stage);
+                        one.set_state(OperationStage::Queued);
                         one.failure = Some(failure);
                     });
                     self.store_operation(id).await.map_err(from_store)?;
@@ -342,7 +344,7 @@ impl KeyLifecycle {
         }
         let name = key.id();
         self.update_key_status(id, &name, |one| {
-            "certified".clone_into(&mut one.stage);
+            one.set_state(OperationStage::Certified);
             one.attempt = sharing.attempt.0;
             one.sharing = Some(reshare::sharing_to_wire(reshare::sharing_of(&key.package)));
         });

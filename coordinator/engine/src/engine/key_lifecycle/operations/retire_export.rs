@@ -6,7 +6,10 @@ use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
 use quorate_core::id::PartyIndex;
 use quorate_policy::statement::{Exportation, Retirement};
-use quorate_proto::v1::{self, FailureCode, coordinator_frame, node_frame};
+use quorate_proto::{
+    internal::states::{OperationStage, OperationState, Stateful as _},
+    v1::{self, FailureCode, coordinator_frame, node_frame},
+};
 use tokio_util::sync::CancellationToken;
 
 use super::{KeyIdBytes, OperationId, refuse};
@@ -61,9 +64,13 @@ impl KeyLifecycle {
         });
         let acked = join_all(sent).await.into_iter().flatten().collect();
         let (nodes, failure) = self.retirement_progress(&name, &acked);
-        let state = if failure.is_none() { "done" } else { "failed" };
+        let (stage, state) = if failure.is_none() {
+            (OperationStage::Done, OperationState::Done)
+        } else {
+            (OperationStage::Failed, OperationState::Failed)
+        };
         self.update_key_status(&id, &name, |key| {
-            state.clone_into(&mut key.stage);
+            key.set_state(stage);
             key.nodes = nodes;
             key.ended_ms = clock::now_ms();
         });
@@ -138,11 +145,11 @@ impl KeyLifecycle {
             self.mark_ended_keys();
             if exported.len() >= usize::from(needed) {
                 self.update_key_status(&id, &name, |key| {
-                    "done".clone_into(&mut key.stage);
+                    key.set_state(OperationStage::Done);
                     key.failure = None;
                     key.ended_ms = clock::now_ms();
                 });
-                return self.end_operation(&id, "done", None).await;
+                return self.end_operation(&id, OperationState::Done, None).await;
             }
             let failure = refuse(
                 FailureCode::NotYet,
@@ -155,11 +162,11 @@ impl KeyLifecycle {
             );
             if status.expires_ms <= clock::now_ms() {
                 self.update_key_status(&id, &name, |key| {
-                    "failed".clone_into(&mut key.stage);
+                    key.set_state(OperationStage::Failed);
                     key.failure = Some(failure.clone());
                     key.ended_ms = clock::now_ms();
                 });
-                return self.end_operation(&id, "expired", Some(failure)).await;
+                return self.end_operation(&id, OperationState::Expired, Some(failure)).await;
             }
             self.update_key_status(&id, &name, |key| key.failure = Some(failure));
             tokio::select! {

@@ -11,7 +11,10 @@ use prost::bytes::Bytes;
 use quorate_coordinator_store::log;
 use quorate_core::id::NodeId;
 use quorate_policy::governance::{STANDING_ATTEMPTS, refresh_every};
-use quorate_proto::v1;
+use quorate_proto::{
+    internal::states::{OperationStage, OperationState},
+    v1,
+};
 
 use super::{OperationId, SCHEDULED, reshares::ReshareAuthority};
 use crate::{clock, engine::key_lifecycle::KeyLifecycle, keys::Key};
@@ -137,13 +140,13 @@ impl KeyLifecycle {
             key_id: Bytes::copy_from_slice(&name),
             name: key.row.name.clone(),
             epoch: key.package.epoch().0.saturating_add(1),
-            stage: "queued".to_owned(),
+            stage: OperationStage::Queued.to_string(),
             ..Default::default()
         };
         let status = v1::OrderStatus {
             request_id: Bytes::copy_from_slice(&id),
             kind: SCHEDULED.to_owned(),
-            state: "running".to_owned(),
+            state: OperationState::Running.to_string(),
             lines: vec![format!("refresh the shares of key {}, {reason}", key.row.name)],
             keys: vec![queued],
             total: 1,

@@ -14,6 +14,7 @@ use quorate_policy::{
 };
 use quorate_proto::{
     convert::reshare,
+    internal::states::{OperationStage, OperationState, Stateful as _},
     v1::{self, Failure, FailureCode},
 };
 
@@ -73,7 +74,7 @@ impl KeyLifecycle {
         let _one_at_a_time = self.governance.lock_administration().await;
         let now_ms = clock::now_ms();
         let known = self.operations.status(&id);
-        if let Some(known) = known.as_ref().filter(|known| known.state != "waiting") {
+        if let Some(known) = known.as_ref().filter(|known| !known.is(OperationState::Waiting)) {
             return self.answer_resubmission(&submitted, known);
         }
         self.check_subject(&submitted.matter)?;
@@ -109,7 +110,7 @@ impl KeyLifecycle {
             }
         };
         let status = self.new_status(&signed, missing, now_ms);
-        if status.state == "running" {
+        if status.is(OperationState::Running) {
             self.check_idle(&signed.matter)?;
         } else if is_new && submitter == Submitter::Approver {
             self.operations.check_unstarted(&signed, now_ms)?;
@@ -145,9 +146,9 @@ impl KeyLifecycle {
         status: v1::OrderStatus,
     ) -> Result<v1::OrderStatus, Failure> {
         let id = matter.request();
-        if status.state == "waiting" && self.operations.status(&id).is_none() {
+        if status.is(OperationState::Waiting) && self.operations.status(&id).is_none() {
             let statuses = self.operations.statuses();
-            let waiting = statuses.iter().filter(|(_, one)| one.state == "waiting");
+            let waiting = statuses.iter().filter(|(_, one)| one.is(OperationState::Waiting));
             if waiting.count() >= MAX_WAITING {
                 return Err(refuse(
                     FailureCode::Limit,
@@ -167,7 +168,7 @@ impl KeyLifecycle {
             "key operation submitted"
         );
         self.track_operation(id, Some(matter), status.clone());
-        if status.state == "running" {
+        if status.is(OperationState::Running) {
             self.start_operation(id);
         }
         Ok(status)
@@ -233,7 +234,7 @@ impl KeyLifecycle {
         let queued = |key: &quorate_policy::statement::KeyRef| v1::OrderKey {
             key_id: Bytes::copy_from_slice(&key.key),
             name: key.name.clone(),
-            stage: "queued".to_owned(),
+            stage: OperationStage::Queued.to_string(),
             ..Default::default()
         };
         let keys: Vec<v1::OrderKey> = match &signed.matter {
@@ -249,11 +250,12 @@ impl KeyLifecycle {
                 .collect(),
         };
         let known = self.operations.status(&id);
-        let state = if missing.is_empty() { "running" } else { "waiting" };
+        let state =
+            if missing.is_empty() { OperationState::Running } else { OperationState::Waiting };
         v1::OrderStatus {
             request_id: Bytes::copy_from_slice(&id),
             kind: signed.matter.word().to_owned(),
-            state: state.to_owned(),
+            state: state.to_string(),
             lines: signed.matter.lines(),
             statements: signed.statements.clone(),
             missing,

@@ -12,7 +12,10 @@ use quorate_core::{
     lineage::Sharing,
 };
 use quorate_policy::governance::Matter;
-use quorate_proto::v1;
+use quorate_proto::{
+    internal::states::{OperationState, Stateful as _},
+    v1,
+};
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -190,7 +193,7 @@ impl Operations {
         let mut busy = BTreeMap::new();
         for (id, entry) in self.table().iter() {
             let status = entry.status.borrow();
-            if status.state == "running" {
+            if status.is(OperationState::Running) {
                 let keys = status.keys.iter().filter(|key| !has_ended(key));
                 let key_ids = keys.filter_map(|key| key.key_id.as_ref().try_into().ok());
                 busy.extend(key_ids.map(|key_id: KeyIdBytes| (key_id, *id)));
@@ -207,7 +210,10 @@ impl Operations {
         for entry in self.table().values() {
             let status = entry.status.borrow();
             // A retirement fails only because too many nodes lack it, and that undoes nothing.
-            let is_authorised = matches!(status.state.as_str(), "running" | "done" | "failed");
+            let is_authorised = matches!(
+                status.state(),
+                Some(OperationState::Running | OperationState::Done | OperationState::Failed)
+            );
             if let (true, Some(Matter::Retire(matter))) = (is_authorised, &entry.matter) {
                 ended.insert(matter.key.key, status.statements.clone());
             }

@@ -4,7 +4,7 @@ use prost::Message as _;
 use quorate_coordinator_store::{
     failure::from_store,
     store::RequestId,
-    transfer_machine::{NewReport, Outcome, is_transaction_hash},
+    transfer_machine::{NewReport, ReportOutcome, is_transaction_hash},
 };
 use quorate_policy::{
     amount::Amount,
@@ -43,7 +43,7 @@ fn check_transfer(report: &v1::ChainReport) -> Result<(), Failure> {
     let checks = [
         ("transfer_id", report.transfer_id.len() == 32),
         ("round", report.round < u32::from(MAX_ROUNDS)),
-        ("outcome", Outcome::parse(&report.outcome).is_some()),
+        ("outcome", ReportOutcome::parse(&report.outcome).is_some()),
         ("transaction_hash", hash.is_empty() || is_transaction_hash(hash)),
         ("fee", report.fee.is_empty() || Amount::parse(&report.fee).is_ok()),
         ("problem", is_code && problem.len() <= MAX_PROBLEM),

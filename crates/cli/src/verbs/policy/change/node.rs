@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use quorate_proto::v1::{ClusterInfo, KeyHolder, KeyInfo};
+use quorate_proto::{
+    internal::states::{KeyStatus, Stateful as _},
+    v1::{ClusterInfo, KeyHolder, KeyInfo},
+};
 
 use super::{Draft, editor::array};
 use crate::{
@@ -81,7 +84,7 @@ fn check_keys(
         holder.member && !retired.iter().any(|node| u32::from(*node) == holder.node)
     };
     let mut held = Vec::new();
-    for key in keys.iter().filter(|key| key.state == "active") {
+    for key in keys.iter().filter(|key| key.is(KeyStatus::Active)) {
         if !key.holders.iter().any(|holder| holder.member && holder.node == number) {
             continue;
         }

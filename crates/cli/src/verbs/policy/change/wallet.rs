@@ -8,6 +8,7 @@ use quorate_policy::{
     document::Document,
     internal::{Units, address_book::ListId, implementation, transfers::is_top_up_machine},
 };
+use quorate_proto::internal::states::{KeyStatus, Stateful as _};
 
 use super::{
     Draft, coin,
@@ -199,7 +200,7 @@ pub(super) async fn confirmed_key(
     };
     let (confirmations, client, info) = lookup.await.map_err(|fail| fail.hint(hint))?;
     let threshold = client.cluster().threshold;
-    if info.state != "active" {
+    if !info.is(KeyStatus::Active) {
         let state = printable(&info.state);
         return Err(Fail::invalid(format_args!("key {name} is not active: it is {state}")));
     }

@@ -1,7 +1,13 @@
 //! Turns the state of a round into a report for the coordinator.
 
 use quorate_policy::amount::Amount;
-use quorate_proto::{internal::quotes::ReceivedAmount, v1};
+use quorate_proto::{
+    internal::{
+        quotes::ReceivedAmount,
+        states::{ReportOutcome, Stateful as _, TransferState},
+    },
+    v1,
+};
 
 use super::state::{Delivery, MAX_ATTEMPTS};
 use crate::{
@@ -12,47 +18,40 @@ use crate::{
     text::printable,
 };
 
-pub(super) const FINAL: &str = "final";
-pub(crate) const UNPAID: &str = "unpaid";
-
-fn report(id: Digest, round: u8, outcome: &str) -> v1::ChainReport {
-    v1::ChainReport {
-        transfer_id: id.to_vec().into(),
-        round: round.into(),
-        outcome: outcome.to_owned(),
-        ..Default::default()
-    }
+fn report(job: &Job, outcome: ReportOutcome) -> v1::ChainReport {
+    v1::ChainReport { outcome: outcome.to_string(), ..waived(job.id, job.round) }
 }
 
-fn in_block(job: &Job, outcome: &str, inclusion: &Inclusion) -> v1::ChainReport {
+fn in_block(job: &Job, outcome: ReportOutcome, inclusion: &Inclusion) -> v1::ChainReport {
     v1::ChainReport {
         transaction_hash: inclusion.hash.clone(),
         block: inclusion.block,
         fee: inclusion.fee.to_string(),
-        ..report(job.id, job.round, outcome)
+        ..report(job, outcome)
     }
 }
 
-/// Returns the journal's entry for a round in which nothing was signed. It is never sent.
+/// Returns the journal's entry for a round in which nothing was signed. It has no outcome, and is
+/// never sent.
 pub(super) fn waived(id: Digest, round: u8) -> v1::ChainReport {
-    report(id, round, "")
+    v1::ChainReport { transfer_id: id.to_vec().into(), round: round.into(), ..Default::default() }
 }
 
 pub(super) fn blocked(job: &Job, problem: Option<Problem>, detail: &str) -> v1::ChainReport {
     v1::ChainReport {
         problem: problem.map_or("", Problem::as_str).to_owned(),
         detail: printable(detail),
-        ..report(job.id, job.round, "blocked")
+        ..report(job, ReportOutcome::Blocked)
     }
 }
 
 /// Returns the last report of a round that the chain has settled.
 pub(super) fn settled(job: &Job) -> Option<v1::ChainReport> {
     match &job.progress {
-        Progress::Final(inclusion) => Some(in_block(job, FINAL, inclusion)),
+        Progress::Final(inclusion) => Some(in_block(job, ReportOutcome::Final, inclusion)),
         Progress::Unpaid(problem, inclusion) => Some(v1::ChainReport {
             problem: problem.as_str().to_owned(),
-            ..in_block(job, UNPAID, inclusion)
+            ..in_block(job, ReportOutcome::Unpaid, inclusion)
         }),
         Progress::Pending | Progress::Used | Progress::Included(_) => None,
     }
@@ -69,7 +68,7 @@ pub(super) fn with_received(report: v1::ChainReport, received: Option<Amount>) -
 
 /// Removes the amount that [`with_received`] has added, and returns it in the form that is sent.
 pub(crate) fn take_received(report: &mut v1::ChainReport) -> Option<ReceivedAmount> {
-    (report.outcome == FINAL && !report.detail.is_empty()).then(|| ReceivedAmount {
+    (report.is(ReportOutcome::Final) && !report.detail.is_empty()).then(|| ReceivedAmount {
         transfer_id: report.transfer_id.clone(),
         transaction_hash: report.transaction_hash.clone(),
         amount: std::mem::take(&mut report.detail),
@@ -112,23 +111,23 @@ pub(super) fn open(
     job: &Job,
     delivery: &Delivery,
     obstacle: Option<&Blocked>,
-    state: &str,
+    state: Option<TransferState>,
 ) -> Option<v1::ChainReport> {
     if let Progress::Included(inclusion) = &job.progress {
-        return Some(in_block(job, "included", inclusion));
+        return Some(in_block(job, ReportOutcome::Included, inclusion));
     }
     let newest = job.attempts.iter().rev().find_map(|attempt| attempt.signed());
     let is_sent = *delivery == Delivery::Sent || job.progress == Progress::Used;
     let sent = newest.filter(|_| is_sent).map(|newest| v1::ChainReport {
         transaction_hash: newest.hash.clone(),
-        ..report(job.id, job.round, "sent")
+        ..report(job, ReportOutcome::Sent)
     });
     let Some(Blocked { problem, detail, .. }) = obstacle else { return sent };
     // `blocked` does not change a transfer's state, so a broadcast or a reorg is reported first.
     // Without the endpoints, nothing is known about a reorg.
     let is_outdated = match state {
-        "signed" => true,
-        "included" => !matches!(
+        Some(TransferState::Signed) => true,
+        Some(TransferState::Included) => !matches!(
             problem,
             Problem::RpcUnavailable | Problem::RpcDisagree | Problem::RateLimited
         ),

@@ -10,7 +10,10 @@ use quorate_policy::{
     intent::SignedIntent,
     internal::transfers::{Claim, MAX_ROUNDS, RoundEnd, TransferIntent},
 };
-use quorate_proto::v1;
+use quorate_proto::{
+    internal::states::{ReportOutcome, Stateful as _, TransferState},
+    v1,
+};
 
 use super::report;
 use crate::{
@@ -54,7 +57,7 @@ pub(super) struct OpenTransfer {
     /// Whether a limit has denied the account's latest cancellation since it was stopped.
     is_cancellation_denied: bool,
     /// The state that the coordinator shows.
-    pub(super) state: String,
+    pub(super) state: Option<TransferState>,
     ended: Vec<RoundEnd>,
     /// The listed attempts of the rounds that a retry ended, each with its round.
     retried: Vec<(u8, Arc<AttemptRecord>)>,
@@ -144,7 +147,7 @@ impl OpenTransfer {
             is_closed: false,
             is_stopped: false,
             is_cancellation_denied: false,
-            state: String::new(),
+            state: None,
             ended: Vec::new(),
             retried: Vec::new(),
             unstarted: Progress::Pending,
@@ -160,9 +163,9 @@ impl OpenTransfer {
     /// Returns the report of the round that paid, or else that of the current round if it is unpaid.
     pub(super) fn outcome(&self) -> Option<&v1::ChainReport> {
         let mut outcomes = self.rounds.values().filter_map(|round| round.outcome.as_ref());
-        outcomes.find(|it| it.outcome == report::FINAL).or_else(|| {
+        outcomes.find(|it| it.is(ReportOutcome::Final)).or_else(|| {
             let outcome = self.rounds.get(&self.current_round())?.outcome.as_ref();
-            outcome.filter(|it| it.outcome == report::UNPAID)
+            outcome.filter(|it| it.is(ReportOutcome::Unpaid))
         })
     }
 
@@ -221,7 +224,7 @@ impl AccountState {
                 .then(|| (round, Arc::new(record_of(attempt, AttemptState::Signing))))
         });
         transfer.retried = retried.collect();
-        transfer.state.clone_from(&update.state);
+        transfer.state = update.state;
         transfer.ended.clone_from(&update.ended);
         transfer.reported.clone_from(&update.report);
     }
@@ -334,7 +337,7 @@ impl AccountState {
         transfer.unstarted =
             if job.progress == Progress::Pending { Progress::Pending } else { Progress::Used };
         job.round = *transfer.rounds.keys().next_back()?;
-        report::settled(&job).filter(|it| it.outcome == report::FINAL)
+        report::settled(&job).filter(|it| it.is(ReportOutcome::Final))
     }
 
     /// Calls `change` for each round that an attempt claims.

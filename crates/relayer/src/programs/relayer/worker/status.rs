@@ -80,7 +80,7 @@ impl Worker {
                 *count = count.saturating_add(1);
             }
             let last = transfer.reported.as_ref();
-            let news = report::open(&job, delivery, obstacle.as_ref(), &transfer.state);
+            let news = report::open(&job, delivery, obstacle.as_ref(), transfer.state);
             // After a restart, nothing is known about a round until a poll succeeds.
             let news = news.filter(|_| !(1..TOLERATED_FAILURES).contains(&self.failures));
             let is_reworded = |it: &v1::ChainReport| {

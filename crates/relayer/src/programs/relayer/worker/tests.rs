@@ -10,7 +10,7 @@ use quorate_policy::{
     chain::Asset,
     internal::transfers::{MAX_ROUNDS, RoundEnd},
 };
-use quorate_proto::v1;
+use quorate_proto::{internal::states::TransferState, v1};
 
 use super::{
     admission::keeps_permit,
@@ -42,7 +42,7 @@ fn update(state: &str, ended: Vec<RoundEnd>) -> TransferUpdate {
         transfer: transfer(),
         payment: Arc::new(payment(Asset::Native)),
         fee_cap: Amount::from_u64(1),
-        state: state.to_owned(),
+        state: TransferState::parse(state),
         may_attempt: true,
         is_stopped: false,
         ended,
@@ -100,7 +100,7 @@ fn a_signed_round_is_tracked_whatever_the_coordinator_says() {
 
 #[test]
 fn the_next_round_starts_only_after_the_earlier_one_is_unpaid() {
-    for (outcome, is_started) in [(report::UNPAID, true), (report::FINAL, false)] {
+    for (outcome, is_started) in [("unpaid", true), ("final", false)] {
         let mut state = with_attempt(signed());
         state.update(&update("approved", vec![RoundEnd::Observed(Vec::new())]));
         assert!(!accepts(&state, 2, NOW_MS));
@@ -201,7 +201,8 @@ fn an_obstacle_does_not_hide_a_broadcast_or_a_reorg() {
         ("sent", Problem::FeeAboveCap, "blocked"),
     ] {
         let obstacle = Blocked { id: job.id, problem, detail: String::new() };
-        let report = report::open(&job, &Delivery::Sent, Some(&obstacle), state);
+        let report =
+            report::open(&job, &Delivery::Sent, Some(&obstacle), TransferState::parse(state));
         assert_eq!(report.expect("a report").outcome, outcome, "{state}");
     }
 }
@@ -230,7 +231,7 @@ fn only_a_refusal_after_refused_commitments_makes_a_round_unsignable() {
 #[test]
 fn a_payment_by_an_earlier_round_ends_a_round_before_its_first_attempt() {
     let mut state = with_attempt(signed());
-    close(&mut state, report::UNPAID);
+    close(&mut state, "unpaid");
     let retried = update("approved", vec![RoundEnd::Retry(transfer())]);
     state.update(&TransferUpdate { attempts: vec![listed(1, true, true)], ..retried });
     let job = state.jobs(NOW_MS).pop().expect("a job");

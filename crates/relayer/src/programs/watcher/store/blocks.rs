@@ -5,8 +5,8 @@ use rusqlite::params;
 use sha2::{Digest as _, Sha256};
 
 use super::{
-    Stored, Tx, addresses, agreement, coins, deposits, execute, outflows, postings, queue, row,
-    rows, unsigned,
+    MovementState, Stored, Tx, addresses, agreement, coins, deposits, execute, outflows, postings,
+    queue, row, rows, unsigned,
 };
 use crate::{
     chains::{
@@ -155,7 +155,8 @@ pub(crate) fn apply(tx: &Tx<'_>, view: View<'_>, block: &Block, head: &Head) -> 
             continue;
         }
         let is_deposit = movement.kind == MovementKind::Deposit;
-        let (state, now) = (if is_deposit { "pending" } else { "new" }, integer(view.now_ms));
+        let state = if is_deposit { MovementState::Pending } else { MovementState::New };
+        let now = integer(view.now_ms);
         execute(tx, insert, params![id, chain.to_string(), body, state, now, height, block.hash])?;
         outflows::reopen_if_dropped(tx, &id, view.now_ms)?;
         let values = params![id, view.follower, height, block.hash];

@@ -4,7 +4,9 @@
 use quorate_policy::chain::Address;
 use rusqlite::params;
 
-use super::{Stored, Tx, addresses, blocks::View, decode, execute, queue, row, rows, unsigned};
+use super::{
+    MovementState, Stored, Tx, addresses, blocks::View, decode, execute, queue, row, rows, unsigned,
+};
 use crate::{
     chains::{directory::Directory, driver::Digest},
     programs::watcher::events::{self, DepositFacts},
@@ -43,29 +45,34 @@ pub(super) fn settle(tx: &Tx<'_>, view: View<'_>, id: &Digest) -> Stored<()> {
         WHERE id = ?1 AND state IN ('pending', 'seen', 'confirmed')";
     let found: Option<(String, String, i64, String)> = row(tx, select, [id])?;
     let Some((body, before, mut height, mut block)) = found else { return Ok(()) };
-    let (movement, all, mut state) = (decode(&body)?, support(tx, id)?, before.as_str());
+    let Some(mut state) = MovementState::parse(&before) else { return Ok(()) };
+
+    let movement = decode(&body)?;
+    let all = support(tx, id)?;
     let emit = |event, height, block: &str, confirmations| {
         let screening = screen(tx, view.directory, &movement.counterparties)?;
         let facts = DepositFacts { height: unsigned(height), block, confirmations, screening };
         queue(tx, &events::deposit(event, view.directory, &movement, facts, view.now_ms))
     };
     // One lying endpoint must not undo a confirmed deposit.
-    let needed = if state == "confirmed" { 1 } else { view.directory.quorum };
-    if state != "pending" && !all.iter().any(|it| it.block == block && it.endpoints >= needed) {
+    let needed = if state == MovementState::Confirmed { 1 } else { view.directory.quorum };
+    if state != MovementState::Pending
+        && !all.iter().any(|it| it.block == block && it.endpoints >= needed)
+    {
         emit("deposit-reverted", height, &block, 0)?;
-        state = "pending";
+        state = MovementState::Pending;
     }
-    let is_current = |it: &&Support| state == "pending" || it.block == block;
+    let is_current = |it: &&Support| state == MovementState::Pending || it.block == block;
     if let Some(it) = all.iter().filter(is_current).find(|it| it.endpoints >= view.directory.quorum)
     {
         (height, block) = (it.height, it.block.clone());
-        if state == "pending" {
+        if state == MovementState::Pending {
             emit("deposit-seen", height, &block, it.confirmations)?;
-            state = "seen";
+            state = MovementState::Seen;
         }
-        if state == "seen" && it.final_endpoints >= view.directory.quorum {
+        if state == MovementState::Seen && it.final_endpoints >= view.directory.quorum {
             emit("deposit-confirmed", height, &block, it.confirmations)?;
-            state = "confirmed";
+            state = MovementState::Confirmed;
         }
     }
     let update = "UPDATE movement SET state = ?2, height = ?3, block = ?4 WHERE id = ?1";

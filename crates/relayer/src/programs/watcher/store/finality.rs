@@ -10,7 +10,7 @@ use quorate_proto::books::{Row, RowKind};
 use rusqlite::params;
 
 use super::{
-    Stored, Tx, checks, decode, execute,
+    MovementState, Stored, Tx, checks, decode, execute,
     ledger::{self, Announcement},
     postings::toggle_held,
     queue, row, rows,
@@ -56,14 +56,16 @@ fn verdicts(tx: &Tx<'_>, chain: Chain, height: u64) -> Stored<HashMap<String, Ve
             continue;
         }
         let verdict = found.entry(movement.transaction).or_default();
-        match state.as_str() {
-            "signed" => {
+        match MovementState::parse(&state) {
+            Some(MovementState::Signed) => {
                 let select = "SELECT sender FROM request WHERE fingerprint IN (?1, ?2) AND id = ?3";
                 let sender = row(tx, select, params![movement.exact, movement.partial, request])?;
                 (verdict.request, verdict.selector) = (request, sender.map(|(text,)| text));
             }
-            "expected" => {}
-            "unsigned" | "answered" => verdict.mark = Some("unsigned"),
+            Some(MovementState::Expected) => {}
+            Some(MovementState::Unsigned | MovementState::Answered) => {
+                verdict.mark = Some("unsigned");
+            }
             _ => verdict.mark = verdict.mark.or(Some("unverified")),
         }
     }

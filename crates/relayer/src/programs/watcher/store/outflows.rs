@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quorate_policy::chain::Chain;
 use rusqlite::params;
 
-use super::{Stored, Tx, addresses, decode, execute, queue, row, rows, unsigned};
+use super::{MovementState, Stored, Tx, addresses, decode, execute, queue, row, rows, unsigned};
 use crate::{
     chains::{directory::Directory, driver::Digest, movement::Movement},
     programs::{
@@ -97,7 +97,7 @@ fn select(tx: &Tx<'_>, condition: &str, values: impl rusqlite::Params) -> Stored
 }
 
 /// Returns the outflows in a state that are due, oldest first.
-pub(crate) fn due(tx: &Tx<'_>, state: &str, now_ms: u64) -> Stored<Vec<Outflow>> {
+pub(crate) fn due(tx: &Tx<'_>, state: MovementState, now_ms: u64) -> Stored<Vec<Outflow>> {
     select(tx, "state = ?1 AND due_ms <= ?2 ORDER BY due_ms", params![state, integer(now_ms)])
 }
 
@@ -114,7 +114,7 @@ pub(crate) fn unanswered(tx: &Tx<'_>, chain: Chain, quorum: usize) -> Stored<Vec
     select(tx, condition, params![chain.to_string(), u32::try_from(quorum).unwrap_or(u32::MAX)])
 }
 
-pub(crate) fn set_state(tx: &Tx<'_>, id: &Digest, state: &str) -> Stored<()> {
+pub(crate) fn set_state(tx: &Tx<'_>, id: &Digest, state: MovementState) -> Stored<()> {
     execute(tx, "UPDATE movement SET state = ?2 WHERE id = ?1", params![id, state]).map(drop)
 }
 
@@ -154,7 +154,11 @@ pub(crate) fn record(
             return execute(tx, update, params![id, integer(due_ms)]).map(drop);
         }
         Finding::Signed | Finding::Expected => {
-            let state = if finding == Finding::Signed { "signed" } else { "expected" };
+            let state = if finding == Finding::Signed {
+                MovementState::Signed
+            } else {
+                MovementState::Expected
+            };
             let update = "UPDATE movement SET state = ?2, alerted_ms = NULL WHERE id = ?1";
             execute(tx, update, params![id, state])?;
             let mut recipients = outflow.movement.counterparties.iter();
@@ -166,8 +170,12 @@ pub(crate) fn record(
         }
         Finding::Overdue if outflow.is_alerted => return Ok(()),
         Finding::Overdue => OutflowEvent::Unverified,
-        Finding::Opaque => set_state(tx, id, "opaque").map(|()| OutflowEvent::Unverified)?,
-        Finding::Unsigned => set_state(tx, id, "unsigned").map(|()| OutflowEvent::Unsigned)?,
+        Finding::Opaque => {
+            set_state(tx, id, MovementState::Opaque).map(|()| OutflowEvent::Unverified)?
+        }
+        Finding::Unsigned => {
+            set_state(tx, id, MovementState::Unsigned).map(|()| OutflowEvent::Unsigned)?
+        }
     };
     if event != OutflowEvent::Verified {
         execute(tx, "UPDATE movement SET alerted_ms = ?2 WHERE id = ?1", params![id, now])?;

@@ -9,6 +9,7 @@ use quorate_policy::{
 };
 
 use super::{
+    MovementState,
     blocks::View,
     outflows::{Finding, IndexedRequest},
     *,
@@ -102,7 +103,7 @@ impl Journal<'_> {
     /// Matches the only new outflow to a request if there is one, and returns whether there is;
     /// `None` if that is undecided.
     fn evaluate(&self) -> Option<bool> {
-        let [outflow] = &outflows::due(&self.tx, "new", NOW_MS).unwrap()[..] else {
+        let [outflow] = &outflows::due(&self.tx, MovementState::New, NOW_MS).unwrap()[..] else {
             panic!("not one")
         };
         let found = outflows::candidates(&self.tx, outflow, 2).unwrap();
@@ -171,7 +172,8 @@ fn a_lying_endpoint_cannot_use_up_a_request_and_cause_a_freeze() {
         journal.add(HONEST, 2, &[&real]);
         assert_eq!(journal.evaluate(), None);
         journal.add(LIAR, 2, &[&real]);
-        let forged_claim = outflows::due(&journal.tx, "matched", NOW_MS).unwrap().pop().unwrap();
+        let forged_claim =
+            outflows::due(&journal.tx, MovementState::Matched, NOW_MS).unwrap().pop().unwrap();
         assert_eq!(journal.evaluate(), Some(true));
         // The verdict on the displaced claim arrives late.
         outflows::record(&journal.tx, &journal.directory, &forged_claim, Finding::Signed, NOW_MS)

@@ -347,7 +347,7 @@ fn a_pruned_outflow_is_not_evaluated_again_when_its_block_is() {
     let new = blocks::followers(&books.tx, &[(CHAIN, "archive".to_owned())]).unwrap();
     assert_eq!(blocks::cursor(&books.tx, new[0], 0).unwrap().next, 11);
     (11..=18).for_each(|height| books.report(&new, &outflow(height)));
-    let new = outflows::due(&books.tx, "new", NOW_MS).unwrap();
+    let new = outflows::due(&books.tx, MovementState::New, NOW_MS).unwrap();
     assert_eq!(Vec::from_iter(new.iter().map(|it| it.height)), [18]);
 }
 
