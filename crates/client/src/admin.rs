@@ -378,7 +378,7 @@ impl Client {
     }
 }
 
-/// Returns the ids of records.
+/// Builds the request that installs or proposes a policy.
 fn install(document: &[u8], statements: &[SignedStatement]) -> v1::InstallPolicy {
     v1::InstallPolicy { document: document.to_vec().into(), signatures: encode(statements) }
 }
