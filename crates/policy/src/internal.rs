@@ -7,6 +7,9 @@ pub use crate::base::text::label::{LabelError, MAX_LABEL_CHARS, check_label};
 pub use crate::base::text::skeleton::label_skeleton;
 pub use crate::base::time::instant::{InstantError, parse_instant};
 pub use crate::chains::attempts::{AttemptView, TransferSupport};
+#[cfg(feature = "bitcoin")]
+#[cfg(not(quorate_node_only))]
+pub use crate::chains::bitcoin::descriptor::checksum as descriptor_checksum;
 pub use crate::chains::calls::signature::{Leaf, Signature, SignatureError};
 pub use crate::chains::context::{DecodeContext, SummaryVersion};
 #[cfg(feature = "ethereum")]

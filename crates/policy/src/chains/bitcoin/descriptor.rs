@@ -95,22 +95,26 @@ impl Checksum for Bip380 {
 
 /// Returns the eight characters after `#`, or `None` if the text has a character that descriptors
 /// do not allow.
-fn checksum(text: &str) -> Option<String> {
+///
+/// The text may contain a private key, so it is not copied.
+#[must_use]
+pub fn checksum(text: &str) -> Option<String> {
     /// Three groups of 32 characters. The checksum covers each character's position in its group,
     /// and the group numbers of every three characters.
     const CHARACTERS: &str = "0123456789()[],'/*abcdefgh@:$%{}IJKLMNOPQRSTUVWXYZ&+-.;<=>?!^_|~ijklmnopqrstuvwxyzABCDEFGH`#\"\\ ";
-    let place = |c: char| u8::try_from(CHARACTERS.find(c)?).ok();
-    let places: Vec<u8> = text.chars().map(place).collect::<Option<_>>()?;
+
     let mut engine = Engine::<Bip380>::new();
-    for three in places.chunks(3) {
+    for three in text.as_bytes().chunks(3) {
         let mut groups = 0_u8;
-        for place in three.iter().copied() {
+        for byte in three {
+            let place = u8::try_from(CHARACTERS.bytes().position(|it| it == *byte)?).ok()?;
             engine.input_fe(Fe32::try_from(place & 31).ok()?);
             groups = groups.checked_mul(3)?.checked_add(place >> 5)?;
         }
         engine.input_fe(Fe32::try_from(groups).ok()?);
     }
     engine.input_target_residue();
+
     let character = |place| Fe32::try_from(engine.residue().unpack(place)).ok();
     (0..Bip380::CHECKSUM_LENGTH).rev().map(|place| character(place).map(Fe32::to_char)).collect()
 }

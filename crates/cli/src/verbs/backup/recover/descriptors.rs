@@ -10,9 +10,8 @@ use bitcoin::{
     bip32::{ChainCode, ChildNumber, Fingerprint, Xpriv},
     secp256k1::SecretKey,
 };
-use miniscript::descriptor::checksum::Engine;
 use quorate_core::{hd::DerivationPath, id::Purpose};
-use quorate_policy::chain::Network;
+use quorate_policy::{chain::Network, internal::descriptor_checksum};
 use zeroize::Zeroizing;
 
 use super::{directory::SecretDirectory, key::RecoveredKey};
@@ -67,9 +66,9 @@ pub(super) fn write(
     let descriptor = |path: &[u32], end: &str| {
         let steps: String = path.iter().map(|step| format!("/{step}")).collect();
         let body = secret_text(format_args!("{function}({}{steps}{end})", *xprv))?;
-        let mut checksum = Engine::new();
-        checksum.input(&body).map_err(Fail::failed)?;
-        secret_text(format_args!("{}#{}", *body, checksum.checksum()))
+        let checksum = descriptor_checksum(&body)
+            .ok_or_else(|| Fail::failed("invalid character in a descriptor; report this bug"))?;
+        secret_text(format_args!("{}#{checksum}", *body))
     };
 
     let path = args.path.indices();
