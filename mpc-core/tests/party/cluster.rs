@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
 use std::path::PathBuf;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
@@ -38,6 +38,14 @@ pub(super) fn now<T>(future: impl Future<Output = T>) -> T {
         Poll::Pending => panic!("the future waits"),
     }
 }
+
+fn common_output<T: PartialEq>(results: Vec<Result<T, PartyError>>) -> T {
+    let mut outputs: Vec<T> = results.into_iter().map(Result::unwrap).collect();
+    assert!(outputs.iter().all(|output| *output == outputs[0]));
+    outputs.remove(0)
+}
+
+type Task<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 #[derive(Default)]
 pub(super) struct Network {
@@ -231,25 +239,31 @@ impl Cluster {
 
     /// Runs one task for each node until all have ended.
     pub(super) fn run<T>(&self, nodes: &[usize], task: impl AsyncFn(usize) -> T) -> Vec<T> {
-        let mut tasks: Vec<_> = nodes.iter().map(|node| Box::pin(task(*node))).collect();
-        let mut outputs = BTreeMap::new();
-        while outputs.len() < nodes.len() {
+        self.run_boxed(nodes, &|node| Box::pin(task(node)))
+    }
+
+    /// Is not generic over the task, because each of a hundred callers would compile its own copy.
+    fn run_boxed<'a, T>(&self, nodes: &[usize], task: &dyn Fn(usize) -> Task<'a, T>) -> Vec<T> {
+        let mut tasks: Vec<_> = nodes.iter().map(|node| (task(*node), None)).collect();
+        while tasks.iter().any(|(_, output)| output.is_none()) {
             let sent = self.network.borrow().sent.len();
-            for (at, task) in tasks.iter_mut().enumerate() {
+            for (task, output) in &mut tasks {
                 let context = &mut Context::from_waker(Waker::noop());
-                if !outputs.contains_key(&at)
-                    && let Poll::Ready(output) = task.as_mut().poll(context)
+                if output.is_none()
+                    && let Poll::Ready(value) = task.as_mut().poll(context)
                 {
-                    outputs.insert(at, output);
+                    *output = Some(value);
                 }
             }
+
             let network = &mut *self.network.borrow_mut();
             let deadline_ms = network.deadlines.drain(..).min();
             if network.sent.len() == sent {
                 network.now_ms = deadline_ms.unwrap_or(network.now_ms);
             }
         }
-        outputs.into_values().collect()
+
+        tasks.into_iter().map(|(_, output)| output.unwrap()).collect()
     }
 
     /// Starts the nodes and makes one call at each.
@@ -267,9 +281,7 @@ impl Cluster {
         nodes: &[usize],
         call: impl AsyncFn(&mut TestParty) -> Result<T, PartyError>,
     ) -> T {
-        let mut outputs: Vec<T> = self.call(nodes, call).into_iter().map(Result::unwrap).collect();
-        assert!(outputs.iter().all(|output| *output == outputs[0]));
-        outputs.remove(0)
+        common_output(self.call(nodes, call))
     }
 
     /// The distinct envelopes of this kind that the node has sent.

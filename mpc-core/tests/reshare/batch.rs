@@ -41,6 +41,15 @@ pub(crate) fn run(
     stages: &mut [Stage<Session>],
     mut adversary: impl FnMut(usize, Flight) -> Vec<Flight>,
 ) {
+    deliver_all(world, stages, &mut adversary);
+}
+
+/// Is not generic, because each caller would compile its own copy of the map.
+fn deliver_all(
+    world: &World,
+    stages: &mut [Stage<Session>],
+    adversary: &mut dyn FnMut(usize, Flight) -> Vec<Flight>,
+) {
     while stages.iter().any(|stage| !stage.network.is_empty()) {
         for node in world.nodes.values() {
             let flights = stages.iter().flat_map(|stage| &stage.network);

@@ -171,12 +171,9 @@ impl TwoParties {
         device: impl AsyncFnOnce(&mut LoopbackParty) -> D,
         server: impl AsyncFnOnce(&mut LoopbackParty) -> S,
     ) -> (D, S) {
-        let network = Rc::new(RefCell::new(Network {
-            now_ms: START_UNIX_MS + self.elapsed_ms,
-            ..Network::default()
-        }));
-        let [mut one, mut other] = [DEVICE, SERVER].map(|side| self.open(side, &network));
+        let (network, [mut one, mut other]) = self.connect();
         let (mut device, mut server) = (Box::pin(device(&mut one)), Box::pin(server(&mut other)));
+
         let (mut device_output, mut server_output) = (None, None);
         while device_output.is_none() || server_output.is_none() {
             device_output = device_output.or_else(|| poll_once(&mut device));
@@ -184,6 +181,14 @@ impl TwoParties {
             self.forward(&mut network.borrow_mut(), &mut filter);
         }
         (device_output.unwrap(), server_output.unwrap())
+    }
+
+    /// Opens both parties on a new network.
+    fn connect(&self) -> (Rc<RefCell<Network>>, [LoopbackParty; 2]) {
+        let now_ms = START_UNIX_MS + self.elapsed_ms;
+        let network = Rc::new(RefCell::new(Network { now_ms, ..Network::default() }));
+        let parties = [DEVICE, SERVER].map(|side| self.open(side, &network));
+        (network, parties)
     }
 
     fn open(&self, side: usize, network: &Rc<RefCell<Network>>) -> LoopbackParty {
