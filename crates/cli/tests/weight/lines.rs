@@ -1,7 +1,7 @@
-//! Counts the handwritten lines that a build compiles.
+//! Counts the handwritten lines of code that a build compiles.
 //!
-//! Every line of a compiled file counts, including comments and blank lines, unless it belongs to
-//! an item whose `cfg` is false. Items are recognised by rustfmt's layout.
+//! Comments, blank lines and items whose `cfg` is false do not count. Items are recognised by
+//! rustfmt's layout.
 
 use std::fs;
 use std::path::Path;
@@ -28,7 +28,12 @@ fn count_module(file: &Path, submodules: &Path, cfgs: &[Cfg]) -> usize {
         let folder = submodules.join(name);
         count_module(&folder.with_extension("rs"), &folder, cfgs)
     });
-    below.chain([lines.len()]).sum()
+    below.chain([lines.iter().filter(|line| is_code(line)).count()]).sum()
+}
+
+fn is_code(line: &str) -> bool {
+    let text = line.trim_start();
+    !text.is_empty() && !text.starts_with("//")
 }
 
 /// Returns the name in a `mod name;` line.
@@ -91,6 +96,13 @@ fn only_disabled_items_are_left_out() {
         assert_eq!(compiled_lines(&enabled, &cfgs).join("\n"), enabled);
         assert_eq!(compiled_lines(&disabled, &cfgs), ["// before", "mod after;"]);
     }
+}
+
+#[test]
+fn comments_and_blank_lines_are_not_code() {
+    let others = ["", "    ", "// why", "    /// Its text.", "//! The module."];
+    assert_eq!(others.map(is_code), [false; 5]);
+    assert_eq!(["}", "    f(); // why", "#[must_use]"].map(is_code), [true; 3]);
 }
 
 #[test]

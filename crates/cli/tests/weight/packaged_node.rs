@@ -9,6 +9,7 @@ use quorate_testkit::sources::rust_files;
 
 use super::{LINKED, lines};
 
+/// Lines of code, without comments and blank lines.
 const MAX_LINES: usize = 116_520;
 const MAX_THIRD_PARTY_CRATES: usize = 229;
 
@@ -67,22 +68,26 @@ fn linked_crates(package: &str) -> BTreeSet<LinkedCrate> {
 
 #[test]
 fn handwritten_lines_stay_within_their_bound() {
-    let cfgs = output_of(Command::new("rustc").args(["--print=cfg", "-O", NODE_ONLY]));
     let crates = linked_crates("quorate-node-cli");
-    let counts: BTreeMap<&str, usize> = crates
-        .iter()
-        .filter_map(|it| Some((it.name.as_str(), it.handwritten_lines(&cfgs)?)))
-        .collect();
+    let count_with = |flags: &[&str]| -> BTreeMap<&str, usize> {
+        let cfgs = output_of(Command::new("rustc").args(["--print=cfg", "-O"]).args(flags));
+        let counts = crates.iter().map(|it| Some((it.name.as_str(), it.handwritten_lines(&cfgs)?)));
+        counts.flatten().collect()
+    };
+
+    let counts = count_with(&[NODE_ONLY]);
     let total: usize = counts.values().sum();
     for (name, count) in &counts {
         println!("{count:>7} {name}");
     }
     println!("{total:>7} in total");
+    println!("{:>7} without {NODE_ONLY}", count_with(&[]).values().sum::<usize>());
+
     assert!(counts.get("quorate-core") > Some(&10_000), "the modules were followed");
     assert!(
         total <= MAX_LINES,
-        "the packaged node has {total} lines, more than {MAX_LINES}; put code that it never runs \
-         behind `#[cfg(not(quorate_node_only))]`"
+        "the packaged node has {total} lines of code, more than {MAX_LINES}; put code that it never \
+         runs behind `#[cfg(not(quorate_node_only))]`"
     );
 }
 
