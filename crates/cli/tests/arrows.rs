@@ -147,6 +147,23 @@ fn no_module_of_the_cli_depends_on_the_subcommands() {
     assert_eq!(users, ["lib.rs"]);
 }
 
+/// Without it, `cargo test -p CRATE` lacks the optional chain families that the tests expect.
+#[test]
+fn tests_of_every_user_of_the_policy_crate_enable_all_chains() {
+    let workspace = MetadataCommand::new().no_deps().exec().expect("the workspace");
+    let without_tests_of_chains = ["all-chains", "quorate-testkit"];
+    for package in &workspace.packages {
+        let uses = |name| package.dependencies.iter().any(|it| it.name == name);
+        let name = package.name.as_str();
+        assert!(
+            uses("all-chains")
+                || !uses("quorate-policy")
+                || without_tests_of_chains.contains(&name),
+            "add `all-chains` to the development dependencies of {name}"
+        );
+    }
+}
+
 /// Checks that tests/main.rs declares every test file, because cargo ignores an undeclared one.
 #[test]
 fn every_test_file_is_compiled() {
