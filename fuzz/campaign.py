@@ -31,8 +31,8 @@ BUILD = FUZZ / "target" / "campaign"
 # Minimised inputs are named by their SHA-1, as libFuzzer names them. Every other corpus file is a seed.
 GENERATED = re.compile(r"[0-9a-f]{40}")
 MAX_GENERATED_BYTES = 32 << 10
-# Test support that the `testing` feature compiles into the core.
-TEST_SUPPORT = re.compile(r"/(rigged|testing)(\.rs$|/)")
+# Test support that the `testing` and `fuzzing` features compile into the product's crates.
+TEST_SUPPORT = re.compile(r"/(fuzzing|rigged|testing)(\.rs$|/)")
 CORE = "mpc-core/src/"
 LAST_ROUND = "fuzz/src/last_round.rs"
 # The CPU time by which a target may exceed its budget. It runs its whole corpus before it can stop.

@@ -1,151 +1,23 @@
 //! Input from other programs: bodies, queries and cursors of the coordinator's HTTP API, questions
 //! to the risk gate, and arguments of the device bindings. The first byte selects the reader.
 #![no_main]
-#![expect(dead_code, reason = "the target uses a part of the included modules")]
 
-extern crate empty_derives as uniffi;
-extern crate empty_derives as utoipa;
-// The coordinator is not built. The modules below supply the plain types that its files name.
-extern crate self as quorate_coordinator_engine;
-extern crate self as quorate_coordinator_store;
+use std::time::Duration;
 
-#[path = "../../bindings/device/src"]
-mod device {
-    pub mod error;
-    pub mod values;
-}
-mod error {
-    pub(crate) use crate::device::error::*;
-
-    pub struct SubmitError {
-        pub failure: Box<quorate_proto::v1::Failure>,
-        pub key_holder: Option<crate::store::RequestId>,
-    }
-}
-mod intake {
-    pub mod limit {
-        pub type Account = u8;
-    }
-}
-mod state {
-    pub type State = u8;
-}
-mod api {
-    pub use crate::store::books;
-}
-#[path = "../../coordinator/store/src/store"]
-mod store {
-    #[path = "books/cursor.rs"]
-    pub mod books;
-    pub mod lists;
-
-    pub use quorate_client::RequestId;
-}
-#[path = "../../crates/relayer/src/programs/risk/gate/question.rs"]
-mod question;
-#[path = "../../coordinator/web/src/console/timeline.rs"]
-mod timeline;
-
-#[path = "../../coordinator/web/src/http"]
-mod http {
-    mod budget;
-    mod hexadecimal;
-    mod input;
-    mod problem;
-    #[path = "v1/submission.rs"]
-    mod submission;
-
-    mod listener {
-        #[derive(Debug)]
-        pub struct Connection;
-
-        impl Connection {
-            pub fn account(&self) -> &u8 {
-                &0
-            }
-        }
-    }
-    mod route {
-        pub const MAX_NUMBER: u64 = (1 << 53) - 1;
-    }
-
-    use std::{sync::Arc, time::Duration};
-
-    use axum::{body, http::Request, response::IntoResponse as _};
-    use quorate_policy::intent::SignedIntent;
-    use serde_json::{Value, json};
-
-    use self::{budget::Budget, input::Query, problem::Problem, submission::Submission};
-
-    const MAX_BODY: usize = 2048;
-
-    /// The first line is the content type, the second the content encoding, and the rest the body.
-    pub async fn check_submission(bytes: &[u8]) -> Result<(), Problem> {
-        let mut lines = bytes.splitn(3, |byte| *byte == b'\n');
-        let [media_type, encoding, sent] = [(); 3].map(|()| lines.next().unwrap_or_default());
-        let connection = Arc::new(listener::Connection);
-        let request = Request::post("/")
-            .header("content-type", media_type)
-            .header("content-encoding", encoding)
-            .extension(Arc::<Budget>::default().allowance(connection, Duration::from_secs(600)));
-        let Ok(request) = request.body(sent.to_vec().into()) else { return Ok(()) };
-        let received = input::json_body(request, MAX_BODY).await?;
-        assert!(received == sent && sent.len() <= MAX_BODY && encoding == b"identity");
-
-        let encoded = input::parse::<Submission>(sent)?.encode()?;
-        let signed = SignedIntent::decode(&encoded).expect("an intent that gRPC accepts");
-        let (intent, sent) = (signed.intent(), sent.strip_prefix(b"\xef\xbb\xbf").unwrap_or(sent));
-        let mut given = serde_json::from_slice::<Value>(sent).expect("JSON")["intent"].take();
-        given["note"] = given["note"].as_str().unwrap_or_default().into();
-        for name in ["key_id", "raw_tx"] {
-            given[name] = given[name].as_str().map(str::to_ascii_lowercase).into();
-        }
-        let decoded = json!({
-            "cluster_id": intent.cluster_id, "key_id": hex::encode(intent.key_id),
-            "wallet": intent.wallet, "chain": intent.chain, "initiator": intent.initiator,
-            "raw_tx": hexadecimal::Hex::of(&intent.raw_tx), "note": intent.note,
-            "idempotency_key": intent.idempotency_key,
-            "created_ms": intent.created_ms, "expires_ms": intent.expires_ms,
-        });
-        assert_eq!(given, decoded);
-        Ok(())
-    }
-
-    pub fn check_query(text: &str) -> Result<(), Problem> {
-        let mut query = Query::parse(Some(text))?;
-        let values = ["limit", "time", "entry", "state"].map(|name| query.text(name));
-        assert!(values.iter().flatten().all(|it| !it.contains(char::is_control)));
-        values.iter().flatten().for_each(|it| super::check_parameter(it));
-        if let Some(limit) = &values[0] {
-            let number = input::number("limit", limit, 1..=500)?;
-            assert!(number <= 500 && limit.trim_start_matches('0') == number.to_string());
-        }
-        query.finish()?;
-        let given = text.split('&').filter(|it| !it.is_empty()).count();
-        assert_eq!(values.iter().flatten().count(), given, "a parameter was ignored");
-        Ok(())
-    }
-
-    pub async fn check_problem(problem: Problem) {
-        assert!(problem.status().is_client_error(), "{problem:?}");
-        let body = body::to_bytes(problem.into_response().into_body(), usize::MAX).await;
-        let document: Value = serde_json::from_slice(&body.expect("a body")).expect("JSON");
-        for name in ["detail", "field", "hint"] {
-            let text = document[name].as_str().expect(name);
-            assert!(text.len() < quorate_proto::convert::MAX_TEXT + 16, "{text}");
-            assert!(!text.contains(|c: char| c.is_control() && c != '\n'), "{text:?}");
-        }
-    }
-}
-
+use axum::{body, http::Request, response::IntoResponse as _};
 use libfuzzer_sys::fuzz_target;
+use quorate_coordinator_store::store::books::{RowPosition, StatementCursor};
+use quorate_coordinator_web::fuzzing::{self as web, ListPosition, Problem, Query};
+use quorate_device::fuzzing::{self as device, Guardian, Guardians, Item, Scheme};
 use quorate_policy::internal::address_book::{EntryId, EntryState};
-use quorate_policy::{id::ClusterId, internal::parse_instant, time::format_utc};
-use serde_json::Value;
+use quorate_policy::{
+    id::ClusterId, intent::SignedIntent, internal::parse_instant, time::format_utc,
+};
+use quorate_relayer::internal::parse_gate_question;
+use serde_json::{Value, json};
 
-use self::device::values::{self, Guardian, Guardians, Item, Scheme};
-use self::store::books::{RowPosition, StatementCursor};
-use self::timeline::ListPosition;
+const MAX_BODY: usize = 2048;
+const BODY_TIMEOUT: Duration = Duration::from_secs(600);
 
 fuzz_target!(|bytes: &[u8]| {
     let Some((reader, bytes)) = bytes.split_first() else { return };
@@ -153,18 +25,74 @@ fuzz_target!(|bytes: &[u8]| {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
     runtime.expect("a runtime").block_on(async {
         let result = match reader % 6 {
-            0 => http::check_submission(bytes).await,
-            1 => http::check_query(text),
+            0 => check_submission(bytes).await,
+            1 => check_query(text),
             2 => return check_guardians(text),
             3 => return check_argument(text),
             4 => return check_cursor(text),
             _ => return check_question(bytes),
         };
         if let Err(problem) = result {
-            http::check_problem(problem).await;
+            check_problem(problem).await;
         }
     });
 });
+
+/// The first line is the content type, the second the content encoding, and the rest the body.
+async fn check_submission(bytes: &[u8]) -> Result<(), Problem> {
+    let mut lines = bytes.splitn(3, |byte| *byte == b'\n');
+    let [media_type, encoding, sent] = [(); 3].map(|()| lines.next().unwrap_or_default());
+    let request =
+        Request::post("/").header("content-type", media_type).header("content-encoding", encoding);
+    let Ok(request) = request.body(sent.to_vec().into()) else { return Ok(()) };
+    let received = web::json_body(request, MAX_BODY, BODY_TIMEOUT).await?;
+    assert!(received == sent && sent.len() <= MAX_BODY && encoding == b"identity");
+
+    let encoded = web::encode_submission(sent)?;
+    let signed = SignedIntent::decode(&encoded).expect("an intent that gRPC accepts");
+    let (intent, sent) = (signed.intent(), sent.strip_prefix(b"\xef\xbb\xbf").unwrap_or(sent));
+    let mut given = serde_json::from_slice::<Value>(sent).expect("JSON")["intent"].take();
+    given["note"] = given["note"].as_str().unwrap_or_default().into();
+    for name in ["key_id", "raw_tx"] {
+        given[name] = given[name].as_str().map(str::to_ascii_lowercase).into();
+    }
+    let decoded = json!({
+        "cluster_id": intent.cluster_id, "key_id": hex::encode(intent.key_id),
+        "wallet": intent.wallet, "chain": intent.chain, "initiator": intent.initiator,
+        "raw_tx": hex::encode(&intent.raw_tx), "note": intent.note,
+        "idempotency_key": intent.idempotency_key,
+        "created_ms": intent.created_ms, "expires_ms": intent.expires_ms,
+    });
+    assert_eq!(given, decoded);
+    Ok(())
+}
+
+fn check_query(text: &str) -> Result<(), Problem> {
+    let mut query = Query::parse(text)?;
+    let values = ["limit", "time", "entry", "state"].map(|name| query.text(name));
+    assert!(values.iter().flatten().all(|it| !it.contains(char::is_control)));
+    values.iter().flatten().for_each(|it| check_parameter(it));
+    if let Some(limit) = &values[0] {
+        let number = web::number("limit", limit, 1..=500)?;
+        assert!(number <= 500 && limit.trim_start_matches('0') == number.to_string());
+    }
+    query.finish()?;
+    let given = text.split('&').filter(|it| !it.is_empty()).count();
+    assert_eq!(values.iter().flatten().count(), given, "a parameter was ignored");
+    Ok(())
+}
+
+async fn check_problem(problem: Problem) {
+    let response = problem.into_response();
+    assert!(response.status().is_client_error(), "{response:?}");
+    let body = body::to_bytes(response.into_body(), usize::MAX).await;
+    let document: Value = serde_json::from_slice(&body.expect("a body")).expect("JSON");
+    for name in ["detail", "field", "hint"] {
+        let text = document[name].as_str().expect(name);
+        assert!(text.len() < quorate_proto::convert::MAX_TEXT + 16, "{text}");
+        assert!(!text.contains(|c: char| c.is_control() && c != '\n'), "{text:?}");
+    }
+}
 
 fn check_parameter(text: &str) {
     if let Ok(ms) = parse_instant(text) {
@@ -180,8 +108,8 @@ fn check_parameter(text: &str) {
 fn check_cursor(text: &str) {
     if let Some(position) = ListPosition::parse(text) {
         assert!(position.to_string().eq_ignore_ascii_case(text));
-        assert!(ListPosition::from(position.among_requests()).time_ms == position.time_ms);
-        assert!(position.among_rows().time_ms >= position.time_ms);
+        assert!(ListPosition::from(position.among_requests()).time_ms() == position.time_ms());
+        assert!(position.among_rows().time_ms >= position.time_ms());
     }
     if let Some(position) = RowPosition::parse(text) {
         assert_eq!(RowPosition::parse(&position.to_string()), Some(position));
@@ -193,7 +121,7 @@ fn check_cursor(text: &str) {
 
 fn check_question(body: &[u8]) {
     let cluster = ClusterId::parse("c-01").expect("an id");
-    let Ok(id) = question::request_id(body, &cluster) else { return };
+    let Ok(id) = parse_gate_question(body, &cluster) else { return };
     // A `Value` refuses some unknown fields that the reader skips, such as huge numbers.
     let Ok(Value::Object(given)) = serde_json::from_slice(body) else { return };
     assert_eq!(given["cluster"], "c-01");
@@ -208,7 +136,7 @@ fn check_guardians(text: &str) {
     let members = lines.filter_map(|line| line.split_once(','));
     let members = members.map(|(did, it)| Guardian { did: did.into(), contact: it.into() });
     let given = Guardians { threshold, members: members.collect() };
-    let Ok(parsed) = given.parse().map(Guardians::from) else { return };
+    let Ok(parsed) = device::parse_guardians(&given).map(Guardians::from) else { return };
     assert_eq!((parsed.threshold, parsed.members.len()), (threshold, given.members.len()));
     assert!((1..=parsed.members.len()).contains(&threshold.into()));
     for member in &parsed.members {
@@ -217,11 +145,11 @@ fn check_guardians(text: &str) {
 }
 
 fn check_argument(text: &str) {
-    let answers = values::answers(&[text.to_owned()], |it| Ok::<_, ()>(it.to_vec()));
+    let answers = device::answers(&[text.to_owned()], |it| Ok::<_, ()>(it.to_vec()));
     for bytes in answers.expect("an invalid answer is skipped") {
-        assert_eq!(values::to_text(&bytes), text.replace(char::is_whitespace, ""));
+        assert_eq!(device::to_text(&bytes), text.replace(char::is_whitespace, ""));
     }
-    if let Ok(key) = values::hex_key("key", text) {
+    if let Ok(key) = device::hex_key("key", text) {
         assert!(hex::encode(key).eq_ignore_ascii_case(text.trim()));
     }
     let (path, root) = text.split_once(',').map_or((text, None), |(path, it)| (path, Some(it)));
@@ -229,6 +157,6 @@ fn check_argument(text: &str) {
         let merkle_root = root.map(Vec::from);
         let item = Item { scheme, preimage: Vec::new(), path: path.into(), merkle_root };
         let root_fits = root.is_none() || root.map(str::len) == root_length;
-        assert_eq!(item.parse().is_ok(), root_fits && values::path(path).is_ok());
+        assert_eq!(device::parse_item(item).is_ok(), root_fits && device::path(path).is_ok());
     }
 }

@@ -5,54 +5,26 @@
 //! `l` also links it to the page before it, and any other leaves it unsigned.
 #![no_main]
 
-#[path = "../../crates/client/src/books/cursor.rs"]
-mod cursor;
-#[expect(dead_code, reason = "the target uses a part of it")]
-#[path = "../../crates/client/src/books/verifier.rs"]
-mod verifier;
-
 use std::sync::LazyLock;
 
 use ed25519_dalek::{Signer as _, SigningKey};
 use libfuzzer_sys::fuzz_target;
-use quorate_proto::books::{ChainProgress, Page, PageHash, Row};
+use quorate_client::books::RowBatch;
+use quorate_client::fuzzing::{CursorHead, PageVerifier};
+use quorate_proto::books::{Page, PageHash};
 use quorate_proto::internal::books::{SignedPage, SignedPages};
-
-use self::{cursor::BooksCursor, verifier::PageVerifier};
 
 const CLUSTER: &str = "c-01";
 static WATCHER: LazyLock<SigningKey> = LazyLock::new(|| SigningKey::from_bytes(&[1; 32]));
-
-// The verifier's results. The client's own types cannot be constructed in another crate.
-#[expect(dead_code, reason = "the target treats all errors alike")]
-enum BooksError {
-    BadCursor,
-    BadSignature,
-    FuturePage { issued_ms: u64 },
-    MissingPage { number: u64 },
-    NoWatcherKey,
-    OtherBook { book: String },
-    OtherCluster,
-    SkippedPage { number: u64 },
-    Stale { issued_ms: Option<u64> },
-    UnknownFormat,
-}
-
-struct RowBatch {
-    rows: Vec<Row>,
-    chains: Vec<ChainProgress>,
-    cursor: String,
-    is_rewound: bool,
-}
 
 fuzz_target!(|bytes: &[u8]| {
     let mut lines = bytes.split(|byte| *byte == b'\n');
     let cursor = lines.next().and_then(|it| str::from_utf8(it).ok()).filter(|it| !it.is_empty());
     let keys = [WATCHER.verifying_key().to_bytes()];
     let Ok(mut verifier) = PageVerifier::new(CLUSTER, &keys, cursor) else { return };
-    let start = cursor.and_then(BooksCursor::parse).map(|it| it.positions[0]);
+    let start = cursor.and_then(CursorHead::parse).map(|it| (it.number, it.hash));
     let mut answer = SignedPages { pages: Vec::new(), has_more: true };
-    let mut previous = start.map(|it| it.hash);
+    let mut previous = start.map(|(_, hash)| hash);
     for (mode, page) in lines.filter_map(<[u8]>::split_first) {
         let page = prepare(*mode, page, previous);
         previous = Some(PageHash::of(&page.page));
@@ -60,7 +32,7 @@ fuzz_target!(|bytes: &[u8]| {
     }
     let query = verifier.query();
     match verifier.accept(Some(&answer)) {
-        Ok(Some(batch)) => check_batch(&batch, start.map(|it| (it.number, it.hash)), &answer.pages),
+        Ok(Some(batch)) => check_batch(&batch, start, &answer.pages),
         Ok(None) => assert!(answer.pages.is_empty()),
         Err(_) => assert_eq!(verifier.query(), query, "an error moved the cursor"),
     }
@@ -83,7 +55,7 @@ fn prepare(mode: u8, bytes: &[u8], previous: Option<PageHash>) -> SignedPage {
 
 fn check_batch(batch: &RowBatch, mut last: Option<(u64, PageHash)>, pages: &[SignedPage]) {
     assert!(pages.last().is_some_and(|it| *it.signature != [0; 64]), "the chain is unsigned");
-    let cursor = BooksCursor::parse(&batch.cursor).expect("a cursor that can be read again");
+    let cursor = CursorHead::parse(&batch.cursor).expect("a cursor that can be read again");
     let (mut rows, mut chains) = (Vec::new(), Vec::new());
     for signed in pages {
         let page = Page::decode(&signed.page).expect("a page");
@@ -93,6 +65,6 @@ fn check_batch(batch: &RowBatch, mut last: Option<(u64, PageHash)>, pages: &[Sig
         rows.extend(page.rows);
         chains = page.chains;
     }
-    assert_eq!(Some((cursor.positions[0].number, cursor.positions[0].hash)), last);
+    assert_eq!(Some((cursor.number, cursor.hash)), last);
     assert_eq!((&batch.rows, &batch.chains, batch.is_rewound), (&rows, &chains, false));
 }

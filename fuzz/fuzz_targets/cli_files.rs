@@ -1,44 +1,10 @@
 //! Files that the CLI gets from other hosts and tools: cluster state for offline signing, Solana
 //! nonce accounts, request archives and incident bundles. The first byte selects the reader.
 #![no_main]
-#![expect(dead_code, unused_imports, reason = "the target uses a part of the included modules")]
-#![expect(clippy::duplicate_mod, reason = "`receipt` keeps its modules private")]
-
-#[path = "../../crates/cli/src/receipt/archive.rs"]
-mod archive;
-#[path = "../../crates/cli/src"]
-mod cli {
-    pub mod bounded;
-    pub mod disk;
-    pub mod fail;
-    pub mod incident;
-    pub mod interrupt;
-    pub mod offline;
-    pub mod payload;
-    pub mod receipt;
-}
-#[path = "../../crates/cli/src/receipt/hexadecimal.rs"]
-mod hexadecimal;
-#[path = "../../crates/cli/src/verbs/nonce_account/data.rs"]
-mod nonce_data;
-
-/// Replaces the CLI's module, which needs the coordinator. No decoder calls it.
-mod configuration {
-    pub struct Configuration {
-        pub party: String,
-        pub table: String,
-        pub log: Option<std::path::PathBuf>,
-    }
-
-    impl Configuration {
-        pub fn read(_: &std::path::Path) -> Result<Self, crate::fail::Fail> {
-            unreachable!("the target writes no bundle")
-        }
-    }
-}
 
 use std::{fs, sync::LazyLock};
 
+use cli::fuzzing;
 use libfuzzer_sys::fuzz_target;
 use prost::Message as _;
 use quorate_audit::{Proof, Proven, Trust};
@@ -49,10 +15,6 @@ use quorate_policy::document::{Document, PolicyHash};
 use quorate_policy::solana::NonceAccount;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
-
-use self::cli::{bounded, disk, fail, incident, interrupt, offline, payload, receipt};
-use self::hexadecimal::Hex;
-use self::incident::{bundle::About, entries, manifest::Manifest};
 
 /// The cluster of `seeds/tables-policy.toml`.
 const CLUSTER: &str = "c-39316bad40";
@@ -74,9 +36,9 @@ fuzz_target!(|bytes: &[u8]| {
 });
 
 fn check_state(bytes: &[u8]) {
-    let Ok(state) = offline::read_state(files::temporary(bytes).path(), CLUSTER) else { return };
+    let Ok(state) = fuzzing::read_state(files::temporary(bytes).path(), CLUSTER) else { return };
     assert_eq!(state.cluster.as_ref().expect("a cluster").cluster_id, CLUSTER);
-    if let Some(decoded) = offline::decode_state(bytes) {
+    if let Some(decoded) = fuzzing::decode_state(bytes) {
         return assert_eq!(decoded.encoded_len(), state.encoded_len());
     }
     let policy = state.policy.expect("a policy");
@@ -88,8 +50,7 @@ fn check_state(bytes: &[u8]) {
 fn check_nonce(bytes: &[u8]) {
     let raw = NonceAccount::parse(bytes).ok();
     assert_eq!(raw.is_some(), bytes.len() == 80 && bytes.starts_with(&[1, 0, 0, 0, 1, 0, 0, 0]));
-    let read =
-        |bytes: &[u8]| nonce_data::read(files::temporary(bytes).path()).ok().map(|it| it.nonce);
+    let read = |bytes: &[u8]| fuzzing::read_nonce_account(files::temporary(bytes).path()).ok();
     let found = read(bytes);
     if let Some(nonce) = raw {
         assert_eq!(nonce.authority.to_string(), bs58::encode(&bytes[8..40]).into_string());
@@ -101,12 +62,11 @@ fn check_nonce(bytes: &[u8]) {
 
 fn check_archive(bytes: &[u8]) {
     let (file, id) = (files::temporary(bytes), RequestId::from_bytes([0x11; 32]));
-    let Ok(Some(found)) = archive::find(&[file.path().into()], id) else { return };
+    let Ok(Some(signed_tx)) = fuzzing::find_archived_transaction(file.path(), id) else { return };
     // A line may also be an array, or have an unknown field that is no valid `Value`.
     let may_match = |line: &str| match serde_json::from_str(line) {
         Ok(line @ Value::Object(_)) => {
-            line["request_id"] == id.to_string()
-                && line["signed_tx"] == hex::encode(&found.signed_tx.0)
+            line["request_id"] == id.to_string() && line["signed_tx"] == hex::encode(&signed_tx)
         }
         _ => line.contains(&id.to_string()),
     };
@@ -122,19 +82,19 @@ fn bundle_with(name: &str, bytes: &[u8]) -> tempfile::TempDir {
 
 fn check_entries(bytes: &[u8]) {
     let ((trust, genuine), mut count) = (&*LOG, 0);
-    let read = entries::read(bundle_with("logs/node-1.jsonl", bytes).path(), trust, |found| {
+    let bundle = bundle_with("logs/node-1.jsonl", bytes);
+    let read = fuzzing::read_bundle_entries(bundle.path(), trust, |found| {
         if found.is_proven {
             assert_eq!((&found.origin, found.index), (&genuine.origin, genuine.record.index));
             assert_eq!(found.entry, genuine.record.entry);
         }
         count += 1;
-        Ok(())
     });
     assert!(read.is_err() || count == String::from_utf8_lossy(bytes).lines().count());
 }
 
 fn check_about(bytes: &[u8]) {
-    if let Ok(about) = About::read(bundle_with("bundle.json", bytes).path()) {
+    if let Ok(about) = fuzzing::read_bundle_metadata(bundle_with("bundle.json", bytes).path()) {
         assert_eq!(
             serde_json::to_value(about).expect("JSON")["format"],
             "quorate/incident-bundle/v1"
@@ -151,5 +111,5 @@ fn check_manifest(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let mut lines = Vec::from_iter(text.lines());
     lines.sort_unstable();
-    assert_eq!(Manifest::check(folder.path()).is_ok(), lines == genuine);
+    assert_eq!(fuzzing::check_bundle_manifest(folder.path()).is_ok(), lines == genuine);
 }

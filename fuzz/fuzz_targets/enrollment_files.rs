@@ -3,38 +3,11 @@
 //! covers the whole trust root, and no node joins with the key of another.
 #![no_main]
 
-#[expect(dead_code, unused_imports, reason = "the target uses a part of it")]
-#[path = "../../crates/cli/src"]
-mod cli {
-    pub mod bounded;
-    pub mod disk;
-    pub mod enrollment;
-    pub mod fail;
-    #[path = "init/host.rs"]
-    pub mod host;
-    pub mod host_port;
-    pub mod interrupt;
-    pub mod layout;
-}
-
-/// Replaces the CLI's module, which needs its profiles. No decoder calls it.
-mod device_key {
-    use quorate_keystore::KeyFile;
-
-    use crate::fail::Fail;
-
-    pub fn read(path: &std::path::Path) -> Result<Option<KeyFile>, Fail> {
-        Ok(KeyFile::read(path)?)
-    }
-
-    pub fn forbid_core_files() -> Result<(), Fail> {
-        unreachable!("the target has no key in a device")
-    }
-}
-
 use std::fs;
 use std::sync::LazyLock;
 
+use cli::fail::Fail;
+use cli::fuzzing::{self, CertificateRequest, PolicyFragment, RenewalFields, Requester, TrustRoot};
 use libfuzzer_sys::fuzz_target;
 use quorate_fuzz::{committee::committee, files, script::Script};
 use quorate_policy::cluster::ClusterFile;
@@ -46,43 +19,40 @@ use quorate_proto::internal::renewals::verify_certificate;
 use rustls::pki_types::UnixTime;
 use rustls::pki_types::pem::{PemObject as _, SectionKind};
 
-use self::cli::{bounded, disk, enrollment, fail, host_port, interrupt, layout};
-use self::enrollment::{
-    Bundle, Party, PolicyFragment, Renewal, RenewalFile, Request, TlsKey, TrustRoot,
-};
-
 /// The PKCS#8 encoding of an Ed25519 key, up to its seed (RFC 8410).
 const KEY_PREFIX: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
 
 struct GenuineFiles {
     cluster: ClusterId,
-    requests: [(Request, Vec<u8>); 3],
-    renewal: (Renewal, Vec<u8>),
+    requests: [(CertificateRequest, Vec<u8>); 3],
+    renewal: (RenewalFields, Vec<u8>),
 }
 
 static GENUINE: LazyLock<GenuineFiles> = LazyLock::new(|| {
     let [current, next] = [1, 2].map(|seed| {
-        let pem = enrollment::pem("PRIVATE KEY", &[KEY_PREFIX, &[seed; 32]].concat());
-        TlsKey::open(files::temporary(pem.as_bytes()).path()).expect("a key")
+        let pem = fuzzing::pem("PRIVATE KEY", &[KEY_PREFIX, &[seed; 32]].concat());
+        files::temporary(pem.as_bytes())
     });
     let cluster = quorate_fuzz::backups::cluster();
     let (node, cluster) = (&cluster.nodes[0], cluster.cluster_id.clone());
-    let parties = [
-        Party::Node { identity: node.identity, exchange: node.exchange, joins: true },
-        Party::Coordinator { address: "coordinator.example:7443".parse().expect("an address") },
-        Party::Operator,
+    let requesters = [
+        Requester::JoiningNode(node),
+        Requester::Coordinator { address: "coordinator.example:7443" },
+        Requester::Operator,
     ];
-    let requests = parties.map(|party| {
+    let requests = requesters.map(|requester| {
         let name = PrincipalId::parse("alice").expect("a name");
-        let request = Request::sign(cluster.clone(), name, party, &current).expect("a request");
+        let request = CertificateRequest::sign(cluster.clone(), name, requester, current.path())
+            .expect("a request");
         let text = written(|path| request.write(path));
         (request, text)
     });
     let serial = Serial::from_bytes(&[7; 16]).expect("a serial number");
-    let text = Renewal::sign(&cluster, &serial, &current, &next).expect("a renewal");
-    let renewal = Renewal::verify(&text, &cluster).expect("a genuine renewal");
-    let file = RenewalFile::Requests { policy: String::new(), requests: vec![text] };
-    GenuineFiles { cluster, requests, renewal: (renewal, serde_json::to_vec(&file).expect("JSON")) }
+    let text =
+        fuzzing::sign_renewal(&cluster, &serial, current.path(), next.path()).expect("a renewal");
+    let renewal = fuzzing::verify_renewal(&text, &cluster).expect("a genuine renewal");
+    let file = fuzzing::encode_renewal_requests(vec![text]).expect("JSON");
+    GenuineFiles { cluster, requests, renewal: (renewal, file) }
 });
 
 /// A CA's certificate, its revocation list, and a valid and a revoked certificate.
@@ -114,11 +84,11 @@ static BUNDLE: LazyLock<(TrustRoot, Vec<u8>)> = LazyLock::new(|| {
     let (ca, crl, [valid, _]) = &*ISSUED;
     let [cluster, ca] = [&JOINING.0.render(), ca].map(|it| files::temporary(it.as_bytes()));
     let root = TrustRoot::read(cluster.path(), ca.path()).expect("a trust root");
-    let bundle = Bundle::new(root.clone(), crl, &valid.cert_pem).expect("a bundle");
-    (root, written(|path| bundle.write(path)))
+    let bundle = written(|path| root.write_bundle(crl, &valid.cert_pem, path));
+    (root, bundle)
 });
 
-fn written(write: impl FnOnce(&std::path::Path) -> Result<(), fail::Fail>) -> Vec<u8> {
+fn written(write: impl FnOnce(&std::path::Path) -> Result<(), Fail>) -> Vec<u8> {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let path = folder.path().join("file");
     write(&path).expect("a file");
@@ -131,8 +101,8 @@ fuzz_target!(|bytes: &[u8]| {
     match GENUINE.requests.get(choice) {
         Some((genuine, text)) => {
             let edited = script.edit(text);
-            match Request::read(files::temporary(&edited).path()) {
-                Ok(it) => assert_eq!((it.code(), &it.party), (genuine.code(), &genuine.party)),
+            match CertificateRequest::read(files::temporary(&edited).path()) {
+                Ok(it) => assert_eq!((it.code(), it.party()), (genuine.code(), genuine.party())),
                 Err(fail) => assert!(edited != *text, "{fail:?}"),
             }
         }
@@ -147,13 +117,12 @@ fuzz_target!(|bytes: &[u8]| {
 fn check_renewals(script: &mut Script<'_>) {
     let (genuine, text) = &GENUINE.renewal;
     let edited = script.edit(text);
-    let file = RenewalFile::read(files::temporary(&edited).path());
-    let Ok(Some(RenewalFile::Requests { requests, .. })) = file else {
+    let file = fuzzing::read_renewal_requests(files::temporary(&edited).path());
+    let Ok(Some(requests)) = file else {
         return assert!(edited != *text, "{file:?}");
     };
-    for renewal in requests.iter().flat_map(|it| Renewal::verify(it, &GENUINE.cluster)) {
-        assert_eq!((&renewal.replaces, &renewal.spki), (&genuine.replaces, &genuine.spki));
-        assert_eq!(renewal.current, genuine.current);
+    for renewal in requests.iter().flat_map(|it| fuzzing::verify_renewal(it, &GENUINE.cluster)) {
+        assert_eq!(renewal, *genuine);
     }
 }
 
@@ -162,7 +131,7 @@ fn check_certificates(script: &mut Script<'_>, edits_list: bool) {
     let (ca, crl, [valid, revoked]) = &*ISSUED;
     let mut edit = |label, pem: &str| {
         let (_, der) = <(SectionKind, Vec<u8>)>::from_pem_slice(pem.as_bytes()).expect("PEM");
-        enrollment::pem(label, &script.edit(&der))
+        fuzzing::pem(label, &script.edit(&der))
     };
     let list = if edits_list { edit("X509 CRL", crl) } else { crl.clone() };
     let Ok(trust) = Trust::parse(ca.as_bytes(), list.as_bytes(), UnixTime::now()) else {
@@ -180,14 +149,14 @@ fn check_certificates(script: &mut Script<'_>, edits_list: bool) {
 fn check_bundle(script: &mut Script<'_>) {
     let (genuine, text) = &*BUNDLE;
     let edited = script.edit(text);
-    let root = match Bundle::read(files::temporary(&edited).path()) {
-        Ok(bundle) => bundle.root,
+    let root = match TrustRoot::read_bundle(files::temporary(&edited).path()) {
+        Ok(root) => root,
         Err(fail) => return assert!(edited != *text, "{fail:?}"),
     };
     assert_eq!(root.fingerprint() == genuine.fingerprint(), root == *genuine);
     assert_eq!(root.fingerprint().to_string().parse(), Ok(root.fingerprint()));
     assert!(!root.lines().concat().contains(char::is_control));
-    assert!(enrollment::check_entries(&root.cluster).is_ok() || root != *genuine);
+    assert!(root.check_entries().is_ok() || root != *genuine);
 }
 
 fn check_fragment(script: &mut Script<'_>) {
@@ -210,12 +179,15 @@ fn check_fragment(script: &mut Script<'_>) {
 fn check_identity(script: &mut Script<'_>) {
     let (cluster, text) = &*JOINING;
     let file = files::temporary(&script.edit(text.as_bytes()));
-    match cli::host::read(file.path(), cluster, 3) {
+    match fuzzing::read_node_identity(file.path(), cluster, 3) {
         Ok(node) => {
             let mut larger = cluster.clone();
             larger.nodes.push(node);
             let parsed = ClusterFile::parse(larger.render().as_bytes()).expect("a cluster file");
-            assert!(cli::host::read(file.path(), &parsed, 4).is_err(), "a node joined twice");
+            assert!(
+                fuzzing::read_node_identity(file.path(), &parsed, 4).is_err(),
+                "a node joined twice"
+            );
         }
         Err(fail) => assert!(fs::read(&file).expect("a file") != text.as_bytes(), "{fail:?}"),
     }

@@ -2,14 +2,11 @@
 //! is accepted only with a chain that is valid for the host, and with the key of its leaf.
 #![no_main]
 
-#[expect(dead_code, reason = "the target uses one kind of verification")]
-#[path = "../../coordinator/store/src/store/postgres/tls.rs"]
-mod tls;
-
 use std::sync::{Arc, LazyLock};
 
 use ed25519_dalek::{Signer as _, SigningKey};
 use libfuzzer_sys::fuzz_target;
+use quorate_coordinator_store::fuzzing::postgres_tls_config;
 use quorate_fuzz::{files, script::Script};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use rustls::crypto::aws_lc_rs::{default_provider, sign::any_supported_type};
@@ -43,7 +40,6 @@ static FIXTURE: LazyLock<Fixture> = LazyLock::new(|| {
     let pinned = params(HOST, &[]).self_signed(&key(SERVER)).expect("a certificate");
     let trusted = ca("root").self_signed(&key(ROOT)).expect("a certificate").pem() + &pinned.pem();
     let file = files::temporary(trusted.as_bytes());
-    let verification = tls::Verification::File { path: file.path(), checks_host: true };
     let chains = vec![
         (vec![leaf("db", &[HOST], &root)], true),
         (vec![leaf("*.example.org", &[], &root)], true),
@@ -54,7 +50,7 @@ static FIXTURE: LazyLock<Fixture> = LazyLock::new(|| {
         (vec![version_1(&leaf(other, &[], &root))], false),
         (vec![leaf("db", &[HOST], &server), leaf("other", &[], &root)], false),
     ];
-    Fixture { client: Arc::new(tls::client_config(verification, None).expect("valid")), chains }
+    Fixture { client: Arc::new(postgres_tls_config(file.path()).expect("valid")), chains }
 });
 
 fuzz_target!(|bytes: &[u8]| {

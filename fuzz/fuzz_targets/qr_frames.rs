@@ -2,27 +2,16 @@
 //! any order yield it.
 #![no_main]
 
-#[path = "../../crates/cli/src/verbs/qr/cbor.rs"]
-mod cbor;
-#[expect(dead_code, reason = "the target uses a part of it")]
-#[path = "../../crates/cli/src"]
-mod cli {
-    pub mod fail;
-    pub mod output;
-}
-#[path = "../../crates/cli/src/verbs/qr/frames.rs"]
-mod frames;
-
+use cli::fuzzing::{
+    decode_cbor_bytes, encode_cbor_bytes, encode_frames, frame_numbers, read_frames,
+};
 use libfuzzer_sys::fuzz_target;
 use quorate_fuzz::script::Script;
 use ur::bytewords::{self, Style};
 
-use self::cli::{fail, output};
-use self::frames::{Redundancy, Resource, ResourceType};
-
 fuzz_target!(|bytes: &[u8]| {
-    if let Some(contents) = cbor::decode_bytes(bytes) {
-        assert!(bytes.ends_with(contents) && cbor::encode_bytes(contents).len() <= bytes.len());
+    if let Some(contents) = decode_cbor_bytes(bytes) {
+        assert!(bytes.ends_with(contents) && encode_cbor_bytes(contents).len() <= bytes.len());
     }
     match bytes {
         [0, script @ ..] => scan_changed_frames(&mut Script::new(script)),
@@ -30,10 +19,10 @@ fuzz_target!(|bytes: &[u8]| {
     }
 });
 
-fn scan(text: &[u8]) -> Option<Resource> {
-    let result = frames::read(text, |known, total| assert!(known <= total));
+fn scan(text: &[u8]) -> Option<Vec<u8>> {
+    let result = read_frames(text, |known, total| assert!(known <= total));
     match &result {
-        Ok(resource) => assert!(resource.file.len() < text.len()),
+        Ok(file) => assert!(file.len() < text.len()),
         Err(fail) => assert!(!fail.message.contains(char::is_control), "{fail:?}"),
     }
     result.ok()
@@ -41,8 +30,8 @@ fn scan(text: &[u8]) -> Option<Resource> {
 
 fn scan_changed_frames(script: &mut Script<'_>) {
     let (fragment, file) = (u16::from(script.byte()) + 8, script.bytes());
-    let redundancy = [Redundancy::None, Redundancy::Double][script.below(2)];
-    let lines = frames::encode(ResourceType::State, file, fragment, redundancy);
+    let is_redundant = script.below(2) == 1;
+    let lines = encode_frames(file, fragment, is_redundant);
     let (mut lines, mut is_lossy, mut is_forged) = (lines.expect("a short file"), false, false);
     while let Some(decision) = script.try_byte() {
         let [at, other] = [(); 2].map(|()| script.below(lines.len()));
@@ -54,7 +43,7 @@ fn scan_changed_frames(script: &mut Script<'_>) {
         }
     }
     match scan(lines.join("\n").as_bytes()) {
-        Some(resource) => assert!(is_forged || resource.file == file),
+        Some(scanned) => assert!(is_forged || scanned == file),
         None => assert!(is_forged || is_lossy, "a complete scan was refused"),
     }
 }
@@ -67,11 +56,9 @@ fn forge(script: &mut Script<'_>, line: &str) -> Option<String> {
     } else {
         body = Script::new(script.bytes()).edit(&body);
     }
-    let rest = &mut body.as_slice();
-    let heads = [cbor::ARRAY, cbor::UNSIGNED, cbor::UNSIGNED].map(|it| cbor::take_head(rest, it));
-    let path = match heads {
-        [Some(_), Some(sequence), Some(fragments)] => format!("{sequence}-{fragments}/"),
-        _ => String::new(),
+    let path = match frame_numbers(&body) {
+        Some((sequence, fragments)) => format!("{sequence}-{fragments}/"),
+        None => String::new(),
     };
     Some(format!("ur:x-quorate-state/{path}{}", bytewords::encode(&body, Style::Minimal)))
 }

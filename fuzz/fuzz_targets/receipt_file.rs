@@ -2,22 +2,12 @@
 //! states a genuine request, policy and transaction.
 #![no_main]
 
-#[expect(dead_code, unused_imports, reason = "the target uses a part of it")]
-#[path = "../../crates/cli/src"]
-mod cli {
-    pub mod bounded;
-    pub mod fail;
-    pub mod receipt;
-}
-
 use std::sync::LazyLock;
 
+use cli::fuzzing::verify_receipt;
 use libfuzzer_sys::fuzz_target;
 use quorate_fuzz::{files, script::Script};
 use serde_json::Value;
-
-use self::cli::{bounded, fail, receipt};
-use self::receipt::Receipt;
 
 const SIGNED_FIELDS: [&str; 6] =
     ["request", "intent", "lines", "policy", "signatures", "signed_tx"];
@@ -47,12 +37,9 @@ fuzz_target!(|bytes: &[u8]| {
     let edited =
         if script.below(8) == 1 { script.edit(text.as_bytes()) } else { text.clone().into() };
     let file = files::temporary(&edited);
-    let verified = Receipt::read(file.path()).and_then(|receipt| {
-        receipt.check().map_err(|error| error.in_file(file.path()))?;
-        Ok(serde_json::to_value(receipt).expect("JSON"))
-    });
-    match verified {
+    match verify_receipt(file.path()) {
         Ok(receipt) => {
+            let receipt = serde_json::to_value(receipt).expect("JSON");
             let is_same = |it: &Value| SIGNED_FIELDS.iter().all(|name| it[name] == receipt[name]);
             assert!(receipt["cluster"] != genuine["cluster"] || is_same(genuine) || is_same(other));
         }

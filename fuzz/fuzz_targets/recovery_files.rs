@@ -1,64 +1,19 @@
 //! Edits to one input file of `quorate backup recover`. Only the genuine key is ever recovered, and a
 //! chain code that is reported as confirmed is the genuine one.
 #![no_main]
-#![expect(dead_code, unused_imports, reason = "the target uses a part of the CLI's modules")]
-
-// The CLI reaches the table reader through the coordinator, which is not built.
-extern crate self as quorate_coordinator;
-
-#[path = "../../crates/cli/src/args"]
-mod args {
-    pub mod recover;
-
-    #[derive(Debug, clap::Subcommand)]
-    pub enum BackupCommand {}
-}
-#[path = "../../crates/cli/src/verbs/backup/recover/backups.rs"]
-mod backups;
-#[path = "../../crates/cli/src/verbs/backup/recover/solana/balances.rs"]
-mod balances;
-#[path = "../../crates/cli/src"]
-mod cli {
-    pub mod backup;
-    pub mod bounded;
-    pub mod fail;
-    pub mod output;
-}
-#[path = "../../coordinator/web/src/address_book/table.rs"]
-mod internal;
-#[path = "../../crates/cli/src/verbs/backup/recover/key.rs"]
-mod key;
-#[path = "../../crates/cli/src/verbs/backup/recover/source.rs"]
-mod source;
-#[path = "../../crates/cli/src/verbs"]
-mod verbs {
-    pub mod backup {
-        pub(crate) use crate as recover;
-    }
-    pub mod key {
-        #[path = "export/file.rs"]
-        pub mod export;
-    }
-}
-#[path = "../../crates/cli/src/verbs/backup/recover/wallet.rs"]
-mod wallet;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::LazyLock;
 
-use clap::{Args as _, FromArgMatches as _};
+use cli::fail::Fail;
+use cli::fuzzing::{RecoveredKey, RecoveryArgs};
 use libfuzzer_sys::fuzz_target;
 use quorate_core::{export, id::Purpose, testing::rng};
 use quorate_fuzz::backups::{of_member, recovery};
 use quorate_fuzz::{committee::Key, files, script::Script};
 use quorate_policy::statement::{Signature, SignedStatement, Statement};
 use serde_json::json;
-
-use self::args::recover::BackupRecoverArgs;
-use self::cli::{backup, bounded, fail, output};
-use self::{key::RecoveredKey, output::Output, wallet::RecoveredWallet};
-
-const OUTPUT: Output = Output::new(true, true);
 
 /// The files of each command line, by their option. The first is edited.
 const COMMANDS: [&[&str]; 6] = [
@@ -114,29 +69,30 @@ fuzz_target!(|bytes: &[u8]| {
     let names = COMMANDS.get(choice).unwrap_or(&COMMANDS[choice % 5]);
     let files = names.iter().map(|it| files::temporary(&script.edit(GENUINE[it].as_bytes())));
     let files = Vec::from_iter(files);
-    let mut words = vec!["recover", "--chain=solana:mainnet", "--path=m", "--dry-run"];
+    let mut words = vec!["--chain=solana:mainnet", "--path=m", "--dry-run"];
     for (name, file) in names.iter().zip(&files).filter(|(name, _)| **name != "--balances") {
         words.extend(name.starts_with("--").then_some(*name));
         words.push(file.path().to_str().expect("a path in UTF-8"));
     }
-    let matches = BackupRecoverArgs::augment_args(clap::Command::new("")).get_matches_from(words);
-    let mut args = BackupRecoverArgs::from_arg_matches(&matches).expect("valid arguments");
-    args.solana.balances = (names[0] == "--balances").then(|| files[0].path().into());
-    if let Err(fail) = source::read(OUTPUT, &args).and_then(|key| check(&key, &args)) {
+    let args = RecoveryArgs::parse(&words).expect("valid arguments");
+    let balances = (names[0] == "--balances").then(|| files[0].path());
+    if let Err(fail) = RecoveredKey::read(args).and_then(|key| check(&key, balances)) {
         assert!(bytes.len() > 1, "a genuine file was refused: {fail:?}");
         assert!(!fail.message.contains(&GENUINE["--secret-file"][16..48]), "{fail:?}");
     }
 });
 
-fn check(key: &RecoveredKey, args: &BackupRecoverArgs) -> Result<(), fail::Fail> {
+fn check(key: &RecoveredKey, balances: Option<&Path>) -> Result<(), Fail> {
     let chain_code = Key::of(Purpose::Ed25519).public().chain_code();
-    assert_eq!(hex::encode(*key.secret_at(&args.path)?), GENUINE["--secret-file"]);
-    assert!(!key.has_confirmed_chain_code || key.package.chain_code() == chain_code);
-    let Some(path) = &args.solana.balances else { return Ok(()) };
-    let (wallet, mut mints) = (RecoveredWallet::derive(OUTPUT, key, args)?, BTreeSet::new());
-    for balance in balances::read(path, &wallet)? {
-        assert_eq!(balance.owner.to_string(), wallet.main.address);
-        assert!(mints.insert(balance.token.map(|it| it.mint)), "an asset is swept twice");
+    assert_eq!(hex::encode(*key.secret()?), GENUINE["--secret-file"]);
+    assert!(key.confirmed_chain_code().is_none_or(|it| it == chain_code));
+
+    let Some(path) = balances else { return Ok(()) };
+    let swept = key.read_balances(path)?;
+    let mut mints = BTreeSet::new();
+    for (owner, mint) in swept.balances {
+        assert_eq!(owner.to_string(), swept.main_address);
+        assert!(mints.insert(mint), "an asset is swept twice");
     }
     Ok(())
 }

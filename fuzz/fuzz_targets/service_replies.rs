@@ -1,51 +1,6 @@
 //! Replies of services: the coordinator's status of a request or transfer, an OTLP receiver's
 //! response, a transit engine's and a risk gate's. The first byte selects the reader.
 #![no_main]
-#![expect(dead_code, reason = "the target uses a part of the included modules")]
-
-#[path = "../../crates/client/src/error.rs"]
-mod error;
-#[path = "../../coordinator/engine/src/engine/requests/risk_gate/answer.rs"]
-mod gate_answer;
-#[path = "../../crates/service/src/metrics/otlp.rs"]
-mod otlp;
-#[path = "../../crates/service/src/metrics/scrape.rs"]
-mod scrape;
-#[path = "../../crates/client/src/status.rs"]
-mod status;
-#[path = "../../crates/client/src/transfer/status.rs"]
-mod transfer;
-
-/// Replaces the source of the metrics that `otlp` sends. No decoder calls it.
-mod exporter {
-    use std::{sync::atomic::AtomicU64, time::Duration};
-
-    pub struct ServiceIdentity {
-        pub cluster: String,
-        pub party: String,
-        pub started: Duration,
-    }
-
-    pub struct Source {
-        pub identity: ServiceIdentity,
-        pub push_failures: Option<AtomicU64>,
-        pub scrape: crate::scrape::Scrape,
-    }
-
-    impl Source {
-        pub async fn take(&self) -> Option<&Self> {
-            unreachable!("the target sends no metrics")
-        }
-    }
-
-    pub fn hostname() -> String {
-        unreachable!("the target sends no metrics")
-    }
-
-    pub fn since_1970() -> Duration {
-        unreachable!("the target sends no metrics")
-    }
-}
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpListener};
@@ -54,16 +9,14 @@ use std::sync::{LazyLock, Mutex};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use libfuzzer_sys::fuzz_target;
 use prost::Message as _;
+use quorate_client::{State, Status, TransferState, fuzzing::transfer_status};
+use quorate_coordinator_engine::fuzzing::read_gate_answer;
 use quorate_fuzz::files;
 use quorate_keystore::{Device, Places};
 use quorate_policy::{gate::MAX_REASON, intent::SignedIntent};
 use quorate_proto::{settings::Reader, v1};
-use quorate_service::outbound;
+use quorate_service::fuzzing::check_otlp_response;
 use serde_json::Value;
-
-use self::exporter as procfs;
-use self::status::{State, Status};
-use self::transfer::{TransferState, TransferStatus};
 
 /// The next HTTP response of the transit engine.
 static RESPONSE: Mutex<Vec<u8>> = Mutex::new(Vec::new());
@@ -113,7 +66,7 @@ fn check_transfer(bytes: &[u8]) -> Option<()> {
     if wire.transfer_id.is_empty() {
         wire.transfer_id = SignedIntent::decode(&wire.signed_intent).ok()?.digest().to_vec().into();
     }
-    let status = TransferStatus::from_wire(wire.clone(), "c-01").ok()?;
+    let status = transfer_status(wire.clone(), "c-01").ok()?;
     let signed = SignedIntent::decode(&status.signed_intent).expect("an intent");
     assert_eq!(signed.digest()[..], wire.transfer_id);
     assert_eq!((&*signed.intent().cluster_id, &signed.intent().wallet), ("c-01", &status.wallet));
@@ -137,7 +90,7 @@ fn status_and_body(bytes: &[u8]) -> Option<(u16, &[u8])> {
 
 fn check_otlp(bytes: &[u8]) -> Option<()> {
     let (status, body) = status_and_body(bytes)?;
-    match otlp::check_response(status, body) {
+    match check_otlp_response(status, body) {
         Ok(()) => assert!(status < 300),
         Err(message) => assert!(message.chars().count() < 1_000, "{message}"),
     }
@@ -170,7 +123,7 @@ fn check_transit(bytes: &[u8]) -> Option<()> {
 }
 
 fn check_gate(body: &[u8]) -> Option<()> {
-    let said = gate_answer::read(body).ok()?;
+    let said = read_gate_answer(body).ok()?;
     assert!(said.reason.len() <= MAX_REASON);
     assert!(said.reason.bytes().all(|byte| (b' '..=b'~').contains(&byte)), "{:?}", said.reason);
     // A `Value` refuses some unknown fields that the reader skips, such as huge numbers.

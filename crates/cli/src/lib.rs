@@ -54,6 +54,9 @@ pub mod drill;
 mod endpoints;
 mod enrollment;
 pub mod fail;
+#[cfg(any(test, feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod fuzzing;
 mod host_port;
 mod incident;
 pub mod init;

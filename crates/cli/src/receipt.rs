@@ -8,6 +8,8 @@ mod address_book;
 mod archive;
 mod attestation;
 mod delta;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzzing;
 pub(crate) mod gather;
 mod hexadecimal;
 mod key;

@@ -13,6 +13,8 @@ mod device;
 mod dispatch;
 pub mod evidence;
 pub mod freeze;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzzing;
 pub mod help;
 mod incident;
 mod install;

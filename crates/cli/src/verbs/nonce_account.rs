@@ -1,6 +1,8 @@
 //! `quorate wallet nonce-account`: durable nonces, which let a Solana payment wait for approval.
 
 mod data;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(super) mod fuzzing;
 
 use quorate_policy::{
     chain::Address,

@@ -4,6 +4,8 @@
 mod cbor;
 mod display;
 mod frames;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(super) mod fuzzing;
 
 use std::{
     fs::{self, File},

@@ -17,6 +17,7 @@ pub struct CursorHead {
 }
 
 impl CursorHead {
+    #[must_use]
     pub fn parse(cursor: &str) -> Option<Self> {
         let BooksCursor { book, positions, .. } = BooksCursor::parse(cursor)?;
         positions.first().map(|page| Self { book, number: page.number, hash: page.hash })

@@ -6,6 +6,8 @@
 mod backups;
 mod descriptors;
 mod directory;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(in crate::verbs) mod fuzzing;
 mod key;
 mod keystore;
 mod solana;

@@ -2,6 +2,8 @@
 
 mod ascii;
 mod file;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(in crate::verbs) mod fuzzing;
 mod json;
 mod ofac;
 mod parsed;

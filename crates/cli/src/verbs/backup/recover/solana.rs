@@ -1,6 +1,6 @@
 //! Signs Solana transactions. Wallets import only seeds, and a threshold key has none.
 
-mod balances;
+pub(super) mod balances;
 mod message;
 mod sweep;
 

@@ -6,6 +6,8 @@
 mod abi;
 mod descriptor;
 mod function;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(in crate::verbs) mod fuzzing;
 mod roles;
 mod rule;
 
@@ -56,26 +58,39 @@ struct Import {
 pub(in crate::verbs) async fn run(context: &Context, args: &ImportAbiArgs) -> Result<Reply, Fail> {
     let json = read_json(&args.file)?;
     if args.draft.is_none() {
-        let import = import(json, args, None)?;
-        let text = import.toml();
-        let reply = Reply::new(text.clone(), json!({"toml": text, "notes": import.notes}));
-        return Ok(import.add_to(reply));
+        return print_rules(json, args);
     }
+
     let (draft, previous) = (args.draft.clone(), args.previous.clone());
     let change = ChangeArgs { draft, previous, signer: SignerArgs::default() };
     let draft = Draft::open(context, &change).await?;
-    let wallet = draft.wallet(&args.wallet)?;
-    let import = import(json, args, Some((&draft.document, wallet)))?;
-    let edited = draft.edit(|editor| add_rules(editor, wallet, &import.rules))?;
-    if !args.widen_existing_rules {
-        grants::check_not_widened(&draft.document, &edited.document, edited.wallet(&wallet.id)?)?;
-    }
+    let (import, edited) = import_into(&draft, json, args)?;
+
     let reviews = import
         .rules
         .iter()
         .flat_map(|rule| rule.review.iter().map(|text| format!("review rule {}: {text}", rule.id)));
     let notes = reviews.chain(import.remarks()).collect();
     Ok(import.add_to(draft.finish(context, &change, edited, notes).await?))
+}
+
+/// Replies with the rules as TOML, without reading a policy.
+fn print_rules(json: Value, args: &ImportAbiArgs) -> Result<Reply, Fail> {
+    let import = import(json, args, None)?;
+    let text = import.toml();
+    let reply = Reply::new(text.clone(), json!({"toml": text, "notes": import.notes}));
+    Ok(import.add_to(reply))
+}
+
+/// Returns the rules, and the draft with them.
+fn import_into(draft: &Draft, json: Value, args: &ImportAbiArgs) -> Result<(Import, Draft), Fail> {
+    let wallet = draft.wallet(&args.wallet)?;
+    let import = import(json, args, Some((&draft.document, wallet)))?;
+    let edited = draft.edit(|editor| add_rules(editor, wallet, &import.rules))?;
+    if !args.widen_existing_rules {
+        grants::check_not_widened(&draft.document, &edited.document, edited.wallet(&wallet.id)?)?;
+    }
+    Ok((import, edited))
 }
 
 fn read_json(path: &Path) -> Result<Value, Fail> {

@@ -16,19 +16,19 @@ const MAX_ROWS: usize = 1000;
 const MAX_FILE: u64 = 1 << 20;
 
 /// The whole balance of one asset at one address of the wallet.
-pub(super) struct Balance {
+pub(in crate::verbs::backup::recover) struct Balance {
     pub(super) line: usize,
-    pub(super) owner: Address,
+    pub(in crate::verbs::backup::recover) owner: Address,
     /// In lamports, or in the token's base units.
     pub(super) amount: u64,
     /// `None` for SOL.
-    pub(super) token: Option<Token>,
+    pub(in crate::verbs::backup::recover) token: Option<Token>,
 }
 
 /// A token, with the facts that a transfer must state.
 #[derive(Clone, Copy)]
-pub(super) struct Token {
-    pub(super) mint: Address,
+pub(in crate::verbs::backup::recover) struct Token {
+    pub(in crate::verbs::backup::recover) mint: Address,
     pub(super) decimals: u8,
     pub(super) program: TokenProgram,
 }
@@ -43,7 +43,10 @@ pub(super) fn base58(name: &str, text: &str) -> Result<[u8; 32], String> {
     }
 }
 
-pub(super) fn read(path: &Path, wallet: &RecoveredWallet) -> Result<Vec<Balance>, Fail> {
+pub(in crate::verbs::backup::recover) fn read(
+    path: &Path,
+    wallet: &RecoveredWallet,
+) -> Result<Vec<Balance>, Fail> {
     let invalid = |cause: &dyn std::fmt::Display| {
         Fail::invalid(format_args!("{}: {cause}", path.display())).hint(format_args!(
             "write the heading {}, then one row for each balance; for SOL, leave the last three cells empty",
