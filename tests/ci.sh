@@ -56,8 +56,12 @@ part demo build 'planted() { false; true; }; step planted planted; step later tr
 expect 'extra manual' 1 '^demo +FAILED .* planted$' '^extra +blocked' '^manual +passed' '^3 passed, 1 failed'
 expect --status 1 '^demo +FAILED .* planted$' '^tests +passed'
 
+part demo build 'step demo true'
+expect demo 0 '^demo +passed'
+expect --status 1 '^extra +blocked'
+
 part static '' 'step lints false'
-expect 'static build' 1 '^static +FAILED .* lints$'
+expect 'static tests' 1 '^static +FAILED .* lints$'
 part demo build 'step first true; false'
 expect demo 1 '^demo +FAILED .* set-up$'
 part demo build 'step tests counted echo "0 passed, 0 failed"'

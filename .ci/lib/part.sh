@@ -7,7 +7,7 @@ work=$(mktemp -d)
 export CARGO_TERM_COLOR=never CARGO_TERM_PROGRESS_WHEN=never CARGO_INCREMENTAL=0 RUST_BACKTRACE=1 PYTHONDONTWRITEBYTECODE=1
 # AWS-LC's CPU jitter entropy source slows the start of each of the tests' thousands of processes. The kernel's source remains.
 export AWS_LC_SYS_NO_JITTER_ENTROPY=1
-export QUORATE_SKIP_LOG=$results/skips
+export QUORATE_SKIP_LOG=$results/skips QUORATE_FULL_TESTS=1
 # The scripts must not use the profile of whoever runs them.
 export XDG_CONFIG_HOME=$work/config
 unset QUORATE_PROFILE
@@ -30,7 +30,7 @@ trap 'stop_cluster; stop_postgres; rm -rf "$work"' EXIT
 step() {
   local name=$1 started=$SECONDS status outcome=ok
   printf '\n== %s\n' "$name"
-  : >"$work/counted"
+  : >"$results/output"
   set +e
   (
     set -e
@@ -42,18 +42,18 @@ step() {
   # A step counts as one test, unless it has counted its own.
   if [ "$status" != 0 ]; then
     outcome=FAILED
-    grep -qE '^(test result: .*|[0-9]+ passed,) [1-9][0-9]* failed' "$work/counted" || printf '\n0 passed, 1 failed\n' >>"$work/counted"
-  elif [ ! -s "$work/counted" ]; then
-    echo "1 passed, 0 failed" >"$work/counted"
+    grep -qE '^(test result: .*|[0-9]+ passed,) [1-9][0-9]* failed' "$results/output" || printf '\n0 passed, 1 failed\n' >>"$results/output"
+  elif [ ! -s "$results/output" ]; then
+    echo "1 passed, 0 failed" >"$results/output"
   fi
-  awk 1 "$work/counted" >>"$results/tests"
+  awk 1 "$results/output" >>"$results/tests"
   printf '%-6s %5ss  %s\n' "$outcome" "$((SECONDS - started))" "$name" | tee -a "$results/steps"
 }
 
 # Runs a step's command, whose output has test counts for the summary. Cargo succeeds if a filter matches nothing; this does not.
 counted() {
-  "$@" 2>&1 | tee "$work/counted"
-  grep -qE '(^| )[1-9][0-9]* passed' "$work/counted" || { echo "no test ran; correct the step's filter" && exit 1; }
+  "$@" 2>&1 | tee "$results/output"
+  grep -qE '(^| )[1-9][0-9]* passed' "$results/output" || { echo "no test ran; correct the step's filter" && exit 1; }
 }
 
 # Runs a command with none of CI's settings that change what is built.

@@ -48,6 +48,13 @@ python_packages() {
     solders==0.29.0 eth-account==0.14.0 bip-utils==2.12.3 embit==0.8.0 'tronpy[offline]==0.6.2' 'standardwebhooks[asymmetric]==1.4.2'
 }
 
+# Puts Node.js 20.19 or later on the PATH. Debian 12 has version 18.
+node_js() {
+  if [ "$( (node --version 2>/dev/null && echo v20.19.3) | sort -V | head -1)" = v20.19.3 ]; then return; fi
+  if ! conda node nodejs=20; then echo "Node.js 20.19 was not found; install it or micromamba" >&2 && exit 1; fi
+  PATH=$tools/node/bin:$PATH
+}
+
 # foundry anvil|cast: sets QUORATE_ANVIL or QUORATE_CAST. Foundry publishes each binary inside an npm package.
 foundry() {
   debian npm:npm
@@ -57,7 +64,7 @@ foundry() {
 
 # Everything that `cargo test --workspace` can use: device emulators, chain nodes, a database and other third-party programs.
 tools_of_the_tests() {
-  debian curl:curl openssl:openssl strace:strace openssh-client:ssh-keygen bsdutils:script xz-utils:xz \
+  debian curl:curl openssl:openssl strace:strace openssh-client:ssh-keygen bsdutils:script \
     softhsm2 opensc p11-kit p11-kit-modules libp11-kit-dev swtpm libtss2-esys-3.0.2-0 libtss2-rc0 libtss2-mu0 libtss2-tcti-swtpm0 \
     systemd prometheus rsyslog rsyslog-gnutls nginx pgbouncer litecoind
   python_packages
@@ -73,5 +80,4 @@ tools_of_the_slow_tests() {
   python_packages argon2-cffi==25.1.0
   foundry cast
   debian jq:jq xxd:xxd
-  export QUORATE_FULL_TESTS=1
 }

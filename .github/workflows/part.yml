@@ -35,6 +35,11 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
       - run: rustup target add wasm32-unknown-unknown
+      # For Lean, Kotlin, Kubernetes, Vault and Node.js, which the parts take from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - name: Date the sources before any build, which cargo would otherwise repeat
         run: git ls-files -z | xargs -0 touch --no-dereference --date "$(git log -1 --format=%cI)"
       - id: part

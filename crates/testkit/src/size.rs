@@ -1,6 +1,6 @@
 //! Chooses between the quick and the full size of a test.
 
-/// Returns whether `QUORATE_FULL_TESTS=1` asks for full sizes, as `.ci/run --full` does.
+/// Returns whether `QUORATE_FULL_TESTS=1` asks for full sizes, as `.ci/run full-size` does.
 pub fn is_full() -> bool {
     std::env::var_os("QUORATE_FULL_TESTS").is_some_and(|value| value == "1")
 }
