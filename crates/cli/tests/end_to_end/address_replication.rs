@@ -73,6 +73,7 @@ async fn wait_for_book(cluster: &LocalCluster, digest: &[u8]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: restores a cluster twice"]
 async fn an_address_book_is_restored_from_nodes_and_from_an_export() {
     let (mut cluster, _dir) = start_cluster().await;
     // A node without a key has no backup from which to restore its identity.

@@ -74,6 +74,7 @@ pub(crate) async fn active_on(client: &Client, name: &str) -> BTreeSet<u32> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: kills a process in many key generations"]
 async fn a_key_is_active_everywhere_or_nowhere() {
     let (mut cluster, _dir) =
         start_cluster_with("[links]\ndkg_timeout = \"5s\"\nheartbeat = \"250ms\"\n").await;

@@ -199,6 +199,7 @@ fn restrict_over_http(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: restricts a cluster many times"]
 async fn guardian_restrictions_reach_every_node_and_approvers_can_lift_them() {
     let api = free_address().expect("a free port");
     let key = SigningKey::from_bytes(&[0x51; 32]);

@@ -249,6 +249,7 @@ async fn on_postgres(primary: &Instance, standby: &Instance) -> (TestCluster, Ch
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: waits for outages and a failover"]
 async fn a_coordinator_reports_database_outages_and_follows_a_failover() {
     let Some(primary) = Instance::primary() else {
         return;

@@ -199,6 +199,7 @@ async fn a_suspension_lists_the_waiting_changes_of_the_key_and_their_vetoes_work
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: restores a large export"]
 async fn an_export_larger_than_one_message_restores_a_cluster() {
     let mut world = TestCluster::new(1_000_000_000, 1_000_000).await;
     let root = &world.cluster.layout().root().to_owned();

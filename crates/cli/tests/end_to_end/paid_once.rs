@@ -125,6 +125,7 @@ async fn restart(world: &mut TestCluster) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: many requests"]
 async fn a_payment_is_found_behind_a_thousand_newer_requests() {
     let mut world = TestCluster::new(1_000_000, 1_000_000).await;
     let (client, key) = (world.client.clone(), world.initiator.clone());

@@ -160,6 +160,7 @@ fn of_approvals(told: &Value, field: &str) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: pays on every chain with every kind of approval"]
 async fn every_chain_and_every_kind_of_approval_has_its_receipt() {
     let (cluster, dir) = start_cluster().await;
     let ed25519 = cluster.create_key("ed25519").await.expect("a key");

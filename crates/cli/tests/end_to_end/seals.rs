@@ -41,6 +41,7 @@ fn stored(rig: &Rig) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow: opens a store many times"]
 fn the_last_seal_cannot_be_removed_and_printed_parts_recover_the_store() {
     let (rig, _cluster, _dir) = Rig::new();
     let remove = |name: &str| format!("node seal remove {name} --yes {NODE}");

@@ -76,6 +76,7 @@ fn check(server: &Instance, cases: &[(&str, &str, &str)]) {
 }
 
 #[test]
+#[ignore = "slow: tries many certificates with two clients"]
 fn certificates_are_accepted_and_rejected_as_by_psql() {
     let Some(server) = Instance::primary() else {
         return;

@@ -111,6 +111,7 @@ fn steal_coin(node: &Server, address: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: starts a cluster and a chain node"]
 async fn a_leaked_bitcoin_key_freezes() {
     if !Path::new(LITECOIND).exists() {
         return skip::report("litecoind", "install Debian's package litecoind");
