@@ -1,8 +1,8 @@
 //! Selects the rule that a run breaks deliberately, to test that the invariants detect it.
 //!
-//! The node's source has no switches. `evidence/mutants/mutants_node.toml` lists the change that breaks each
-//! rule, and `evidence/mutants/mutants_node.py` weaves all of them into a copy of the source, where they follow
-//! this selection. Functions marked as "a test of the woven copy" get `#[test]` there.
+//! The node's source has no switches. `evidence/mutants/mutants_node.toml` lists the change that
+//! breaks each rule, and `mutants_node.py` weaves all of them into a copy of the source, where they
+//! follow this selection. Functions marked as "a test of the woven copy" get `#[test]` there.
 //!
 //! The selection is thread-local, so it affects only the run that has set it.
 
@@ -39,8 +39,8 @@ impl Mutant {
         }
     }
 
-    /// Prints how the broken rule was detected. `evidence/mutants/mutants_node.py` requires such a line for
-    /// every rule.
+    /// Prints how the broken rule was detected. `evidence/mutants/mutants_node.py` requires such a
+    /// line for every rule.
     pub(crate) fn report_detection(self, detector: &str, violation: &str) {
         super::show(&format!("simulator: {} is found by {detector}: {violation}", self.name()));
     }

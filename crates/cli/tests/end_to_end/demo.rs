@@ -133,7 +133,7 @@ fn the_demo_passes_its_checks_and_its_signatures_verify() {
                     }
                     continue;
                 }
-                // The list of checks covers it, and `tests/chains/verify_demo.py` verifies it with tronpy.
+                // The list of checks covers it, and `verify_demo.py` verifies it with tronpy.
                 "tron:nile" => {
                     outcomes.pop();
                     continue;

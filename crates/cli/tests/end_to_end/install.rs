@@ -1,5 +1,5 @@
-//! `quorate install`, and the services' systemd notifications. `tests/deploy/install.sh` tests the same with
-//! real systemd.
+//! `quorate install`, and the services' systemd notifications. `tests/deploy/install.sh` tests the
+//! same with real systemd.
 
 use std::{
     fs,

@@ -1,4 +1,5 @@
-//! `quorate rpc serve` against a real chain. `tests/interop/integrations.sh` covers the third-party tools.
+//! `quorate rpc serve` against a real chain. `tests/interop/integrations.sh` covers the third-party
+//! tools.
 
 use std::{
     io::{BufRead as _, BufReader},

@@ -56,8 +56,8 @@ pub(crate) fn assert_output(output: &Output, code: i32, words: &str) {
     assert!(said.contains(words), "{words:?} is missing from:\n{said}");
 }
 
-/// Runs the CLI on a terminal and types `keys`. Its editor introduces a typo, and reverts it when it
-/// is opened again.
+/// Runs the CLI on a terminal and types `keys`. Its editor introduces a typo, and reverts it when
+/// it is opened again.
 pub(crate) fn run_on_terminal(dir: &Path, line: &str, keys: &str) -> Output {
     let mut child = Command::new("script")
         .args(["-qec", &format!("\"$QUORATE\" {line}"), "/dev/null"])
