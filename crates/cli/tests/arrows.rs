@@ -125,7 +125,8 @@ fn a43_no_paillier_crate_is_a_dependency() {
     assert!(found.is_empty(), "{found:?}");
 }
 
-/// `verbs` uses all other modules of the CLI, so any use of it would be a cycle.
+/// `verbs` uses all other modules of the CLI, so any use of it would be a cycle. Only the two
+/// entry points stand above it.
 #[test]
 fn no_module_of_the_cli_depends_on_the_subcommands() {
     let mut paths = vec![PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/src"))];
@@ -144,7 +145,8 @@ fn no_module_of_the_cli_depends_on_the_subcommands() {
             users.extend(path.file_name().map(ToOwned::to_owned));
         }
     }
-    assert_eq!(users, ["lib.rs"]);
+    users.sort();
+    assert_eq!(users, ["fuzzing.rs", "lib.rs"]);
 }
 
 /// Without it, `cargo test -p CRATE` lacks the optional chain families that the tests expect.
