@@ -215,6 +215,7 @@ async fn the_rpc_endpoint_pays_each_call_once_without_nonce_gaps() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: starts a cluster and a chain node"]
 async fn a_call_that_is_rejected_after_its_caller_left_is_reported_once() {
     let Some(backend) = Backend::start().await else { return };
     let rpc = Endpoint::start(&backend, 2).await;

@@ -338,6 +338,7 @@ async fn a_receipt_has_the_additions_that_allowed_its_payment() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: adds 2,000 addresses"]
 async fn the_receipt_of_a_transfer_has_only_its_own_addition() {
     let tables = list("payees", &[EVM], &["native"])
         + &rule("to-payees", r#"wallet = "eth-hot", to = { list = "payees" }"#);

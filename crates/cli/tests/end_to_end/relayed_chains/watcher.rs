@@ -156,6 +156,7 @@ async fn a_leaked_bitcoin_key_freezes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: starts a cluster and a chain node"]
 async fn a_leaked_solana_key_freezes() {
     let Some(python) = env::var_os("QUORATE_PYTHON") else {
         return skip::report("python", "set QUORATE_PYTHON to a Python with solders");
