@@ -68,4 +68,15 @@ part demo build 'step tests counted echo "0 passed, 0 failed"'
 expect demo 1 'no test ran' '^demo +FAILED'
 part demo build 'step demo .ci/skips.sh report demo unlisted "install it"'
 expect demo 1 '^UNEXPECTED SKIP' '^demo +FAILED'
+
+# A part ends only after its cluster, whose processes still write files when they are told to stop.
+cat >service <<'END'
+trap 'sleep 1; touch stopped; exit' TERM
+echo "pids = [$$]" >"$1"
+while sleep 0.1; do :; done
+END
+# shellcheck disable=SC2016 # the part expands the variable
+part demo build 'bash service "$connection" & until [ -s "$connection" ]; do sleep 0.1; done; step demo true'
+expect demo 0 '^demo +passed'
+if [ ! -e stopped ]; then echo "a part ended before its cluster; make stop_cluster wait" >&2 && exit 1; fi
 echo "CI reports passed, failed and blocked parts"

@@ -37,11 +37,20 @@ start_cluster() {
   "$1" demo --keep-running --connection "$connection" --dir "$(mktemp -u "$work/cluster-XXXXXX")" "${@:2}"
 }
 
+# Waits until the processes have ended, because they write into their folder while they stop.
 stop_cluster() {
-  local pids
+  local pids pid
   if [ ! -e "$connection" ]; then return 0; fi
   read -ra pids <<<"$(grep -oE '^pids = .*' "$connection" | tr -dc '0-9 ')"
   kill "${pids[@]}" 2>/dev/null || true
+  for pid in "${pids[@]}"; do
+    for _ in {1..300}; do
+      # A process that has ended but that nobody has reaped has no program.
+      if [ ! -e "/proc/$pid/exe" ]; then continue 2; fi
+      sleep 0.1
+    done
+    kill -KILL "$pid" 2>/dev/null || true
+  done
   rm "$connection"
 }
 
