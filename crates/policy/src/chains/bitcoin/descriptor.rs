@@ -2,9 +2,9 @@
 
 use bitcoin::NetworkKind;
 use bitcoin::bech32::Fe32;
-use bitcoin::bech32::primitives::checksum::{Checksum, Engine, PackedFe32 as _};
 use bitcoin::bip32::{ChainCode, ChildNumber, Fingerprint, Xpub};
 use bitcoin::secp256k1::Secp256k1;
+use subtle::{ConditionallySelectable as _, ConstantTimeEq as _};
 
 use super::MAX_BELOW;
 use crate::base::path::MAX_PATH;
@@ -79,44 +79,52 @@ pub fn of(
     })
 }
 
-/// The checksum code of BIP 380, a longer variant of bech32's.
-#[derive(Clone, Copy, Debug)]
-enum Bip380 {}
-
-impl Checksum for Bip380 {
-    type MidstateRepr = u64;
-    // The length up to which any three errors are detected.
-    const CODE_LENGTH: usize = 49_154;
-    const CHECKSUM_LENGTH: usize = 8;
-    const GENERATOR_SH: [u64; 5] =
-        [0xf5_dee5_1989, 0xa9_fdca_3312, 0x1b_ab10_e32d, 0x37_06b1_677a, 0x64_4d62_6ffd];
-    const TARGET_RESIDUE: u64 = 1;
-}
-
 /// Returns the eight characters after `#`, or `None` if the text has a character that descriptors
 /// do not allow.
 ///
-/// The text may contain a private key, so it is not copied.
+/// The text may contain a private key, so it is not copied, and no branch or address depends on an
+/// allowed character. That rules out the checksum engine of `bech32`, which branches on its state.
 #[must_use]
 pub fn checksum(text: &str) -> Option<String> {
-    /// Three groups of 32 characters. The checksum covers each character's position in its group,
-    /// and the group numbers of every three characters.
-    const CHARACTERS: &str = "0123456789()[],'/*abcdefgh@:$%{}IJKLMNOPQRSTUVWXYZ&+-.;<=>?!^_|~ijklmnopqrstuvwxyzABCDEFGH`#\"\\ ";
-
-    let mut engine = Engine::<Bip380>::new();
+    // The checksum covers each character's position in its group, and the group numbers of every
+    // three characters.
+    let mut residue = 1_u64;
     for three in text.as_bytes().chunks(3) {
         let mut groups = 0_u8;
         for byte in three {
-            let place = u8::try_from(CHARACTERS.bytes().position(|it| it == *byte)?).ok()?;
-            engine.input_fe(Fe32::try_from(place & 31).ok()?);
-            groups = groups.checked_mul(3)?.checked_add(place >> 5)?;
+            let place = place_of(*byte)?;
+            residue = append(residue, place & 31);
+            groups = groups.wrapping_mul(3).wrapping_add(place >> 5);
         }
-        engine.input_fe(Fe32::try_from(groups).ok()?);
+        residue = append(residue, groups);
     }
-    engine.input_target_residue();
+    let residue = [0; 8].into_iter().fold(residue, append) ^ 1;
 
-    let character = |place| Fe32::try_from(engine.residue().unpack(place)).ok();
-    (0..Bip380::CHECKSUM_LENGTH).rev().map(|place| character(place).map(Fe32::to_char)).collect()
+    let character = |shift: u32| Fe32::try_from((residue >> shift) & 31).ok().map(Fe32::to_char);
+    (0..40).step_by(5).rev().map(character).collect()
+}
+
+/// Finds a character in the three groups of 32 that descriptors allow.
+fn place_of(byte: u8) -> Option<u8> {
+    const CHARACTERS: &str = "0123456789()[],'/*abcdefgh@:$%{}IJKLMNOPQRSTUVWXYZ&+-.;<=>?!^_|~ijklmnopqrstuvwxyzABCDEFGH`#\"\\ ";
+
+    let mut found = u8::MAX;
+    for (character, place) in CHARACTERS.bytes().zip(0_u8..) {
+        found.conditional_assign(&place, character.ct_eq(&byte));
+    }
+    (found != u8::MAX).then_some(found)
+}
+
+/// Appends a symbol of five bits to the residue of BIP 380's code.
+fn append(residue: u64, symbol: u8) -> u64 {
+    const GENERATOR: [u64; 5] =
+        [0xf5_dee5_1989, 0xa9_fdca_3312, 0x1b_ab10_e32d, 0x37_06b1_677a, 0x64_4d62_6ffd];
+
+    let mut next = ((residue & 0x7_ffff_ffff) << 5) ^ u64::from(symbol);
+    for (multiple, bit) in GENERATOR.iter().zip(35_u32..) {
+        next ^= u64::conditional_select(multiple, &0, ((residue >> bit) & 1).ct_eq(&0));
+    }
+    next
 }
 
 #[cfg(test)]
@@ -125,7 +133,6 @@ mod tests {
 
     #[test]
     fn checksums_match_the_published_ones() {
-        Bip380::sanity_check();
         for text in [
             // BIP 380, test vectors.
             "raw(deadbeef)#89f8spxm",
