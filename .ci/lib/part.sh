@@ -7,6 +7,8 @@ work=$(mktemp -d)
 export CARGO_TERM_COLOR=never CARGO_TERM_PROGRESS_WHEN=never CARGO_INCREMENTAL=0 RUST_BACKTRACE=1 PYTHONDONTWRITEBYTECODE=1
 # AWS-LC's CPU jitter entropy source slows the start of each of the tests' thousands of processes. The kernel's source remains.
 export AWS_LC_SYS_NO_JITTER_ENTROPY=1
+# The compiler's allocator then asks for huge pages, which saves page faults and address translations in a virtual machine.
+export MALLOC_CONF=thp:always,metadata_thp:always
 export QUORATE_SKIP_LOG=$results/skips QUORATE_FULL_TESTS=1
 # The scripts must not use the profile of whoever runs them.
 export XDG_CONFIG_HOME=$work/config
