@@ -204,6 +204,10 @@ impl TraceReader {
         let (method, params) = source.call(block.number, block.hash);
         let error = match self.endpoint.call_within::<Box<RawValue>>(TIMEOUT, method, params).await
         {
+            // Behind a load balancer, this call may reach a node that does not have the block yet.
+            Ok(answer) if answer.get() == "null" => {
+                self.endpoint.invalid(format_args!("no traces of block {}", block.number))
+            }
             Ok(answer) => {
                 self.states().remove(&source);
                 return Ok(source.transfers(&answer, block));

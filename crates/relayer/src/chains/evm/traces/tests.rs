@@ -146,11 +146,18 @@ async fn an_answer_that_does_not_cover_the_block_tells_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failing_source_is_retried_before_it_is_left_out() {
-    let (reader, _) = reader(|method| (method == NESTED).then(|| json!({"code": -32000})));
-    for _ in 1..MAX_FAILURES {
-        assert!(amounts(&reader).await.is_err());
+    // A node that lacks the block answers with an error, or with `null`.
+    for answer in [json!({"code": -32000}), Value::Null] {
+        for name in [NESTED, "trace_block", "eth_getLogs"] {
+            let scripted = answer.clone();
+            let (reader, _) = reader(move |method| (method == name).then(|| scripted.clone()));
+
+            for _ in 1..MAX_FAILURES {
+                assert!(amounts(&reader).await.is_err(), "{name}: {answer}");
+            }
+            assert_eq!(amounts(&reader).await, Ok(None), "{name}: {answer}");
+        }
     }
-    assert_eq!(amounts(&reader).await, Ok(None));
 }
 
 #[test]
