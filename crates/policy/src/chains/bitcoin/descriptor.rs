@@ -82,8 +82,9 @@ pub fn of(
 /// Returns the eight characters after `#`, or `None` if the text has a character that descriptors
 /// do not allow.
 ///
-/// The text may contain a private key, so it is not copied, and no branch or address depends on an
-/// allowed character. That rules out the checksum engine of `bech32`, which branches on its state.
+/// The text may contain a private key, so it is not copied, and its residue is computed in constant
+/// time. That rules out the checksum engine of `bech32`, which branches on its state. Only the final
+/// eight characters are looked up in a table.
 #[must_use]
 pub fn checksum(text: &str) -> Option<String> {
     // The checksum covers each character's position in its group, and the group numbers of every
