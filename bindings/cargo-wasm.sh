@@ -3,6 +3,7 @@
 # installed in the target folder.
 #
 #   bindings/cargo-wasm.sh COMMAND [ARGUMENT...]
+#   bindings/cargo-wasm.sh --check    only makes sure that the target is installed
 set -euo pipefail
 cd "$(dirname "$0")"
 target=wasm32-unknown-unknown toolchain=$PWD/target/rust
@@ -14,6 +15,7 @@ if [ ! -d "$(rustc --print target-libdir --target "$target")" ]; then
   fi
   PATH=$toolchain/bin:$PATH
 fi
+if [ "${1:-}" = --check ]; then exit; fi
 # The locations of panics would put the builder's folders into a published module.
 exec cargo "${1:?name a cargo command}" --locked --target "$target" --target-dir target/wasm \
   --config "target.$target.rustflags=['--remap-path-prefix=${PWD%/*}=quorate', '--remap-path-prefix=${CARGO_HOME:-$HOME/.cargo}=cargo']" "${@:2}"

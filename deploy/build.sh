@@ -16,6 +16,7 @@ usage: deploy/build.sh [OPTION]...
   --native FILE       a quorate binary for this machine, which generates manual pages and completions when cross-building
   --version TEXT      [default: the binary's version and the commit time]
   --fast              compress quickly, for tests
+  --check             only check that the compilers for the architecture are installed
 Honours SOURCE_DATE_EPOCH, DEBFULLNAME and DEBEMAIL.
 END
 }
@@ -25,7 +26,7 @@ fail() {
   exit 1
 }
 
-out=dist arch='' binary='' node_binary='' native='' version='' deb_compression=(-Zxz -z6) gzip_level=-9
+out=dist arch='' binary='' node_binary='' native='' version='' check=false deb_compression=(-Zxz -z6) gzip_level=-9
 while [ $# -gt 0 ]; do
   case $1 in
   --out | --arch | --binary | --node-binary | --native | --version)
@@ -35,6 +36,7 @@ while [ $# -gt 0 ]; do
     shift
     ;;
   --fast) deb_compression=(-Zgzip -z1) gzip_level=-1 ;;
+  --check) check=true ;;
   --help) usage && exit ;;
   *) usage >&2 && exit 2 ;;
   esac
@@ -60,13 +62,20 @@ arch_of() {
   esac
 }
 
-# Builds the binary $2 for the architecture $1 and prints its path. Local paths are remapped.
-compile() {
-  local gnu triple flags selection=(--bin "$2") folder=${CARGO_TARGET_DIR:-$source/target} home=${CARGO_HOME:-$HOME/.cargo}
+check_compilers() {
+  local gnu triple
   gnu=$(gnu_type "$1") || exit
   triple=${gnu/-/-unknown-}
   command -v "$gnu-gcc" >/dev/null || fail "$gnu-gcc is missing: install gcc-${gnu/_/-}"
   [ -d "$(rustc --print target-libdir --target "$triple")" ] || fail "Rust's library for $1 is missing: rustup target add $triple"
+}
+
+# Builds the binary $2 for the architecture $1 and prints its path. Local paths are remapped.
+compile() {
+  local gnu triple flags selection=(--bin "$2") folder=${CARGO_TARGET_DIR:-$source/target} home=${CARGO_HOME:-$HOME/.cargo}
+  check_compilers "$1"
+  gnu=$(gnu_type "$1")
+  triple=${gnu/-/-unknown-}
   # The node has other flags, so in one folder each build would invalidate the other.
   if [ "$2" = quorate-node ]; then folder+=/node; fi
   folder=$(realpath -m "$folder")
@@ -137,6 +146,7 @@ make_tree() {
   install -D -m 644 -t "$1/lib/systemd/system" "$source"/deploy/systemd/*.service
   install -D -m 644 "$source/deploy/systemd/sysusers.conf" "$1/lib/sysusers.d/quorate.conf"
   install -D -m 644 -t "$share/quorate/drop-ins" "$source"/deploy/systemd/drop-ins/*.conf
+  install -D -m 755 -t "$share/quorate/kms" "$source"/deploy/kms/*.sh
   cp "$source/signer-node/node.full.toml" "$source/coordinator/coordinator.full.toml" "$share/quorate/examples"
   copy "$share/doc/quorate" README.md SECURITY.md CHANGELOG.md docs
   describe_components "$1"
@@ -200,6 +210,11 @@ make_deb() {
 }
 
 here=$(dpkg --print-architecture)
+if $check; then
+  check_compilers "${arch:-$here}"
+  check_compilers "$here"
+  exit
+fi
 if [ -n "$binary" ]; then
   found=$(arch_of "$binary")
   [ "${arch:=$found}" = "$found" ] || fail "$binary is for $found, not for $arch"

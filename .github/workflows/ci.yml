@@ -1,4 +1,5 @@
 # One job for each script in .ci/parts. The first tier runs on every change, and every part nightly and on request.
+# The jobs for macOS and Windows are not parts, because parts need Linux.
 name: CI
 
 on:
@@ -35,6 +36,31 @@ jobs:
     needs: [build]
     uses: ./.github/workflows/part.yml
     with: { part: manual }
+
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install 1.95 --profile minimal --no-self-update
+      - run: cargo +1.95 test --locked -p quorate-core
+      - run: cargo +1.95 build --locked -p quorate
+      - run: target/debug/quorate --version
+
+  windows:
+    runs-on: windows-latest
+    timeout-minutes: 60
+    steps:
+      # Tests compare files byte for byte.
+      - run: git config --global core.autocrlf false
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install 1.95 --profile minimal --no-self-update
+      # The examples use the module `io`, which needs Unix.
+      - run: cargo +1.95 test --locked -p quorate-core --lib --test protocols
 
   api:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
@@ -77,6 +103,11 @@ jobs:
     uses: ./.github/workflows/part.yml
     with: { part: deploy }
 
+  dist:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    uses: ./.github/workflows/part.yml
+    with: { part: dist, minutes: 120 }
+
   full-size:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     needs: [build]
@@ -93,6 +124,12 @@ jobs:
     needs: [release]
     uses: ./.github/workflows/part.yml
     with: { part: interop }
+
+  kms:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: [build]
+    uses: ./.github/workflows/part.yml
+    with: { part: kms }
 
   knots:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -10,6 +10,9 @@ on:
       is-build:
         type: boolean
         default: false
+      minutes:
+        type: number
+        default: 45
 
 permissions:
   contents: read
@@ -17,7 +20,7 @@ permissions:
 jobs:
   run:
     runs-on: ubuntu-latest
-    timeout-minutes: 45
+    timeout-minutes: ${{ inputs.minutes }}
     container:
       # The recorded API releases are in the rustdoc format of this compiler.
       image: rust:1.95-bookworm
