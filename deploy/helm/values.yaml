@@ -9,12 +9,18 @@ images:
 imagePullSecrets: []
 
 # Every service has these keys:
-#   config       its TOML configuration, as YAML. The chart sets the listeners, the TLS files and the paths of the data.
+#   config       its TOML configuration, as YAML. The chart sets the TLS files and the paths of the data.
 #                Relative paths name files of the service's Secrets. `null` removes a default.
+#                Listeners default to [::], which accepts IPv4 and IPv6. You can change their addresses, but not their ports.
 #   storage      its volume. Kubernetes refuses later changes; resize the PersistentVolumeClaim itself.
 #   maintenance  true runs an idle container in place of the service, for commands that need it stopped.
 #   ingress, egress   NetworkPolicy rules. DNS and `metrics.from` are added; all other traffic is denied.
-#   resources, nodeSelector, tolerations   as in a pod.
+#   resources    as in a container.
+#   tlsOnVolume  true reads the cluster file and the TLS files from /data/tls, where the pod can renew them, not from a Secret.
+#   podTemplate  `metadata` and `spec` to merge into its pod. Its container is named like the service, such as `node`.
+#                `null` removes a field. An item of a list is merged into the one with its name (for volumeMounts, its
+#                mountPath), or else appended. A list of strings replaces the chart's.
+#   nodeSelector, tolerations   deprecated; set them in podTemplate.spec.
 
 node:
   enabled: false
@@ -38,12 +44,13 @@ node:
     - ports: [{port: 7443}]
   resources:
     requests: {cpu: 500m, memory: 512Mi}
-  nodeSelector: {}
-  tolerations: []
+  tlsOnVolume: false
+  podTemplate: {}
 
 coordinator:
   enabled: false
   # Exposes port 7443, and port 8443 if `config` has an `http` table. A load balancer must pass TLS through.
+  # Takes `annotations`, `labels`, and any field of a Service's spec except `selector`. `ports` are merged by name: grpc, http.
   service: {type: ClusterIP, annotations: {}}
   config: {}
   storage: {size: 100Gi, className: "", accessMode: ReadWriteOncePod}
@@ -54,8 +61,8 @@ coordinator:
   egress: []
   resources:
     requests: {cpu: 500m, memory: 512Mi}
-  nodeSelector: {}
-  tolerations: []
+  tlsOnVolume: false
+  podTemplate: {}
 
 relayer:
   enabled: false
@@ -72,8 +79,8 @@ relayer:
     - ports: [{port: 7443}, {port: 443}]
   resources:
     requests: {cpu: 250m, memory: 256Mi}
-  nodeSelector: {}
-  tolerations: []
+  tlsOnVolume: false
+  podTemplate: {}
 
 watcher:
   enabled: false
@@ -90,14 +97,16 @@ watcher:
     - ports: [{port: 7443}, {port: 443}]
   resources:
     requests: {cpu: 250m, memory: 256Mi}
-  nodeSelector: {}
-  tolerations: []
+  tlsOnVolume: false
+  podTemplate: {}
 
 dns:
   # The NetworkPolicy peers that answer DNS queries.
   to:
     - namespaceSelector:
         matchLabels: {kubernetes.io/metadata.name: kube-system}
+  # The port of their pods, which can differ from that of their Service.
+  port: 53
 
 metrics:
   # The NetworkPolicy peers that may read /metrics on port 9464, which has no authentication.

@@ -1,10 +1,34 @@
-{{/* A service's configuration file. Takes `role`, the user's `config` and the service's `owned` keys. */}}
+{{/* A service's configuration file. Takes `role`, `service` and its `values`. */}}
 {{- define "quorate.config" -}}
-{{- $tls := dict "ca" "ca.pem" "crl" "crl.pem" "cert" "tls.pem" "key" "tls.key" }}
-{{- $owned := merge (dict "cluster" "cluster.toml" "tls" $tls "metrics" (dict "listen" "0.0.0.0:9464")) .owned }}
-{{- include "quorate.refuseOwnedKeys" (dict "path" (print .role ".config") "config" .config "owned" $owned) }}
-{{- include "quorate.toml" (dict "path" list "table" (mergeOverwrite (deepCopy .config) $owned)) | trim }}
+{{- $path := print .role ".config" }}
+{{- $config := deepCopy .values.config }}
+{{- $folder := ternary "/data/tls/" "" (.values.tlsOnVolume | default false) }}
+{{- $tls := dict "ca" (print $folder "ca.pem") "crl" (print $folder "crl.pem") "cert" (print $folder "tls.pem") "key" (print $folder "tls.key") }}
+{{- $owned := merge (dict "cluster" (print $folder "cluster.toml") "tls" $tls) .service.owned }}
+{{- include "quorate.refuseOwnedKeys" (dict "path" $path "config" $config "owned" $owned) }}
+
+{{- $_ := set $config "metrics" ($config.metrics | default dict) }}
+{{- include "quorate.setListener" (dict "path" (print $path ".metrics") "table" $config.metrics "port" 9464) }}
+{{- if eq .role "coordinator" }}
+{{- include "quorate.setListener" (dict "path" $path "table" $config "port" 7443) }}
+{{- with $config.http }}
+{{- include "quorate.setListener" (dict "path" (print $path ".http") "table" . "port" 8443) }}
+{{- end }}
+{{- end }}
+{{- include "quorate.toml" (dict "path" list "table" (mergeOverwrite $config $owned)) | trim }}
 {{ end }}
+
+{{/*
+Gives `table` a `listen` address with the `port` that the pod declares. The default also accepts IPv4, because a new network
+namespace has net.ipv6.bindv6only=0.
+*/}}
+{{- define "quorate.setListener" -}}
+{{- $address := .table.listen | default (printf "[::]:%d" .port) | toString }}
+{{- if not (hasSuffix (printf ":%d" .port) $address) }}
+{{- fail (printf "%s.listen has another port than the pod; use port %d, as in 0.0.0.0:%d" .path .port .port) }}
+{{- end }}
+{{- $_ := set .table "listen" $address }}
+{{- end }}
 
 {{- define "quorate.refuseOwnedKeys" -}}
 {{- range $key, $value := .owned }}

@@ -26,12 +26,8 @@ coordinator:
   command: [quorate, coordinator, run]
   owned:
     schema: 1
-    listen: 0.0.0.0:7443
     store: /data/coordinator.db
     retention: {archive: /data/archive}
-    {{- if .config.http }}
-    http: {listen: "0.0.0.0:8443"}
-    {{- end }}
 {{- end }}{{ end }}
 {{- if .Values.relayer.enabled }}
 relayer:

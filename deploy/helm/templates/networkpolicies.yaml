@@ -6,7 +6,9 @@
 {{- with $.Values.metrics.from }}
 {{- $ingress = append $ingress (dict "from" . "ports" (list (dict "port" 9464))) }}
 {{- end }}
-{{- $dns := dict "to" $.Values.dns.to "ports" (list (dict "port" 53 "protocol" "UDP") (dict "port" 53 "protocol" "TCP")) }}
+{{- /* `helm upgrade --reuse-values` keeps the defaults of the installed chart, which may lack this one. */}}
+{{- $dnsPort := $.Values.dns.port | default 53 }}
+{{- $dns := dict "to" $.Values.dns.to "ports" (list (dict "port" $dnsPort "protocol" "UDP") (dict "port" $dnsPort "protocol" "TCP")) }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
