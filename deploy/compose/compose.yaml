@@ -2,8 +2,13 @@
 # Every secret is in one volume, so never use it for real funds. See docs/guides/containers.md.
 name: quorate-trial
 
+x-build: &build
+  context: ../..
+  dockerfile: deploy/Containerfile
+  args: {PROGRAMS: source}
+
 x-service: &service
-  image: quorate
+  image: quorate-trial
   # The images are built here. A registry's image of the same name is somebody else's.
   pull_policy: never
   read_only: true
@@ -22,7 +27,7 @@ x-step: &step
 
 x-node: &node
   <<: *service
-  image: quorate-node
+  image: quorate-trial-node
   depends_on:
     init: {condition: service_completed_successfully}
 
@@ -36,7 +41,7 @@ x-chain-client: &chain-client
 services:
   init:
     <<: *step
-    build: {context: ../../dist, dockerfile: ../deploy/Containerfile}
+    build: *build
     pull_policy: build
     command: [init]
 
@@ -58,7 +63,7 @@ services:
 
   node-1:
     <<: *node
-    build: {context: ../../dist, dockerfile: ../deploy/Containerfile, target: node}
+    build: {<<: *build, target: node}
     pull_policy: build
     command: [run, --config, custody/node-1/node.toml]
 
