@@ -36,14 +36,7 @@ fi
 
 deploy/build.sh --fast --binary "$binary" --out "$work/dist" >/dev/null &
 packing=$!
-# The base image has only packages that every Debian image has, from this machine's release and apt sources.
-# shellcheck source=/dev/null
-release=$(. /etc/os-release && echo "$VERSION_CODENAME")
-# shellcheck disable=SC2016 # apt fills these in
-apt-get indextargets --no-release-info --format 'deb $(REPO_URI) $(RELEASE) $(COMPONENT)' | grep -E " $release main$" | sort -u >"$work/sources.list"
-apt-config dump | grep -E '^Acquire::(https?::|Check-)' >"$work/apt.conf" || true
-mmdebstrap --quiet --variant=extract --include=coreutils,dash,grep,libgcc-s1,tar,util-linux --aptopt="$work/apt.conf" \
-  "$release" "$work/base.tar" "$work/sources.list" </dev/null
+tests/deploy/base_image.sh "$work/base.tar"
 wait "$packing"
 
 # The PID namespace ends every service with the test.

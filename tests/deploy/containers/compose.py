@@ -16,21 +16,41 @@ KNOWN_KEYS = {
     *("network_mode", "networks", "ports", "profiles", "restart", "stop_grace_period"),
     *("read_only", "cap_drop", "security_opt"),
 }
+RUST_IMAGE = "localhost/rust"
+# Checks that the build context has the workspace but no build output, and delivers the programs under test.
+MOCK_CARGO = """#!/bin/sh -e
+test -f Cargo.lock
+test -d crates/policy/src/rules/document/target
+mkdir target
+cp -r /prebuilt/bin target/release
+"""
+
+
+def create_rust_image(runtime: Runtime) -> None:
+    """Creates a mock of Rust's image, so that the build stage runs without a registry and without compiling."""
+    Path("cargo").write_text(MOCK_CARGO)
+    run(f"""
+        container=$({runtime.buildah} from --pull-never localhost/base)
+        {runtime.buildah} add $container {runtime.work}/dist/quorate-*.tar.gz /prebuilt
+        {runtime.buildah} copy --chmod 755 $container cargo /usr/bin/
+        {runtime.buildah} commit --rm $container {RUST_IMAGE}
+    """)
 
 
 class Project:
     def __init__(self, runtime: Runtime) -> None:
         self.runtime = runtime
+        create_rust_image(runtime)
         model = run(f"docker-compose --file {ROOT}/deploy/compose/compose.yaml --profile cli config --format json")
         self.services: dict[str, Any] = json.loads(model)["services"]
         self.images = {it["image"]: self.build(it["build"]) for it in self.services.values() if "build" in it}
         self.containers = {name: self.container(name) for name in self.services}
 
-    def build(self, build: dict[str, str]) -> Image:
+    def build(self, build: dict[str, Any]) -> Image:
         containerfile = Path(build["context"], build["dockerfile"]).resolve()
         assert containerfile.is_file(), f"{containerfile} does not exist"
-        if Path(build["context"]) == ROOT / "dist":
-            return self.runtime.build(containerfile, build.get("target", ""))
+        if Path(build["context"]) == ROOT:
+            return self.runtime.build(containerfile, ROOT, build.get("target", ""), RUST=RUST_IMAGE, **build["args"])
         # The base of the tools' image is in a registry, so the host's programs stand in.
         root = self.runtime.folder("tools-image", "0:0", 0o755)
         run(f"cd {root}; ln -s usr/{{bin,lib,lib64}} .; install -d -o 65532 -g 65532 data")

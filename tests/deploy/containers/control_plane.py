@@ -14,6 +14,8 @@ CUSTOM_RESOURCES = [
     ("groupsnapshot.storage.k8s.io", "v1beta1", "VolumeGroupSnapshot"),
     ("monitoring.coreos.com", "v1", "PodMonitor"),
 ]
+# As in Kubernetes 1.35.0. With this gate, the controller does not replace a pod that is not ready.
+FEATURE_GATES = "--feature-gates MaxUnavailableStatefulSet=true"
 
 
 def start(runtime: Runtime) -> None:
@@ -26,7 +28,7 @@ def start(runtime: Runtime) -> None:
         f"""kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 127.0.0.1 --cert-dir api
             --advertise-address {HOST_ADDRESS} --endpoint-reconciler-type none --service-cluster-ip-range 10.0.0.0/24
             --token-auth-file tokens.csv --authorization-mode RBAC --service-account-issuer https://example.com
-            --service-account-key-file accounts.key --service-account-signing-key-file accounts.key""",
+            --service-account-key-file accounts.key --service-account-signing-key-file accounts.key {FEATURE_GATES}""",
     )
     os.environ["KUBECONFIG"] = f"{here}/kubeconfig"
     wait_for("the API server's certificate", Path("api/apiserver.crt").exists)
@@ -42,7 +44,7 @@ def start(runtime: Runtime) -> None:
     runtime.spawn(
         "kube-controller-manager",
         f"""kube-controller-manager --kubeconfig {here}/kubeconfig --secure-port 0 --leader-elect=false
-            --controllers statefulset-controller,serviceaccount-controller""",
+            --controllers statefulset-controller,serviceaccount-controller {FEATURE_GATES}""",
     )
 
 

@@ -21,7 +21,11 @@ def check_values() -> None:
         ("node.storage.accessMode=ReadWriteMany", "accessMode"),
         ("node.backup.recipients={recovery.key}", "recipients"),
         ("node.config.store=other.db", "node.config.store is set by the chart"),
-        ("node.config.metrics.listen=127.0.0.1:1", "node.config.metrics.listen is set by the chart"),
+        ("node.config.metrics.listen=127.0.0.1:1", "node.config.metrics.listen has another port"),
+        ("node.podTemplate.serviceAccountName=kms", "serviceAccountName"),
+        ("node.podTemplate.spec.containers[0].name=quorate", "name it node"),
+        ("node.podTemplate.spec.volumes={archive}", "which is not a map"),
+        ("coordinator.enabled=true,images.quorate=image,coordinator.service.selector.a=b", "selector is set by"),
         ("relayer.enabled=true", "images.quorate is not set"),
         ("metrics.podMonitor.enabled=true", "metrics.from is empty"),
     ]:

@@ -12,6 +12,9 @@ from typing import Any
 from runtime import Container, Image, Runtime
 from shell import run, succeeds, wait_for
 
+# For a pod that names no user, OpenShift assigns an id like this one as its user and fsGroup. The primary group is 0.
+ASSIGNED_ID = 1000640000
+
 
 def get(namespace: str, resource: str) -> Any:
     """Returns an object of the API server, or None."""
@@ -24,7 +27,7 @@ class Pod:
     def __init__(self, runtime: Runtime, images: dict[str, Image], namespace: str, service: str) -> None:
         self.runtime, self.images, self.namespace, self.service = runtime, images, namespace, service
         self.name = f"{service}-0"
-        self.address = runtime.address(self.name)
+        self.hosts = [runtime.address(self.name), f"[{runtime.ipv6_address(self.name)}]"]
         self.manifest: Any = None
 
     def start(self) -> None:
@@ -42,7 +45,12 @@ class Pod:
             self.runtime.stop(self.name, signal.SIGKILL)
         self.update_secrets()
         self.runtime.start(self.container())
-        run(f"kubectl patch -n {self.namespace} pod/{self.name} --subresource status -p 'status: {{phase: Running}}'")
+        self.report(is_ready="readinessProbe" not in self.manifest["spec"]["containers"][0])
+
+    def report(self, is_ready: bool) -> None:
+        status = {"phase": "Running", "conditions": [{"type": "Ready", "status": str(is_ready)}]}
+        patch = json.dumps({"status": status})
+        run(f"kubectl patch -n {self.namespace} pod/{self.name} --subresource status --patch '{patch}'")
 
     def update_secrets(self) -> None:
         for volume in self.manifest["spec"]["volumes"]:
@@ -54,7 +62,6 @@ class Pod:
         (container,) = spec["containers"]
         assert container["securityContext"]["readOnlyRootFilesystem"], f"{self.name} has a writable root"
         security = spec["securityContext"]
-        assert security["fsGroup"] == security["runAsGroup"], "supplementary groups are not modelled"
         volumes = {volume["name"]: self.folder(volume) for volume in spec["volumes"]}
         mounts = container["volumeMounts"]
         return Container(
@@ -62,14 +69,17 @@ class Pod:
             self.images[container["image"]],
             container["command"],
             self.name,
-            f"{security['runAsUser']}:{security['runAsGroup']}",
+            f"{security.get('runAsUser', ASSIGNED_ID)}:{security.get('runAsGroup', 0)}:{self.fs_group()}",
             {variable["name"]: variable["value"] for variable in container["env"]},
             {mount["mountPath"]: volumes[mount["name"]] for mount in mounts if not mount.get("readOnly")},
             {mount["mountPath"]: volumes[mount["name"]] for mount in mounts if mount.get("readOnly")},
         )
 
+    def fs_group(self) -> int:
+        return int(self.manifest["spec"]["securityContext"].get("fsGroup", ASSIGNED_ID))
+
     def folder(self, volume: Any) -> Path:
-        group = self.manifest["spec"]["securityContext"]["fsGroup"]
+        group = self.fs_group()
         if claim := volume.get("persistentVolumeClaim"):
             return self.runtime.folder(claim["claimName"], f"0:{group}", 0o2775)
         return self.runtime.folder(f"{self.manifest['metadata']['uid']}-{volume['name']}", f"0:{group}", 0o3777)
@@ -94,8 +104,10 @@ class Pod:
         return next(int(port["containerPort"]) for port in container["ports"] if port["name"] == name)
 
     def probe_command(self, probe: str) -> str:
+        """Returns a command that succeeds if the probe does so over both IPv4 and IPv6."""
         request = self.manifest["spec"]["containers"][0][probe]["httpGet"]
-        return f"curl --fail --silent http://{self.address}:{self.port(request['port'])}{request['path']}"
+        urls = (f"http://{host}:{self.port(request['port'])}{request['path']}" for host in self.hosts)
+        return f"curl --fail --fail-early --silent {shlex.join(urls)}"
 
     def wait_until_ready(self) -> None:
         def has_started() -> bool:
@@ -104,9 +116,14 @@ class Pod:
 
         wait_for(f"{self.name} to start", has_started)
         run(f"{self.probe_command('readinessProbe')}; {self.probe_command('livenessProbe')}")
+        self.report(is_ready=True)
+
+    def execute(self, command: str) -> str:
+        return run(self.translate(f"kubectl exec {self.name} -- {command}"))
 
     def translate(self, line: str) -> str:
         """Returns the shell command that stands for a `kubectl exec` in this pod."""
-        options, _, command = line.partition(" -- ")
+        pipe, _, arguments = line.partition("kubectl exec")
+        options, _, command = arguments.partition(" -- ")
         assert shlex.split(options)[-1] == self.name, f"`{line}` names another pod"
-        return f"{self.runtime.command_line(replace(self.container(), command=[]))} {command}"
+        return f"{pipe}{self.runtime.command_line(replace(self.container(), command=[]))} {command}"

@@ -8,9 +8,10 @@ from pathlib import Path
 
 import control_plane
 import guards
+import overrides
 from kubelet import Pod
 from runtime import HOST_ADDRESS, Runtime
-from shell import ROOT, guide_blocks, is_refused, run, say, succeeds, wait_for
+from shell import ROOT, attempt, guide_blocks, guide_values, is_refused, run, say, succeeds, wait_for
 
 ORGANISATIONS = ["north", "south", "east"]
 # Each party's name, its folder, and its role for `quorate cert sign`.
@@ -24,9 +25,13 @@ PARTIES = [
     ("relayer", "east/relayer", "--client relayer"),
     ("watcher", "east/watcher", "--client watcher"),
 ]
+# Further options for each organisation's node, with values files from the guide.
+OVERRIDES = {"north": "", "south": "--values openshift.yaml", "east": "--values identity.yaml"}
 OPERATOR = "--cluster olga/cluster.toml"
+PAYROLL = "--cluster payroll/cluster.toml --initiator payroll --initiator-key payroll/client/initiator.key"
 MONITORING = """--set-json 'metrics={"from": [{"podSelector": {}}], "podMonitor": {"enabled": true}}'"""
 RECIPIENT = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed"
+SEGMENT_ENTRIES = 256
 
 
 class Installation:
@@ -34,9 +39,10 @@ class Installation:
 
     def __init__(self, runtime: Runtime) -> None:
         self.runtime = runtime
+        containerfile = ROOT / "deploy/Containerfile"
         self.images = {
-            "registry.example.com/quorate:1": runtime.build(ROOT / "deploy/Containerfile"),
-            "registry.example.com/quorate-node:1": runtime.build(ROOT / "deploy/Containerfile", "node"),
+            "registry.example.com/quorate:1": runtime.build(containerfile, runtime.work / "dist"),
+            "registry.example.com/quorate-node:1": runtime.build(containerfile, runtime.work / "dist", "node"),
         }
         self.pods: dict[str, Pod] = {}
         self.recovery_key = re.findall(r"\b[0-9a-f]{64}\b", run("quorate backup keygen --out recovery.key"))[0]
@@ -49,16 +55,19 @@ class Installation:
             text = text.replace("node-1", f"node-{index}").replace("index: 1", f"index: {index}")
             text = text.replace("namespace quorate", f"namespace {organisation}")
             text = text.replace("RECOVERY_KEY", self.recovery_key)
+            text = text.replace("--values node.yaml", f"--values node.yaml {OVERRIDES[organisation]}")
+            text = text.replace("--before 400d", "--keep 1")
             return text.replace("deploy/helm", f"{guards.CHART} {MONITORING}")
 
         run(f"kubectl config set-context --current --namespace {organisation}")
         with chdir(organisation):
-            for values in guide_blocks(heading, "yaml"):
-                Path(values.split()[1]).write_text(adapt(values))
+            for name, values in guide_values().items():
+                Path(name).write_text(adapt(values))
             for line in adapt(guide_blocks(heading, "sh")[block]).splitlines():
                 if "=Running" in line:
                     self.start(organisation, node)
-                run(self.pods[node].translate(line) if line.startswith("kubectl exec") else line)
+                service = re.search(r"kubectl exec (?:-i )?(\S+)-0 ", line)
+                run(self.pods[service[1]].translate(line) if service else line)
 
     def start(self, organisation: str, service: str) -> Pod:
         pod = self.pods.setdefault(service, Pod(self.runtime, self.images, organisation, service))
@@ -121,7 +130,7 @@ def sign_first_policy() -> None:
 
 def pay(number: int) -> None:
     run(f"""quorate transfer --wallet hot --amount "1 ETH" --to {RECIPIENT} --idempotency-key {number} --wait 200 \
-        --cluster payroll/cluster.toml --initiator payroll --initiator-key payroll/client/initiator.key""")
+        {PAYROLL}""")
     assert int(rpc("eth_getBalance", RECIPIENT, "latest"), 16) == number * 10**18
 
 
@@ -153,18 +162,90 @@ def renew(installation: Installation) -> None:
     wait_for("the renewed node", lambda: connected_nodes() == 3)
 
 
+def renew_in_pod(installation: Installation) -> None:
+    """Moves the TLS files of node 3 to its volume, and replaces its key there."""
+    installation.follow("east", "Renewing certificates", 1)
+    node = installation.start("east", "quorate-node-3")
+    node.wait_until_ready()
+    old_key = Path("east/node/tls.key").read_text()
+    installation.follow("east", "Renewing certificates", 2)
+
+    run(f"""
+        quorate cert fetch {OPERATOR}
+        quorate cert sign renewals.json --dir authority --yes
+        quorate cert publish renewals.certificates {OPERATOR}
+    """)
+    assert node.execute("quorate cert renew /data/tls").startswith("renewed")
+    assert node.execute("cat /data/tls/tls.key") != old_key
+    run("kubectl delete pod/quorate-node-3-0")
+    installation.start("east", "quorate-node-3").wait_until_ready()
+    wait_for("the node with its new key", lambda: connected_nodes() == 3)
+
+
+def archive(installation: Installation) -> None:
+    """Fills a segment of the coordinator's audit log with denied requests, and archives it."""
+    installation.follow("north", "Archiving an audit log")
+    coordinator = installation.start("north", "quorate-coordinator")
+    coordinator.wait_until_ready()
+    wait_for("the nodes", lambda: connected_nodes() == 3)
+    transfer = f'quorate transfer --wallet hot --amount "99 ETH" --to {RECIPIENT} {PAYROLL}'
+    # Each request gets an entry for its submission, and one for its denial.
+    for number in range(SEGMENT_ENTRIES // 2):
+        attempt(f"{transfer} --idempotency-key denied-{number}")
+
+    def has_archived() -> bool:
+        installation.follow("north", "Archiving an audit log", 1)
+        return "audit" in coordinator.execute("ls /archive").split()
+
+    # Only entries that a node has cosigned are archived.
+    wait_for("the archive", has_archived)
+    verify = "quorate audit verify --config /etc/quorate/coordinator.toml --archive /archive/audit"
+    assert "the log is intact" in coordinator.execute(verify)
+
+
+def restore(installation: Installation) -> None:
+    """Empties the volume of node 2, and restores the node from its automatic backups."""
+    installation.follow("south", "A node", 2)
+    run("quorate backup split --recovery-key recovery.key --parts 3 --needed 2 --out parts; cp parts/part-*.txt south")
+    run(f"helm upgrade node-2 {guards.CHART} --reuse-values --set node.maintenance=true")
+    node = installation.start("south", "quorate-node-2")
+    node.execute("sh -c 'rm -r /data/*'")
+
+    installation.follow("south", "Restoring a node")
+    installation.start("south", "quorate-node-2").wait_until_ready()
+    wait_for("the restored node", lambda: connected_nodes() == 3)
+    assert "hot" in node.execute("quorate-node share list --config /etc/quorate/node.toml")
+
+
+def freeze(installation: Installation) -> None:
+    """Freezes node 1 while the coordinator is in maintenance mode, which the coordinator then leaves."""
+    maintenance = f"helm upgrade -n north coordinator {guards.CHART} --reuse-values --set coordinator.maintenance"
+    assert "is in maintenance mode" in run(f"{maintenance}=true")
+    installation.start("north", "quorate-coordinator")
+    alice = "--cluster alice/cluster.toml --person alice --signing-key alice/alice.key --credential key"
+    run(f"quorate freeze --out north/alice.freeze {alice}")
+    installation.follow("north", "Freezing without the coordinator")
+
+    run(f"{maintenance}=false")
+    installation.start("north", "quorate-coordinator").wait_until_ready()
+    wait_for("the freeze", lambda: re.search("node 1 .*frozen", attempt(f"quorate cluster status {OPERATOR}").stdout))
+
+
 def check(runtime: Runtime) -> None:
     say("Kubernetes: images, the API server and founding")
     installation = Installation(runtime)
     guards.check_values()
     control_plane.start(runtime)
+    overrides.check()
     found()
     start_chain(runtime)
 
     say("Kubernetes: a node in each namespace, and the coordinator")
-    runtime.add_host("coord.example.com pay.example.com", runtime.address("quorate-coordinator-0"))
+    runtime.add_host("coord.example.com", runtime.ipv6_address("quorate-coordinator-0"))
+    runtime.add_host("pay.example.com", runtime.address("quorate-coordinator-0"))
     for index, organisation in enumerate(ORGANISATIONS, 1):
         installation.follow(organisation, "Kubernetes")
+        run(f"kubectl create serviceaccount quorate-node-{index}")
         installation.follow(organisation, "A node")
         installation.follow(organisation, "A node", 1)
         installation.start(organisation, f"quorate-node-{index}").wait_until_ready()
@@ -172,6 +253,8 @@ def check(runtime: Runtime) -> None:
     installation.start("north", "quorate-coordinator").wait_until_ready()
     wait_for("the nodes", lambda: connected_nodes() == 3)
     assert succeeds("curl --fail --silent --cacert north/web.pem https://pay.example.com:8443/console/enrol")
+    overrides.check_openshift(installation.pods["quorate-node-2"])
+    overrides.check_cloud_identity(installation.pods["quorate-node-3"])
 
     say("Kubernetes: the relayer, the watcher and a transfer")
     sign_first_policy()
@@ -200,6 +283,12 @@ def check(runtime: Runtime) -> None:
     pay(2)
     for pod in installation.pods.values():
         pod.wait_until_ready()
+
+    say("Kubernetes: a renewal in the pod, an archive, a restore and a freeze")
+    renew_in_pod(installation)
+    archive(installation)
+    restore(installation)
+    freeze(installation)
 
 
 def relayer_check(service: str) -> str:

@@ -13,6 +13,8 @@ from shell import TIMEOUT_SECONDS, run, wait_for
 # From the range that RFC 5737 reserves for documentation.
 SUBNET = "192.0.2"
 HOST_ADDRESS = f"{SUBNET}.1"
+# From the range that RFC 3849 reserves for documentation.
+IPV6_PREFIX = "2001:db8::"
 SEARCH_PATH = "/tools:/usr/local/bin:/usr/bin:/bin"
 
 
@@ -33,7 +35,7 @@ class Container:
     command: list[str]
     # The name of its network namespace.
     network: str
-    # `UID:GID`.
+    # `UID:GID`, or `UID:GID:SUPPLEMENTARY_GID`.
     user: str
     environment: dict[str, str]
     writable: dict[str, Path]
@@ -43,7 +45,6 @@ class Container:
 class Runtime:
     def __init__(self, work: Path) -> None:
         self.work, self.state = work, work / "run"
-        self.images: dict[tuple[Path, str], Image] = {}
         self.addresses: dict[str, str] = {}
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.hosts = self.state / "hosts"
@@ -51,20 +52,20 @@ class Runtime:
         self.hosts.write_text("127.0.0.1 localhost\n")
         run(f"mount --bind {self.hosts} /etc/hosts; ip link set lo up")
         run(f"ip link add bridge0 type bridge; ip addr add {HOST_ADDRESS}/24 dev bridge0; ip link set bridge0 up")
+        run(f"ip addr add {IPV6_PREFIX}1/64 dev bridge0 nodad")
         self.buildah = f"buildah --root {self.state}/images --runroot /run/images --storage-driver overlay"
         base = run(f"{self.buildah} from scratch").strip()
         run(f"{self.buildah} add {base} {work}/base.tar; {self.buildah} commit --rm {base} localhost/base")
 
-    def build(self, containerfile: Path, target: str = "") -> Image:
-        if (containerfile, target) in self.images:
-            return self.images[containerfile, target]
-        options = "--quiet --layers --pull-never --isolation chroot --build-arg BASE=localhost/base"
-        options += f" --target '{target}'"
-        image = run(f"{self.buildah} build {options} --file {containerfile} {self.work}/dist").split()[-1]
+    def build(self, containerfile: Path, context: Path, target: str = "", **arguments: str) -> Image:
+        """Builds an image on the test's base image. `arguments` are the values of its `ARG` instructions."""
+        options = f"--quiet --layers --pull-never --isolation chroot --target '{target}' --file {containerfile}"
+        for name, value in ({"BASE": "localhost/base"} | arguments).items():
+            options += f" --build-arg {name}={value}"
+        image = run(f"{self.buildah} build {options} {context}").split()[-1]
         config = json.loads(run(f"{self.buildah} inspect --type image {image}"))["OCIv1"]["config"]
         root = run(f"{self.buildah} mount $({self.buildah} from --pull-never {image})").strip()
-        built = Image(Path(root), config["User"], config["WorkingDir"], config["Entrypoint"])
-        return self.images.setdefault((containerfile, target), built)
+        return Image(Path(root), config["User"], config["WorkingDir"], config["Entrypoint"])
 
     def address(self, network: str) -> str:
         """Returns the address of a network namespace, which is created at first use."""
@@ -75,10 +76,14 @@ class Runtime:
                 ip netns add {network}
                 ip link add veth{number} master bridge0 up type veth peer name eth0 netns {network}
                 ip -n {network} addr add {self.addresses[network]}/24 dev eth0
+                ip -n {network} addr add {IPV6_PREFIX}{number}/64 dev eth0 nodad
                 ip -n {network} link set eth0 up
                 ip -n {network} link set lo up
             """)
         return self.addresses[network]
+
+    def ipv6_address(self, network: str) -> str:
+        return IPV6_PREFIX + self.address(network).removeprefix(f"{SUBNET}.")
 
     def add_host(self, name: str, address: str) -> None:
         with self.hosts.open("a") as hosts:
@@ -97,9 +102,10 @@ class Runtime:
         words += ["--remount-ro", "/", "--chdir", image.workdir, "--clearenv"]
         for name, value in ({"PATH": SEARCH_PATH} | container.environment).items():
             words += ["--setenv", name, value]
-        user, group = container.user.split(":")
+        user, group, *supplementary = container.user.split(":")
         assert user != "0", f"{container.name} runs as root"
-        words += ["setpriv", "--reuid", user, "--regid", group, "--clear-groups", "--no-new-privs"]
+        words += ["setpriv", "--reuid", user, "--regid", group, "--groups", ",".join([group, *supplementary])]
+        words += ["--no-new-privs"]
         return shlex.join([*words, "--bounding-set", "-all", "--inh-caps", "-all", *container.command])
 
     def start(self, container: Container) -> None:

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
+GUIDE = ROOT / "docs/guides/containers.md"
 TIMEOUT_SECONDS = 300
 STARTED = time.monotonic()
 
@@ -46,6 +47,11 @@ def wait_for(description: str, condition: Callable[[], object]) -> None:
 
 def guide_blocks(heading: str, language: str) -> list[str]:
     """Returns the code blocks of one section of the guide."""
-    sections = re.split(r"^##+ (.*)\n", (ROOT / "docs/guides/containers.md").read_text(), flags=re.MULTILINE)
+    sections = re.split(r"^##+ (.*)\n", GUIDE.read_text(), flags=re.MULTILINE)
     blocks = re.findall(rf"^```{language}\n(.*?)^```", sections[sections.index(heading) + 1], re.MULTILINE | re.DOTALL)
     return [block.replace("\\\n", "") for block in blocks]
+
+
+def guide_values() -> dict[str, str]:
+    """Returns the guide's values files, by the name in their first line."""
+    return dict(re.findall(r"^```yaml\n# (\S+)\n(.*?)^```", GUIDE.read_text(), re.MULTILINE | re.DOTALL))
