@@ -4,11 +4,10 @@
 //! (`LoadCredentialEncrypted=`). Other callers run `systemd-creds`.
 
 use std::{
-    io::{self, Write as _},
+    io::ErrorKind,
     path::PathBuf,
-    process::{Child, Command, Stdio},
-    thread,
-    time::{Duration, Instant},
+    process::{Command, Stdio},
+    time::Duration,
 };
 
 use quorate_proto::settings::Reader;
@@ -18,7 +17,7 @@ use crate::{
     Cause, DeviceError, Issued, Key, Places,
     device::{key_of, random},
     error::quoted,
-    files,
+    files, subprocess,
 };
 
 const PROGRAM: &str = "systemd-creds";
@@ -140,54 +139,24 @@ impl Credential {
 
     /// Runs the program with `input` on stdin and returns its stdout.
     fn run(&self, mut command: Command, input: &[u8]) -> Result<Zeroizing<Vec<u8>>, DeviceError> {
-        let cannot_run = |error: io::Error| {
-            Cause::Failed.error(format_args!(
-                "{PROGRAM} cannot be run: {error}; it comes with systemd 250 and later"
-            ))
-        };
-
-        command.args(["-", "-"]).stdin(Stdio::piped());
-        command.stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn().map_err(cannot_run)?;
-        let (stdin, stdout, stderr) =
-            (child.stdin.take(), child.stdout.take(), child.stderr.take());
-
-        let (ended, answer, errors) = thread::scope(|scope| {
-            // Ignore write errors: a program that does not read its input reports why on stderr.
-            scope.spawn(|| stdin.map(|mut stdin| stdin.write_all(input)));
-            let answer = scope.spawn(|| stdout.map(files::read_all));
-            let errors = scope.spawn(|| stderr.map(files::read_all));
-            let ended = wait_with_timeout(&mut child, self.timeout);
-            let [answer, errors] = [answer, errors].map(|read| read.join().ok()??.ok());
-            (ended, answer, errors)
-        });
-
-        match (ended.map_err(cannot_run)?, answer) {
-            (Some(true), Some(answer)) => Ok(answer),
-            (None, _) => Err(Cause::Timeout.error(format_args!(
-                "{PROGRAM} gave no answer in {:?}; check the TPM, or raise `timeout`",
-                self.timeout
-            ))),
-            _ => Err(Cause::Failed.error(format_args!(
+        command.args(["-", "-"]).stderr(Stdio::piped());
+        match subprocess::run(&mut command, input, self.timeout) {
+            Ok(output) if output.status.success() => Ok(output.stdout),
+            Ok(output) => Err(Cause::Failed.error(format_args!(
                 "{PROGRAM} says: {}; it needs root or the TPM's group, and a service needs LoadCredentialEncrypted={}:{}",
-                quoted(&String::from_utf8_lossy(&errors.unwrap_or_default())),
+                quoted(&String::from_utf8_lossy(&output.stderr)),
                 self.name,
                 self.path.display()
             ))),
+            Err(error) if error.kind() == ErrorKind::TimedOut => {
+                Err(Cause::Timeout.error(format_args!(
+                    "{PROGRAM} gave no answer in {:?}; check the TPM, or raise `timeout`",
+                    self.timeout
+                )))
+            }
+            Err(error) => Err(Cause::Failed.error(format_args!(
+                "{PROGRAM} cannot be run: {error}; it comes with systemd 250 and later"
+            ))),
         }
     }
-}
-
-/// Waits for the program and returns whether it succeeded, or `None` if it was killed at the
-/// timeout.
-fn wait_with_timeout(child: &mut Child, timeout: Duration) -> io::Result<Option<bool>> {
-    let begun = Instant::now();
-    while begun.elapsed() < timeout {
-        if let Some(status) = child.try_wait()? {
-            return Ok(Some(status.success()));
-        }
-        thread::sleep(Duration::from_millis(5));
-    }
-    child.kill()?;
-    child.wait().map(|_| None)
 }

@@ -8,13 +8,15 @@ use std::{
 use quorate_proto::settings::Reader;
 use zeroize::Zeroizing;
 
-use crate::{Cause, DeviceError, credential::Credential, pkcs11::Token, transit::Transit};
+use crate::{
+    Cause, DeviceError, credential::Credential, pkcs11::Token, program::Program, transit::Transit,
+};
 
 /// A key from a device. It is wiped on drop.
 pub type Key = Zeroizing<[u8; 32]>;
 
 /// The maximum size of a ticket that is passed to a device, in bytes.
-const MAX_TICKET: usize = 4096;
+pub(crate) const MAX_TICKET: usize = 4096;
 
 /// A newly issued key and its ticket.
 #[non_exhaustive]
@@ -89,16 +91,17 @@ pub struct Device(Kind);
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Kind {
     Credential(Credential),
+    Program(Program),
     Token(Token),
     Transit(Box<Transit>),
 }
 
 impl Device {
-    /// The valid values of `kind`.
+    /// The valid values of `kind` other than `program`. The array's length is part of the API.
     pub const KINDS: [&str; 3] = ["pkcs11", "systemd-creds", "transit"];
 
-    /// Reads a table whose `kind` is one of [`Self::KINDS`]. It accesses neither files nor the
-    /// device.
+    /// Reads a table whose `kind` is `program` or one of [`Self::KINDS`]. It accesses neither files
+    /// nor the device.
     pub fn read(
         reader: &mut Reader<'_>,
         table: &str,
@@ -110,6 +113,7 @@ impl Device {
         let limit = Duration::from_millis(timeout.unwrap_or_default());
         let kind = match kind {
             "pkcs11" => Kind::Token(Token::read(reader, table, places, limit)?),
+            "program" => Kind::Program(Program::read(reader, table, limit)?),
             "systemd-creds" => Kind::Credential(Credential::read(reader, table, places, limit)?),
             "transit" => Kind::Transit(Box::new(Transit::read(reader, table, places, limit)?)),
             _ => return None,
@@ -117,11 +121,12 @@ impl Device {
         timeout.map(|_| Self(kind))
     }
 
-    /// Returns its kind, one of [`Self::KINDS`].
+    /// Returns its kind: `program` or one of [`Self::KINDS`].
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self.0 {
             Kind::Token(_) => "pkcs11",
+            Kind::Program(_) => "program",
             Kind::Credential(_) => "systemd-creds",
             Kind::Transit(_) => "transit",
         }
@@ -139,7 +144,7 @@ impl Device {
     pub fn credential_name(&self) -> Option<&str> {
         match &self.0 {
             Kind::Credential(credential) => Some(&credential.name),
-            Kind::Token(_) | Kind::Transit(_) => None,
+            Kind::Program(_) | Kind::Token(_) | Kind::Transit(_) => None,
         }
     }
 
@@ -151,6 +156,7 @@ impl Device {
             (Kind::Token(one), Kind::Token(other)) => one.shares_secret(other),
             (Kind::Credential(one), Kind::Credential(other)) => one.shares_secret(other),
             (Kind::Transit(one), Kind::Transit(other)) => one.shares_secret(other),
+            (Kind::Program(one), Kind::Program(other)) => one.shares_secret(other),
             _ => Some(false),
         }
     }
@@ -163,6 +169,7 @@ impl Device {
             // systemd may read it for the process.
             Kind::Credential(_) => Vec::new(),
             Kind::Transit(transit) => transit.files(),
+            Kind::Program(program) => vec![&program.path],
         }
     }
 
@@ -175,6 +182,7 @@ impl Device {
             Kind::Token(token) => token.check(),
             Kind::Credential(credential) => credential.check(),
             Kind::Transit(transit) => transit.check(),
+            Kind::Program(program) => program.check(),
         }
     }
 
@@ -188,9 +196,10 @@ impl Device {
             Kind::Token(token) => token.issue(),
             Kind::Credential(credential) => credential.issue(),
             Kind::Transit(transit) => transit.issue(),
+            Kind::Program(program) => program.issue(),
         }?;
         if self.recover(&issued.ticket)? != issued.key {
-            let message = "the device failed to recover the key that it just issued";
+            let message = "the device failed to recover the key that it just issued; check that it wraps and unwraps with the same key";
             return Err(Cause::Failed.error(message));
         }
         Ok(issued)
@@ -209,6 +218,7 @@ impl Device {
             Kind::Token(token) => token.recover(ticket),
             Kind::Credential(credential) => credential.recover(),
             Kind::Transit(transit) => transit.recover(ticket),
+            Kind::Program(program) => program.recover(ticket),
         }
     }
 
@@ -224,7 +234,7 @@ impl Device {
     pub(crate) const fn token(&self) -> Option<&Token> {
         match &self.0 {
             Kind::Token(token) => Some(token),
-            Kind::Credential(_) | Kind::Transit(_) => None,
+            Kind::Credential(_) | Kind::Program(_) | Kind::Transit(_) => None,
         }
     }
 }

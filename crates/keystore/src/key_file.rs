@@ -20,6 +20,7 @@ use crate::{
     Cause, Curve, Device, DeviceError, Key, Places, PublicKey, Signer,
     device::{key_of, random},
     files::{self, Origin},
+    internal::DEVICE_KINDS,
     signing::Secret,
 };
 
@@ -34,7 +35,7 @@ fn parse<T>(
     let text = core::str::from_utf8(bytes)
         .map_err(|_| Cause::File.error("it is not UTF-8, perhaps UTF-16; save it as UTF-8"))?;
     let mut reader = Reader::new(text);
-    let kind = reader.choice(DEVICE, "kind", &Device::KINDS);
+    let kind = reader.choice(DEVICE, "kind", &DEVICE_KINDS);
     let device = kind.and_then(|kind| Device::read(&mut reader, DEVICE, &kind, Places::default()));
     let more = more(&mut reader, device.as_ref());
     let problems = reader.finish().into_iter();

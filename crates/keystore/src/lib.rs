@@ -1,4 +1,4 @@
-//! Keys protected by a device: PKCS#11 tokens, systemd credentials and transit engines.
+//! Keys protected by a device: PKCS#11 tokens, systemd credentials, transit engines and programs.
 //!
 //! A [`Device`] issues a 32-byte key with a non-secret ticket, and later recovers the key from that
 //! ticket. The caller decides what to wrap under the key. A ticket is only input for the device:
@@ -11,6 +11,7 @@
 //! | rule | in `src/` |
 //! |---|---|
 //! | never retrying a wrong PIN | `pkcs11/pin.rs` |
+//! | keeping a key out of a program's arguments and of messages | `program.rs` |
 //! | detecting a path that another user controls | `untrusted_path.rs` |
 //!
 //! The packaged signer node is built with `--cfg quorate_node_only`, which leaves out signing keys
@@ -26,8 +27,10 @@ mod initiator;
 #[cfg(not(quorate_node_only))]
 mod key_file;
 mod pkcs11;
+mod program;
 #[cfg(not(quorate_node_only))]
 mod signing;
+mod subprocess;
 #[cfg(not(quorate_node_only))]
 mod tls;
 mod transit;
@@ -48,3 +51,10 @@ pub use signing::{Curve, PublicKey, Signer};
 #[cfg(not(quorate_node_only))]
 pub use tls::use_for_tls;
 pub use untrusted_path::UntrustedPath;
+
+/// Items for the other crates of this workspace, with no stability promise.
+#[doc(hidden)]
+pub mod internal {
+    /// Every valid value of a device's `kind`.
+    pub const DEVICE_KINDS: [&str; 4] = ["pkcs11", "program", "systemd-creds", "transit"];
+}

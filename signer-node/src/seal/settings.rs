@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use quorate_keystore::{Device, Places};
+use quorate_keystore::{Device, Places, internal::DEVICE_KINDS};
 use quorate_proto::settings::Reader;
 
 use super::{SealError, Secret};
@@ -97,7 +97,7 @@ impl Seals {
         };
 
         if seals.stop_after.is_some() && !seals.named.iter().any(Seal::is_watched) {
-            let message = "seal.stop_after needs a seal of kind pkcs11 or transit";
+            let message = "seal.stop_after needs a seal of kind pkcs11, program or transit";
             reader.complain(TABLE, "stop_after", message);
         }
         Some((unlock?, seals))
@@ -128,7 +128,7 @@ impl Seal {
             let message = "the name `unlock` is that of the seal in [unlock]; choose another";
             reader.complain(TABLE, &name, message);
         }
-        let kinds = [&Device::KINDS[..], &[KEY_FILE, PASSPHRASE]].concat();
+        let kinds = [&DEVICE_KINDS[..], &[KEY_FILE, PASSPHRASE]].concat();
         let source = match reader.choice(&table, "kind", &kinds)?.as_str() {
             kind @ (KEY_FILE | PASSPHRASE) => {
                 Source::File(read_file(reader, &table, Some(kind), base)?)
@@ -138,8 +138,8 @@ impl Seal {
         Some(Self { name, source })
     }
 
-    /// Returns all configured seals in the order in which they are tried: tokens and transit
-    /// engines, credentials, key files, passphrases; then by name.
+    /// Returns all configured seals in the order in which they are tried: tokens, programs and
+    /// transit engines, credentials, key files, passphrases; then by name.
     #[must_use]
     pub fn all(config: &Config) -> Vec<Self> {
         let mut all = config.seals.named.clone();

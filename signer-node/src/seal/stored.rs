@@ -4,7 +4,7 @@
 //! For [`UNLOCK`] only the wrapped key is stored, which keeps its format compatible.
 
 use quorate_core::identity::ExchangeKey;
-use quorate_keystore::{Cause, Device};
+use quorate_keystore::{Cause, internal::DEVICE_KINDS};
 use quorate_node_state::codec::{Malformed, Reader, Writer};
 
 use super::settings::{KEY_FILE, PASSPHRASE, Source};
@@ -42,7 +42,7 @@ impl<'a> StoredSeal<'a> {
         let ticket = reader.bytes()?;
         let wrapped = reader.bytes()?;
         reader.finish()?;
-        let mut kinds = Device::KINDS.into_iter().chain([KEY_FILE, PASSPHRASE, PARTS]);
+        let mut kinds = DEVICE_KINDS.into_iter().chain([KEY_FILE, PASSPHRASE, PARTS]);
         Ok(Self {
             kind: kinds.find(|known| known.as_bytes() == kind).ok_or(MALFORMED)?,
             ticket,

@@ -1,9 +1,10 @@
 //! Seals in files, in printed parts, under systemd and in a transit engine. The submodules cover
-//! PKCS #11 tokens.
+//! PKCS #11 tokens and programs.
 
 mod guards;
 mod hosting;
 mod keys;
+mod programs;
 mod rig;
 mod tokens;
 

@@ -62,7 +62,7 @@ impl From<ChangeError> for Fail {
             ChangeError::Full => (Exit::Conflict, "remove a seal first"),
             ChangeError::Needed(..) => (
                 Exit::Denied,
-                "first add a seal that the node can open unattended; printed parts do not count, and with seal.stop_after only a token or a transit engine does",
+                "first add a seal that the node can open unattended; printed parts do not count, and with seal.stop_after only a token, a program or a transit engine does",
             ),
             ChangeError::NotConfigured(_) => (
                 Exit::Invalid,
