@@ -9,6 +9,7 @@ import argparse
 import base64
 import hashlib
 import hmac
+import itertools
 import json
 import math
 import os
@@ -16,7 +17,8 @@ import re
 import struct
 import sys
 import tomllib
-from collections.abc import Callable
+import unicodedata
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Literal
@@ -24,6 +26,9 @@ from typing import Any, Literal
 Point = tuple[int, int]
 MAX_FILE = 4 << 20
 MAX_CHILDREN = 100_000
+MAX_PASSPHRASE_FILE = 64 << 20
+MAX_TYPED_PASSPHRASE = 4096
+MAX_SUBSETS = 4096
 
 
 class RecoveryError(Exception):
@@ -177,29 +182,55 @@ def base58(data: bytes) -> str:
 # The recovery key.
 
 
-def read(path: Path) -> bytes:
+def read(path: Path, most: int = MAX_FILE) -> bytes:
     with path.open("rb") as file:
-        data = file.read(MAX_FILE + 1)
-    require(len(data) <= MAX_FILE, f"{path} is larger than {MAX_FILE} bytes")
+        data = file.read(most + 1)
+    require(len(data) <= most, f"{path} is larger than {most} bytes")
     return data
 
 
+def decode(data: bytes) -> str:
+    """Decodes UTF-8 or UTF-16, with or without a byte-order mark, and anything else as Latin-1."""
+    encoding = "utf-8-sig"
+    if data[:2] in (b"\xff\xfe", b"\xfe\xff"):
+        encoding = "utf-16"
+    elif not any(data[1::2]) or not any(data[::2]):
+        encoding = "utf-16-le" if any(data[::2]) else "utf-16-be"
+    try:
+        return data.decode(encoding)
+    except UnicodeDecodeError:
+        return data.decode("latin-1")
+
+
 def read_text(path: Path) -> str:
-    data = read(path)
-    text = data.decode("utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", "replace")
-    return "".join(f"{line.rstrip()}\n" for line in text.strip().splitlines())
+    return "".join(f"{line.rstrip()}\n" for line in decode(read(path)).strip().splitlines())
 
 
-def unwrap(wrapped: bytes, passphrase: bytes) -> bytes:
+def passphrase_forms(data: bytes) -> list[bytes]:
+    """Returns the forms under which a key may have been wrapped for this passphrase file, its own bytes first."""
+    space, forms = " \t\n\f\r", [data]
+    if len(data) <= MAX_TYPED_PASSPHRASE:
+        text = decode(data)
+        composed, decomposed = (unicodedata.normalize(it, text.rstrip(space).replace("\r", "")) for it in ("NFC", "NFD"))
+        forms += [composed.encode(), decomposed.encode(), text.encode(), composed.encode("utf-8-sig")]
+        forms += [f"\ufeff{composed}{line_end}".encode("utf-16-le") for line_end in ("\r\n", "\n", "")]
+        if all(ord(it) < 256 for it in composed):
+            forms.append(composed.encode("latin-1"))
+    return list(dict.fromkeys(it.rstrip(space.encode()) for it in forms))
+
+
+def unwrap(wrapped: bytes, passphrase_file: bytes) -> bytes:
     from argon2.low_level import Type, hash_secret_raw
     from nacl.bindings import crypto_aead_xchacha20poly1305_ietf_decrypt as decrypt
 
     header, nonce, sealed = wrapped[4:117], wrapped[117:141], wrapped[145:]
     memory, passes, salt, check = struct.unpack(">II32s16s", header[57:])
     require(memory <= 2 << 20 and passes <= 64, "the recovery key file is damaged")
-    root = hmac.digest(salt, hash_secret_raw(passphrase, salt, passes, memory, 1, 32, Type.ID), "sha256")
-    require(hmac.digest(root, b"quorate/wrap/v1/check\1", "sha256")[:16] == check, "wrong passphrase")
-    return decrypt(sealed, header, nonce, hmac.digest(root, b"quorate/wrap/v1/key\1", "sha256"))
+    for passphrase in passphrase_forms(passphrase_file):
+        root = hmac.digest(salt, hash_secret_raw(passphrase, salt, passes, memory, 1, 32, Type.ID), "sha256")
+        if hmac.digest(root, b"quorate/wrap/v1/check\1", "sha256")[:16] == check:
+            return decrypt(sealed, header, nonce, hmac.digest(root, b"quorate/wrap/v1/key\1", "sha256"))
+    raise RecoveryError("wrong passphrase")
 
 
 def read_recovery_key(path: Path, passphrase: Path | None) -> int:
@@ -207,30 +238,65 @@ def read_recovery_key(path: Path, passphrase: Path | None) -> int:
     if "wrapped" not in file:
         secret = little(bytes.fromhex(file["secret"]))
     elif passphrase:
-        secret = little(unwrap(base64.b64decode(file["wrapped"]), read(passphrase).rstrip(b" \t\n\f\r")))
+        secret = little(unwrap(base64.b64decode(file["wrapped"]), read(passphrase, MAX_PASSPHRASE_FILE)))
     else:
         raise RecoveryError(f"{path} has a passphrase; pass --passphrase-file")
-    require(RISTRETTO.public(secret).hex() == file["public"], f"{path} is damaged: its two keys do not match")
+    require(RISTRETTO.public(secret) == bytes.fromhex(file["public"]), f"{path} is damaged: its two keys do not match")
     return secret
 
 
-def join_parts(paths: list[Path], word_list: list[str]) -> int:
+@dataclass(frozen=True)
+class Page:
+    path: Path
+    split: str | None
+    set_id: bytes
+    threshold: int
+    index: int
+    value: int
+
+    def __str__(self) -> str:
+        return f"{self.path} (split {self.split})" if self.split else f"{self.path} (no split id)"
+
+
+def read_page(path: Path, word_list: list[str]) -> Page:
     numbers = {form: number for number, word in enumerate(word_list) for form in (word, word[:4])}
-    values, sets = {}, set()
-    for path in paths:
-        words = re.findall("[a-z]+", read_text(path).lower().split("words:")[-1])
-        require(len(words) == 36 and set(words) <= set(numbers), f"{path} does not have 36 words of the list")
-        data = (int("".join(f"{numbers[word]:011b}" for word in words), 2) << 4).to_bytes(50, "big")
-        checksum = hashlib.sha256(b"quorate/part-words/v1\n" + data[:45]).hexdigest()
-        require(checksum[:9] == data[45:].hex()[:9], f"{path} has a wrong word; compare it with the paper")
-        set_id, threshold, index = struct.unpack(">8sHH", data[1:13])
-        sets.add((set_id, threshold))
-        values[index] = little(data[13:45])
-    require(len(sets) == 1, "the parts belong to different recovery keys")
-    require(len(values) >= threshold, f"too few parts: {len(values)} of {threshold}")
+    text = read_text(path).lower()
+    words = re.findall("[a-z]+", re.split("words(?![a-z])", text)[-1])
+    require(len(words) == 36 and set(words) <= set(numbers), f"{path} does not have 36 words of the list")
+    data = (int("".join(f"{numbers[word]:011b}" for word in words), 2) << 4).to_bytes(50, "big")
+    checksum = hashlib.sha256(b"quorate/part-words/v1\n" + data[:45]).hexdigest()
+    require(checksum[:9] == data[45:].hex()[:9], f"{path} has a wrong word; compare it with the paper")
+    split = re.search(r"\bsplit\W+([0-9a-f]{8})\b", text)
+    set_id, threshold, index = struct.unpack(">8sHH", data[1:13])
+    return Page(path, split[1] if split else None, set_id, threshold, index, little(data[13:45]))
+
+
+def combine(pages: Sequence[Page]) -> int | None:
+    """Returns the recovery key, if these are a threshold of different parts of one split."""
+    values = {it.index: it.value for it in pages}
+    if any(it.threshold != len(values) for it in pages):
+        return None
     secret = RISTRETTO.interpolate(values)
-    require(tagged("pve/parts", RISTRETTO.public(secret))[:8] == set_id, "the parts are from different splits")
-    return secret
+    return secret if tagged("pve/parts", RISTRETTO.public(secret))[:8] == pages[0].set_id else None
+
+
+def join_parts(pages: list[Page]) -> int:
+    """Returns the key from any threshold of pages of one split. Their headings only order the search."""
+    require(len({it.set_id for it in pages}) == 1, "the parts belong to different recovery keys")
+    splits = sorted({it.split for it in pages if it.split})
+    groups = [[it for it in pages if it.split == split] for split in splits] + [pages]
+    for group, threshold in itertools.product(groups, sorted({it.threshold for it in pages})):
+        subsets = itertools.combinations([it for it in group if it.threshold == threshold], threshold)
+        for chosen in itertools.islice(subsets, MAX_SUBSETS):
+            if secret := combine(chosen):
+                for page in pages:
+                    if not combine([page, *(it for it in chosen if it.index != page.index)][:threshold]):
+                        print(f"skipped {page}: of another split than {', '.join(map(str, chosen))}", file=sys.stderr)
+                return secret
+
+    count, needed = len({it.index for it in pages}), min(it.threshold for it in pages)
+    require(count >= needed or len(splits) > 1, f"too few parts: {count} of {needed}")
+    raise RecoveryError(f"the parts are from different splits, which do not combine: {', '.join(map(str, pages))}")
 
 
 # Backups.
@@ -349,7 +415,8 @@ def main() -> None:
     secrets = [read_recovery_key(path, args.passphrase_file) for path in args.recovery_key]
     if args.part:
         require(args.word_list, "--part needs --word-list")
-        secrets.append(join_parts(args.part, read_text(args.word_list).split()))
+        word_list = read_text(args.word_list).split()
+        secrets.append(join_parts([read_page(path, word_list) for path in args.part]))
     require(secrets, "pass --recovery-key or --part")
     package, secret = rebuild(args.backups, {RISTRETTO.public(it).hex(): it for it in secrets})
     group, keys = package.group, {name: it for path in args.path for name, it in derive(package, secret, path).items()}

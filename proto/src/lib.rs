@@ -24,6 +24,7 @@
 //! | reservation proofs and non-signing commitments | `link/reservation.rs` |
 //! | typed causes of refusals | `internal/cause.rs` |
 //! | all text parsing for older peers | `internal/compat/text.rs` |
+//! | encodings of text files and passphrases | `internal/text.rs` |
 //! | size limits of files; replacing a file atomically | `internal/bounded.rs`; `internal/disk.rs` |
 //!
 //! The packaged signer node is built with `--cfg quorate_node_only`, which leaves out listeners,

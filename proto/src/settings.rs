@@ -80,7 +80,7 @@ impl core::error::Error for ConfigError {}
 /// Reads a configuration file of at most [`MAX_FILE_BYTES`].
 ///
 /// # Errors
-/// The file is missing, unreadable, too large or not UTF-8.
+/// The file is missing, unreadable, too large or not text.
 pub fn read_text(path: &Path) -> Result<String, Problem> {
     crate::internal::bounded::read_text(path, MAX_FILE_BYTES)
         .map_err(|error| Problem::of_file(error.to_string()))

@@ -7,8 +7,8 @@ use std::{
     path::Path,
 };
 
-use quorate_proto::internal::bounded;
 pub(crate) use quorate_proto::internal::bounded::{CONFIG_FILE, KEY_FILE, POLICY_FILE, TLS_FILE};
+use quorate_proto::internal::{bounded, text};
 
 use crate::fail::Fail;
 
@@ -34,7 +34,12 @@ pub(crate) fn read(path: &Path, most: u64) -> Result<Vec<u8>, Fail> {
     bounded::read(path, most).map_err(|e| Fail::read(path, &e))
 }
 
-/// Like [`read`], for UTF-8 text.
+/// Like [`read`], but converts text to plain UTF-8. For files that may also be binary.
+pub(crate) fn read_as_utf8(path: &Path, most: u64) -> Result<Vec<u8>, Fail> {
+    read(path, most).map(text::to_utf8)
+}
+
+/// Like [`read`], for text in UTF-8 or UTF-16.
 pub(crate) fn read_text(path: &Path, most: u64) -> Result<String, Fail> {
     bounded::read_text(path, most).map_err(|e| Fail::read(path, &e))
 }

@@ -4,7 +4,7 @@ use std::{fs::File, os::unix::fs::PermissionsExt as _, path::Path, time::Duratio
 
 use ed25519_dalek::SigningKey;
 use quorate_policy::statement::{Common, Signature, SignedStatement, Statement};
-use quorate_proto::internal::bounded::read_open;
+use quorate_proto::internal::{bounded::read_open, text::to_utf8};
 use zeroize::Zeroizing;
 
 use crate::{
@@ -59,9 +59,9 @@ pub fn read_key(path: &Path) -> Result<SigningKey, Fail> {
         ))
         .hint(format_args!("chmod 600 {}", path.display())));
     }
-    let text = Zeroizing::new(read_open(&file, bounded::KEY_FILE).map_err(unreadable)?);
+    let text = Zeroizing::new(to_utf8(read_open(&file, bounded::KEY_FILE).map_err(unreadable)?));
     let mut seed = Zeroizing::new([0_u8; 32]);
-    hex::decode_to_slice(text.trim_ascii_end(), &mut seed[..]).map_err(|_| {
+    hex::decode_to_slice(text.trim_ascii(), &mut seed[..]).map_err(|_| {
         Fail::invalid(format_args!("{} does not contain an ed25519 seed", path.display()))
             .hint("a seed file is 64 hexadecimal digits and a line feed")
     })?;

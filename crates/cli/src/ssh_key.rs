@@ -2,8 +2,7 @@
 //! keys.
 
 use std::{
-    fs::{File, Permissions},
-    io::Read as _,
+    fs::Permissions,
     os::unix::fs::PermissionsExt as _,
     path::Path,
     process::{Command, Stdio},
@@ -23,10 +22,8 @@ const PUBLIC_PREFIXES: [&[u8]; 3] = [b"ssh-", b"sk-", b"ecdsa-"];
 /// Returns whether a regular file starts with one of the prefixes.
 fn starts_with(path: &Path, prefixes: &[&[u8]]) -> bool {
     // The file may be a seed.
-    let mut start = Zeroizing::new([0; PRIVATE_PREFIX.len()]);
-    path.is_file()
-        && File::open(path).and_then(|mut file| file.read_exact(start.as_mut_slice())).is_ok()
-        && prefixes.iter().any(|prefix| start.starts_with(prefix))
+    let read = || bounded::read_as_utf8(path, bounded::KEY_FILE).map(Zeroizing::new);
+    path.is_file() && read().is_ok_and(|text| prefixes.iter().any(|it| text.starts_with(it)))
 }
 
 /// Returns whether the file is an OpenSSH private key, or the public key of one in an agent.

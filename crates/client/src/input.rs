@@ -247,7 +247,7 @@ pub fn read(file: &[u8], wallet: &Wallet) -> Result<Input, Refusal> {
 /// not text.
 #[must_use]
 pub fn text(file: &[u8]) -> Option<String> {
-    text::decode(file)
+    quorate_proto::internal::text::decode(file)
 }
 
 #[cfg(feature = "ethereum")]

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `automatic` | the backups that a running node writes |
 //! | [`file`](mod@file) | the file format and its verification |
+//! | [`pages`] | combining the printed pages of a recovery key |
 //! | [`records`] | the file of governance records beside the backups |
 //! | [`recovery`] | the recovery key file |
 //! | [`shelf`] | the backup directory |
@@ -12,6 +13,7 @@
 pub(crate) mod automatic;
 pub mod file;
 pub mod hint;
+pub mod pages;
 pub mod records;
 pub mod recovery;
 pub mod shelf;

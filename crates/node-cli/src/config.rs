@@ -9,7 +9,10 @@ use std::{
 };
 
 use quorate_keystore::UntrustedPath;
-use quorate_proto::settings::{ConfigError, MAX_FILE_BYTES, Problem};
+use quorate_proto::{
+    internal::text,
+    settings::{ConfigError, MAX_FILE_BYTES, Problem},
+};
 
 use crate::fail::Fail;
 
@@ -50,22 +53,24 @@ impl<'a> ConfigFile<'a> {
     /// Reads the file, regardless of its owner.
     pub(crate) fn read(path: &'a Path) -> Result<Self, Fail> {
         let read = || {
-            let mut text = String::new();
+            let mut bytes = Vec::new();
             let (file, untrusted) = UntrustedPath::open(path)?;
             let untrusted = untrusted.filter(|_| rustix::process::geteuid().is_root());
             let target = file.metadata()?;
             let mut file = file.take(MAX_FILE_BYTES.saturating_add(1));
-            file.read_to_string(&mut text)?;
+            file.read_to_end(&mut bytes)?;
             if file.limit() == 0 {
                 let message = format!("larger than {MAX_FILE_BYTES} bytes");
                 return Err(io::Error::other(message));
             }
             // Files under /proc have no length, can belong to root and hold another user's text.
-            if target.is_file() && u64::try_from(text.len()) != Ok(target.len()) {
+            if target.is_file() && u64::try_from(bytes.len()) != Ok(target.len()) {
                 return Err(io::Error::other(
                     "not a file on disk, or it changed while it was read",
                 ));
             }
+            let text =
+                text::decode(&bytes).ok_or_else(|| io::Error::other("not UTF-8 or UTF-16 text"))?;
             Ok(Self { path, text, untrusted })
         };
         read().map_err(|error| invalid(path, vec![Problem::of_file(error.to_string())]))

@@ -24,6 +24,11 @@ pub(crate) fn read(path: &Path, most: u64) -> Result<Vec<u8>, Fail> {
     bounded::read(path, most).map_err(|e| Fail::read(path, &e))
 }
 
+/// Like [`read`], for text in UTF-8 or UTF-16.
+pub(crate) fn read_text(path: &Path, most: u64) -> Result<String, Fail> {
+    bounded::read_text(path, most).map_err(|e| Fail::read(path, &e))
+}
+
 /// Reads and parses a cluster file.
 pub(crate) fn read_cluster(path: &Path) -> Result<ClusterFile, Fail> {
     ClusterFile::parse(&read(path, CONFIG_FILE)?)

@@ -59,7 +59,7 @@ pub enum PartsError {
     },
     /// The result is not the key that was split.
     #[error(
-        "the parts do not reconstruct the original key; at least one part was changed or misread"
+        "the parts do not reconstruct the original key; they are from different splits, or one was changed"
     )]
     Wrong,
 }

@@ -7,7 +7,9 @@ use std::{
     path::Path,
 };
 
-use zeroize::Zeroize as _;
+use zeroize::{Zeroize as _, Zeroizing};
+
+use super::text;
 
 /// The size limit of a key, passphrase or profile.
 pub const KEY_FILE: u64 = 64 << 10;
@@ -30,15 +32,13 @@ pub fn read(path: &Path, most: u64) -> io::Result<Vec<u8>> {
     read_open(&File::open(path)?, most)
 }
 
-/// Like [`read`], for UTF-8 text.
+/// Like [`read`], for text in any encoding that [`text::decode`] accepts.
 ///
 /// # Errors
-/// Also if the file is not UTF-8.
+/// Also if the file is not such text.
 pub fn read_text(path: &Path, most: u64) -> io::Result<String> {
-    String::from_utf8(read(path, most)?).map_err(|error| {
-        error.into_bytes().zeroize();
-        io::Error::new(io::ErrorKind::InvalidData, "not UTF-8 text")
-    })
+    text::decode(&Zeroizing::new(read(path, most)?))
+        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "not UTF-8 or UTF-16 text"))
 }
 
 /// Like [`read`], for an open file.

@@ -13,7 +13,7 @@ pub(crate) enum FullBackupCommand {
     Released(super::BackupCommand),
     /// Rebuild a whole key offline, and write files with which other wallets move its funds
     #[command(
-        after_help = "Examples:\n  quorate backup recover backups --recovery-key recovery.key --key btc --chain bitcoin:mainnet --path m --out btc\n  quorate backup recover backups --part part-1.txt --part part-3.txt --key eth --chain ethereum:1 --path m/0 --children m/1/0-99999 --out eth\n  quorate backup recover backups --recovery-key recovery.key --key hot --chain solana:mainnet --path m --balances balances.csv --to ADDRESS --blockhash HASH --out sweep\n  quorate backup recover --export eth.export --recovery-key recovery.key --chain ethereum:1 --path m/0 --expect-address ADDRESS --out eth\n  quorate backup recover --exit-kit alice.kit --exit-key exit.key --chain ethereum:1 --path m/0/0 --expect-address ADDRESS --out eth\nIt needs no cluster file, certificate or network. The policy states each wallet's chain, path and children; for an exit kit, the wallet's application does."
+        after_help = "Examples:\n  quorate backup recover backups --recovery-key recovery.key --wallet btc --out btc\n  quorate backup recover backups --part part-1.txt --part part-3.txt --wallet eth --children m/0/0-99999 --out eth\n  quorate backup recover backups --recovery-key recovery.key --key hot --chain solana:mainnet --path m --balances balances.csv --to ADDRESS --blockhash HASH --out sweep\n  quorate backup recover --export eth.export --recovery-key recovery.key --chain ethereum:1 --path m/0 --expect-address ADDRESS --out eth\n  quorate backup recover --exit-kit alice.kit --exit-key exit.key --chain ethereum:1 --path m/0/0 --expect-address ADDRESS --out eth\nIt needs no cluster file, certificate or network. Without --wallet, copy the chain, path and children from the policy; for an exit kit, from the wallet's application."
     )]
     Recover(Box<BackupRecoverArgs>),
 }
@@ -40,6 +40,9 @@ pub(crate) struct BackupRecoverArgs {
     /// File with the kit's secret exit key: in hexadecimal, or from `backup keygen`
     #[arg(long, value_name = "FILE", conflicts_with_all = ["files", "export", "secret_file"])]
     pub(crate) exit_key: Option<PathBuf>,
+    /// Take --key, --chain, --path and --children from this wallet, in the .records files beside the backups
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["key", "chain", "path", "export", "secret_file", "exit_kit"])]
+    pub(crate) wallet: Option<String>,
     /// The key's name or id, if the backups are of several keys
     #[arg(long, value_name = "NAME", conflicts_with_all = ["export", "secret_file", "exit_kit"])]
     pub(crate) key: Option<String>,
@@ -53,12 +56,12 @@ pub(crate) struct BackupRecoverArgs {
     #[arg(long = "part", value_name = "FILE")]
     pub(crate) parts: Vec<PathBuf>,
     /// The wallet's chain, such as bitcoin:mainnet, ethereum:1, tron:mainnet or solana:mainnet
-    #[arg(long, value_name = "CHAIN", value_parser = Chain::parse)]
-    pub(crate) chain: Chain,
+    #[arg(long, value_name = "CHAIN", value_parser = Chain::parse, required_unless_present = "wallet")]
+    pub(crate) chain: Option<Chain>,
     /// The wallet's path, such as m/0; m if the policy states none
-    #[arg(long, value_name = "PATH")]
-    pub(crate) path: DerivationPath,
-    /// Also these deposit addresses, such as m/1/0-99999; at most 100,000 in one run
+    #[arg(long, value_name = "PATH", required_unless_present = "wallet")]
+    pub(crate) path: Option<DerivationPath>,
+    /// Also these deposit addresses, such as m/0/0-99999; at most 100,000 in one run. With --wallet: the part of its range to recover
     #[arg(long, value_name = "RANGE", value_parser = ChildRange::parse)]
     pub(crate) children: Option<ChildRange>,
     /// Write nothing unless this is the main address or one of the deposit addresses

@@ -93,8 +93,8 @@ pub fn print(part: &RecoveryPart) -> Zeroizing<Vec<String>> {
 /// Parses a part from its words, or their first four letters, in order. Digits and punctuation are
 /// ignored.
 ///
-/// If the text contains `words:`, only the text after it is read, so a printed page can be passed
-/// unchanged.
+/// If the text contains `words`, in any case, only the text after it is read, so a printed page can
+/// be passed unchanged.
 ///
 /// # Errors
 /// [`PartProblem`], which names the wrong word where possible.

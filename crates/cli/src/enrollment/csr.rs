@@ -75,7 +75,7 @@ impl TlsKey {
 
 /// Loads a PEM key file, and returns its `SubjectPublicKeyInfo` and the key.
 fn load(path: &Path) -> Result<(Vec<u8>, Arc<dyn SigningKey>), Fail> {
-    let text = Zeroizing::new(bounded::read(path, bounded::KEY_FILE)?);
+    let text = Zeroizing::new(bounded::read_as_utf8(path, bounded::KEY_FILE)?);
     let der = PrivateKeyDer::from_pem_slice(&text).map_err(|_| unusable(path))?;
     // The provider wipes it.
     let key = provider().key_provider.load_private_key(der).map_err(|_| unusable(path))?;

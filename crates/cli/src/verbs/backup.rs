@@ -2,20 +2,26 @@
 
 pub(super) mod recover;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use quorate_client::PublicKey;
 use quorate_core::{id::Params, identity::ExchangeKey, keys::PublicKeyPackage};
-use quorate_node_cli::{args::backup as shared, backup::words, commands};
+use quorate_node_cli::{
+    args::backup as shared,
+    backup::{pages, words},
+    commands,
+};
+use quorate_policy::time::format_utc;
 use rand_core::UnwrapErr;
 use serde_json::json;
 
 use crate::{
     args::{Against, BackupCommand, BackupJoinArgs, BackupKeygenArgs, BackupSplitArgs},
     backup::recovery,
+    clock::now_ms,
     context::Context,
     fail::{Exit, Fail},
-    output::{self, Reply},
+    output::{self, Output, Reply},
     people::write_secret,
 };
 
@@ -29,7 +35,7 @@ pub async fn run(context: &Context, command: BackupCommand) -> Result<Reply, Fai
     let command = match command {
         BackupCommand::Keygen(args) => return keygen(&args),
         BackupCommand::Split(args) => return split(&args),
-        BackupCommand::Join(args) => return join(&args),
+        BackupCommand::Join(args) => return join(context.output, &args),
         BackupCommand::Create(args) => shared::BackupCommand::Create(shared::BackupCreateArgs {
             config: args.config,
             recipients: args.recipients,
@@ -82,10 +88,15 @@ fn keygen(args: &BackupKeygenArgs) -> Result<Reply, Fail> {
     Ok(written(&args.out, &key))
 }
 
-fn join(args: &BackupJoinArgs) -> Result<Reply, Fail> {
-    let key = recovery::join(&args.parts)?;
+fn join(output: Output, args: &BackupJoinArgs) -> Result<Reply, Fail> {
+    let key = join_pages(output, &args.parts)?;
     recovery::write(&args.out, &key, args.passphrase.as_deref())?;
     Ok(written(&args.out, &key))
+}
+
+/// Rebuilds a recovery key from printed pages, and reports those that were skipped.
+fn join_pages(output: Output, files: &[PathBuf]) -> Result<ExchangeKey, Fail> {
+    Ok(pages::join(files).map_err(Fail::from_shared)?.report(output.shared()))
 }
 
 fn split(args: &BackupSplitArgs) -> Result<Reply, Fail> {
@@ -95,6 +106,9 @@ fn split(args: &BackupSplitArgs) -> Result<Reply, Fail> {
             .hint("--needed must be between 2 and --parts, which is at most 32")
     })?;
 
+    let split = format!("{:08x}", getrandom::u32().map_err(Fail::failed)?);
+    let made = format_utc(now_ms()?);
+
     crate::init::new_dir(&args.out)?;
     let public = hex::encode(key.public());
     let mut files = Vec::new();
@@ -103,6 +117,7 @@ fn split(args: &BackupSplitArgs) -> Result<Reply, Fail> {
         let path = args.out.join(format!("part-{number}.txt"));
         let heading = format!(
             "Quorate recovery key, part {number} of {}. Any {} parts reconstruct the key; fewer reveal nothing.\n\
+             Split {split} of {made}. Only parts of the same split combine.\n\
              Public key {public}\n\
              Print it, store it apart from the other parts, and destroy this file.\n\
              Read it back with: quorate backup join FILE FILE … --out recovery.key",
@@ -113,12 +128,15 @@ fn split(args: &BackupSplitArgs) -> Result<Reply, Fail> {
     }
 
     let human = format!(
-        "wrote {} parts of recovery key {public} to {}; any {} reconstruct it\nPrint them, test the printouts with `quorate backup join`, then destroy the files and the key.",
+        "wrote {} parts of recovery key {public} to {}; any {} reconstruct it\n\
+         This is split {split}. Its parts combine with no earlier part, so replace every printed page.\n\
+         Print them, test the printouts with `quorate backup join`, then destroy the files and the key.",
         args.parts,
         args.out.display(),
         args.needed
     );
-    let json = json!({"recovery_key": public, "files": files, "needed": args.needed});
+    let json =
+        json!({"recovery_key": public, "files": files, "needed": args.needed, "split": split});
     Ok(Reply::new(human, json))
 }
 

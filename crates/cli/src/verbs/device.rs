@@ -53,7 +53,7 @@ fn read_reference(path: &Path) -> Result<KeyFile, Fail> {
 
 /// Reads the key in a seed file, or in a key file that the CA wrote.
 fn secret(path: &Path) -> Result<SigningKey, Fail> {
-    let bytes = Zeroizing::new(bounded::read(path, bounded::KEY_FILE)?);
+    let bytes = Zeroizing::new(bounded::read_as_utf8(path, bounded::KEY_FILE)?);
     match seed_of_pem(&bytes) {
         Some(seed) => Ok(SigningKey::from_bytes(&seed)),
         None if bytes.contains(&b'-') => Err(Fail::invalid(format_args!(

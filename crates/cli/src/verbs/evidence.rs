@@ -28,8 +28,8 @@ pub fn run(context: &Context, command: &EvidenceCommand) -> Result<Reply, Fail> 
         .map_err(|e| Fail::invalid(format_args!("{}: {e}", path.display())))?;
     let roster = roster(&cluster)?;
     let bytes = bounded::read(&args.file, bounded::EVIDENCE_FILE)?;
-    let text = std::str::from_utf8(&bytes).map(str::trim).unwrap_or_default();
-    let bytes = hex::decode(text).ok().filter(|b| !b.is_empty()).unwrap_or(bytes);
+    let text = quorate_client::input::text(&bytes).unwrap_or_default();
+    let bytes = hex::decode(text.trim()).ok().filter(|b| !b.is_empty()).unwrap_or(bytes);
     let (node, fault) = evidence::verify(&roster, &bytes).map_err(|e| {
         Fail::new(
             Exit::CheckFailed,

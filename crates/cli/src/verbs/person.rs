@@ -63,8 +63,8 @@ pub(super) fn keygen(args: &PersonKeygenArgs) -> Result<Reply, Fail> {
 }
 
 pub(super) fn code(args: &PersonCodeArgs) -> Result<Reply, Fail> {
-    let bytes = Zeroizing::new(bounded::read(&args.file, bounded::KEY_FILE)?);
-    let text = str::from_utf8(&bytes).unwrap_or_default().trim_start_matches('\u{feff}').trim();
+    let bytes = Zeroizing::new(bounded::read_as_utf8(&args.file, bounded::KEY_FILE)?);
+    let text = str::from_utf8(&bytes).unwrap_or_default().trim();
     // A seed contains no space, and an SSH public key does.
     let public = if text.contains(' ') {
         CredentialKey::parse("ssh", text).map_err(|error| {

@@ -1,6 +1,9 @@
 //! `quorate backup recover` and the independent script, without any service.
 //! `tests/chains/spend_recovered.py` runs the third-party software.
 
+mod kept_files;
+mod wallets;
+
 use std::{
     env,
     ffi::OsString,

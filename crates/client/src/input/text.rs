@@ -17,40 +17,10 @@ const ENGINES: [GeneralPurpose; 2] =
 /// No transaction is shorter than this in any encoding, and hardly any other word is as long.
 const MIN_WORD: usize = 40;
 
-/// The text of a file in UTF-8, or in UTF-16 of either byte order; `None` for anything else.
-pub(super) fn decode(file: &[u8]) -> Option<String> {
-    Some(match file {
-        [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8(rest.to_vec()).ok()?,
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes)?,
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes)?,
-        // Without a byte-order mark, UTF-16 of ASCII text has a zero in every other byte.
-        [1..=0xff, 0, ..] if every_other_is_zero(file, 1) => utf16(file, u16::from_le_bytes)?,
-        [0, 1..=0xff, ..] if every_other_is_zero(file, 0) => utf16(file, u16::from_be_bytes)?,
-        _ => String::from_utf8(file.to_vec()).ok()?,
-    })
-}
-
 /// Returns whether it has control characters that do not occur in text.
 pub(super) fn is_binary(text: &str) -> bool {
     // Some commands print colours.
     text.contains(|c: char| c.is_control() && !c.is_whitespace() && c != '\u{1b}')
-}
-
-fn every_other_is_zero(bytes: &[u8], from: usize) -> bool {
-    bytes.iter().skip(from).step_by(2).all(|byte| *byte == 0)
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    if !rest.is_empty() {
-        return None;
-    }
-    // Allocate once: secrets are read here too, and growing would leave copies in memory.
-    let mut text = String::with_capacity(pairs.len().saturating_mul(3));
-    for c in char::decode_utf16(pairs.iter().copied().map(unit)) {
-        text.push(c.ok()?);
-    }
-    Some(text)
 }
 
 /// Returns whether a character is white space or invisible.

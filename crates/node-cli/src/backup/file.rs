@@ -14,6 +14,7 @@ use quorate_core::{
     keys::{KeyShare, PublicKeyPackage},
 };
 use quorate_policy::{cluster::ClusterFile, time};
+use quorate_proto::internal::text;
 use quorate_signer_node::backup::{Held, Secrets};
 use rand_core::UnwrapErr;
 use serde::Deserialize;
@@ -178,6 +179,17 @@ impl BackupFile {
         }
     }
 
+    /// Like [`Self::parse`], but undoes the changes of encoding and white space that editors and
+    /// mail programs make.
+    ///
+    /// # Errors
+    /// [`Problem::Malformed`].
+    pub fn parse_saved(bytes: &[u8]) -> Result<Self, Problem> {
+        let Some(text) = text::decode(bytes) else { return Self::parse(bytes) };
+        let text: String = text.trim().lines().flat_map(|line| [line.trim_end(), "\n"]).collect();
+        Self::parse(text.as_bytes())
+    }
+
     /// Renders the file.
     #[must_use]
     pub fn render(&self) -> String {
@@ -246,6 +258,13 @@ impl BackupFile {
     #[must_use]
     pub const fn node(&self) -> u16 {
         self.node
+    }
+
+    /// The node that created the backup, as the file states it: its cluster id and identity key.
+    #[cfg(not(quorate_node_only))]
+    #[must_use]
+    pub fn author(&self) -> Option<(&str, IdentityPublic)> {
+        Some((&self.cluster, self.node_keys().ok()?.identity))
     }
 
     /// The creation time, as UTC text.

@@ -15,3 +15,4 @@ pub const NO_RECOVERY_KEY: &str = "pass the file that `quorate backup keygen` or
 pub const WRONG_PASSPHRASE: &str = "check which passphrase this recovery key was created with";
 pub const PASSPHRASE_MISSING: &str = "pass the passphrase file with --passphrase";
 pub const PART: &str = "compare the words with the paper, then try again";
+pub const SAME_SPLIT: &str = "pass enough parts that were printed together; their headings state the same split, unless an older release printed them";

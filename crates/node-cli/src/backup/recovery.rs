@@ -4,14 +4,13 @@ use std::path::Path;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use quorate_core::identity::ExchangeKey;
-use quorate_signer_node::{
-    config::Unlock,
-    seal::{Effort, Owner, SealError, Secret, unwrap_key, wrap_key},
-};
+use quorate_proto::internal::{bounded, text};
+use quorate_service::internal::{SecretOwner, check_secret};
+use quorate_signer_node::seal::{Effort, Owner, SealError, Secret, unwrap_key, wrap_key};
 use serde::Deserialize;
 use zeroize::{Zeroize as _, Zeroizing};
 
-use super::{Problem, words};
+use super::{Problem, pages};
 use crate::{
     disk::{self, write_secret},
     fail::Fail,
@@ -19,6 +18,9 @@ use crate::{
 
 /// The owner name bound into a wrapped recovery key, in place of a cluster id.
 const OWNER: &str = "recovery key";
+
+/// The size limit of a passphrase file. Any file can serve as one.
+const PASSPHRASE_FILE: u64 = 64 << 20;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -48,9 +50,13 @@ pub fn write(path: &Path, key: &ExchangeKey, passphrase: Option<&Path>) -> Resul
             Zeroizing::new(format!("secret = \"{}\"\n", *Zeroizing::new(hex::encode(&bytes[..]))))
         }
         Some(file) => {
+            let passphrase = text::canonical_passphrase(&read_passphrase(file)?);
+            if passphrase.is_empty() {
+                return Err(Fail::invalid(format_args!("{} holds no passphrase", file.display())));
+            }
+            let (passphrase, owner) = (Secret::Passphrase(passphrase), Owner::new(OWNER, public));
             let wrapped =
-                wrap_key(&secret_of(file)?, &Owner::new(OWNER, public), Effort::default(), &bytes)
-                    .map_err(Fail::failed)?;
+                wrap_key(&passphrase, &owner, Effort::default(), &bytes).map_err(Fail::failed)?;
             Zeroizing::new(format!("wrapped = \"{}\"\n", STANDARD.encode(wrapped)))
         }
     };
@@ -63,8 +69,13 @@ pub fn write(path: &Path, key: &ExchangeKey, passphrase: Option<&Path>) -> Resul
     write_secret(path, text.as_bytes())
 }
 
-fn secret_of(passphrase: &Path) -> Result<Secret, Fail> {
-    Secret::read(&Unlock::Passphrase(passphrase.to_owned())).map_err(Fail::invalid)
+fn read_passphrase(path: &Path) -> Result<Zeroizing<Vec<u8>>, Fail> {
+    check_secret(path, SecretOwner::RootOrSelf).map_err(Fail::invalid)?;
+    let file = Zeroizing::new(disk::read(path, PASSPHRASE_FILE)?);
+    if file.trim_ascii_end().is_empty() {
+        return Err(Fail::invalid(format_args!("{} holds no passphrase", path.display())));
+    }
+    Ok(file)
 }
 
 /// Reads a file from [`write()`]; refuses one that other users can read.
@@ -74,7 +85,7 @@ fn secret_of(passphrase: &Path) -> Result<Secret, Fail> {
 /// [`Problem::PassphraseMissing`].
 pub fn read(path: &Path, passphrase: Option<&Path>) -> Result<ExchangeKey, Fail> {
     quorate_proto::settings::check_secret_file(path).map_err(Fail::invalid)?;
-    let text = quorate_proto::internal::bounded::read_text(path, disk::KEY_FILE);
+    let text = bounded::read_text(path, disk::KEY_FILE);
     let text = Zeroizing::new(text.map_err(|e| Fail::read(path, &e))?);
 
     let bad = |what: &str| Problem::NoRecoveryKey(format!("{}: {what}", path.display()));
@@ -92,11 +103,14 @@ pub fn read(path: &Path, passphrase: Option<&Path>) -> Result<ExchangeKey, Fail>
         (None, Some(wrapped)) => {
             let passphrase = passphrase.ok_or(Problem::PassphraseMissing)?;
             let wrapped = STANDARD.decode(wrapped).map_err(|_| bad("invalid `wrapped`"))?;
-            let opened = unwrap_key(&secret_of(passphrase)?, &Owner::new(OWNER, public), &wrapped)
-                .map_err(|error| match error {
-                    SealError::WrongSecret(_) => Problem::WrongPassphrase,
-                    other => bad(&other.to_string()),
-                })?;
+            let open =
+                |form| unwrap_key(&Secret::Passphrase(form), &Owner::new(OWNER, public), &wrapped);
+            let opened = text::passphrase_forms(&read_passphrase(passphrase)?)
+                .into_iter()
+                .map(open)
+                .find(|result| !matches!(result, Err(SealError::WrongSecret(_))))
+                .ok_or(Problem::WrongPassphrase)?
+                .map_err(|error| bad(&error.to_string()))?;
             secret.copy_from_slice(opened.as_slice());
         }
         _ => return Err(bad("expected exactly one of `secret` and `wrapped`").into()),
@@ -110,23 +124,10 @@ pub fn read(path: &Path, passphrase: Option<&Path>) -> Result<ExchangeKey, Fail>
     }
 }
 
-/// Reconstructs a recovery key from printed parts.
+/// Like [`pages::join`], without its warning.
 ///
 /// # Errors
-/// A file cannot be read; [`Problem::Part`] with the file and the word.
+/// As for [`pages::join`].
 pub fn join(files: &[std::path::PathBuf]) -> Result<ExchangeKey, Fail> {
-    let mut parts = Vec::new();
-    for path in files {
-        let text = Zeroizing::new(disk::read(path, disk::KEY_FILE)?);
-        let text = std::str::from_utf8(&text)
-            .map_err(|_| Fail::invalid(format_args!("{} is not text", path.display())))?;
-        let part = words::read(text).map_err(|problem| {
-            let mut fail = Fail::from(Problem::Part(problem));
-            fail.message = format!("{}: {}", path.display(), fail.message);
-            fail
-        })?;
-        parts.push(part);
-    }
-    let key = quorate_core::backup::join(&parts).map_err(words::PartProblem::from);
-    Ok(key.map_err(Problem::Part)?)
+    Ok(pages::join(files)?.key)
 }

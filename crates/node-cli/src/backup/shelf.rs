@@ -180,7 +180,7 @@ impl Taken {
 pub(super) fn read(path: &Path) -> Result<Result<BackupFile, Problem>, Fail> {
     let most = u64::try_from(super::file::MAX_FILE).unwrap_or(u64::MAX);
     match quorate_proto::internal::bounded::read(path, most) {
-        Ok(bytes) => Ok(BackupFile::parse(&bytes)),
+        Ok(bytes) => Ok(BackupFile::parse_saved(&bytes)),
         Err(error) if error.kind() == std::io::ErrorKind::FileTooLarge => {
             Ok(Err(Problem::Malformed(format!("the file is too large: {error}"))))
         }

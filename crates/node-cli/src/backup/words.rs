@@ -131,18 +131,21 @@ fn bytes_of(numbers: &[u16]) -> Option<Zeroizing<Vec<u8>>> {
 /// Parses a part from its words, or their first four letters, in order. Digits and punctuation are
 /// ignored.
 ///
-/// If the text contains `words:`, only the text after it is read, so a printed page can be passed
-/// unchanged.
+/// If the text contains `words`, in any case, only the text after it is read, so a printed page can
+/// be passed unchanged.
 ///
 /// # Errors
 /// [`PartProblem`], which names the wrong word where possible.
 pub fn read(text: &str) -> Result<RecoveryPart, PartProblem> {
-    let words = text.split_once("words:").map_or(text, |(_, words)| words);
-    let typed: Vec<Zeroizing<String>> = words
+    let mut typed: Vec<Zeroizing<String>> = text
         .split(|c: char| !c.is_alphabetic())
         .filter(|word| !word.is_empty())
         .map(|word| Zeroizing::new(word.to_lowercase()))
         .collect();
+    // No word of the list ends like this.
+    if let Some(heading) = typed.iter().rposition(|word| word.ends_with("words")) {
+        typed.drain(..=heading);
+    }
     if typed.len() != WORDS {
         return Err(PartProblem::Count(typed.len()));
     }

@@ -21,12 +21,12 @@ use crate::{
     backup::{
         self, Problem,
         file::BackupFile,
-        records, recovery,
+        pages, records, recovery,
         shelf::{self, named},
     },
     clock::now_ms,
     config::ConfigFile,
-    disk::{KEY_FILE, PACKAGE_FILE, read, read_cluster},
+    disk::{KEY_FILE, PACKAGE_FILE, read_cluster, read_text},
     fail::{Exit, Fail},
     interrupt,
     output::{Output, Reply},
@@ -46,7 +46,7 @@ type Files = Vec<(PathBuf, BackupFile)>;
 /// The text is neither.
 pub fn recipient(text: &str) -> Result<[u8; 32], Fail> {
     let digits = if Path::new(text).is_file() {
-        String::from_utf8_lossy(&read(Path::new(text), KEY_FILE)?).into_owned()
+        read_text(Path::new(text), KEY_FILE)?
     } else {
         text.to_owned()
     };
@@ -177,8 +177,8 @@ impl ExpectedKeys {
         cluster_keys: ClusterKeys,
     ) -> Result<Self, Fail> {
         if let Some(path) = &against.package {
-            let text = read(path, PACKAGE_FILE)?;
-            let bytes = hex::decode(text.trim_ascii()).ok();
+            let text = read_text(path, PACKAGE_FILE)?;
+            let bytes = hex::decode(text.trim()).ok();
             let package = bytes.and_then(|bytes| PublicKeyPackage::decode(&bytes).ok());
             let package = package.ok_or_else(|| {
                 Fail::invalid(format_args!("{} is not a public key package", path.display()))
@@ -258,7 +258,7 @@ pub(super) async fn restore(
     let cluster = read_cluster(&config.cluster)?;
     let recovery = match &args.recovery_key {
         Some(path) => recovery::read(path, args.passphrase.as_deref())?,
-        None => recovery::join(&args.parts)?,
+        None => pages::join(&args.parts)?.report(output),
     };
 
     let known = ExpectedKeys::get(output, &args.against, cluster_keys).await?;

@@ -2,7 +2,10 @@
 
 use std::path::Path;
 
-use quorate_proto::{internal::bounded, settings::check_readable};
+use quorate_proto::{
+    internal::{bounded, text},
+    settings::check_readable,
+};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
 use zeroize::Zeroizing;
 
@@ -14,10 +17,9 @@ use crate::secrets::{SecretOwner, check_secret};
 /// A message with the file and the problem. A file without a certificate is an error.
 pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     check_readable(path)?;
-    let text = bounded::read(path, bounded::TLS_FILE);
+    let text = bounded::read(path, bounded::TLS_FILE).map(text::to_utf8);
     let text = text.map_err(|error| format!("{}: {error}", path.display()))?;
-    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text);
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text).collect();
+    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
     all.ok()
         .filter(|all| !all.is_empty())
         .ok_or_else(|| format!("{} holds no certificate in PEM", path.display()))
@@ -29,7 +31,7 @@ pub fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String>
 /// A message with the file and the problem, also if other users can read it.
 pub fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
     check_secret(path, SecretOwner::RootOrSelf)?;
-    let text = bounded::read(path, bounded::KEY_FILE).map(Zeroizing::new);
+    let text = bounded::read(path, bounded::KEY_FILE).map(text::to_utf8).map(Zeroizing::new);
     let text = text.map_err(|error| format!("{}: {error}", path.display()))?;
     PrivateKeyDer::from_pem_slice(&text)
         .map_err(|_| format!("{} holds no private key in PEM", path.display()))

@@ -118,7 +118,7 @@ fn read(file: FileKind, path: &Path) -> Result<Vec<u8>, ConfigError> {
     let length =
         handle.take(MAX_FILE.saturating_add(1)).read_to_end(&mut bytes).map_err(unreadable)?;
     match u64::try_from(length) {
-        Ok(length) if length <= MAX_FILE => Ok(bytes),
+        Ok(length) if length <= MAX_FILE => Ok(crate::internal::text::to_utf8(bytes)),
         _ => Err(ConfigError::TooLarge(file)),
     }
 }

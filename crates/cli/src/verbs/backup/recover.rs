@@ -11,6 +11,8 @@ mod exit_kit;
 pub(in crate::verbs) mod fuzzing;
 mod key;
 mod keystore;
+mod location;
+mod policies;
 mod solana;
 mod source;
 mod wallet;
@@ -21,7 +23,10 @@ use quorate_core::id::Purpose;
 use quorate_policy::chain::{Chain, Family};
 use serde_json::json;
 
-use self::{directory::SecretDirectory, key::RecoveredKey, wallet::RecoveredWallet};
+use self::{
+    directory::SecretDirectory, key::RecoveredKey, location::WalletLocation,
+    wallet::RecoveredWallet,
+};
 use crate::{
     args::recover::BackupRecoverArgs,
     fail::{Exit, Fail},
@@ -32,18 +37,19 @@ const WARNING: &str = "WARNING: the whole key is now in one place. Anyone who ge
 
 pub(in crate::verbs) fn run(output: Output, args: &BackupRecoverArgs) -> Result<Reply, Fail> {
     quorate_node_cli::store::forbid_core_files().map_err(Fail::from_shared)?;
-    let is_solana = args.chain.family() == Family::Solana;
+    let location = WalletLocation::resolve(output, args)?;
+    let is_solana = location.chain.family() == Family::Solana;
     if !is_solana && (args.solana.balances.is_some() || args.solana.message_file.is_some()) {
         return Err(Fail::new(Exit::Usage, "--balances and --message-file are for Solana only")
             .hint("leave them out; on other chains, your wallet software signs"));
     }
-    wallet::check_size(args.children.as_ref())?;
+    location.check_size()?;
     let out = args.out.as_deref().filter(|_| !args.dry_run);
     out.map(directory::check_absent).transpose()?;
 
-    let key = source::read(output, args)?;
-    let wallet = RecoveredWallet::derive(output, &key, args)?;
-    check_expected_address(output, &key, &wallet, args)?;
+    let key = source::read(output, args, location.key.as_deref())?;
+    let wallet = RecoveredWallet::derive(output, &key, &location)?;
+    check_expected_address(output, &key, &wallet, location.chain, args)?;
     let transactions = if is_solana { solana::plan(&wallet, args)? } else { Vec::new() };
     output.must_see(WARNING);
 
@@ -53,11 +59,12 @@ pub(in crate::verbs) fn run(output: Output, args: &BackupRecoverArgs) -> Result<
         "key id      {}\npublic key  {public_key}\naddress     {} ({}, {})\n",
         package.key_id(),
         wallet.main.address,
-        args.chain,
-        args.path
+        location.chain,
+        location.path
     );
-    human.push_str(&match &args.children {
+    human.push_str(&match &location.children {
         Some(range) => format!("deposits    {} addresses at {range}\n", wallet.deposits.len()),
+        None if args.wallet.is_some() => "deposits    none in the policy\n".into(),
         None => "deposits    not included; if the wallet has `children`, pass --children\n".into(),
     });
     for transaction in &transactions {
@@ -68,8 +75,10 @@ pub(in crate::verbs) fn run(output: Output, args: &BackupRecoverArgs) -> Result<
         Some(out) => {
             let directory = SecretDirectory::create(out)?;
             directory.write("addresses.csv", wallet.to_csv().as_bytes())?;
-            let contents = match args.chain {
-                Chain::Bitcoin(network) => descriptors::write(&directory, &key, network, args)?,
+            let contents = match location.chain {
+                Chain::Bitcoin(network) => {
+                    descriptors::write(&directory, &key, network, &location)?
+                }
                 _ if is_solana => solana::write(&directory, &key, &transactions)?,
                 _ if package.purpose() == Purpose::Ecdsa => {
                     keystore::write(output, &directory, &key, &wallet)?
@@ -87,8 +96,9 @@ pub(in crate::verbs) fn run(output: Output, args: &BackupRecoverArgs) -> Result<
         transactions.iter().map(|it| json!({"file": it.file, "summary": it.summary}));
     let json = json!({
         "key_id": package.key_id().to_string(), "public_key": public_key,
-        "epoch": package.epoch().0, "chain": args.chain.to_string(), "path": args.path.to_string(),
+        "epoch": package.epoch().0, "chain": location.chain.to_string(), "path": location.path.to_string(),
         "address": wallet.main.address, "deposit_addresses": wallet.deposits.len(),
+        "children": location.children.as_ref().map(ToString::to_string),
         "transactions": transactions.collect::<Vec<_>>(),
         "dir": out.map(Path::to_string_lossy), "warning": WARNING, "dry_run": args.dry_run,
     });
@@ -101,6 +111,7 @@ fn check_expected_address(
     output: Output,
     key: &RecoveredKey,
     wallet: &RecoveredWallet,
+    chain: Chain,
     args: &BackupRecoverArgs,
 ) -> Result<(), Fail> {
     let (source, hint) = if args.exit_kit.is_some() {
@@ -135,7 +146,7 @@ fn check_expected_address(
         return Err(Fail::new(Exit::Usage, cause)
             .hint("pass --expect-address with a known address of the wallet whose path is not m"));
     }
-    if args.chain.family() == Family::Bitcoin {
+    if chain.family() == Family::Bitcoin {
         output.must_see(&format!(
             "note: {cause}; to check the receiving and change addresses, pass --children m/0/0-999 and one of them as --expect-address"
         ));

@@ -94,8 +94,6 @@ impl Draft {
 
     fn read(path: &Path) -> Result<Self, Fail> {
         let text = bounded::read_text(path, bounded::POLICY_FILE)?;
-        // Some editors save with a byte-order mark, which nodes refuse.
-        let text = text.trim_start_matches('\u{feff}').to_owned();
         let document = Document::parse(text.as_bytes()).map_err(|e| document_errors(path, &e))?;
         Ok(Self { text, document, client: None })
     }

@@ -128,11 +128,11 @@ async fn edit(
         if let Some(editor) = editor {
             open(editor, path).await?;
         }
-        // Some editors save with a byte-order mark, which nodes refuse.
-        if let Some(text) =
-            bounded::read(path, bounded::POLICY_FILE)?.strip_prefix("\u{feff}".as_bytes())
+        // Some editors save with a byte-order mark or in UTF-16, which nodes refuse.
+        let saved = bounded::read(path, bounded::POLICY_FILE)?;
+        if let Some(text) = quorate_client::input::text(&saved).filter(|it| it.as_bytes() != saved)
         {
-            disk::replace(path, text)?;
+            disk::replace(path, text.as_bytes())?;
         }
 
         let checked =

@@ -38,7 +38,7 @@ impl Endpoint {
                 .map_err(|fail| fail.message)?,
             None => url.to_owned(),
         });
-        let text = text.trim_start_matches('\u{feff}').trim();
+        let text = text.trim();
         let (scheme, rest) = text.split_once("://").unwrap_or_default();
         let authority = rest.split(['/', '?']).next().unwrap_or_default();
         let user = authority.rsplit_once('@').map(|(user, _)| user);

@@ -17,16 +17,17 @@ use quorate_core::{
 };
 use quorate_node_cli::backup::{Problem, file::BackupFile, shelf};
 
-use super::{
-    key::RecoveredKey,
-    source::{BACKUP_FILE, read_text},
-};
+use super::{key::RecoveredKey, source::BACKUP_FILE};
 use crate::{
+    bounded,
     fail::{Exit, Fail},
     output::{Output, printable},
 };
 
-/// The most backup files that one run reads.
+/// The extension of a file with governance records.
+pub(super) const RECORDS: &str = "records";
+
+/// The most files of one kind that one run reads.
 const MAX_FILES: usize = 10_000;
 
 /// The most skipped files that a failure names.
@@ -71,7 +72,7 @@ pub(super) fn recover(
     let _progress = output.spinner("decrypting backups");
     let mut skipped = SkippedFiles { output, causes: Vec::new() };
     let mut backups = Vec::new();
-    for path in list(paths)? {
+    for path in list_backups(paths)? {
         match read(&path) {
             Ok(file) => backups.push((path, file)),
             Err(cause) => skipped.add(cause),
@@ -116,17 +117,24 @@ pub(super) fn recover(
     Err(skipped.explain(too_few(&sets)))
 }
 
-/// Lists the named files, and the backups in the named directories.
-fn list(paths: &[PathBuf]) -> Result<BTreeSet<PathBuf>, Fail> {
-    let has_extension = |path: &Path, end: &str| path.extension().is_some_and(|it| it == end);
+/// Lists the named backups, and those in the named directories.
+pub(super) fn list_backups(paths: &[PathBuf]) -> Result<BTreeSet<PathBuf>, Fail> {
+    let mut files = list(paths, "backup")?;
+    // A shell pattern such as `backups/*` also matches the records files.
+    files.retain(|file| file.extension().is_none_or(|it| it != RECORDS));
+    Ok(files)
+}
+
+/// Lists the named files, and those with this extension in the named directories.
+pub(super) fn list(paths: &[PathBuf], extension: &str) -> Result<BTreeSet<PathBuf>, Fail> {
     let mut files = BTreeSet::new();
     let mut add = |file: PathBuf| {
         files.insert(file);
         if files.len() > MAX_FILES {
             return Err(Fail::invalid(format_args!(
-                "more than {MAX_FILES} backup files were given"
+                "more than {MAX_FILES} {extension} files were given"
             ))
-            .hint("pass only the newest backup of each node"));
+            .hint("pass only the newest files of each node"));
         }
         Ok(())
     };
@@ -135,23 +143,20 @@ fn list(paths: &[PathBuf]) -> Result<BTreeSet<PathBuf>, Fail> {
         if fs::metadata(path).map_err(|e| Fail::read(path, &e))?.is_dir() {
             for entry in fs::read_dir(path).map_err(|e| Fail::read(path, &e))? {
                 let file = entry.map_err(|e| Fail::read(path, &e))?.path();
-                if has_extension(&file, "backup") {
+                if file.extension().is_some_and(|it| it == extension) {
                     add(file)?;
                 }
             }
-        // A shell pattern such as `backups/*` also matches the records files.
-        } else if !has_extension(path, "records") {
+        } else {
             add(path.clone())?;
         }
     }
     Ok(files)
 }
 
-/// Reads a backup, and undoes the changes of white space that editors and mail programs make.
-fn read(path: &Path) -> Result<BackupFile, Fail> {
-    let text = read_text(path, BACKUP_FILE)?;
-    let text: String = text.trim().lines().flat_map(|line| [line.trim_end(), "\n"]).collect();
-    BackupFile::parse(text.as_bytes()).map_err(|problem| named(path, problem))
+pub(super) fn read(path: &Path) -> Result<BackupFile, Fail> {
+    BackupFile::parse_saved(&bounded::read(path, BACKUP_FILE)?)
+        .map_err(|problem| named(path, problem))
 }
 
 /// Keeps the backups of the wanted key, or of the only key.
@@ -189,7 +194,7 @@ fn select_key(
         }
         (0, Some(wanted)) if !all.is_empty() => Err(skipped.explain(
             Fail::invalid(format_args!("no backup is of key {wanted}; the backups are of {all}"))
-                .hint("pass one of these names or ids with --key"),
+                .hint("add the backups of that key, or pass one of these names or ids with --key"),
         )),
         (0, _) => Err(skipped.explain(too_few(&[]))),
         _ => Err(Fail::invalid(format_args!("the backups are of different keys: {all}"))

@@ -14,8 +14,8 @@ use quorate_core::{hd::DerivationPath, id::Purpose};
 use quorate_policy::{chain::Network, internal::descriptor_checksum};
 use zeroize::Zeroizing;
 
-use super::{directory::SecretDirectory, key::RecoveredKey};
-use crate::{args::recover::BackupRecoverArgs, fail::Fail};
+use super::{directory::SecretDirectory, key::RecoveredKey, location::WalletLocation};
+use crate::fail::Fail;
 
 /// The branches below a wallet's path to which nodes allow change.
 const BRANCHES: [&[u32]; 3] = [&[], &[0], &[1]];
@@ -46,7 +46,7 @@ pub(super) fn write(
     directory: &SecretDirectory,
     key: &RecoveredKey,
     network: Network,
-    args: &BackupRecoverArgs,
+    location: &WalletLocation,
 ) -> Result<&'static str, Fail> {
     let network = if network == Network::Mainnet { NetworkKind::Main } else { NetworkKind::Test };
     let secret_at = |path: &DerivationPath| {
@@ -71,9 +71,9 @@ pub(super) fn write(
         secret_text(format_args!("{}#{checksum}", *body))
     };
 
-    let path = args.path.indices();
+    let path = location.path.indices();
     let mut branches = BRANCHES.map(|branch| ([path, branch].concat(), MIN_LAST_INDEX)).to_vec();
-    if let Some(children) = &args.children {
+    if let Some(children) = &location.children {
         branches.retain(|(parent, _)| parent != children.parent());
         branches.push((children.parent().to_vec(), MIN_LAST_INDEX.max(*children.indices().end())));
     }
@@ -99,11 +99,11 @@ pub(super) fn write(
 
     let multipath = secret_text(format_args!("{}\n", *descriptor(path, "/<0;1>/*")?))?;
     directory.write("descriptor.txt", multipath.as_bytes())?;
-    let mut main = PrivateKey::new(secret_at(&args.path)?, network);
+    let mut main = PrivateKey::new(secret_at(&location.path)?, network);
     let wif = secret_text(format_args!("{main}\n"));
     main.inner.non_secure_erase();
     directory.write("main.wif", wif?.as_bytes())?;
-    let is_partial = args.children.as_ref().is_some_and(|it| *it.indices().end() >= MAX_RANGE);
+    let is_partial = location.children.as_ref().is_some_and(|it| *it.indices().end() >= MAX_RANGE);
     Ok(if is_partial {
         description!(
             "WITHOUT the indices more than a million below them; recover those in another run"

@@ -6,7 +6,7 @@ use std::path::Path;
 use quorate_policy::chain::Address;
 use zeroize::Zeroizing;
 
-use super::{key, solana::balances, source, wallet::RecoveredWallet};
+use super::{key, location::WalletLocation, solana::balances, source, wallet::RecoveredWallet};
 use crate::{args::recover::BackupRecoverArgs, fail::Fail, fuzzing::parse_args, output::Output};
 
 const QUIET: Output = Output::new(true, true);
@@ -25,7 +25,7 @@ impl RecoveryArgs {
 #[expect(missing_debug_implementations, reason = "it holds a secret")]
 pub struct RecoveredKey {
     key: key::RecoveredKey,
-    args: BackupRecoverArgs,
+    location: WalletLocation,
 }
 
 /// The Solana balances that a recovery would sweep.
@@ -39,12 +39,13 @@ pub struct SweptBalances {
 
 impl RecoveredKey {
     pub fn read(RecoveryArgs(args): RecoveryArgs) -> Result<Self, Fail> {
-        Ok(Self { key: source::read(QUIET, &args)?, args })
+        let location = WalletLocation::resolve(QUIET, &args)?;
+        Ok(Self { key: source::read(QUIET, &args, location.key.as_deref())?, location })
     }
 
     /// Returns the secret key at `--path`.
     pub fn secret(&self) -> Result<Zeroizing<[u8; 32]>, Fail> {
-        self.key.secret_at(&self.args.path)
+        self.key.secret_at(&self.location.path)
     }
 
     #[must_use]
@@ -54,7 +55,7 @@ impl RecoveredKey {
 
     /// Reads the file of `--balances`.
     pub fn read_balances(&self, path: &Path) -> Result<SweptBalances, Fail> {
-        let wallet = RecoveredWallet::derive(QUIET, &self.key, &self.args)?;
+        let wallet = RecoveredWallet::derive(QUIET, &self.key, &self.location)?;
         let balances = balances::read(path, &wallet)?.into_iter();
         let balances = balances.map(|it| (it.owner, it.token.map(|token| token.mint))).collect();
         Ok(SweptBalances { main_address: wallet.main.address, balances })

@@ -13,22 +13,27 @@ use crate::{
     bounded,
     fail::{Exit, Fail},
     output::Output,
-    verbs::key::export::EncryptedExport,
+    verbs::{backup::join_pages, key::export::EncryptedExport},
 };
 
 /// The size limit of a backup, an exit kit or a public key package.
 pub(super) const BACKUP_FILE: u64 = 4 << 20;
 
-pub(super) fn read(output: Output, args: &BackupRecoverArgs) -> Result<RecoveredKey, Fail> {
+/// Rebuilds the key. `wanted` selects one among the backups, by name or id.
+pub(super) fn read(
+    output: Output,
+    args: &BackupRecoverArgs,
+    wanted: Option<&str>,
+) -> Result<RecoveredKey, Fail> {
     let expected = args.package.as_deref().map(read_package).transpose()?;
     if let (Some(path), Some(package)) = (&args.secret_file, &expected) {
         return read_secret(path, package.clone());
     }
-    let recovery_keys = read_recovery_keys(args)?;
+    let recovery_keys = read_recovery_keys(output, args)?;
     let mut key = match (&args.export, &args.exit_kit) {
         (Some(path), _) => open_export(path, &recovery_keys)?,
         (None, Some(path)) => exit_kit::open(path, &recovery_keys)?,
-        (None, None) => backups::recover(output, &args.files, args.key.as_deref(), &recovery_keys)?,
+        (None, None) => backups::recover(output, &args.files, wanted, &recovery_keys)?,
     };
     if let Some(expected) = expected {
         let identity = |it: &PublicKeyPackage| (it.purpose(), it.public_key(), *it.chain_code());
@@ -42,13 +47,9 @@ pub(super) fn read(output: Output, args: &BackupRecoverArgs) -> Result<Recovered
     Ok(key)
 }
 
-/// Reads a text file, with or without a byte-order mark, in UTF-8 or UTF-16.
+/// Reads a text file that may hold a secret.
 pub(super) fn read_text(path: &Path, most: u64) -> Result<Zeroizing<String>, Fail> {
-    let bytes = Zeroizing::new(bounded::read(path, most)?);
-    quorate_client::input::text(&bytes).map(Zeroizing::new).ok_or_else(|| {
-        Fail::invalid(format_args!("{} is not text", path.display()))
-            .hint("pass an unmodified copy of the file")
-    })
+    bounded::read_text(path, most).map(Zeroizing::new)
 }
 
 fn read_package(path: &Path) -> Result<PublicKeyPackage, Fail> {
@@ -69,10 +70,10 @@ fn read_secret(path: &Path, package: PublicKeyPackage) -> Result<RecoveredKey, F
     RecoveredKey::new(package, secret)
 }
 
-fn read_recovery_keys(args: &BackupRecoverArgs) -> Result<Vec<ExchangeKey>, Fail> {
+fn read_recovery_keys(output: Output, args: &BackupRecoverArgs) -> Result<Vec<ExchangeKey>, Fail> {
     let files = args.recovery_keys.iter().map(|path| read_recovery_key(path, args));
     let exit_key = args.exit_key.as_deref().map(|path| exit_kit::read_key(path, args));
-    let joined = (!args.parts.is_empty()).then(|| recovery::join(&args.parts));
+    let joined = (!args.parts.is_empty()).then(|| join_pages(output, &args.parts));
     files.chain(exit_key).chain(joined).collect()
 }
 

@@ -3,17 +3,13 @@
 use std::iter;
 
 use quorate_core::hd::DerivationPath;
-use quorate_policy::{address, internal::deposit::ChildRange, transaction::Scheme};
+use quorate_policy::{address, transaction::Scheme};
 
-use super::key::RecoveredKey;
-use crate::{
-    args::recover::BackupRecoverArgs,
-    fail::{Exit, Fail},
-    output::Output,
-};
+use super::{key::RecoveredKey, location::WalletLocation};
+use crate::{fail::Fail, output::Output};
 
 /// The most deposit addresses of one run.
-const MAX_DEPOSITS: u32 = 100_000;
+pub(super) const MAX_DEPOSITS: u32 = 100_000;
 
 /// One address of a wallet.
 pub(super) struct WalletAccount {
@@ -30,27 +26,13 @@ pub(super) struct RecoveredWallet {
     pub(super) deposits: Vec<WalletAccount>,
 }
 
-pub(super) fn check_size(children: Option<&ChildRange>) -> Result<(), Fail> {
-    let Some(range) = children else { return Ok(()) };
-    let (first, last) = range.indices().into_inner();
-    if last.saturating_sub(first) < MAX_DEPOSITS {
-        return Ok(());
-    }
-    let parent = DerivationPath::new(range.parent()).map_err(Fail::invalid)?;
-    let end = first.saturating_add(MAX_DEPOSITS - 1);
-    Err(Fail::new(Exit::Usage, format_args!("{range} has more than {MAX_DEPOSITS} addresses"))
-        .hint(format_args!(
-            "pass the addresses in use, such as {parent}/{first}-{end}; run again for more"
-        )))
-}
-
 impl RecoveredWallet {
     pub(super) fn derive(
         output: Output,
         key: &RecoveredKey,
-        args: &BackupRecoverArgs,
+        location: &WalletLocation,
     ) -> Result<Self, Fail> {
-        let (chain, scheme) = (args.chain, key.package.purpose().as_str());
+        let (chain, scheme) = (location.chain, key.package.purpose().as_str());
         let unusable = || {
             Fail::invalid(format_args!("the key's scheme is {scheme}, which {chain} does not use"))
                 .hint("pass the wallet's own chain as --chain, or choose another key")
@@ -63,9 +45,9 @@ impl RecoveredWallet {
             Ok::<_, Fail>(WalletAccount { name, path, address: address.to_string() })
         };
 
-        let main = account("main".to_owned(), args.path.clone())?;
+        let main = account("main".to_owned(), location.path.clone())?;
         let mut deposits = Vec::new();
-        if let Some(range) = &args.children {
+        if let Some(range) = &location.children {
             let progress = output.bar(range.indices().map(|_| 1).sum(), "deriving addresses");
             for index in range.indices() {
                 let path = DerivationPath::new([range.parent(), &[index]].concat());

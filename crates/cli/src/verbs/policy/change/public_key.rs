@@ -28,8 +28,8 @@ pub(super) struct PublicKeyFile {
 /// Reads an OpenSSH public key, or the policy entry of one person, machine or credential.
 pub(super) fn read(path: &Path) -> Result<PublicKeyFile, Fail> {
     // It may be a secret key by mistake, so wipe it and never quote it.
-    let bytes = Zeroizing::new(bounded::read(path, bounded::KEY_FILE)?);
-    let text = str::from_utf8(&bytes).unwrap_or_default().trim_start_matches('\u{feff}').trim();
+    let bytes = Zeroizing::new(bounded::read_as_utf8(path, bounded::KEY_FILE)?);
+    let text = str::from_utf8(&bytes).unwrap_or_default().trim();
     let is_seed = text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     let read = if is_seed || text.contains("PRIVATE KEY-----") {
         Err("this looks like a secret key, which must stay with its holder".to_owned())

@@ -1,0 +1,251 @@
+//! The key, chain and paths of the wallet to recover: from the flags, or from the governance records.
+//!
+//! `--wallet` never drops an address silently. It takes the wallet from the newest policy version
+//! that has it, and warns of every address that the run leaves out.
+
+use std::fmt;
+
+use quorate_core::hd::DerivationPath;
+use quorate_policy::{
+    chain::Chain,
+    document::Document,
+    internal::deposit::{ChildRange, children_of},
+};
+
+use super::{policies, wallet::MAX_DEPOSITS};
+use crate::{
+    args::recover::BackupRecoverArgs,
+    fail::{Exit, Fail},
+    output::{Output, printable},
+};
+
+/// The number of deposit addresses that `--wallet` takes from a range that is too large for one run.
+const DEFAULT_DEPOSITS: u32 = 1_000;
+
+/// The values that determine a wallet's addresses.
+#[derive(Clone, Debug)]
+pub(super) struct WalletLocation {
+    /// The key's name or id, unless the source has only one key.
+    pub(super) key: Option<String>,
+    pub(super) chain: Chain,
+    pub(super) path: DerivationPath,
+    pub(super) children: Option<ChildRange>,
+}
+
+impl WalletLocation {
+    pub(super) fn resolve(output: Output, args: &BackupRecoverArgs) -> Result<Self, Fail> {
+        let children = args.children.clone();
+        match (&args.wallet, args.chain, args.path.clone()) {
+            (Some(name), ..) => {
+                let (wallet, warnings) = Self::newest(&policies::read(output, &args.files)?, name)?;
+                output.note(&format!("wallet {name} is {wallet}"));
+                for warning in &warnings {
+                    output.must_see(warning);
+                }
+                wallet.select_children(output, children)
+            }
+            (None, Some(chain), Some(path)) => {
+                Ok(Self { key: args.key.clone(), chain, path, children })
+            }
+            (None, ..) => Err(Fail::new(Exit::Usage, "no wallet was named")
+                .hint("pass --wallet, or --chain and --path")),
+        }
+    }
+
+    fn in_policy(policy: &Document, name: &str) -> Option<Self> {
+        let wallet = policy.wallets().values().find(|it| it.id.as_str() == name)?;
+        Some(Self {
+            key: Some(hex::encode(wallet.key_id)),
+            chain: wallet.chain,
+            path: DerivationPath::new(wallet.path.as_slice()).ok()?,
+            children: children_of(policy, &wallet.id).cloned(),
+        })
+    }
+
+    /// Finds a wallet in policy versions that are sorted from the newest to the oldest. Also
+    /// returns a warning for its removal, and for each earlier set of addresses.
+    fn newest(versions: &[Document], name: &str) -> Result<(Self, Vec<String>), Fail> {
+        let mut found =
+            versions.iter().filter_map(|it| Some((it.version(), Self::in_policy(it, name)?)));
+        let (version, newest) = found.next().ok_or_else(|| unknown_wallet(versions, name))?;
+
+        let mut warnings = Vec::new();
+        if let Some(last) = versions.first().map(Document::version).filter(|it| *it > version) {
+            warnings.push(format!("WARNING: policy version {last} no longer has wallet {name}; using version {version}"));
+        }
+
+        let mut reported = vec![newest.clone()];
+        for (other_version, other) in found {
+            if reported.iter().any(|it| it.covers(&other)) {
+                continue;
+            }
+            if other_version == version {
+                let message = format!(
+                    "the nodes attest two policies of version {version}, in which wallet {name} differs"
+                );
+                return Err(Fail::new(Exit::Conflict, message)
+                    .hint(format_args!("replace --wallet by `{newest}`, then by `{other}`")));
+            }
+            warnings.push(format!(
+                "WARNING: wallet {name} had other addresses in policy version {other_version}; to recover those, replace --wallet by `{other}`"
+            ));
+            reported.push(other);
+        }
+        Ok((newest, warnings))
+    }
+
+    /// Returns whether every address of `other` is also one of these.
+    fn covers(&self, other: &Self) -> bool {
+        (&self.key, self.chain, &self.path) == (&other.key, other.chain, &other.path)
+            && other.children.as_ref().is_none_or(|it| self.has_children(it))
+    }
+
+    fn has_children(&self, range: &ChildRange) -> bool {
+        let (first, last) = range.indices().into_inner();
+        self.children.as_ref().is_some_and(|own| {
+            own.parent() == range.parent()
+                && own.indices().contains(&first)
+                && own.indices().contains(&last)
+        })
+    }
+
+    /// Narrows the wallet's deposit addresses to those of this run.
+    fn select_children(self, output: Output, wanted: Option<ChildRange>) -> Result<Self, Fail> {
+        let children = match (wanted, &self.children) {
+            (Some(wanted), _) if self.has_children(&wanted) => Some(wanted),
+            (Some(wanted), _) => {
+                let message = format!("{wanted} is not within the wallet's deposit addresses");
+                return Err(Fail::new(Exit::Usage, message).hint(format_args!(
+                    "the wallet is `{self}`; for other addresses, replace --wallet by these flags"
+                )));
+            }
+            (None, Some(all)) if is_too_large(all) => {
+                let start = first_children(all, DEFAULT_DEPOSITS)?;
+                output.must_see(&format!(
+                    "WARNING: of the deposit addresses {all}, this run has only {start}; if you handed out others, pass them as --children"
+                ));
+                Some(start)
+            }
+            (None, all) => all.clone(),
+        };
+        Ok(Self { children, ..self })
+    }
+
+    /// Refuses more deposit addresses than one run derives.
+    pub(super) fn check_size(&self) -> Result<(), Fail> {
+        let Some(range) = self.children.as_ref().filter(|it| is_too_large(it)) else {
+            return Ok(());
+        };
+        let start = first_children(range, MAX_DEPOSITS)?;
+        Err(Fail::new(Exit::Usage, format_args!("{range} has more than {MAX_DEPOSITS} addresses"))
+            .hint(format_args!("pass the addresses in use, such as {start}; run again for more")))
+    }
+}
+
+fn is_too_large(range: &ChildRange) -> bool {
+    let (first, last) = range.indices().into_inner();
+    last.saturating_sub(first) >= MAX_DEPOSITS
+}
+
+fn first_children(range: &ChildRange, count: u32) -> Result<ChildRange, Fail> {
+    let parent = DerivationPath::new(range.parent()).map_err(Fail::invalid)?;
+    let first = *range.indices().start();
+    let last = first.saturating_add(count).saturating_sub(1);
+    ChildRange::parse(&format!("{parent}/{first}-{last}")).map_err(Fail::invalid)
+}
+
+fn unknown_wallet(versions: &[Document], name: &str) -> Fail {
+    let mut names = Vec::from_iter(versions.iter().flat_map(|it| it.wallets().keys()));
+    names.sort_unstable();
+    names.dedup();
+    let names = Vec::from_iter(names.iter().map(|it| it.as_str())).join(", ");
+
+    let message = format!("the records have no wallet {}, only: [{names}]", printable(name));
+    Fail::invalid(message)
+        .hint("pass one of these, add a newer .records file, or use --key, --chain and --path")
+}
+
+/// Prints the flags that select these addresses.
+impl fmt::Display for WalletLocation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(key) = &self.key {
+            write!(f, "--key {key} ")?;
+        }
+        write!(f, "--chain {} --path {}", self.chain, self.path)?;
+        self.children.iter().try_for_each(|children| write!(f, " --children {children}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_policy::credential::CredentialKey;
+
+    use super::*;
+    use crate::sample::{Sample, SamplePerson, SampleWallet};
+
+    /// Returns a policy with one wallet, whose `path` line is replaced.
+    fn policy(version: u64, wallet: &str, lines: &str) -> Document {
+        let key =
+            |seed| ed25519_dalek::SigningKey::from_bytes(&[seed; 32]).verifying_key().to_bytes();
+        let person = |id: &str, seed| SamplePerson {
+            id: id.to_owned(),
+            credentials: vec![("key".to_owned(), CredentialKey::Ed25519(key(seed)))],
+        };
+        let sample = Sample {
+            cluster: "c-1".to_owned(),
+            not_before_ms: 0,
+            loosen_delay: "24h".to_owned(),
+            unfreeze_delay: "0s".to_owned(),
+            quorum: 2,
+            exports: 0,
+            keepers: vec![1, 2, 3],
+            people: vec![person("alice", 1), person("bob", 2)],
+            initiator: key(3),
+            wallets: vec![SampleWallet::solana(wallet, [7; 32], ("payee", key(4)), (9, 5), "1s")],
+        };
+        let version = format!("version = {version}\nprev_hash = \"{}\"", "11".repeat(32));
+        let text = sample.render().replace("version = 1", &version).replace("path = \"m\"", lines);
+        Document::parse(text.as_bytes()).expect("a valid policy")
+    }
+
+    #[test]
+    fn the_newest_version_counts_and_earlier_addresses_are_reported_once() {
+        let versions = [
+            policy(7, "other", ""),
+            policy(6, "hot", "children = \"m/0/*\""),
+            policy(5, "hot", "children = \"m/0/0-9\""),
+            policy(4, "hot", ""),
+            policy(3, "hot", "path = \"m/5\""),
+            policy(2, "hot", "path = \"m/5\""),
+        ];
+        let (found, warnings) = WalletLocation::newest(&versions, "hot").expect("the wallet");
+        assert!(
+            found.to_string().ends_with("07 --chain solana:localnet --path m --children m/0/*")
+        );
+
+        let [removed, moved] = warnings.as_slice() else { panic!("{warnings:?}") };
+        assert!(removed.contains("version 7 no longer has"), "{removed}");
+        assert!(moved.contains("version 3") && moved.ends_with("--path m/5`"), "{moved}");
+    }
+
+    #[test]
+    fn two_policies_of_one_version_must_agree_on_the_wallet() {
+        let versions = [policy(2, "hot", ""), policy(2, "hot", "path = \"m/5\"")];
+        let fail = WalletLocation::newest(&versions, "hot").expect_err("they differ");
+        assert_eq!(fail.exit, Exit::Conflict);
+    }
+
+    #[test]
+    fn a_run_takes_the_start_of_a_large_range_or_the_part_that_is_asked_for() {
+        let wallet = WalletLocation::in_policy(&policy(2, "hot", "children = \"m/0/*\""), "hot");
+        let select = |wanted: Option<&str>| {
+            let wanted = wanted.map(|it| ChildRange::parse(it).expect("a range"));
+            let wallet = wallet.clone().expect("the wallet");
+            let selected = wallet.select_children(Output::new(true, true), wanted);
+            selected.ok()?.children.map(|it| it.to_string())
+        };
+        assert_eq!(select(None).as_deref(), Some("m/0/0-999"));
+        assert_eq!(select(Some("m/0/5000-5999")).as_deref(), Some("m/0/5000-5999"));
+        assert_eq!(select(Some("m/1/0-99")), None);
+    }
+}

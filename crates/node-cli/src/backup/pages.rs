@@ -1,0 +1,170 @@
+//! Combines the printed pages of a recovery key.
+//!
+//! Only parts of one split combine. A page's words identify its key but not its split, so the
+//! heading states the split. The heading only orders the search and explains a failure: a result
+//! counts if it matches the key that the words identify.
+
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
+
+use quorate_core::{
+    backup::{self, PartsError, RecoveryPart},
+    identity::ExchangeKey,
+};
+use quorate_proto::internal::text;
+use zeroize::Zeroizing;
+
+use super::{Problem, hint, words};
+use crate::{disk, fail::Fail, output::Output};
+
+/// The most steps of one search for pages that combine. It suffices for any 14 pages.
+const MAX_STEPS: usize = 1 << 14;
+
+/// The position of the key's id in an encoded part.
+const KEY_ID: std::ops::Range<usize> = 1..9;
+
+/// A recovery key that was rebuilt from pages.
+#[expect(missing_debug_implementations, reason = "it holds a secret")]
+pub struct JoinedKey {
+    pub(super) key: ExchangeKey,
+    /// A warning that names the pages of other splits, if there were any.
+    warning: Option<String>,
+}
+
+impl JoinedKey {
+    /// Prints the pages that were skipped, and returns the key.
+    #[must_use]
+    pub fn report(self, output: Output) -> ExchangeKey {
+        if let Some(warning) = &self.warning {
+            output.must_see(warning);
+        }
+        self.key
+    }
+}
+
+struct Page<'a> {
+    path: &'a Path,
+    /// The id in the heading. Pages of earlier releases have none, and nor do bare words.
+    split: Option<u32>,
+    part: RecoveryPart,
+}
+
+/// Reconstructs a recovery key from any threshold of these pages that are of one split.
+///
+/// # Errors
+/// A file cannot be read; [`Problem::Part`] with the file and the word; the pages are of different
+/// keys, or no split has enough of them.
+pub fn join(files: &[PathBuf]) -> Result<JoinedKey, Fail> {
+    let pages = files.iter().map(|path| Page::read(path)).collect::<Result<Vec<_>, _>>()?;
+    let all = Vec::from_iter(&pages);
+    if let [first, rest @ ..] = all.as_slice()
+        && let Some(other) = rest.iter().find(|it| !it.has_key_of(first))
+    {
+        return Err(named(
+            other.path,
+            PartsError::Mixed { index: other.part.index().get() }.into(),
+        ));
+    }
+
+    let splits: BTreeSet<u32> = pages.iter().filter_map(|it| it.split).collect();
+    let of_split = |id| Vec::from_iter(pages.iter().filter(|it| it.split == Some(id)));
+    for candidates in splits.iter().copied().map(of_split).chain([all.clone()]) {
+        let (mut chosen, mut steps) = (Vec::new(), MAX_STEPS);
+        if let Some(key) = search(&candidates, &mut chosen, &mut steps) {
+            let others = Vec::from_iter(pages.iter().filter(|it| !it.fits(&chosen)));
+            let warning = (!others.is_empty()).then(|| {
+                format!("skipped {}: of another split than {}", list(&others), list(&chosen))
+            });
+            return Ok(JoinedKey { key, warning });
+        }
+    }
+
+    match combine(&all) {
+        Err(few @ PartsError::TooFew { .. }) if splits.len() < 2 => {
+            Err(Fail::from(Problem::Part(few.into())).hint(hint::SAME_SPLIT))
+        }
+        // Every page has a valid checksum, so none was misread.
+        _ => Err(Fail::invalid(format_args!(
+            "the parts are from different splits of one recovery key, which do not combine: {}",
+            list(&all)
+        ))
+        .hint(hint::SAME_SPLIT)),
+    }
+}
+
+/// Extends `chosen` with candidates until they give the key, and leaves them there.
+fn search<'a>(
+    candidates: &[&'a Page<'a>],
+    chosen: &mut Vec<&'a Page<'a>>,
+    steps: &mut usize,
+) -> Option<ExchangeKey> {
+    match combine(chosen) {
+        Err(PartsError::TooFew { .. }) => {}
+        result => return result.ok(),
+    }
+
+    let mut rest = candidates;
+    while let [page, later @ ..] = rest {
+        rest = later;
+        if chosen.iter().all(|it| it.part.index() != page.part.index()) {
+            *steps = steps.checked_sub(1)?;
+            chosen.push(page);
+            if let Some(key) = search(later, chosen, steps) {
+                return Some(key);
+            }
+            chosen.pop();
+        }
+    }
+    None
+}
+
+fn combine(pages: &[&Page<'_>]) -> Result<ExchangeKey, PartsError> {
+    // A part is a secret, and so not `Clone`.
+    let copy =
+        |page: &&Page<'_>| RecoveryPart::dangerous_from_bytes(&page.part.dangerous_to_bytes());
+    backup::join(&Vec::from_iter(pages.iter().flat_map(copy)))
+}
+
+fn list(pages: &[&Page<'_>]) -> String {
+    let describe = |page: &&Page<'_>| match page.split {
+        Some(id) => format!("{} (split {id:08x})", page.path.display()),
+        None => format!("{} (no split id)", page.path.display()),
+    };
+    Vec::from_iter(pages.iter().map(describe)).join(", ")
+}
+
+fn named(path: &Path, problem: words::PartProblem) -> Fail {
+    super::shelf::named(path, Problem::Part(problem))
+}
+
+impl<'a> Page<'a> {
+    fn read(path: &'a Path) -> Result<Self, Fail> {
+        let bytes = Zeroizing::new(disk::read(path, disk::KEY_FILE)?);
+        let text = Zeroizing::new(text::decode(&bytes).unwrap_or_else(|| {
+            // The words are ASCII, so a page in a Windows code page is still legible.
+            let mut ascii = String::with_capacity(bytes.len());
+            ascii.extend(bytes.iter().map(|it| if it.is_ascii() { char::from(*it) } else { ' ' }));
+            ascii
+        }));
+        let part = words::read(&text).map_err(|problem| named(path, problem))?;
+
+        let tokens = || text.split(|c: char| !c.is_alphanumeric()).filter(|it| !it.is_empty());
+        let split = tokens()
+            .zip(tokens().skip(1))
+            .filter(|(name, id)| name.eq_ignore_ascii_case("split") && id.len() == 8)
+            .find_map(|(_, id)| u32::from_str_radix(id, 16).ok());
+        Ok(Self { path, split, part })
+    }
+
+    fn has_key_of(&self, other: &Self) -> bool {
+        self.part.dangerous_to_bytes().get(KEY_ID) == other.part.dangerous_to_bytes().get(KEY_ID)
+    }
+
+    /// Returns whether this page can replace one of a threshold of pages that combine.
+    fn fits(&self, chosen: &[&Self]) -> bool {
+        let others = chosen.iter().copied().filter(|it| it.part.index() != self.part.index());
+        combine(&Vec::from_iter([self].into_iter().chain(others).take(chosen.len()))).is_ok()
+    }
+}
