@@ -24,6 +24,8 @@ pub mod receipts;
 pub mod renewals;
 pub mod states;
 pub mod summary_version;
+pub mod tcp;
+pub mod text;
 
 /// The request id for which each log proves its oldest entry, and so how far back it reaches. No
 /// intent has this hash. Logs of older builds prove nothing for it.

@@ -15,6 +15,7 @@ mod scrape;
 mod settings;
 #[cfg(test)]
 mod tests;
+pub(crate) mod tls;
 
 pub use self::{
     counting::{Tally, Timings, Writes},

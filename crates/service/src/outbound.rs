@@ -1,12 +1,13 @@
 //! HTTP calls to other services: webhooks, risk gates, transit engines, collectors.
 //!
-//! A call goes only to the configured address. Redirects are not followed, proxies are not used,
-//! and nothing from an entry, request or response becomes part of a URL. Every call has a timeout
-//! and a response size limit.
+//! A call goes only to the configured address. Redirects are not followed, only a configured proxy
+//! is used, and nothing from an entry, request or response becomes part of a URL. Every call has a
+//! timeout and a response size limit.
 
 mod dial;
 pub(crate) mod large;
 pub(crate) mod pem;
+pub(crate) mod proxy;
 mod target;
 
 use core::{fmt, time::Duration};

@@ -1,6 +1,7 @@
 //! HTTP/1.1 requests to one base URL, over pooled sockets.
 
 use std::convert::Infallible;
+use std::error::Error as _;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -12,6 +13,7 @@ use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{CONTENT_TYPE, HOST, HeaderValue};
 use hyper::http::uri::Authority;
 use hyper::{HeaderMap, Request, Uri};
+use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use quorate_core::party::remote::MAX_HTTP_BODY;
 use rustls::pki_types::ServerName;
@@ -20,12 +22,15 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
+use tower_service::Service as _;
 
 use crate::ConfigError;
 
 /// The content type of requests and replies.
 pub const OCTET_STREAM: HeaderValue = HeaderValue::from_static("application/octet-stream");
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The part of [`CONNECT_TIMEOUT`] that the TLS handshake does not need.
+const TCP_TIMEOUT: Duration = Duration::from_secs(4);
 const MAX_IDLE_SOCKETS: usize = 64;
 
 /// A base URL and the idle sockets to it. `B` is the body of a request.
@@ -92,13 +97,28 @@ impl<B: Body<Data = Bytes, Error = Infallible> + Send + Unpin + 'static> Endpoin
                     return Ok(socket);
                 }
             }
-            let stream = TcpStream::connect((self.host.as_str(), self.port)).await?;
-            stream.set_nodelay(true)?;
+            let stream = self.connect().await?;
             let Some(tls) = &self.tls else { return handshake(stream).await };
             let name = ServerName::try_from(self.host.clone()).map_err(io::Error::other)?;
             handshake(tls.connect(name, stream).await?).await
         };
         timeout(CONNECT_TIMEOUT, socket).await?
+    }
+
+    async fn connect(&self) -> io::Result<TcpStream> {
+        let mut connector = HttpConnector::new();
+        connector.set_nodelay(true);
+        // The addresses of a family share this time, so that a silent one cannot use all of it.
+        connector.set_connect_timeout(Some(TCP_TIMEOUT));
+
+        let address = format!("http://{}:{}", self.authority.host(), self.port);
+        let connected = connector.call(address.parse().map_err(io::Error::other)?).await;
+        connected.map(TokioIo::into_inner).map_err(|error| {
+            match error.source().and_then(|cause| cause.downcast_ref::<io::Error>()) {
+                Some(cause) => io::Error::new(cause.kind(), cause.to_string()),
+                None => io::Error::other(error),
+            }
+        })
     }
 
     /// Returns the status and body of the response.

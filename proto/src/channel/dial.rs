@@ -21,7 +21,7 @@ use rustls::{
 };
 use thiserror::Error;
 use tokio::{
-    net::TcpStream,
+    net::{TcpStream, lookup_host},
     time::{MissedTickBehavior, interval, timeout},
 };
 use tokio_rustls::{TlsConnector, client::TlsStream};
@@ -35,6 +35,7 @@ use super::{
     reload::Reloader,
     stream::{Closable, MAX_FRAME, buffered},
 };
+use crate::internal::tcp::connect_any;
 
 /// The coordinator to connect to, and how to authenticate it.
 #[derive(Clone, Debug)]
@@ -260,10 +261,13 @@ async fn dial_now(target: &Arc<Target>) -> Result<Dialled, DialError> {
     let verifier = files.trust().server_verifier(&target.cluster, &target.pins)?;
     let connector = TlsConnector::from(client_config(files.credential(), verifier.clone())?);
 
-    let tcp = TcpStream::connect(&target.addr)
-        .await
-        .and_then(|tcp| tcp.set_nodelay(true).map(|()| tcp))
-        .map_err(|error| DialError::Connect { addr: target.addr.clone(), kind: error.kind() })?;
+    let unreachable = |error: std::io::Error| DialError::Connect {
+        addr: target.addr.clone(),
+        kind: error.kind(),
+    };
+    let addresses = lookup_host(&target.addr).await.map_err(unreachable)?.collect();
+    let tcp = connect_any(addresses).await.map_err(unreachable)?;
+
     let refused = |why| DialError::Refused { addr: target.addr.clone(), why };
     let tls = connector
         .connect(name.clone(), buffered(tcp))

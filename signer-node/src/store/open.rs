@@ -212,7 +212,7 @@ fn by_secret(wraps: &Wraps, secret: &Secret, owner: Owner) -> Result<Vault, Seal
 
 /// Connects to a store without its process lock.
 pub(super) fn connect_beside(path: &Path) -> Result<Connection, StoreError> {
-    quorate_proto::settings::check_secret_file(path)
+    quorate_service::internal::check_own_secret(path)
         .map_err(|reason| StoreError::Missing { path: path.to_path_buf(), reason })?;
     connect(path)
 }

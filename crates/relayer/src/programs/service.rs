@@ -7,6 +7,7 @@ use quorate_client::Error;
 use quorate_policy::cluster::ClusterFile;
 use quorate_proto::internal::bounded;
 use quorate_service::{
+    internal::report_tls_files,
     metrics::{Exporter, Scrape},
     systemd,
 };
@@ -65,8 +66,10 @@ pub(crate) async fn supervise(
 ) -> Result<(), RunError> {
     let exporter = Exporter::bind(&config.metrics).await;
     let exporter = exporter.map_err(|error| RunError::Runtime(error.to_string()))?;
+    let tls = config.tls.clone();
     let fill = Box::new(move |scrape: &mut Scrape| {
         fill(scrape);
+        report_tls_files(scrape, &tls);
         metrics::report_endpoints(&chains, scrape);
     });
     let exporting =

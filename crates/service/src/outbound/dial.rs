@@ -7,6 +7,7 @@ use std::{
     sync::Arc,
 };
 
+use quorate_proto::internal::tcp::connect_any;
 use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs};
 use tokio::net::{TcpStream, lookup_host};
 use tokio_rustls::{TlsConnector, client::TlsStream};
@@ -39,6 +40,10 @@ impl fmt::Debug for Dialer {
 
 impl Dialer {
     pub(crate) fn new(host: Host, identity: Option<&Identity>) -> Result<Self, TargetError> {
+        if let Some(proxy) = &host.proxy {
+            proxy.authorization().map_err(TargetError::Certificates)?;
+        }
+
         let tls = host.tls.then(|| client(host.ca.as_deref(), identity));
         let tls = tls.transpose().map_err(TargetError::Certificates)?;
         let tls = tls.map(|config| TlsConnector::from(Arc::new(config)));
@@ -56,15 +61,17 @@ impl Dialer {
     }
 
     async fn connect(&self) -> io::Result<TcpStream> {
+        if let Some(proxy) = &self.host.proxy {
+            return proxy.tunnel(&self.host).await;
+        }
+
         let name = self.host.name.to_str().into_owned();
         // Without TLS, use only loopback addresses, whatever the resolver returns for `localhost`.
         let addresses: Vec<SocketAddr> = lookup_host((name, self.host.port))
             .await?
             .filter(|address| self.host.tls || address.ip().is_loopback())
             .collect();
-        let stream = TcpStream::connect(addresses.as_slice()).await?;
-        stream.set_nodelay(true)?;
-        Ok(stream)
+        connect_any(addresses).await
     }
 }
 

@@ -10,6 +10,8 @@ use hyper::{
 use quorate_proto::settings::Reader;
 use rustls::pki_types::ServerName;
 
+use super::proxy::{Proxy, with_proxy};
+
 /// The longest address, in bytes.
 const MAX_URL: usize = 2048;
 
@@ -20,7 +22,7 @@ pub enum TargetError {
     /// The address is invalid.
     #[error("{0}")]
     Address(&'static str),
-    /// Certificates or their key cannot be read.
+    /// Certificates, their key or the password of a proxy cannot be read.
     #[error("{0}")]
     Certificates(String),
 }
@@ -34,6 +36,7 @@ pub(crate) struct Host {
     pub(super) tls: bool,
     /// The CA file; `None` for the system's CAs.
     pub(super) ca: Option<PathBuf>,
+    pub(super) proxy: Option<Box<Proxy>>,
 }
 
 impl Host {
@@ -56,11 +59,16 @@ impl Host {
         };
         let name = host.trim_start_matches('[').trim_end_matches(']');
         let name = ServerName::try_from(name.to_owned()).map_err(|_| FORM)?;
-        Ok(Self { authority, name, port, tls: true, ca: ca.map(Path::to_path_buf) })
+        Ok(Self { authority, name, port, tls: true, ca: ca.map(Path::to_path_buf), proxy: None })
     }
 
     pub(crate) fn authority(&self) -> &str {
         self.authority.as_str()
+    }
+
+    /// Returns `host:port`, also if the port is the default.
+    pub(super) fn host_and_port(&self) -> String {
+        format!("{}:{}", self.authority.host(), self.port)
     }
 
     fn is_this_machine(&self) -> bool {
@@ -75,7 +83,7 @@ impl Host {
 /// which may contain a secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Target {
-    host: Host,
+    pub(super) host: Host,
     path: PathAndQuery,
 }
 
@@ -110,12 +118,15 @@ impl Target {
         Ok(Self { host, path })
     }
 
-    /// Reads the keys `url` and `ca` of a table. Relative paths are resolved against `base`.
+    /// Reads the keys `url`, `ca`, `proxy` and `proxy_auth_file` of a table. Relative paths are
+    /// resolved against `base`.
     pub fn read(reader: &mut Reader<'_>, table: &str, base: &Path) -> Option<Self> {
         let url = reader.text(table, "url", None);
+        let proxy = Proxy::read(reader, table, base);
         let ca = reader.text(table, "ca", Some(""))?;
         let ca = (!ca.is_empty()).then(|| base.join(ca));
         Self::new(&url?, ca.as_deref())
+            .and_then(|target| with_proxy(target, proxy))
             .inspect_err(|error| reader.complain(table, "url", format!("{table}.url: {error}")))
             .ok()
     }

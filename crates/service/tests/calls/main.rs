@@ -3,5 +3,6 @@
 
 mod outbound;
 mod payment_sinks;
+mod proxy;
 mod server;
 mod sinks;

@@ -5,11 +5,10 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use base64::{Engine as _, engine::general_purpose::STANDARD};
 use quorate_policy::chain::Chain;
-use quorate_proto::{internal::bounded, settings::Reader};
+use quorate_proto::settings::Reader;
 use quorate_service::{
-    internal::{SecretOwner, check_secret},
+    internal::{Proxy, read_basic_auth, read_secret_line, with_proxy},
     outbound::Target,
 };
 use zeroize::Zeroizing;
@@ -78,8 +77,9 @@ impl EndpointSettings {
             reader.integer(&table, "calls_per_second", Some(0), 1, MAX_CALLS_PER_SECOND.into());
         let calls_per_second = rate.and_then(|it| u32::try_from(it).ok()).filter(|it| *it > 0);
         let basic_auth_file = basic_auth_file.map(|file| base.join(file));
+        let proxy = Proxy::read(reader, &table, base);
 
-        let secret = |file: String| read_secret(&base.join(file));
+        let secret = |file: String| read_secret_line(&base.join(file));
         let read = || {
             let url = match (url, url_file) {
                 (Some(url), None) => Zeroizing::new(url),
@@ -96,7 +96,8 @@ impl EndpointSettings {
             let credentials =
                 Credentials { url, header: Mutex::new(header.map(Arc::new)), basic_auth_file };
             let settings = Self::new(name, credentials, ca.map(|ca| base.join(ca)).as_deref())?;
-            Ok(Self { calls_per_second, ..settings })
+            let target = with_proxy(settings.target, proxy).map_err(|error| error.to_string())?;
+            Ok(Self { target, calls_per_second, ..settings })
         };
 
         read().map_err(|error| reader.complain(&table, "url", format!("{table}: {error}"))).ok()
@@ -126,25 +127,8 @@ impl Credentials {
     }
 }
 
-/// Reads one line of printable ASCII from a private file.
-fn read_secret(path: &Path) -> Result<Zeroizing<String>, String> {
-    check_secret(path, SecretOwner::Any)?;
-    let text = bounded::read_text(path, bounded::KEY_FILE).map(Zeroizing::new);
-    let text = text.map_err(|error| format!("{}: {error}", path.display()))?;
-    let line = text.trim_start_matches('\u{feff}').trim();
-    if line.is_empty() || !line.bytes().all(|byte| byte == b' ' || byte.is_ascii_graphic()) {
-        return Err(format!("{} must hold one line of printable ASCII", path.display()));
-    }
-    Ok(Zeroizing::new(line.to_owned()))
-}
-
 fn basic_auth(file: &Path) -> Result<SecretHeader, String> {
-    let pair = read_secret(file)?;
-    if !pair.contains(':') {
-        return Err("basic_auth_file must hold USER:PASSWORD".to_owned());
-    }
-    let encoded = Zeroizing::new(STANDARD.encode(pair.as_str()));
-    Ok(("authorization".to_owned(), Zeroizing::new(["Basic ", encoded.as_str()].concat())))
+    Ok(("authorization".to_owned(), read_basic_auth(file)?))
 }
 
 fn header_name(name: String) -> Result<String, String> {

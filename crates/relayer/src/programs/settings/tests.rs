@@ -27,6 +27,7 @@ fn mistakes_are_named_without_quoting_a_url() {
         (one.replace("https", "http"), "for this machine only"),
         (one.replace("\"main\"", "\"other\""), "must be the NAME of a [chain.NAME]"),
         (format!("{one}header = \"x-key\""), "header and header_file"),
+        (format!("{one}proxy = \"proxy.example\""), "http://host:port"),
         (format!("{one}url_file = \"f\""), "either url or url_file"),
         (format!("{one}[chain.x]\nid = \"dogecoin:1\""), "a supported chain"),
     ] {

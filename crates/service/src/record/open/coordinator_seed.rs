@@ -5,10 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use quorate_proto::{
-    internal::disk::replace_private,
-    settings::{check_secret_file, read_text},
-};
+use quorate_proto::{internal::disk::replace_private, settings::read_text};
 use zeroize::Zeroizing;
 
 use super::OpenError;
@@ -34,7 +31,7 @@ pub fn coordinator_seed(
         |why: &dyn core::fmt::Display| OpenError::Key(format!("{}: {why}", path.display()));
     let mut seed = Zeroizing::new([0; 32]);
     if path.try_exists().map_err(|error| failed(&error))? {
-        check_secret_file(&path).map_err(OpenError::Key)?;
+        crate::secrets::check_own_secret(&path).map_err(OpenError::Key)?;
         let text = Zeroizing::new(read_text(&path).map_err(|problem| failed(&problem.message))?);
         hex::decode_to_slice(text.trim(), &mut *seed).map_err(|_| {
             failed(&"not 64 hexadecimal digits; put the file back as it was, or set it aside together with the log")
