@@ -1,7 +1,10 @@
 //! The gRPC service `Renewals`, and the check of a certificate that both of its ends apply.
 
 use quorate_policy::cluster::ClusterFile;
-use rustls::pki_types::{CertificateDer, ServerName, pem::PemObject as _};
+use rustls::pki_types::{
+    CertificateDer, CertificateRevocationListDer, ServerName, pem::PemObject as _,
+};
+use x509_parser::{prelude::FromDer as _, revocation_list::CertificateRevocationList};
 
 pub use self::generated::*;
 use crate::channel::{
@@ -29,6 +32,20 @@ mod generated {
 pub const MAX_ITEMS: usize = 1024;
 /// The maximum size of a request or a certificate, in bytes.
 pub const MAX_ITEM_BYTES: usize = 2 << 10;
+
+/// Returns when the newest revocation list of a file was issued and when it expires, in Unix seconds.
+#[must_use]
+pub fn list_validity(pem: &str) -> Option<(u64, u64)> {
+    let validity = |der: CertificateRevocationListDer<'_>| {
+        let (_, list) = CertificateRevocationList::from_der(&der).ok()?;
+        let (start, end) = (list.last_update().timestamp(), list.next_update()?.timestamp());
+        u64::try_from(start).ok().zip(u64::try_from(end).ok())
+    };
+    CertificateRevocationListDer::pem_slice_iter(pem.as_bytes())
+        .flatten()
+        .filter_map(validity)
+        .max()
+}
 
 /// Checks a PEM certificate as a peer with this cluster file and these trust anchors would.
 ///

@@ -249,8 +249,9 @@ pub(crate) struct SetupAssembleArgs {
 pub(crate) enum CertRequestCommand {
     /// Renew this host's certificates and revocation list through the coordinator
     ///
-    /// Installs what the CA's operator has published, and requests a new certificate for each one
-    /// in the last third of its lifetime. It can be repeated at any time, also from a timer.
+    /// Installs what the CA's operator has published, and requests a new certificate if the
+    /// present one or the revocation list is in the last third of its lifetime. It can be repeated
+    /// at any time, also from a timer.
     #[command(
         after_help = "Examples:\n  quorate cert renew /etc/quorate/node-1 /etc/quorate/coordinator-1\n  quorate cert renew alice --force --wait 3600"
     )]

@@ -15,7 +15,7 @@ use quorate_proto::{
         identity::{Leaf, Role, SpkiPin},
         pki::Revocations,
     },
-    internal::renewals::{CertificateQuery, RenewalSlot},
+    internal::renewals::{CertificateQuery, RenewalSlot, list_validity},
 };
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
@@ -33,7 +33,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// The certificate is not due.
+    /// Neither the certificate nor the revocation list is due.
     Current,
     /// The request is with the coordinator.
     Requested,
@@ -49,9 +49,9 @@ struct Member {
     state: Result<State, Fail>,
 }
 
-/// Returns whether at most a third of a certificate's lifetime is left.
-fn is_due(leaf: &Leaf, now: u64) -> bool {
-    leaf.not_after.saturating_sub(now) <= leaf.not_after.saturating_sub(leaf.not_before) / 3
+/// Returns whether at most a third of a validity period is left.
+fn ends_soon((start, end): (u64, u64), now: u64) -> bool {
+    end.saturating_sub(now) <= end.saturating_sub(start) / 3
 }
 
 impl Member {
@@ -64,6 +64,14 @@ impl Member {
 
     fn is_coordinator(&self) -> bool {
         self.leaf.role == Role::Coordinator
+    }
+
+    /// A holder that joined later has a newer certificate than the others, but the same list. It
+    /// renews with them, because it could not fetch a list once its own has expired.
+    fn is_due(&self) -> Result<bool, Fail> {
+        let (list, now) = (list_validity(&enrollment::read_text(&self.dir.crl())?), now()?);
+        let certificate = (self.leaf.not_before, self.leaf.not_after);
+        Ok(ends_soon(certificate, now) || list.is_some_and(|list| ends_soon(list, now)))
     }
 
     async fn connect(&self) -> Result<Client, Fail> {
@@ -140,9 +148,9 @@ impl Member {
         Ok(std::mem::replace(&mut self.leaf, present) != self.leaf)
     }
 
-    /// Installs what has been published and, if that brings no certificate and `requests` is set,
-    /// sends a request.
-    async fn step(&mut self, client: &Client, requests: bool) -> Result<State, Fail> {
+    /// Installs what has been published. If that brings no certificate and one is due or `force` is
+    /// set, sends a request, once.
+    async fn step(&mut self, client: &Client, force: bool) -> Result<State, Fail> {
         let query = CertificateQuery { pin: self.awaited_pin()?.as_bytes().to_vec().into() };
         let mut service = internal::renewals(client);
         let published = call(client, service.get_certificate(query)).await?;
@@ -151,10 +159,13 @@ impl Member {
             let _harmless = self.put(client, String::new()).await;
             return Ok(State::Renewed);
         }
-        if !requests {
-            return self.state.clone();
+
+        if !force && !self.is_due()? {
+            return Ok(State::Current);
         }
-        self.put(client, self.sign_request()?).await?;
+        if self.state != Ok(State::Requested) {
+            self.put(client, self.sign_request()?).await?;
+        }
         Ok(State::Requested)
     }
 
@@ -213,11 +224,10 @@ async fn connect_all(members: &[Member]) -> Vec<Result<Client, Fail>> {
 pub(super) async fn run(context: &Context, args: &CertRenewArgs) -> Result<Reply, Fail> {
     let mut members =
         args.dirs.iter().map(|dir| Member::open(dir)).collect::<Result<Vec<_>, _>>()?;
-    let (clients, now) = (connect_all(&members).await, now()?);
+    let clients = connect_all(&members).await;
     for (member, client) in members.iter_mut().zip(&clients) {
-        let requests = args.force || is_due(&member.leaf, now);
         member.state = match client {
-            Ok(client) => member.step(client, requests).await,
+            Ok(client) => member.step(client, args.force).await,
             Err(fail) => Err(fail.clone()),
         };
     }
@@ -231,7 +241,7 @@ pub(super) async fn run(context: &Context, args: &CertRenewArgs) -> Result<Reply
             sleep(POLL_INTERVAL).await;
             for (member, client) in members.iter_mut().zip(&clients) {
                 let (true, Ok(client)) = (is_waiting(member), client) else { continue };
-                match member.step(client, false).await {
+                match member.step(client, args.force).await {
                     // The request outlasts a restart of the coordinator.
                     Err(fail) if fail.exit == Exit::Unavailable => {}
                     state => member.state = state,
