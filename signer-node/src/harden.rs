@@ -1,9 +1,8 @@
 //! Keeps the process's memory out of core dumps, debuggers and swap.
 
+#[cfg(target_os = "linux")]
 use rustix::mm::{MlockAllFlags, mlockall};
-use rustix::process::{
-    DumpableBehavior, Resource, Rlimit, getrlimit, set_dumpable_behavior, setrlimit,
-};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// A hardening measure that the system refused. The node still runs and warns the operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +34,7 @@ impl core::fmt::Display for Missing {
 #[must_use]
 pub fn harden() -> Vec<Missing> {
     let mut missing = Vec::new();
-    if set_dumpable_behavior(DumpableBehavior::NotDumpable).is_err() {
+    if !forbid_debuggers() {
         missing.push(Missing::NotDumpable);
     }
     let none = Rlimit { current: Some(0), maximum: Some(0) };
@@ -46,8 +45,25 @@ pub fn harden() -> Vec<Missing> {
     missing
 }
 
+#[cfg(target_os = "linux")]
+fn forbid_debuggers() -> bool {
+    use rustix::process::{DumpableBehavior, set_dumpable_behavior};
+    set_dumpable_behavior(DumpableBehavior::NotDumpable).is_ok()
+}
+
+#[cfg(not(target_os = "linux"))]
+const fn forbid_debuggers() -> bool {
+    false
+}
+
+#[cfg(not(target_os = "linux"))]
+const fn lock_memory() -> Result<(), Missing> {
+    Err(Missing::LockedMemory)
+}
+
 /// Locks each page on first use. Untouched pages hold nothing, and locking them would commit memory
 /// for whole stacks.
+#[cfg(target_os = "linux")]
 fn lock_memory() -> Result<(), Missing> {
     let now = MlockAllFlags::CURRENT | MlockAllFlags::ONFAULT;
     if may_lock_all() {

@@ -117,6 +117,12 @@ pub fn is_same_file(one: &Path, other: &Path) -> Option<bool> {
     Some(one == other || id(one)? == id(other)?)
 }
 
+/// The least access with which a folder can be opened.
+#[cfg(target_os = "linux")]
+const SEARCH_ONLY: OFlags = OFlags::PATH;
+#[cfg(not(target_os = "linux"))]
+const SEARCH_ONLY: OFlags = OFlags::RDONLY;
+
 /// Creates an empty file, open for reading and writing, that only the folder's owner can read. A
 /// file that root creates in a service's folder therefore belongs to the service.
 ///
@@ -126,7 +132,7 @@ pub fn create_private(path: &Path) -> io::Result<File> {
     let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
     // Keep the folder open, so that the owner is read from the same folder that the file is created
     // in.
-    let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
+    let flags = SEARCH_ONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
     let folder = rustix::fs::open(path.with_file_name("."), flags, Mode::empty())?;
     let owner = rustix::fs::fstat(&folder)?.st_uid;
     let flags = OFlags::RDWR | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use rustix::{fs::Mode, io::Errno};
+use rustix::io::Errno;
 
 /// The most symbolic links that are followed in one path, as on Linux.
 const MAX_LINKS: usize = 40;
@@ -118,9 +118,8 @@ fn push_components(stack: &mut Vec<OsString>, path: &Path) {
 
 /// The mode of a link means nothing, and in a sticky folder only an entry's owner can replace it.
 fn is_writable_by_others(found: &fs::Metadata) -> bool {
-    let mode = Mode::from_raw_mode(found.mode());
-    let is_sticky_folder = found.is_dir() && mode.contains(Mode::SVTX);
-    mode.intersects(Mode::WGRP | Mode::WOTH) && !found.is_symlink() && !is_sticky_folder
+    let is_sticky_folder = found.is_dir() && found.mode() & 0o1000 != 0;
+    found.mode() & 0o022 != 0 && !found.is_symlink() && !is_sticky_folder
 }
 
 /// Returns whether a link is one of this process's open files, such as a pipe, which has no path.

@@ -13,9 +13,10 @@ use crate::fail::{Exit, Fail};
 /// Disables core dumps. Call it before a PIN or key shares this process with a vendor module, which
 /// may crash. Memory locking is not required, because few users are allowed it.
 pub fn forbid_core_files() -> Result<(), Fail> {
-    // RLIMIT_CORE is not enough: the kernel ignores it when it pipes core dumps to a program.
-    if harden().contains(&Missing::NotDumpable) {
-        return Err(Fail::failed(Missing::NotDumpable)
+    // RLIMIT_CORE is not enough on Linux, which ignores it when it pipes core dumps to a program.
+    let needed = if cfg!(target_os = "linux") { Missing::NotDumpable } else { Missing::CoreLimit };
+    if harden().contains(&needed) {
+        return Err(Fail::failed(needed)
             .hint("a crash would write secrets to a core file; allow this process to call prctl"));
     }
     Ok(())

@@ -23,18 +23,26 @@ pub fn wall_ms() -> Result<u64, ClockFault> {
     Ok(wall_ms.saturating_add(ahead_ms()?))
 }
 
+#[cfg(all(feature = "server", target_os = "linux"))]
+fn boot_clock_ms() -> Option<u64> {
+    let since_boot = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
+    u64::try_from(std::time::Duration::try_from(since_boot).ok()?.as_millis()).ok()
+}
+
+/// Delays rest on Linux's boot clock and boot id, so no service decides anything elsewhere.
+#[cfg(all(feature = "server", not(target_os = "linux")))]
+const fn boot_clock_ms() -> Option<u64> {
+    None
+}
+
 impl Reading {
     /// Samples the system clocks.
     ///
     /// # Errors
-    /// [`ClockFault::Unreadable`] if the wall clock is before 1970.
+    /// [`ClockFault::Unreadable`] if the wall clock is before 1970, or the system is not Linux.
     #[cfg(feature = "server")]
     pub fn take(boot: [u8; 16]) -> Result<Self, ClockFault> {
-        let boot_clock = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
-        let seconds = u64::try_from(boot_clock.tv_sec).map_err(|_| ClockFault::Unreadable)?;
-        let millis =
-            u64::try_from(boot_clock.tv_nsec / 1_000_000).map_err(|_| ClockFault::Unreadable)?;
-        let boot_ms = seconds.saturating_mul(1_000).saturating_add(millis);
+        let boot_ms = boot_clock_ms().ok_or(ClockFault::Unreadable)?;
         Ok(Self { wall_ms: wall_ms()?, boot_ms: boot_ms.saturating_add(ahead_ms()?), boot })
     }
 

@@ -17,7 +17,6 @@ use quorate_proto::{
     internal::{bounded::read_open, disk::write_and_rename},
     settings::sync_folder_of,
 };
-use rustix::fs::Mode;
 use zeroize::Zeroizing;
 
 use super::{Party, TlsKey, TrustRoot, read_text, root::certificates};
@@ -230,15 +229,14 @@ fn trusted_path(dir: &Path) -> Result<PathBuf, Fail> {
     // From the top, so that nobody can replace a folder after its check.
     for folder in Vec::from_iter(real.ancestors()).into_iter().rev() {
         let found = folder.symlink_metadata().map_err(|e| Fail::read(folder, &e))?;
-        let (owner, mode, name) =
-            (found.uid(), Mode::from_raw_mode(found.mode()), folder.display());
+        let (owner, mode, name) = (found.uid(), found.mode(), folder.display());
         if owner != 0 && Some(owner) != caller {
             return Err(Fail::new(Exit::Security, format_args!("{name} belongs to user {owner}"))
                 .hint(format_args!("renew {} as that user, not as root", dir.display())));
         }
         // In a sticky folder, others can add entries but not replace them.
-        let is_sticky_parent = folder != real && mode.contains(Mode::SVTX);
-        if mode.intersects(Mode::WGRP | Mode::WOTH) && !is_sticky_parent {
+        let is_sticky_parent = folder != real && mode & 0o1000 != 0;
+        if mode & 0o022 != 0 && !is_sticky_parent {
             return Err(Fail::new(
                 Exit::Security,
                 format_args!("{name} is writable by other users"),

@@ -52,7 +52,14 @@ impl SecretDirectory {
     /// Syncs all files at once, which is much faster than one by one, and keeps the directory.
     pub(super) fn keep(mut self) -> Result<(), Fail> {
         let sync = || {
+            #[cfg(target_os = "linux")]
             rustix::fs::syncfs(File::open(&self.path)?)?;
+            #[cfg(not(target_os = "linux"))]
+            for entry in fs::read_dir(&self.path)? {
+                let path = entry?.path();
+                File::open(&path)?.sync_all()?;
+                sync_folder_of(&path)?;
+            }
             sync_folder_of(&self.path)
         };
         sync().map_err(|e| Fail::write(&self.path, &e))?;
