@@ -43,6 +43,7 @@ pub(crate) mod rpc;
 pub(crate) mod setup;
 pub(crate) mod signer;
 pub(crate) mod sink;
+pub(crate) mod suggestions;
 pub(crate) mod transfer;
 pub(crate) mod tree;
 pub(crate) mod trial;
@@ -245,7 +246,7 @@ pub enum Command {
         after_help = "Examples:\n  quorate audit evidence verify evidence.bin --cluster cluster.toml"
     )]
     Evidence(EvidenceCommand),
-    /// Check a node.toml, coordinator.toml or cluster.toml and report all problems
+    /// Check a service's configuration, a cluster file or a policy, and report all problems
     #[command(
         after_help = "Examples:\n  quorate check-config node-1/node.toml\n  sudo quorate check-config /etc/quorate/node-1/node.toml --user quorate-node"
     )]

@@ -75,13 +75,21 @@ impl Context {
 
     /// Connects to the coordinator, with a timeout for each call.
     pub(crate) async fn dial(&self, usual: &str, timeout: Duration) -> Result<Client, Fail> {
+        let mut options = self.options(usual);
+        options.timeout = timeout;
+        let connected = Client::connect(&options).await;
+        connected.map_err(|error| self.connection_failure(error))
+    }
+
+    /// Returns the options of a connection with the identity from `--as`, or else `usual`.
+    pub(crate) fn options(&self, usual: &str) -> Options {
         // A party with only one of the default identities uses it for everything that its role
         // allows.
         let cluster = &self.common.cluster;
         let mut names = [usual, "client", "operator"].into_iter();
         let name = names.find(|name| cluster.with_file_name(name).exists()).unwrap_or(usual);
         let mut options = Options::beside(cluster, name);
-        options.timeout = timeout;
+
         options.node_pins = Some(NodePins::cluster_file());
         if let Some(dir) = &self.common.identity {
             options.tls.cert = dir.join("tls.pem");
@@ -91,8 +99,7 @@ impl Context {
             options.tls.ca = dir.join("ca.pem");
             options.tls.crl = dir.join("crl.pem");
         }
-        let connected = Client::connect(&options).await;
-        connected.map_err(|error| self.connection_failure(error))
+        options
     }
 
     /// Converts a connection error and adds a hint. No request has been sent yet.

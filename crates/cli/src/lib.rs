@@ -43,6 +43,7 @@ pub mod backup;
 pub mod bench;
 mod bounded;
 mod ccss;
+mod certificate_metrics;
 mod clock;
 mod committee;
 mod configuration;

@@ -183,3 +183,24 @@ pub(crate) fn shell_word(path: &Path) -> String {
 pub fn printable(text: &str) -> String {
     shared::printable(text)
 }
+
+/// Aligns a table. The columns in `numbers` are aligned to the right.
+pub(crate) fn aligned(table: &[Vec<String>], numbers: std::ops::Range<usize>) -> String {
+    let mut widths = vec![0; table.iter().map(Vec::len).max().unwrap_or(0)];
+    for row in table {
+        for (width, cell) in widths.iter_mut().zip(row) {
+            *width = cell.chars().count().max(*width);
+        }
+    }
+    let lines = table.iter().map(|row| {
+        let cells = row.iter().zip(&widths).enumerate().map(|(column, (cell, &width))| {
+            if numbers.contains(&column) {
+                format!("{cell:>width$}")
+            } else {
+                format!("{cell:width$}")
+            }
+        });
+        Vec::from_iter(cells).join("  ").trim_end().to_owned()
+    });
+    Vec::from_iter(lines).join("\n")
+}

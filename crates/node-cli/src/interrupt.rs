@@ -1,4 +1,4 @@
-//! Handles SIGINT and SIGTERM for every subcommand that is not a service.
+//! Handles the [stop signals](crate::signals) for every subcommand that is not a service.
 //!
 //! A subcommand that is awaiting is dropped, along with its child processes and temporary
 //! directories. One that computes or blocks cannot be dropped, so a separate thread ends the
@@ -12,14 +12,12 @@ use std::{
     time::Duration,
 };
 
-use tokio::{
-    signal::unix::{SignalKind, signal},
-    sync::oneshot,
-};
+use tokio::sync::oneshot;
 
 use crate::{
     fail::{Exit, Fail},
     output::Output,
+    signals::StopSignals,
 };
 
 /// The time that a subcommand gets to stop by itself.
@@ -117,19 +115,14 @@ pub(crate) fn watch(output: Output) -> Result<oneshot::Receiver<Fail>, Fail> {
     let failed = |e| Fail::failed(format_args!("failed to install signal handlers: {e}"));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build();
     let runtime = runtime.map_err(failed)?;
-    let (mut interrupt, mut terminate) = {
+    let signals = {
         let _entered = runtime.enter();
-        let interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
-        (interrupt, signal(SignalKind::terminate()).map_err(failed)?)
+        StopSignals::for_command()?
     };
+
     let (sender, receiver) = oneshot::channel();
     let watcher = move || {
-        let signal = runtime.block_on(async {
-            tokio::select! {
-                _ = interrupt.recv() => "SIGINT",
-                _ = terminate.recv() => "SIGTERM",
-            }
-        });
+        let signal = runtime.block_on(signals.wait());
         state().signal = Some(signal);
         let _finished = sender.send(stopped_by(signal));
         end_process(signal, output)

@@ -38,6 +38,8 @@ pub mod seed;
 #[doc(hidden)]
 pub mod service;
 #[doc(hidden)]
+pub mod signals;
+#[doc(hidden)]
 pub mod store;
 #[doc(hidden)]
 pub mod terminal;

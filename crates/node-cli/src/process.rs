@@ -11,7 +11,7 @@ use crate::{
     output::Output,
 };
 
-/// The treatment of SIGINT and SIGTERM while a subcommand runs.
+/// The treatment of the [stop signals](crate::signals) while a subcommand runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SignalHandling {
     /// No handlers are installed: the subcommand installs its own, or the signal ends it at once.

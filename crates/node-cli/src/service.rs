@@ -5,14 +5,13 @@ use std::{io, time::Duration};
 use quorate_proto::clock::ClockFault;
 use quorate_service::{record, systemd};
 use serde_json::json;
-use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::{
     filter::{LevelFilter, Targets},
     layer::SubscriberExt as _,
     util::SubscriberInitExt as _,
 };
 
-use crate::{fail::Fail, output::Reply};
+use crate::{fail::Fail, output::Reply, signals::StopSignals};
 
 /// The time that a service may take to close its store and its connections.
 pub const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -78,13 +77,10 @@ pub fn shutdown_signal(
     stop_on_eof: bool,
     timeout: Duration,
 ) -> Result<impl Future<Output = ()> + Send + 'static, Fail> {
-    let refused = |e| Fail::failed(format_args!("failed to install signal handlers: {e}"));
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(refused)?;
-    let mut terminate = signal(SignalKind::terminate()).map_err(refused)?;
+    let signals = StopSignals::for_service()?;
     Ok(async move {
         tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
+            _ = signals.wait() => {}
             () = end_of_input(), if stop_on_eof => {}
         }
         systemd::stopping(timeout);

@@ -107,7 +107,10 @@ pub(crate) enum WalletCommand {
     #[command(
         after_help = "Examples:\n  quorate wallet add hot --chain solana:mainnet --daily-limit \"50 SOL\" --approve-above \"5 SOL\"\n  quorate wallet add deposits --from-key eth-hot --path m/0 --children \"m/1/*\" --chain ethereum:1 --daily-limit \"20 ETH\" --approve-above \"1 ETH\" --list exchanges\n  quorate wallet add exchange --chain ethereum:1 --deposit-addresses --any-recipient --initiator backend --daily-limit \"20 ETH\" --approve-above \"1 ETH\""
     )]
-    Add(WalletAddArgs),
+    Add(Box<WalletAddArgs>),
+    /// List the wallets of the active policy
+    #[command(after_help = "Examples:\n  quorate wallet list")]
+    List,
 }
 
 /// `quorate wallet add`.

@@ -48,6 +48,13 @@ pub(crate) enum RelayerCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum WatcherCommand {
+    /// Create a watcher's keys, certificate request, configuration and policy fragment, on its own
+    /// host
+    #[command(
+        mut_arg("role", |role| role.required(false).default_value("watcher").hide(true)),
+        after_help = "Examples:\n  quorate watcher init --ca custody --endpoint ethereum:31337=http://127.0.0.1:8545"
+    )]
+    Init(Box<RelayerInitArgs>),
     /// Report deposits, and alert or freeze on an outflow that the cluster did not sign, until SIGINT
     /// or SIGTERM
     #[command(after_help = "Examples:\n  quorate watcher run --config watcher.toml")]
@@ -64,6 +71,7 @@ pub(crate) enum WatcherCommand {
 impl From<WatcherCommand> for RelayerCommand {
     fn from(command: WatcherCommand) -> Self {
         match command {
+            WatcherCommand::Init(args) => Self::Init(args),
             WatcherCommand::Run(args) => Self::Watch(args),
             WatcherCommand::Check { config } => Self::Check { config },
         }

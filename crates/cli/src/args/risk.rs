@@ -43,6 +43,9 @@ pub(crate) struct RiskServeArgs {
     /// The loopback address to listen on
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8646")]
     pub(crate) listen: SocketAddr,
+    /// Serve the expiry of the certificate and revocation list to Prometheus at this address
+    #[arg(long, value_name = "ADDRESS")]
+    pub(crate) metrics: Option<SocketAddr>,
     #[command(flatten)]
     pub(crate) rules: RiskRulesArgs,
 }

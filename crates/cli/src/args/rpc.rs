@@ -35,6 +35,9 @@ pub(crate) struct RpcServeArgs {
     /// The file with the token that callers must send; created if it does not exist
     #[arg(long, value_name = "FILE")]
     pub(crate) token_file: PathBuf,
+    /// Serve the expiry of the certificate and revocation list to Prometheus at this address
+    #[arg(long, value_name = "ADDRESS")]
+    pub(crate) metrics: Option<SocketAddr>,
     /// The directory for the journals, which keep a repeated call from paying twice. Default: that of
     /// the token file, or ~/.local/state/quorate if that is not writable
     #[arg(long, value_name = "DIR")]

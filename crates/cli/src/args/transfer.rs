@@ -257,6 +257,9 @@ pub(crate) struct TransferSweepArgs {
     /// Bitcoin]
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=2_592_000))]
     pub(crate) valid_for: Option<u64>,
+    /// Serve the expiry of the certificate and revocation list to Prometheus at this address
+    #[arg(long, value_name = "ADDRESS")]
+    pub(crate) metrics: Option<std::net::SocketAddr>,
     /// Show the sweeps, but send nothing
     #[arg(long)]
     pub(crate) dry_run: bool,

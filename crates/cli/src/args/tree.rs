@@ -101,6 +101,9 @@ pub(crate) enum Command {
     Setup(SetupCommand),
     #[command(subcommand)]
     Cluster(ClusterCommand),
+    /// The short spelling of `quorate cluster status`
+    #[command(hide = true, after_help = "Examples:\n  quorate status")]
+    Status,
     /// Install a node's or coordinator's directory as a systemd service
     #[command(
         after_help = "Examples:\n  quorate install node-1 --dry-run\n  sudo quorate install node-1\n  sudo quorate install coordinator --name testnet"
@@ -116,10 +119,10 @@ pub(crate) enum Command {
         after_help = "Examples:\n  quorate relayer check --config relayer.toml\n  quorate relayer run --config relayer.toml"
     )]
     Relayer(RelayerCommand),
-    /// Run the watcher, which reports deposits and outflows that the cluster did not sign
+    /// Set up and run the watcher, which reports deposits and outflows that the cluster did not sign
     #[command(
         subcommand,
-        after_help = "Examples:\n  quorate watcher check --config watcher.toml\n  quorate watcher run --config watcher.toml\n`quorate relayer init --role watcher` creates its keys and configuration."
+        after_help = "Examples:\n  quorate watcher check --config watcher.toml\n  quorate watcher run --config watcher.toml"
     )]
     Watcher(WatcherCommand),
     /// Run the anomaly rules as a risk gate, or try them on past payments
@@ -162,13 +165,13 @@ pub(crate) enum Command {
     Reject(WithState<SignOrSend<DecideArgs>>),
     #[command(subcommand)]
     Policy(PolicyCommand),
-    /// Generate, add or remove the key of an approver or a backend
+    /// List, generate, add or remove the keys of approvers and backends
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate approver add dave dave.key.pub --group treasury\n  quorate approver remove carol"
     )]
     Approver(ApproverCommand),
-    /// Add a wallet, and manage its tokens, spending limits, allowances and JSON-RPC endpoint
+    /// Add and list wallets, and manage their tokens, spending limits, allowances and JSON-RPC endpoint
     #[command(
         subcommand,
         after_help = "Examples:\n  quorate wallet add hot --chain solana:mainnet --daily-limit \"50 SOL\" --approve-above \"5 SOL\""
@@ -285,6 +288,19 @@ pub(crate) enum Command {
 }
 
 impl Command {
+    pub(crate) const fn starts_nodes_or_coordinators(&self) -> bool {
+        match self {
+            Self::Bench(it) => it.args.local || it.flags.http || it.flags.transfers,
+            Self::Cluster(ClusterCommand::Run(_))
+            | Self::Coordinator(ServiceCommand::Run(_))
+            | Self::Demo(_)
+            | Self::Drill(_)
+            | Self::Install(_)
+            | Self::Node(NodeCommand::Run(_)) => true,
+            _ => false,
+        }
+    }
+
     pub(crate) const fn signal_handling(&self) -> SignalHandling {
         match self {
             Self::Cluster(ClusterCommand::Run(_))
@@ -308,6 +324,7 @@ impl Command {
             | Self::Drill(_)
             | Self::Install(_)
             | Self::Relayer(RelayerCommand::Init(_))
+            | Self::Watcher(WatcherCommand::Init(_))
             | Self::Setup(_)
             | Self::Node(NodeCommand::Enroll { .. } | NodeCommand::Store(StoreCommand::Init(_))) => {
                 SignalHandling::CancelAtAwait
@@ -420,6 +437,9 @@ pub(crate) enum ApproverCommand {
     Keys(PersonCommand),
     #[command(flatten)]
     Change(super::change::ApproverCommand),
+    /// List the approvers and backends of the active policy
+    #[command(after_help = "Examples:\n  quorate approver list")]
+    List,
 }
 
 #[derive(Debug, Subcommand)]

@@ -17,6 +17,7 @@ use crate::{
         Common,
         moved::without_group,
         signer::{SignerArgs, with_optional_signer},
+        suggestions,
         tree::{CommandLine, strict_command},
     },
     bounded,
@@ -95,7 +96,8 @@ pub(crate) fn parse(mut words: Vec<OsString>) -> Result<CommandLine, ParseError>
     let (matches, incomplete) = match tree.try_get_matches_from_mut(&words) {
         Ok(matches) => (matches, None),
         Err(error) => {
-            (with_optional_signer(strict_command()).try_get_matches_from(&words)?, Some(error))
+            let lenient = with_optional_signer(strict_command()).try_get_matches_from(&words);
+            (lenient.map_err(|error| suggestions::revise(error, &tree, &words))?, Some(error))
         }
     };
     let mut common = Common::from_arg_matches(&matches)?;

@@ -1,14 +1,18 @@
-//! `quorate check-config`: the checks of `quorate-node`, and those of a coordinator.
+//! `quorate check-config`: the checks of `quorate-node`, and those of the other services.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use quorate_node_cli::{
     args as shared,
-    commands::check::{self, check_log_filter, error_of, report},
+    commands::check::{self, ServiceChecks, check_log_filter, error_of, report},
     user::User,
 };
-use quorate_proto::channel::{config::now, web::check_certificate};
+use quorate_proto::{
+    channel::{config::now, web::check_certificate},
+    settings::read_text,
+};
 
+use super::relayer::sweeper::SweeperConfig;
 use crate::{
     args::CheckConfigArgs,
     fail::Fail,
@@ -21,7 +25,26 @@ use crate::{
 /// The file is unreadable or has problems; the message lists all of them.
 pub fn run(args: &CheckConfigArgs) -> Result<Reply, Fail> {
     let args = shared::CheckConfigArgs { file: args.file.clone(), user: args.user.clone() };
-    output::from_shared(check::run(&args, Some(coordinator)))
+    let services = ServiceChecks { coordinator, relayer, sweeper: SweeperConfig::problems };
+    output::from_shared(check::run(&args, Some(services)))
+}
+
+fn relayer(path: &Path, user: &User) -> Vec<String> {
+    let text = match read_text(path) {
+        Ok(text) => text,
+        Err(problem) => return report(path, vec![problem]),
+    };
+    let (config, found) = quorate_relayer::internal::Config::examine_text(path, &text);
+
+    let mut problems = report(path, found);
+    if let Some(config) = config {
+        let tls = &config.tls;
+        let mut files = vec![&config.cluster, &config.key, &tls.ca, &tls.crl, &tls.cert, &tls.key];
+        files.extend(config.top_up.iter().map(|(_, key)| key));
+        problems.extend(check_log_filter(path, &config.log).err());
+        problems.extend(user.read_problems(files.into_iter().map(PathBuf::as_path).collect()));
+    }
+    problems
 }
 
 fn coordinator(path: &Path, user: &User) -> Vec<String> {

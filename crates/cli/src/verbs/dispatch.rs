@@ -12,6 +12,7 @@ use crate::{
     args::{
         self, Cli, OrderIdArgs, OrderSignArgs,
         address::AddressCommand,
+        change::WalletCommand,
         defence::{BlocklistCommand, TightenCommand},
         offline::{
             Expected, FullOrderSignArgs, FullSubmitArgs, SignOrSend, StatementFile, WithOut,
@@ -25,15 +26,22 @@ use crate::{
             RequestCommand,
         },
     },
-    bench,
+    bench, certificate_metrics,
     context::Context,
     demo,
+    fail::{Exit, Fail},
     offline::Source,
     output::{self, Output},
 };
 
 /// Returns the subcommand of a command line, ready to be polled.
 pub(crate) fn start(line: CommandLine, output: Output) -> Running {
+    if !cfg!(target_os = "linux") && line.command.starts_nodes_or_coordinators() {
+        let fail = Fail::new(Exit::Usage, "signer nodes and coordinators run only on Linux")
+            .hint("run this subcommand on Linux or in a container; approving and paying work here");
+        return Box::pin(std::future::ready(Err(fail)));
+    }
+
     let source = source_of(&line.command);
     let context = Context { common: line.common, output };
     Box::pin(source.scope(dispatch(context, line.profile, line.command)))
@@ -105,6 +113,7 @@ fn dispatch(context: Context, profile: Option<OsString>, command: Command) -> Ru
         Command::Demo(it) => released(context, args::Command::Demo(it.args)),
         Command::Setup(it) => Box::pin(async move { super::setup::run(&it) }),
         Command::Cluster(it) => cluster_command(context, it),
+        Command::Status => cluster_command(context, ClusterCommand::Status { nagios: false }),
         Command::Install(it) => Box::pin(async move { install::run(&it) }),
         Command::Node(it) => node_command(context, it),
         Command::Coordinator(it) => released(context, args::Command::Coordinator(it)),
@@ -149,7 +158,13 @@ fn dispatch(context: Context, profile: Option<OsString>, command: Command) -> Ru
         Command::Approver(ApproverCommand::Change(it)) => {
             Box::pin(async move { policy::change::approver::run(&context, &it).await })
         }
-        Command::Wallet(it) => {
+        Command::Approver(ApproverCommand::List) => {
+            Box::pin(async move { policy::listing::approvers(&context).await })
+        }
+        Command::Wallet(WalletCommand::List) => {
+            Box::pin(async move { policy::listing::wallets(&context).await })
+        }
+        Command::Wallet(WalletCommand::Add(it)) => {
             Box::pin(async move { policy::change::wallet::run(&context, &it).await })
         }
         Command::Asset(it) => {
@@ -165,9 +180,10 @@ fn dispatch(context: Context, profile: Option<OsString>, command: Command) -> Ru
         Command::Person(PersonCommand::Keygen(it)) => Box::pin(async move { person::keygen(&it) }),
         Command::Transfer(it) => Box::pin(async move { super::transfer::run(&context, *it).await }),
         Command::Request(it) => request_command(context, it),
-        Command::Rpc(args::rpc::RpcCommand::Serve(it)) => {
-            Box::pin(async move { super::rpc::serve(&context, it).await })
-        }
+        Command::Rpc(args::rpc::RpcCommand::Serve(it)) => Box::pin(async move {
+            let (listen, serving) = (it.metrics, super::rpc::serve(&context, it));
+            certificate_metrics::serve_during(&context, listen, "rpc", serving).await
+        }),
         Command::NonceAccount(it) => {
             released(context, args::Command::NonceAccount(nonce_account_command(it)))
         }

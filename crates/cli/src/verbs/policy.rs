@@ -31,6 +31,7 @@ mod check;
 pub(super) mod edit;
 pub(super) mod eval;
 mod labels;
+pub(super) mod listing;
 mod lookalikes;
 pub(super) mod records;
 mod restriction;

@@ -2,7 +2,7 @@
 
 mod endpoints;
 mod init;
-mod sweeper;
+pub(super) mod sweeper;
 
 use std::path::Path;
 

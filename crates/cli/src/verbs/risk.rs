@@ -14,6 +14,7 @@ use serde_json::{Map, Value, json};
 use super::now_ms;
 use crate::{
     args::risk::{RiskCommand, RiskReplayArgs, RiskServeArgs},
+    certificate_metrics,
     context::Context,
     device_key,
     fail::Fail,
@@ -28,16 +29,21 @@ const MAX_LISTED: usize = 50;
 pub(super) async fn run(context: &Context, command: RiskCommand) -> Result<Reply, Fail> {
     match command {
         RiskCommand::Serve(args) => {
-            let stop =
-                service::shutdown_signal(false, Duration::ZERO).map_err(Fail::from_shared)?;
-            tokio::select! {
-                served = serve(context, args) => served?,
-                () = stop => {}
-            }
-            output::from_shared(Ok(service::stopped()))
+            let listen = args.metrics;
+            let serving = serve_until_stopped(context, args);
+            certificate_metrics::serve_during(context, listen, "risk-gate", serving).await
         }
         RiskCommand::Replay(args) => replay(context, args).await,
     }
+}
+
+async fn serve_until_stopped(context: &Context, args: RiskServeArgs) -> Result<Reply, Fail> {
+    let stop = service::shutdown_signal(false, Duration::ZERO).map_err(Fail::from_shared)?;
+    tokio::select! {
+        served = serve(context, args) => served?,
+        () = stop => {}
+    }
+    output::from_shared(Ok(service::stopped()))
 }
 
 fn read_rules(path: Option<&Path>) -> Result<RiskRules, Fail> {

@@ -2,11 +2,12 @@
 
 use std::{
     env,
+    io::{self, IsTerminal as _},
     path::{self, Path, PathBuf},
     time::Duration,
 };
 
-use quorate_node_cli::service;
+use quorate_node_cli::{service, signals::StopSignals};
 use quorate_relayer::internal::{RpcServer, RpcServerError, RpcServerSettings};
 use quorate_service::internal::{SecretOwner, check_secret};
 use zeroize::Zeroizing;
@@ -23,7 +24,11 @@ use crate::{
 };
 
 pub(super) async fn serve(context: &Context, args: RpcServeArgs) -> Result<Reply, Fail> {
-    let stop = service::shutdown_signal(false, Duration::ZERO).map_err(Fail::from_shared)?;
+    // An endpoint that can pay must not outlive the terminal in which a developer started it.
+    let is_interactive = io::stdin().is_terminal() || io::stderr().is_terminal();
+    let signals =
+        if is_interactive { StopSignals::for_command() } else { StopSignals::for_service() };
+    let signals = signals.map_err(Fail::from_shared)?;
     device_key::forbid_core_files()?;
 
     let (initiator, key) = open_initiator(&args.initiator)?;
@@ -53,7 +58,7 @@ pub(super) async fn serve(context: &Context, args: RpcServeArgs) -> Result<Reply
 
     tokio::select! {
         () = server.serve() => {}
-        () = stop => {}
+        _ = signals.wait() => {}
     }
     output::from_shared(Ok(service::stopped()))
 }

@@ -6,11 +6,12 @@ use quorate_coordinator::{
     Config, RunError,
     store::{Sqlite, StoreError},
 };
-use quorate_node_cli::{Outcome, args::RunArgs, commands, config::ConfigFile, service};
+use quorate_node_cli::{
+    Outcome, args::RunArgs, commands, config::ConfigFile, service, signals::StopSignals,
+};
 use quorate_proto::{internal::disk::folder_of, settings::sync_folder_of};
 use quorate_service::systemd::Supervision;
 use serde_json::json;
-use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::filter::Targets;
 
 use crate::{
@@ -104,16 +105,10 @@ pub fn log_filter(text: &str) -> Result<Targets, Fail> {
     service::log_filter(text).map_err(Fail::from_shared)
 }
 
-/// Waits for SIGINT or SIGTERM and returns the signal's name.
+/// Waits for SIGINT, SIGTERM or SIGHUP and returns the signal's name.
 ///
 /// # Errors
 /// The handlers cannot be installed.
 pub async fn stop_signal() -> Result<&'static str, Fail> {
-    let refused = |e| Fail::failed(format_args!("failed to install signal handlers: {e}"));
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(refused)?;
-    let mut terminate = signal(SignalKind::terminate()).map_err(refused)?;
-    Ok(tokio::select! {
-        _ = interrupt.recv() => "SIGINT",
-        _ = terminate.recv() => "SIGTERM",
-    })
+    Ok(StopSignals::for_command().map_err(Fail::from_shared)?.wait().await)
 }

@@ -28,6 +28,7 @@ use crate::{
             TransferStatusArgs,
         },
     },
+    certificate_metrics,
     clock::now_ms,
     context::Context,
     disk,
@@ -67,7 +68,10 @@ async fn dispatch(context: &Context, command: TransferCommand) -> Result<Reply, 
         TransferCommand::Status(args) => status(context, &args).await,
         TransferCommand::List(args) => list(context, args).await,
         TransferCommand::Import(args) => import::run(context, &args).await,
-        TransferCommand::Sweep(args) => sweep::run(context, &args).await,
+        TransferCommand::Sweep(args) => {
+            let sweeping = sweep::run(context, &args);
+            certificate_metrics::serve_during(context, args.metrics, "sweeper", sweeping).await
+        }
         TransferCommand::Balances(args) => {
             balances::run(context, &args.wallet.unwrap_or_default()).await
         }

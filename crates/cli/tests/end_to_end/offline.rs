@@ -275,12 +275,20 @@ fn a_signal_ends_a_subcommand_that_does_not_await() {
     run(dir.path(), "cluster init --dir c --nodes 3 --threshold 2", 0);
     let root = dir.path().join("c");
     mkfifoat(CWD, root.join("pipe"), Mode::RUSR | Mode::WUSR).expect("a named pipe");
-    for (signal, name) in [(Signal::INT, "SIGINT"), (Signal::TERM, "SIGTERM")] {
+    for (signal, name) in
+        [(Signal::INT, "SIGINT"), (Signal::TERM, "SIGTERM"), (Signal::HUP, "SIGHUP")]
+    {
         let line = format!(
             "policy sign policy.toml --previous pipe {} --out signed --yes --json",
             by("alice")
         );
-        let mut command = crate::end_to_end::world::command();
+        // The tests themselves may run under `nohup`.
+        let mut command = std::process::Command::new("env");
+        command.args([
+            "--default-signal=HUP",
+            "QUORATE_PROFILE=none",
+            crate::end_to_end::world::QUORATE,
+        ]);
         command.args(line.split(' ')).current_dir(&root);
         let mut child =
             command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it starts");

@@ -17,8 +17,17 @@ use crate::{
     user::{self, User},
 };
 
-/// Lists the problems in a coordinator's configuration. Only `quorate` links the code for this.
-pub type CoordinatorCheck = fn(&Path, &User) -> Vec<String>;
+/// Functions that list the problems in the configurations of other services than a node. Only
+/// `quorate` links their code.
+#[derive(Clone, Copy, Debug)]
+pub struct ServiceChecks {
+    /// For a coordinator.
+    pub coordinator: fn(&Path, &User) -> Vec<String>,
+    /// For a relayer, an observer or a watcher.
+    pub relayer: fn(&Path, &User) -> Vec<String>,
+    /// For a sweeper.
+    pub sweeper: fn(&Path, &User) -> Vec<String>,
+}
 
 /// The kind of a configuration file, detected from the keys that only that kind has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +36,9 @@ enum Kind {
     Coordinator,
     Node,
     Policy,
+    Relayer,
+    Sweeper,
+    Watcher,
 }
 
 impl Kind {
@@ -36,6 +48,9 @@ impl Kind {
             Self::Coordinator => "coordinator",
             Self::Node => "node",
             Self::Policy => "policy",
+            Self::Relayer => "relayer",
+            Self::Sweeper => "sweeper",
+            Self::Watcher => "watcher",
         }
     }
 }
@@ -44,7 +59,7 @@ impl Kind {
 ///
 /// # Errors
 /// The file is unreadable or has problems; the message lists all of them.
-pub fn run(args: &CheckConfigArgs, coordinator: Option<CoordinatorCheck>) -> Result<Reply, Fail> {
+pub fn run(args: &CheckConfigArgs, services: Option<ServiceChecks>) -> Result<Reply, Fail> {
     let path = &args.file;
     let user = match &args.user {
         Some(name) => User::named(name)?,
@@ -54,18 +69,18 @@ pub fn run(args: &CheckConfigArgs, coordinator: Option<CoordinatorCheck>) -> Res
     let bytes = disk::read(path, disk::POLICY_FILE)?;
     let kind = kind(&String::from_utf8_lossy(&bytes)).ok_or_else(|| {
         Fail::invalid(format_args!("cannot detect what kind of configuration {} is", path.display()))
-            .hint("a node has `index`, a coordinator `listen`, a cluster file [genesis], a policy `policy_id`")
+            .hint("a node has `index`, a coordinator `listen`, a relayer [chain.NAME], a cluster file [genesis], a policy `policy_id`")
     })?;
 
+    let services = services.ok_or_else(|| {
+        Fail::invalid(format_args!("{} is a {} configuration", path.display(), kind.as_str()))
+            .hint("check it with `quorate check-config FILE`")
+    });
     let mut problems = match kind {
         Kind::Cluster => cluster(&bytes),
-        Kind::Coordinator => {
-            let check = coordinator.ok_or_else(|| {
-                Fail::invalid(format_args!("{} is a coordinator configuration", path.display()))
-                    .hint("check it with `quorate check-config FILE`")
-            })?;
-            check(path, &user)
-        }
+        Kind::Coordinator => (services?.coordinator)(path, &user),
+        Kind::Relayer | Kind::Watcher => (services?.relayer)(path, &user),
+        Kind::Sweeper => (services?.sweeper)(path, &user),
         Kind::Node => node(path, &user),
         Kind::Policy => error_of(Document::parse(&bytes)),
     };
@@ -80,7 +95,7 @@ pub fn run(args: &CheckConfigArgs, coordinator: Option<CoordinatorCheck>) -> Res
         path.display(),
         kind.as_str()
     );
-    if user.is_root() && matches!(kind, Kind::Coordinator | Kind::Node) {
+    if user.is_root() && !matches!(kind, Kind::Cluster | Kind::Policy) {
         human.push_str(
             ", who can read everything\npass --user NAME to check it for the user that the service runs as",
         );
@@ -197,6 +212,8 @@ fn kind(text: &str) -> Option<Kind> {
                 && line.strip_prefix(key).is_some_and(|rest| rest.trim_start().starts_with('='))
         })
     };
+    let has_table = |start: &str| text.lines().any(|line| line.trim_start().starts_with(start));
+
     if text.contains("[genesis]") {
         Some(Kind::Cluster)
     } else if has("policy_id") {
@@ -204,6 +221,12 @@ fn kind(text: &str) -> Option<Kind> {
     } else if has("index") || text.contains("[unlock]") {
         // Checked before `listen`, which a node also has for its metrics.
         Some(Kind::Node)
+    } else if has_table("[sweep]") {
+        Some(Kind::Sweeper)
+    } else if has_table("[watch]") {
+        Some(Kind::Watcher)
+    } else if has_table("[chain.") || has_table("[endpoint.") {
+        Some(Kind::Relayer)
     } else if has("listen") {
         Some(Kind::Coordinator)
     } else {

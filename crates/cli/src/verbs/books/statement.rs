@@ -15,7 +15,6 @@ use quorate_proto::books::SignedAmount;
 use serde_json::{Value, json};
 
 use super::{
-    aligned,
     payments::add_payments,
     source::{BooksSource, reconciliation},
 };
@@ -24,7 +23,7 @@ use crate::{
     bounded,
     context::Context,
     fail::{Exit, Fail},
-    output::{Output, Reply, printable},
+    output::{Output, Reply, aligned, printable},
     payouts::shortened,
     prices::PriceList,
 };

@@ -7,15 +7,12 @@ use quorate_coordinator::internal::Unit;
 use quorate_policy::time::format_utc;
 use serde_json::json;
 
-use super::{
-    aligned,
-    source::{BooksSource, reconciliation},
-};
+use super::source::{BooksSource, reconciliation};
 use crate::{
     args::books::WatcherKeyArgs,
     context::Context,
     fail::{Exit, Fail},
-    output::{Reply, printable},
+    output::{Reply, aligned, printable},
 };
 
 /// The sums of one wallet's rows of one asset.

@@ -2,11 +2,12 @@
 
 use std::{
     ffi::{OsStr, OsString},
-    path::Path,
+    net::SocketAddr,
+    path::{Path, PathBuf},
 };
 
 use clap::FromArgMatches as _;
-use quorate_node_cli::{config::ConfigFile, service};
+use quorate_node_cli::{config::ConfigFile, service, user::User};
 use quorate_policy::time::Period;
 use quorate_proto::settings::{Problem, Reader};
 use quorate_service::systemd::{self, Supervision};
@@ -20,7 +21,7 @@ use crate::{
     },
     fail::Fail,
     output::{self, Output, Reply},
-    verbs::{self, Running},
+    verbs,
 };
 
 const TABLE: &str = "sweep";
@@ -38,9 +39,12 @@ pub(super) fn table(args: &RelayerInitArgs) -> String {
 }
 
 /// A sweeper's configuration, as flags of `quorate transfer sweep`.
-pub(super) struct SweeperConfig {
+pub(in crate::verbs) struct SweeperConfig {
     flags: Vec<OsString>,
     every: String,
+    metrics: Option<SocketAddr>,
+    /// The files that it reads.
+    files: Vec<PathBuf>,
 }
 
 impl SweeperConfig {
@@ -48,6 +52,17 @@ impl SweeperConfig {
     pub(super) fn is_at(path: &Path) -> bool {
         let text = quorate_proto::settings::read_text(path);
         text.is_ok_and(|text| Reader::new(&text).has_table(TABLE))
+    }
+
+    /// Lists the problems of a configuration, without any network call.
+    pub(in crate::verbs) fn problems(path: &Path, user: &User) -> Vec<String> {
+        let config = match Self::load(path) {
+            Ok(config) => config,
+            Err(fail) => return vec![fail.message],
+        };
+        let unreadable = user.read_problems(config.files.iter().map(PathBuf::as_path).collect());
+        let invalid = config.command_line(path, config.service_flags()).err();
+        unreadable.into_iter().chain(invalid.map(|fail| fail.message)).collect()
     }
 
     fn load(path: &Path) -> Result<Self, Fail> {
@@ -65,31 +80,44 @@ impl SweeperConfig {
         let [id, key, cluster] = ["id", "key", "cluster"].map(|key| reader.text("", key, None));
         let [thresholds, wallets] = ["over", "wallets"].map(|key| reader.texts(TABLE, key));
         let every = reader.text(TABLE, "every", Some(&DEFAULT_INTERVAL.to_string()));
-        let cluster = base.join(cluster?);
+        let metrics = reader.text("metrics", "listen", Some("")).filter(|it| !it.is_empty());
+        let metrics =
+            metrics.and_then(|it| reader.listen_address("metrics", &it, "127.0.0.1:9464"));
+
+        let (cluster, key) = (base.join(cluster?), base.join(key?));
+        let identity = cluster.with_file_name("client");
         let mut flags = vec![
             flag("initiator", id?),
-            flag("initiator-key", base.join(key?)),
+            flag("initiator-key", &key),
             // Explicit, so that the environment cannot select another identity.
-            flag("as", cluster.with_file_name("client")),
-            flag("cluster", cluster),
+            flag("as", &identity),
+            flag("cluster", &cluster),
         ];
         flags.extend(thresholds?.iter().map(|amount| flag("over", amount)));
         flags.extend(wallets?.iter().map(|wallet| flag("wallet", wallet)));
-        Some(Self { flags, every: every? })
+
+        let files = vec![cluster, key, identity.join("tls.pem"), identity.join("tls.key")];
+        Some(Self { flags, every: every?, metrics, files })
     }
 
-    /// Starts `quorate transfer sweep` with these flags and one more.
-    fn start(self, path: &Path, last: OsString, output: Output) -> Result<Running, Fail> {
+    /// Returns the flags that a single pass does without.
+    fn service_flags(&self) -> Vec<OsString> {
+        let metrics = self.metrics.map(|address| flag("metrics", address.to_string()));
+        [flag("every", &self.every)].into_iter().chain(metrics).collect()
+    }
+
+    /// Returns `quorate transfer sweep` with these flags and more.
+    fn command_line(&self, path: &Path, more: Vec<OsString>) -> Result<CommandLine, Fail> {
         let words = ["quorate", "transfer", "sweep"].map(OsString::from).into_iter();
-        let matches = strict_command().try_get_matches_from(words.chain(self.flags).chain([last]));
-        let line = matches.and_then(|it| CommandLine::from_arg_matches(&it)).map_err(|error| {
+        let words = words.chain(self.flags.iter().cloned()).chain(more);
+        let matches = strict_command().try_get_matches_from(words);
+        matches.and_then(|it| CommandLine::from_arg_matches(&it)).map_err(|error| {
             let error = error.to_string();
             let cause =
                 error.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");
             Fail::invalid(format_args!("{}: {cause}", path.display()))
                 .hint(format_args!("correct the key of that name in [{TABLE}]"))
-        })?;
-        Ok(verbs::start(line, output))
+        })
     }
 }
 
@@ -101,8 +129,7 @@ fn flag(name: &str, value: impl AsRef<OsStr>) -> OsString {
 
 pub(super) async fn run(output: Output, args: &ServiceRunArgs) -> Result<Reply, Fail> {
     let config = SweeperConfig::load(&args.config)?;
-    let every = flag("every", &config.every);
-    let sweeping = config.start(&args.config, every, output)?;
+    let sweeping = verbs::start(config.command_line(&args.config, config.service_flags())?, output);
     let stop = service::shutdown_signal(args.stop_on_eof, service::SHUTDOWN_TIMEOUT);
     let stop = stop.map_err(Fail::from_shared)?;
     let _supervision = Supervision::begin();
@@ -116,5 +143,6 @@ pub(super) async fn run(output: Output, args: &ServiceRunArgs) -> Result<Reply, 
 
 /// Makes one pass that sends nothing.
 pub(super) async fn check(output: Output, path: &Path) -> Result<Reply, Fail> {
-    SweeperConfig::load(path)?.start(path, "--dry-run".into(), output)?.await
+    let line = SweeperConfig::load(path)?.command_line(path, vec!["--dry-run".into()])?;
+    verbs::start(line, output).await
 }

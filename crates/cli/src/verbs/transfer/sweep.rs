@@ -10,6 +10,7 @@ mod summary;
 use std::{sync::Arc, time::Duration};
 
 use quorate_client::internal::without_node_pins;
+use quorate_node_cli::signals::StopSignals;
 use quorate_policy::{
     amount::Amount,
     chain::{Asset, Chain},
@@ -26,7 +27,6 @@ use crate::{
     context::Context,
     fail::{Exit, Fail},
     output::Reply,
-    verbs::services::stop_signal,
 };
 
 /// The longest pause after a pass that could not start.
@@ -64,8 +64,9 @@ pub(super) async fn run(context: &Context, args: &TransferSweepArgs) -> Result<R
         }
     };
     // A pass can stop anywhere, because the next one finds its transfers by their keys.
+    let signals = StopSignals::for_service().map_err(Fail::from_shared)?;
     let signal = tokio::select! {
-        signal = stop_signal() => signal?,
+        signal = signals.wait() => signal,
         never = passes => never,
     };
     Ok(Reply::new(format!("stopped by {signal}"), json!({"stopped_by": signal})))

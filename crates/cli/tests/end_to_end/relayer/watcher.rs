@@ -338,6 +338,8 @@ impl Fixture {
         let read = |path: &str| names(&fs::read_to_string(root.join(path)).expect("a file"));
         let exported = names(&self.watched.scrape().await);
         assert_eq!(read("docs/reference/watcher.md"), exported);
+        let list_expiry = "quorate_certificate_end_timestamp_seconds{file=\"crl\"} ";
+        assert!(self.watched.scrape().await.contains(list_expiry));
         assert!(read("deploy/prometheus/watcher-alerts.yml").is_subset(&exported));
     }
 }

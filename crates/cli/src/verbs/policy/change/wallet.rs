@@ -17,7 +17,7 @@ use super::{
     spending::{self, Conditions, DAY, DEFAULT_APPROVALS, Payments},
 };
 use crate::{
-    args::change::{WalletAddArgs, WalletCommand},
+    args::change::WalletAddArgs,
     context::Context,
     fail::{Exit, Fail},
     output::{Reply, printable},
@@ -32,10 +32,7 @@ const DEFAULT_MAX_FEES: [(&str, u64); 4] = [
     ("tron", 50_000_000),
 ];
 
-pub(in crate::verbs) async fn run(
-    context: &Context,
-    WalletCommand::Add(args): &WalletCommand,
-) -> Result<Reply, Fail> {
+pub(in crate::verbs) async fn run(context: &Context, args: &WalletAddArgs) -> Result<Reply, Fail> {
     let mut draft = Draft::open(context, &args.change).await?;
     // The commented example would only mislead next to a real wallet.
     draft.text = draft.text.replacen(sample::TEMPLATE, "", 1);
