@@ -123,18 +123,20 @@ pack_crates() {
     | $crate, (.dependencies[] | select(.path and .req != "*") | .name) | "\(.) \($crate)"
   ' | sort -u | tsort >"$files/crates.txt"
   mapfile -t crates <"$files/crates.txt"
-  cargo package --quiet --locked --no-verify --target-dir "$work/crates" "${crates[@]/#/--package=}"
+  # Online, cargo would update the index again for each crate.
+  cargo fetch --quiet --locked
+  cargo package --quiet --locked --offline --no-verify --target-dir "$work/crates" "${crates[@]/#/--package=}"
   cp "$work"/crates/package/*.crate "$files"
 }
 
 # pack_image ARCH NAME [OPTION...]: writes an archive that `docker load` and `podman load` read.
 pack_image() {
-  local archive=$files/image-$2-$version-$1.tar
+  local image=localhost/$2:$version archive=$files/image-$2-$version-$1.tar
   buildah_in_work build --quiet --pull-never --isolation chroot --timestamp "$SOURCE_DATE_EPOCH" --arch "$1" \
     --build-arg "BASE=localhost/base:$1" --build-arg "TARGETARCH=$1" \
     --label "org.opencontainers.image.version=$version" --label "org.opencontainers.image.revision=$commit" \
-    --file deploy/Containerfile --tag "$2" "${@:3}" "$work/$1" >/dev/null
-  buildah_in_work push --quiet "$2" "docker-archive:$archive:$2:$version"
+    --file deploy/Containerfile --tag "$image" "${@:3}" "$work/$1" >/dev/null
+  buildah_in_work push --quiet "$image" "docker-archive:$archive"
   gzip -n "$archive"
 }
 
