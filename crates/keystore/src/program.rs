@@ -5,7 +5,8 @@
 
 use std::{
     io::ErrorKind,
-    path::PathBuf,
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
     process::{Command, Stdio},
     time::Duration,
 };
@@ -61,6 +62,14 @@ impl Program {
         if !path.is_file() || access(path, Access::EXEC_OK).is_err() {
             let advice = "is not an executable file; check `program` and the file's mode";
             return Err(self.error(Cause::File, advice));
+        }
+
+        // `UntrustedPath` looks at modes only for root, and a service is not root.
+        let real = path.canonicalize().map_err(|error| files::unusable(path, &error))?;
+        if let Some(open) = path.ancestors().chain(real.ancestors()).find(|it| is_open_to_all(it)) {
+            let advice =
+                format!("can be replaced by every user; run: chmod o-w {}", open.display());
+            return Err(self.error(Cause::File, &advice));
         }
 
         match UntrustedPath::open(path).map_err(|error| files::unusable(path, &error))? {
@@ -139,6 +148,13 @@ impl Program {
     }
 }
 
+/// In a sticky folder, only an entry's owner can replace it.
+fn is_open_to_all(path: &Path) -> bool {
+    path.metadata().is_ok_and(|found| {
+        found.mode() & 0o002 != 0 && !(found.is_dir() && found.mode() & 0o1000 != 0)
+    })
+}
+
 fn is_variable(entry: &str) -> bool {
     let name = entry.split_once('=').map_or(entry, |(name, _)| name);
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
@@ -150,7 +166,14 @@ fn is_variable(entry: &str) -> bool {
 fn reveals(ticket: &[u8], key: &Key) -> bool {
     let encodings = [hex::encode(key.as_slice()), STANDARD_NO_PAD.encode(key.as_slice())];
     let [hex, base64] = encodings.map(Zeroizing::new);
-    [key.as_slice(), hex.as_bytes(), base64.as_bytes()]
-        .iter()
-        .any(|form| ticket.windows(form.len()).any(|part| part.eq_ignore_ascii_case(form)))
+    let contains = |text: &[u8], form: &[u8]| {
+        text.windows(form.len()).any(|part| part.eq_ignore_ascii_case(form))
+    };
+
+    // Encoders wrap their lines.
+    let mut joined = Zeroizing::new(ticket.to_vec());
+    joined.retain(|byte| !byte.is_ascii_whitespace());
+    contains(ticket, key.as_slice())
+        || contains(&joined, hex.as_bytes())
+        || contains(&joined, base64.as_bytes())
 }

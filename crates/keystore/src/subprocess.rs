@@ -8,6 +8,7 @@ use std::{
     io::{self, ErrorKind, Read as _, Write as _},
     os::{fd::OwnedFd, unix::process::CommandExt as _},
     process::{Child, Command, ExitStatus, Stdio},
+    sync::{Mutex, MutexGuard, PoisonError},
     thread,
     time::{Duration, Instant},
 };
@@ -42,10 +43,15 @@ pub(crate) fn run(
     input: &[u8],
     timeout: Duration,
 ) -> io::Result<ProcessOutput> {
+    let mut groups = running_groups();
     let mut child =
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).process_group(0).spawn()?;
     let group = Pid::from_child(&child);
+    groups.push(group);
+    drop(groups);
+
     let streams = communicate(&mut child, input, timeout);
+    running_groups().retain(|other| *other != group);
 
     // The child is not reaped yet, so its id cannot belong to another group.
     let _best_effort = kill_process_group(group, Signal::KILL);
@@ -57,6 +63,19 @@ pub(crate) fn run(
     let reap = move || while waitpgid(group, WaitOptions::empty()).is_ok() {};
     let _detached = thread::Builder::new().spawn(reap);
     output
+}
+
+/// Kills the programs that still run. A process that exits during a call must do this, because
+/// their groups get no signal from its terminal.
+pub fn kill_running_programs() {
+    for group in running_groups().iter() {
+        let _best_effort = kill_process_group(*group, Signal::KILL);
+    }
+}
+
+fn running_groups() -> MutexGuard<'static, Vec<Pid>> {
+    static GROUPS: Mutex<Vec<Pid>> = Mutex::new(Vec::new());
+    GROUPS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Sends the input, and collects stdout and stderr until the child exits.

@@ -12,6 +12,7 @@ use std::{
     time::Duration,
 };
 
+use quorate_keystore::internal::kill_running_programs;
 use tokio::sync::oneshot;
 
 use crate::{
@@ -141,6 +142,7 @@ fn end_process(signal: &'static str, output: Output) -> ! {
         }
     };
     state.remove_unfinished();
+    kill_running_programs();
     // The subcommand may be blocked on a full pipe, holding the lock of that stream.
     let (sender, printed) = mpsc::channel();
     let report = move || sender.send(output.finish(Err(stopped_by(signal))));

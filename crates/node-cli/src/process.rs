@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
+use quorate_keystore::internal::kill_running_programs;
 
 use crate::{
     Outcome, Running,
@@ -28,6 +29,7 @@ pub enum SignalHandling {
 pub fn execute(output: Output, signals: SignalHandling, command: Running) -> ExitCode {
     let outcome =
         runtime().and_then(|runtime| runtime.block_on(until_interrupted(output, signals, command)));
+    kill_running_programs();
     ExitCode::from(output.finish(outcome))
 }
 

@@ -1,7 +1,6 @@
 //! HTTP/1.1 requests to one base URL, over pooled sockets.
 
 use std::convert::Infallible;
-use std::error::Error as _;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -13,24 +12,23 @@ use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{CONTENT_TYPE, HOST, HeaderValue};
 use hyper::http::uri::Authority;
 use hyper::{HeaderMap, Request, Uri};
-use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use quorate_core::party::remote::MAX_HTTP_BODY;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-use tower_service::Service as _;
 
 use crate::ConfigError;
 
 /// The content type of requests and replies.
 pub const OCTET_STREAM: HeaderValue = HeaderValue::from_static("application/octet-stream");
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The part of [`CONNECT_TIMEOUT`] that the TLS handshake does not need.
-const TCP_TIMEOUT: Duration = Duration::from_secs(4);
+/// The time for which an attempt runs alone: the default of RFC 8305, section 5.
+const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 const MAX_IDLE_SOCKETS: usize = 64;
 
 /// A base URL and the idle sockets to it. `B` is the body of a request.
@@ -105,20 +103,23 @@ impl<B: Body<Data = Bytes, Error = Infallible> + Send + Unpin + 'static> Endpoin
         timeout(CONNECT_TIMEOUT, socket).await?
     }
 
+    /// Starts the next address when an attempt fails or is slow, so that a silent one hides no other.
     async fn connect(&self) -> io::Result<TcpStream> {
-        let mut connector = HttpConnector::new();
-        connector.set_nodelay(true);
-        // The addresses of a family share this time, so that a silent one cannot use all of it.
-        connector.set_connect_timeout(Some(TCP_TIMEOUT));
+        let mut addresses = lookup_host((self.host.as_str(), self.port)).await?;
+        let mut attempts = JoinSet::new();
+        let mut failure = io::ErrorKind::NotFound.into();
 
-        let address = format!("http://{}:{}", self.authority.host(), self.port);
-        let connected = connector.call(address.parse().map_err(io::Error::other)?).await;
-        connected.map(TokioIo::into_inner).map_err(|error| {
-            match error.source().and_then(|cause| cause.downcast_ref::<io::Error>()) {
-                Some(cause) => io::Error::new(cause.kind(), cause.to_string()),
-                None => io::Error::other(error),
+        loop {
+            if let Some(address) = addresses.next() {
+                attempts.spawn(TcpStream::connect(address));
             }
-        })
+            let Ok(ended) = timeout(ATTEMPT_DELAY, attempts.join_next()).await else { continue };
+            match ended.transpose()? {
+                Some(Ok(stream)) => return stream.set_nodelay(true).map(|()| stream),
+                Some(Err(error)) => failure = error,
+                None => return Err(failure),
+            }
+        }
     }
 
     /// Returns the status and body of the response.

@@ -10,7 +10,7 @@ use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
 use quorate_proto::internal::disk::{folder_of, with_suffix};
-use quorate_proto::settings::check_secret_file;
+use quorate_service::internal::check_own_secret;
 use rustix::fs::{AtFlags, Dir, Mode, OFlags, fstat, mkdirat, openat, renameat, statat, unlinkat};
 use rustix::io::Errno;
 
@@ -181,7 +181,7 @@ pub(crate) fn write_answer(path: &Path, lines: &[String]) {
 
 /// Reads a whole file that only its owner can read and write.
 pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>, String> {
-    check_secret_file(path)?;
+    check_own_secret(path)?;
     let mut options = File::options();
     let file = options.read(true).custom_flags(quorate_keystore::NO_FOLLOW).open(path);
     file.and_then(read_bounded).map_err(|error| error.to_string())

@@ -5,7 +5,7 @@ use chacha20poly1305::aead::{Aead as _, KeyInit as _, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use hkdf::Hkdf;
 use quorate_node_state::codec::{Malformed, Reader, Writer};
-use quorate_proto::internal::bounded;
+use quorate_proto::internal::{bounded, text};
 use quorate_service::internal::{SecretOwner, check_secret};
 use sha2::Sha256;
 use zeroize::Zeroizing;
@@ -55,7 +55,8 @@ impl Secret {
         match unlock {
             Unlock::KeyFile(_) => {
                 let mut key = Zeroizing::new([0; 32]);
-                hex::decode_to_slice(trimmed, key.as_mut_slice()).map_err(|_| {
+                let digits = Zeroizing::new(text::decode(&text).unwrap_or_default());
+                hex::decode_to_slice(digits.trim(), key.as_mut_slice()).map_err(|_| {
                     SealError::File(format!("{} must hold 64 hexadecimal digits", path.display()))
                 })?;
                 Ok(Self::KeyFile(key))

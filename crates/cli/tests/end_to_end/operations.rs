@@ -4,7 +4,7 @@ use std::{
     fs,
     path::Path,
     process::{Command, Stdio},
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
 use cli::local::{free_address, scrape};
@@ -78,6 +78,19 @@ fn check_config_recognises_every_service() {
 }
 
 #[test]
+fn a_nodes_configuration_and_key_file_may_be_utf16() {
+    let (cluster, _dir) = stopped_cluster();
+    let root = cluster.layout().root();
+    for name in ["node-1/node.toml", "node-1/store.key"] {
+        let text = format!("\u{feff}{}", fs::read_to_string(root.join(name)).expect("a file"));
+        let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        fs::write(root.join(name), wide).expect("written");
+    }
+    assert_eq!(run(root, "check-config node-1/node.toml")["kind"], "node");
+    run(root, "node share list --config node-1/node.toml");
+}
+
+#[test]
 fn a_subcommand_under_nohup_outlives_its_terminal() {
     let (cluster, _dir) = stopped_cluster();
     let root = cluster.layout().root();
@@ -128,16 +141,24 @@ async fn services_outlive_sighup_and_report_their_wallets_and_expiry() {
     let holders = &run(&root, "approver list")["holders"];
     assert_eq!((&holders[0]["id"], &holders[0]["kind"]), (&json!("alice"), &json!("approver")));
 
-    // The certificate has seven days, and the list one.
-    let renew = |ahead: &str| {
+    // As for a party that joined later, the certificate lasts much longer than the list.
+    run(&root, "cert rotate all --days 800");
+    let renew = |ahead_seconds: u64| {
         let mut command = world::command();
         command.args(["cert", "renew", "node-1", "--json"]).current_dir(&root);
-        let output = command.env("QUORATE_CLOCK_AHEAD", ahead).output().expect("it runs");
-        ok(&output)["holders"][0]["state"].clone()
+        let output = command.env("QUORATE_CLOCK_AHEAD", format!("{ahead_seconds}s")).output();
+        let reply: Value = serde_json::from_slice(&output.expect("it runs").stdout).expect("JSON");
+        reply["holders"][0].clone()
     };
-    run(&root, "cert crl --days 1");
-    assert_eq!(renew("1h"), "current");
-    assert_eq!(renew("20h"), "requested");
+    let holder = renew(0);
+    assert_eq!(holder["state"], "current", "{holder}");
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a time").as_secs();
+    let left = holder["next_update"].as_u64().expect("a time") - now;
+
+    // The coordinator takes a moment to load its own new certificate.
+    let begun = Instant::now();
+    while renew(left / 4 * 3)["state"] == "failed" && begun.elapsed() < WAIT_TIMEOUT {}
+    assert_eq!(renew(left / 4 * 3)["state"], "requested");
 
     world.cluster.check().expect("all services run");
     assert_eq!(sweeper.try_wait().expect("a child"), None);

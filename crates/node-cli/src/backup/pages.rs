@@ -70,6 +70,7 @@ pub fn join(files: &[PathBuf]) -> Result<JoinedKey, Fail> {
 
     let splits: BTreeSet<u32> = pages.iter().filter_map(|it| it.split).collect();
     let of_split = |id| Vec::from_iter(pages.iter().filter(|it| it.split == Some(id)));
+    let mut is_complete = true;
     for candidates in splits.iter().copied().map(of_split).chain([all.clone()]) {
         let (mut chosen, mut steps) = (Vec::new(), MAX_STEPS);
         if let Some(key) = search(&candidates, &mut chosen, &mut steps) {
@@ -79,12 +80,17 @@ pub fn join(files: &[PathBuf]) -> Result<JoinedKey, Fail> {
             });
             return Ok(JoinedKey { key, warning });
         }
+        is_complete &= steps > 0;
     }
 
     match combine(&all) {
         Err(few @ PartsError::TooFew { .. }) if splits.len() < 2 => {
             Err(Fail::from(Problem::Part(few.into())).hint(hint::SAME_SPLIT))
         }
+        _ if !is_complete => Err(Fail::invalid(
+            "the parts are from different splits of one recovery key, and too many to try every choice",
+        )
+        .hint("pass exactly as many pages as are needed, and exchange one at a time")),
         // Every page has a valid checksum, so none was misread.
         _ => Err(Fail::invalid(format_args!(
             "the parts are from different splits of one recovery key, which do not combine: {}",
@@ -148,6 +154,11 @@ impl<'a> Page<'a> {
             ascii.extend(bytes.iter().map(|it| if it.is_ascii() { char::from(*it) } else { ' ' }));
             ascii
         }));
+        let headings = text.lines().filter(|line| line.trim().eq_ignore_ascii_case("words:"));
+        if headings.count() > 1 {
+            let message = format!("{} has more than one page", path.display());
+            return Err(Fail::invalid(message).hint("save each page in a file of its own"));
+        }
         let part = words::read(&text).map_err(|problem| named(path, problem))?;
 
         let tokens = || text.split(|c: char| !c.is_alphanumeric()).filter(|it| !it.is_empty());

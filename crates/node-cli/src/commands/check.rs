@@ -4,7 +4,10 @@
 use std::{fmt::Display, net::SocketAddr, path::Path};
 
 use quorate_policy::{cluster::ClusterFile, document::Document};
-use quorate_proto::settings::{ConfigError, Problem};
+use quorate_proto::{
+    internal::text,
+    settings::{ConfigError, Problem},
+};
 use quorate_signer_node::{harden::Missing, internal::backup_settings};
 use serde_json::json;
 
@@ -67,7 +70,7 @@ pub fn run(args: &CheckConfigArgs, services: Option<ServiceChecks>) -> Result<Re
     };
 
     let bytes = disk::read(path, disk::POLICY_FILE)?;
-    let kind = kind(&String::from_utf8_lossy(&bytes)).ok_or_else(|| {
+    let kind = kind(&String::from_utf8_lossy(&text::to_utf8(bytes.clone()))).ok_or_else(|| {
         Fail::invalid(format_args!("cannot detect what kind of configuration {} is", path.display()))
             .hint("a node has `index`, a coordinator `listen`, a relayer [chain.NAME], a cluster file [genesis], a policy `policy_id`")
     })?;

@@ -48,6 +48,7 @@ pub(in crate::verbs) fn run(output: Output, args: &BackupRecoverArgs) -> Result<
     out.map(directory::check_absent).transpose()?;
 
     let key = source::read(output, args, location.key.as_deref())?;
+    location.check_attesters(&key.package)?;
     let wallet = RecoveredWallet::derive(output, &key, &location)?;
     check_expected_address(output, &key, &wallet, location.chain, args)?;
     let transactions = if is_solana { solana::plan(&wallet, args)? } else { Vec::new() };

@@ -98,6 +98,9 @@ fn pages_of_different_splits_are_named_and_spare_pages_are_tried() {
         assert!(assert_joins(dir, pages).contains(&format!("skipped {skipped} (")), "{pages}");
     }
 
+    put(dir, "both", read(dir, "new/part-1.txt") + &read(dir, "new/part-2.txt"));
+    assert_output(&join(dir, "both"), 3, "more than one page");
+
     // A mistyped heading does not matter.
     put(dir, "retyped", read(dir, "new/part-1.txt").replace(&new, &strict));
     assert_joins(dir, "retyped new/part-2.txt");
@@ -117,7 +120,7 @@ fn the_search_among_many_pages_is_bounded_and_follows_their_headings() {
 
     assert_joins(dir, &(pages("a", 15) + &pages("b", 16)));
     let late = String::from_iter((18..=32).map(|number| format!(" b/part-{number}.txt")));
-    assert_output(&join(dir, &(pages("a", 15) + &late)), 3, "different splits");
+    assert_output(&join(dir, &(pages("a", 15) + &late)), 3, "too many to try");
 }
 
 #[test]

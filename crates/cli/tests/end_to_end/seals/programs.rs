@@ -1,8 +1,9 @@
 //! Seals of kind `program`, with scripts that work and scripts that do not.
 
-use std::{fs, path::Path, process::Command};
+use std::{fs, os::unix::fs::PermissionsExt as _, path::Path, process::Command};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
+use rustix::process::{Pid, Signal, kill_process};
 
 use super::{
     NODE,
@@ -86,6 +87,7 @@ fn a_faulty_program_adds_no_seal() {
         ("cat", "printed the key unencrypted"),
         ("base64", "printed the key unencrypted"),
         ("od -An -v -tx1 | tr -d ' \\n' | tr a-f A-F", "printed the key unencrypted"),
+        ("od -An -v -tx1", "printed the key unencrypted"),
         ("cipher; [ $1 = wrap ] || echo", "unwrap printed 33 bytes"),
         ("operation=wrap; cipher", "failed to recover the key that it just issued"),
     ] {
@@ -157,6 +159,19 @@ fn a_program_gets_one_argument_and_only_the_listed_variables() {
 }
 
 #[test]
+fn a_signal_to_the_caller_also_ends_the_program() {
+    let (rig, _cluster, _dir) = Rig::new();
+    configure(&rig, "");
+    rig.write("behaviour", "echo $$ >pid.new; mv pid.new pid; exec sleep 600");
+    let mut caller = rig.command(&add()).spawn().expect("it starts");
+    until("the start of the program", || rig.path("pid").exists());
+
+    kill_process(Pid::from_child(&caller), Signal::TERM).expect("it runs");
+    caller.wait().expect("it ends");
+    await_end(&rig);
+}
+
+#[test]
 fn unusable_programs_and_settings_are_refused() {
     let (rig, _cluster, _dir) = Rig::new();
     rig.configure(2, "[seal.a]\nkind = \"program\"\nprogram = \"kms\"\nenv = [\"A B=c\"]\n");
@@ -165,6 +180,11 @@ fn unusable_programs_and_settings_are_refused() {
     }
 
     configure(&rig, "");
+    let set_mode = |mode| fs::set_permissions(rig.path("kms"), fs::Permissions::from_mode(mode));
+    set_mode(0o757).expect("a mode");
+    rig.fails(&add(), 3, "chmod o-w");
+    set_mode(0o755).expect("a mode");
+
     if rustix::process::geteuid().is_root() {
         std::os::unix::fs::chown(rig.path("kms"), Some(4711), None).expect("another owner");
         rig.fails(&add(), 3, "belongs to user 4711");

@@ -3,9 +3,9 @@
 //! `--wallet` never drops an address silently. It takes the wallet from the newest policy version
 //! that has it, and warns of every address that the run leaves out.
 
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
-use quorate_core::hd::DerivationPath;
+use quorate_core::{hd::DerivationPath, id::NodeId, keys::PublicKeyPackage};
 use quorate_policy::{
     chain::Chain,
     document::Document,
@@ -30,6 +30,8 @@ pub(super) struct WalletLocation {
     pub(super) chain: Chain,
     pub(super) path: DerivationPath,
     pub(super) children: Option<ChildRange>,
+    /// The nodes that attest the policy from which these values come; `None` for flags.
+    attesters: Option<BTreeSet<NodeId>>,
 }
 
 impl WalletLocation {
@@ -37,7 +39,13 @@ impl WalletLocation {
         let children = args.children.clone();
         match (&args.wallet, args.chain, args.path.clone()) {
             (Some(name), ..) => {
-                let (wallet, warnings) = Self::newest(&policies::read(output, &args.files)?, name)?;
+                let (versions, attesters): (Vec<_>, Vec<_>) =
+                    policies::read(output, &args.files)?.into_iter().unzip();
+                let (mut wallet, warnings) = Self::newest(&versions, name)?;
+                let mut attested = versions.iter().zip(attesters);
+                let source = attested.find(|(it, _)| Self::in_policy(it, name).is_some());
+                wallet.attesters = Some(source.map(|(_, nodes)| nodes).unwrap_or_default());
+
                 output.note(&format!("wallet {name} is {wallet}"));
                 for warning in &warnings {
                     output.must_see(warning);
@@ -45,11 +53,22 @@ impl WalletLocation {
                 wallet.select_children(output, children)
             }
             (None, Some(chain), Some(path)) => {
-                Ok(Self { key: args.key.clone(), chain, path, children })
+                Ok(Self { key: args.key.clone(), chain, path, children, attesters: None })
             }
             (None, ..) => Err(Fail::new(Exit::Usage, "no wallet was named")
                 .hint("pass --wallet, or --chain and --path")),
         }
+    }
+
+    /// Refuses values from a policy that no member of the recovered key attests.
+    pub(super) fn check_attesters(&self, package: &PublicKeyPackage) -> Result<(), Fail> {
+        let is_member = |node: &NodeId| package.index_of(node).is_some();
+        if self.attesters.as_ref().is_none_or(|nodes| nodes.iter().any(is_member)) {
+            return Ok(());
+        }
+        let message = "no node that holds this key attests the policy that names the wallet";
+        Err(Fail::new(Exit::Security, message)
+            .hint("pass only the backups and records of the key's nodes, or use --key, --chain and --path"))
     }
 
     fn in_policy(policy: &Document, name: &str) -> Option<Self> {
@@ -59,6 +78,7 @@ impl WalletLocation {
             chain: wallet.chain,
             path: DerivationPath::new(wallet.path.as_slice()).ok()?,
             children: children_of(policy, &wallet.id).cloned(),
+            attesters: None,
         })
     }
 
@@ -178,6 +198,11 @@ impl fmt::Display for WalletLocation {
 
 #[cfg(test)]
 mod tests {
+    use quorate_core::{
+        id::{PartyIndex, Purpose},
+        identity::IdentityKey,
+        local::Committee,
+    };
     use quorate_policy::credential::CredentialKey;
 
     use super::*;
@@ -226,6 +251,21 @@ mod tests {
         let [removed, moved] = warnings.as_slice() else { panic!("{warnings:?}") };
         assert!(removed.contains("version 7 no longer has"), "{removed}");
         assert!(moved.contains("version 3") && moved.ends_with("--path m/5`"), "{moved}");
+    }
+
+    #[test]
+    fn a_policy_counts_only_if_a_member_of_the_key_attests_it() {
+        let rng = &mut rand_core::UnwrapErr(getrandom::SysRng);
+        let committee = Committee::generate(Purpose::Ed25519, 2, 3, rng).expect("a key");
+        let package = committee.share(1).expect("a share").public();
+        let member = package.node(PartyIndex::new(1).expect("an index")).expect("a member");
+        let outsider = IdentityKey::generate(rng).public().node_id();
+
+        let mut wallet = WalletLocation::in_policy(&policy(2, "hot", ""), "hot").expect("it");
+        wallet.attesters = Some([outsider].into());
+        assert_eq!(wallet.check_attesters(package).expect_err("forged").exit, Exit::Security);
+        wallet.attesters = Some([outsider, member].into());
+        assert!(wallet.check_attesters(package).is_ok());
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //!
 //! A version is trusted only if a node that made one of the backups has attested it as applied.
 //! That needs no cluster file, and excludes damaged, waiting and vetoed versions and other clusters.
+//! Anybody can write a backup, so the node must also prove to be a member of the recovered key.
 
 use std::{
     cmp::Reverse,
@@ -9,7 +10,7 @@ use std::{
     path::PathBuf,
 };
 
-use quorate_core::identity::IdentityPublic;
+use quorate_core::{id::NodeId, identity::IdentityPublic};
 use quorate_policy::{
     document::Document,
     records::{Record, Testimony},
@@ -19,25 +20,33 @@ use quorate_proto::internal::disk::folder_of;
 use super::backups::{self, RECORDS};
 use crate::{fail::Fail, output::Output, verbs::policy::records};
 
-/// Returns the trusted policy versions, the newest first.
-pub(super) fn read(output: Output, paths: &[PathBuf]) -> Result<Vec<Document>, Fail> {
+/// Returns the attested policy versions, the newest first, each with the nodes that attest it.
+pub(super) fn read(
+    output: Output,
+    paths: &[PathBuf],
+) -> Result<Vec<(Document, BTreeSet<NodeId>)>, Fail> {
     // Recovery reports the unusable backups later.
     let mut nodes: Vec<(String, IdentityPublic)> = Vec::new();
     for file in backups::list_backups(paths)?.iter().flat_map(|path| backups::read(path)) {
         let author = file.author().map(|(cluster, identity)| (cluster.to_owned(), identity));
         nodes.extend(author.filter(|it| !nodes.contains(it)));
     }
-    let is_trusted = |it: &Testimony| {
-        it.is_applied_only()
-            && nodes.iter().any(|(cluster, node)| node.verify(&it.digest(cluster), &it.signature))
+    let attester = |it: &Testimony| {
+        let mut nodes = nodes.iter().filter(|_| it.is_applied_only());
+        let found = nodes.find(|(cluster, node)| node.verify(&it.digest(cluster), &it.signature));
+        found.map(|(_, node)| node.node_id())
     };
 
-    let (mut attested, mut found) = (BTreeSet::new(), BTreeMap::new());
+    let (mut attested, mut found) = (BTreeMap::<_, BTreeSet<_>>::new(), BTreeMap::new());
     for path in list(paths)? {
         let skip = |fail: &Fail| output.must_see(&format!("skipped {}", fail.message));
         let Ok(file) = records::read(&path).inspect_err(skip) else { continue };
-        let attestations = file.testimonies.iter().flat_map(|it| Testimony::decode(it));
-        attested.extend(attestations.filter(is_trusted).flat_map(|it| it.entries.into_keys()));
+        for attestation in file.testimonies.iter().flat_map(|it| Testimony::decode(it)) {
+            let Some(node) = attester(&attestation) else { continue };
+            for id in attestation.entries.into_keys() {
+                attested.entry(id).or_default().insert(node);
+            }
+        }
         for record in file.records.iter().flat_map(Record::try_from) {
             if let Some(version) = record.version() {
                 let parse = || (path.clone(), Document::parse(&version.document).ok());
@@ -48,8 +57,8 @@ pub(super) fn read(output: Output, paths: &[PathBuf]) -> Result<Vec<Document>, F
 
     let (mut versions, mut untrusted) = (Vec::new(), BTreeSet::new());
     for (id, (path, document)) in found {
-        match document.filter(|_| attested.contains(&id)) {
-            Some(document) => versions.push(document),
+        match document.zip(attested.remove(&id)) {
+            Some(version) => versions.push(version),
             None => drop(untrusted.insert(path)),
         }
     }
@@ -60,8 +69,8 @@ pub(super) fn read(output: Output, paths: &[PathBuf]) -> Result<Vec<Document>, F
         ));
     }
 
-    versions.sort_by_key(|it| Reverse(it.version()));
-    match BTreeSet::from_iter(versions.iter().map(Document::cluster_id)).len() {
+    versions.sort_by_key(|(it, _)| Reverse(it.version()));
+    match BTreeSet::from_iter(versions.iter().map(|(it, _)| it.cluster_id())).len() {
         0 => Err(Fail::invalid("no .records file has a policy that a node of these backups applied")
             .hint("pass the backups with the .records files that were written beside them, or use --key, --chain and --path")),
         1 => Ok(versions),
