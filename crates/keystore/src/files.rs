@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use quorate_proto::settings::sync_folder_of;
+use quorate_proto::{internal::text, settings::sync_folder_of};
 use quorate_service::internal::{self, SecretOwner};
 use rustix::fs::{Mode, OFlags};
 use zeroize::Zeroizing;
@@ -99,11 +99,9 @@ pub(crate) fn read_line(path: &Path) -> Result<Zeroizing<String>, DeviceError> {
     check_secret(path, SecretOwner::Any)?;
     let bytes = read(path)?;
     let wrong = |what: &str| Cause::File.error(format_args!("{} {what}", path.display()));
-    let text = core::str::from_utf8(&bytes).ok();
-    let text = text.filter(|text| !text.contains('\0'));
-    let text = text.ok_or_else(|| wrong("is not UTF-8, perhaps UTF-16; save it as UTF-8"))?;
-    let line = text.trim_start_matches('\u{feff}');
-    let line = line.trim_end_matches(['\r', '\n']);
+    let text = text::decode(&bytes).map(Zeroizing::new);
+    let text = text.ok_or_else(|| wrong("is not UTF-8 or UTF-16 text; save it as UTF-8"))?;
+    let line = text.trim_end_matches(['\r', '\n']);
     if line.is_empty() || line.contains(char::is_control) {
         return Err(wrong("must hold one line, and nothing but the secret"));
     }
@@ -223,9 +221,9 @@ mod tests {
         };
         assert_eq!(line("plain", b"12 34").unwrap(), "12 34");
         assert_eq!(line("windows", b"\xef\xbb\xbf1234\r\n").unwrap(), "1234");
+        assert_eq!(line("wide", b"\xff\xfe1\x002\x00").unwrap(), "12");
         for (name, bytes, said) in [
-            ("wide", &b"\xff\xfe1\x002\x00"[..], "UTF-16"),
-            ("bare", b"1\x002\x00", "UTF-16"),
+            ("cut", &b"\xff\xfe1\x002"[..], "UTF-16"),
             ("two", b"1234\n5678\n", "one line"),
             ("empty", b"\n", "one line"),
             ("large", &vec![b'1'; MAX_BYTES + 1], "larger than"),

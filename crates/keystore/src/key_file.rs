@@ -12,6 +12,7 @@ use chacha20poly1305::{
     aead::{Aead as _, KeyInit as _, Payload},
 };
 use ed25519_dalek::SigningKey;
+use quorate_proto::internal::text::to_utf8;
 use quorate_proto::settings::Reader;
 use quorate_service::internal::SecretOwner;
 use zeroize::Zeroizing;
@@ -72,6 +73,7 @@ impl DeviceFile {
     /// [`Cause::File`] with all problems, or if neither root nor the caller owns the file.
     pub fn read(path: &Path) -> Result<Self, DeviceError> {
         let (bytes, origin) = files::read_owned(path)?;
+        let bytes = Zeroizing::new(to_utf8(bytes.to_vec()));
         origin.check()?;
         let (device, ()) = parse(&bytes, |_, _| Some(())).map_err(|error| named(path, &error))?;
         let text = String::from_utf8_lossy(&bytes);
@@ -162,6 +164,7 @@ impl KeyFile {
     /// [`Cause::File`].
     pub fn read(path: &Path) -> Result<Option<Self>, DeviceError> {
         let (bytes, origin) = files::read_owned(path)?;
+        let bytes = Zeroizing::new(to_utf8(bytes.to_vec()));
         let Some(file) = Self::parse(&bytes).map_err(|error| named(path, &error))? else {
             return Ok(None);
         };

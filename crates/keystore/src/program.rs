@@ -5,8 +5,7 @@
 
 use std::{
     io::ErrorKind,
-    os::unix::fs::MetadataExt as _,
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::{Command, Stdio},
     time::Duration,
 };
@@ -64,15 +63,7 @@ impl Program {
             return Err(self.error(Cause::File, advice));
         }
 
-        // `UntrustedPath` looks at modes only for root, and a service is not root.
-        let real = path.canonicalize().map_err(|error| files::unusable(path, &error))?;
-        if let Some(open) = path.ancestors().chain(real.ancestors()).find(|it| is_open_to_all(it)) {
-            let advice =
-                format!("can be replaced by every user; run: chmod o-w {}", open.display());
-            return Err(self.error(Cause::File, &advice));
-        }
-
-        match UntrustedPath::open(path).map_err(|error| files::unusable(path, &error))? {
+        match UntrustedPath::open_as(path, true).map_err(|error| files::unusable(path, &error))? {
             (_, None) => Ok(()),
             (_, Some(untrusted)) => Err(Cause::File.error(format_args!(
                 "{untrusted}, who would choose the program that gets the key; {}",
@@ -146,13 +137,6 @@ impl Program {
     fn error(&self, cause: Cause, problem: &str) -> DeviceError {
         cause.error(format_args!("{} {problem}", self.path.display()))
     }
-}
-
-/// In a sticky folder, only an entry's owner can replace it.
-fn is_open_to_all(path: &Path) -> bool {
-    path.metadata().is_ok_and(|found| {
-        found.mode() & 0o002 != 0 && !(found.is_dir() && found.mode() & 0o1000 != 0)
-    })
 }
 
 fn is_variable(entry: &str) -> bool {

@@ -30,8 +30,14 @@ impl UntrustedPath {
     /// # Errors
     /// The file cannot be opened, or a part of its path cannot be examined.
     pub fn open(path: &Path) -> io::Result<(fs::File, Option<Self>)> {
+        Self::open_as(path, false)
+    }
+
+    /// Like [`Self::open`]. For a program, every caller also distrusts a third user's folder, and
+    /// whatever everybody can write.
+    pub(crate) fn open_as(path: &Path, is_program: bool) -> io::Result<(fs::File, Option<Self>)> {
         // The walk comes first: if it finds nothing for root, nobody else can redirect the path.
-        let on_path = Self::find(path)?;
+        let on_path = Self::find(path, is_program)?;
         let file = fs::File::open(path)?;
         let owner = file.metadata()?.uid();
         let of_file =
@@ -44,8 +50,14 @@ impl UntrustedPath {
         Ok((file, untrusted))
     }
 
-    fn find(path: &Path) -> io::Result<Option<Self>> {
+    fn find(path: &Path, is_program: bool) -> io::Result<Option<Self>> {
         let is_root = rustix::process::geteuid().is_root();
+        let forbidden_bits = match (is_root, is_program) {
+            (true, _) => 0o022,
+            (false, true) => 0o002,
+            (false, false) => 0,
+        };
+
         let mut remaining = Vec::new();
         push_components(&mut remaining, path);
         if is_root && path.is_relative() {
@@ -58,11 +70,11 @@ impl UntrustedPath {
         while let Some(name) = remaining.pop() {
             let path = resolved.join(name);
             let found = path.symlink_metadata()?;
-            if is_other_user(found.uid()) && (is_root || !found.is_dir()) {
+            if is_other_user(found.uid()) && (is_root || is_program || !found.is_dir()) {
                 let owner = Some(found.uid());
                 return Ok(Some(Self { path, owner }));
             }
-            if is_root && is_writable_by_others(&found) {
+            if is_writable_by_others(&found, forbidden_bits) {
                 return Ok(Some(Self { path, owner: None }));
             }
 
@@ -117,9 +129,9 @@ fn push_components(stack: &mut Vec<OsString>, path: &Path) {
 }
 
 /// The mode of a link means nothing, and in a sticky folder only an entry's owner can replace it.
-fn is_writable_by_others(found: &fs::Metadata) -> bool {
+fn is_writable_by_others(found: &fs::Metadata, bits: u32) -> bool {
     let is_sticky_folder = found.is_dir() && found.mode() & 0o1000 != 0;
-    found.mode() & 0o022 != 0 && !found.is_symlink() && !is_sticky_folder
+    found.mode() & bits != 0 && !found.is_symlink() && !is_sticky_folder
 }
 
 /// Returns whether a link is one of this process's open files, such as a pipe, which has no path.

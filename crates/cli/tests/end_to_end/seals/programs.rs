@@ -162,8 +162,9 @@ fn a_program_gets_one_argument_and_only_the_listed_variables() {
 fn a_signal_to_the_caller_also_ends_the_program() {
     let (rig, _cluster, _dir) = Rig::new();
     configure(&rig, "");
+    rig.ok(&add());
     rig.write("behaviour", "echo $$ >pid.new; mv pid.new pid; exec sleep 600");
-    let mut caller = rig.command(&add()).spawn().expect("it starts");
+    let mut caller = rig.command(&format!("node seal test kms {NODE}")).spawn().expect("it starts");
     until("the start of the program", || rig.path("pid").exists());
 
     kill_process(Pid::from_child(&caller), Signal::TERM).expect("it runs");
@@ -182,7 +183,7 @@ fn unusable_programs_and_settings_are_refused() {
     configure(&rig, "");
     let set_mode = |mode| fs::set_permissions(rig.path("kms"), fs::Permissions::from_mode(mode));
     set_mode(0o757).expect("a mode");
-    rig.fails(&add(), 3, "chmod o-w");
+    rig.fails(&add(), 3, "chmod go-w");
     set_mode(0o755).expect("a mode");
 
     if rustix::process::geteuid().is_root() {
