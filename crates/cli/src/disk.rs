@@ -3,7 +3,7 @@
 use std::{
     fs::File,
     io::{self, Write as _},
-    os::unix::fs::MetadataExt as _,
+    os::unix::fs::{MetadataExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
 };
 
@@ -37,7 +37,6 @@ pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
 
 /// Like [`replace`], with these permissions less the umask.
 pub(crate) fn replace_with_mode(path: &Path, bytes: &[u8], mode: u32) -> Result<(), Fail> {
-    use std::os::unix::fs::PermissionsExt as _;
     let _whole = interrupt::defer()?;
     let write = || {
         let mode = std::fs::Permissions::from_mode(mode);
@@ -72,7 +71,7 @@ pub(crate) fn write_public(path: &Path, bytes: &[u8]) -> Result<(), Fail> {
         let folder = File::from(open(&folder, flags, Mode::empty())?);
         let metadata = folder.metadata()?;
         if is_new && metadata.uid() == rustix::process::geteuid().as_raw() {
-            fchmod(&folder, Mode::from(metadata.mode() | 0o055))?;
+            folder.set_permissions(std::fs::Permissions::from_mode(metadata.mode() | 0o055))?;
         }
 
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
