@@ -15,7 +15,7 @@ check_build() {
 }
 
 check_lints() {
-  cargo fmt --check --package={quorate-device,wallet-test-server,example-wallet-server,binding-tools,wasm-peers,core-vectors}
+  cargo fmt --check --package={quorate-device,wallet-test-server,binding-tools,wasm-peers,core-vectors}
   cargo clippy --locked --all-targets -- -D warnings
   cargo clippy --locked --package binding-tools --all-features -- -D warnings
   ./cargo-wasm.sh clippy --package={quorate-device,wasm-peers} -- -D warnings
