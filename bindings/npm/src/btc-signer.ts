@@ -1,7 +1,8 @@
 import { secp256k1 } from "@noble/curves/secp256k1.js";
 import { sha256 } from "@noble/hashes/sha2.js";
 import { concatBytes } from "@noble/hashes/utils.js";
-import { OutScript, p2pkh, p2wpkh, SigHash, type Transaction } from "@scure/btc-signer";
+import { bip32Path, OutScript, p2pkh, p2wpkh, SigHash, type Transaction } from "@scure/btc-signer";
+import type { TransactionOutput } from "@scure/btc-signer/psbt.js";
 import { RawInput, RawOldTx, RawOutput, VarBytes } from "@scure/btc-signer/script.js";
 import { getPrevOut } from "@scure/btc-signer/transaction.js";
 import { equalBytes } from "@scure/btc-signer/utils.js";
@@ -13,6 +14,11 @@ import type { Wallet } from "./wallet.js";
 /** An input of a Bitcoin transaction, with the path of the key that owns it. */
 export interface BitcoinInput extends KeyOptions {
   index: number;
+}
+
+export interface BitcoinSignOptions extends SignOptions {
+  /** The outputs that return to this wallet, each with its path. Otherwise a server can take them for payments. */
+  change?: readonly ({ index: number } & KeyOptions)[] | undefined;
 }
 
 const OUTPOINT_LENGTH = 36;
@@ -91,20 +97,50 @@ async function itemOf(wallet: Wallet, transaction: Transaction, { index, path }:
     : { scheme: "ecdsaDoubleSha256", path, preimage: segwitPreimage(fields, index, key) };
 }
 
+type KeyOrigin = Pick<TransactionOutput, "bip32Derivation" | "tapBip32Derivation">;
+
+/** Returns the PSBT field that names the key at a path. Servers derive the key again, so it needs no fingerprint. */
+async function keyOrigin(wallet: Wallet, path: string): Promise<KeyOrigin> {
+  const [key, der] = [await wallet.publicKey({ path }), { fingerprint: 0, path: bip32Path(path) }];
+  return (await wallet.info())?.keyType === "taproot"
+    ? { tapBip32Derivation: [[key.slice(-32), { hashes: [], der }]] }
+    : { bip32Derivation: [[key, der]] };
+}
+
+/** Returns the PSBT with the paths of the wallet's child keys, without which a server cannot recognise them. */
+async function contextOf(
+  wallet: Wallet,
+  transaction: Transaction,
+  inputs: readonly BitcoinInput[],
+  change: readonly BitcoinInput[],
+): Promise<Uint8Array> {
+  const psbt = transaction.clone();
+  const hasOrigin = (it: KeyOrigin) => it.bip32Derivation ?? it.tapBip32Derivation;
+  for (const { index, path = "m" } of inputs) {
+    if (path !== "m" && !hasOrigin(psbt.getInput(index))) psbt.updateInput(index, await keyOrigin(wallet, path), true);
+  }
+  for (const { index, path = "m" } of change) {
+    if (!hasOrigin(psbt.getOutput(index))) psbt.updateOutput(index, await keyOrigin(wallet, path), true);
+  }
+  return psbt.toPSBT();
+}
+
 /**
  * Signs 1 to 16 P2WPKH or Taproot key path inputs, all or none, and returns a copy of the transaction with their
- * signatures. Every input needs the output that it spends. Unless `context` is given, the server gets the PSBT.
+ * signatures. Every input needs the output that it spends. Unless `context` is given, the server gets the PSBT, and
+ * can verify a P2WPKH input's amount only if that has its whole previous transaction as `nonWitnessUtxo`.
  */
 export async function signBitcoinInputs(
   wallet: Wallet,
   transaction: Transaction,
   inputs: readonly BitcoinInput[],
-  { idempotencyKey, context }: SignOptions = {},
+  { idempotencyKey, context, change = [] }: BitcoinSignOptions = {},
 ): Promise<Transaction> {
   try {
     const signed = transaction.clone();
     const items = await Promise.all(inputs.map((input) => itemOf(wallet, signed, input)));
-    const signatures = await wallet.sign(items, { idempotencyKey, context: context ?? signed.toPSBT() });
+    context ??= await contextOf(wallet, signed, inputs, change);
+    const signatures = await wallet.sign(items, { idempotencyKey, context });
 
     for (const [position, { index, path }] of inputs.entries()) {
       const { bytes = new Uint8Array(), recoveryId } = signatures[position] ?? {};

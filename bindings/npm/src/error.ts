@@ -14,6 +14,7 @@ export type ErrorCode =
   | "locked"
   | "loginRequired"
   | "nameTaken"
+  | "noCopy"
   | "notFound"
   | "notRecoverable"
   | "recoveryPending"

@@ -1,8 +1,23 @@
 import { ensure } from "./arguments.js";
 
-/** Returns the `extensions` with which to create a passkey and to sign in, so that it yields a secret. */
-export function passkeyExtensions(): { prf: { eval: { first: Uint8Array<ArrayBuffer> } } } {
-  return { prf: { eval: { first: new TextEncoder().encode("quorate/wallet-store/v1") } } };
+type PrfOutput = ArrayBuffer | ArrayBufferView;
+
+/** The part of a `PublicKeyCredential` that has its secrets. */
+export interface PasskeyCredential {
+  getClientExtensionResults(): { prf?: { enabled?: boolean; results?: { first: PrfOutput; second?: PrfOutput } } };
+}
+
+/**
+ * Returns the `extensions` with which to create a passkey and to sign in, so that it yields secrets: those of a
+ * wallet's store and copy, or that of a guardian's data.
+ */
+export function passkeyExtensions(role: "wallet" | "guardian" = "wallet"): {
+  prf: { eval: { first: Uint8Array<ArrayBuffer>; second?: Uint8Array<ArrayBuffer> } };
+} {
+  ensure(role === "wallet" || role === "guardian", "unknown role of a passkey; use wallet or guardian");
+  const input = (text: string) => new TextEncoder().encode(text);
+  if (role === "guardian") return { prf: { eval: { first: input("quorate/guardian-data/v1") } } };
+  return { prf: { eval: { first: input("quorate/wallet-store/v1"), second: input("quorate/wallet-copy/v1") } } };
 }
 
 /**
@@ -12,13 +27,23 @@ export function passkeyExtensions(): { prf: { eval: { first: Uint8Array<ArrayBuf
  * Throws `invalidArgument` for a new passkey that gives its first secret at a sign-in, as security keys do. A store
  * created without that secret would not open later.
  */
-export function passkeySecret(credential: {
-  getClientExtensionResults(): { prf?: { enabled?: boolean; results?: { first: ArrayBuffer | ArrayBufferView } } };
-}): Uint8Array | undefined {
-  const { prf } = credential.getClientExtensionResults();
-  const secret = prf?.results?.first;
-  ensure(secret || !prf?.enabled, "this passkey gives its secret only at a sign-in; sign in, and pass that credential");
+export function passkeySecret(credential: PasskeyCredential): Uint8Array | undefined {
+  return prfOutput(credential, "first");
+}
 
+/** Returns the `copySecret` of a sign-in with `passkeyExtensions()`. It is absent, or throws, as `passkeySecret` does. */
+export function passkeyCopySecret(credential: PasskeyCredential): Uint8Array | undefined {
+  return prfOutput(credential, "second");
+}
+
+function prfOutput(credential: PasskeyCredential, name: "first" | "second"): Uint8Array | undefined {
+  const { enabled, results } = credential.getClientExtensionResults().prf ?? {};
+  ensure(
+    results?.first || !enabled,
+    "this passkey gives its secret only at a sign-in; sign in, and pass that credential",
+  );
+
+  const secret = results?.[name];
   if (ArrayBuffer.isView(secret)) return new Uint8Array(secret.buffer, secret.byteOffset, secret.byteLength);
   return secret && new Uint8Array(secret);
 }

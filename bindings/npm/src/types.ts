@@ -34,6 +34,11 @@ export interface WalletOptions extends WorkerOptions {
    * browser uses a non-extractable key, which does not protect a copy of its profile.
    */
   secret?: Uint8Array | undefined;
+  /**
+   * 32 random bytes that encrypt the server's copy of this device's share, such as those of `passkeyCopySecret`. Never
+   * a password: with the server, they give the key. They are not stored.
+   */
+  copySecret?: Uint8Array | undefined;
   /** In a browser, the name of the IndexedDB database; `quorate-wallet` by default. Node requires a folder. */
   store?: string;
 }
@@ -50,6 +55,21 @@ export interface Guardians {
   members: readonly Guardian[];
 }
 
+/** A wallet's card as a guardian keeps it, with the list of guardians that its rehearsal has verified. */
+export interface GuardianCard {
+  card: string;
+  guardians: Guardians;
+  /** The guardian's name for the wallet's owner. */
+  owner?: string | undefined;
+}
+
+/** Everything that a guardian must keep. */
+export interface GuardianData {
+  /** The 32 bytes of `GuardianKey.open`. */
+  seed: Uint8Array;
+  cards: readonly GuardianCard[];
+}
+
 export interface WalletInfo {
   keyType: KeyType;
   /** Rises with each refresh, recovery and change of guardians. */
@@ -64,6 +84,8 @@ export interface WalletInfo {
    * have the guardians' parts, and with them and the server, the key.
    */
   shouldChangeGuardians?: boolean;
+  /** True if the server keeps a copy of this share, which `importCopy` can fetch. */
+  hasCopy?: boolean;
   /** In a browser, whether it has granted persistent storage. If false, it may delete the share without asking. */
   isPersistent?: boolean;
 }

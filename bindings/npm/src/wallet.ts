@@ -44,15 +44,16 @@ export class Wallet {
 
   /** Starts the worker. The store may be empty; `info` tells. */
   static async open(options: WalletOptions): Promise<Wallet> {
-    const { name, url, serverKey, headers, credentials, secret, store } = options;
+    const { name, url, serverKey, headers, credentials, secret, copySecret, store } = options;
     ensure(
       [name, serverKey, store ?? ""].every((it) => typeof it === "string"),
       "invalid name, serverKey or store; pass strings",
     );
     ensure(CREDENTIALS.includes(credentials), "invalid credentials; pass include, omit or same-origin");
     if (secret !== undefined) checkSecret("secret", secret);
+    if (copySecret !== undefined) checkSecret("copySecret", copySecret);
 
-    const settings = { name, url: serverUrl(url), serverKey, credentials, secret, store };
+    const settings = { name, url: serverUrl(url), serverKey, credentials, secret, copySecret, store };
     return new Wallet(await WorkerConnection.open({ kind: "openDevice", settings }, options), headers);
   }
 
@@ -123,9 +124,28 @@ export class Wallet {
     return this.#remote("sync", { needsLogin: false });
   }
 
-  /** Replaces both shares, and keeps the addresses. Earlier copies of the store cannot sign, but can still veto. */
+  /** Replaces both shares, and keeps the addresses. Other stores need `copySecret` to sign again, but can still veto. */
   refresh(): Promise<WalletInfo> {
     return withPersistence(this.#remote("refresh"));
+  }
+
+  /**
+   * Refreshes the shares, and has the server keep a copy of this one under `copySecret`. A copy under an earlier secret
+   * stops working, and so do the stores that have only that secret. It needs a confirmed rehearsal.
+   */
+  enableCopy(): Promise<WalletInfo> {
+    return withPersistence(this.#remote("enableCopy"));
+  }
+
+  /** Refreshes the shares without a copy. Every other store stops signing. */
+  disableCopy(): Promise<WalletInfo> {
+    return withPersistence(this.#remote("disableCopy"));
+  }
+
+  /** Opens the server's copy with `copySecret`, into an empty store or over a stale share. Other stores keep working. */
+  importCopy(): Promise<WalletInfo> {
+    requestPersistence();
+    return withPersistence(this.#remote("importCopy"));
   }
 
   /** Returns the exit kit in base64url, if this device created the wallet with an exit key. */

@@ -6,6 +6,7 @@ import { schnorr, secp256k1 } from "@noble/curves/secp256k1.js";
 import { Address, OutScript, p2pkh, p2tr, p2tr_pk, p2wpkh, SigHash, Transaction } from "@scure/btc-signer";
 import { signBitcoinInputs } from "quorate-wallet/btc-signer";
 import { spendCoin } from "../examples/bitcoin-payment.js";
+import { funding } from "./support/bitcoin.js";
 import { intercept } from "./support/server.js";
 import { createWallet, fails } from "./support/wallets.js";
 
@@ -55,7 +56,7 @@ for (const [name, wallet, scheme] of [
   const spent = [other.script, child, own].map((script, index) => ({ script, amount: 5_000_000_000n + BigInt(index) }));
 
   test(`the manual's example spends a ${name} coin`, async () => {
-    const raw = await spendCoin(wallet, { txid, index: 1, amount: 10_000n }, other.address, 300n);
+    const raw = await spendCoin(wallet, { transaction: funding(own, 10_000n).hex, index: 1 }, other.address, 300n);
     assertSpends(Transaction.fromRaw(Buffer.from(raw, "hex")), [{ script: own, amount: 10_000n }], 0);
   });
 
@@ -69,8 +70,14 @@ for (const [name, wallet, scheme] of [
         assertSpends(signed, spent, index);
       }
     });
-    assert.ok(exchanges.some((it) => it.request.includes(Buffer.from(psbt))));
+    assert.ok(exchanges.some((it) => it.request.includes(Buffer.from(transaction.unsignedTx))));
     assert.deepEqual(transaction.toPSBT(), psbt);
+  });
+
+  test(`a caller's own context replaces the PSBT of a ${name} input`, async () => {
+    // The test server declines this context.
+    const options = { context: Uint8Array.of(0) };
+    await fails(signBitcoinInputs(wallet, spending(spent), [{ index: 1, path }], options), "declined");
   });
 
   test(`nothing is signed that would not spend a ${name} input`, async () => {

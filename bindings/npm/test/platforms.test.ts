@@ -152,6 +152,51 @@ test("a passkey whose first secret comes at a sign-in is not taken for one witho
   }
 });
 
+test("a passkey keeps its released store secret, and has others for the copy and for a guardian", async () => {
+  const page = await pageWith({});
+  const cdp = await page.context().newCDPSession(page);
+  const features = { hasResidentKey: true, hasUserVerification: true, isUserVerified: true, hasPrf: true };
+  await cdp.send("WebAuthn.enable");
+  await cdp.send("WebAuthn.addVirtualAuthenticator", {
+    options: { protocol: "ctap2", transport: "internal", ...features },
+  });
+
+  const secrets = await page.evaluate(async () => {
+    const { passkeyCopySecret, passkeyExtensions, passkeySecret } = window.quorate;
+    const challenge = new Uint8Array(16);
+    const credentials = [
+      await navigator.credentials.create({
+        publicKey: {
+          challenge,
+          rp: { name: "Test" },
+          user: { id: new Uint8Array(8), name: "user", displayName: "user" },
+          pubKeyCredParams: [{ type: "public-key", alg: -7 }],
+          authenticatorSelection: { residentKey: "required", userVerification: "required" },
+          extensions: passkeyExtensions(),
+        },
+      }),
+    ];
+    const released = { prf: { eval: { first: new TextEncoder().encode("quorate/wallet-store/v1") } } };
+    for (const extensions of [passkeyExtensions(), released, passkeyExtensions("guardian")])
+      credentials.push(
+        await navigator.credentials.get({ publicKey: { challenge, userVerification: "required", extensions } }),
+      );
+    return (credentials as PublicKeyCredential[]).map((it) => [
+      passkeySecret(it)?.join(),
+      passkeyCopySecret(it)?.join(),
+    ]);
+  });
+
+  const [[store, copy] = [], , , [guardian] = []] = secrets;
+  assert.deepEqual(secrets, [
+    [store, copy],
+    [store, copy],
+    [store, undefined],
+    [guardian, undefined],
+  ]);
+  assert.equal(new Set([store, copy, guardian, undefined]).size, 4);
+});
+
 test("a wallet and a guardian's key work in Vue's ref", async () => {
   const { value } = ref({ wallet: await createWallet("ed25519"), key: keys[0] ?? assert.fail() });
   await assertSigns(value.wallet);

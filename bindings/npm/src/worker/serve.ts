@@ -33,7 +33,8 @@ async function openDevice(settings: DeviceSettings, platform: Platform): Promise
     load: store.load.bind(store),
     save: store.save.bind(store),
   };
-  const handle = new DeviceHandle(host, settings.name, settings.serverKey);
+  const handle = new DeviceHandle(host, settings.name, settings.serverKey, settings.copySecret);
+  settings.copySecret?.fill(0);
 
   // A read's only write is the removal of a replaced share, which the next other call repeats.
   const view = store.withSlot(platform.slot(settings));

@@ -1,9 +1,5 @@
+import { decrypt, deriveKey, encrypt, generateKey, VERSION } from "../cipher.js";
 import { WalletError } from "../error.js";
-
-const VERSION = 1;
-const NONCE_LENGTH = 12;
-const CIPHER = { name: "AES-GCM", length: 256 };
-const USAGES: KeyUsage[] = ["encrypt", "decrypt"];
 
 export interface SealedSnapshot {
   /** `u8 1 | nonce 12 | AES-256-GCM ciphertext and tag`. The wallet's name is the associated data. */
@@ -23,23 +19,6 @@ export interface Slot {
   exclusively<T>(operation: () => Promise<T>): Promise<T>;
 }
 
-async function deriveKey(secret: Uint8Array, name: string): Promise<CryptoKey> {
-  const material = await crypto.subtle.importKey("raw", secret as BufferSource, "HKDF", false, ["deriveKey"]);
-  secret.fill(0);
-  const info = new TextEncoder().encode(`quorate/wallet-store/v1/${name}`);
-  return crypto.subtle.deriveKey(
-    { name: "HKDF", hash: "SHA-256", salt: new Uint8Array(), info },
-    material,
-    CIPHER,
-    false,
-    USAGES,
-  );
-}
-
-function generateKey(): Promise<CryptoKey> {
-  return crypto.subtle.generateKey(CIPHER, false, USAGES);
-}
-
 /** A snapshot that does not decrypt is never replaced: the user may still find its secret. */
 export class EncryptedStore {
   #storedKey: CryptoKey | undefined;
@@ -52,7 +31,8 @@ export class EncryptedStore {
 
   static async open(slot: Slot, name: string, secret: Uint8Array | undefined): Promise<EncryptedStore> {
     await slot.probe?.(secret ? undefined : await generateKey());
-    return new EncryptedStore(slot, new TextEncoder().encode(name), secret && (await deriveKey(secret, name)));
+    const key = secret && (await deriveKey(secret, `quorate/wallet-store/v1/${name}`));
+    return new EncryptedStore(slot, new TextEncoder().encode(name), key);
   }
 
   /** Returns another handle to this store. It needs its own slot, which remembers what it has read. */
@@ -69,28 +49,17 @@ export class EncryptedStore {
     if (!this.derivedKey) this.#storedKey = sealed.key;
     const key = this.derivedKey ?? this.#storedKey;
     if (!key) throw new WalletError("locked", "the wallet has a secret; open it with that");
-    const [nonce, ciphertext] = [sealed.bytes.subarray(1, 1 + NONCE_LENGTH), sealed.bytes.subarray(1 + NONCE_LENGTH)];
-    try {
-      return new Uint8Array(await crypto.subtle.decrypt(this.#parameters(nonce), key, ciphertext));
-    } catch {
-      throw new WalletError(
-        "locked",
-        "the wallet does not decrypt; open it as it was created, or recover it in a new store",
-      );
-    }
+    const snapshot = await decrypt(key, sealed.bytes, this.additionalData);
+    if (snapshot) return snapshot;
+    throw new WalletError(
+      "locked",
+      "the wallet does not decrypt; open it as it was created, or recover it in a new store",
+    );
   }
 
   async save(snapshot: Uint8Array<ArrayBuffer>): Promise<boolean> {
     const key = this.derivedKey ?? this.#storedKey ?? (await generateKey());
-    const nonce = crypto.getRandomValues(new Uint8Array(NONCE_LENGTH));
-    const ciphertext = new Uint8Array(await crypto.subtle.encrypt(this.#parameters(nonce), key, snapshot));
-    const bytes = new Uint8Array(1 + NONCE_LENGTH + ciphertext.length);
-    bytes.set([VERSION, ...nonce]);
-    bytes.set(ciphertext, 1 + NONCE_LENGTH);
+    const bytes = await encrypt(key, snapshot, this.additionalData);
     return this.slot.swap({ bytes, key: this.derivedKey ? undefined : key });
-  }
-
-  #parameters(iv: BufferSource): AesGcmParams {
-    return { name: CIPHER.name, iv, additionalData: this.additionalData };
   }
 }

@@ -1,0 +1,152 @@
+import type { Chain, Client, Hex, LocalAccount, TransactionSerializable, Transport } from "viem";
+import { keccak256, stringify, stringToBytes } from "viem";
+import { getTransactionCount } from "viem/actions";
+import { IndexedDbSlot } from "../browser/slot.js";
+import type { SealedSnapshot, Slot } from "../worker/store.js";
+import { Code, check, nodeErrorOf, ProviderRpcError } from "./error.js";
+
+const DATABASE = "quorate-wallet-provider";
+/** An RPC has this long to count a transaction. Afterwards, a new request can take its nonce. */
+const COUNT_WAIT_MS = 30_000;
+const POLL_MS = 250;
+/** After this time, an equal request is more likely a new payment than a retry. */
+const RETRY_WINDOW_MS = 3_600_000;
+const MAX_UNREPORTED = 64;
+
+export type ChainClient = Client<Transport, Chain>;
+
+interface Broadcast {
+  hash: Hex;
+  nonce: number;
+  /** The hash of the recipient, value and data. */
+  payment: Hex;
+  atMs: number;
+}
+
+interface BroadcastLog {
+  /** The latest transaction that took the account's next nonce. */
+  last?: Broadcast | undefined;
+  /** Transactions that may have reached the chain, although the dapp did not get their hashes. */
+  unreported: Broadcast[];
+}
+
+function memorySlot(): Slot {
+  let stored: SealedSnapshot | undefined;
+  return {
+    read: async () => stored,
+    async swap(next) {
+      stored = next;
+      return true;
+    },
+    exclusively: (operation) => operation(),
+  };
+}
+
+/**
+ * Signs and broadcasts one account's transactions on one chain, one call at a time.
+ *
+ * A transaction is in the log from before its broadcast until the dapp has its hash. While it is there, a later one
+ * either takes its nonce, so that at most one executes, or is not signed. In a browser, the log is shared by all tabs
+ * and survives a reload.
+ */
+export class TransactionSender {
+  readonly #slot: Slot;
+
+  constructor(
+    readonly client: ChainClient,
+    private readonly account: LocalAccount,
+  ) {
+    const key = `${client.chain.id}/${account.address}`;
+    this.#slot = globalThis.indexedDB ? new IndexedDbSlot(DATABASE, key) : memorySlot();
+  }
+
+  send(transaction: TransactionSerializable, requestedAtMs: number): Promise<Hex> {
+    const { to, value = 0n, data = "0x" } = transaction;
+    const payment = keccak256(stringToBytes(stringify([to, value, data]).toLowerCase()));
+
+    return this.#slot.exclusively(async () => {
+      const stored = await this.#slot.read();
+      const log: BroadcastLog = stored ? JSON.parse(new TextDecoder().decode(stored.bytes)) : { unreported: [] };
+      if (transaction.nonce !== undefined)
+        return this.#broadcast(log, transaction, payment, transaction.nonce === (await this.#count()));
+
+      const nonce = await this.#nextNonce(log, requestedAtMs);
+      const earlier = await this.#reportEarlier(log, nonce, payment);
+      return earlier ?? this.#broadcast(log, { ...transaction, nonce }, payment, true);
+    });
+  }
+
+  #count(): Promise<number> {
+    return getTransactionCount(this.client, { address: this.account.address, blockTag: "pending" });
+  }
+
+  async #isKnown(hash: Hex): Promise<boolean> {
+    return Boolean(await this.client.request({ method: "eth_getTransactionByHash", params: [hash] }));
+  }
+
+  async #save(log: BroadcastLog): Promise<void> {
+    const isSaved = await this.#slot.swap({ bytes: new TextEncoder().encode(JSON.stringify(log)) });
+    check(isSaved, Code.rejected, "another tab has sent a transaction meanwhile, so this one was not sent; check it");
+  }
+
+  /** Waits for the RPC instead of counting locally: a gap would hold transactions back, and release them all later. */
+  async #nextNonce({ last }: BroadcastLog, requestedAtMs: number): Promise<number> {
+    for (;;) {
+      const count = await this.#count();
+      // A clock that was set back must not block the account.
+      if (!last || count > last.nonce || last.atMs > Date.now()) return count;
+      const deadlineMs = last.atMs + COUNT_WAIT_MS;
+      if (requestedAtMs >= deadlineMs) return count;
+
+      const message = `this transaction was not signed, because the RPC does not count ${last.hash}; check that one`;
+      check(Date.now() < deadlineMs, Code.rejected, message);
+      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    }
+  }
+
+  /**
+   * Settles the unreported transactions whose nonces are used. Returns the hash of one that has made this payment, and
+   * throws once for each that may have.
+   */
+  async #reportEarlier(log: BroadcastLog, nonce: number, payment: Hex): Promise<Hex | undefined> {
+    const isRetried = (it: Broadcast) => it.payment === payment && Date.now() - it.atMs < RETRY_WINDOW_MS;
+    const settled = log.unreported.filter((it) => it.nonce < nonce);
+    const sent: Broadcast[] = [];
+    for (const it of settled) if (await this.#isKnown(it.hash)) sent.push(it);
+
+    // Behind a load balancer, one node can count a transaction that the next does not know yet.
+    const reported = sent.find(isRetried) ?? sent[0] ?? settled.find(isRetried);
+    log.unreported = log.unreported.filter((it) => it !== reported && (it.nonce >= nonce || sent.includes(it)));
+    if (!reported) return undefined;
+
+    await this.#save(log);
+    const { hash } = reported;
+    if (sent.includes(reported) && isRetried(reported)) return hash;
+    const message = `this transaction was not signed, because ${hash} may have been sent despite an error`;
+    throw new ProviderRpcError(Code.rejected, `${message}; check whether it has made this payment`, { hash });
+  }
+
+  /** Fails after the broadcast only if the RPC both refuses the transaction and says that it does not have it. */
+  async #broadcast(log: BroadcastLog, transaction: TransactionSerializable, payment: Hex, isNext: boolean) {
+    const serializer = this.client.chain.serializers?.transaction;
+    const signed = await this.account.signTransaction(transaction, { serializer });
+    const [hash, nonce] = [keccak256(signed), transaction.nonce ?? 0];
+    const entry = { hash, nonce, payment, atMs: Date.now() };
+    const unreported = [...log.unreported, entry].slice(-MAX_UNREPORTED);
+    await this.#save({ last: isNext ? entry : log.last, unreported });
+
+    // The transport may repeat this request, which is safe: the same bytes execute once.
+    const refusal = await this.client
+      .request({ method: "eth_sendRawTransaction", params: [signed] })
+      .then(() => undefined, nodeErrorOf);
+    if (refusal && !(await this.#isKnown(hash).catch(() => true))) {
+      await this.#save({ last: log.last, unreported }).catch(() => {});
+      const message = `the RPC refused transaction ${hash}: ${refusal.message}`;
+      throw new ProviderRpcError(Code.rejected, message, { hash });
+    }
+
+    const others = unreported.filter((it) => it.payment !== payment || it.nonce !== nonce);
+    await this.#save({ last: isNext ? { ...entry, atMs: Date.now() } : log.last, unreported: others }).catch(() => {});
+    return hash;
+  }
+}
