@@ -40,6 +40,10 @@ fn a_passphrase_opens_its_store_and_nothing_is_overwritten() {
     let error = Store::open(&path, &wrong, owner.clone()).unwrap_err();
     assert_eq!(error, StoreError::Seal(SealError::WrongSecret("passphrase")));
     until_released(&path);
+    Store::open(&path, &Secret::read(&unlock).unwrap(), owner.clone()).unwrap();
+    until_released(&path);
+    // As Notepad saves it.
+    std::fs::write(&pass, "\u{feff}correct horse battery\r\n").unwrap();
     Store::open(&path, &Secret::read(&unlock).unwrap(), owner).unwrap();
     let key = dir.path().join("store.key");
     std::fs::write(&key, "07".repeat(32)).unwrap();

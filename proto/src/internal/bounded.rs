@@ -11,8 +11,10 @@ use zeroize::{Zeroize as _, Zeroizing};
 
 use super::text;
 
-/// The size limit of a key, passphrase or profile.
+/// The size limit of a key or profile.
 pub const KEY_FILE: u64 = 64 << 10;
+/// The size limit of a passphrase file. Any file can serve as one, and it protects existing stores.
+pub const PASSPHRASE_FILE: u64 = 64 << 20;
 
 /// The size limit of a configuration or cluster file.
 pub const CONFIG_FILE: u64 = crate::settings::MAX_FILE_BYTES;

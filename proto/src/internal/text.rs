@@ -59,7 +59,7 @@ pub fn canonical_passphrase(file: &[u8]) -> Zeroizing<Vec<u8>> {
 }
 
 /// Lists the forms under which a key may have been wrapped for the passphrase in a file: at most
-/// nine, the file's own bytes first.
+/// ten, the file's own bytes first.
 ///
 /// Released builds wrapped under the bytes of the file, so the list includes what Windows editors
 /// and shells write for the same text.
@@ -87,7 +87,9 @@ pub fn passphrase_forms(file: &[u8]) -> Vec<Zeroizing<Vec<u8>>> {
     for text in [composed.as_str(), decomposed.as_str(), text.as_str()] {
         add(&mut text.bytes());
     }
-    add(&mut "\u{feff}".bytes().chain(composed.bytes()));
+    for text in [composed.as_str(), decomposed.as_str()] {
+        add(&mut "\u{feff}".bytes().chain(text.bytes()));
+    }
     for line_end in ["\r\n", "\n", ""] {
         let units =
             ["\u{feff}", composed.as_str(), line_end].into_iter().flat_map(str::encode_utf16);
@@ -128,6 +130,7 @@ mod tests {
         vec![
             format!("{COMPOSED}\n").into(),
             "pa\u{308}ss word\n".into(),
+            "\u{feff}pa\u{308}ss word\n".into(),
             format!("\u{feff}{COMPOSED}\r\n").into(),
             wide(&format!("\u{feff}{COMPOSED}\r\n"), u16::to_le_bytes),
             wide(&format!("\u{feff}{COMPOSED}"), u16::to_le_bytes),

@@ -17,8 +17,6 @@ const MAGIC: &[u8; 8] = b"QWRAP/1\n";
 /// Bounds on the stored cost: a changed record must not make the node allocate without limit.
 const MAX_MEMORY_KIB: u32 = 2 << 20;
 const MAX_PASSES: u32 = 64;
-/// The size limit of a passphrase file. Any file can serve as one, and it protects existing stores.
-const PASSPHRASE_FILE: u64 = 64 << 20;
 /// The kind of a wrap under a passphrase.
 const PASSPHRASE: u8 = 2;
 
@@ -48,7 +46,8 @@ impl Secret {
         };
         check_secret(path, SecretOwner::RootOrSelf).map_err(SealError::File)?;
         let is_key = matches!(unlock, Unlock::KeyFile(_));
-        let read = bounded::read(path, if is_key { bounded::KEY_FILE } else { PASSPHRASE_FILE })
+        let limit = if is_key { bounded::KEY_FILE } else { bounded::PASSPHRASE_FILE };
+        let read = bounded::read(path, limit)
             .map_err(|error| SealError::File(format!("{}: {error}", path.display())))?;
         let text = Zeroizing::new(read);
         let trimmed = text.trim_ascii_end();
@@ -209,6 +208,23 @@ pub(super) fn is_passphrase(bytes: &[u8]) -> Result<bool, Malformed> {
     parse(bytes).map(|wrapped| wrapped.kind == PASSPHRASE)
 }
 
+/// A passphrase also matches in the forms in which editors and shells save the same text.
+fn matching_wrapping(secret: &Secret, wrapped: &Wrapped<'_>) -> Result<Wrapping, SealError> {
+    let mut others = Vec::new();
+    if let Secret::Passphrase(file) = secret {
+        let forms = text::passphrase_forms(file).into_iter();
+        others.extend(forms.filter(|form| form != file).map(Secret::Passphrase));
+    }
+
+    for candidate in [secret].into_iter().chain(&others) {
+        let wrapping = wrapping(candidate, &wrapped.salt, wrapped.effort)?;
+        if wrapping.check == wrapped.check {
+            return Ok(wrapping);
+        }
+    }
+    Err(SealError::WrongSecret(secret.name()))
+}
+
 pub(super) fn unwrap(
     secret: &Secret,
     owner: &Owner,
@@ -224,10 +240,7 @@ pub(super) fn unwrap(
     if wrapped.kind != secret.byte() {
         return Err(SealError::WrongSecret(secret.name()));
     }
-    let wrapping = wrapping(secret, &wrapped.salt, wrapped.effort)?;
-    if wrapping.check != wrapped.check {
-        return Err(SealError::WrongSecret(secret.name()));
-    }
+    let wrapping = matching_wrapping(secret, &wrapped)?;
 
     let payload = Payload { msg: wrapped.sealed, aad: wrapped.header };
     let damaged = || SealError::Damaged("data key".to_owned());

@@ -19,9 +19,6 @@ use crate::{
 /// The owner name bound into a wrapped recovery key, in place of a cluster id.
 const OWNER: &str = "recovery key";
 
-/// The size limit of a passphrase file. Any file can serve as one.
-const PASSPHRASE_FILE: u64 = 64 << 20;
-
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
@@ -71,7 +68,7 @@ pub fn write(path: &Path, key: &ExchangeKey, passphrase: Option<&Path>) -> Resul
 
 fn read_passphrase(path: &Path) -> Result<Zeroizing<Vec<u8>>, Fail> {
     check_secret(path, SecretOwner::RootOrSelf).map_err(Fail::invalid)?;
-    let file = Zeroizing::new(disk::read(path, PASSPHRASE_FILE)?);
+    let file = Zeroizing::new(disk::read(path, bounded::PASSPHRASE_FILE)?);
     if file.trim_ascii_end().is_empty() {
         return Err(Fail::invalid(format_args!("{} holds no passphrase", path.display())));
     }
@@ -103,14 +100,11 @@ pub fn read(path: &Path, passphrase: Option<&Path>) -> Result<ExchangeKey, Fail>
         (None, Some(wrapped)) => {
             let passphrase = passphrase.ok_or(Problem::PassphraseMissing)?;
             let wrapped = STANDARD.decode(wrapped).map_err(|_| bad("invalid `wrapped`"))?;
-            let open =
-                |form| unwrap_key(&Secret::Passphrase(form), &Owner::new(OWNER, public), &wrapped);
-            let opened = text::passphrase_forms(&read_passphrase(passphrase)?)
-                .into_iter()
-                .map(open)
-                .find(|result| !matches!(result, Err(SealError::WrongSecret(_))))
-                .ok_or(Problem::WrongPassphrase)?
-                .map_err(|error| bad(&error.to_string()))?;
+            let passphrase = Secret::Passphrase(read_passphrase(passphrase)?);
+            let opened = match unwrap_key(&passphrase, &Owner::new(OWNER, public), &wrapped) {
+                Err(SealError::WrongSecret(_)) => Err(Problem::WrongPassphrase),
+                result => result.map_err(|error| bad(&error.to_string())),
+            }?;
             secret.copy_from_slice(opened.as_slice());
         }
         _ => return Err(bad("expected exactly one of `secret` and `wrapped`").into()),

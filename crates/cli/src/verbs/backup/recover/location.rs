@@ -42,6 +42,10 @@ impl WalletLocation {
                 let (versions, attesters): (Vec<_>, Vec<_>) =
                     policies::read(output, &args.files)?.into_iter().unzip();
                 let (mut wallet, warnings) = Self::newest(&versions, name)?;
+                if args.expect_address.is_none() {
+                    wallet.check_only_key(&versions, name)?;
+                }
+
                 let mut attested = versions.iter().zip(attesters);
                 let source = attested.find(|(it, _)| Self::in_policy(it, name).is_some());
                 wallet.attesters = Some(source.map(|(_, nodes)| nodes).unwrap_or_default());
@@ -58,6 +62,18 @@ impl WalletLocation {
             (None, ..) => Err(Fail::new(Exit::Usage, "no wallet was named")
                 .hint("pass --wallet, or --chain and --path")),
         }
+    }
+
+    /// Refuses a wallet that had another key. Anybody can add backups of their own key with a later
+    /// policy version, and the files cannot show which of the two keys is the real one.
+    fn check_only_key(&self, versions: &[Document], name: &str) -> Result<(), Fail> {
+        let mut locations = versions.iter().filter_map(|it| Self::in_policy(it, name));
+        let Some(other) = locations.find(|it| it.key != self.key) else { return Ok(()) };
+
+        let message = format!("the records give wallet {name} two keys, and one may be forged");
+        Err(Fail::new(Exit::Conflict, message).hint(format_args!(
+            "pass --expect-address with its address, or replace --wallet by `{self}` or `{other}`"
+        )))
     }
 
     /// Refuses values from a policy that no member of the recovered key attests.
@@ -210,6 +226,10 @@ mod tests {
 
     /// Returns a policy with one wallet, whose `path` line is replaced.
     fn policy(version: u64, wallet: &str, lines: &str) -> Document {
+        policy_with_key(version, wallet, lines, [7; 32])
+    }
+
+    fn policy_with_key(version: u64, wallet: &str, lines: &str, key_id: [u8; 32]) -> Document {
         let key =
             |seed| ed25519_dalek::SigningKey::from_bytes(&[seed; 32]).verifying_key().to_bytes();
         let person = |id: &str, seed| SamplePerson {
@@ -226,7 +246,7 @@ mod tests {
             keepers: vec![1, 2, 3],
             people: vec![person("alice", 1), person("bob", 2)],
             initiator: key(3),
-            wallets: vec![SampleWallet::solana(wallet, [7; 32], ("payee", key(4)), (9, 5), "1s")],
+            wallets: vec![SampleWallet::solana(wallet, key_id, ("payee", key(4)), (9, 5), "1s")],
         };
         let version = format!("version = {version}\nprev_hash = \"{}\"", "11".repeat(32));
         let text = sample.render().replace("version = 1", &version).replace("path = \"m\"", lines);
@@ -266,6 +286,17 @@ mod tests {
         assert_eq!(wallet.check_attesters(package).expect_err("forged").exit, Exit::Security);
         wallet.attesters = Some([outsider, member].into());
         assert!(wallet.check_attesters(package).is_ok());
+    }
+
+    #[test]
+    fn a_later_version_with_another_key_is_not_taken_on_trust() {
+        let check = |key_id| {
+            let versions = [policy_with_key(9, "hot", "", key_id), policy(2, "hot", "")];
+            let (wallet, _) = WalletLocation::newest(&versions, "hot").expect("the wallet");
+            wallet.check_only_key(&versions, "hot").map_err(|fail| fail.exit)
+        };
+        assert_eq!(check([8; 32]), Err(Exit::Conflict));
+        assert_eq!(check([7; 32]), Ok(()));
     }
 
     #[test]
