@@ -85,6 +85,7 @@ use self::records::{KeyRecord, Records};
 pub use self::reshare_spec::ReshareSpec;
 use self::spend::SpendLog;
 pub use self::store::{MAX_RECORD_KEY, RecordStore};
+use self::wallet::CopySettings;
 use crate::id::NodeId;
 use crate::identity::IdentityKey;
 use crate::keys::{KeyShare, PublicKeyPackage};
@@ -107,6 +108,7 @@ pub struct Party<S, T> {
     link: Link<T>,
     poison: PoisonList,
     spend_log: SpendLog,
+    copies: CopySettings,
     timeout_ms: u64,
     declines_mismatches: bool,
     /// The raised limits on the gap between this node's next reshare attempt and a peer's, by key.
@@ -130,6 +132,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             records,
             link: Link::new(transport),
             spend_log: SpendLog::default(),
+            copies: CopySettings::default(),
             timeout_ms: DEFAULT_TIMEOUT_MS,
             declines_mismatches: false,
             attempt_margins: BTreeMap::new(),
@@ -244,6 +247,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     async fn begin(&mut self, name: &str) -> Result<(Option<KeyRecord>, u64), PartyError> {
         self.recover().await?;
         self.records.refuse_wallet(name).await?;
+        self.refuse_copied_identity().await?;
         let key = self.records.usable_key(name, &self.me).await?;
         self.needs_recovery = true;
         Ok((key, self.deadline_ms()))

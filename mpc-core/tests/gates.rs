@@ -157,6 +157,7 @@ fn a25_a82_secret_types_wipe_themselves_and_cannot_be_copied_or_compared() {
         KeyShare,
         Pending,
         quorate_core::party::migration::OldShare,
+        quorate_core::party::wallet::CopySecret,
         ReceiverSeeds,
         SenderSeeds,
         extension::Receiver,

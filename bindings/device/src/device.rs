@@ -5,13 +5,15 @@
 
 use std::rc::Rc;
 
+use quorate_core::id::Epoch;
+use quorate_core::identity::{IdentityKey, IdentityPublic};
 use quorate_core::party::channel::{ChannelError, CloseReason};
 use quorate_core::party::remote::{RemoteTransport, ServerRefusal, is_valid_name};
 use quorate_core::party::wallet::{RecoverySetup, Wallet, WalletError};
 use quorate_core::party::{NodeKeys, Party, PartyError};
-use quorate_core::{id::Epoch, identity::IdentityPublic};
 
 use crate::channel::{ChannelCall, ChannelResult, OwnedChannel};
+use crate::copy::CopySecretBytes;
 use crate::error::{DeviceError, ErrorCode, Result};
 use crate::values::{self, Guardians, Item, KeyType, PendingRecovery, Signature, WalletInfo};
 use crate::{host::Host, store::SnapshotStore};
@@ -25,6 +27,7 @@ pub(crate) struct Device<H> {
     pub(crate) store: SnapshotStore<H>,
     /// Whether the server has failed a check. The store records that too, unless its disk is full.
     pub(crate) is_blocked: bool,
+    pub(crate) copy_secret: Option<CopySecretBytes>,
     host: H,
     channel: Option<OwnedChannel>,
 }
@@ -41,6 +44,7 @@ impl<H: Host> Device<H> {
             server,
             store: SnapshotStore::new(host.clone()),
             is_blocked: false,
+            copy_secret: None,
             host,
             channel: None,
         })
@@ -58,11 +62,13 @@ impl<H: Host> Device<H> {
     }
 
     pub(crate) async fn party(&self) -> Result<DeviceParty<H>> {
-        let mut store = self.store.clone();
-        let identity = NodeKeys::load_or_generate(&mut store).await?.identity;
+        self.party_of(NodeKeys::load_or_generate(&mut self.store.clone()).await?.identity).await
+    }
+
+    pub(crate) async fn party_of(&self, identity: IdentityKey) -> Result<DeviceParty<H>> {
         let transport =
             RemoteTransport::new(self.host.clone(), &identity, self.server, &self.name)?;
-        Ok(Party::open(identity, store, transport).await?)
+        self.with_copy_settings(Party::open(identity, self.store.clone(), transport).await?).await
     }
 
     pub(crate) async fn stored_wallet(&self) -> Result<Option<Wallet>> {
@@ -82,7 +88,7 @@ impl<H: Host> Device<H> {
         Ok(self.stored_wallet().await?.ok_or(WalletError::NotFound)?)
     }
 
-    async fn recoverable_wallet(&self) -> Result<Wallet> {
+    pub(crate) async fn recoverable_wallet(&self) -> Result<Wallet> {
         let wallet = self.wallet().await?;
         if !self.is_recoverable(&wallet).await? {
             let reason = "the guardians have not confirmed the wallet; complete a rehearsal first";
@@ -99,6 +105,7 @@ impl<H: Host> Device<H> {
             guardians: wallet.guardians()?.into(),
             is_recoverable: self.is_recoverable(&wallet).await?,
             should_change_guardians: self.should_change_guardians().await?,
+            has_copy: self.party().await?.has_copy(&self.name).await?,
         })
     }
 
@@ -124,7 +131,7 @@ impl<H: Host> Device<H> {
 
     pub(crate) async fn sync(&mut self) -> Result<Option<PendingRecovery>> {
         self.wallet().await?;
-        let wallet = self.party().await?.sync_wallet(&self.name).await?;
+        let wallet = Box::pin(self.synced_wallet()).await?;
         if is_release_cancelled(&wallet) {
             // With nothing pending, the server has answered the sync only because of a login.
             // Boxed, because a JVM thread's stack cannot hold this future inside that of `sign`.
@@ -138,18 +145,21 @@ impl<H: Host> Device<H> {
     }
 
     pub(crate) async fn refresh(&mut self) -> Result<WalletInfo> {
+        let Epoch(active) = self.prepare_refresh().await?.public().epoch();
+        let mut party = self.party().await?;
+        self.describe(party.refresh_wallet(&self.name, Epoch(active.saturating_add(1))).await?)
+            .await
+    }
+
+    pub(crate) async fn prepare_refresh(&mut self) -> Result<Wallet> {
         self.disconnect();
         // An interrupted refresh must not count as this one: its share may have been copied since.
-        let mut party = self.party().await?;
-        let wallet = party.sync_wallet(&self.name).await?;
+        let wallet = Box::pin(self.synced_wallet()).await?;
         // Written first, because the server forgets the release with the refresh.
         if is_release_cancelled(&wallet) {
             self.record_cancelled_release().await?;
         }
-
-        let Epoch(active) = wallet.public().epoch();
-        self.describe(party.refresh_wallet(&self.name, Epoch(active.saturating_add(1))).await?)
-            .await
+        Ok(wallet)
     }
 
     pub(crate) async fn public_key(&self, path: &str) -> Result<Vec<u8>> {

@@ -37,6 +37,7 @@ pub enum ErrorCode {
     Unavailable,
     WrongDevice,
     WrongWallet,
+    NoCopy,
 }
 
 /// A failed call. No error loses a share, or shows that nothing was signed.
@@ -108,9 +109,13 @@ const fn wallet_code(error: WalletError) -> ErrorCode {
         WalletError::AlreadyRestored => ErrorCode::AlreadyRestored,
         WalletError::ClockNotSet | WalletError::ServerFailed => ErrorCode::Unavailable,
         WalletError::CodeMismatch => ErrorCode::CodeMismatch,
+        WalletError::CopyRefused | WalletError::InvalidCopy | WalletError::NoCopy => {
+            ErrorCode::NoCopy
+        }
+        WalletError::CopySecretRequired => ErrorCode::Locked,
         WalletError::InvalidBackup | WalletError::InvalidFrame => ErrorCode::InvalidReply,
         WalletError::LoginRequired => ErrorCode::LoginRequired,
-        WalletError::NameTaken => ErrorCode::NameTaken,
+        WalletError::NameTaken | WalletError::SharedIdentity => ErrorCode::NameTaken,
         WalletError::NotAGuardian | WalletError::WrongWallet => ErrorCode::WrongWallet,
         WalletError::NotFound => ErrorCode::NotFound,
         WalletError::NotPending | WalletError::StaleRequest => ErrorCode::StaleRequest,

@@ -6,6 +6,9 @@ use quorate_core::{Zeroizing, party::remote::HttpPost};
 
 /// An HTTP client, and encrypted storage for one snapshot. Clones share their state.
 pub(crate) trait Host: HttpPost + Clone + 'static {
+    /// The platform's Unix time in milliseconds.
+    fn unix_ms() -> u64;
+
     /// Reads the newest durable snapshot, if there is one.
     async fn load(&self) -> io::Result<Option<Zeroizing<Vec<u8>>>>;
 

@@ -1,9 +1,10 @@
-//! A device's half of a wallet, for the npm package and for Kotlin.
+//! A device's half of a wallet, for the npm package, Kotlin, Swift and Python.
 //!
 //! All decisions are made here or in the core. A platform supplies only a [`host::Host`]: HTTP, a
 //! clock, and storage for one byte string.
 
 mod channel;
+mod copy;
 mod device;
 mod error;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -12,7 +13,7 @@ pub mod fuzzing;
 mod guardian;
 mod host;
 #[cfg(not(target_arch = "wasm32"))]
-mod kotlin;
+mod native;
 mod recovery;
 mod store;
 mod values;

@@ -9,14 +9,14 @@ use crate::error::{DeviceError, ErrorCode, Result};
 use crate::values::{self, Guardians, RecoveryRequest, WalletInfo, from_text, to_text};
 use crate::{device::Device, host::Host};
 
-/// The card of a wallet that guardians have confirmed, or that this device was given to recover.
-const RECOVERABLE: &str = "device.recoverable";
+/// The card of a wallet that guardians have confirmed, or that this device recovers or imports.
+pub(crate) const RECOVERABLE: &str = "device.recoverable";
 /// The wallet's guardians, then the open rehearsal. Guardians may take days to answer it.
 const REHEARSAL: &str = "device.rehearsal";
 /// The same for the last confirmed rehearsal, so that its confirmation can be repeated.
 const CONFIRMED_REHEARSAL: &str = "device.confirmed-rehearsal";
 /// Present from a recovery that was cancelled after its release until the next change of guardians.
-const CANCELLED_RELEASE: &str = "device.cancelled-release";
+pub(crate) const CANCELLED_RELEASE: &str = "device.cancelled-release";
 
 fn parse_request(text: &str) -> Result<wallet::RecoveryRequest> {
     from_text("request", text, wallet::RecoveryRequest::decode)
@@ -34,6 +34,12 @@ impl<H: Host> Device<H> {
 
     pub(crate) async fn record_cancelled_release(&mut self) -> Result<()> {
         Ok(self.store.put(CANCELLED_RELEASE, &[]).await?)
+    }
+
+    /// Even the same guardians get new parts in a change.
+    pub(crate) async fn forget_rehearsals(&mut self) -> Result<()> {
+        self.store.erase(CONFIRMED_REHEARSAL).await?;
+        Ok(self.store.erase(REHEARSAL).await?)
     }
 
     /// Ignores a rehearsal of former guardians.
@@ -118,12 +124,10 @@ impl<H: Host> Device<H> {
     pub(crate) async fn change_guardians(&mut self, request: &str) -> Result<WalletInfo> {
         let request = parse_request(request)?;
         self.disconnect();
-        // Even the same guardians get new parts.
-        self.store.erase(CONFIRMED_REHEARSAL).await?;
-        self.store.erase(REHEARSAL).await?;
+        self.forget_rehearsals().await?;
 
         let epoch = self.stored_wallet().await?.map(|it| it.public().epoch());
-        let wallet = self.party().await?.change_guardians(&request).await?;
+        let wallet = self.party().await?.with_copy_note(&[]).change_guardians(&request).await?;
         // The repeat of a finished change replaces no recovery key.
         if epoch != Some(wallet.public().epoch()) {
             self.store.erase(CANCELLED_RELEASE).await?;

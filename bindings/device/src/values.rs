@@ -1,4 +1,4 @@
-//! The arguments and results that cross into JavaScript and Kotlin. None of them is secret.
+//! The arguments and results that cross into other languages. None of them is secret.
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use quorate_core::party::{channel, wallet};
@@ -67,6 +67,9 @@ exported! { Record:
         /// guardians. Its requester may have the guardians' parts.
         #[cfg_attr(not(target_arch = "wasm32"), uniffi(default = false))]
         pub should_change_guardians: bool,
+        /// Whether the server keeps a copy of this share for further devices.
+        #[cfg_attr(not(target_arch = "wasm32"), uniffi(default = false))]
+        pub has_copy: bool,
     }
 
     /// A recovery or a change of guardians that the current device can veto.

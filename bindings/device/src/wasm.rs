@@ -2,7 +2,7 @@
 
 use std::io;
 
-use js_sys::{Promise, Reflect, Uint8Array};
+use js_sys::{Date, Promise, Reflect, Uint8Array};
 use quorate_core::Zeroizing;
 use quorate_core::party::remote::{HttpPost, MAX_HTTP_BODY};
 use serde::{Deserialize, Serialize};
@@ -10,6 +10,7 @@ use serde_bytes::ByteBuf;
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::JsFuture;
 
+use crate::copy::copy_secret;
 use crate::error::{DeviceError, ErrorCode, Result};
 use crate::values::{Guardians, Item, KeyType};
 use crate::{device::Device, guardian::GuardianKey, host::Host};
@@ -73,6 +74,10 @@ impl HttpPost for WorkerHost {
 }
 
 impl Host for WorkerHost {
+    fn unix_ms() -> u64 {
+        Date::now() as u64
+    }
+
     async fn load(&self) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
         let loaded = settle(self.start_load()).await?;
         if loaded.is_undefined() {
@@ -109,6 +114,9 @@ enum DeviceCommand {
     Create { key_type: KeyType, guardians: Guardians, exit_key: Option<String> },
     Sync,
     Refresh,
+    EnableCopy,
+    DisableCopy,
+    ImportCopy,
     PublicKey { path: String },
     TaprootOutputKey { path: String, merkle_root: Option<ByteBuf> },
     ExitKit,
@@ -134,6 +142,9 @@ impl DeviceCommand {
             }
             Self::Sync => output(device.sync().await?),
             Self::Refresh => output(device.refresh().await?),
+            Self::EnableCopy => output(device.enable_copy().await?),
+            Self::DisableCopy => output(device.disable_copy().await?),
+            Self::ImportCopy => output(device.import_copy().await?),
             Self::PublicKey { path } => output(ByteBuf::from(device.public_key(&path).await?)),
             Self::TaprootOutputKey { path, merkle_root } => {
                 let root = merkle_root.as_deref().map(Vec::as_slice);
@@ -170,8 +181,16 @@ pub struct DeviceHandle(Device<WorkerHost>);
 #[wasm_bindgen]
 impl DeviceHandle {
     #[wasm_bindgen(constructor)]
-    pub fn new(host: WorkerHost, name: String, server_key: &str) -> Result<Self> {
-        Device::new(host, name, server_key).map(Self)
+    pub fn new(
+        host: WorkerHost,
+        name: String,
+        server_key: &str,
+        secret: Option<Vec<u8>>,
+    ) -> Result<Self> {
+        let secret = secret.map(copy_secret).transpose()?;
+        let mut device = Device::new(host, name, server_key)?;
+        device.copy_secret = secret;
+        Ok(Self(device))
     }
 
     pub async fn run(&mut self, command: JsValue) -> Result<JsValue> {

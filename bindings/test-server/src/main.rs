@@ -7,7 +7,7 @@ use axum::{Router, extract::Request, http::HeaderMap, serve::ListenerExt as _};
 use quorate_core::party::{channel::Charge, wallet::PendingRecovery};
 use quorate_core::{Zeroizing, identity::ExchangeKey, os_rng};
 use quorate_wallet_server::{
-    Backend, Database, ServerConfig, ServerSecret, SigningBatch, Storage, WalletServer,
+    Backend, Database, Login, ServerConfig, ServerSecret, SigningBatch, Storage, WalletServer,
 };
 use tokio::net::TcpListener;
 use tower_http::cors::CorsLayer;
@@ -35,6 +35,10 @@ impl Backend for TestBackend {
 
     async fn notify(&self, _: &str, _: &PendingRecovery) -> io::Result<()> {
         Ok(())
+    }
+
+    async fn allow_copy(&self, wallet: &str, _: &Login) -> bool {
+        !wallet.starts_with("no-copy-")
     }
 
     async fn exit_key(&self, wallet: &str) -> io::Result<Option<[u8; 32]>> {

@@ -68,6 +68,12 @@ pub trait Backend: Send + Sync + 'static {
         self.allow_connection(wallet)
     }
 
+    /// Returns whether this login may fetch the wallet's encrypted copy, or store its first one.
+    /// Whoever also has the copy secret then acts as the device, at once. Default: never.
+    fn allow_copy(&self, _wallet: &str, _login: &Login) -> impl Future<Output = bool> + Send {
+        async { false }
+    }
+
     /// Receives an event after it has taken effect. No reply waits for this call: it runs in its own
     /// task, for at most 30 seconds, and is never repeated. Calls can overlap, and a replica that
     /// stops loses those in progress. Default: nothing.
@@ -118,7 +124,8 @@ pub enum ServerEvent<'a> {
     /// The device has failed three checks, and cannot sign until
     /// [`Storage::unblock`](crate::Storage::unblock).
     Blocked,
-    /// The wallet was created or refreshed, or a recovery has advanced or been vetoed.
+    /// The wallet was created or refreshed, its copy was fetched, or a recovery has advanced or
+    /// been vetoed.
     Changed {
         /// The change.
         change: WalletEvent,

@@ -8,7 +8,7 @@ use quorate_core::party::channel::{Charge, Item};
 use quorate_core::party::wallet::PendingRecovery;
 use quorate_wallet_server::http::HeaderMap;
 use quorate_wallet_server::{
-    Backend, Database, MasterKey, RetiredKeys, ServerConfig, ServerError, ServerEvent,
+    Backend, Database, Login, MasterKey, RetiredKeys, ServerConfig, ServerError, ServerEvent,
     ServerSecret, SigningBatch, Storage, WalletServer,
 };
 use tempfile::TempDir;
@@ -83,6 +83,7 @@ pub(crate) struct BackendState {
     pub(crate) is_logged_out: bool,
     pub(crate) is_rate_limited: bool,
     pub(crate) refuses_unknown_devices: bool,
+    pub(crate) allows_copies: bool,
     /// These methods never return.
     pub(crate) hanging: Vec<&'static str>,
     pub(crate) events: Vec<String>,
@@ -141,6 +142,10 @@ impl Backend for TestBackend {
 
     async fn allow_unknown_device(&self, wallet: &str) -> bool {
         !self.state().refuses_unknown_devices && self.allow_connection(wallet).await
+    }
+
+    async fn allow_copy(&self, _: &str, _: &Login) -> bool {
+        self.state().allows_copies
     }
 
     async fn on_event(&self, wallet: &str, event: ServerEvent<'_>) {

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use quorate_core::hd::DerivationPath;
 use quorate_core::id::{NodeId, Purpose};
-use quorate_core::identity::{IdentityKey, IdentityPublic};
+use quorate_core::identity::{ExchangeKey, IdentityKey, IdentityPublic};
 use quorate_core::party::channel::{ChannelError, Decline, Item, Scheme};
 use quorate_core::party::remote::{HttpPost, RemoteTransport, ServerRefusal};
 use quorate_core::party::shared::FencedStore;
@@ -106,7 +106,7 @@ pub(crate) struct Device {
     pub(crate) store: MemoryStore,
     pub(crate) traffic: Arc<Mutex<Traffic>>,
     pub(crate) server: IdentityPublic,
-    seed: [u8; 32],
+    pub(crate) seed: [u8; 32],
 }
 
 impl Device {
@@ -129,6 +129,13 @@ impl Device {
 
     pub(crate) fn identity(&self) -> IdentityKey {
         IdentityKey::from_seed(self.seed.into())
+    }
+
+    /// Writes the record that `NodeKeys` would have for this identity.
+    pub(crate) fn store_identity(&self) {
+        let exchange = ExchangeKey::generate(&mut quorate_core::os_rng()).dangerous_to_bytes();
+        let record = [&[1], &self.seed[..], &exchange[..]].concat();
+        self.store.records.lock().unwrap().insert("identity".to_owned(), record);
     }
 
     pub(crate) fn peer(&self) -> NodeId {

@@ -39,6 +39,7 @@ macro_rules! assert_fails {
 mod bounds;
 mod cluster;
 mod compat;
+mod copies;
 mod device;
 mod durability;
 mod events;
@@ -47,6 +48,8 @@ mod master_keys;
 mod memory_store;
 mod recovery;
 mod requests;
+#[cfg(feature = "review")]
+mod review;
 mod revocation;
 mod rollbacks;
 mod runbook;

@@ -28,17 +28,11 @@ impl NodeKeys {
     /// # Errors
     /// [`PartyError::Store`] or [`PartyError::CorruptRecord`].
     pub async fn load_or_generate(store: &mut impl RecordStore) -> Result<Self, PartyError> {
-        if let Some(bytes) = store.get(RECORD).await? {
-            return Self::decode(&bytes).map_err(corrupt(RECORD));
+        if let Some(keys) = Self::load(store).await? {
+            return Ok(keys);
         }
-        let keys = Self {
-            identity: IdentityKey::generate(&mut rng()),
-            exchange: ExchangeKey::generate(&mut rng()),
-        };
-        let (seed, exchange) =
-            (keys.identity.dangerous_to_seed(), keys.exchange.dangerous_to_bytes());
-        let bytes = Zeroizing::new([&[super::records::VERSION], &seed[..], &exchange[..]].concat());
-        if store.create(RECORD, &bytes).await? {
+        let keys = Self::with_identity(IdentityKey::generate(&mut rng()));
+        if store.create(RECORD, &keys.encode()).await? {
             return Ok(keys);
         }
         // Another handle was first, and may be using its keys already.
@@ -49,6 +43,29 @@ impl NodeKeys {
     #[must_use]
     pub fn member(&self, index: PartyIndex) -> Member {
         Member { index, identity: self.identity.public(), exchange: self.exchange.public() }
+    }
+
+    pub(super) async fn load(store: &mut impl RecordStore) -> Result<Option<Self>, PartyError> {
+        let bytes = store.get(RECORD).await?;
+        bytes.map(|bytes| Self::decode(&bytes)).transpose().map_err(corrupt(RECORD))
+    }
+
+    /// The caller must have checked that nothing depends on the stored keys.
+    pub(super) async fn replace_identity(
+        store: &mut impl RecordStore,
+        identity: IdentityKey,
+    ) -> Result<(), PartyError> {
+        Ok(store.put(RECORD, &Self::with_identity(identity).encode()).await?)
+    }
+
+    fn with_identity(identity: IdentityKey) -> Self {
+        Self { identity, exchange: ExchangeKey::generate(&mut rng()) }
+    }
+
+    fn encode(&self) -> Zeroizing<Vec<u8>> {
+        let (seed, exchange) =
+            (self.identity.dangerous_to_seed(), self.exchange.dangerous_to_bytes());
+        Zeroizing::new([&[super::records::VERSION], &seed[..], &exchange[..]].concat())
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {

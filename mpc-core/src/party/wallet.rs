@@ -8,6 +8,8 @@
 //! |---|---|
 //! | create | [`Party::generate_wallet`], [`Party::convert_to_wallet`] |
 //! | maintain | [`Party::sync_wallet`], [`Party::refresh_wallet`], [`Party::rehearse_recovery`] |
+//! | allow further devices | [`Party::enable_copy`], [`Party::disable_copy`] |
+//! | become a further device | [`Party::fetch_copy`], [`Party::store_copy`] and [`Party::activate_copy`] |
 //! | recover with a plain key | [`Party::recover_with_key`] |
 //! | ask the guardians | [`Party::request_recovery`], [`Party::start_recovery`] |
 //! | after the delay | [`Party::release_backup`] and [`Party::restore`], or [`Party::change_guardians`] |
@@ -21,6 +23,8 @@ mod card;
 mod ceremony;
 mod commit;
 mod connection;
+mod copy;
+mod copying;
 mod device;
 mod error;
 mod escrow;
@@ -39,6 +43,8 @@ mod server;
 mod wire;
 
 pub use self::card::WalletCard;
+pub(super) use self::copy::CopySettings;
+pub use self::copy::{CopySecret, WalletCopy};
 pub use self::error::WalletError;
 pub use self::event::WalletEvent;
 pub use self::exchange::opened_wallet;

@@ -165,6 +165,8 @@ tags! {
     VOLE_U = "vole/u";
     /// Commitment to a wallet's key.
     WALLET_CARD = "wallet/card";
+    /// Key and check value of a copy of a device's share.
+    WALLET_COPY = "wallet/copy";
     /// Exchange key derived from an identity seed.
     WALLET_EXCHANGE = "wallet/exchange";
     /// Running transcript of a wallet exchange.

@@ -7,14 +7,15 @@ use quorate_core::party::channel::{ChannelError, Decline, Outcome};
 use quorate_core::party::remote::ServerRefusal;
 use quorate_core::party::wallet::{PendingRecovery, Wallet, WalletEvent, WalletPolicy};
 use quorate_core::party::{Party, PartyError};
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::connection::Connection;
 use super::events::{BatchCopy, PendingEvent};
 use super::registry::ConnectionKind;
-use super::{REQUEST_TIMEOUT, refusal_for};
+use super::{REQUEST_TIMEOUT, Replica, refusal_for};
 use crate::storage::ConnectionStore;
-use crate::{Backend, ServerConfig, SigningBatch, millis};
+use crate::{Backend, Login, SigningBatch, millis};
 
 type ServerParty = Party<ConnectionStore, Connection>;
 
@@ -105,6 +106,8 @@ async fn exchange(
     let connection = party.transport_mut();
     let (device, kind, replica) =
         (connection.device, connection.kind, Arc::clone(&connection.replica));
+    let login = connection.activity.subscribe();
+
     // Only a creation needs the exit key, so a veto never waits for the lookup.
     let may_create = kind == ConnectionKind::UnknownDevice;
     let lookup = if may_create { backend.exit_key(wallet).await } else { Ok(None) };
@@ -115,7 +118,7 @@ async fn exchange(
 
     let is_logged_in = kind != ConnectionKind::VetoOnly;
     let mut policy =
-        BackendPolicy { backend, wallet, is_logged_in, config: &replica.config, exit_key };
+        BackendPolicy { backend, wallet, is_logged_in, login, replica: &replica, exit_key };
     party.serve_wallet(wallet, device, &mut policy).await
 }
 
@@ -123,7 +126,9 @@ struct BackendPolicy<'a, B> {
     backend: &'a Arc<B>,
     wallet: &'a str,
     is_logged_in: bool,
-    config: &'a ServerConfig,
+    /// That of the running request.
+    login: watch::Receiver<Option<Login>>,
+    replica: &'a Replica,
     exit_key: Option<[u8; 32]>,
 }
 
@@ -133,11 +138,11 @@ impl<B: Backend> WalletPolicy for BackendPolicy<'_, B> {
     }
 
     fn delay_ms(&self) -> u64 {
-        millis(self.config.recovery_delay)
+        millis(self.replica.config.recovery_delay)
     }
 
     fn allows_identity_release(&self) -> bool {
-        self.config.allow_identity_release
+        self.replica.config.allow_identity_release
     }
 
     fn exit_key(&self) -> Option<[u8; 32]> {
@@ -146,6 +151,20 @@ impl<B: Backend> WalletPolicy for BackendPolicy<'_, B> {
 
     async fn notify(&mut self, recovery: &PendingRecovery) -> io::Result<()> {
         self.backend.notify(self.wallet, recovery).await
+    }
+
+    /// Admission has checked only the connecting identity, and a fetch can use any. A later
+    /// revocation fails the read of the copy, which is under the connection's fence.
+    async fn allows_copy(&mut self, state: &Wallet) -> bool {
+        let wallet = self.wallet;
+        let lookup = self.replica.storage.is_revoked(wallet, state.device()).await;
+        let is_revoked = lookup.unwrap_or_else(|error| {
+            tracing::warn!(wallet, %error, "revocation lookup failed; check the database");
+            true
+        });
+
+        let login = self.login.borrow().clone().unwrap_or_default();
+        !is_revoked && self.backend.allow_copy(wallet, &login).await
     }
 
     fn on_event(&mut self, event: WalletEvent, wallet: &Wallet) {

@@ -61,6 +61,11 @@ impl Storage {
         .await
     }
 
+    pub(crate) async fn is_revoked(&self, wallet: &str, device: IdentityPublic) -> Result<bool> {
+        retry_if_stale(|| async { is_revoked(&mut self.fenced_store(wallet).await?, device).await })
+            .await
+    }
+
     async fn try_revoke(&self, wallet: &str, device: IdentityPublic) -> Result<()> {
         let transport = NoTransport { now_ms: self.now_ms().await? };
         let (mut store, rollback) = self.store_even_if_frozen(wallet).await?;

@@ -19,7 +19,7 @@ use crate::database::SqlConnection;
 use crate::error::{Result, ServerError};
 
 /// The records that must become unreadable in backups once they are erased.
-const EPOCH_KEY_PREFIXES: [&str; 3] = ["share.", "wallet-share.", "wallet-backup."];
+const EPOCH_KEY_PREFIXES: [&str; 4] = ["share.", "wallet-share.", "wallet-backup.", "wallet-copy."];
 /// No name with an epoch key sorts before this, and all of the many `ledger.*` records do.
 pub(super) const FIRST_EPOCH_KEY_NAME: &str = EPOCH_KEY_PREFIXES[0];
 /// Spend records change with every request, and their loss only closes channels.

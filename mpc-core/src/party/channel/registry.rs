@@ -13,12 +13,28 @@ use crate::party::{PartyError, RecordStore};
 /// Each lost swap is another handle's success, so only a flood of requests uses up all attempts.
 pub(super) const MAX_SWAPS: usize = 64;
 
+/// Stores that are made a millisecond apart share no counter value in their first million channels.
+const COUNTERS_PER_MS: u64 = 1 << 20;
+
 pub(super) fn contended(key: &str) -> PartyError {
     let why = format!("record {key} changes too often; send fewer requests at once");
     io::Error::new(io::ErrorKind::ResourceBusy, why).into()
 }
 
 impl<S: RecordStore> Records<S> {
+    /// Starts the counter of a store whose identity other stores have too. An existing record
+    /// stays, with its failed checks.
+    pub(in crate::party) async fn start_channel_counter(
+        &mut self,
+        name: &str,
+        unix_ms: u64,
+    ) -> Result<(), PartyError> {
+        let counter = unix_ms.saturating_mul(COUNTERS_PER_MS).min(u64::MAX / 2);
+        let record = ChannelRegistry { counter, ..ChannelRegistry::default() };
+        self.store.replace(&ChannelRegistry::key(name), None, &record.encode()).await?;
+        Ok(())
+    }
+
     /// Applies `change` atomically and durably. If it fails, nothing is written.
     pub(super) async fn update_registry<O>(
         &mut self,

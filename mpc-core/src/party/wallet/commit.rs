@@ -50,10 +50,14 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             (envelopes, deposit) = parse(&self.receive_wallet_frame(exchange).await?)?;
         };
 
-        let BackupDeposit { backup, escrow } = deposit.ok_or(WalletError::InvalidBackup)?;
+        let BackupDeposit { backup, escrow, copy } = deposit.ok_or(WalletError::InvalidBackup)?;
         let escrow = next_escrow(&terms.escrow, escrow, previous.as_ref())?;
         let mut wallet = terms.candidate(ends, share.public(), &escrow)?;
         wallet.verify_backup(&backup)?;
+        if let Some(copy) = copy {
+            self.check_copy_deposit(previous.as_ref(), ends, policy).await?;
+            self.records.save_wallet_copy(&wallet, &copy.0).await?;
+        }
         self.records.save_wallet_backup(&wallet, &backup).await?;
         self.records.save_wallet_share(&wallet, &share).await?;
 
@@ -67,6 +71,20 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         self.records.erase_superseded(&wallet, self.me).await?;
         let proof = self.commit_proof(&wallet).await?;
         self.reply_to_device(exchange, &proof.to_wire()).await
+    }
+
+    /// A renewal needs no permission, so the backend cannot make a wallet's refresh fail.
+    async fn check_copy_deposit(
+        &mut self,
+        previous: Option<&Wallet>,
+        ends: &WalletEnds,
+        policy: &mut impl WalletPolicy,
+    ) -> Result<(), PartyError> {
+        let previous = previous.filter(|previous| previous.device == ends.device);
+        let previous = previous.ok_or(WalletError::InvalidFrame)?;
+
+        let is_renewal = self.records.wallet_copy(previous).await?.is_some();
+        Ok(ensure(is_renewal || policy.allows_copy(previous).await, WalletError::CopyRefused)?)
     }
 
     /// Stores a change of the wallet record, and then reports it.

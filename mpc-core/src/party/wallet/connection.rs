@@ -113,6 +113,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         command: Command,
         source: KeySource,
         terms: &RecoveryTerms,
+        makes_copy: bool,
     ) -> Result<Wallet, PartyError> {
         let WalletConnection { exchange, ends, .. } = connection;
         let (mut ceremony, first) =
@@ -143,7 +144,9 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         let deposit = BackupDeposit {
             backup: backup.map_err(invalid_backup)?,
             escrow: is_new.then_some(escrow),
+            copy: if makes_copy { Some(self.make_copy(&candidate, &share).await?) } else { None },
         };
+
         self.records.save_wallet_share(&candidate, &share).await?;
         let proof = self.call_server(exchange, (vote, Some(deposit)).to_wire()).await?;
         self.activate_wallet(candidate, proof).await
@@ -175,7 +178,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
     }
 }
 
-fn is_successor(candidate: &Wallet, active: &Wallet) -> bool {
+pub(super) fn is_successor(candidate: &Wallet, active: &Wallet) -> bool {
     candidate.card() == active.card() && candidate.public.epoch() > active.public.epoch()
 }
 

@@ -34,8 +34,10 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         if let Some(result) = earlier_creation(connection, &terms) {
             return self.close_exchange(connection, result).await;
         }
+
+        self.refuse_copied_identity().await?;
         let command = Command::Generate(purpose, setup.clone());
-        self.run_ceremony(connection, command, KeySource::New(purpose), &terms).await
+        self.run_ceremony(connection, command, KeySource::New(purpose), &terms, false).await
     }
 
     /// Turns an ordinary 2-of-2 key, such as a migrated one, into a wallet with the same name,
@@ -61,15 +63,15 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         }
         let (share, _) = self.convertible_share(name).await?;
         let command = Command::Convert(share.public().sharing(), setup.clone());
-        self.run_ceremony(connection, command, KeySource::Held(share, server), &terms).await
+        self.run_ceremony(connection, command, KeySource::Held(share, server), &terms, false).await
     }
 
-    /// Replaces both shares and the backup. `epoch` is the one after the active epoch; if the
-    /// wallet has reached it already, nothing changes. The guardians are not involved.
+    /// Replaces both shares, the backup and any copy. `epoch` is the one after the active epoch; if
+    /// the wallet has reached it already, nothing changes. The guardians are not involved.
     ///
     /// # Errors
-    /// [`WalletError::RecoveryPending`], [`PartyError::EpochMismatch`], or as
-    /// [`Self::sync_wallet`].
+    /// [`WalletError::RecoveryPending`], [`WalletError::CopySecretRequired`],
+    /// [`PartyError::EpochMismatch`], or as [`Self::sync_wallet`].
     pub async fn refresh_wallet(&mut self, name: &str, epoch: Epoch) -> Result<Wallet, PartyError> {
         let connection = &mut self.open_own_wallet(name).await?;
         let wallet = match connection.current() {
@@ -83,9 +85,19 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
                 };
             }
         };
-        let terms = RecoveryTerms::of_refresh(&wallet)?;
-        let source = KeySource::Held(self.records.wallet_share(&wallet).await?, wallet.server());
-        self.run_ceremony(connection, Command::Refresh, source, &terms).await
+        let makes_copy = self.renews_copy(&wallet).await?;
+        self.run_refresh(connection, &wallet, makes_copy).await
+    }
+
+    pub(super) async fn run_refresh(
+        &mut self,
+        connection: &mut WalletConnection,
+        wallet: &Wallet,
+        makes_copy: bool,
+    ) -> Result<Wallet, PartyError> {
+        let terms = RecoveryTerms::of_refresh(wallet)?;
+        let source = KeySource::Held(self.records.wallet_share(wallet).await?, wallet.server());
+        self.run_ceremony(connection, Command::Refresh, source, &terms, makes_copy).await
     }
 
     /// Completes an interrupted refresh, and fetches the
@@ -180,7 +192,10 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         Ok((self.records.active_share(name, &key).await?.share, peer))
     }
 
-    async fn open_own_wallet(&mut self, name: &str) -> Result<WalletConnection, PartyError> {
+    pub(super) async fn open_own_wallet(
+        &mut self,
+        name: &str,
+    ) -> Result<WalletConnection, PartyError> {
         let server = self.wallet(name).await?.server();
         self.open_exchange(name, server).await
     }

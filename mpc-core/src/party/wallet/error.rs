@@ -87,6 +87,21 @@ pub enum WalletError {
     /// The key or the server is not the one on the card.
     #[error("the wallet does not match its card; check the card and the server")]
     WrongWallet,
+    /// The server's policy refuses to store or to return a copy.
+    #[error("the server does not allow a copy now; retry later, or ask its operator")]
+    CopyRefused,
+    /// The party lacks the secret of the wallet's copy, or has another.
+    #[error("the wallet's copy secret is missing or differs; pass it, or disable the copy")]
+    CopySecretRequired,
+    /// The copy is under another secret, altered, too large, or older than the store's share.
+    #[error("the copy does not open or is out of date; check the copy secret, or recover")]
+    InvalidCopy,
+    /// The active sharing has no copy.
+    #[error("the wallet has no copy; enable one on its device, or recover it")]
+    NoCopy,
+    /// A copy contains the identity, so that identity can have only one wallet and no other key.
+    #[error("an identity with a copy serves only that wallet; use a new store and identity")]
+    SharedIdentity,
 }
 
 impl WalletError {
@@ -112,6 +127,8 @@ impl WalletError {
         Self::WrongDevice,
         Self::WrongWallet,
         Self::AlreadyRestored,
+        Self::CopyRefused,
+        Self::NoCopy,
     ];
 
     pub(super) fn refusal_code(self) -> u8 {

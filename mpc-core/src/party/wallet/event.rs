@@ -1,6 +1,6 @@
 //! The changes of a wallet that the server reports to its backend.
 
-/// A change of a wallet that the server has stored.
+/// A change of a wallet that the server has stored, or a fetch of its copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WalletEvent {
@@ -18,4 +18,6 @@ pub enum WalletEvent {
     Recovered,
     /// The same device holds the wallet, under new guardians.
     GuardiansChanged,
+    /// A device with the login fetched the encrypted copy. It may not have the secret.
+    CopyFetched,
 }

@@ -11,6 +11,9 @@ use crate::id::{NodeId, Purpose, SharingId};
 use crate::identity::IdentityPublic;
 use crate::keys::PublicKeyPackage;
 
+/// Three times the copy of a wallet with 16 guardians.
+pub(super) const MAX_COPY: usize = 16 << 10;
+
 /// The first request of an exchange.
 pub(super) struct DeviceHello {
     pub(super) name: String,
@@ -61,9 +64,38 @@ pub(super) struct BackupDeposit {
     pub(super) backup: Backup,
     /// `None` in a refresh.
     pub(super) escrow: Option<Escrow>,
+    pub(super) copy: Option<EncryptedCopy>,
 }
 
-wire_struct!(BackupDeposit { backup, escrow });
+/// The copy has no flag, so a deposit without one is that of earlier builds. It must end its frame.
+impl Wire for BackupDeposit {
+    fn write(&self, out: &mut Writer) {
+        self.backup.write(out);
+        self.escrow.write(out);
+        if let Some(copy) = &self.copy {
+            copy.write(out);
+        }
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let (backup, escrow) = Wire::read(reader)?;
+        let copy = (!reader.is_empty()).then(|| Wire::read(reader)).transpose()?;
+        Ok(Self { backup, escrow, copy })
+    }
+}
+
+/// A nonce and a ciphertext.
+pub(super) struct EncryptedCopy(pub(super) Vec<u8>);
+
+impl Wire for EncryptedCopy {
+    fn write(&self, out: &mut Writer) {
+        out.var(&self.0);
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Ok(Self(reader.var("copy", MAX_COPY)?.to_vec()))
+    }
+}
 
 /// The reply to [`Command::Release`].
 pub(super) struct ReleasedBackup {
@@ -90,6 +122,7 @@ pub(super) enum Command {
     Release([u8; 32]),
     /// Reshares for a request. The request's identity deals the device's share.
     Replace([u8; 32]),
+    FetchCopy,
 }
 
 impl Wire for Command {
@@ -112,6 +145,7 @@ impl Wire for Command {
             Self::Rehearse => out.u8(8),
             Self::Release(digest) => out.u8(9).bytes(digest),
             Self::Replace(digest) => out.u8(10).bytes(digest),
+            Self::FetchCopy => out.u8(11),
         };
     }
 
@@ -128,6 +162,7 @@ impl Wire for Command {
             8 => Self::Rehearse,
             9 => Self::Release(Wire::read(reader)?),
             10 => Self::Replace(Wire::read(reader)?),
+            11 => Self::FetchCopy,
             _ => return Err(invalid("command")),
         })
     }

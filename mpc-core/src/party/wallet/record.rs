@@ -1,4 +1,4 @@
-//! A wallet's records. Writing `wallet.<name>` activates a sharing: its share and backup are
+//! A wallet's records. Writing `wallet.<name>` activates a sharing: its share, backup and copy are
 //! written before that, and older ones are erased after it.
 
 use zeroize::Zeroizing;
@@ -12,7 +12,7 @@ use crate::Misuse;
 use crate::backup::{Backup, BackupError};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::id::{NodeId, PartyIndex, SharingId};
-use crate::identity::IdentityPublic;
+use crate::identity::{IdentityKey, IdentityPublic};
 use crate::keys::{KeyShare, PublicKeyPackage};
 use crate::lineage::Sharing;
 use crate::party::records::{Records, corrupt, is_valid_name, read_version};
@@ -25,6 +25,8 @@ pub(super) const SERVER_INDEX: u16 = 2;
 const WALLET: &str = "wallet";
 const SHARE: &str = "wallet-share";
 const BACKUP: &str = "wallet-backup";
+/// The encrypted copy at the server, and its check value at the device.
+const COPY: &str = "wallet-copy";
 const EXIT_KIT: &str = "wallet-exit";
 
 /// The public state of a wallet.
@@ -152,6 +154,29 @@ pub(super) fn roster(device: &Contact, server: &Contact) -> Result<Roster, Misus
     Roster::new([member(DEVICE_INDEX, device)?, member(SERVER_INDEX, server)?])
 }
 
+/// A share, with the wallet record that its certificate would activate.
+pub(super) fn encode_share(wallet: &Wallet, share: &KeyShare) -> Zeroizing<Vec<u8>> {
+    let header = Opaque(wallet.to_wire()).to_versioned();
+    Zeroizing::new([&header[..], &share.dangerous_to_bytes()].concat())
+}
+
+/// Decodes the plaintext of a copy into the identity, the note and the share record.
+pub(super) fn decode_copy(
+    bytes: &[u8],
+) -> Result<(IdentityKey, Opaque, Wallet, KeyShare), DecodeError> {
+    let mut reader = Reader::new(bytes);
+    let identity = IdentityKey::from_seed(Zeroizing::new(reader.array("identity")?));
+    let note = Opaque::read(&mut reader)?;
+    let (wallet, share) = decode_share(reader.rest())?;
+    let wallet = Wallet::from_wire(&wallet.0)?;
+
+    // Activating a share that cannot sign would erase one that the backup still protects.
+    let is_whole = wallet.device == Contact::of(&identity)
+        && *share.public() == wallet.public
+        && share.index().get() == DEVICE_INDEX;
+    is_whole.then_some((identity, note, wallet, share)).ok_or(invalid("copy"))
+}
+
 /// Decodes a share record into the encoded wallet and the share.
 fn decode_share(bytes: &[u8]) -> Result<(Opaque, KeyShare), DecodeError> {
     let mut reader = Reader::new(bytes);
@@ -187,15 +212,16 @@ impl<S: RecordStore> Records<S> {
         share.ok_or_else(|| PartyError::NoShare(Sharing::of(&wallet.public)))
     }
 
-    /// Stores a share together with the wallet record that its certificate would activate.
     pub(super) async fn save_wallet_share(
         &mut self,
         wallet: &Wallet,
         share: &KeyShare,
     ) -> Result<(), PartyError> {
-        let header = Opaque(wallet.to_wire()).to_versioned();
-        let bytes = Zeroizing::new([&header[..], &share.dangerous_to_bytes()].concat());
-        Ok(self.store.put(&wallet.sharing_key(SHARE), &bytes).await?)
+        Ok(self.store.put(&wallet.sharing_key(SHARE), &encode_share(wallet, share)).await?)
+    }
+
+    pub(super) async fn has_wallet_share(&mut self, name: &str) -> Result<bool, PartyError> {
+        Ok(!self.store.list(&format!("{SHARE}.{name}.")).await?.is_empty())
     }
 
     /// The wallet record that was stored with this end's share of `sharing`.
@@ -225,6 +251,21 @@ impl<S: RecordStore> Records<S> {
         Ok(self.store.put(&wallet.sharing_key(BACKUP), &backup.encode()).await?)
     }
 
+    pub(super) async fn wallet_copy(
+        &mut self,
+        wallet: &Wallet,
+    ) -> Result<Option<Vec<u8>>, PartyError> {
+        Ok(self.store.get(&wallet.sharing_key(COPY)).await?.map(|bytes| bytes.to_vec()))
+    }
+
+    pub(super) async fn save_wallet_copy(
+        &mut self,
+        wallet: &Wallet,
+        bytes: &[u8],
+    ) -> Result<(), PartyError> {
+        Ok(self.store.put(&wallet.sharing_key(COPY), bytes).await?)
+    }
+
     pub(super) async fn exit_kit(
         &mut self,
         wallet: &Wallet,
@@ -242,7 +283,7 @@ impl<S: RecordStore> Records<S> {
         Ok(self.store.put(&format!("{EXIT_KIT}.{name}"), &kit.encode()).await?)
     }
 
-    /// Erases the shares and backups that the stored `wallet` supersedes, and the ordinary key that
+    /// Erases the records of sharings that the stored `wallet` supersedes, and the ordinary key that
     /// it was converted from. Those of later epochs stay: a ceremony may be about to commit them.
     pub(super) async fn erase_superseded(
         &mut self,
@@ -250,7 +291,7 @@ impl<S: RecordStore> Records<S> {
         me: NodeId,
     ) -> Result<(), PartyError> {
         let is_device = wallet.device().node_id() == me;
-        for kind in [SHARE, BACKUP] {
+        for kind in [SHARE, BACKUP, COPY] {
             let active = wallet.sharing_key(kind);
             for key in self.store.list(&format!("{kind}.{}.", wallet.name)).await? {
                 let epoch = key.split('.').nth(2).and_then(|epoch| epoch.parse::<u32>().ok());

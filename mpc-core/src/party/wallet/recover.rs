@@ -178,8 +178,11 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             Ok(wallet) if wallet.origin != terms.origin => wallet,
             result => return self.close_exchange(connection, result).await,
         };
+
+        let makes_copy = self.renews_copy(&wallet).await?;
         let source = KeySource::Held(self.records.wallet_share(&wallet).await?, wallet.server());
-        self.run_ceremony(connection, Command::Finish(request.digest()), source, &terms).await
+        let command = Command::Finish(request.digest());
+        self.run_ceremony(connection, command, source, &terms, makes_copy).await
     }
 
     async fn deal_restored_share(
@@ -200,7 +203,8 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         let source = KeySource::Held(with_device(&share, request.device())?, request.card.server());
         drop(share);
         let terms = RecoveryTerms::of_request(request);
-        self.run_ceremony(connection, Command::Replace(request.digest()), source, &terms).await
+        self.run_ceremony(connection, Command::Replace(request.digest()), source, &terms, false)
+            .await
     }
 
     async fn open_request(
@@ -233,6 +237,11 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             .and_then(|()| ensure(connection.status()?.card == *card, WalletError::WrongWallet));
         if checked.is_err() {
             self.close_exchange(&mut connection, checked).await?;
+        }
+
+        // An interrupted import leaves an identity that the holder of an old secret knows.
+        if connection.local.is_none() {
+            self.refuse_copied_identity().await?;
         }
         Ok(connection)
     }

@@ -6,7 +6,9 @@ use super::ceremony::{KeySource, RecoveryTerms, WalletEnds, with_device};
 use super::commit::CeremonyPlan;
 use super::escrow::Escrow;
 use super::exchange::{Exchange, SignedFrame, parse};
-use super::message::{Command, DeviceHello, ReleasedBackup, ServerHello, WalletStatus};
+use super::message::{
+    Command, DeviceHello, EncryptedCopy, ReleasedBackup, ServerHello, WalletStatus,
+};
 use super::rules::{ReleasedSecrets, ensure};
 use super::seal::Contact;
 use super::wire::Wire as _;
@@ -48,6 +50,12 @@ pub trait WalletPolicy {
     /// `false` once all applications are updated.
     fn allows_identity_release(&self) -> bool {
         true
+    }
+
+    /// Whether the logged-in peer may fetch the wallet's copy, or store its first one. Refuse if the
+    /// wallet's device is revoked. Default: no.
+    fn allows_copy(&mut self, _wallet: &Wallet) -> impl Future<Output = bool> {
+        async { false }
     }
 
     /// Reports a stored change, with the wallet's new state, before the device learns of it. It
@@ -247,6 +255,12 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
                 // The backup stays here: an old copy of the device's disk has the identity too.
                 wallet.verify_backup(&self.records.wallet_backup(&wallet).await?)?;
                 return Ok(CommandOutcome::Reply(wallet.escrow.0));
+            }
+            (Command::FetchCopy, Some(wallet)) => {
+                ensure(policy.allows_copy(&wallet).await, WalletError::CopyRefused)?;
+                let copy = self.records.wallet_copy(&wallet).await?.ok_or(WalletError::NoCopy)?;
+                policy.on_event(WalletEvent::CopyFetched, &wallet);
+                return Ok(CommandOutcome::Reply(EncryptedCopy(copy).to_wire()));
             }
         };
 

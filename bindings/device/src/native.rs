@@ -1,13 +1,14 @@
-//! The interface for Kotlin. Every call blocks, and every signature has its own channel: Android
-//! can stop a process between any two calls.
+//! The interface for Kotlin, Swift and Python. Every call blocks, and every signature has its own
+//! channel: a phone can stop a process between any two calls.
 
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 use std::{cell::RefCell, io, rc::Rc, thread};
 
 use quorate_core::Zeroizing;
 use quorate_core::party::remote::{HttpPost, MAX_HTTP_BODY};
 
+use crate::copy::{CopySecretBytes, copy_secret};
 use crate::error::{DeviceError, ErrorCode, Result};
 use crate::values::{
     Guardians, Item, KeyType, PendingRecovery, RecoveryRequest, Signature, WalletInfo,
@@ -102,6 +103,10 @@ impl HttpPost for AppHost {
 }
 
 impl Host for AppHost {
+    fn unix_ms() -> u64 {
+        UNIX_EPOCH.elapsed().unwrap_or_default().as_millis().try_into().unwrap_or(u64::MAX)
+    }
+
     async fn load(&self) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
         let stored = self.storage.load().map_err(io_error)?;
         let (version, content) = stored.map(|it| (it.version, Zeroizing::new(it.content))).unzip();
@@ -125,18 +130,27 @@ pub struct Wallet {
     transport: Arc<dyn Transport>,
     storage: Arc<dyn Storage>,
     /// Locked for the whole of each call.
-    is_blocked: Mutex<bool>,
+    state: Mutex<HandleState>,
+}
+
+/// The part of a device that outlasts a call.
+#[derive(Default)]
+struct HandleState {
+    is_blocked: bool,
+    copy_secret: Option<CopySecretBytes>,
 }
 
 impl Wallet {
     fn run<T>(&self, operation: impl AsyncFnOnce(&mut Device<AppHost>) -> Result<T>) -> Result<T> {
-        let mut is_blocked = self.is_blocked.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let (transport, storage) = (Arc::clone(&self.transport), Arc::clone(&self.storage));
         let host = AppHost { transport, storage, started: Instant::now(), version: Rc::default() };
         let mut device = Device::new(host, self.name.clone(), &self.server_key)?;
-        device.is_blocked = *is_blocked;
+        device.is_blocked = state.is_blocked;
+        device.copy_secret.clone_from(&state.copy_secret);
+
         let result = futures_executor::block_on(Box::pin(device.run(operation)));
-        *is_blocked = device.is_blocked;
+        state.is_blocked = device.is_blocked;
         result
     }
 }
@@ -151,7 +165,7 @@ impl Wallet {
         transport: Arc<dyn Transport>,
         storage: Arc<dyn Storage>,
     ) -> Self {
-        Self { name, server_key, transport, storage, is_blocked: Mutex::new(false) }
+        Self { name, server_key, transport, storage, state: Mutex::default() }
     }
 
     /// Describes the wallet on this device, if there is one. It needs no network.
@@ -218,6 +232,30 @@ impl Wallet {
     /// Replaces both shares. Addresses stay the same.
     pub fn refresh(&self) -> Result<WalletInfo> {
         self.run(async |it| it.refresh().await)
+    }
+
+    /// Sets the 32 random bytes that encrypt the wallet's copy. They are never stored, so set them
+    /// on every handle of a wallet that has a copy.
+    pub fn set_copy_secret(&self, secret: Vec<u8>) -> Result<()> {
+        let secret = copy_secret(secret)?;
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).copy_secret = Some(secret);
+        Ok(())
+    }
+
+    /// Refreshes the wallet, and has the server keep a copy under the copy secret. Devices with any
+    /// other secret can no longer sign.
+    pub fn enable_copy(&self) -> Result<WalletInfo> {
+        self.run(async |it| it.enable_copy().await)
+    }
+
+    /// Refreshes the wallet without a copy, so that only this device can sign.
+    pub fn disable_copy(&self) -> Result<WalletInfo> {
+        self.run(async |it| it.disable_copy().await)
+    }
+
+    /// Fetches the copy, into an empty storage or over a stale share.
+    pub fn import_copy(&self) -> Result<WalletInfo> {
+        self.run(async |it| it.import_copy().await)
     }
 
     /// Returns the exit kit, if this device created the wallet with an exit key.
