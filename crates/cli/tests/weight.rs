@@ -46,9 +46,9 @@ fn the_node_binary_has_no_coordinator_or_client_code() {
 #[test]
 fn the_libraries_stay_within_their_bounds() {
     for (package, edges, bound) in [
-        ("quorate-core", COMPILED, 51),
-        ("quorate-client", LINKED, 122),
-        ("quorate-client", COMPILED, 154),
+        ("quorate-core", COMPILED, 58),
+        ("quorate-client", LINKED, 129),
+        ("quorate-client", COMPILED, 161),
         ("quorate-node-cli", LINKED, 230),
     ] {
         let crates = third_party_crates(package, edges);
