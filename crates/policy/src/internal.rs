@@ -169,6 +169,15 @@ pub mod transfers {
     pub use crate::tools::report::{is_report_signed_by, report_hash};
 }
 
+/// The amounts that a payload spends, for the wallet server.
+#[cfg(feature = "ethereum")]
+#[cfg(not(quorate_node_only))]
+pub mod spending {
+    pub use crate::tools::spending::{
+        AssetList, Spending, SpendingError, check_limited_asset, wallet_path,
+    };
+}
+
 /// The versions of a request's transaction summary.
 pub mod summary {
     pub use crate::rules::reading::summary::{

@@ -119,6 +119,7 @@
 //! |---|---|
 //! | describing a policy change; warnings | `compare/`; `lint/` |
 //! | comparing the summaries of all nodes; API tokens | `tally.rs`; `token.rs` |
+//! | counting a payload for the wallet server's limits | `spending.rs` |
 
 #![forbid(unsafe_code)]
 #![cfg_attr(

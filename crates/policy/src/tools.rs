@@ -8,6 +8,8 @@ pub mod lint;
 pub(crate) mod prepare;
 pub(crate) mod report;
 mod round_key;
+#[cfg(feature = "ethereum")]
+pub(crate) mod spending;
 pub(crate) mod tally;
 pub mod token;
 pub mod transaction_hash;

@@ -33,6 +33,9 @@ mod message;
 
 pub use self::decoder::Refusal;
 #[cfg(not(quorate_node_only))]
+#[cfg(feature = "ethereum")]
+pub(crate) use self::decoder::outputs::is_discoverable;
+#[cfg(not(quorate_node_only))]
 #[cfg(feature = "bitcoin")]
 pub use self::decoder::slim;
 #[cfg(feature = "bitcoin")]

@@ -5,7 +5,7 @@
 pub(crate) mod address_book;
 pub(crate) mod address_list;
 pub(crate) mod amount_format;
-mod asset;
+pub(crate) mod asset;
 mod authority;
 mod chain_name;
 mod check;

@@ -4,7 +4,7 @@ mod anchor;
 pub(super) mod attempt;
 mod bip322;
 mod data;
-mod outputs;
+pub(super) mod outputs;
 mod owner;
 mod psbt;
 mod refusal;

@@ -7,7 +7,7 @@
 mod error;
 mod execute;
 mod multi_send;
-pub(super) mod safe;
+pub(crate) mod safe;
 pub(super) mod user_operation;
 
 use alloy_dyn_abi::{DynSolType, DynSolValue};

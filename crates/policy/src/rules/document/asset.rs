@@ -19,10 +19,11 @@ pub(super) fn read_asset(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> 
     let chain = table.required("chain", problems, |v, p| read_chain(v, p));
     let asset = table.required("asset", problems, |v, p| v.parsed(p, Asset::read));
     let name = table.required("name", problems, |v, p| v.parsed(p, parse_name));
-    let decimals = table.required("decimals", problems, |v, p| match u8::try_from(v.number(p)?) {
-        Ok(decimals @ ..=MAX_DECIMALS) => Some(decimals),
-        _ => v.fault(format!("a token has at most {MAX_DECIMALS} decimals"), p),
-    });
+    let decimals =
+        table.required("decimals", problems, |v, p| match check_decimals(v.number(p)?) {
+            Ok(decimals) => Some(decimals),
+            Err(message) => v.fault(message, p),
+        });
     table.finish(problems);
     let entry = AssetEntry { chain: chain?, asset: asset?, name: name?, decimals: decimals? };
     match check_on_chain(&entry) {
@@ -31,8 +32,15 @@ pub(super) fn read_asset(value: &Value<'_, '_>, problems: &mut Problems<'_>) -> 
     }
 }
 
+pub(crate) fn check_decimals(decimals: u32) -> Result<u8, String> {
+    match u8::try_from(decimals) {
+        Ok(decimals @ ..=MAX_DECIMALS) => Ok(decimals),
+        _ => Err(format!("a token has at most {MAX_DECIMALS} decimals")),
+    }
+}
+
 /// Rejects an entry that contradicts the chain's native coin, or names a token of another chain.
-fn check_on_chain(entry: &AssetEntry) -> Result<(), String> {
+pub(crate) fn check_on_chain(entry: &AssetEntry) -> Result<(), String> {
     let (chain, coin) = (entry.chain, entry.chain.coin());
     match token_address(entry.asset) {
         None if coin.is_named() => {
@@ -51,7 +59,7 @@ fn check_on_chain(entry: &AssetEntry) -> Result<(), String> {
     }
 }
 
-fn parse_name(text: &str) -> Result<String, String> {
+pub(crate) fn parse_name(text: &str) -> Result<String, String> {
     let is_name = text.len() <= MAX_NAME && is_symbol(text);
     is_name.then(|| text.to_owned()).ok_or_else(|| {
         format!(

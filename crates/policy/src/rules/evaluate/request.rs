@@ -6,14 +6,14 @@ use super::Facts;
 use super::reason::{Code, Reason};
 use crate::base::amount::Amount;
 use crate::base::bounds::MAX_SKEW_MS;
-use crate::base::id::PrincipalId;
+use crate::base::id::{PrincipalId, WalletId};
 use crate::base::time::format_utc;
 use crate::chains::conflict;
 use crate::chains::context::{DecodeContext, SummaryVersion};
 use crate::chains::intent::SignedIntent;
 use crate::chains::payload::has_authorization;
 use crate::chains::transaction::{self, Remarks, Transaction, Transfer, Violation, WalletKeys};
-use crate::chains::types::{Address, Asset, Kind};
+use crate::chains::types::{Address, Asset, Chain, Kind};
 use crate::rules::decode::context::decode_context;
 use crate::rules::decode::request::decode_from;
 use crate::rules::deposit::{Sender, resolve_sender};
@@ -108,55 +108,21 @@ impl<'d> Request<'d> {
         match (transaction, initiator) {
             (Some(transaction), Some(initiator)) if reasons.is_empty() => {
                 let initiator = (initiator, has_authorization(&intent.raw_tx));
-                Self::add_up(document, (wallet, sender.path), version, initiator, transaction)
+                Self::new(document, (wallet, sender.path), version, initiator, transaction)
                     .map_err(|reason| vec![reason])
             }
             _ => Err(reasons),
         }
     }
 
-    fn add_up(
+    fn new(
         document: &'d Document,
         (wallet, path): (&'d Wallet, Vec<u32>),
         version: SummaryVersion,
         (initiator, is_by_passkey): (PrincipalId, bool),
         (transaction, remarks): (Transaction, Remarks),
     ) -> Result<Self, Reason> {
-        let fee = Debit {
-            wallet: wallet.id.clone(),
-            chain: wallet.chain,
-            destination: None,
-            asset: Asset::Native,
-            amount: transaction.fee_max.saturating_add(transaction.rent),
-        };
-
-        let is_counted = |index: &usize| {
-            !transaction.caveats.deposit.is_exempt(*index) && !remarks.calls.is_exempt(*index)
-        };
-        let counted = transaction.transfers.iter().enumerate().filter(|(at, _)| is_counted(at));
-        let transfers = counted.map(|(index, transfer)| Debit {
-            destination: Some(transfer.to),
-            asset: transfer.asset,
-            amount: remarks.counted_amounts.get(&index).copied().unwrap_or(transfer.amount),
-            ..fee.clone()
-        });
-        let mut debits: Vec<Debit> = transfers.collect();
-        super::wrapped::add_coin_debits(&mut debits);
-
-        let mut totals: BTreeMap<Asset, Amount> = BTreeMap::new();
-        for debit in &debits {
-            let total = totals.entry(debit.asset).or_insert(Amount::ZERO);
-            *total = total.checked_add(debit.amount).ok_or_else(|| {
-                Reason::new(
-                    Code::Undecodable,
-                    format!("the transfers of {} add up to more than 2^256 - 1", debit.asset),
-                )
-            })?;
-        }
-        // Saturating, because an unlimited allowance of the native coin is already the maximum.
-        let native = totals.entry(Asset::Native).or_insert(Amount::ZERO);
-        *native = native.saturating_add(fee.amount);
-        debits.push(fee);
+        let (debits, totals) = add_up(&wallet.id, wallet.chain, &transaction, &remarks)?;
 
         let sweeps = transaction.caveats.deposit.sweeps.keys();
         let sweeps = sweeps.filter_map(|index| transaction.transfers.get(*index));
@@ -200,7 +166,7 @@ impl<'d> Request<'d> {
         let sender = (self.wallet, self.path.clone());
         let initiator = (transfer.initiator.clone(), transfer.is_by_passkey);
         let payment =
-            Self::add_up(self.document, sender, self.version, initiator, (transaction, remarks))?;
+            Self::new(self.document, sender, self.version, initiator, (transaction, remarks))?;
         Ok(Self { debits: self.debits.clone(), ..payment })
     }
 
@@ -264,6 +230,51 @@ impl<'d> Request<'d> {
             );
         }
     }
+}
+
+/// Returns the debits of a transaction, and the total outflow of each asset.
+pub(crate) fn add_up(
+    wallet: &WalletId,
+    chain: Chain,
+    transaction: &Transaction,
+    remarks: &Remarks,
+) -> Result<(Vec<Debit>, BTreeMap<Asset, Amount>), Reason> {
+    let fee = Debit {
+        wallet: wallet.clone(),
+        chain,
+        destination: None,
+        asset: Asset::Native,
+        amount: transaction.fee_max.saturating_add(transaction.rent),
+    };
+
+    let is_counted = |index: &usize| {
+        !transaction.caveats.deposit.is_exempt(*index) && !remarks.calls.is_exempt(*index)
+    };
+    let counted = transaction.transfers.iter().enumerate().filter(|(at, _)| is_counted(at));
+    let transfers = counted.map(|(index, transfer)| Debit {
+        destination: Some(transfer.to),
+        asset: transfer.asset,
+        amount: remarks.counted_amounts.get(&index).copied().unwrap_or(transfer.amount),
+        ..fee.clone()
+    });
+    let mut debits: Vec<Debit> = transfers.collect();
+    super::wrapped::add_coin_debits(&mut debits);
+
+    let mut totals: BTreeMap<Asset, Amount> = BTreeMap::new();
+    for debit in &debits {
+        let total = totals.entry(debit.asset).or_insert(Amount::ZERO);
+        *total = total.checked_add(debit.amount).ok_or_else(|| {
+            Reason::new(
+                Code::Undecodable,
+                format!("the transfers of {} add up to more than 2^256 - 1", debit.asset),
+            )
+        })?;
+    }
+    // Saturating, because an unlimited allowance of the native coin is already the maximum.
+    let native = totals.entry(Asset::Native).or_insert(Amount::ZERO);
+    *native = native.saturating_add(fee.amount);
+    debits.push(fee);
+    Ok((debits, totals))
 }
 
 fn decode(

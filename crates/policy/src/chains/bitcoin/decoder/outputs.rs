@@ -173,7 +173,7 @@ fn change(
 }
 
 /// Returns whether wallet software would find change at this relative path.
-fn is_discoverable(below: &[u32]) -> bool {
+pub(crate) fn is_discoverable(below: &[u32]) -> bool {
     matches!(below, [] | [0..=MAX_CHANGE_NUMBER] | [0 | 1, 0..=MAX_CHANGE_NUMBER])
 }
 

@@ -18,7 +18,7 @@ use crate::chains::types::{Address, Kind};
 /// The `encodeType` string of a confirmation.
 pub(in crate::chains::evm) const TYPE: &str = "SafeTx(address to,uint256 value,bytes data,uint8 operation,uint256 safeTxGas,uint256 baseGas,uint256 gasPrice,address gasToken,address refundReceiver,uint256 nonce)";
 /// `execTransaction`: the fields of [`TYPE`], with `bytes signatures` in place of the nonce.
-pub(in crate::chains::evm) const EXEC_TRANSACTION: [u8; 4] = [0x6a, 0x76, 0x12, 0x02];
+pub(crate) const EXEC_TRANSACTION: [u8; 4] = [0x6a, 0x76, 0x12, 0x02];
 
 /// The fields that both forms share.
 struct SafeTransaction<'d> {

@@ -1,0 +1,214 @@
+//! Counts what a payload spends, as evaluation does, for a signer that has limits but no policy.
+
+use std::collections::BTreeMap;
+
+use crate::base::amount::Amount;
+use crate::base::id::{RuleId, WalletId};
+use crate::base::path::{parse_path, path_text};
+use crate::chains::bitcoin::is_discoverable;
+use crate::chains::calls::definition::FunctionDefinition;
+use crate::chains::context::entries::{AssetEntry, SmartAccounts};
+use crate::chains::context::queries::PolicyQueries;
+use crate::chains::context::{DecodeContext, SummaryVersion, WalletPolicy};
+use crate::chains::evm::accounts::safe::EXEC_TRANSACTION;
+use crate::chains::family::WalletRef;
+use crate::chains::payload::PayloadKind;
+use crate::chains::refusal::DecodeError;
+use crate::chains::token_address;
+use crate::chains::transaction::{Remarks, Transaction, WalletKeys};
+use crate::chains::types::{Address, Asset, Chain, Kind, Selector};
+use crate::rules::decode::decode_with_remarks;
+use crate::rules::document::asset::{check_decimals, check_on_chain, parse_name};
+use crate::rules::document::units::format::network_unit_among;
+use crate::rules::evaluate::request::add_up;
+
+/// A decoded payload and the amounts that limits count for it.
+#[derive(Clone, Debug)]
+pub struct Spending {
+    /// The payload, in version 2 of the summary.
+    pub transaction: Transaction,
+    /// The outflow of each asset. That of the native coin includes the highest fee and the rent.
+    pub totals: BTreeMap<Asset, Amount>,
+    /// Whether it has an unknown call or unknown typed data, so that it may spend more.
+    pub has_unknown_effect: bool,
+}
+
+/// The reason why a payload cannot be counted.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum SpendingError {
+    /// The decoder refuses it.
+    #[error(transparent)]
+    Refused(#[from] DecodeError),
+    /// It has an effect that no wallet may have.
+    #[error("{0}")]
+    Violation(String),
+}
+
+/// The names and decimals of assets, which also decide how token ids are counted.
+#[derive(Clone, Debug, Default)]
+pub struct AssetList(Vec<AssetEntry>);
+
+impl AssetList {
+    /// Adds an entry, under the rules for a policy's `[[asset]]`.
+    ///
+    /// # Errors
+    /// The rule that the entry breaks.
+    pub fn add(
+        &mut self,
+        (chain, asset): (Chain, Asset),
+        name: &str,
+        decimals: u8,
+    ) -> Result<(), String> {
+        let (name, decimals) = (parse_name(name)?, check_decimals(decimals.into())?);
+        let entry = AssetEntry { chain, asset, name, decimals };
+        check_on_chain(&entry)?;
+
+        let mut on_chain = self.0.iter().filter(|it| it.chain == chain);
+        if on_chain.any(|it| it.asset == asset || it.name.eq_ignore_ascii_case(&entry.name)) {
+            return Err("an earlier entry has this asset or name; remove one".to_owned());
+        }
+        self.0.push(entry);
+        Ok(())
+    }
+
+    /// Returns the symbol and the decimals of an asset, unless it is a token without an entry.
+    #[must_use]
+    pub fn unit(&self, chain: Chain, asset: Asset) -> Option<(&str, u8)> {
+        network_unit_among(&self.0, chain, asset)
+    }
+
+    /// Decodes a transaction or message for the wallet at `path`, and counts it. Never panics.
+    ///
+    /// # Errors
+    /// [`SpendingError`].
+    pub fn count(
+        &self,
+        chain: Chain,
+        raw: &[u8],
+        keys: &dyn WalletKeys,
+        path: &[u32],
+    ) -> Result<Spending, SpendingError> {
+        if PayloadKind::of(raw).is_some() {
+            return Err(violation("this is a relayer's payload; send the transaction itself"));
+        }
+
+        let id = WalletId::parse("wallet").map_err(violation)?;
+        let policy = WalletPolicy {
+            id: &id,
+            path,
+            key_id: &[0; 32],
+            kinds: &Kind::ALL.into(),
+            children: None,
+            fee_allowance: None,
+            default_fee_cap: Amount::ZERO,
+            assets: &self.0,
+            smart_accounts: &SmartAccounts::new(),
+            queries: &OnlyLimits,
+        };
+        let context = DecodeContext { version: SummaryVersion::V2, policy: Some(policy) };
+        let (transaction, mut remarks) =
+            decode_with_remarks(&WalletRef { chain, keys, path, context }, raw)?;
+        check_violations(&remarks, path)?;
+
+        self.count_token_id_zero(chain, &transaction, &mut remarks);
+        let (_, totals) =
+            add_up(&id, chain, &transaction, &remarks).map_err(|it| violation(it.message))?;
+        let has_unknown_effect = has_unknown_effect(&transaction, &remarks);
+        Ok(Spending { transaction, totals, has_unknown_effect })
+    }
+
+    /// ERC-721 shares `approve` and `transferFrom` with ERC-20, with an id in place of the amount.
+    /// Item 0 would be free, so zero counts as one unless the token is known to be divisible.
+    fn count_token_id_zero(&self, chain: Chain, transaction: &Transaction, remarks: &mut Remarks) {
+        for (index, transfer) in transaction.transfers.iter().enumerate() {
+            let may_be_collection = matches!(transfer.asset, Asset::Erc20(_))
+                && self.unit(chain, transfer.asset).is_none_or(|(_, decimals)| decimals == 0);
+            if may_be_collection && transfer.amount.is_zero() {
+                remarks.counted_amounts.insert(index, Amount::from_u64(1));
+            }
+        }
+    }
+}
+
+/// Checks that a limit on this asset would count something on this chain.
+///
+/// # Errors
+/// The reason why it would not.
+pub fn check_limited_asset(chain: Chain, asset: Asset) -> Result<(), &'static str> {
+    if token_address(asset).is_some_and(|token| !token.is_on(chain)) {
+        return Err("the token does not belong to this chain; correct one of them");
+    }
+    if chain.implementation().contracts().and_then(|it| it.coin_token(chain)) == Some(asset) {
+        return Err("this token is the chain's coin; name the asset \"native\"");
+    }
+    Ok(())
+}
+
+/// Reads a wallet's path as a policy writes it.
+///
+/// # Errors
+/// The expected form.
+pub fn wallet_path(text: &str) -> Result<Vec<u32>, &'static str> {
+    parse_path(text)
+}
+
+fn violation(message: impl core::fmt::Display) -> SpendingError {
+    SpendingError::Violation(message.to_string())
+}
+
+fn check_violations(remarks: &Remarks, path: &[u32]) -> Result<(), SpendingError> {
+    if let Some(found) = &remarks.violation {
+        return Err(violation(format!("{}; {}", found.message, found.remedy)));
+    }
+    if remarks.is_attempt_only {
+        return Err(violation("only a relayer may create or reclaim a marker; use another seed"));
+    }
+
+    // The decoder takes the address of any input for change, and anyone can fund a remote address.
+    let is_remote = |change: &&Vec<u32>| !change.strip_prefix(path).is_some_and(is_discoverable);
+    match remarks.terms.change_paths.iter().find(is_remote) {
+        Some(change) => Err(violation(format!(
+            "wallet software would not find change at {}; use another change address",
+            path_text(change)
+        ))),
+        None => Ok(()),
+    }
+}
+
+fn has_unknown_effect(transaction: &Transaction, remarks: &Remarks) -> bool {
+    let mut kinds = transaction.transfers.iter().map(|transfer| transfer.kind);
+    // Any contract can have the selector of a Safe's `execTransaction`.
+    let mut selectors = remarks.calls.frames().iter().filter_map(|frame| frame.selector);
+    kinds.any(|kind| matches!(kind, Kind::ContractCall | Kind::TypedData))
+        || selectors.any(|selector| selector == Selector(EXEC_TRANSACTION))
+}
+
+/// The answers of a policy that limits every asset and has no other rule.
+#[derive(Debug)]
+struct OnlyLimits;
+
+impl PolicyQueries for OnlyLimits {
+    fn paths_of_key(&self, _: &[u8; 32]) -> Vec<&[u32]> {
+        Vec::new()
+    }
+
+    fn function(&self, _: &WalletId, _: &Address, _: Selector) -> Option<FunctionDefinition<'_>> {
+        None
+    }
+
+    fn names_coin(&self, _: &WalletId) -> bool {
+        true
+    }
+
+    fn restricts_token_only(&self, _: &WalletId, _: Asset) -> Option<&RuleId> {
+        None
+    }
+
+    fn bounds_amount(&self, _: &WalletId, _: Asset) -> bool {
+        true
+    }
+
+    fn restricts_amount(&self, _: &WalletId, _: Asset) -> bool {
+        false
+    }
+}
