@@ -5,6 +5,8 @@ mod client;
 mod config;
 mod database;
 mod error;
+#[cfg(feature = "review")]
+pub mod review;
 mod server;
 mod storage;
 
