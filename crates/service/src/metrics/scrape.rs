@@ -154,7 +154,7 @@ impl Scrape {
     }
 
     /// Encodes the snapshot in the Prometheus text format.
-    pub(super) fn text(self: &Arc<Self>) -> Result<String, fmt::Error> {
+    pub(crate) fn text(self: &Arc<Self>) -> Result<String, fmt::Error> {
         let mut registry = Registry::with_prefix(PREFIX);
         registry.register_collector(Box::new(Arc::clone(self)));
         let mut text = String::new();

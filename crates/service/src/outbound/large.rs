@@ -1,4 +1,4 @@
-//! Calls to chain nodes, whose responses are large and whose APIs have several paths.
+//! Calls to chain nodes and login providers, which have large responses, several paths or `GET`.
 
 use core::time::Duration;
 use std::sync::{Arc, Mutex};
@@ -31,4 +31,19 @@ pub async fn post_below(
 ) -> Result<Answer, CallError> {
     let target = caller.0.target.below(path).map_err(|_| CallError::Header(":path".to_owned()))?;
     caller.post_to(&target, headers, body).await
+}
+
+/// Like [`Caller::post`], with the method `GET`.
+///
+/// # Errors
+/// [`CallError`] if there is no complete response.
+#[cfg(not(quorate_node_only))]
+pub async fn get(caller: &Caller) -> Result<Answer, CallError> {
+    let Shared { target, timeout, .. } = &*caller.0;
+    let mut request = Caller::request(target, &[], hyper::body::Bytes::new())?;
+    *request.method_mut() = hyper::Method::GET;
+    request.headers_mut().remove(hyper::header::CONTENT_TYPE);
+
+    let answer = tokio::time::timeout(*timeout, caller.exchange(request)).await;
+    answer.map_err(|_| CallError::TimedOut(*timeout))?
 }

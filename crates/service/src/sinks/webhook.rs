@@ -83,6 +83,16 @@ impl Key {
     }
 }
 
+/// Returns the value of `webhook-signature` for `content`, which is `ID.TIMESTAMP.BODY`.
+pub(crate) fn signatures(keys: &[Key], endpoint_id: Option<&str>, content: &str) -> String {
+    let mut all: Vec<_> = keys.iter().map(|key| key.sign("v1a", content.as_bytes())).collect();
+    if let Some(endpoint_id) = endpoint_id {
+        let digest = Sha256::digest(format!("{endpoint_id}.{content}"));
+        all.extend(keys.iter().map(|key| key.sign("v2a", &digest)));
+    }
+    all.join(" ")
+}
+
 #[derive(Debug)]
 pub(super) struct Webhook {
     caller: Caller,
@@ -122,7 +132,8 @@ impl Webhook {
         let Some(body) = self.payload(origin, record) else {
             return Ok(());
         };
-        let signatures = self.signatures(&format!("{id}.{now}.{body}"));
+        let content = format!("{id}.{now}.{body}");
+        let signatures = signatures(&self.keys, self.endpoint_id.as_deref(), &content);
         let headers = [
             ("webhook-id", id.as_str()),
             ("webhook-timestamp", &now),
@@ -139,17 +150,6 @@ impl Webhook {
             status => format!("the receiver answers with status {status}"),
         };
         Err(Failure { why, retry_after: answer.retry_after, gone: answer.status == GONE })
-    }
-
-    /// Returns the value of `webhook-signature`.
-    fn signatures(&self, content: &str) -> String {
-        let keys = self.keys.iter();
-        let mut all: Vec<_> = keys.clone().map(|key| key.sign("v1a", content.as_bytes())).collect();
-        if let Some(endpoint_id) = &self.endpoint_id {
-            let digest = Sha256::digest(format!("{endpoint_id}.{content}"));
-            all.extend(keys.map(|key| key.sign("v2a", &digest)));
-        }
-        all.join(" ")
     }
 
     /// Returns the request body, or `None` if the format has no event for the entry.
