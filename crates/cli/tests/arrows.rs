@@ -49,7 +49,20 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
         ),
         ("quorate", all.iter().copied().chain(["quorate-node-cli", "quorate-relayer"]).collect()),
         ("quorate-wallet-client", BTreeSet::from(["quorate-core"])),
-        ("quorate-wallet-server", BTreeSet::from(["quorate-core", "quorate-wallet-client"])),
+        (
+            "quorate-wallet-server",
+            BTreeSet::from(["quorate-core", "quorate-policy", "quorate-wallet-client"]),
+        ),
+        (
+            "quorate-wallet-server-cli",
+            BTreeSet::from([
+                "quorate-core",
+                "quorate-keystore",
+                "quorate-proto",
+                "quorate-service",
+                "quorate-wallet-server",
+            ]),
+        ),
         ("all-chains", BTreeSet::from(["quorate-policy"])),
         ("quickstart", BTreeSet::from(["quorate-core"])),
         ("quorate-testkit", BTreeSet::from(["quorate-policy", "quorate-proto"])),

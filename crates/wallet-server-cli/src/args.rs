@@ -1,0 +1,151 @@
+//! The command line.
+
+use std::path::PathBuf;
+
+use clap::{Parser, Subcommand};
+
+/// Holds the server's half of 2-of-2 wallets, and signs only what it has decoded and charged.
+#[derive(Debug, Parser)]
+#[command(name = "quorate-wallet-server", version)]
+pub(crate) struct Args {
+    /// The configuration file.
+    #[arg(long, global = true, value_name = "FILE", env = "QUORATE_WALLET_CONFIG")]
+    #[arg(default_value = "wallet-server.toml")]
+    pub(crate) config: PathBuf,
+    /// Print the result as one JSON object.
+    #[arg(long, global = true)]
+    pub(crate) json: bool,
+    #[command(subcommand)]
+    pub(crate) command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Write the configuration, create the keys and databases, and print the server's key.
+    Init(InitArgs),
+    /// Serve devices until SIGTERM or SIGINT.
+    Run,
+    /// Check the configuration, the keys and the databases, and print the public keys.
+    Check,
+    /// List wallets by name.
+    List {
+        /// Start after this wallet.
+        #[arg(long, value_name = "WALLET")]
+        after: Option<String>,
+        /// The most wallets to list.
+        #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..))]
+        count: u16,
+    },
+    /// Show one wallet, or those of one account.
+    Show {
+        /// The wallet's name.
+        #[arg(required_unless_present = "subject", conflicts_with = "subject")]
+        wallet: Option<String>,
+        /// The `sub` of the account's tokens.
+        #[arg(long)]
+        subject: Option<String>,
+    },
+    #[command(flatten)]
+    Wallet(WalletCommand),
+    /// Thaw the frozen wallets that lost only charges, and list the others.
+    Thaw,
+    /// Bind an empty vault in place of a lost one, and cancel every recovery. Stop all replicas first.
+    ReplaceVault,
+    /// Decrypt every share, for example in a restored backup.
+    Verify,
+    /// Rotate the master key.
+    #[command(subcommand)]
+    Rotate(RotateCommand),
+    /// Encrypt a key's file under seals, in place of any earlier ones.
+    Seal {
+        /// `secret` or `master-NUMBER`.
+        key: String,
+        /// The NAME of a table `[seal.NAME]`. Any one of the seals opens the key.
+        #[arg(long = "seal", value_name = "NAME", required = true)]
+        seals: Vec<String>,
+    },
+}
+
+/// The subcommands that change one wallet.
+#[derive(Debug, Subcommand)]
+pub(crate) enum WalletCommand {
+    /// Refuse a device everything, including its veto. First identify the owner without the login.
+    Revoke {
+        /// The wallet's name.
+        wallet: String,
+        /// The device's key, as `show` prints it.
+        #[arg(long, value_name = "KEY")]
+        device: String,
+    },
+    /// Withdraw a wallet's revocations, for the device and all its copies.
+    Reinstate {
+        /// The wallet's name.
+        wallet: String,
+        /// Withdraw only the revocation that `accept-rollback` made.
+        #[arg(long)]
+        rollback_only: bool,
+    },
+    /// Allow signing again after three failed checks.
+    Unblock {
+        /// The wallet's name.
+        wallet: String,
+    },
+    /// Cancel a pending recovery for the owner.
+    CancelRecovery {
+        /// The wallet's name.
+        wallet: String,
+    },
+    /// Thaw one wallet, and revoke its device if it lost more than charges. First reach the owner.
+    AcceptRollback {
+        /// The wallet's name.
+        wallet: String,
+    },
+    /// Freeze a wallet whose loss a new vault cannot detect.
+    Freeze {
+        /// The wallet's name.
+        wallet: String,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum RotateCommand {
+    /// Write the next master key to the key folder.
+    Add {
+        /// Seal the key under the table `[seal.NAME]`.
+        #[arg(long = "seal", value_name = "NAME")]
+        seals: Vec<String>,
+    },
+    /// Make a master key current, and rewrap every share. First restart every replica with the key.
+    Activate {
+        /// The key's number.
+        number: u32,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct InitArgs {
+    /// The issuer of your OpenID Connect provider, exactly as in its tokens.
+    #[arg(long, value_name = "URL")]
+    pub(crate) issuer: String,
+    /// The `aud` of its tokens, usually your client ID.
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) audience: String,
+    /// Your receiver of events. It must tell owners about recoveries.
+    #[arg(long, value_name = "URL")]
+    pub(crate) events_url: String,
+    /// A limit per wallet, such as "ethereum:1,native,0.5 ETH,1d". An integer is in base units.
+    #[arg(long = "limit", value_name = "CHAIN,ASSET,AMOUNT,WINDOW", required = true)]
+    pub(crate) limits: Vec<String>,
+    /// The symbol and decimals of a token or a test chain's coin, such as "ethereum:31337,native,ETH,18".
+    #[arg(long = "asset", value_name = "CHAIN,ASSET,SYMBOL,DECIMALS")]
+    pub(crate) assets: Vec<String>,
+    /// The origin of a web page that may call the server.
+    #[arg(long = "origin", value_name = "URL")]
+    pub(crate) origins: Vec<String>,
+    /// The address and port for devices.
+    #[arg(long, value_name = "ADDRESS", default_value = crate::config::DEFAULT_LISTEN)]
+    pub(crate) listen: String,
+    /// Let a login fetch the encrypted copy of its device's share, for a second device.
+    #[arg(long)]
+    pub(crate) allow_copies: bool,
+}

@@ -1,0 +1,42 @@
+//! Dispatches the subcommands.
+
+mod init;
+mod maintenance;
+mod run;
+mod wallets;
+
+use tracing::Level;
+
+use crate::args::{Args, Command, RotateCommand};
+use crate::config::Config;
+use crate::failure::Result;
+use crate::output::start_logging;
+
+pub(crate) async fn execute(args: &Args) -> Result<()> {
+    let config = match &args.command {
+        Command::Init(init) => init::prepare(&args.config, init)?,
+        _ => Config::load(&args.config)?,
+    };
+    let config = &config;
+    start_logging(if matches!(args.command, Command::Run) { config.log } else { Level::WARN });
+
+    let report = match &args.command {
+        Command::Run => return run::run(config, args.json).await,
+        Command::Init(_) => init::finish(config, &args.config).await,
+        Command::Check => maintenance::check(config).await,
+        Command::List { after, count } => wallets::list(config, after.as_deref(), *count).await,
+        Command::Show { wallet, subject } => {
+            wallets::show(config, wallet.as_deref(), subject.as_deref()).await
+        }
+        Command::Wallet(command) => wallets::change(config, command).await,
+        Command::Thaw => maintenance::thaw(config).await,
+        Command::ReplaceVault => maintenance::replace_vault(config).await,
+        Command::Verify => maintenance::verify(config).await,
+        Command::Rotate(RotateCommand::Add { seals }) => maintenance::add_key(config, seals),
+        Command::Rotate(RotateCommand::Activate { number }) => {
+            maintenance::activate_key(config, *number).await
+        }
+        Command::Seal { key, seals } => maintenance::seal(config, key, seals),
+    };
+    report?.print(args.json)
+}

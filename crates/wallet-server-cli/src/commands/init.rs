@@ -1,0 +1,95 @@
+//! `init`: writes a configuration and its keys.
+
+use std::fs::{self, DirBuilder};
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::Path;
+
+use quorate_keystore::write_private;
+use quorate_proto::internal::disk::folder_of;
+use serde_json::json;
+
+use super::maintenance;
+use crate::args::InitArgs;
+use crate::config::{Config, DatabaseSettings};
+use crate::failure::{Failure, Result};
+use crate::keys::{SECRET, master_key_name};
+use crate::output::Report;
+
+/// Writes the files, but only after it has checked the arguments and that none of them exists.
+pub(super) fn prepare(path: &Path, args: &InitArgs) -> Result<Config> {
+    let text = configuration(args)?;
+    let config = Config::from_text(path, &text)?;
+
+    let databases = [&config.database, &config.vault].into_iter().filter_map(|it| match it {
+        DatabaseSettings::Sqlite(file) => Some(file.as_path()),
+        DatabaseSettings::Postgres { .. } => None,
+    });
+    let paths = Vec::from_iter([path, &config.keys.path].into_iter().chain(databases));
+    if let Some(existing) = paths.iter().find(|it| it.symlink_metadata().is_ok()) {
+        return Err(Failure::Invalid(format!(
+            "{} exists, so nothing was written; use `run`, or --config in an empty folder",
+            existing.display()
+        )));
+    }
+
+    fs::create_dir_all(folder_of(path))
+        .and_then(|()| DirBuilder::new().mode(0o700).create(&config.keys.path))
+        .map_err(Failure::system(&format!("create {}", config.keys.path.display())))?;
+    config.keys.create(SECRET, &[])?;
+    config.keys.create(&master_key_name(1), &[])?;
+    config.keys.create_webhook_key()?;
+    write_private(path, text.as_bytes())?;
+    Ok(config)
+}
+
+/// Creates the databases, and reports the public keys.
+pub(super) async fn finish(config: &Config, path: &Path) -> Result<Report> {
+    let report = maintenance::check(config).await?;
+    let text = format!(
+        "Wrote {}. Back up {} now: without it, no wallet can sign or be recovered.\n{}",
+        path.display(),
+        config.keys.path.display(),
+        report.text
+    );
+    Ok(Report { text, ..report })
+}
+
+/// JSON's strings, and lists of them, are valid TOML.
+fn configuration(args: &InitArgs) -> Result<String> {
+    let mut text = format!(
+        "listen = {}\norigins = {}\nallow_copies = {}\n\n\
+        [login]\nissuer = {}\naudience = {}\n\n[events]\nurl = {}\n",
+        json!(args.listen),
+        json!(args.origins),
+        args.allow_copies,
+        json!(args.issuer),
+        json!(args.audience),
+        json!(args.events_url),
+    );
+
+    for limit in &args.limits {
+        let [chain, asset, amount, window] = fields("--limit", limit)?.map(|it| json!(it));
+        text += &format!(
+            "\n[[limit]]\nchain = {chain}\nasset = {asset}\namount = {amount}\nwindow = {window}\n"
+        );
+    }
+    for entry in &args.assets {
+        let [chain, asset, name, decimals] = fields("--asset", entry)?;
+        let decimals = decimals.parse::<u8>().map_or_else(|_| json!(decimals), |it| json!(it));
+        let [chain, asset, name] = [chain, asset, name].map(|it| json!(it));
+        text += &format!(
+            "\n[[asset]]\nchain = {chain}\nasset = {asset}\nname = {name}\ndecimals = {decimals}\n"
+        );
+    }
+    Ok(text)
+}
+
+fn fields<'a>(flag: &str, value: &'a str) -> Result<[&'a str; 4]> {
+    let fields: Vec<_> = value.split(',').map(str::trim).collect();
+    fields.try_into().map_err(|_| {
+        Failure::Invalid(format!(
+            "{flag} {value:?} does not have four values; separate them by commas, and write \
+            decimals with a point"
+        ))
+    })
+}

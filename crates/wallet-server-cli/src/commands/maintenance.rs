@@ -1,0 +1,83 @@
+//! The subcommands for keys and databases as a whole.
+
+use serde_json::json;
+
+use crate::backend::ConfiguredBackend;
+use crate::config::Config;
+use crate::failure::{Failure, Result};
+use crate::keys::master_key_name;
+use crate::output::Report;
+use crate::{storage, tls};
+
+pub(super) async fn check(config: &Config) -> Result<Report> {
+    // Reads the other files that `run` needs.
+    ConfiguredBackend::new(config)?;
+    config.tls.as_ref().map(|(cert, key)| tls::acceptor(cert, key)).transpose()?;
+    for ca in [&config.replica_ca, &config.login.issuer.ca].into_iter().flatten() {
+        tls::client(ca)?;
+    }
+
+    let server_key = hex::encode(storage::open(config).await?.identity().as_bytes());
+    let webhook_key = config.keys.webhook_key()?.public();
+    Ok(Report {
+        text: format!("server key: {server_key}\nwebhook key: {webhook_key}"),
+        json: json!({"server_key": server_key, "webhook_key": webhook_key}),
+    })
+}
+
+pub(super) async fn thaw(config: &Config) -> Result<Report> {
+    let report = storage::open(config).await?.thaw_all().await?;
+
+    let mut text = format!("Wallets thawed: {}.", report.thawed.len());
+    if !report.frozen.is_empty() {
+        text += " These stay frozen; reach each owner before `accept-rollback`:\n";
+        text += &report.frozen.join("\n");
+    }
+    Ok(Report { text, json: json!({"thawed": report.thawed, "frozen": report.frozen}) })
+}
+
+pub(super) async fn replace_vault(config: &Config) -> Result<Report> {
+    let server_key = hex::encode(storage::replace_vault(config).await?.identity().as_bytes());
+    let text = "The new vault is bound. If the database is a backup, run `freeze` for each wallet \
+        that was refreshed, recovered or revoked since, before any replica starts.";
+    Ok(Report { text: text.to_owned(), json: json!({"server_key": server_key}) })
+}
+
+pub(super) async fn verify(config: &Config) -> Result<Report> {
+    let unreadable = storage::open(config).await?.verify_shares().await?;
+    if !unreadable.is_empty() {
+        let names = unreadable.join(", ");
+        return Err(Failure::Check(format!("unreadable shares in {names}; use another backup")));
+    }
+    Ok(Report { text: "Every share is readable.".to_owned(), json: json!({"verified": true}) })
+}
+
+pub(super) fn add_key(Config { keys, .. }: &Config, seals: &[String]) -> Result<Report> {
+    let number = keys.master_keys()?.last().map_or(1, |last| last.saturating_add(1));
+    let name = master_key_name(number);
+    keys.create(&name, seals)?;
+
+    let text = format!(
+        "Wrote {}. Back it up, restart every replica with it, and then run `rotate activate {number}`.",
+        keys.file(&name).display()
+    );
+    Ok(Report { text, json: json!({"number": number}) })
+}
+
+pub(super) async fn activate_key(config: &Config, number: u32) -> Result<Report> {
+    let storage = storage::open(config).await?;
+    storage.activate_master_key(number).await?;
+    let rewrapped = storage.rewrap_shares().await?;
+
+    let text = format!(
+        "Master key {number} is current; records rewrapped: {rewrapped}. Verify a new backup with \
+        this key alone before you remove earlier keys."
+    );
+    Ok(Report { text, json: json!({"number": number, "rewrapped": rewrapped}) })
+}
+
+pub(super) fn seal(Config { keys, .. }: &Config, key: &str, seals: &[String]) -> Result<Report> {
+    keys.seal(key, seals)?;
+    let text = format!("{} now opens with: {}", keys.file(key).display(), seals.join(", "));
+    Ok(Report { text, json: json!({"seals": seals}) })
+}

@@ -1,0 +1,31 @@
+//! Rate limits per wallet, on one replica.
+
+use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
+
+use crate::config::Rates;
+
+/// Only requests with a valid login are counted, so unknown parties add no entries.
+pub(crate) struct RateLimits {
+    pub(crate) connections: DefaultKeyedRateLimiter<String>,
+    /// Apart from the others, so that a stolen login cannot use up the device's rate.
+    pub(crate) unknown_devices: DefaultKeyedRateLimiter<String>,
+    pub(crate) reads: DefaultKeyedRateLimiter<String>,
+}
+
+impl RateLimits {
+    pub(crate) fn new(rates: Rates) -> Self {
+        let per_minute = Quota::per_minute(rates.connections_per_minute);
+        Self {
+            connections: RateLimiter::keyed(per_minute),
+            unknown_devices: RateLimiter::keyed(Quota::per_hour(rates.unknown_devices_per_hour)),
+            reads: RateLimiter::keyed(per_minute),
+        }
+    }
+
+    /// Forgets the wallets whose rates have recovered.
+    pub(crate) fn prune(&self) {
+        for limiter in [&self.connections, &self.unknown_devices, &self.reads] {
+            limiter.retain_recent();
+        }
+    }
+}

@@ -1,0 +1,20 @@
+//! The real program against real devices, with a login provider and webhooks on loopback.
+#![expect(
+    clippy::arithmetic_side_effects,
+    clippy::indexing_slicing,
+    clippy::panic,
+    clippy::unwrap_used,
+    reason = "in a test, a panic is a failure with a line number"
+)]
+
+mod commands;
+mod configuration;
+mod device;
+mod http;
+mod keys;
+mod login;
+mod outages;
+mod program;
+mod replicas;
+mod review;
+mod services;
