@@ -13,6 +13,8 @@ usage: deploy/build.sh [OPTION]...
   --arch NAME         amd64 or arm64 [default: that of --binary, or this machine's]
   --binary FILE       package this quorate binary and the quorate-node next to it, built together from these sources
   --node-binary FILE  with --binary: package this quorate-node instead, built by itself with --cfg quorate_node_only
+  --wallet-binary FILE
+                      with --binary: also package this quorate-wallet-server, which is otherwise left out
   --native FILE       a quorate binary for this machine, which generates manual pages and completions when cross-building
   --version TEXT      [default: the binary's version and the commit time]
   --fast              compress quickly, for tests
@@ -26,10 +28,10 @@ fail() {
   exit 1
 }
 
-out=dist arch='' binary='' node_binary='' native='' version='' check=false deb_compression=(-Zxz -z6) gzip_level=-9
+out=dist arch='' binary='' node_binary='' wallet_binary='' native='' version='' check=false deb_compression=(-Zxz -z6) gzip_level=-9
 while [ $# -gt 0 ]; do
   case $1 in
-  --out | --arch | --binary | --node-binary | --native | --version)
+  --out | --arch | --binary | --node-binary | --wallet-binary | --native | --version)
     [ -n "${2:-}" ] || fail "$1 needs a value"
     option=${1#--}
     printf -v "${option/-/_}" %s "$2"
@@ -87,6 +89,7 @@ compile() {
     selection+=(--package quorate-node-cli --all-features)
     flags+=$'\x1f--cfg\x1fquorate_node_only'
   fi
+  if [ "$2" = quorate-wallet-server ]; then selection+=(--package quorate-wallet-server-cli); fi
   cd "$source"
   CARGO_ENCODED_RUSTFLAGS=$flags \
     CFLAGS="-ffile-prefix-map=$home=/cargo -ffile-prefix-map=$folder=/target" \
@@ -144,6 +147,11 @@ make_tree() {
   "$gnu-strip" --remove-section=.comment --remove-section=.note -o "$1/bin/quorate" "$binary"
   "$gnu-strip" --remove-section=.comment --remove-section=.note -o "$1/bin/quorate-node" "$node_binary"
   install -D -m 644 -t "$1/lib/systemd/system" "$source"/deploy/systemd/*.service
+  if [ -n "$wallet_binary" ]; then
+    "$gnu-strip" --remove-section=.comment --remove-section=.note -o "$1/bin/quorate-wallet-server" "$wallet_binary"
+  else
+    rm "$1/lib/systemd/system/quorate-wallet-server@.service"
+  fi
   install -D -m 644 "$source/deploy/systemd/sysusers.conf" "$1/lib/sysusers.d/quorate.conf"
   install -D -m 644 -t "$share/quorate/drop-ins" "$source"/deploy/systemd/drop-ins/*.conf
   install -D -m 755 -t "$share/quorate/kms" "$source"/deploy/kms/*.sh
@@ -197,7 +205,7 @@ make_deb() {
   install -m 755 -t "$root/DEBIAN" "$debian"/{postinst,prerm,postrm}
   echo /etc/needrestart/conf.d/quorate.conf >"$root/DEBIAN/conffiles"
   (cd "$root" && find usr -type f -print0 | sort -z | xargs -0 md5sum) >"$root/DEBIAN/md5sums"
-  needs=$(libraries "$binary" "$node_binary")
+  needs=$(libraries "$binary" "$node_binary" ${wallet_binary:+"$wallet_binary"})
   control=$(<"$debian/control")
   control=${control/@VERSION@/"$version"}
   control=${control/@ARCHITECTURE@/"$arch"}
@@ -219,17 +227,20 @@ if [ -n "$binary" ]; then
   found=$(arch_of "$binary")
   [ "${arch:=$found}" = "$found" ] || fail "$binary is for $found, not for $arch"
 else
-  [ -z "$node_binary" ] || fail "--node-binary needs --binary"
+  [ -z "$node_binary$wallet_binary" ] || fail "--node-binary and --wallet-binary need --binary"
   arch=${arch:-$here}
   binary=$(compile "$arch" quorate)
   node_binary=$(compile "$arch" quorate-node)
+  wallet_binary=$(compile "$arch" quorate-wallet-server)
 fi
 node_build=separate
 if [ -z "$node_binary" ]; then
   node_build=joint node_binary=$(dirname "$binary")/quorate-node
   [ -f "$node_binary" ] || fail "$node_binary is missing: cargo build --release --bin quorate --bin quorate-node"
 fi
-[ "$(arch_of "$node_binary")" = "$arch" ] || fail "$node_binary is not a binary for $arch"
+for program in "$node_binary" ${wallet_binary:+"$wallet_binary"}; do
+  [ "$(arch_of "$program")" = "$arch" ] || fail "$program is not a binary for $arch"
+done
 gnu=$(gnu_type "$arch")
 command -v "$gnu-strip" >/dev/null || fail "$gnu-strip is missing: install binutils-${gnu/_/-}"
 if [ "$arch" = "$here" ]; then native=${native:-$binary}; elif [ -z "$native" ]; then native=$(compile "$here" quorate); fi

@@ -144,6 +144,7 @@ pack_programs() {
   deploy/build.sh --arch "$1" --version "$version" --out "$work/$1" >/dev/null
   pack_image "$1" quorate
   pack_image "$1" quorate-node --target node
+  pack_image "$1" quorate-wallet-server --target wallet-server
   rm "$work/$1/SHA256SUMS"
   mv "$work/$1"/* "$files"
 }

@@ -22,6 +22,7 @@ from urllib.parse import quote
 
 SOURCE = Path(__file__).resolve().parent.parent
 NODE_PACKAGE = "quorate-node-cli"
+WALLET_PACKAGE = "quorate-wallet-server-cli"
 LICENCE_FILE = re.compile(r"(licen[sc]e|unlicense|copying|copyright|notice)s?([-_.].*)?", re.IGNORECASE)
 # For components that are published without a licence file.
 STANDARD_TEXTS = {
@@ -274,6 +275,9 @@ def main() -> None:
         "quorate": [std, *contents(crates, "quorate"), *receipt_page_packages()],
         "quorate-node": [std, *contents(node_crates, NODE_PACKAGE)],
     }
+    if (options.bin / "quorate-wallet-server").exists():
+        wallet_crates = linked_crates(options.target, f"--package={WALLET_PACKAGE}")
+        builds["quorate-wallet-server"] = [std, *contents(wallet_crates, WALLET_PACKAGE)]
     components = merge(list(builds.values()))
     binaries = {name: roots(build, components) for name, build in builds.items()}
     options.sbom.write_text(json.dumps(sbom(components, binaries, options), indent=2) + "\n", encoding="utf-8")

@@ -42,9 +42,9 @@ check_files() (
     fail "SHA256SUMS does not list exactly the folder's files"
 
   mapfile -t crates <crates.txt
-  for file in "quorate-$version-linux-$arch".{tar.gz,cdx.json} image-quorate{,-node}-"$version-$arch.tar.gz" \
+  for file in "quorate-$version-linux-$arch".{tar.gz,cdx.json} image-quorate{,-node,-wallet-server}-"$version-$arch.tar.gz" \
     quorate{,-client,-wallet}-"$version.tgz" "quorate_client-$version"{.tar.gz,-py3-none-any.whl} \
-    quorate{,-node-cli}-"$version.crate" "${crates[@]/%/-$version.crate}"; do
+    quorate{,-node-cli,-wallet-server-cli}-"$version.crate" "${crates[@]/%/-$version.crate}"; do
     [ -s "$file" ] || fail "$file is missing"
   done
   [ "$(dpkg-deb --field "quorate_${version}_$arch.deb" Version)" = "$version" ] || fail "the Debian package has another version"
@@ -66,10 +66,12 @@ check_archive() {
   local program
   mkdir archive
   tar -xzf "$folder/quorate-$version-linux-$arch.tar.gz" -C archive
-  for program in quorate quorate-node; do
+  for program in quorate quorate-node quorate-wallet-server; do
     [ "$(without_rust "$program" --version)" = "$program $version" ] || fail "$program has another version than $version"
   done
   without_rust quorate demo
+  without_rust quorate-wallet-server init --config wallet-server/wallet-server.toml --issuer https://login.example --audience wallet \
+    --events-url http://127.0.0.1:3000/events --limit 'ethereum:1,native,0.5 ETH,1d'
 }
 
 pay_with_typescript() (
@@ -88,7 +90,7 @@ pay_with_python() {
   without_rust venv/bin/python withdrawal.py "$connection" python
 }
 
-# A wallet needs a server of its own, which the part `bindings` has. This only shows that the module is in the package and runs.
+# The part `bindings` runs wallets against a server. This only shows that the module is in the package and runs.
 load_wallet_package() (
   mkdir wallet && cd wallet
   echo '{}' >package.json

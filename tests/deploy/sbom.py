@@ -43,7 +43,7 @@ def check_binary(name: str, binary: bytes, sbom: dict[str, Any]) -> None:
     listed = {f"{components[ref]['name']}-{components[ref]['version']}" for ref in linked}
     seen = {path.decode() for path in re.findall(rb"/registry/src/[^/]+/([\w.+-]+)/", binary)}
     assert len(seen) > 50 and seen <= listed, f"{name} contains unlisted crates: {seen - listed}"
-    assert any(crate.startswith("tokio-postgres-") for crate in listed) == (name == "quorate")
+    assert any(crate.startswith("tokio-postgres-") for crate in listed) == (name != "quorate-node")
 
 
 def main(folder: Path) -> None:
@@ -61,7 +61,9 @@ def main(folder: Path) -> None:
 
     files = unpack(tarball.read_bytes())
     assert files[f"{DOC}/sbom.cdx.json"].decode() == text
-    for name in ("quorate", "quorate-node"):
+    programs = {name.removeprefix("bin/") for name in files if name.startswith("bin/")}
+    assert programs >= {"quorate", "quorate-node"}, programs
+    for name in programs:
         check_binary(name, files[f"bin/{name}"], sbom)
 
     notices = files[f"{DOC}/THIRD-PARTY-NOTICES"].decode()
