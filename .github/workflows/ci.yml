@@ -74,7 +74,7 @@ jobs:
     with: { part: benches }
 
   bindings:
-    needs: [wasm]
+    needs: [build, wasm]
     uses: ./.github/workflows/part.yml
     with: { part: bindings }
 
@@ -142,6 +142,11 @@ jobs:
     needs: [build]
     uses: ./.github/workflows/part.yml
     with: { part: mutants }
+
+  native-bindings:
+    needs: [build]
+    uses: ./.github/workflows/part.yml
+    with: { part: native-bindings }
 
   node:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
