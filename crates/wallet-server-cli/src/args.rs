@@ -145,7 +145,7 @@ pub(crate) struct InitArgs {
     /// The address and port for devices.
     #[arg(long, value_name = "ADDRESS", default_value = crate::config::DEFAULT_LISTEN)]
     pub(crate) listen: String,
-    /// Let a login fetch the encrypted copy of its device's share, for a second device.
+    /// Keep an encrypted copy of a device's share on request, for a second device.
     #[arg(long)]
     pub(crate) allow_copies: bool,
 }
