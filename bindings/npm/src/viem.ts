@@ -2,7 +2,6 @@ import {
   type Address,
   bytesToHex,
   concat,
-  getTypesForEIP712Domain,
   type Hex,
   hashStruct,
   hexToBytes,
@@ -18,6 +17,7 @@ import {
   validateTypedData,
 } from "viem";
 import { toAccount } from "viem/accounts";
+import { signedPart } from "./typed-data.js";
 import type { KeyOptions } from "./types.js";
 import type { Wallet } from "./wallet.js";
 
@@ -67,8 +67,8 @@ export async function toViemAccount(wallet: Wallet, { path }: KeyOptions = {}): 
       return { address, chainId, nonce, ...(await sign(preimage)) };
     },
     async signTypedData(parameters) {
-      const { domain = {}, message, primaryType, types: declared } = parameters as TypedDataDefinition;
-      const types = { EIP712Domain: getTypesForEIP712Domain({ domain }), ...declared } as Record<string, unknown>;
+      const { domain, message, primaryType, types: declared } = signedPart(parameters as TypedDataDefinition);
+      const types = declared as Record<string, unknown>;
       validateTypedData({ domain, message, primaryType, types });
       const hashes = [hashStruct({ data: domain, primaryType: "EIP712Domain", types })];
       if (primaryType !== "EIP712Domain") hashes.push(hashStruct({ data: message, primaryType, types }));

@@ -229,10 +229,11 @@ test("invalid requests are refused before the user is asked", async (t) => {
 });
 
 test("the forms that other libraries send are signed", async () => {
-  const { call, pay, from: address, to, received } = await setUp();
+  const { call, pay, from: address, to, asked, received } = await setUp();
   const domain = { ...typedData.domain, chainId: "0x7a69" };
-  const data = JSON.parse(viem.stringify({ ...typedData, domain }));
+  const data = JSON.parse(viem.stringify({ ...typedData, domain, message: { ...typedData.message, unsigned: 1 } }));
   const signature = await call("eth_signTypedData_v4", address.toLowerCase(), data);
+  assert.deepEqual(asked[0]?.type === "typedData" && asked[0].typedData.message, { amount: data.message.amount });
   assert.ok(await viem.verifyTypedData({ ...typedData, address, signature }));
   for (const [sent, message] of [
     ["hello", "hello"],

@@ -63,7 +63,7 @@ test("a token transfer and permits are charged, from the account and from the pr
     domain: { name: "Token", version: "1", chainId: chain.id, verifyingContract: token },
     types: { Permit: fields },
     primaryType: "Permit" as const,
-    message: { owner: account.address, spender: newAddress(), value, nonce: 0n, deadline: 2_000_000_000n },
+    message: { owner: account.address, spender: newAddress(), value, nonce: 0n, deadline: 2_000_000_000n, unsigned: 1 },
   });
   await account.signTypedData(permit(200n));
   const provider = await toEip1193Provider(wallet, { chains: [chain], confirm: () => true, path: "m/3" });

@@ -155,6 +155,15 @@ test("the server gets the bytes of typed data in hexadecimal", async () => {
   }
 });
 
+test("the server gets no field of typed data that the signature does not cover", async () => {
+  const types = { Order: [{ name: "lines", type: "Line[][1]" }], Line: [{ name: "amount", type: "uint8" }] };
+  const message = { lines: [[{ amount: 1, note: "unsigned" }]], signature: "unsigned" };
+  const data = { types, primaryType: "Order", message } as viem.TypedDataDefinition;
+  assert.equal(await deterministic.signTypedData(data), await reference.signTypedData(data));
+  const exchanges = await intercept(() => account.signTypedData(data));
+  assert.ok(exchanges.some((it) => it.request.includes('"message":{"lines":[[{"amount":1}]]}')));
+});
+
 test("findWalletError finds the error that sendTransaction wraps", async () => {
   const client = viem.createWalletClient({ account, transport: viem.custom({ request: async () => "0x1" }) });
   const payment = { chain: null, chainId: 1, to: account.address, nonce: 0, gas: 21_000n, gasPrice: 1n };

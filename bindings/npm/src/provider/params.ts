@@ -11,6 +11,7 @@ import {
   type TransactionRequest,
   type TypedDataDefinition,
 } from "viem";
+import { signedPart } from "../typed-data.js";
 import { Code, check, ProviderRpcError, reasonOf } from "./error.js";
 
 const MAX_JSON_LENGTH = 1024 * 1024;
@@ -96,14 +97,14 @@ export function parseMessage(value: unknown): { message: Hex; text: string | und
 export function parseTypedData(value: unknown, chainId: number): TypedDataDefinition {
   const parsed = typeof value === "string" ? parseJson(value) : value;
   if (typeof parsed !== "object") throw new Error("the typed data must be an object or its JSON");
-  const { domain, message, primaryType, types } = parsed as TypedDataDefinition;
+  const { domain } = parsed as TypedDataDefinition;
   if (domain?.chainId !== undefined) {
     checkChainId(BigInt(domain.chainId), chainId);
     domain.chainId = chainId;
   }
 
   // The user is not asked about data that cannot be signed.
-  const typedData = { domain, message, primaryType, types };
+  const typedData = signedPart(parsed as TypedDataDefinition);
   hashTypedData(typedData);
   return typedData;
 }

@@ -1,0 +1,26 @@
+import { getTypesForEIP712Domain, type TypedDataDefinition, type TypedDataParameter } from "viem";
+
+type Types = Record<string, readonly TypedDataParameter[]>;
+
+function declaredPart(value: unknown, type: string, types: Types): unknown {
+  if (type.endsWith("]") && Array.isArray(value))
+    return value.map((it) => declaredPart(it, type.slice(0, type.lastIndexOf("[")), types));
+
+  const fields = Object.hasOwn(types, type) ? types[type] : undefined;
+  if (!fields || typeof value !== "object" || value === null) return value;
+  return Object.fromEntries(fields.map((it) => [it.name, declaredPart(Reflect.get(value, it.name), it.type, types)]));
+}
+
+/**
+ * Returns typed data with its domain's type, and without the fields that its types do not declare. No signature covers
+ * those, so they could mislead the user or the server.
+ */
+export function signedPart({ domain = {}, message, primaryType, types: declared }: TypedDataDefinition) {
+  const types = { EIP712Domain: getTypesForEIP712Domain({ domain }), ...(declared as object) } as Types;
+  return {
+    domain: declaredPart(domain, "EIP712Domain", types),
+    message: primaryType === "EIP712Domain" ? {} : declaredPart(message, primaryType, types),
+    primaryType,
+    types,
+  } as TypedDataDefinition & { domain: object };
+}
