@@ -16,6 +16,8 @@ pub(crate) mod family;
 pub(crate) mod hooks;
 pub mod intent;
 pub mod message;
+#[cfg(feature = "opaque")]
+mod opaque;
 pub(crate) mod payload;
 pub(crate) mod refusal;
 #[cfg(feature = "bitcoin")]
@@ -46,6 +48,7 @@ macro_rules! registry {
 }
 
 registry! {
+    "opaque" => opaque::Opaque,
     "testchain" => testchain::TestChain,
     "tron" => tron::Tron,
 }
@@ -80,6 +83,26 @@ pub fn implementation(family: Family) -> &'static dyn ChainFamily {
         #[cfg(feature = "extension-chains")]
         Family::Extension(id) => id.implementation(),
     }
+}
+
+/// Returns the payload of a request for an opaque message, or `None` if the family decodes its own.
+#[cfg(not(quorate_node_only))]
+#[must_use]
+pub fn opaque_payload(family: Family, message: &[u8]) -> Option<Vec<u8>> {
+    Some([opaque_prefix(family)?, message].concat())
+}
+
+/// Returns the message in the payload of a request, if it is an opaque one.
+#[cfg(not(quorate_node_only))]
+#[must_use]
+pub fn opaque_message(family: Family, raw: &[u8]) -> Option<&[u8]> {
+    raw.strip_prefix(opaque_prefix(family)?)
+}
+
+#[cfg(not(quorate_node_only))]
+fn opaque_prefix(family: Family) -> Option<&'static [u8]> {
+    let family = Some(implementation(family)).filter(|it| !it.decodes_effects())?;
+    Some(family.messages()?.text_prefix())
 }
 
 /// Returns the family that an address belongs to.
@@ -135,6 +158,11 @@ pub fn token_accounts(owner: Address, mint: Address) -> impl Iterator<Item = Add
 impl Chain {
     pub(crate) fn implementation(self) -> &'static dyn ChainFamily {
         implementation(self.family())
+    }
+
+    /// Returns whether signers know what a signature on this chain does.
+    pub(crate) fn decodes_effects(self) -> bool {
+        self.implementation().decodes_effects()
     }
 
     pub(crate) fn coin(self) -> Coin {

@@ -38,6 +38,8 @@ pub use crate::chains::{
     all_kinds, families, family_of_address, implementation, kind_class, token_accounts,
     token_address, token_at,
 };
+#[cfg(not(quorate_node_only))]
+pub use crate::chains::{opaque_message, opaque_payload};
 pub use crate::governance::classify::{UnsafeTightening, check_tightening};
 pub use crate::governance::records::book::stops::StopError;
 pub use crate::rules::decode::context::decode_context;

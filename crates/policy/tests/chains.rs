@@ -28,6 +28,8 @@ mod ethereum_calls;
 pub(crate) mod ethereum_payloads;
 pub(crate) mod keys;
 mod messages;
+#[cfg(feature = "opaque")]
+mod opaque;
 mod pinned;
 pub(crate) mod psbt;
 #[cfg(feature = "tron")]

@@ -3,6 +3,7 @@
 mod closing;
 mod late_blockhash;
 mod non_signing;
+mod opaque;
 mod retired_nodes;
 mod transfers;
 
@@ -29,6 +30,7 @@ use quorate_proto::internal::non_signing::MAX_ATTEMPT_EVIDENCE;
 use quorate_proto::v1::{self, FailureCode};
 
 use self::late_blockhash::check_late_blockhash;
+use self::opaque::check_opaque_key;
 use crate::State;
 use crate::effects::{Effects, PeerTimes};
 use crate::keyring::ShareHandle;
@@ -201,6 +203,7 @@ impl<S> State<S> {
         };
         let approved = self.evaluate_policy(now, public, signed, approvals, &facts, &embedded)?;
         check_late_blockhash(&self.keyring, self.limits.ledger(), public, &approved)?;
+        check_opaque_key(&self.keyring, public, &approved)?;
 
         let is_asked_to_sign = matches!(limit_check.role, LimitRole::Signer(_));
         let quorum =

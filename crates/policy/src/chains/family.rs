@@ -109,6 +109,12 @@ pub trait ChainFamily: Sync + RefUnwindSafe {
         false
     }
 
+    /// Returns whether its decoders report what a signature does. If not, a key that has served this
+    /// family never serves another, and only a rule that names a wallet allows its requests.
+    fn decodes_effects(&self) -> bool {
+        true
+    }
+
     /// Returns the period in which the chain accepts an unsigned transaction, if it states one as a
     /// time. Decoders have no clock, so evaluation checks it.
     fn validity(&self, _raw: &[u8]) -> Option<Validity> {

@@ -93,6 +93,7 @@ pub(super) fn succeed(
                 follows?;
             }
             check_list_ids(current, &document)?;
+            current.keys.check(&document)?;
             document.check_retirements_kept(before)?;
 
             let consent =

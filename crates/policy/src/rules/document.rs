@@ -32,6 +32,7 @@ pub(crate) mod support;
 mod suspension;
 pub(crate) mod target;
 mod typed;
+pub(crate) mod undecoded;
 pub(crate) mod units;
 mod wallet;
 pub(crate) mod words;

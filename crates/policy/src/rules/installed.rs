@@ -1,10 +1,12 @@
 //! A policy version that governance has accepted. Only such a version can approve a request.
 
+pub(crate) mod key_history;
 pub(crate) mod senders;
 
 use core::fmt;
 use std::collections::BTreeSet;
 
+use self::key_history::KeyHistory;
 use self::senders::SenderHistory;
 use crate::base::record_id::{PolicyHash, RecordId};
 use crate::rules::document::Document;
@@ -43,6 +45,7 @@ pub struct Installed {
     /// The address lists of this version and of earlier ones.
     pub(crate) list_ids: BTreeSet<ListId>,
     pub(crate) senders: SenderHistory,
+    pub(crate) keys: KeyHistory,
 }
 
 impl Installed {
@@ -64,7 +67,8 @@ impl Installed {
         // A replicated version is back-dated, but this party has signed under the old one until now.
         let senders = before.map(|before| before.senders.clone()).unwrap_or_default();
         let senders = senders.after(&document, effective_ms.max(accepted_ms));
-        Self { document, hash, change, effective_ms, reinstated, lifted, list_ids, senders }
+        let keys = before.map(|before| before.keys.clone()).unwrap_or_default().after(&document);
+        Self { document, hash, change, effective_ms, reinstated, lifted, list_ids, senders, keys }
     }
 
     /// The document.

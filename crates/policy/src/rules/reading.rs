@@ -13,6 +13,7 @@ pub use self::signed::SignedReading;
 use crate::base::bounds::MAX_BODY;
 use crate::chains::context::SummaryVersion;
 use crate::chains::intent::Intent;
+use crate::chains::message::text::escaped;
 use crate::chains::transaction::Transaction;
 use crate::chains::types::Chain;
 use crate::rules::document::Document;
@@ -49,8 +50,21 @@ impl Lines {
         let sizes = self.all.iter().map(|line| signed::size(signed::LINE, line));
         let budget = MAX_BODY.saturating_sub(sizes.fold(HEAD, usize::saturating_add));
         let headlines = Chain::parse(&intent.chain).map(|chain| {
-            HeadlineRenderer::new(document, chain, intent.created_ms, &transaction.caveats, style)
-                .headlines(&transaction.transfers, budget)
+            let renderer = HeadlineRenderer::new(
+                document,
+                chain,
+                intent.created_ms,
+                &transaction.caveats,
+                style,
+            );
+            let mut headlines = renderer.headlines(&transaction.transfers, budget);
+
+            // Nothing else says what such a request is for.
+            let is_described = !chain.decodes_effects() && !intent.note.is_empty();
+            if let Some(first) = headlines.first_mut().filter(|_| is_described) {
+                first.push_str(&format!("; UNVERIFIED description: \"{}\"", escaped(&intent.note)));
+            }
+            headlines
         });
         Self::join(self.version, headlines.unwrap_or_default(), self.all)
     }

@@ -298,6 +298,12 @@ fn wallets_of<'d>(document: &'d Document, matches: &Match) -> Vec<&'d Wallet> {
     document.wallets_matching(matches).collect()
 }
 
+/// The opaque wallets that a rule names.
+fn undecoded_wallets<'d>(document: &'d Document, rule: &Rule) -> impl Iterator<Item = &'d Wallet> {
+    let named = rule.matches.wallets.iter().flatten();
+    named.filter_map(|id| document.wallets().get(id)).filter(|it| !it.chain.decodes_effects())
+}
+
 /// The allow-list entries on the chains of these wallets.
 fn entries_for<'d>(
     document: &'d Document,
@@ -316,7 +322,15 @@ fn stays_in_wallet(rule: &Rule) -> bool {
 }
 
 fn lint_approvals(document: &Document, rule: &Rule, report: &mut impl FnMut(Lint, String)) {
-    if rule.require.is_empty() && rule.matches.to == Destinations::Any && !stays_in_wallet(rule) {
+    if let Some(wallet) =
+        undecoded_wallets(document, rule).next().filter(|_| rule.require.is_empty())
+    {
+        let message = format!("it lets wallet {} sign any bytes without an approval", wallet.id);
+        report(Lint::Unattended, message);
+    } else if rule.require.is_empty()
+        && rule.matches.to == Destinations::Any
+        && !stays_in_wallet(rule)
+    {
         report(
             Lint::Unattended,
             "it lets transfers go to any address without an approval".to_owned(),
@@ -377,9 +391,11 @@ fn lint_whole(document: &Document, warnings: &mut Vec<Warning>) {
 
     for wallet in document.wallets().values() {
         let mut allows = document.rules().iter().filter(|rule| rule.effect == Effect::Allow);
-        if !allows
-            .any(|rule| rule.matches.wallets.as_ref().is_none_or(|ids| ids.contains(&wallet.id)))
-        {
+        let covers = |rule: &Rule| match &rule.matches.wallets {
+            Some(ids) => ids.contains(&wallet.id),
+            None => wallet.chain.decodes_effects(),
+        };
+        if !allows.any(covers) {
             report(Lint::WalletUnused, format!("no rule lets wallet {} move anything", wallet.id));
         }
     }

@@ -50,7 +50,9 @@ fn code(source: &str) -> String {
 #[test]
 fn only_listed_files_name_a_family() {
     let mut names = vec!["evm", "asset::erc20", "asset::splmint"];
-    names.extend(families().map(|family| family.info().prefix));
+    // "opaque" also names the calldata that a decoder skips.
+    names.extend(families().map(|family| family.info().prefix).filter(|it| *it != "opaque"));
+    names.push("opaque::");
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let mut files = Vec::new();
     sources(&root, &mut files);

@@ -21,7 +21,8 @@ use quorate_policy::transaction::{AssembleError, Refusal, Scheme, WalletKeys, as
 use quorate_policy::transaction_hash::transaction_hash;
 use quorate_testkit::size::{self, quick_or_full};
 
-use self::samples::{Sample, Signer, samples};
+use self::samples::{Sample, all_samples};
+pub(crate) use self::samples::{Signer, samples};
 
 const SCHEMES: [Scheme; 3] = [Scheme::Bip340, Scheme::Ecdsa, Scheme::Ed25519];
 
@@ -35,7 +36,11 @@ fn addresses(seed: u8) -> Vec<(Chain, Address)> {
     for family in families() {
         for scheme in family.info().schemes {
             let key = Signer::new(*scheme, seed).public_key_at(&[]).unwrap();
-            all.extend(networks(family).map(|it| (it, address::at(it, *scheme, &key).unwrap())));
+            // A family without a decoder has one network for each scheme.
+            let fits =
+                |it: &Chain| family.decodes_effects() || it.to_string().ends_with(scheme.as_str());
+            let networks = networks(family).filter(fits);
+            all.extend(networks.map(|it| (it, address::at(it, *scheme, &key).unwrap())));
         }
     }
     all
@@ -78,7 +83,8 @@ fn families_have_distinct_names_that_round_trip() {
         let info = family.info();
         assert_eq!(implementation(info.family).info().prefix, info.prefix);
         assert!(!info.address_networks.is_empty() && !info.schemes.is_empty());
-        assert_eq!(info.kinds.contains(&Kind::Message), family.messages().is_some());
+        let has_messages = info.kinds.iter().any(|kind| kind_class(*kind) == Kind::Message);
+        assert_eq!(has_messages, family.messages().is_some());
         for (name, chain) in info.address_networks.iter().zip(networks(family)) {
             assert_eq!((chain.to_string().as_str(), chain.family()), (*name, info.family));
             for other in families().flat_map(networks) {
@@ -93,7 +99,7 @@ fn families_have_distinct_names_that_round_trip() {
 
 #[test]
 fn every_family_has_a_sample_for_each_scheme() {
-    for info in families().map(|family| family.info()) {
+    for info in families().filter(|family| family.decodes_effects()).map(|family| family.info()) {
         for scheme in info.schemes {
             let fits = |it: &Sample| {
                 it.chain.family() == info.family && it.signer.scheme() == Some(*scheme)
@@ -147,11 +153,12 @@ fn token_accounts_exist_only_within_a_family_that_has_them() {
 
 #[test]
 fn keys_of_other_schemes_are_refused() {
-    for sample in samples() {
-        let info = implementation(sample.chain.family()).info();
+    for sample in all_samples() {
+        let family = implementation(sample.chain.family());
         for scheme in SCHEMES {
             let signer = Signer::new(scheme, 7);
-            if info.schemes.contains(&scheme) {
+            let is_own = family.decodes_effects() || sample.signer.scheme() == Some(scheme);
+            if family.info().schemes.contains(&scheme) && is_own {
                 assert_eq!(address::at(sample.chain, scheme, &[]), Err(AddressError::Key));
                 continue;
             }
@@ -164,8 +171,8 @@ fn keys_of_other_schemes_are_refused() {
 
 #[test]
 fn a100_no_family_decodes_the_payloads_of_another() {
-    for wallet in samples() {
-        for other in samples().iter().filter(|it| it.chain.family() != wallet.chain.family()) {
+    for wallet in all_samples() {
+        for other in all_samples().filter(|it| it.chain.family() != wallet.chain.family()) {
             assert!(!check_decoded(wallet, &other.raw));
             assert!(!check_decoded(wallet, &message::from_text(other.chain.family(), "hello")));
         }
@@ -183,7 +190,7 @@ fn truncated_or_extended_transactions_are_refused() {
 
 #[test]
 fn a100_a_different_effect_needs_different_signatures() {
-    for sample in samples() {
+    for sample in all_samples() {
         let original = sample.decode(&sample.raw);
         for index in size::sample(0..sample.raw.len(), 3) {
             let mut raw = sample.raw.clone();
@@ -221,11 +228,12 @@ fn assembly_checks_signatures_and_gives_a_transaction_hash() {
 
 #[test]
 fn texts_are_signed_as_messages_or_refused() {
-    for sample in samples() {
+    for sample in all_samples() {
         let family = sample.chain.family();
         let raw = message::from_text(family, "hello");
         let has_messages = implementation(family).messages().is_some();
-        assert!(!message::is_message(family, &sample.raw));
+        let is_payment = implementation(family).decodes_effects();
+        assert_eq!(message::is_message(family, &sample.raw), !is_payment);
         assert_eq!(message::is_text(family, &raw), has_messages);
         assert_eq!(check_decoded(sample, &raw), has_messages);
         if has_messages {
@@ -279,7 +287,7 @@ proptest! {
 
     #[test]
     fn decoders_accept_any_bytes_without_a_panic(noise: Vec<u8>, at: prop::sample::Index) {
-        for sample in samples() {
+        for sample in all_samples() {
             let (head, tail) = sample.raw.split_at(at.index(sample.raw.len()));
             check_decoded(sample, &noise);
             check_decoded(sample, &[head, &noise, tail.get(noise.len()..).unwrap_or(&[])].concat());

@@ -36,7 +36,7 @@ fn check_reports(
         if let Some((node, _)) = reports.iter().find(|(_, built)| !built.contains(family)) {
             let message = format!("the build of node {node} does not support {family} chains");
             let hint = format!(
-                "install a build with the feature `quorate-policy/{family}` on that node, or resubmit without the {family} entries"
+                "upgrade that node to a build with the feature `quorate-policy/{family}`, or resubmit without the {family} entries"
             );
             return Err(Failure::new(FailureCode::Version, message).hint(hint));
         }

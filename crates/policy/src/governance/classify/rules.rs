@@ -36,23 +36,29 @@ pub(super) fn compare_rules(
     for (allow, selection) in &new_rules.allow {
         if !has_container(&old_rules.allow, allow, selection) {
             loosened.push(format!("rule {} allows what no single rule allowed before", allow.id));
-        } else if semantics == Semantics::Current {
-            let is_gained = |it: &ExplicitOperation| {
-                it.is_explicit_in(allow)
-                    && !old_rules.allows_explicitly(*it, allow, selection)
-                    && it.may_match(new, allow)
-            };
-            let gained = ExplicitOperation::ALL.into_iter().filter(is_gained);
-            loosened
-                .extend(gained.map(|it| format!("rule {} newly allows {}", allow.id, it.name())));
-            // The allowance is part of the total, so a higher one lets smaller payments match.
-            let is_raised = |id| new.fee_allowance_of(id) > old.fee_allowance_of(id);
-            let mut wallets = new.wallets_matching(&allow.matches);
-            if allow.matches.amount_over.is_some() && wallets.any(|it| is_raised(&it.id)) {
-                loosened.push(format!("rule {} matches more: a fee_allowance rises", allow.id));
-            }
+            continue;
+        }
+
+        let is_gained = |it: &ExplicitOperation| {
+            it.exists_in(semantics)
+                && it.is_explicit_in(allow)
+                && !old_rules.allows_explicitly(*it, allow, selection)
+                && it.may_match(new, allow)
+        };
+        let gained = ExplicitOperation::ALL.into_iter().filter(is_gained);
+        loosened.extend(gained.map(|it| format!("rule {} newly allows {}", allow.id, it.name())));
+
+        // The allowance is part of the total, so a higher one lets smaller payments match.
+        let is_raised = |id| new.fee_allowance_of(id) > old.fee_allowance_of(id);
+        let mut wallets = new.wallets_matching(&allow.matches);
+        if semantics == Semantics::Current
+            && allow.matches.amount_over.is_some()
+            && wallets.any(|it| is_raised(&it.id))
+        {
+            loosened.push(format!("rule {} matches more: a fee_allowance rises", allow.id));
         }
     }
+
     let mut is_unproven = false;
     for (allow, _) in &old_rules.allow {
         let Some(reach) = reach(&allow.matches, new) else {

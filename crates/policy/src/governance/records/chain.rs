@@ -9,6 +9,7 @@ use crate::base::record_id::{PolicyHash, RecordId};
 use crate::governance::error::GovernanceError;
 use crate::rules::document::Document;
 use crate::rules::document::address_list::{ListId, ListTerms};
+use crate::rules::installed::key_history::KeyHistory;
 use crate::rules::installed::senders::SenderHistory;
 use crate::rules::installed::{Change, Installed};
 
@@ -55,6 +56,7 @@ struct Link {
     list_ids: BTreeSet<ListId>,
     list_terms: BTreeMap<ListId, ListTerms>,
     senders: SenderHistory,
+    keys: KeyHistory,
     transfer_terms: TransferTerms,
 }
 
@@ -180,6 +182,7 @@ impl Chain {
             lifted: link.lifted.clone(),
             list_ids: link.list_ids.clone(),
             senders: link.senders.clone(),
+            keys: link.keys.clone(),
         }))
     }
 
@@ -227,6 +230,7 @@ impl Chain {
             list_ids: newest.list_ids.clone(),
             list_terms: newest.document.list_terms(),
             senders: newest.senders.clone(),
+            keys: newest.keys.clone(),
             transfer_terms: TransferTerms {
                 applied_ms: in_force_ms.max(decided.wall_ms),
                 has_strict_rule: !newest.document.transfer_settings().strict_rules.is_empty(),

@@ -12,6 +12,7 @@ use super::people::{Machine, Person};
 use super::relayer::{TransferTables, check_relayers};
 use super::rule::{Requirement, Rule};
 use super::target::{RuleTarget, check_definitions};
+use super::undecoded::check_undecoded;
 use super::wallet::{AddressEntry, Wallet};
 use crate::base::child_range::ChildRange;
 use crate::base::credential::CredentialKey;
@@ -70,6 +71,7 @@ pub(super) fn check(parts: &Parts, problems: &mut Problems<'_>) {
     check_addresses(parts, problems);
     check_assets(parts, problems);
     check_rules(parts, problems);
+    check_undecoded(parts, problems);
     check_definitions(parts, problems);
     check_lists(parts, problems);
     check_gate(parts, problems);

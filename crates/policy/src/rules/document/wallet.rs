@@ -88,7 +88,14 @@ pub(super) fn read_wallet(
     let fee = |v: &Value<'_, '_>, p: &mut Problems<'_>| {
         read_amount(v, units.as_ref(), Some(Asset::Native), p)
     };
-    let max_fee = table.required("max_fee", problems, fee);
+    let max_fee = if chain.is_none_or(Chain::decodes_effects) {
+        table.required("max_fee", problems, fee)
+    } else {
+        if let Some(found) = table.take("max_fee") {
+            found.fault::<()>("no fee is known for an opaque wallet; remove this key", problems);
+        }
+        Some(Amount::ZERO)
+    };
     let max_replacement_fee = table.optional("max_replacement_fee", problems, fee);
     let refresh_every = table.optional("refresh_every", problems, |v, p| {
         let every = v.parsed(p, Period::parse)?;

@@ -9,6 +9,8 @@ use crate::base::wallet_selector::wallet_id;
 use crate::chains::intent::SignedIntent;
 use crate::chains::payload::PayloadKind;
 use crate::chains::transaction::WalletKeys;
+use crate::rules::deposit::resolve_sender;
+use crate::rules::document::undecoded::mixed_key;
 use crate::rules::installed::Installed;
 use crate::rules::statement::SignedStatement;
 use crate::rules::transfers::initiator::embedded_intents;
@@ -36,7 +38,8 @@ pub fn evaluate_with(
 
     let evaluation = Evaluation::new((document, hash), keys, approvals, facts);
     let mut decision = decide(&evaluation, intent, first_seen);
-    if let Err(reason) = check_sender(installed, intent) {
+    let checked = check_sender(installed, intent).and_then(|()| check_key(installed, keys, intent));
+    if let Err(reason) = checked {
         match &mut decision {
             Decision::Denied(reasons) => reasons.push(reason),
             _ => decision = Decision::Denied(vec![reason]),
@@ -53,6 +56,33 @@ pub fn evaluate_with(
             pass: *pass,
         })),
     }
+}
+
+/// Denies an opaque message if its signature could count as anything else.
+fn check_key(
+    installed: &Installed,
+    keys: &dyn WalletKeys,
+    signed: &SignedIntent,
+) -> Result<(), Reason> {
+    let document = installed.document();
+    let wallet = resolve_sender(document, signed.intent()).ok().map(|sender| sender.wallet);
+    let Some(wallet) = wallet.filter(|wallet| !wallet.chain.decodes_effects()) else {
+        return Ok(());
+    };
+
+    // A node that follows its peers' attestations does not check each version itself.
+    if installed.keys.is_mixed(wallet) {
+        return Err(Reason::new(Code::KeyMismatch, mixed_key(wallet)));
+    }
+
+    // Statements and intents are signed as hashes, which look like any other 32 bytes.
+    let public_key = keys.public_key_at(&wallet.path).and_then(|key| key.try_into().ok());
+    if public_key.is_some_and(|key| document.enrols(key)) {
+        let message = format!("the policy enrols the key of opaque wallet {}", wallet.id);
+        let remedy = "give that person or service a key of its own";
+        return Err(Reason::new(Code::KeyMismatch, message).remedy(remedy));
+    }
+    Ok(())
 }
 
 /// Denies a transfer, with its attempts and retries, if another policy version pays it from another

@@ -6,6 +6,7 @@ use crate::chains::transaction::Transfer;
 use crate::chains::types::{Asset, Kind};
 use crate::rules::deposit::sweep::is_payment;
 use crate::rules::document::relayer::relayer_of;
+use crate::rules::document::semantics::Semantics;
 use crate::rules::document::{Destinations, Document, Person, Rule, Wallet};
 use crate::rules::transfers::initiation::initiators;
 
@@ -16,22 +17,35 @@ pub(crate) enum ExplicitOperation {
     PasskeyTransfer,
     /// Needs `to`. The destination decides the validator, and anyone can create it for the wallet.
     StakeMerge,
+    /// Needs `wallet`. A rule for all wallets was written for requests with a known effect.
+    UndecodedMessage,
 }
 
 impl ExplicitOperation {
-    pub(crate) const ALL: [Self; 2] = [Self::PasskeyTransfer, Self::StakeMerge];
+    pub(crate) const ALL: [Self; 3] =
+        [Self::PasskeyTransfer, Self::StakeMerge, Self::UndecodedMessage];
 
     pub(super) fn of(request: &Request<'_>, transfer: &Transfer) -> Option<Self> {
+        if !request.wallet.chain.decodes_effects() {
+            return Some(Self::UndecodedMessage);
+        }
         if request.is_by_passkey {
             return Some(Self::PasskeyTransfer);
         }
         request.remarks.stake_merges.contains(&transfer.instruction).then_some(Self::StakeMerge)
     }
 
+    /// Returns whether these semantics know the operation. Builds with the legacy ones cannot read a
+    /// policy with an opaque wallet, so such a policy has only one meaning.
+    pub(crate) fn exists_in(self, semantics: Semantics) -> bool {
+        semantics == Semantics::Current || self == Self::UndecodedMessage
+    }
+
     /// Returns whether a rule has the key without which it cannot allow this operation.
     pub(crate) fn is_explicit_in(self, rule: &Rule) -> bool {
         match self {
             Self::PasskeyTransfer => rule.matches.initiators.is_some(),
+            Self::UndecodedMessage => rule.matches.wallets.is_some(),
             Self::StakeMerge => match &rule.matches.to {
                 Destinations::Any => false,
                 to @ Destinations::Addresses(_) if !to.is_list() => true,
@@ -62,6 +76,7 @@ impl ExplicitOperation {
                 };
                 matches.types.is_none() && wallets.any(pays) && initiators(document).any(is_matched)
             }
+            Self::UndecodedMessage => wallets.any(|wallet| !wallet.chain.decodes_effects()),
             Self::StakeMerge => {
                 let merges = |wallet: &Wallet| {
                     wallet.chain.implementation().has_stake_merges()
@@ -86,6 +101,7 @@ impl ExplicitOperation {
         match self {
             Self::PasskeyTransfer => "transfers initiated with a passkey",
             Self::StakeMerge => "stake merges",
+            Self::UndecodedMessage => "opaque messages",
         }
     }
 
@@ -93,6 +109,7 @@ impl ExplicitOperation {
     pub(crate) fn remedy(self) -> String {
         let key = match self {
             Self::PasskeyTransfer => "names the person in match.initiator",
+            Self::UndecodedMessage => "names their wallet in match.wallet",
             Self::StakeMerge => {
                 "has kind = \"own_account\" and lists the destination stake account in match.to"
             }

@@ -70,6 +70,9 @@ pub(super) fn covers_kind(rule: &Rule, kind: Kind) -> bool {
 /// Explains that no rule allows a message, and suggests one that would.
 pub(super) fn no_rule(transfer: &Transfer, request: &Request<'_>) -> Option<Reason> {
     match (transfer.kind, &request.remarks.typed) {
+        (kind, _) if !request.wallet.chain.decodes_effects() => {
+            Some(suggest_rule(request, "an opaque message", &format!("kind = \"{kind}\"")))
+        }
         (Kind::Message, _) => Some(suggest_rule(request, "a text", "kind = \"message\"")),
         (Kind::TypedData, Some(typed)) => Some(suggest_typed_rule(request, typed)),
         _ => None,

@@ -100,10 +100,9 @@ impl<'d> Matched<'d> {
                     indirect.insert(index);
                 }
                 // A rule that does not name such an operation cannot allow it.
-                let adds_only_conditions = is_current
-                    && rule.effect == Effect::Allow
+                let adds_only_conditions = rule.effect == Effect::Allow
                     && ExplicitOperation::of(request, transfer)
-                        .is_some_and(|it| !it.is_explicit_in(rule));
+                        .is_some_and(|it| it.exists_in(semantics) && !it.is_explicit_in(rule));
 
                 let views = matcher.views(index, transfer);
                 let decoded = views.decoded.map(|authority| (transfer, authority, Some(reached)));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::units::Units;
-use super::{Lint, Nodes, Warning, entries_for, wallets_of};
+use super::{Lint, Nodes, Warning, entries_for, undecoded_wallets, wallets_of};
 use crate::base::amount::Amount;
 use crate::base::part::Part;
 use crate::chains::types::{Asset, Kind};
@@ -24,6 +24,10 @@ pub(super) fn check(document: &Document, rule: &Rule, report: &mut impl FnMut(Li
     let only_texts = only_texts.is_some_and(|kinds| kinds.iter().eq([&Kind::Message]));
     if only_texts {
         return; // nothing moves
+    }
+    let named = rule.matches.wallets.as_ref().map(BTreeSet::len);
+    if named == Some(undecoded_wallets(document, rule).count()) {
+        return; // no amount is known
     }
     if limits.is_empty() {
         report(Lint::NoLimit, "it has no limit: one request can empty the wallet".to_owned());
@@ -68,7 +72,7 @@ fn check_assets(
         let wanted = rule.matches.kinds.as_ref();
         let calls = rule.matches.contracts.is_some() && rule.matches.types.is_none();
         ((kind == Kind::ContractCall) == calls || super::calls::defines_kind(document, rule, kind))
-            && !matches!(kind, Kind::Message | Kind::TypedData)
+            && !matches!(kind.class(), Kind::Message | Kind::TypedData)
             && wanted.is_none_or(|kinds| kinds.contains(&kind))
             && wallets.iter().any(|wallet| wallet.kinds.contains(&kind))
     };

@@ -25,7 +25,10 @@ pub fn lint_semantics(document: &Document) -> Vec<Advice> {
     let allows = || document.rules().iter().filter(|rule| rule.effect == Effect::Allow);
 
     let mut found = Vec::new();
-    for operation in ExplicitOperation::ALL {
+    // These are the operations that older builds let a wildcard allow.
+    for operation in
+        ExplicitOperation::ALL.into_iter().filter(|it| !it.exists_in(Semantics::Legacy))
+    {
         let rules = allows()
             .filter(|it| !operation.is_explicit_in(it) && operation.may_match(document, it));
         let names: Vec<&str> = rules.map(|rule| rule.id.as_str()).collect();

@@ -7,7 +7,7 @@ use quorate_policy::credential::CredentialKey;
 use quorate_policy::document::PolicyHash;
 use quorate_policy::document::restriction::Restriction;
 use quorate_policy::evaluate::{Code, Facts, Fraction, Verdict, evaluate};
-use quorate_policy::governance::{Installed, SignedDocument, install};
+use quorate_policy::governance::{GovernanceError, Installed, SignedDocument, install};
 use quorate_policy::id::{ClusterId, CredentialId, PersonId};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::internal::{OptionalFamilies, implementation};
@@ -79,6 +79,14 @@ limits = [{{ scope = "wallet", window = "24h", asset = "native", max = "{max}" }
 }
 
 pub(crate) fn installed(text: String) -> Installed {
+    install_next(None, text).unwrap()
+}
+
+/// Installs the first version, or the successor of `current`.
+pub(crate) fn install_next(
+    current: Option<&Installed>,
+    text: String,
+) -> Result<Installed, GovernanceError> {
     let governor = Governor {
         person: PersonId::parse("alice").unwrap(),
         credential: CredentialId::parse("laptop").unwrap(),
@@ -106,12 +114,12 @@ pub(crate) fn installed(text: String) -> Installed {
             expires_ms: NOW,
         },
         policy_id: "treasury".to_owned(),
-        version: 1,
+        version: current.map_or(1, |current| current.document().version() + 1),
         policy: *PolicyHash::of(text.as_bytes()).as_bytes(),
     });
     let signatures = vec![SignedStatement::sign(&consent, &alice()).unwrap()];
     let signed = SignedDocument { document: text.into_bytes(), signatures };
-    install(None, &cluster, &signed, NOW - HOUR).unwrap()
+    install(current, &cluster, &signed, NOW - HOUR)
 }
 
 fn verdict(sample: &Sample, to: &str, max: Amount) -> Verdict {

@@ -4,21 +4,22 @@ use std::fs;
 use std::sync::LazyLock;
 
 use ed25519_dalek::{Signer as _, SigningKey};
+use quorate_policy::address;
 use quorate_policy::amount::Amount;
 use quorate_policy::chain::{Address, Chain};
-use quorate_policy::internal::families;
+use quorate_policy::internal::{families, opaque_payload};
 use quorate_policy::transaction::{Scheme, Task, Transaction, WalletKeys, decode};
 
 use crate::chains::keys::Local;
 
 /// An unsigned transaction that pays `amount` of the native coin to `to`.
-pub(super) struct Sample {
-    pub(super) chain: Chain,
-    pub(super) signer: Signer,
-    pub(super) path: Vec<u32>,
-    pub(super) to: Address,
-    pub(super) amount: Amount,
-    pub(super) raw: Vec<u8>,
+pub(crate) struct Sample {
+    pub(crate) chain: Chain,
+    pub(crate) signer: Signer,
+    pub(crate) path: Vec<u32>,
+    pub(crate) to: Address,
+    pub(crate) amount: Amount,
+    pub(crate) raw: Vec<u8>,
 }
 
 impl Sample {
@@ -36,12 +37,12 @@ impl Sample {
     }
 
     /// Decodes `raw` for the sample's wallet.
-    pub(super) fn decode(&self, raw: &[u8]) -> Transaction {
+    pub(crate) fn decode(&self, raw: &[u8]) -> Transaction {
         decode(self.chain, raw, &self.signer, &self.path).unwrap()
     }
 }
 
-pub(super) fn samples() -> &'static [Sample] {
+pub(crate) fn samples() -> &'static [Sample] {
     static SAMPLES: LazyLock<Vec<Sample>> = LazyLock::new(|| {
         let folders = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/chains")).unwrap();
         let files = folders.map(|folder| folder.unwrap().path().join("samples.txt"));
@@ -54,21 +55,38 @@ pub(super) fn samples() -> &'static [Sample] {
     &SAMPLES
 }
 
+/// The sample payments, and a message for each chain whose family has no decoder.
+pub(super) fn all_samples() -> impl Iterator<Item = &'static Sample> {
+    static MESSAGES: LazyLock<Vec<Sample>> = LazyLock::new(|| {
+        let undecoded = families().filter(|family| !family.decodes_effects());
+        let message = |name: &&str| {
+            let chain = Chain::parse(name).unwrap();
+            let scheme = Scheme::parse(name.split_once(':').unwrap().1).unwrap();
+            let signer = Signer::new(scheme, 7);
+            let to = address::at(chain, scheme, &signer.public_key_at(&[]).unwrap()).unwrap();
+            let raw = opaque_payload(chain.family(), b"\xffnot a text").unwrap();
+            Sample { chain, signer, path: Vec::new(), to, amount: Amount::ZERO, raw }
+        };
+        undecoded.flat_map(|family| family.info().address_networks).map(message).collect()
+    });
+    samples().iter().chain(&*MESSAGES)
+}
+
 /// A private key of any scheme, made from 32 copies of one byte.
-pub(super) enum Signer {
+pub(crate) enum Signer {
     Ed25519(Box<SigningKey>),
     Secp256k1(Local),
 }
 
 impl Signer {
-    pub(super) fn new(scheme: Scheme, seed: u8) -> Self {
+    pub(crate) fn new(scheme: Scheme, seed: u8) -> Self {
         match scheme {
             Scheme::Ed25519 => Self::Ed25519(Box::new(SigningKey::from_bytes(&[seed; 32]))),
             Scheme::Bip340 | Scheme::Ecdsa => Self::Secp256k1(Local::new(scheme, seed)),
         }
     }
 
-    pub(super) fn sign_all(&self, tasks: &[Task]) -> Vec<Vec<u8>> {
+    pub(crate) fn sign_all(&self, tasks: &[Task]) -> Vec<Vec<u8>> {
         let sign = |task: &Task| match self {
             Self::Ed25519(key) => key.sign(&task.message).to_bytes().to_vec(),
             Self::Secp256k1(key) => key.sign(task),

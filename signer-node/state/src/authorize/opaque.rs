@@ -1,0 +1,39 @@
+//! Opaque messages, which no key may sign that this node also knows under another id.
+//!
+//! The policy keeps a key id opaque or decoded, but an import gives the same secret a second id.
+
+use quorate_core::hd::DerivationPath;
+use quorate_core::keys::PublicKeyPackage;
+use quorate_policy::evaluate::Approved;
+use quorate_policy::internal::implementation;
+use quorate_proto::v1::FailureCode;
+
+use crate::keyring::Keyring;
+use crate::refusal::Refusal;
+
+/// Checks that no other known key equals an opaque wallet's key or its child.
+///
+/// # Errors
+/// `Denied`.
+pub(super) fn check_opaque_key<S>(
+    keyring: &Keyring<S>,
+    public: &PublicKeyPackage,
+    approved: &Approved,
+) -> Result<(), Refusal> {
+    if implementation(approved.chain().family()).decodes_effects() {
+        return Ok(());
+    }
+
+    let path = DerivationPath::new(approved.path()).map_err(Refusal::malformed)?;
+    let child = public.derive(&path).map_err(Refusal::malformed)?.public_key;
+    let own = [public.public_key(), child];
+
+    // On secp256k1 this leaves out the sign, because the negation of a key signs for it too.
+    let is_own = |key: &[u8]| own.iter().any(|own| own.last_chunk::<32>() == key.last_chunk());
+    let mut others = keyring.iter().filter(|(id, _)| **id != approved.intent().key_id);
+    if others.any(|(_, other)| is_own(&other.lineage.active().public_key())) {
+        let message = "another key of this node has the same public key as the opaque wallet";
+        return Err(Refusal::new(FailureCode::Denied, message, "generate a new key for it"));
+    }
+    Ok(())
+}
