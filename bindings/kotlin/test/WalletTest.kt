@@ -70,6 +70,14 @@ private fun createSignAndRecover(keyType: KeyType, folder: File, url: String, se
     assertEquals(1u, open(name).refresh().epoch)
     assertSigns(wallet, publicKey)
 
+    val copySecret = ByteArray(32).also(SecureRandom()::nextBytes)
+    val second = open("$name-second").apply { setCopySecret(copySecret) }
+    assertFails(ErrorCode.NO_COPY) { second.importCopy() }
+    wallet.setCopySecret(copySecret)
+    assertTrue(wallet.enableCopy().hasCopy)
+    second.importCopy()
+    assertSigns(second, publicKey)
+
     val next = open("$name-next")
     assertNull(next.info())
     fun start(): RecoveryRequest = next.requestRecovery(card, guardians).also { (request, code) ->
@@ -110,7 +118,7 @@ fun main(arguments: Array<String>) {
         val (_, url, _, serverKey) = server.inputStream.bufferedReader().readLine().split(" ")
         for (keyType in listOf(KeyType.ECDSA, KeyType.ED25519)) {
             createSignAndRecover(keyType, File(folder), url, serverKey)
-            println("$keyType: created, signed and recovered")
+            println("$keyType: created, signed, copied and recovered")
         }
         staleHandleCannotWrite(File(folder, "shared"))
         assertFails(ErrorCode.INVALID_ARGUMENT) { HttpTransport("http://wallet.invalid") { emptyMap() } }

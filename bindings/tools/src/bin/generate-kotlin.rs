@@ -1,4 +1,4 @@
-//! UniFFI's generator, in the version of the lock file.
+//! Deprecated: use `generate-native`, which takes the same arguments.
 
 fn main() {
     uniffi::uniffi_bindgen_main();
