@@ -426,3 +426,25 @@ proptest! {
         }
     }
 }
+
+#[cfg(feature = "opaque")]
+#[test]
+fn a_restriction_that_needs_an_amount_stops_the_opaque_wallet_that_it_names() {
+    let key_id = [0x77; 32];
+    let tables = format!(
+        "[[wallet]]\nid = 'release'\nkey_id = '{}'\nchain = 'opaque:ed25519'\nkinds = ['opaque_message']\n\
+         [[rule]]\nid = 'sign'\neffect = 'allow'\nmatch = {{ wallet = 'release' }}\n",
+        hex::encode(key_id)
+    );
+    let decide = |book: &Book| {
+        let mut intent = intent_of(b"\0quorate/opaque/v1\0abc".to_vec(), "svc:payout");
+        (intent.wallet, intent.chain) = ("release".to_owned(), "opaque:ed25519".to_owned());
+        intent.key_id = key_id;
+        Case::new(policy(book)).decide(&submit(intent), &[])
+    };
+
+    let open = book(&guarded(&tables));
+    assert!(is_approved(&decide(&restrict(&open, LIMIT))));
+    let named = restrict(&open, &format!("wallet = \"release\"\n{LIMIT}"));
+    assert_eq!(denied(&decide(&named)), [Code::DeniedByRule]);
+}

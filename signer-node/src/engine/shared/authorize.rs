@@ -10,6 +10,8 @@ use quorate_node_state::limits::ledger::check::LimitRole;
 use quorate_node_state::refusal::Refusal;
 use quorate_policy::evaluate::Approved;
 use quorate_policy::intent::SignedIntent;
+use quorate_policy::internal::implementation;
+use quorate_proto::v1::FailureCode;
 use tonic::codegen::Bytes;
 
 use super::LockedState;
@@ -46,7 +48,24 @@ impl LockedState {
     ) -> Result<Authorization, Refusal> {
         let approvals = evidence.decode_approvals(signed)?;
         let candidate = Candidate { signed, approvals: &approvals, evidence, public, role };
-        self.at_current_time(|state, now, peer_times| state.authorize(candidate, now, peer_times))
+        let authorization = self.at_current_time(|state, now, peer_times| {
+            state.authorize(candidate, now, peer_times)
+        })?;
+
+        self.check_generated(authorization.approved())?;
+        Ok(authorization)
+    }
+
+    /// Refuses an opaque message on a key that this node has imported. That key may be a child of a
+    /// decoded wallet's, or the key of a wallet on other nodes.
+    fn check_generated(&self, approved: &Approved) -> Result<(), Refusal> {
+        let is_opaque = !implementation(approved.chain().family()).decodes_effects();
+        let key = self.keyring.get(&approved.intent().key_id).filter(|_| is_opaque);
+        if key.is_some_and(|key| self.ceremonies.is_imported(&key.request)) {
+            let message = "the key of the opaque wallet was imported, so it may also hold funds";
+            return Err(Refusal::new(FailureCode::Denied, message, "generate a new key for it"));
+        }
+        Ok(())
     }
 
     /// Rechecks an authorization after the disk write, so that no share is released after a freeze

@@ -63,6 +63,15 @@ fn key_about_effects(rule: &Rule) -> Option<&'static str> {
 }
 
 impl Document {
+    /// Returns a restriction that names an opaque wallet and needs a decoded request.
+    pub(crate) fn uncheckable_restriction(&self, wallet: &WalletId) -> Option<&Rule> {
+        let mut rules = self.restrictions().denies().chain(self.bounds());
+        rules.find(|rule| {
+            rule.matches.wallets.as_ref().is_some_and(|named| named.contains(wallet))
+                && key_about_effects(rule).is_some()
+        })
+    }
+
     /// Returns whether a person or a service of the policy signs with this Ed25519 key.
     pub(crate) fn enrols(&self, key: [u8; 32]) -> bool {
         let material = CredentialKey::Ed25519(key).material();

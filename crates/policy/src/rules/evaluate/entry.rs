@@ -38,7 +38,8 @@ pub fn evaluate_with(
 
     let evaluation = Evaluation::new((document, hash), keys, approvals, facts);
     let mut decision = decide(&evaluation, intent, first_seen);
-    let checked = check_sender(installed, intent).and_then(|()| check_key(installed, keys, intent));
+    let checked =
+        check_sender(installed, intent).and_then(|()| check_undecoded(installed, keys, intent));
     if let Err(reason) = checked {
         match &mut decision {
             Decision::Denied(reasons) => reasons.push(reason),
@@ -58,8 +59,9 @@ pub fn evaluate_with(
     }
 }
 
-/// Denies an opaque message if its signature could count as anything else.
-fn check_key(
+/// Denies an opaque message if its signature could count as anything else, or if a restriction of
+/// its wallet cannot be checked.
+fn check_undecoded(
     installed: &Installed,
     keys: &dyn WalletKeys,
     signed: &SignedIntent,
@@ -70,7 +72,7 @@ fn check_key(
         return Ok(());
     };
 
-    // A node that follows its peers' attestations does not check each version itself.
+    // An operator can accept a version on the host without the checks of a successor.
     if installed.keys.is_mixed(wallet) {
         return Err(Reason::new(Code::KeyMismatch, mixed_key(wallet)));
     }
@@ -82,7 +84,10 @@ fn check_key(
         let remedy = "give that person or service a key of its own";
         return Err(Reason::new(Code::KeyMismatch, message).remedy(remedy));
     }
-    Ok(())
+
+    let Some(restriction) = document.uncheckable_restriction(&wallet.id) else { return Ok(()) };
+    let message = format!("a restriction of wallet {} needs an amount or a recipient", wallet.id);
+    Err(Reason::new(Code::DeniedByRule, message).rule(&restriction.id).remedy("lift it"))
 }
 
 /// Denies a transfer, with its attempts and retries, if another policy version pays it from another
