@@ -110,6 +110,10 @@ impl Backend for ConfiguredBackend {
     }
 
     async fn review(&self, batch: SigningBatch<'_>) -> Result<Vec<Charge>, String> {
+        if self.rates.batches.check_key(&batch.wallet.to_owned()).is_err() {
+            return Err("the wallet has sent too many batches; repeat this one later".to_owned());
+        }
+
         let may_delegate = self.hook.as_ref().is_some_and(|hook| hook.approves_undecoded);
         let (mut charges, payloads, undecoded) = match self.reviewer.review(batch) {
             Ok(review) => (review.charges, review.payloads, None),
@@ -162,6 +166,14 @@ impl Backend for ConfiguredBackend {
         let _running = self.deliveries.token();
         let Some((kind, fields)) = events::describe(event) else { return };
         self.metrics.events.count(kind);
+
+        let is_uncharged = matches!(
+            event,
+            ServerEvent::Declined { .. } | ServerEvent::Signed { is_repeat: true, .. }
+        );
+        if is_uncharged && self.rates.uncharged_events.check_key(&wallet.to_owned()).is_err() {
+            return;
+        }
         tracing::info!(wallet, kind, "event");
 
         let Ok(message) = Message::new(kind, &self.data(wallet, fields)) else { return };

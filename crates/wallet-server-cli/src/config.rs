@@ -54,6 +54,7 @@ pub(crate) struct Config {
 pub(crate) struct Rates {
     pub(crate) connections_per_minute: NonZeroU32,
     pub(crate) unknown_devices_per_hour: NonZeroU32,
+    pub(crate) batches_per_minute: NonZeroU32,
     pub(crate) batches_per_day: NonZeroU32,
 }
 
@@ -170,11 +171,13 @@ impl Tables<'_> {
         };
         let connections = rate("connections_per_minute", 60);
         let unknown_devices = rate("unknown_devices_per_hour", 60);
+        let reviews = rate("batches_per_minute", 60);
         let batches = rate("batches_per_day", 1000);
 
         Some(Rates {
             connections_per_minute: connections?,
             unknown_devices_per_hour: unknown_devices?,
+            batches_per_minute: reviews?,
             batches_per_day: batches?,
         })
     }

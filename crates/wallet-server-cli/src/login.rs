@@ -15,6 +15,8 @@ const MAX_SUBJECT: usize = 255;
 const MAX_NAMES: usize = 8;
 const CLOCK_SKEW_SECONDS: u64 = 30;
 const ACCOUNT_ID_BYTES: usize = 20;
+/// Marks a logout token or another security event (RFC 8417), which has a login's other claims.
+const EVENTS_CLAIM: &str = "events";
 
 /// The table `[login]`.
 #[derive(Clone)]
@@ -100,6 +102,10 @@ impl TokenVerifier {
     }
 
     fn account(&self, claims: &Map<String, Value>) -> Result<Account, LoginError> {
+        if claims.contains_key(EVENTS_CLAIM) || !claims.get("iss").is_some_and(Value::is_string) {
+            return Err(LoginError::Invalid("the token is no ID token or access token"));
+        }
+
         let subject = claims.get("sub").and_then(Value::as_str);
         let subject = subject.filter(|it| (1..=MAX_SUBJECT).contains(&it.len()));
         let subject = subject.ok_or(LoginError::Invalid("`sub` must have 1 to 255 bytes"))?;

@@ -46,6 +46,11 @@ fn invalid_tokens(services: &Services) -> Vec<(&'static str, String)> {
         ("no expiry", with("exp", Value::Null)),
         ("not yet valid", with("nbf", json!(now + 600))),
         ("another issuer", with("iss", json!("https://login.example"))),
+        ("a list of issuers", with("iss", json!([claims["iss"]]))),
+        (
+            "a logout",
+            with("events", json!({"http://schemas.openid.net/event/backchannel-logout": {}})),
+        ),
         ("no issuer", with("iss", Value::Null)),
         ("another audience", with("aud", json!("shop"))),
         ("no audience", with("aud", Value::Null)),

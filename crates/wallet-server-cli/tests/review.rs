@@ -172,3 +172,22 @@ async fn a_stopping_server_still_repeats_a_failed_event_under_its_id() {
     let calls = services.received("wallet.created", 2).await;
     assert_eq!(calls[0].headers["webhook-id"], calls[1].headers["webhook-id"]);
 }
+
+#[tokio::test]
+async fn declined_batches_cannot_flood_the_hook_or_the_events() {
+    let installation = Installation::new().await;
+    let services = &installation.services;
+    let url = &services.url;
+    installation
+        .configure(&format!("[hook]\nurl = \"{url}/hook\"\n[rate]\nbatches_per_minute = 1"));
+    services.state().hook_answer = json!({"approve": false, "reason": "no"});
+    let server = installation.run();
+    let (device, _) = Device::with_wallet(&installation, &server, Purpose::Ed25519).await;
+
+    for key in ["1", "2", "3"] {
+        assert!(matches!(decline(device.pay(&server, key, 1).await), Decline::Application(_)));
+    }
+    server.stop().await;
+    assert_eq!(services.calls_to("/hook"), 1);
+    assert_eq!(services.received("batch.declined", 1).await.len(), 1);
+}
