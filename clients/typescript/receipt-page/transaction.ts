@@ -4,6 +4,7 @@ import { equalBytes } from "@noble/curves/utils.js";
 import * as bitcoin from "../src/chains/bitcoin.js";
 import type { Assemble, WalletKey } from "../src/chains/chain.js";
 import * as ethereum from "../src/chains/ethereum.js";
+import { opaque } from "../src/chains/opaque.js";
 import { lateBlockhash, solana } from "../src/chains/solana.js";
 import { tron } from "../src/chains/tron.js";
 import { startsWith } from "../src/codec.js";
@@ -33,6 +34,8 @@ export function verifyTransaction(key: WalletKey, payload: SignedPayload): strin
     }
     case "ethereum":
       return ethereum.isTypedData(raw) ? "typed data (EIP-712)" : verify(ethereum.planTransactionOrText(key, raw));
+    case "opaque":
+      return verify(opaque.plan(key, raw));
     case "solana": {
       // The client accepts any late blockhash.
       const blockhash = lateBlockhash(raw, signedTx);

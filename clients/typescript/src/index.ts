@@ -1,3 +1,4 @@
+export { type OpaqueOptions, signOpaque } from "./adapters/opaque.js";
 export type { ChainProgress, Row } from "./books/page.js";
 export type { BooksOptions, RowBatch } from "./books/reader.js";
 export { Client, type Filter, type Options, type Waiting } from "./client.js";

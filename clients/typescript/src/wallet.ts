@@ -5,6 +5,7 @@ import { abytes, bytesToHex, hexToBytes, utf8ToBytes } from "@noble/hashes/utils
 import { bitcoin } from "./chains/bitcoin.js";
 import type { Assemble, Chain, WalletKey } from "./chains/chain.js";
 import { ethereum } from "./chains/ethereum.js";
+import { opaque } from "./chains/opaque.js";
 import { solana } from "./chains/solana.js";
 import { tron } from "./chains/tron.js";
 import { identifier } from "./codec.js";
@@ -13,7 +14,7 @@ import { decoding, ensure, FixError, malformed, StopError, wrongAnswer } from ".
 import type { components } from "./schema.js";
 import { checkChild, parseSelector } from "./selector.js";
 
-const CHAINS = new Map(Object.entries({ bitcoin, ethereum, solana, tron }));
+const CHAINS = new Map(Object.entries({ bitcoin, ethereum, opaque, solana, tron }));
 
 export type WalletAnswer = components["schemas"]["Wallet"];
 

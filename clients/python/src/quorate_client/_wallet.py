@@ -3,13 +3,13 @@
 from dataclasses import dataclass, replace
 
 from . import schema
-from ._chains import Assemble, Chain, WalletKey, bitcoin, ethereum, solana, tron
+from ._chains import Assemble, Chain, WalletKey, bitcoin, ethereum, opaque, solana, tron
 from ._codec import identifier
 from ._derive import derive_child
 from ._errors import FixError, StopError, decoding, ensure, malformed, wrong_answer
 from ._selector import parse_selector
 
-CHAINS: dict[str, Chain] = {"bitcoin": bitcoin, "ethereum": ethereum, "solana": solana, "tron": tron}
+CHAINS: dict[str, Chain] = {"bitcoin": bitcoin, "ethereum": ethereum, "opaque": opaque, "solana": solana, "tron": tron}
 
 
 @dataclass(frozen=True)
@@ -66,6 +66,13 @@ class Wallet(WalletKey):
         """Returns the `raw_tx` for signing a text: BIP 322, EIP-191 or Solana's off-chain message."""
         with decoding(lambda why: malformed("text", f"fits no message: {why}")):
             return _chain_of(self).message(text.encode())
+
+    def opaque_payload(self, message: bytes) -> bytes:
+        """Returns the `raw_tx` for signing a whole message with an opaque wallet. `signed_tx` is then the signature."""
+        if _chain_of(self) is not opaque:
+            raise malformed("wallet", f"{self.id} is on {self.chain}; an opaque message needs an opaque wallet")
+        with decoding(lambda why: malformed("message", f"must be bytes: {why}")):
+            return opaque.message(message)
 
 
 def _chain_of(wallet: WalletKey) -> Chain:

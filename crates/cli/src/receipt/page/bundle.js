@@ -8830,6 +8830,35 @@ function forContracts(signature) {
   return Uint8Array.of(...signature.subarray(0, 64), 27 + parity(signature));
 }
 
+// src/chains/opaque.ts
+var PREFIX = utf8ToBytes("\0quorate/opaque/v1\0");
+var MAX_MESSAGE2 = 32 * 1024;
+var KEY_LENGTHS = new Map(Object.entries({ ecdsa: 33, ed25519: 32 }));
+var opaque = {
+  address({ chain: chain2, scheme, publicKey }) {
+    ensure(chain2 === `opaque:${scheme}` && publicKey.length === KEY_LENGTHS.get(scheme), `${chain2} takes other keys`);
+    return `opaque_${bytesToHex(publicKey)}`;
+  },
+  message: (message) => concatBytes(PREFIX, message),
+  conflictKeys: () => [],
+  plan({ scheme, publicKey }, raw) {
+    ensure(startsWith(raw, PREFIX), "it is not an opaque message; use signOpaque");
+    const message = raw.subarray(PREFIX.length);
+    const { length } = message;
+    ensure(length >= 1 && length <= MAX_MESSAGE2, `the message has ${length} bytes; send 1 to ${MAX_MESSAGE2}`);
+    ensure(
+      scheme !== "ecdsa" || length !== 32,
+      "an ECDSA message of 32 bytes may be a hash; send the bytes before hashing"
+    );
+    return (signatures) => {
+      const signature = only(signatures);
+      if (scheme === "ecdsa") checkEcdsa(publicKey, sha256(message), signature);
+      else checkEd25519(publicKey, message, signature);
+      return signature.slice(0, 64);
+    };
+  }
+};
+
 // src/chains/solana.ts
 var MESSAGE3 = Uint8Array.of(255, ...utf8ToBytes("solana offchain"));
 var SHORT_TEXT = 1212;
@@ -9787,6 +9816,8 @@ function verifyTransaction(key, payload2) {
     }
     case "ethereum":
       return isTypedData(raw) ? "typed data (EIP-712)" : verify(planTransactionOrText(key, raw));
+    case "opaque":
+      return verify(opaque.plan(key, raw));
     case "solana": {
       const blockhash = lateBlockhash(raw, signedTx);
       ensure(blockhash === void 0 || blockhashes.includes(blockhash), "the initiator did not sign the blockhash");
@@ -10127,10 +10158,12 @@ function showReceipt(verified2) {
   element("lines-v1").replaceChildren(...(receipt.lines_v1 ?? []).map((line) => createElement("li", line)));
   element("older-summary").hidden = !receipt.lines_v1;
   element("unattested-summary").hidden = isSummaryAttested;
+  const isDescribed = intent.chain.startsWith("opaque:") && intent.note !== "";
   fillDescriptionList("request", {
     Wallet: `${intent.wallet} on ${intent.chain}`,
     "Requested by": `${intent.initiator}, with idempotency key ${intent.idempotency_key}`,
-    Request: createElement("code", receipt.request)
+    Request: createElement("code", receipt.request),
+    ...isDescribed ? { "Description (not verified)": intent.note } : {}
   });
   fillTable("transfers", verified2.transfers.map(transferRow));
   element("attempt").hidden = verified2.transfers.length === 0;
