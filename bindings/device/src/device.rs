@@ -214,14 +214,16 @@ impl<H: Host> Device<H> {
         let call = Rc::new(call);
         let mut result = self.attempt(&call).await?;
 
-        let reason = result.as_ref().err().and_then(close_reason);
-        if reason == Some(CloseReason::StaleSharing) {
-            self.sync().await?;
-        }
         // A server's open channels become unavailable with any change of the wallet, such as a veto.
-        if let Some(CloseReason::Expired | CloseReason::StaleSharing | CloseReason::Unavailable) =
-            reason
+        if let Some(CloseReason::Expired | CloseReason::Unavailable) =
+            result.as_ref().err().and_then(close_reason)
         {
+            result = self.attempt(&call).await?;
+        }
+
+        // If that change was another device's refresh, only the new channel shows it.
+        if result.as_ref().err().and_then(close_reason) == Some(CloseReason::StaleSharing) {
+            self.sync().await?;
             result = self.attempt(&call).await?;
         }
 
