@@ -25,6 +25,7 @@ mod message;
 pub(crate) mod moved;
 mod nonce_account;
 pub(crate) mod offline;
+pub(crate) mod opaque;
 mod operator;
 mod order;
 mod pair;

@@ -78,6 +78,7 @@ mod receipt;
 pub mod sample;
 mod service_files;
 mod ssh_key;
+mod sshsig;
 mod terminal;
 pub mod transactions;
 pub mod verbs;

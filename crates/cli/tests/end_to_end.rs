@@ -53,6 +53,7 @@ mod monitoring;
 mod names;
 mod nonce_account;
 mod offline;
+mod opaque;
 mod operations;
 mod orders;
 mod paid_once;

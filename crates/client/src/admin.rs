@@ -8,7 +8,7 @@ use std::{
 use quorate_policy::{
     chain::{Chain, Family},
     internal::address_book::{AttestationSet, RecordKind, export_cursor},
-    internal::{DecodeContext, SummaryVersion, WalletRef, decode_payload},
+    internal::{DecodeContext, SummaryVersion, WalletRef, decode_payload, opaque_payload},
     message,
     records::{MAX_ENTRIES, Record, RecordId, Testimony},
     statement::SignedStatement,
@@ -116,6 +116,24 @@ impl Wallet {
         let chain = Chain::parse(&self.chain)
             .map_err(|e| Fix::Malformed { message: format!("wallet {}: {e}", self.id) })?;
         Ok(message::from_text(chain.family(), text))
+    }
+
+    /// Encodes any bytes as a message for an opaque wallet, for
+    /// [`Order::raw_tx`](crate::Order::raw_tx). Nodes do not decode them, and
+    /// [`Released::signed_tx`](crate::Released::signed_tx) is their signature of 64 bytes.
+    ///
+    /// # Errors
+    /// [`Fix::Malformed`] if this is no opaque wallet, or the feature `opaque` is off.
+    pub fn opaque_message(&self, message: &[u8]) -> Result<Vec<u8>, Error> {
+        let chain = Chain::parse(&self.chain)
+            .map_err(|e| Fix::Malformed { message: format!("wallet {}: {e}", self.id) })?;
+        opaque_payload(chain.family(), message).ok_or_else(|| {
+            let message = format!(
+                "wallet {} signs only what nodes decode for {chain}; use an opaque wallet",
+                self.id
+            );
+            Fix::Malformed { message }.into()
+        })
     }
 
     /// Verifies every signature and builds the signed transaction.

@@ -10,6 +10,7 @@
 //! | Ethereum | the signing payload, or a transaction with empty signature fields |
 //! | Solana | a message, or a transaction in which the wallet's signature slot is empty |
 //! | Tron | `Transaction.raw`, a `Transaction` without signatures, or the JSON of tronweb or a node |
+//! | opaque wallets | only the result of [`Wallet::opaque_message`], unchanged |
 //! | typed data (EIP-712) | the JSON that ethers, MetaMask or web3signer take: alone, in a string, or in one of their calls |
 //! | encoding | raw bytes; hexadecimal, with or without `0x`, in either case; base64 in both alphabets, with or without padding |
 //! | text | may be line-wrapped, quoted, in UTF-16, have a byte-order mark, or be embedded in other text if there is only one transaction |
@@ -202,6 +203,12 @@ pub fn read(file: &[u8], wallet: &Wallet) -> Result<Input, Refusal> {
         wallet: wallet.id.clone(),
     })?;
     let wanted = chain.family();
+
+    // An opaque message can contain anything, so nothing in it is interpreted.
+    if !implementation(wanted).decodes_effects() {
+        let kind = if message::is_text(wanted, file) { Kind::Message } else { Kind::Other };
+        return Ok(Input { raw_tx: file.to_vec(), kind, encoding: Encoding::Raw });
+    }
 
     let text = text(file).filter(|text| !text::is_binary(text));
     if file.is_empty() || text.as_deref().is_some_and(text::is_blank) {

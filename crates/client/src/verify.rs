@@ -89,7 +89,8 @@ impl Released {
     }
 
     /// The signature of a message as wallets print it: hexadecimal on Ethereum, base64 behind `smp`
-    /// on Bitcoin (BIP 322), base58 on Solana. `None` for a transaction.
+    /// on Bitcoin (BIP 322), base58 on Solana, hexadecimal for an opaque message. `None` for a
+    /// transaction.
     #[must_use]
     pub fn message_signature(&self) -> Option<String> {
         let signed = SignedIntent::decode(&self.status.signed_intent).ok()?;

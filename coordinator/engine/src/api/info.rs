@@ -4,7 +4,11 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use prost::bytes::Bytes;
 use quorate_core::id::{NodeId, PartyIndex};
-use quorate_policy::{address, internal::transfers::relayers, transaction::WalletKeys as _};
+use quorate_policy::{
+    address,
+    internal::{OptionalFamilies, transfers::relayers},
+    transaction::WalletKeys as _,
+};
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
     internal::members::{
@@ -126,6 +130,13 @@ impl Api {
     /// next step.
     fn behind(&self, index: u16) -> Vec<String> {
         let links = &self.engine.links;
+        if let Some(family) = self.missing_family(index) {
+            return vec![
+                format!("its build lacks {family} chains, so it refuses the policy in force"),
+                format!("upgrade it to a build with the feature `quorate-policy/{family}`"),
+            ];
+        }
+
         let status = links.get(index).and_then(|link| link.status());
         // The node itself says what it waits for, and its records are provisional.
         let status = status.filter(|status| status.catching_up.is_empty());
@@ -138,6 +149,13 @@ impl Api {
             behind.insert(0, what);
         }
         behind
+    }
+
+    /// Returns a chain family that the policy in force names and a connected node's build lacks.
+    fn missing_family(&self, index: u16) -> Option<String> {
+        let (link, policy) = (self.engine.links.get(index)?, self.engine.governance.policy().ok()?);
+        let needed = OptionalFamilies::of_policy(policy.document());
+        needed.missing_from(link.families()).next().map(str::to_owned)
     }
 
     /// Describes any fault of the coordinator's own clock.

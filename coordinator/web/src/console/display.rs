@@ -148,10 +148,19 @@ pub(super) fn asset(document: &Document, chain: Chain, asset: Asset) -> String {
         .map_or_else(|| asset.to_string(), |(name, _)| name.to_owned())
 }
 
+/// Returns whether a chain's requests have no verified amount or recipient.
+pub(super) fn is_opaque(chain: Chain) -> bool {
+    !implementation(chain.family()).decodes_effects()
+}
+
+/// Returns the chains of all wallets that hold assets.
+pub(super) fn chains(document: &Document) -> impl Iterator<Item = Chain> {
+    document.wallets().values().map(|wallet| wallet.chain).filter(|chain| !is_opaque(*chain))
+}
+
 /// Returns the coins of all wallets, and the tokens that the policy names or lists a recipient for.
 pub(super) fn assets(document: &Document) -> BTreeSet<(Chain, Asset)> {
-    let mut all: BTreeSet<_> =
-        document.wallets().values().map(|wallet| (wallet.chain, Asset::Native)).collect();
+    let mut all: BTreeSet<_> = chains(document).map(|chain| (chain, Asset::Native)).collect();
     all.extend(document.assets().iter().map(|entry| (entry.chain, entry.asset)));
     for entry in document.addresses() {
         all.extend(entry.assets.iter().map(|asset| (entry.chain, *asset)));
@@ -261,6 +270,7 @@ impl Summary {
         });
 
         let recipient = match BTreeSet::from_iter(transfers.iter().map(|one| one.to)).len() {
+            _ if is_opaque(chain) => String::new(),
             1 => labels
                 .of(chain, first.asset, first.to)
                 .map_or_else(|| first.to.to_string(), str::to_owned),

@@ -207,6 +207,12 @@ fn rows(visit: &Visit, payments: &[OutgoingPayment]) -> Vec<Row> {
         let payment = &outgoing.payment;
         let moved = |transfer: &Transfer| {
             let Transfer { kind, asset, to, amount, .. } = *transfer;
+            if payment.chain.is_some_and(display::is_opaque) {
+                let mut columns = <[String; 7]>::default();
+                columns[0] = kind.to_string();
+                return columns;
+            }
+
             let (whole, unit) = in_units(document, payment.chain, asset, amount);
             let label =
                 payment.chain.and_then(|chain| labels.of(chain, asset, to)).unwrap_or_default();

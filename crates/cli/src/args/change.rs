@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
+use clap::{Arg, Args, Subcommand, builder::ArgPredicate};
 use quorate_policy::{
     chain::{Address, Asset, Chain},
     id::{CredentialId, GroupId, PrincipalId, RuleId, WalletId},
@@ -105,7 +105,7 @@ pub(crate) struct SpendingArgs {
 pub(crate) enum WalletCommand {
     /// Propose a wallet with a daily limit, approvals for large payments and an address list
     #[command(
-        after_help = "Examples:\n  quorate wallet add hot --chain solana:mainnet --daily-limit \"50 SOL\" --approve-above \"5 SOL\"\n  quorate wallet add deposits --from-key eth-hot --path m/0 --children \"m/1/*\" --chain ethereum:1 --daily-limit \"20 ETH\" --approve-above \"1 ETH\" --list exchanges\n  quorate wallet add exchange --chain ethereum:1 --deposit-addresses --any-recipient --initiator backend --daily-limit \"20 ETH\" --approve-above \"1 ETH\""
+        after_help = "Examples:\n  quorate wallet add hot --chain solana:mainnet --daily-limit \"50 SOL\" --approve-above \"5 SOL\"\n  quorate wallet add deposits --from-key eth-hot --path m/0 --children \"m/1/*\" --chain ethereum:1 --daily-limit \"20 ETH\" --approve-above \"1 ETH\" --list exchanges\n  quorate wallet add exchange --chain ethereum:1 --deposit-addresses --any-recipient --initiator backend --daily-limit \"20 ETH\" --approve-above \"1 ETH\"\n  quorate wallet add release --chain opaque:ed25519 --daily-count 10 --approvals 3"
     )]
     Add(Box<WalletAddArgs>),
     /// List the wallets of the active policy
@@ -113,8 +113,18 @@ pub(crate) enum WalletCommand {
     List,
 }
 
+/// Lets `--daily-count` replace the two amounts, which are then zero: an opaque wallet has none.
+fn amounts_unless_counted(arg: Arg) -> Arg {
+    if !["daily_limit", "approve_above"].contains(&arg.get_id().as_str()) {
+        return arg;
+    }
+    let optional = arg.required(false).required_unless_present("daily_count");
+    optional.default_value_if("daily_count", ArgPredicate::IsPresent, "0")
+}
+
 /// `quorate wallet add`.
 #[derive(Debug, Args)]
+#[command(mut_args(amounts_unless_counted))]
 pub(crate) struct WalletAddArgs {
     /// The wallet's id in the policy
     #[arg(value_name = "NAME")]
@@ -150,6 +160,13 @@ pub(crate) struct WalletAddArgs {
     pub(crate) max_fee: Option<WrittenAmount>,
     #[command(flatten)]
     pub(crate) spending: SpendingArgs,
+    /// For opaque:ed25519 and opaque:ecdsa, instead of the two amounts: the most messages in any
+    /// 24 hours. Each needs --approvals and waits for --delay
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), conflicts_with_all = [
+        "daily_limit", "approve_above", "coin", "children", "deposit_addresses", "any_recipient",
+        "max_fee", "list", "list_approvals", "list_delay", "widen_existing_rules",
+    ])]
+    pub(crate) daily_count: Option<u32>,
     /// The address list of its recipients, created if it is missing [default: NAME-recipients]
     #[arg(long, value_name = "LIST")]
     pub(crate) list: Option<String>,

@@ -10,7 +10,8 @@ pub struct MessageArgs {
     /// Sign this text message instead, for example to prove ownership of the wallet's address
     #[arg(long, value_name = "TEXT", group = "what")]
     pub message: Option<String>,
-    /// Like --message, with the text of a file without its final line break
+    /// Like --message, with the text of a file without its final line break; an opaque wallet signs
+    /// the file's exact bytes
     #[arg(long, value_name = "FILE", group = "what")]
     pub message_file: Option<PathBuf>,
 }

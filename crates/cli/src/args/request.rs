@@ -47,8 +47,8 @@ pub struct SubmitArgs {
     #[arg(long, required_unless_present = "intent")]
     pub wallet: Option<String>,
     /// The unsigned transaction as raw bytes, hexadecimal or base64: a PSBT, an Ethereum
-    /// transaction, or a Solana message or transaction. Also EIP-712 typed data as JSON; - for
-    /// standard input
+    /// transaction, or a Solana message or transaction. Also EIP-712 typed data as JSON, or the
+    /// exact bytes of an opaque wallet's message; - for standard input
     #[arg(long, value_name = "FILE", group = "what")]
     pub tx: Option<PathBuf>,
     /// A text message instead of a transaction.

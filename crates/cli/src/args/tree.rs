@@ -41,6 +41,7 @@ use super::{
         FullOrderSignArgs, FullSubmitArgs, FullUnfreezeArgs, STATE_HELP, SaveStateArgs, SignOrSend,
         WithOut, WithState,
     },
+    opaque::{FullApproveArgs, SignFileArgs},
     people::{CertIssueArgs, PersonCommand, PolicyEditArgs, PolicySignFlags},
     proposal::ProposalCommand,
     receipt::ReceiptCommand,
@@ -161,7 +162,7 @@ pub(crate) enum Command {
     /// Show the profile: its cluster and signer
     #[command(after_help = "Examples:\n  quorate whoami\n  quorate whoami --profile testnet")]
     Whoami,
-    Approve(WithState<SignOrSend<DecideArgs>>),
+    Approve(WithState<SignOrSend<FullApproveArgs>>),
     Reject(WithState<SignOrSend<DecideArgs>>),
     #[command(subcommand)]
     Policy(PolicyCommand),
@@ -499,6 +500,11 @@ pub(crate) enum RequestCommand {
     /// Write a request to a file, for an approver on a machine without a network
     #[command(after_help = "Examples:\n  quorate request export 5f0c… --out request.state")]
     Export(super::qr::RequestExportArgs),
+    /// Sign a file with an opaque wallet, in the format that `ssh-keygen -Y verify` checks
+    #[command(
+        after_help = "Examples:\n  quorate request sign-file app-1.4.tar.gz --wallet release --idempotency-key app-1.4 --initiator backend --initiator-key client/initiator.key --wait 3600"
+    )]
+    SignFile(SignFileArgs),
 }
 
 #[derive(Debug, Subcommand)]

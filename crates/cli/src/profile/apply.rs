@@ -265,7 +265,7 @@ impl<'a> Invocation<'a> {
     fn lacks_initiator(&self) -> bool {
         let signs = self.is_incomplete
             || self.has_any(&["blockhash-from"])
-            || self.is_in(&["transfer", "rpc", "allowance", "reserves"])
+            || self.is_in(&["transfer", "rpc", "allowance", "reserves", "request sign-file"])
             || (self.is_in(&["request submit", "request explain", "request blockhash"])
                 && !self.has_any(&["intent"]));
         let is_complete = self.has_any(&["initiator"]) && self.has_any(&["initiator-key"]);

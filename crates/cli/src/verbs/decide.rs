@@ -2,6 +2,7 @@
 //! nodes, show it, then sign.
 
 pub(super) mod names;
+mod opaque;
 mod readings;
 
 use quorate_client::{Client, RequestId, Review, State, status::Reason};
@@ -14,10 +15,10 @@ use quorate_policy::{
 };
 use serde_json::json;
 
-use self::names::Names;
+use self::{names::Names, opaque::ExpectedFile};
 use super::request;
 use crate::{
-    args::DecideArgs,
+    args::{DecideArgs, opaque::FullApproveArgs},
     context::Context,
     fail::{Exit, Fail},
     output::{Reply, printable, shell_word},
@@ -32,7 +33,14 @@ use crate::{
 /// The request cannot be decoded locally, a node decodes it differently, the approver declines, or
 /// the statement is refused.
 pub async fn approve(context: &Context, args: &DecideArgs) -> Result<Reply, Fail> {
-    decide(context, args, Decision::Approve).await
+    decide(context, args, Decision::Approve, None).await
+}
+
+/// Like [`approve`], with the flags that [`DecideArgs`] lacks.
+pub(super) async fn approve_with(context: &Context, args: &FullApproveArgs) -> Result<Reply, Fail> {
+    let namespace = &args.namespace;
+    let expected = args.compare.as_deref().map(|path| ExpectedFile { path, namespace });
+    decide(context, &args.args, Decision::Approve, expected).await
 }
 
 /// `quorate reject`.
@@ -40,10 +48,15 @@ pub async fn approve(context: &Context, args: &DecideArgs) -> Result<Reply, Fail
 /// # Errors
 /// As for [`approve`], but the nodes' summaries are not fetched.
 pub async fn reject(context: &Context, args: &DecideArgs) -> Result<Reply, Fail> {
-    decide(context, args, Decision::Reject).await
+    decide(context, args, Decision::Reject, None).await
 }
 
-async fn decide(context: &Context, args: &DecideArgs, decision: Decision) -> Result<Reply, Fail> {
+async fn decide(
+    context: &Context,
+    args: &DecideArgs,
+    decision: Decision,
+    expected: Option<ExpectedFile<'_>>,
+) -> Result<Reply, Fail> {
     let id = request::parse_id(&args.request.id)?;
     let client = context.connect("client").await?;
     let review = match decision {
@@ -52,6 +65,7 @@ async fn decide(context: &Context, args: &DecideArgs, decision: Decision) -> Res
         Decision::Reject => client.review(id).await?,
     };
     let names = Names::of(&client, &review).await.unwrap_or_default();
+    opaque::show_text(context.output, review.intent());
     show(context, &review, &names, decision);
     if let Some(objection) = review.readings().and_then(Readings::objection) {
         return Err(Fail::new(Exit::Security, objection)
@@ -62,6 +76,10 @@ async fn decide(context: &Context, args: &DecideArgs, decision: Decision) -> Res
     {
         show_retried_transfer(context, &client, &retry).await?;
     }
+    if decision == Decision::Approve {
+        opaque::check(context.output, review.intent(), expected)?;
+    }
+
     confirm(args, decision)?;
     let reply = sign(&client, &review, args, decision).await?;
     Ok(reply.field("readings", json!(review.readings().map(readings::object))))

@@ -53,7 +53,7 @@ fn source_of(command: &Command) -> Source {
         Command::Address(AddressCommand::Add(it)) => it.source(),
         Command::Address(AddressCommand::Import(it)) => it.source(),
         Command::Address(AddressCommand::Remove(it)) => it.source(),
-        Command::Approve(it) | Command::Reject(it) => it.source_with_request(),
+        Command::Approve(it) => it.source_with_request(),
         Command::Blocklist(BlocklistCommand::Import(it)) => it.source(),
         Command::Key(KeyCommand::Address(it)) => {
             it.state.clone().map_or(Source::Coordinator, Source::File)
@@ -72,6 +72,7 @@ fn source_of(command: &Command) -> Source {
             Source::File(path.clone())
         }
         Command::Proposal(ProposalCommand::Sign(it)) => it.key_operation.source(),
+        Command::Reject(it) => it.source_with_request(),
         Command::Request(RequestCommand::Cancel(SignOrSend::Sign(it))) if it.out.is_some() => {
             Source::ClusterFile
         }
@@ -144,7 +145,9 @@ fn dispatch(context: Context, profile: Option<OsString>, command: Command) -> Ru
         Command::Logout => Box::pin(async move { login::logout(profile.as_deref()) }),
         Command::Whoami => Box::pin(async move { login::whoami(profile.as_deref()) }),
         Command::Approve(it) => match it.args {
-            SignOrSend::Sign(it) => released(context, args::Command::Approve(it)),
+            SignOrSend::Sign(it) => {
+                Box::pin(async move { super::decide::approve_with(&context, &it).await })
+            }
             SignOrSend::Send(file) => send(context, Expected::Approve(file.request), file.path),
         },
         Command::Reject(it) => match it.args {
@@ -332,6 +335,9 @@ fn request_command(context: Context, command: RequestCommand) -> Running {
         },
         RequestCommand::Export(it) => {
             return Box::pin(async move { super::qr::export(&context, &it).await });
+        }
+        RequestCommand::SignFile(it) => {
+            return Box::pin(async move { super::request::sign_file::run(&context, &it).await });
         }
         RequestCommand::Cancel(SignOrSend::Send(file)) => {
             return send(context, Expected::Cancel(file.request), file.path);

@@ -3,6 +3,7 @@
 mod blockhash;
 pub(super) mod list;
 mod message;
+pub(super) mod sign_file;
 mod submit;
 
 use std::{path::Path, time::Duration};
@@ -204,6 +205,10 @@ async fn read_transaction(
 ) -> Result<Vec<u8>, Fail> {
     let bytes = bounded::read_or_stdin(path, bounded::TRANSACTION_FILE)?;
     let wallet = client.wallet(wallet).await?;
+    if let Some(raw) = message::opaque(context, &wallet, path, &bytes) {
+        return Ok(raw);
+    }
+
     let input = input::read(&bytes, &wallet)
         .map_err(|refusal| Fail::invalid(format_args!("{}: {refusal}", path.display())))?;
     context.output.note(&format!("{}: read as {input}", path.display()));

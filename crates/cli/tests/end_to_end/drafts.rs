@@ -92,6 +92,30 @@ fn maxima(rule: &Rule) -> Vec<u64> {
 }
 
 #[test]
+fn an_opaque_wallet_gets_approvals_and_a_count_but_no_amount() {
+    let draft = DraftFile::new(&policy(SECTIONS));
+    let key = "77".repeat(32);
+    let add = format!("wallet add release --from-key {key} --chain opaque:ed25519");
+    draft.refuses(&format!("{add} --daily-limit 1 --approve-above 1"), 2, "--daily-count N");
+    draft.refuses(&format!("{add} --daily-count 9 --max-fee 1"), 2, "--max-fee");
+    let on_solana = add.replace("opaque:ed25519", "solana:mainnet");
+    draft.refuses(&format!("{on_solana} --daily-count 9"), 2, "only for opaque wallets");
+    let reused = add.replace(&key, KEY_ID);
+    draft.refuses(&format!("{reused} --path m/9 --daily-count 9"), 3, "generate a new key");
+
+    let fees = draft.text().matches("max_fee").count();
+    let reply = draft.change(&format!("{add} --daily-count 9"));
+    assert!(!reply["comparison"].to_string().contains("fee"), "{reply}");
+    assert_eq!(draft.text().matches("max_fee").count(), fees);
+    let rule = draft.rule("release-messages");
+    assert_eq!((rule.require[0].min, rule.limits[0].count), (2, Some(9)));
+
+    draft.refuses("limit set 5 --wallet release", 3, "is opaque");
+    draft.refuses(&add_usdc("release"), 3, "is opaque");
+    draft.change(&add_wallet("second", 7));
+}
+
+#[test]
 fn every_spelling_gives_the_same_policy_and_keeps_comments_and_line_endings() {
     let mut expected = None;
     for (body, newline) in

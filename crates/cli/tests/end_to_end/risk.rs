@@ -10,11 +10,15 @@ use std::{
 use cli::local::free_address;
 use cli::{people, sample};
 use ed25519_dalek::SigningKey;
-use quorate_client::{Prepared, State, Status};
+use quorate_client::{Order, Prepared, State, Status};
 use quorate_policy::document::draft;
 use serde_json::{Value, json};
 
-use crate::end_to_end::world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET, start_cluster_with};
+use crate::end_to_end::{
+    opaque::unattended_wallet,
+    readings::faulty::install_first,
+    world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET, start_cluster_with},
+};
 
 /// A running `quorate risk serve`.
 struct GateProcess(Child);
@@ -71,7 +75,9 @@ async fn cluster_with_gate(address: SocketAddr) -> TestCluster {
     let limits = (1_000_000_000, 1_000_000);
     let wallet = sample::SampleWallet::solana(WALLET, key.id, ("payee", PAYEE), limits, "1s");
     sample.wallets.push(wallet);
-    cluster.install(&sample).await.expect("the policy");
+    let opaque = cluster.create_key("opaque").await.expect("a key");
+    let policy = sample.render() + &unattended_wallet("opaque", &opaque.id, "ed25519");
+    install_first(&cluster, &policy).await;
     let world = TestCluster::around(cluster, dir, key).await;
 
     let key = SigningKey::from_bytes(&[0x6b; 32]);
@@ -80,7 +86,7 @@ async fn cluster_with_gate(address: SocketAddr) -> TestCluster {
         "[gate]\nid = \"risk\"\nkey = \"{}\"\nask = [{{ group = \"treasury\", min = 1 }}]\ntimeout = \"30s\"\nsilence = \"refuse\"\n",
         hex::encode(key.verifying_key())
     );
-    let next = draft::successor(sample.render().as_bytes()).expect("a successor");
+    let next = draft::successor(policy.as_bytes()).expect("a successor");
     write(&world, "two.toml", &(next + &gate));
     for name in ["alice", "bob"] {
         run(&world, &format!("policy sign two.toml {}", signer(&world, name)), 0);
@@ -125,6 +131,13 @@ async fn a_first_payment_waits_for_approval_and_the_replay_lists_it() {
     world.wait_for_status(&first, is_released).await;
     let second = submit(&mut world, "second").await;
     world.wait_for_status(&second, is_released).await;
+
+    let wallet = world.client.wallet("opaque").await.expect("the wallet");
+    let message = wallet.opaque_message(b"any").expect("an opaque wallet");
+    let order = Order::new("opaque", message, "opaque", sample::INITIATOR);
+    let opaque = world.client.prepare(&order, &world.initiator).await.expect("a valid request");
+    world.client.submit(&opaque).await.expect("accepted");
+    world.wait_for_status(&opaque, |status| status.why().contains("Opaque message")).await;
 
     // A restarted gate learns the recipient from the history, and repeats its answers.
     drop(gate);

@@ -8,7 +8,10 @@ use quorate_client::{Client, admin::Wallet};
 use quorate_policy::{
     chain::{Asset, Chain},
     document::Document,
-    internal::transfers::{is_top_up_machine, observer_key, relayer_key, relayers},
+    internal::{
+        implementation,
+        transfers::{is_top_up_machine, observer_key, relayer_key, relayers},
+    },
 };
 
 use self::books::Rotation;
@@ -197,6 +200,9 @@ async fn check_watched(client: &Client, chains: &Chains, settings: &WatchSetting
         let result = match Chain::parse(&chain).ok() {
             Some(known) if chains.get(known).is_some() => {
                 Ok(format!("watches {address} on {chain}"))
+            }
+            Some(known) if !implementation(known.family()).decodes_effects() => {
+                Ok("is opaque, and so is not watched".to_owned())
             }
             Some(_) => Err(format!(
                 "{chain} is not configured; add it, or list the wallet in watch.ignore_wallets"

@@ -125,7 +125,7 @@ impl Balances {
             reports.push((asset.0, report));
         }
 
-        let mut unknown = BTreeSet::from_iter(document.wallets().values().map(|it| it.chain));
+        let mut unknown = BTreeSet::from_iter(display::chains(document));
         unknown.retain(|chain| !has_books(*chain) && reports.iter().all(|(it, _)| it != chain));
         let mut warnings = warnings(t, document, &totals);
         let omitted_warnings = warnings.len().saturating_sub(WARNINGS);

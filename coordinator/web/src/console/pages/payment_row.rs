@@ -7,7 +7,7 @@ use quorate_proto::books::{Row, RowKind};
 
 use crate::console::{
     books,
-    display::{Mark, Party, Summary, Time, Tone},
+    display::{Mark, Party, Summary, Time, Tone, is_opaque},
     outgoing::{Destination, OutgoingPayment},
     rounded::Rounded,
     text::Text,
@@ -62,6 +62,9 @@ impl PaymentRow {
         let own = own_destination(&outgoing.destinations);
         let party = match own {
             Some((_, wallet)) => Party::Name(wallet.to_owned()),
+            None if payment.chain.is_some_and(is_opaque) => {
+                Party::Name(t.say("payment.unverified").to_owned())
+            }
             None if payment.transfers.iter().any(|it| it.to.to_string() == recipient) => {
                 Party::Address(recipient)
             }

@@ -182,6 +182,10 @@ impl Review {
         Some(around_address.unwrap_or_else(|| Headline::new(line, &self.terms)))
     }
 
+    pub(super) fn is_opaque(&self) -> bool {
+        self.chain.is_some_and(display::is_opaque)
+    }
+
     pub(super) fn has_label_in_headline(&self) -> bool {
         self.headline().is_some_and(|headline| headline.label.is_some())
     }

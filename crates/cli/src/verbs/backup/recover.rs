@@ -20,8 +20,12 @@ mod wallet;
 use std::path::Path;
 
 use quorate_core::id::Purpose;
-use quorate_policy::chain::{Chain, Family};
+use quorate_policy::{
+    chain::{Chain, Family},
+    internal::implementation,
+};
 use serde_json::json;
+use zeroize::Zeroizing;
 
 use self::{
     directory::SecretDirectory, key::RecoveredKey, location::WalletLocation,
@@ -81,6 +85,9 @@ pub(in crate::verbs) fn run(output: Output, args: &BackupRecoverArgs) -> Result<
                     descriptors::write(&directory, &key, network, &location)?
                 }
                 _ if is_solana => solana::write(&directory, &key, &transactions)?,
+                chain if !implementation(chain.family()).decodes_effects() => {
+                    write_secret(&directory, &key, &wallet)?
+                }
                 _ if package.purpose() == Purpose::Ecdsa => {
                     keystore::write(output, &directory, &key, &wallet)?
                 }
@@ -104,6 +111,21 @@ pub(in crate::verbs) fn run(output: Output, args: &BackupRecoverArgs) -> Result<
         "dir": out.map(Path::to_string_lossy), "warning": WARNING, "dry_run": args.dry_run,
     });
     Ok(Reply::new(human, json))
+}
+
+/// Writes the bare secret of an opaque wallet, for which no wallet software is known.
+fn write_secret(
+    directory: &SecretDirectory,
+    key: &RecoveredKey,
+    wallet: &RecoveredWallet,
+) -> Result<&'static str, Fail> {
+    let mut digits = Zeroizing::new([0; 64]);
+    hex::encode_to_slice(key.secret_at(&wallet.main.path)?.as_slice(), digits.as_mut_slice())
+        .map_err(Fail::failed)?;
+    directory.write("secret.txt", digits.as_slice())?;
+    Ok(
+        "  secret.txt          the secret scalar in hexadecimal; for Ed25519 it is little-endian, and not a seed",
+    )
 }
 
 /// Checks `--expect-address`. The public key does not cover the chain code, so child keys also need

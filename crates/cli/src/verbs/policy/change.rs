@@ -25,6 +25,7 @@ use quorate_client::Client;
 use quorate_policy::{
     document::{Document, PolicyHash, Wallet, compare::compare, draft},
     id::WalletId,
+    internal::implementation,
 };
 use serde_json::json;
 
@@ -109,12 +110,19 @@ impl Draft {
         Ok(Self { text, document, client: None })
     }
 
+    /// Returns a wallet that makes payments.
     fn wallet(&self, id: &WalletId) -> Result<&Wallet, Fail> {
         let wallets = self.document.wallets();
-        wallets.get(id).ok_or_else(|| {
+        let wallet = wallets.get(id).ok_or_else(|| {
             Fail::invalid(format_args!("the policy has no wallet {id}"))
                 .hint(format_args!("its wallets are: {}", listed(wallets.keys())))
-        })
+        })?;
+        if !implementation(wallet.chain.family()).decodes_effects() {
+            let message =
+                format!("wallet {id} is opaque, so it has no assets, amounts or services");
+            return Err(Fail::invalid(message).hint("change its rules with `quorate policy edit`"));
+        }
+        Ok(wallet)
     }
 
     /// Returns the draft with these edits, if it is still valid.

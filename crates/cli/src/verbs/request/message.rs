@@ -1,6 +1,8 @@
-//! Signing of text messages.
+//! Signing of text messages and opaque messages.
 
-use quorate_client::{Client, input};
+use std::path::Path;
+
+use quorate_client::{Client, admin::Wallet, input};
 
 use crate::{args::MessageArgs, bounded, context::Context, fail::Fail};
 
@@ -15,10 +17,14 @@ pub(super) async fn raw(
     let text = match (&args.message, &args.message_file) {
         (Some(text), _) => text.clone(),
         (None, Some(path)) => {
-            let text =
-                input::text(&bounded::read(path, bounded::TRANSACTION_FILE)?).ok_or_else(|| {
-                    Fail::invalid(format_args!("{}: not a text file", path.display()))
-                })?;
+            let bytes = bounded::read(path, bounded::TRANSACTION_FILE)?;
+            if let Some(raw) = opaque(context, &client.wallet(wallet).await?, path, &bytes) {
+                return Ok(Some(raw));
+            }
+
+            let text = input::text(&bytes).ok_or_else(|| {
+                Fail::invalid(format_args!("{}: not a text file", path.display()))
+            })?;
             // Editors end a file with a line break that is not part of the message.
             let text = text.strip_suffix('\n').unwrap_or(&text);
             text.strip_suffix('\r').unwrap_or(text).to_owned()
@@ -30,4 +36,20 @@ pub(super) async fn raw(
         .output
         .note(&format!("read as a text of {} bytes, to be signed as a message", text.len()));
     Ok(Some(raw))
+}
+
+/// Returns a file's exact bytes in the form that an opaque wallet signs, or `None` for any other
+/// wallet.
+pub(super) fn opaque(
+    context: &Context,
+    wallet: &Wallet,
+    path: &Path,
+    bytes: &[u8],
+) -> Option<Vec<u8>> {
+    let raw = wallet.opaque_message(bytes).ok()?;
+    let (path, length) = (path.display(), bytes.len());
+    context
+        .output
+        .note(&format!("{path}: read as an opaque message of exactly its {length} bytes"));
+    Some(raw)
 }

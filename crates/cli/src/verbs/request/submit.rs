@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_client::{Client, Error, Prepared, RequestId};
+use quorate_client::{Client, Error, Prepared, RequestId, Status};
 use quorate_policy::{intent::SignedIntent, internal::families};
 
 use super::{current, described, failed, parse_id, prepared, wait};
@@ -68,15 +68,14 @@ fn saved(context: &Context, path: &Path, prepared: Prepared) -> Result<Prepared,
     Ok(prepared)
 }
 
-async fn send(
+/// Submits a request, or returns the earlier one with its idempotency key and transaction.
+pub(super) async fn submit_or_find(
     context: &Context,
     client: &Client,
     prepared: &Prepared,
-    replaced: Option<RequestId>,
-    args: &SubmitArgs,
-) -> Result<Reply, Fail> {
+) -> Result<Status, Fail> {
     let submitted = client.submit_or_find(prepared).await;
-    let mut status = submitted.map_err(|error| match error {
+    let status = submitted.map_err(|error| match error {
         // The request may have arrived although its answer did not.
         Error::Retry(_) => failed(prepared.id(), error),
         other => other.into(),
@@ -88,6 +87,18 @@ async fn send(
             "request {id} has this idempotency key and the same transaction; following it"
         ));
     }
+    Ok(status)
+}
+
+async fn send(
+    context: &Context,
+    client: &Client,
+    prepared: &Prepared,
+    replaced: Option<RequestId>,
+    args: &SubmitArgs,
+) -> Result<Reply, Fail> {
+    let mut status = submit_or_find(context, client, prepared).await?;
+    let id = status.id;
 
     if let Some(seconds) = args.wait {
         let late = args.late.blockhash_from.as_deref();

@@ -42,7 +42,11 @@ pub(super) const OTHER_VERSION: u64 = 7_005;
 /// Installs a generated first policy with schema 1. The faulty node has frame version 1, and such a
 /// build reads no other schema.
 pub(crate) async fn install_with_schema_1(cluster: &LocalCluster, policy: &str) {
-    let text = policy.replace("schema = 3", "schema = 1");
+    install_first(cluster, &policy.replace("schema = 3", "schema = 1")).await;
+}
+
+/// Installs the text of a first policy, signed by Alice and Bob.
+pub(crate) async fn install_first(cluster: &LocalCluster, text: &str) {
     let consents = ["alice", "bob"].map(|person| {
         let consent = PolicyConsent {
             common: people::common(cluster.id(), person, sample::CREDENTIAL).expect("a nonce"),

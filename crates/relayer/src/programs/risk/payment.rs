@@ -10,7 +10,7 @@ use quorate_policy::{
     intent::SignedIntent,
     internal::{
         SummaryVersion, decode_request, deposit::wallet_id, dry_run::outflow_of, format_amount,
-        kind_class, transfers::PayloadKind,
+        implementation, kind_class, transfers::PayloadKind,
     },
     transaction::Transfer,
 };
@@ -137,6 +137,13 @@ impl Decoder {
         let format = |asset, amount| printable(&format_amount(&self.policy, chain, asset, amount));
         findings.iter().map(|finding| (finding.rule(), finding.sentence(format))).collect()
     }
+}
+
+/// Returns whether a request is an opaque message, which can move any amount to anybody.
+pub(super) fn is_opaque(status: &Status) -> bool {
+    let signed = SignedIntent::decode(&status.signed_intent).ok();
+    let chain = signed.and_then(|signed| Chain::parse(&signed.intent().chain).ok());
+    chain.is_some_and(|chain| !implementation(chain.family()).decodes_effects())
 }
 
 fn leaves_wallet(transfer: &Transfer) -> bool {

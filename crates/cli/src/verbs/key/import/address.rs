@@ -25,7 +25,9 @@ impl ImportedKey<'_> {
     /// The addresses of the key itself on the main networks.
     pub(super) fn addresses(&self) -> Vec<(&'static str, String)> {
         let of = |chain| Some((chain, self.address(chain, self.public_key)?));
-        families().filter_map(|family| of(*family.info().address_networks.first()?)).collect()
+        // An opaque wallet needs a new key, so its address is not offered.
+        let decoded = families().filter(|family| family.decodes_effects());
+        decoded.filter_map(|family| of(*family.info().address_networks.first()?)).collect()
     }
 
     pub(super) fn json(&self) -> Value {

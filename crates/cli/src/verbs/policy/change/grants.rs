@@ -9,13 +9,13 @@ use quorate_policy::{
     chain::{Asset, Kind},
     document::{Destinations, Document, Effect, Limit, Match, Rule, Scope, Wallet},
     id::MachineId,
-    internal::{deposit::children_of, transfers::is_top_up_machine},
+    internal::{deposit::children_of, implementation, transfers::is_top_up_machine},
 };
 
 use super::listed;
 use crate::fail::{Exit, Fail};
 
-/// Returns the allow rules that match the wallet.
+/// Returns the allow rules that match the wallet's payments. An opaque wallet has none.
 pub(super) fn rules_of<'d>(
     document: &'d Document,
     wallet: &Wallet,
@@ -24,7 +24,9 @@ pub(super) fn rules_of<'d>(
 }
 
 fn is_for(rule: &Rule, wallet: &Wallet) -> bool {
-    rule.effect == Effect::Allow && includes(rule.matches.wallets.as_ref(), &wallet.id)
+    rule.effect == Effect::Allow
+        && includes(rule.matches.wallets.as_ref(), &wallet.id)
+        && implementation(wallet.chain.family()).decodes_effects()
 }
 
 /// An absent set includes everything.

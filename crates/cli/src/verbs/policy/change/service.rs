@@ -279,7 +279,7 @@ fn sweepable(document: &Document, wallet: &Wallet) -> Vec<(Kind, Asset, String)>
 /// Derives a wallet's main address from a key that the nodes confirm.
 async fn main_address(context: &Context, wallet: &Wallet) -> Result<String, Fail> {
     let hint = "a sweeper's rule names the wallet's main address, so this needs the coordinator and an approver's or operator's certificate";
-    let key = confirmed_key(context, &hex::encode(wallet.key_id), hint).await?;
+    let (key, _) = confirmed_key(context, &hex::encode(wallet.key_id), hint).await?;
     if key.id() != wallet.key_id {
         let message = format!("the coordinator returned another key for wallet {}", wallet.id);
         return Err(Fail::new(Exit::Security, message).hint("suspect the coordinator"));

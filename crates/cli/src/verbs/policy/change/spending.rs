@@ -116,7 +116,11 @@ impl Conditions {
     }
 
     /// Applies the flags to the conditions for large payments, and fills in defaults.
-    fn with_flags(mut self, document: &Document, args: &SpendingArgs) -> Result<Self, Fail> {
+    pub(super) fn with_flags(
+        mut self,
+        document: &Document,
+        args: &SpendingArgs,
+    ) -> Result<Self, Fail> {
         let is_new = self.require.is_empty();
         let default_delay = if is_new { self.delay.max(DEFAULT_DELAY) } else { self.delay };
         self.delay = args.delay.unwrap_or(default_delay);
@@ -135,7 +139,7 @@ impl Conditions {
         Ok(self)
     }
 
-    fn add_to(&self, rule: NewTable) -> NewTable {
+    pub(super) fn add_to(&self, rule: NewTable) -> NewTable {
         let require = self.require.iter().map(|(group, min)| {
             NewTable::default().with("group", string(group)).with("min", min).inline()
         });

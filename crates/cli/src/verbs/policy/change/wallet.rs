@@ -5,15 +5,16 @@ use std::collections::BTreeSet;
 use quorate_client::{PublicKey, keys};
 use quorate_policy::{
     chain::{Asset, Chain, Kind},
-    document::Document,
+    document::{Document, Scope},
     internal::{Units, address_book::ListId, implementation, transfers::is_top_up_machine},
 };
 use quorate_proto::internal::states::{KeyStatus, Stateful as _};
+use serde_json::Value;
 
 use super::{
     Draft, coin,
-    editor::{Editor, NewTable, string, strings},
-    grants, listed,
+    editor::{Editor, NewTable, array, string, strings},
+    grants, listed, quorums,
     spending::{self, Conditions, DAY, DEFAULT_APPROVALS, Payments},
 };
 use crate::{
@@ -41,6 +42,19 @@ pub(in crate::verbs) async fn run(context: &Context, args: &WalletAddArgs) -> Re
         return Err(Fail::new(Exit::Conflict, format_args!("wallet {name} exists already")).hint(
             "choose another name, or change it with `quorate wallet limit set` or `quorate wallet asset add`",
         ));
+    }
+
+    match (implementation(args.chain.family()).decodes_effects(), args.daily_count) {
+        (true, None) => {}
+        (false, Some(count)) => return add_opaque(context, draft, args, count).await,
+        (true, Some(_)) => {
+            return Err(Fail::new(Exit::Usage, "--daily-count is only for opaque wallets")
+                .hint("pass --daily-limit and --approve-above instead"));
+        }
+        (false, None) => {
+            return Err(Fail::new(Exit::Usage, "no amount is known for an opaque wallet")
+                .hint("replace --daily-limit and --approve-above with --daily-count N"));
+        }
     }
 
     // The amounts can be read only once the policy names the coin.
@@ -98,6 +112,48 @@ pub(in crate::verbs) async fn run(context: &Context, args: &WalletAddArgs) -> Re
 
     let reply = draft.finish(context, &args.change, edited, notes).await?;
     Ok(reply.field("list", list.as_ref().map(ListId::as_str).into()))
+}
+
+/// Adds an opaque wallet, with one rule that asks for approvals of every message.
+async fn add_opaque(
+    context: &Context,
+    draft: Draft,
+    args: &WalletAddArgs,
+    daily_count: u32,
+) -> Result<Reply, Fail> {
+    let (name, document) = (&args.name, &draft.document);
+    let matches = NewTable::default()
+        .with("wallet", string(name))
+        .with("initiator", initiators(document, args)?);
+    let limit = NewTable::default()
+        .with("scope", string(Scope::Wallet.as_str()))
+        .with("window", string(DAY))
+        .with("count", daily_count);
+    let rule = NewTable::default()
+        .with("id", string(format_args!("{name}-messages")))
+        .with("effect", string("allow"))
+        .with("match", matches.inline())
+        .with("limits", array([limit.inline()]));
+    let rule = Conditions::default().with_flags(document, &args.spending)?.add_to(rule);
+
+    let wallet = NewTable::default()
+        .with("id", string(name))
+        .with("key_id", string(key_id(context, args).await?))
+        .with_optional("path", args.path.as_ref().map(string))
+        .with("chain", string(args.chain))
+        .with("kinds", strings(implementation(args.chain.family()).info().kinds));
+
+    let edited = draft.edit(|editor| {
+        editor.add_tables(editor.root(), "wallet", &[wallet])?;
+        editor.add_tables(editor.root(), "rule", &[rule])
+    })?;
+    quorums::check_added(document, &edited.document)?;
+
+    let note = format!(
+        "wallet {name} signs any bytes that its approvers accept: no amount or recipient is verified, and its key can never serve a decoded wallet"
+    );
+    let reply = draft.finish(context, &args.change, edited, vec![note]).await?;
+    Ok(reply.field("list", Value::Null))
 }
 
 /// Returns the range of deposit addresses. The default lies where Bitcoin wallets have their
@@ -187,18 +243,22 @@ async fn key_id(context: &Context, args: &WalletAddArgs) -> Result<String, Fail>
         return Ok(name.to_ascii_lowercase());
     }
     let hint = "`quorate key list` shows the keys; without an approver's or operator's certificate or the coordinator, pass the key's id with --from-key";
-    let key = confirmed_key(context, name, hint).await?;
+    let (key, is_imported) = confirmed_key(context, name, hint).await?;
     check_scheme(name, &key, args.chain)?;
+    if is_imported && !implementation(args.chain.family()).decodes_effects() {
+        let message = format!("key {name} was imported, so nodes sign no opaque message with it");
+        return Err(Fail::invalid(message).hint("generate a new key with `quorate key create`"));
+    }
     Ok(hex::encode(key.id()))
 }
 
-/// Fetches an active key that a threshold of nodes confirm, by its name or its whole id. `hint`
-/// follows a failed lookup.
+/// Fetches an active key that a threshold of nodes confirm, by its name or its whole id, and
+/// whether it was imported. `hint` follows a failed lookup.
 pub(super) async fn confirmed_key(
     context: &Context,
     name: &str,
     hint: &str,
-) -> Result<PublicKey, Fail> {
+) -> Result<(PublicKey, bool), Fail> {
     let lookup = async {
         let client = context.connect("operator").await?;
         let info = client.key(name).await?;
@@ -217,16 +277,19 @@ pub(super) async fn confirmed_key(
             "start the nodes and run the command again; if this persists, suspect the coordinator",
         ));
     }
-    Ok(PublicKey::decode(&info.public_package)?)
+    Ok((PublicKey::decode(&info.public_package)?, info.imported))
 }
 
 fn check_scheme(name: &str, key: &PublicKey, chain: Chain) -> Result<(), Fail> {
-    let schemes = implementation(chain.family()).info().schemes;
-    if schemes.iter().any(|scheme| scheme.as_str() == key.scheme()) {
+    let family = implementation(chain.family());
+    let mut schemes = Vec::from_iter(family.info().schemes.iter().map(|scheme| scheme.as_str()));
+    // An opaque chain is named after its only scheme.
+    schemes.retain(|it| family.decodes_effects() || family.parse_network(it) == Some(chain));
+    if schemes.contains(&key.scheme()) {
         return Ok(());
     }
     let message =
         format!("key {name} has the scheme {}, which cannot sign for {chain}", key.scheme());
-    let schemes = listed(schemes.iter().map(|scheme| scheme.as_str()));
+    let schemes = listed(schemes);
     Err(Fail::invalid(message).hint(format_args!("use a key with one of these schemes: {schemes}")))
 }

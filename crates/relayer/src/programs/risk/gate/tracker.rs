@@ -14,7 +14,7 @@ use crate::{
     programs::risk::{
         finding::join_reasons,
         history::History,
-        payment::{Decoder, Payment, Undecodable},
+        payment::{Decoder, Payment, Undecodable, is_opaque},
         requests::{MAX_REQUESTS, released_ms, scan},
         settings::{HOUR_MS, RiskRules},
     },
@@ -32,6 +32,7 @@ const MAX_POLLS_PER_SYNC: usize = 256;
 const MAX_POLLS_PER_QUESTION: usize = 4;
 /// The number of answers that are remembered.
 const MAX_ANSWERS: usize = 100_000;
+const OPAQUE_REASON: &str = "Opaque message: its amount and recipient are unknown.";
 
 /// The error of assessing one request.
 #[derive(Debug, thiserror::Error)]
@@ -94,6 +95,10 @@ impl Tracker {
             return Ok(answer.clone());
         }
         let status = self.client.status(id).await?;
+        if is_opaque(&status) {
+            return Ok(Some(OPAQUE_REASON.to_owned()));
+        }
+
         let payment = match self.observe(&status) {
             Ok(payment) => payment,
             // Its wallet may be newer than this copy of the policy.
