@@ -1,4 +1,5 @@
 import { getTypesForEIP712Domain, type TypedDataDefinition, type TypedDataParameter } from "viem";
+import { ensure } from "./arguments.js";
 
 type Types = Record<string, readonly TypedDataParameter[]>;
 
@@ -17,6 +18,12 @@ function declaredPart(value: unknown, type: string, types: Types): unknown {
  */
 export function signedPart({ domain = {}, message, primaryType, types: declared }: TypedDataDefinition) {
   const types = { EIP712Domain: getTypesForEIP712Domain({ domain }), ...(declared as object) } as Types;
+  // Each level of a repeated field would double the work of hashing.
+  for (const [name, fields] of Object.entries(types)) {
+    const isDistinct = new Set(fields?.map((it) => it.name)).size === (fields?.length ?? 0);
+    ensure(isDistinct, `the type ${name} repeats a field's name; give each field its own`);
+  }
+
   return {
     domain: declaredPart(domain, "EIP712Domain", types),
     message: primaryType === "EIP712Domain" ? {} : declaredPart(message, primaryType, types),

@@ -47,16 +47,19 @@ test("two tabs that pay at once share no nonce", async () => {
 test("a payment that is repeated after a reload during its broadcast is made once", async () => {
   const address = bytesToHex(randomBytes(20));
   let delivered: { result?: Hex } = {};
+  let reloaded: Promise<unknown> | undefined;
   await failing(
     "eth_sendRawTransaction",
     async ({ forward }) => {
       delivered = await forward();
-      await tab.page.goto("about:blank");
+      reloaded = tab.page.reload();
+      await reloaded;
       return undefined;
     },
     () => assert.rejects(pay(tab, address)),
   );
 
+  await reloaded;
   assert.deepEqual(await pay(tab, address), [delivered.result]);
   await node.mine({ blocks: 1 });
   assert.equal(await node.getBalance({ address }), 1n);

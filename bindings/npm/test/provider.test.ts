@@ -222,6 +222,8 @@ test("invalid requests are refused before the user is asked", async (t) => {
   const json = viem.stringify(typedData);
   for (const data of ["{", "null", "{}", json.replace("31337", "1"), json.replace(/"(\d{22})"/, "$1")])
     await rejects(call("eth_signTypedData_v4", from, data), -32602);
+  const repeated = { ...typedData, types: { Order: [...typedData.types.Order, ...typedData.types.Order] } };
+  await rejects(call("eth_signTypedData_v4", from, viem.stringify(repeated)), -32602, /repeats a field/);
   assert.deepEqual(asked, []);
 
   const config = await connectWagmi(t, provider);
@@ -345,6 +347,8 @@ test("a retry after a false refusal pays once, whichever transaction arrives fir
   await late.pay();
   await assert.rejects(deliverLate());
   assert.equal(await late.received(), 1n);
+  await late.pay();
+  assert.equal(await late.received(), 2n);
 });
 
 test("a retry is not signed if the RPC counts the refused transaction's nonce, but does not know it yet", async () => {
@@ -352,7 +356,26 @@ test("a retry is not signed if the RPC counts the refused transaction's nonce, b
   const hash = await (await refuse(pay))();
   const unknown = () => ({ result: null });
   await failing("eth_getTransactionByHash", unknown, () => assert.rejects(pay(), { code: -32003, data: { hash } }));
-  assert.equal(await received(), 1n);
+  assert.deepEqual([await pay(), await received()], [hash, 1n]);
+});
+
+test("another payment through a lagging RPC does not make the provider forget a false refusal", async () => {
+  const { pay, from, received } = await setUp();
+  const hash = await (await refuse(pay))();
+  const unknown = () => ({ result: null });
+  await failing("eth_getTransactionByHash", unknown, () => pay({ to: from }));
+  assert.deepEqual([await pay(), await received()], [hash, 1n]);
+});
+
+test("a retry that a lagging node accepts for a used nonce does not hide the first payment", async () => {
+  const { pay, received } = await setUp();
+  const hash = await (await refuse(pay))();
+  const lagging: RpcFault = ({ method, params, forward }) => {
+    if (method === "eth_getTransactionCount") return { result: "0x0" };
+    return method === SEND ? { result: viem.keccak256(params[0] as viem.Hex) } : forward();
+  };
+  assert.notEqual(await failing(undefined, lagging, pay), hash);
+  assert.deepEqual([await pay(), await received()], [hash, 1n]);
 });
 
 test("after a false refusal, another or a much later request first learns of the payment", async (t) => {

@@ -1,4 +1,4 @@
-import type { Chain, Client, Hex, LocalAccount, TransactionSerializable, Transport } from "viem";
+import type { Chain, Client, Hex, LocalAccount, RpcTransaction, TransactionSerializable, Transport } from "viem";
 import { keccak256, stringify, stringToBytes } from "viem";
 import { getTransactionCount } from "viem/actions";
 import { IndexedDbSlot } from "../browser/slot.js";
@@ -11,7 +11,7 @@ const COUNT_WAIT_MS = 30_000;
 const POLL_MS = 250;
 /** After this time, an equal request is more likely a new payment than a retry. */
 const RETRY_WINDOW_MS = 3_600_000;
-const MAX_UNREPORTED = 64;
+const MAX_ENTRIES = 64;
 
 export type ChainClient = Client<Transport, Chain>;
 
@@ -21,13 +21,15 @@ interface Broadcast {
   /** The hash of the recipient, value and data. */
   payment: Hex;
   atMs: number;
+  /** The dapp has had its hash as a result if `reported`, and in the error of a later request if `warned`. */
+  state: "unreported" | "warned" | "reported";
 }
 
 interface BroadcastLog {
   /** The latest transaction that took the account's next nonce. */
   last?: Broadcast | undefined;
-  /** Transactions that may have reached the chain, although the dapp did not get their hashes. */
-  unreported: Broadcast[];
+  /** Transactions that may have reached the chain without being reported, and the others with their nonces. */
+  entries: Broadcast[];
 }
 
 function memorySlot(): Slot {
@@ -66,7 +68,7 @@ export class TransactionSender {
 
     return this.#slot.exclusively(async () => {
       const stored = await this.#slot.read();
-      const log: BroadcastLog = stored ? JSON.parse(new TextDecoder().decode(stored.bytes)) : { unreported: [] };
+      const log: BroadcastLog = stored ? JSON.parse(new TextDecoder().decode(stored.bytes)) : { entries: [] };
       if (transaction.nonce !== undefined)
         return this.#broadcast(log, transaction, payment, transaction.nonce === (await this.#count()));
 
@@ -80,12 +82,14 @@ export class TransactionSender {
     return getTransactionCount(this.client, { address: this.account.address, blockTag: "pending" });
   }
 
-  async #isKnown(hash: Hex): Promise<boolean> {
-    return Boolean(await this.client.request({ method: "eth_getTransactionByHash", params: [hash] }));
+  #find(hash: Hex): Promise<RpcTransaction | null> {
+    return this.client.request({ method: "eth_getTransactionByHash", params: [hash] });
   }
 
-  async #save(log: BroadcastLog): Promise<void> {
-    const isSaved = await this.#slot.swap({ bytes: new TextEncoder().encode(JSON.stringify(log)) });
+  async #save({ last, entries: all }: BroadcastLog): Promise<void> {
+    const isNeeded = ({ nonce }: Broadcast) => all.some((it) => it.nonce === nonce && it.state !== "reported");
+    const entries = all.filter(isNeeded).slice(-MAX_ENTRIES);
+    const isSaved = await this.#slot.swap({ bytes: new TextEncoder().encode(JSON.stringify({ last, entries })) });
     check(isSaved, Code.rejected, "another tab has sent a transaction meanwhile, so this one was not sent; check it");
   }
 
@@ -105,23 +109,32 @@ export class TransactionSender {
   }
 
   /**
-   * Settles the unreported transactions whose nonces are used. Returns the hash of one that has made this payment, and
-   * throws once for each that may have.
+   * Examines the transactions whose nonces are used. Returns the hash of an unreported one that has made this payment,
+   * and throws once for each that may have.
    */
   async #reportEarlier(log: BroadcastLog, nonce: number, payment: Hex): Promise<Hex | undefined> {
-    const isRetried = (it: Broadcast) => it.payment === payment && Date.now() - it.atMs < RETRY_WINDOW_MS;
-    const settled = log.unreported.filter((it) => it.nonce < nonce);
-    const sent: Broadcast[] = [];
-    for (const it of settled) if (await this.#isKnown(it.hash)) sent.push(it);
+    const settled = log.entries.filter((it) => it.nonce < nonce);
+    const found = new Map<Broadcast, RpcTransaction | null>();
+    for (const it of settled) found.set(it, await this.#find(it.hash));
 
-    // Behind a load balancer, one node can count a transaction that the next does not know yet.
-    const reported = sent.find(isRetried) ?? sent[0] ?? settled.find(isRetried);
-    log.unreported = log.unreported.filter((it) => it !== reported && (it.nonce >= nonce || sent.includes(it)));
-    if (!reported) return undefined;
+    // A lagging node may not know a transaction, so only another one in a block shows that it cannot execute.
+    const isReplaced = (entry: Broadcast) =>
+      settled.some((it) => it !== entry && it.nonce === entry.nonce && found.get(it)?.blockNumber);
+    const isRecent = (it: Broadcast) => Date.now() - it.atMs < RETRY_WINDOW_MS;
+    const open = settled
+      .filter((it) => it.state !== "reported" && !isReplaced(it))
+      .filter((it) => isRecent(it) || (it.state === "unreported" && found.get(it)));
+    log.entries = log.entries.filter((entry) => entry.nonce >= nonce || open.some((it) => it.nonce === entry.nonce));
 
+    const isRetried = (it: Broadcast) => it.payment === payment && isRecent(it);
+    const retried = open.find((it) => found.get(it) && isRetried(it));
+    const entry = retried ?? open.find((it) => it.state === "unreported" && (found.get(it) || isRetried(it)));
+    if (!entry) return undefined;
+
+    entry.state = retried ? "reported" : "warned";
     await this.#save(log);
-    const { hash } = reported;
-    if (sent.includes(reported) && isRetried(reported)) return hash;
+    const { hash } = entry;
+    if (retried) return hash;
     const message = `this transaction was not signed, because ${hash} may have been sent despite an error`;
     throw new ProviderRpcError(Code.rejected, `${message}; check whether it has made this payment`, { hash });
   }
@@ -131,22 +144,23 @@ export class TransactionSender {
     const serializer = this.client.chain.serializers?.transaction;
     const signed = await this.account.signTransaction(transaction, { serializer });
     const [hash, nonce] = [keccak256(signed), transaction.nonce ?? 0];
-    const entry = { hash, nonce, payment, atMs: Date.now() };
-    const unreported = [...log.unreported, entry].slice(-MAX_UNREPORTED);
-    await this.#save({ last: isNext ? entry : log.last, unreported });
+    const entry: Broadcast = { hash, nonce, payment, atMs: Date.now(), state: "unreported" };
+    const next = { last: isNext ? entry : log.last, entries: [...log.entries, entry] };
+    await this.#save(next);
 
     // The transport may repeat this request, which is safe: the same bytes execute once.
     const refusal = await this.client
       .request({ method: "eth_sendRawTransaction", params: [signed] })
       .then(() => undefined, nodeErrorOf);
-    if (refusal && !(await this.#isKnown(hash).catch(() => true))) {
-      await this.#save({ last: log.last, unreported }).catch(() => {});
+    if (refusal && !(await this.#find(hash).catch(() => true))) {
+      await this.#save({ ...next, last: log.last }).catch(() => {});
       const message = `the RPC refused transaction ${hash}: ${refusal.message}`;
       throw new ProviderRpcError(Code.rejected, message, { hash });
     }
 
-    const others = unreported.filter((it) => it.payment !== payment || it.nonce !== nonce);
-    await this.#save({ last: isNext ? { ...entry, atMs: Date.now() } : log.last, unreported: others }).catch(() => {});
+    entry.state = "reported";
+    entry.atMs = Date.now();
+    await this.#save(next).catch(() => {});
     return hash;
   }
 }
