@@ -83,6 +83,7 @@ pub(crate) fn installed(text: String) -> Installed {
 }
 
 /// Installs the first version, or the successor of `current`.
+#[expect(clippy::unwrap_in_result, reason = "the result is that of the installation alone")]
 pub(crate) fn install_next(
     current: Option<&Installed>,
     text: String,
