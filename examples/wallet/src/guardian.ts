@@ -1,113 +1,103 @@
-// A guardian's page. It has one key for each person whom the guardian protects, and makes no call to the server.
+// A guardian's page. The backend stores the guardian's seed and cards, which only the guardian's own passkey decrypts.
 
-import { hex } from "@scure/base";
-import { GuardianKey } from "quorate-wallet";
-import { type GuardianTask, isSameCopy, pack, unpack, type WalletCopy } from "./messages.js";
-import { Saved } from "./saved.js";
-import { copyable, element, field, form, panel, show, storageNotice, text } from "./ui.js";
+import { decryptGuardianData, encryptGuardianData, type GuardianData, GuardianKey } from "quorate-wallet";
+import { createPasskey, type Login, newAccount, request, signIn } from "./login.js";
+import { type GuardianTask, isSameCopy, pack, unpack } from "./messages.js";
+import { copyable, field, form, panel, show, text } from "./ui.js";
 
-interface Guardianship {
-  owner: string;
-  did: string;
-  seed: string;
-  copy?: WalletCopy;
+interface StoredData extends GuardianData {
+  encrypted: string | undefined;
 }
 
-// A product keeps the seeds in an application of its own, with a backup.
-const saved = new Saved<Guardianship[]>("guardianships");
-
-async function withKey<T>(seed: string, use: (key: GuardianKey) => T | Promise<T>): Promise<T> {
-  const key = await GuardianKey.open(hex.decode(seed));
-  try {
-    return await use(key);
-  } finally {
-    await key.close();
-  }
+/** Returns the guardian's data. A new guardian's seed is stored before anybody sees its public key. */
+async function load(login: Login): Promise<StoredData> {
+  const { text: encrypted } = await login.call<{ text?: string }>("/api/guardian-data");
+  if (encrypted) return { ...(await decryptGuardianData(login.secret, encrypted)), encrypted };
+  await store(login, { seed: crypto.getRandomValues(new Uint8Array(32)), cards: [], encrypted });
+  return load(login);
 }
 
-async function keyNotice(): Promise<HTMLElement> {
-  return storageNotice("your guardian key", await navigator.storage.persisted());
+/** Fails if the data has changed since it was loaded. */
+async function store(login: Login, data: StoredData): Promise<void> {
+  const text = await encryptGuardianData(login.secret, data);
+  await login.call("/api/guardian-data", { previous: data.encrypted, text });
 }
 
-async function showOverview(all: Guardianship[]): Promise<void> {
-  const cards = all.flatMap(({ owner, did, copy }) =>
-    copy
-      ? [
-          panel(
-            owner,
-            text("If they have lost their device, send them this."),
-            copyable("Card", pack("card", { ...copy, from: did })),
-          ),
-        ]
-      : [],
+function showOverview(key: GuardianKey, { cards }: GuardianData): void {
+  const kept = cards.map(({ owner = "", card, guardians }) =>
+    panel(
+      owner,
+      text("If they are recovering their wallet, send them this."),
+      copyable("Card", pack("card", { card, guardians, from: key.guardian.did })),
+    ),
   );
-  const join = form("Become a guardian", [field("Who asked you?", { maxLength: 60 })], async (owner) => {
-    const seed = hex.encode(crypto.getRandomValues(new Uint8Array(32)));
-    const guardian = await withKey(seed, (key) => key.guardian);
-    await saved.update((current = []) => [...current, { owner, seed, did: guardian.did }]);
-    void navigator.storage.persist();
-    show(
-      `Send this to ${owner}`,
-      copyable("Contact", pack("contact", guardian)),
-      text("Open their later links in this browser, and do not clear its data."),
-      await keyNotice(),
-    );
-  });
-  const role = text("You help someone recover their wallet. You cannot pay from it.");
-  show("Be a guardian", role, await keyNotice(), ...cards, join);
+  const contact = copyable("Contact", pack("contact", key.guardian));
+  show("You are a guardian", ...kept, panel("Your contact", text("Send this to whoever asked you."), contact));
 }
 
-/** A key accepts one card and one set of guardians, and a card belongs to one person. */
-async function accept(own: Guardianship, { card, guardians, payload }: GuardianTask): Promise<string> {
-  const answer = await withKey(own.seed, (key) => key.rehearse(card, payload, guardians));
-  const conflicts = ({ did, owner, copy }: Guardianship): boolean =>
-    copy !== undefined &&
-    (did === own.did ? !isSameCopy(copy, { card, guardians }) : copy.card === card && owner !== own.owner);
-  await saved.update((all = []) => {
-    if (!all.some((it) => it.did === own.did)) throw new Error(`This browser has lost your key. Tell ${own.owner}.`);
-    if (all.some(conflicts)) throw new Error(`This link conflicts with a card that you keep. Call ${own.owner}.`);
-    return all.map((it) => (it.did === own.did ? { ...it, copy: { card, guardians } } : it));
-  });
-  return answer;
+function showReply(owner: string, reply: string): void {
+  show(`Send this to ${owner}`, copyable("Reply", reply));
 }
 
-function taskPanel(own: Guardianship, task: GuardianTask): HTMLElement {
-  const { step, payload } = task;
-  // In a recovery, only the guardian's own copy counts.
-  const { card, guardians } = own.copy ?? task;
-  const content =
-    step === "rehearse"
-      ? [text(`Confirm only if ${own.owner} sent you this link directly.`)]
-      : [
-          text(`Call ${own.owner} and ask for the code. Do not accept it in a message: this moves their wallet.`),
-          field("Code"),
-        ];
-  const body = element("div", { className: "stack" });
-  body.append(
-    form(step === "rehearse" ? "Confirm" : "Approve", content, async (code) => {
-      const answer =
-        step === "rehearse"
-          ? accept(own, task)
-          : withKey(own.seed, (key) =>
-              step === "approve" ? key.approve(card, payload, code, guardians) : key.release(card, payload, code),
-            );
-      body.replaceChildren(copyable("Reply", await answer), text(`Send this to ${own.owner}.`));
+/** A card belongs to the person who first sent it. */
+function showRehearsal(login: Login, key: GuardianKey, data: GuardianData, task: GuardianTask): void {
+  const { card, guardians, payload } = task;
+  if (!guardians.members.some((it) => it.did === key.guardian.did))
+    throw new Error("This link is for other guardians. Choose the passkey whose contact you sent.");
+  const kept = data.cards.find((it) => it.card === card);
+  const content = [
+    text(`Confirm only if ${kept?.owner ?? "the wallet's owner"} sent you this link directly.`),
+    kept && !isSameCopy(kept, task) ? text("It changes the wallet's guardians, so call them first.") : "",
+    kept ? "" : field("Who sent it?", { name: `${card}/owner`, maxLength: 60 }),
+  ];
+  show(
+    "Keep a wallet's card",
+    form("Confirm", content, async (name) => {
+      const [owner, reply] = [kept?.owner ?? name, await key.rehearse(card, payload, guardians)];
+      const current = await load(login);
+      if (current.cards.some((it) => it.card === card && it.owner !== owner))
+        throw new Error("Another tab has kept this card under another name. Reload the page.");
+      const cards = [...current.cards.filter((it) => it.card !== card), { owner, card, guardians }];
+      await store(login, { ...current, cards });
+      showReply(owner, reply);
     }),
   );
-  return panel(own.owner, body);
 }
 
-export async function showGuardian(fragment: string): Promise<void> {
-  const all = (await saved.get()) ?? [];
-  if (fragment === "#guardian") return showOverview(all);
-  const task = unpack("link", fragment);
-  // The package ignores white space, so one card could otherwise pass for two.
-  task.card = task.card.replace(/[^\w-]/g, "");
-  const isNew = task.step === "rehearse";
-  const concerned = all.filter(({ did, copy }) =>
-    isNew ? task.guardians.members.some((it) => it.did === did) : copy?.card === task.card,
+/** In a recovery, only the guardian's own card and list of guardians count. */
+function showRecovery(key: GuardianKey, data: GuardianData, { step, payload, ...task }: GuardianTask): void {
+  const kept = data.cards.find((it) => it.card === task.card);
+  if (!kept) throw new Error("This passkey does not know the wallet. Choose the one with which you confirmed it.");
+  const { owner = "", card, guardians } = kept;
+  show(
+    "Help with a recovery",
+    text(`Call ${owner} and ask for the code. Do not accept it in a message: this moves their wallet.`),
+    form("Approve", [field("Code", { name: `${payload.slice(-32)}/code` })], async (code) => {
+      const reply = step === "approve" ? key.approve(card, payload, code, guardians) : key.release(card, payload, code);
+      showReply(owner, await reply);
+    }),
   );
-  if (concerned.length === 0)
-    throw new Error("This browser does not know the wallet. Use the one in which you became a guardian.");
-  show(isNew ? "Keep a wallet's card" : "Help with a recovery", ...concerned.map((own) => taskPanel(own, task)));
+}
+
+export function showGuardian(fragment: string): void {
+  const task = fragment === "#guardian" ? undefined : unpack("link", fragment);
+  // The package ignores white space, so one card could otherwise pass for two.
+  if (task) task.card = task.card.replace(/[^\w-]/g, "");
+
+  async function open(login: Login): Promise<void> {
+    const data = await load(login);
+    const key = await GuardianKey.open(data.seed);
+    if (!task) showOverview(key, data);
+    else if (task.step === "rehearse") showRehearsal(login, key, data, task);
+    else showRecovery(key, data, task);
+  }
+  const join = form("Become a guardian", [field("Your name", { name: "guardian-name", maxLength: 60 })], (name) =>
+    createPasskey(newAccount("guardian"), `Guardian ${name}`, (body) => request("/api/register", body)).then(open),
+  );
+  show(
+    task ? "Someone asks you as their guardian" : "Be a guardian",
+    text("A guardian helps someone recover their wallet, and cannot pay from it. A separate passkey keeps your key."),
+    form("Sign in as a guardian", [], () => signIn("guardian").then(open), task ? "" : "secondary"),
+    task ? "" : panel("New here?", join),
+  );
 }

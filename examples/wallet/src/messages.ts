@@ -1,4 +1,4 @@
-// The texts that a user and the guardians send each other directly, so that the server cannot replace them.
+// The texts that a user saves, or exchanges with the guardians directly, so that the server cannot replace them.
 
 import { base64urlnopad, utf8 } from "@scure/base";
 import type { Guardian, Guardians } from "quorate-wallet";
@@ -21,6 +21,7 @@ interface Messages {
   contact: Guardian;
   card: WalletCopy & { from: string };
   link: GuardianTask;
+  "recovery-key": { seed: string; card: string };
 }
 
 export function isSameCopy(a: WalletCopy, b: WalletCopy): boolean {
@@ -40,7 +41,7 @@ export function unpack<K extends keyof Messages>(kind: K, text: string): Message
     const body = text.replace(/\s/g, "").split(`${kind}.`)[1] ?? "";
     return { ...JSON.parse(utf8.encode(base64urlnopad.decode(body))) };
   } catch {
-    throw new Error(`This is not a complete ${kind}. Copy the whole text again.`);
+    throw new Error(`This is not a complete ${kind.replace("-", " ")}. Copy the whole text again.`);
   }
 }
 

@@ -1,6 +1,7 @@
 // A payment is stored before it is signed, and its signature before it is sent. So a retry is always the same
 // transaction: the server charges it once, and the chain executes it once.
 
+import { toViemAccount } from "quorate-wallet/viem";
 import {
   createTestClient,
   type Hex,
@@ -12,12 +13,16 @@ import {
   parseTransaction,
   publicActions,
   serializeTransaction,
+  type Transaction,
   TransactionReceiptNotFoundError,
 } from "viem";
+import { request } from "./login.js";
 import type { Saved } from "./saved.js";
 import type { Session } from "./session.js";
 
 const ANVIL_CHAIN_ID = 31_337;
+const LISTED_PAYMENTS = 10;
+const PAID_ELSEWHERE = "Another device paid first. Check your latest payments";
 
 interface OpenPayment {
   unsigned: Hex;
@@ -28,12 +33,35 @@ export class Payments {
   readonly open: Saved<OpenPayment>;
   readonly #chain;
 
-  constructor(
-    session: Session,
-    private readonly account: LocalAccount,
+  private constructor(
+    private readonly session: Session,
+    readonly account: LocalAccount,
   ) {
     this.open = session.saved("payment");
     this.#chain = createTestClient({ mode: "anvil", transport: http(session.settings.rpcUrl) }).extend(publicActions);
+  }
+
+  static async of(session: Session): Promise<Payments> {
+    return new Payments(session, await toViemAccount(session.wallet));
+  }
+
+  /** Returns the daily limit and its remainder in wei. All of the wallet's devices share it. */
+  async limit(): Promise<{ amount: bigint; remaining: bigint }> {
+    const url = `${this.session.settings.serverUrl}/v1/limits/${this.session.login.account}`;
+    type Limits = { limits: [{ amount: string; remaining: string }] };
+    const [limit] = (await request<Limits>(url, undefined, await this.session.authorization())).limits;
+    return { amount: BigInt(limit.amount), remaining: BigInt(limit.remaining) };
+  }
+
+  /** Returns the number of executed payments, which is the next nonce. */
+  count(): Promise<number> {
+    return this.#chain.getTransactionCount({ address: this.account.address });
+  }
+
+  /** Returns the last of the first `count` payments, newest first. Many public nodes need an indexer for this. */
+  latest(count: number): Promise<Transaction[]> {
+    const nonces = Array.from({ length: Math.min(count, LISTED_PAYMENTS) }, (_, index) => count - 1 - index);
+    return Promise.all(nonces.map((nonce) => this.#chain.getTransaction({ sender: this.account.address, nonce })));
   }
 
   balance(): Promise<bigint> {
@@ -45,20 +73,16 @@ export class Payments {
   }
 
   /** Stores a payment for review, unless another tab has one open. */
-  async draft(to: string, typedAmount: string): Promise<void> {
-    // Many phones have only a comma on their decimal keypad.
-    const amount = typedAmount.replace(",", ".");
+  async draft(to: string, value: bigint): Promise<void> {
     if (!isAddress(to)) throw new Error("This address is not valid. Copy it again.");
-    if (!/^(\d{1,12}|\d{0,12}\.\d{1,18})$/.test(amount))
-      throw new Error("This amount is not valid. Write it like 0.25.");
-    const [address, value] = [this.account.address, parseEther(amount)];
+    const { address } = this.account;
     const [balance, fees] = [await this.balance(), await this.#chain.estimateFeesPerGas()];
     const gas = value < balance ? await this.#chain.estimateGas({ account: address, to, value }) : 1n;
     if (value + gas * fees.maxFeePerGas > balance)
       throw new Error("Your balance does not cover this amount and its fee. Send less.");
     await this.open.lock(async (open) => {
       if (open) return;
-      const nonce = await this.#chain.getTransactionCount({ address });
+      const nonce = await this.count();
       const unsigned = serializeTransaction({ chainId: ANVIL_CHAIN_ID, nonce, to, value, gas, ...fees });
       await this.open.set({ unsigned });
     });
@@ -70,21 +94,24 @@ export class Payments {
   }
 
   /** Sends the payment that the user has reviewed, and describes the result, unless another tab has handled it. */
-  send(unsigned: Hex): Promise<{ title: string; hash: Hex } | undefined> {
+  send(unsigned: Hex): Promise<{ title: string; hash?: Hex } | undefined> {
     return this.open.lock(async (open) => {
       const transaction = parseTransaction(unsigned);
       if (open?.unsigned !== unsigned) return undefined;
+      const isNonceUsed = async (): Promise<boolean> => (await this.count()) > (transaction.nonce ?? 0);
+      if (!open.signed && (await isNonceUsed())) return { title: PAID_ELSEWHERE };
+
       const signed = open.signed ?? (await this.account.signTransaction(transaction));
       await this.open.set({ unsigned, signed });
       const hash = keccak256(signed);
-      if ((await this.#chain.getTransactionCount({ address: this.account.address })) <= (transaction.nonce ?? 0)) {
+      if (!(await isNonceUsed())) {
         await this.#chain.sendRawTransaction({ serializedTransaction: signed });
         await this.#chain.waitForTransactionReceipt({ hash, pollingInterval: 250 });
       }
       const receipt = await this.#chain.getTransactionReceipt({ hash }).catch((error) => {
         if (!(error instanceof TransactionReceiptNotFoundError)) throw error;
       });
-      if (!receipt) return { title: "Check your balance: this payment or another was sent earlier", hash };
+      if (!receipt) return { title: PAID_ELSEWHERE };
       const isPaid = receipt.status === "success";
       return { title: isPaid ? "Payment sent" : "The network reports a failure. Check with the recipient", hash };
     });

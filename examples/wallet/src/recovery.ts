@@ -1,19 +1,21 @@
-// Recovery on a new device: the card, approvals, the delay, and the guardians' parts.
+// Recovery without a copy: the card, approvals, the delay and the parts, all from the recovery key or from guardians.
 
 import type { RecoveryRequest } from "quorate-wallet";
 import { guardianLink, isSameCopy, unpack, type WalletCopy } from "./messages.js";
+import { recoveryKeyField, withRecoveryKey } from "./recovery-key.js";
 import type { Saved } from "./saved.js";
 import type { Session } from "./session.js";
-import { showGuardianChoice } from "./setup.js";
-import { type Content, form, grouped, panel, pasteField, secondary, show, text } from "./ui.js";
+import { createWallet } from "./setup.js";
+import { type Content, form, grouped, hasCode, panel, pasteField, secondary, show, text } from "./ui.js";
 
 interface Recovery extends WalletCopy, RecoveryRequest {
+  usesKey?: boolean;
   readyAtMs?: number;
   release?: string;
 }
 
 export function savedRecovery(session: Session): Saved<Recovery> {
-  return session.saved(`recovery-${session.store}`);
+  return session.saved(`recovery-${session.storeName}`);
 }
 
 async function advance(session: Session, recovery: Recovery | undefined): Promise<void> {
@@ -27,31 +29,63 @@ export function earlierStore(session: Session): Content {
   return session.store > 0 ? secondary("Try this device's earlier key", () => session.useStore(session.store - 1)) : "";
 }
 
-function askForCards(session: Session): void {
+/** The recovery key does not know the other guardians, so it becomes the only one. */
+function startWithKey(session: Session, entered: string): Promise<void> {
+  return withRecoveryKey(entered, undefined, async ({ guardians, answer }, card) => {
+    const { request, code } = await session.wallet.requestRecovery(card, guardians);
+    const approvals = await answer((key) => key.approve(card, request, code, guardians));
+    const readyAtMs = await session.wallet.startRecovery(request, approvals);
+    await advance(session, { card, guardians, request, code, readyAtMs, usesKey: true });
+  });
+}
+
+async function finishWithKey(session: Session, { guardians, request, code }: Recovery, entered: string): Promise<void> {
+  await withRecoveryKey(entered, guardians, async ({ answer }, card) => {
+    const release = await session.wallet.releaseBackup(request);
+    await session.wallet.restore(request, await answer((key) => key.release(card, release, code)));
+  }).catch((error) => {
+    if (!hasCode(error, "alreadyRestored")) throw error;
+  });
+  await session.resume();
+}
+
+async function startWithCards(session: Session, first: string, second: string): Promise<void> {
+  // One guardian alone could name another wallet, or other guardians.
+  const [{ from, ...copy }, { from: other, ...otherCopy }] = [unpack("card", first), unpack("card", second)];
+  if (from === other) throw new Error("Both cards are from the same guardian. Ask a second one.");
+  if (!isSameCopy(copy, otherCopy)) throw new Error("The cards differ. Ask your third guardian.");
+  const { card, guardians } = copy;
+  await advance(session, { card, guardians, ...(await session.wallet.requestRecovery(card, guardians)) });
+}
+
+function showChoice(session: Session): void {
+  const cards = [1, 2].map((number) => pasteField(`Card ${number}`, `${session.login.account}/card-${number}`));
   show(
     "Recover your wallet",
     text(
-      "Your wallet is not on this device. Ask two guardians to open this link and each send you your card directly. Never accept a forwarded one.",
+      "This passkey does not open your wallet. If you have another, reload and sign in with it. When a recovery finishes, your other devices stop working.",
     ),
-    text("A wallet has one device. When this recovery finishes, your other device stops working."),
-    guardianLink(),
-    form("Continue", [pasteField("Card 1"), pasteField("Card 2")], async (first, second) => {
-      // One guardian alone could name another wallet, or other guardians.
-      const [{ from, ...copy }, { from: other, ...otherCopy }] = [unpack("card", first), unpack("card", second)];
-      if (from === other) throw new Error("Both cards are from the same guardian. Ask a second one.");
-      if (!isSameCopy(copy, otherCopy)) throw new Error("The cards differ. Ask your third guardian.");
-      const { card, guardians } = copy;
-      await advance(session, { card, guardians, ...(await session.wallet.requestRecovery(card, guardians)) });
-    }),
-    earlierStore(session) || secondary("I have not created a wallet yet", () => showGuardianChoice(session)),
+    panel(
+      "With your recovery key",
+      text("If you have guardians, add them again afterwards."),
+      form("Use my recovery key", [recoveryKeyField()], (entered) => startWithKey(session, entered)),
+    ),
+    panel(
+      "With your guardians",
+      text("Ask two of them to open this link and send you your card directly. Never accept a forwarded one."),
+      guardianLink(),
+      form("Use my guardians", cards, (first, second) => startWithCards(session, first, second)),
+    ),
+    earlierStore(session) ||
+      secondary("I have not created a wallet yet", () => createWallet(session).then(() => session.resume())),
   );
 }
 
 export async function showRecovery(session: Session): Promise<void> {
   const [wallet, recovery] = [session.wallet, await savedRecovery(session).get()];
-  if (!recovery) return askForCards(session);
-  const { card, guardians, request, readyAtMs, release } = recovery;
-  const replies = [pasteField("Reply 1"), pasteField("Reply 2")];
+  if (!recovery) return showChoice(session);
+  const { card, guardians, request, usesKey, readyAtMs, release } = recovery;
+  const replies = [1, 2].map((number) => pasteField(`Reply ${number}`, `${recovery.code}/reply-${number}`));
   const code = panel("Your code", grouped(recovery.code), text("Read it to them in person or on the phone."));
   const restart = secondary("Start again", () => advance(session, undefined));
   if (readyAtMs === undefined) {
@@ -70,9 +104,13 @@ export async function showRecovery(session: Session): Promise<void> {
       "Your recovery has started",
       panel(
         `Ready on ${new Date(readyAtMs).toLocaleString()}`,
-        text("Your old device can cancel it until it finishes. You can close this page."),
+        text("Your other devices can cancel it until it finishes. You can close this page."),
       ),
-      form("Continue", [], async () => advance(session, { ...recovery, release: await wallet.releaseBackup(request) })),
+      usesKey
+        ? form("Open my wallet", [recoveryKeyField()], (entered) => finishWithKey(session, recovery, entered))
+        : form("Continue", [], async () =>
+            advance(session, { ...recovery, release: await wallet.releaseBackup(request) }),
+          ),
       restart,
     );
   } else {

@@ -1,125 +1,103 @@
-// One passkey signs in to the server and, if it has a PRF, unlocks the share on this device.
+// An owner's open wallet, and the state that chooses its screen.
 
-import { hex } from "@scure/base";
-import { passkeyExtensions, passkeySecret, Wallet } from "quorate-wallet";
+import { Wallet } from "quorate-wallet";
+import { type Login, request } from "./login.js";
 import { Saved } from "./saved.js";
-import { hasCode } from "./ui.js";
+
+/** Half of a token's lifetime. */
+const TOKEN_REUSE_MS = 30_000;
 
 export interface Settings {
+  serverUrl: string;
   serverKey: string;
   rpcUrl: string;
-  dailyLimit: string;
 }
 
-export interface Session {
-  settings: Settings;
-  wallet: Wallet;
-  saved<T>(name: string): Saved<T>;
-  /** Shows the screen for the wallet's state. */
-  resume(): Promise<void>;
-  /** A recovery needs an empty store. The earlier ones stay, in case the server lied about them. */
-  store: number;
-  /** The next sign-in opens it only if it has a wallet, or once `keepStore` is called. */
-  useStore(store: number): Promise<void>;
-  keepStore(): Promise<void>;
-  replaceAccount(): Promise<void>;
-}
+export type View = "home" | "send" | "guardians" | "new-passkey";
 
-async function call<T>(path: string, body?: object): Promise<T> {
-  const post = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
-  const response = await fetch(`/api/${path}`, { ...(body && post), signal: AbortSignal.timeout(15_000) });
-  if (!response.ok) throw new Error(await response.text());
-  return response.json();
-}
+export class Session {
+  wallet!: Wallet;
+  /** An import or a recovery can need an empty store. The earlier ones stay, in case the server lied about them. */
+  store = 0;
+  #token = { text: "", time: 0 };
 
-function toHex(buffer: ArrayBuffer | null): string {
-  return hex.encode(new Uint8Array(buffer ?? []));
-}
+  private constructor(
+    readonly login: Login,
+    readonly settings: Settings,
+    private readonly route: (session: Session) => Promise<void>,
+  ) {}
 
-type Router = (session: Session) => Promise<void>;
-
-export async function register(route: Router): Promise<void> {
-  const id = crypto.getRandomValues(new Uint8Array(16));
-  const name = `Wallet of ${new Date().toLocaleString()}`;
-  const credential = (await navigator.credentials.create({
-    publicKey: {
-      rp: { name: "Quorate Wallet" },
-      user: { id, name, displayName: name },
-      // The sign-in that follows proves the key.
-      challenge: id,
-      pubKeyCredParams: [
-        { type: "public-key", alg: -7 },
-        { type: "public-key", alg: -8 },
-      ],
-      authenticatorSelection: { residentKey: "required", userVerification: "required" },
-      extensions: passkeyExtensions(),
-    },
-  })) as PublicKeyCredential;
-  const response = credential.response as AuthenticatorAttestationResponse;
-  await new Saved<boolean>(`${hex.encode(id)}/is-new`).set(true);
-  await call("register", { account: hex.encode(id), publicKey: toHex(response.getPublicKey()) });
-  await signIn(route, [{ type: "public-key", id: credential.rawId }]);
-}
-
-export async function signIn(route: Router, allowCredentials: PublicKeyCredentialDescriptor[] = []): Promise<void> {
-  const settings = await call<Settings>("settings");
-  // A device that has the wallet can veto a recovery even if its login fails.
-  const challenge = await call<string>("challenge", {}).catch(() => "00".repeat(32));
-  const credential = (await navigator.credentials.get({
-    publicKey: {
-      challenge: new Uint8Array(hex.decode(challenge)),
-      allowCredentials,
-      userVerification: "required",
-      extensions: passkeyExtensions(),
-    },
-  })) as PublicKeyCredential;
-  const response = credential.response as AuthenticatorAssertionResponse;
-  const account = toHex(response.userHandle);
-  const login = call<string>("login", {
-    account,
-    challenge,
-    authenticatorData: toHex(response.authenticatorData),
-    clientData: toHex(response.clientDataJSON),
-    signature: toHex(response.signature),
-  });
-  const authorization = await login.catch(() => "");
-
-  const saved = <T>(name: string): Saved<T> => new Saved(`${account}/${name}`);
-  const current = (await saved<number>("store").get()) ?? 0;
-  const openWith = (store: number, secret?: Uint8Array): Promise<Wallet> =>
-    Wallet.open({
-      name: account,
-      url: "/wallets",
-      serverKey: settings.serverKey,
-      headers: { authorization },
-      secret,
-      store: `wallet-${store}`,
-    });
-  async function open(store: number): Promise<Wallet> {
-    const wallet = await openWith(store, passkeySecret(credential));
-    const isLocked = await wallet.info().then(
-      () => false,
-      (error) => hasCode(error, "locked"),
-    );
-    // A passkey can gain a PRF later, but a store opens only as it was created.
-    return isLocked ? wallet.close().then(() => openWith(store)) : wallet;
+  /** Opens the wallet of a login, and shows its screen. */
+  static async start(login: Login, route: (session: Session) => Promise<void>): Promise<void> {
+    const session = new Session(login, await request("/api/settings"), route);
+    session.store = (await session.#savedStore.get()) ?? 0;
+    session.wallet = await session.open();
+    await session.resume();
   }
-  const session: Session = {
-    settings,
-    store: current,
-    wallet: await open(current),
-    saved,
-    resume: () => route(session),
-    async useStore(store) {
-      const previous = session.wallet;
-      [session.store, session.wallet] = [store, await open(store)];
-      await previous.close();
-      if (await session.wallet.info().catch(() => undefined)) await session.keepStore();
-      await session.resume();
-    },
-    keepStore: () => saved<number>("store").set(session.store),
-    replaceAccount: () => register(route).then(() => session.wallet.close()),
-  };
-  if (!authorization && current === 0 && !(await session.wallet.info())) await login;
-  await session.resume();
+
+  /** Each passkey has its own stores, because its secret encrypts them. */
+  get storeName(): string {
+    return `wallet-${this.login.passkeyId}-${this.store}`;
+  }
+
+  get #savedStore(): Saved<number> {
+    return this.saved(`store-${this.login.passkeyId}`);
+  }
+
+  /** The screen that this tab returns to after a reload. */
+  get view(): View {
+    return (sessionStorage.getItem(this.login.account) ?? "home") as View;
+  }
+
+  set view(view: View) {
+    sessionStorage.setItem(this.login.account, view);
+  }
+
+  saved<T>(name: string): Saved<T> {
+    return new Saved(`${this.login.account}/${name}`);
+  }
+
+  /** Returns the header for the wallet server. */
+  async authorization(): Promise<string> {
+    const time = Date.now();
+    if (time - this.#token.time > TOKEN_REUSE_MS) this.#token = { text: await this.login.call("/api/token", {}), time };
+    return `Bearer ${this.#token.text}`;
+  }
+
+  open(copySecret = this.login.copySecret): Promise<Wallet> {
+    return Wallet.open({
+      name: this.login.account,
+      url: `${this.settings.serverUrl}/v1/wallets`,
+      serverKey: this.settings.serverKey,
+      headers: async () => ({ authorization: await this.authorization() }),
+      secret: this.login.secret,
+      copySecret,
+      store: this.storeName,
+    });
+  }
+
+  /** Shows the screen for the wallet's state. */
+  resume(view = this.view): Promise<void> {
+    if (view !== this.view) this.view = view;
+    return this.route(this);
+  }
+
+  /** The next sign-in opens this store only after `keepStore`. */
+  async useStore(store: number): Promise<void> {
+    const previous = this.wallet;
+    this.store = store;
+    this.wallet = await this.open();
+    await previous.close();
+    await this.resume("home");
+  }
+
+  keepStore(): Promise<void> {
+    return this.#savedStore.set(this.store);
+  }
+
+  /** Continues under another passkey. */
+  async switchTo(login: Login): Promise<void> {
+    await Session.start(login, this.route);
+    await this.wallet.close();
+  }
 }

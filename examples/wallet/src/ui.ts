@@ -11,11 +11,12 @@ const EXPLANATIONS: { [C in ErrorCode]?: string } = {
   blocked: "The server sent a false answer, so payments are stopped. Ask its operator why.",
   codeMismatch: "The code does not match this request. Ask for it again.",
   limitExceeded: "This payment would exceed your daily limit. Send less, or try again tomorrow.",
-  loginRequired: "Your session has ended. Reload the page and sign in.",
+  loginRequired: "You are signed out. Reload the page and sign in.",
+  nameTaken: "This account has a wallet. If you never saw its address, reload the page and create another.",
   recoveryPending: "Payments are paused while a recovery is pending.",
   staleRequest: "This recovery was cancelled or has expired. Start again.",
   tooEarly: "The waiting time is not over. Try again when it ends.",
-  tooFewGuardians: "Each field needs a different guardian's reply to this link. Check the replies.",
+  tooFewGuardians: "This needs the wallet's recovery key, or a different guardian's reply in each field. Check them.",
   unavailable: "The server did not answer. Check your connection and try again.",
 };
 
@@ -26,8 +27,6 @@ export function hasCode(error: unknown, ...codes: ErrorCode[]): boolean {
 export function explain(error: unknown): string {
   if (error instanceof WalletError) return EXPLANATIONS[error.code] ?? error.message;
   if (error instanceof BaseError) return error.shortMessage;
-  if (error instanceof DOMException && error.name === "NotAllowedError")
-    return "The passkey prompt was cancelled or timed out. Try again.";
   return error instanceof Error ? error.message : String(error);
 }
 
@@ -47,7 +46,7 @@ export function show(title: string, ...content: Content[]): void {
   heading.focus();
 }
 
-/** Repeats `update` while the node is on the page. */
+/** Repeats `update` while the node is on the page. Show the node before any `await`, or it never starts. */
 export function live(node: HTMLElement, update: () => Promise<void>): HTMLElement {
   const tick = async (): Promise<void> => {
     if (!node.isConnected) return;
@@ -62,30 +61,26 @@ export function text(content: string): HTMLElement {
   return element("p", {}, content);
 }
 
-/** Says when the browser deletes `what`. */
-export function storageNotice(what: string, isPersistent: boolean | undefined): HTMLElement {
-  return text(
-    isPersistent
-      ? `This browser has agreed to keep ${what}. Clearing its data still deletes it.`
-      : `This browser can delete ${what} without asking. Safari does so after as few as 7 days without a visit, and a private window when it closes.`,
-  );
-}
-
 export function panel(title: string, ...content: Content[]): HTMLElement {
   return element("section", {}, element("h2", {}, title), ...content);
 }
 
-export function field(label: string, properties: Partial<HTMLInputElement> = {}): HTMLElement {
-  return element(
-    "label",
-    {},
-    label,
-    element("input", { required: true, autocomplete: "off", spellcheck: false, ...properties }),
-  );
+export function warningPanel(title: string, ...content: Content[]): HTMLElement {
+  return Object.assign(panel(title, ...content), { className: "warning" });
 }
 
-export function pasteField(label: string): HTMLElement {
-  return field(label, { placeholder: "Paste what they sent you" });
+/** A field with a `name` keeps its text under that name, across reloads, until its form succeeds. */
+export function field(label: string, properties: Partial<HTMLInputElement> = {}): HTMLElement {
+  const input = element("input", { required: true, autocomplete: "off", spellcheck: false, ...properties });
+  if (input.name) {
+    input.value = localStorage.getItem(input.name) ?? "";
+    input.oninput = () => localStorage.setItem(input.name, input.value);
+  }
+  return element("label", {}, label, input);
+}
+
+export function pasteField(label: string, name: string): HTMLElement {
+  return field(label, { name, placeholder: "Paste what they sent you" });
 }
 
 /** Shows an address or a code in groups of four, which are copied without spaces. */
@@ -106,7 +101,9 @@ export function form(
     event.preventDefault();
     [button.disabled, alert.textContent] = [true, ""];
     try {
-      await submit(...Array.from(node.querySelectorAll("input"), (input) => input.value.trim()));
+      const inputs = Array.from(node.querySelectorAll("input"));
+      await submit(...inputs.map((input) => input.value.trim()));
+      for (const input of inputs) localStorage.removeItem(input.name);
     } catch (error) {
       alert.textContent = explain(error);
     } finally {

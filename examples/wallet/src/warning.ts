@@ -1,21 +1,26 @@
 // Watches for a recovery, and lets the user veto it.
 
 import type { ErrorCode } from "quorate-wallet";
+import { savedChange } from "./add-guardians.js";
 import { earlierStore } from "./recovery.js";
 import type { Session } from "./session.js";
-import { element, explain, form, hasCode, live, panel, show, text } from "./ui.js";
+import { element, explain, form, hasCode, live, secondary, show, text, warningPanel } from "./ui.js";
 
-const LOST_SHARE: ErrorCode[] = ["alreadyReleased", "locked", "notFound", "staleShare", "wrongDevice"];
+const LOST_SHARE: ErrorCode[] = ["alreadyReleased", "locked", "noCopy", "notFound", "staleShare", "wrongDevice"];
+
+export function backHome(session: Session): HTMLElement {
+  return secondary("Back", () => session.resume("home"));
+}
 
 function recoverHere(session: Session, className = ""): HTMLElement {
-  return form("Recover on this device", [], () => session.useStore(session.store + 1), className);
+  return form("Set up this device again", [], () => session.useStore(session.store + 1), className);
 }
 
 /** Every screen of an open wallet has it, so that nothing stands between the user and a veto. */
 export function recoveryWarning(session: Session, { isShareLost = false } = {}): HTMLElement {
   const node = element("div", { className: "stack", ariaLive: "assertive" });
   const [deadline, problem] = [text(""), element("p", { role: "alert" })];
-  const veto = form("Cancel the recovery", [], async () => {
+  const veto = form("Cancel it", [], async () => {
     try {
       await session.wallet.vetoRecovery();
       warning.remove();
@@ -26,12 +31,15 @@ export function recoveryWarning(session: Session, { isShareLost = false } = {}):
       veto.replaceWith(recoverHere(session));
     }
   });
-  const warning = Object.assign(panel("Someone is recovering your wallet", deadline, veto), { className: "warning" });
+  const warning = warningPanel("Someone is recovering your wallet or changing its guardians", deadline, veto);
   return live(node, async () => {
     try {
       const pending = await session.wallet.sync();
       problem.remove();
-      if (!pending) return warning.remove();
+      const ownChange = await savedChange(session)
+        .get()
+        .catch(() => undefined);
+      if (!pending || (!pending.replacesDevice && pending.readyAtMs === ownChange?.readyAtMs)) return warning.remove();
       deadline.textContent = `If this is not you, cancel it before ${new Date(pending.readyAtMs).toLocaleString()}.`;
       if (!warning.isConnected) node.append(warning);
     } catch (error) {
@@ -48,13 +56,13 @@ export function recoveryWarning(session: Session, { isShareLost = false } = {}):
   });
 }
 
-/** A product offers a change of guardians here, which this example lacks. */
+/** A product replaces the recovery key and the guardians here. This example cannot replace the key. */
 export function exposureWarning(session: Session): HTMLElement {
   const node = element("div", { className: "stack" });
   const advice = text(
     "A recovery was cancelled at its last step. If it was not yours, whoever started it may get your key with the server's help.",
   );
-  const warning = Object.assign(panel("Move your funds to a new wallet", advice), { className: "warning" });
+  const warning = warningPanel("Move your funds to a new wallet", advice);
   return live(node, async () => {
     const info = await session.wallet.info().catch(() => undefined);
     if (info?.shouldChangeGuardians && !warning.isConnected) node.append(warning);
@@ -69,8 +77,8 @@ export function showLostShare(session: Session, cause: unknown): void {
   show(
     title,
     recoveryWarning(session, { isShareLost: true }),
-    text("This device cannot pay. If trying again does not help, recover your wallet with your guardians."),
-    form("Try again", [], () => location.reload()),
+    text("This device cannot pay. Sign in with your newest passkey. If that does not help, set the device up again."),
+    form("Sign in again", [], () => location.reload()),
     recoverHere(session, "secondary"),
     earlierStore(session),
   );

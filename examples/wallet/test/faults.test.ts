@@ -1,21 +1,23 @@
 // Crashes, lost replies, evicted storage and a server whose answers change.
 
 import assert from "node:assert/strict";
-import { randomBytes } from "node:crypto";
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { chromium, type Route } from "playwright-core";
-import { type Guardian, GuardianKey } from "quorate-wallet";
-import { pack, unpack, type WalletCopy } from "../src/messages.js";
 import { Person } from "./person.js";
-import { assertReceived, browser, LINK, launchOptions, RECIPIENT, rpcUrl, url } from "./site.js";
+import { assertReceived, browser, launchOptions, mails, rpcUrl, serverUrl, takeMail, url } from "./site.js";
 
 const CREATION_REQUESTS = 4;
-const keys = await Promise.all([1, 2, 3, 4].map(() => GuardianKey.open(randomBytes(32))));
-const contacts = keys.map((key) => key.guardian);
+const WALLET_REQUESTS = `${serverUrl}/v1/wallets/**`;
+
+interface Owner {
+  email: string;
+  recoveryKey: string;
+}
 
 async function newPerson(t: TestContext, hasPrf = true): Promise<Person> {
   const person = await Person.at(browser, url, hasPrf);
@@ -39,54 +41,62 @@ function newProfile(t: TestContext): () => Promise<[Person, () => Promise<void>]
       process.kill(-id, "SIGKILL");
       await closed;
     }
-    return [await Person.at(profile, url, false), crash];
+    return [await Person.at(profile, url), crash];
   };
 }
 
-function hidePrf(): void {
-  PublicKeyCredential.prototype.getClientExtensionResults = () => ({});
+/** Stands for a server that signs one false answer. */
+function answerSyncFalsely(): void {
+  const post = Worker.prototype.postMessage;
+  Worker.prototype.postMessage = function (request: { id?: number; command?: unknown }): void {
+    if (request.command === "sync") {
+      Worker.prototype.postMessage = post;
+      const data = { id: request.id, code: "wrongDevice", reason: "" };
+      setTimeout(() => this.dispatchEvent(new MessageEvent("message", { data })));
+    } else {
+      post.call(this, request);
+    }
+  };
 }
 
 async function loseReply(route: Route): Promise<void> {
   await route.fetch();
-  await route.fulfill({ status: 500, body: "The reply was lost." });
+  await route.fulfill({ status: 500, body: "The reply was lost.", headers: { "access-control-allow-origin": url } });
 }
 
-function choose(person: Person, members: Guardian[]): Promise<void> {
-  const names = members.map((it) => `Friend ${contacts.indexOf(it) + 1}`);
-  return person.submit("Continue", ...members.flatMap((it, index) => [names[index] ?? "", pack("contact", it)]));
-}
-
-async function createWallet(person: Person): Promise<WalletCopy> {
-  await person.submit("Create a wallet");
-  await choose(person, contacts.slice(0, 3));
-  await person.sees("Ask them to confirm");
-  const { card, guardians, payload } = unpack("link", await person.copy(LINK));
-  const replies = await Promise.all(keys.slice(0, 3).map((key) => key.rehearse(card, payload, guardians)));
-  await person.submit("Open my wallet", ...replies);
+async function saveRecoveryKey(person: Person): Promise<string> {
+  const recoveryKey = await person.copy("Your recovery key");
+  await person.submit("Open my wallet", recoveryKey);
   await person.submit("Get test ETH");
   await person.sees("5 ETH");
-  return { card, guardians };
+  return recoveryKey;
 }
 
-async function startRecovery(t: TestContext, owner: Person, { card, guardians }: WalletCopy): Promise<void> {
-  const other = await newPerson(t, false);
-  await other.copyPasskeyFrom(owner);
-  await other.signInAgain();
-  await other.submit("Continue", ...["a", "b"].map((from) => pack("card", { card, guardians, from })));
-  const [code, { payload }] = [await other.read(), unpack("link", await other.copy(LINK))];
-  const approvals = await Promise.all(keys.slice(0, 2).map((key) => key.approve(card, payload, code, guardians)));
-  await other.submit("Start the recovery", ...approvals);
+async function createWallet(person: Person): Promise<Owner> {
+  const email = `${randomUUID()}@example.org`;
+  await person.submit("Create a wallet", email);
+  return { email, recoveryKey: await saveRecoveryKey(person) };
+}
+
+async function startRecovery(t: TestContext, { email, recoveryKey }: Owner): Promise<void> {
+  const other = await newPerson(t);
+  await other.replaceLostPasskey(email);
+  await other.submit("Use my recovery key", recoveryKey);
   await other.sees("Your recovery has started");
 }
 
+/** Opens the wallet in another profile or tab, with the same passkey. */
+async function syncTo(other: Person, owner: Person): Promise<void> {
+  other.passkey = owner.passkey;
+  await other.signInAgain();
+}
+
 test("a crash after the broadcast does not lead to a second payment", async (t) => {
-  const launch = newProfile(t);
+  const [launch, phone] = [newProfile(t), await newPerson(t)];
+  await createWallet(phone);
   const [before, crash] = await launch();
-  await createWallet(before);
-  const givePasskeys = await before.exportPasskeys();
-  await before.submit("Send");
-  await before.submit("Review", RECIPIENT, "0.3");
+  await syncTo(before, phone);
+  await before.review("0.3");
   const broadcast = new EventTarget();
   await before.page.route(`${rpcUrl}/`, async (route) => {
     if (!route.request().postData()?.includes("eth_sendRawTransaction")) return route.continue();
@@ -97,8 +107,7 @@ test("a crash after the broadcast does not lead to a second payment", async (t) 
   await crash();
 
   const [after] = await launch();
-  await givePasskeys(after);
-  await after.signInAgain();
+  await syncTo(after, phone);
   await after.submit("Continue your payment");
   await after.submit("Finish");
   await after.sees("Payment sent");
@@ -108,17 +117,12 @@ test("a crash after the broadcast does not lead to a second payment", async (t) 
 test("a tab with a cancelled draft does not forget an equal payment that was sent", async (t) => {
   const profile = await browser.newContext();
   t.after(() => profile.close());
-  const first = await Person.at(profile, url, false);
+  const first = await Person.at(profile, url);
   await createWallet(first);
-  const second = await Person.at(profile, url, false);
-  await second.copyPasskeyFrom(first);
-  async function draft(): Promise<void> {
-    await first.submit("Send");
-    await first.submit("Review", `0x${"7".repeat(40)}`, "0.2");
-    await first.sees("Review your payment");
-  }
+  const second = await Person.at(profile, url);
+  const draft = (): Promise<void> => first.review("0.2", `0x${"7".repeat(40)}`);
   await draft();
-  await second.signInAgain();
+  await syncTo(second, first);
   await second.submit("Continue your payment");
   await second.sees("Review your payment");
   await first.submit("Back");
@@ -132,140 +136,130 @@ test("a tab with a cancelled draft does not forget an equal payment that was sen
   await second.sees("Continue your payment");
 });
 
-test("a guardian's key and card survive a crash as soon as the page shows them", async (t) => {
-  const [launch, owner] = [newProfile(t), await newPerson(t)];
-  async function answerAndCrash(link: string, label: string, button: string, ...values: string[]): Promise<string> {
-    const [guardian, crash] = await launch();
-    await guardian.open(link);
-    await guardian.submit(button, ...values);
-    const answer = await guardian.copy(label);
-    await crash();
-    return answer;
-  }
-  const contact = await answerAndCrash(`${url}/#guardian`, "Contact", "Become a guardian", "My friend");
-  await owner.submit("Create a wallet");
-  await choose(owner, [unpack("contact", contact), ...contacts.slice(0, 2)]);
-  await owner.sees("Ask them to confirm");
-  const link = await owner.copy(LINK);
-  await answerAndCrash(link, "Reply", "Confirm");
-  const [guardian] = await launch();
-  await guardian.open(`${url}/#guardian`);
-  assert.equal(unpack("card", await guardian.copy("Card")).card, unpack("link", link).card);
-});
-
-test("two tabs that become guardians at once keep both keys", async (t) => {
-  const profile = await browser.newContext();
-  t.after(() => profile.close());
-  const tabs = [await Person.at(profile, `${url}/#guardian`), await Person.at(profile, `${url}/#guardian`)] as const;
-  await Promise.all(tabs.map((tab, index) => tab.submit("Become a guardian", `Owner ${index}`)));
-  const members = await Promise.all(tabs.map(async (tab) => unpack("contact", await tab.copy("Contact"))));
-  const link = pack("link", { step: "rehearse", card: "", guardians: { threshold: 1, members }, payload: "" });
-  await tabs[0].open(`${url}/#${link}`);
-  for (const index of tabs.keys()) await tabs[0].sees(`Confirm only if Owner ${index}`);
-});
-
-test("a cancelled passkey prompt is explained", async (t) => {
-  const phone = await newPerson(t);
+test("a cancelled passkey prompt, and a passkey without a PRF, are explained", async (t) => {
+  const phone = await newPerson(t, false);
   await phone.submit("Sign in with a passkey");
-  await phone.sees("The passkey prompt was cancelled");
+  await phone.sees("The passkey prompt was cancelled or failed");
+  await phone.submit("Create a wallet", "no-prf@example.org");
+  await phone.sees("This passkey cannot encrypt data", "passkey-errors");
 });
 
 test("a proxy's refusal does not end the watch for recoveries", async (t) => {
   const phone = await newPerson(t);
-  const copy = await createWallet(phone);
-  await phone.page.context().route("**/wallets/**", (route) => route.fulfill({ status: 403 }));
+  const owner = await createWallet(phone);
+  await phone.page.context().route(WALLET_REQUESTS, (route) => route.fulfill({ status: 403 }));
   await phone.sees("The server did not answer", "offline");
   await phone.page.context().unrouteAll();
-  await startRecovery(t, phone, copy);
+  await startRecovery(t, owner);
   await phone.sees("Someone is recovering your wallet");
   await phone.sees("Your address");
 });
 
 test("the screen for a lost share still warns of a recovery", async (t) => {
   const phone = await newPerson(t);
-  // Stands for a server that signs one false answer.
-  await phone.page.evaluate(() => {
-    const post = Worker.prototype.postMessage;
-    Worker.prototype.postMessage = function (request: { id?: number; command?: unknown }): void {
-      if (request.command === "sync" && document.body.dataset.lie) {
-        delete document.body.dataset.lie;
-        const data = { id: request.id, code: "wrongDevice", reason: "" };
-        setTimeout(() => this.dispatchEvent(new MessageEvent("message", { data })));
-      } else {
-        post.call(this, request);
-      }
-    };
-  });
-  const copy = await createWallet(phone);
-  await phone.page.evaluate(() => document.body.setAttribute("data-lie", "once"));
+  const owner = await createWallet(phone);
+  await phone.page.evaluate(answerSyncFalsely);
   await phone.sees("Your wallet has moved");
-  await startRecovery(t, phone, copy);
+  await startRecovery(t, owner);
   await phone.sees("Someone is recovering your wallet", "moved-warning");
 });
 
-test("edited guardians count after a failed creation, or the page says that they do not", async (t) => {
-  for (const failing of [1, CREATION_REQUESTS, CREATION_REQUESTS + 1]) {
+test("a device that is set up again imports the copy", async (t) => {
+  const phone = await newPerson(t);
+  await createWallet(phone);
+  const address = await phone.read();
+  await phone.page.evaluate(answerSyncFalsely);
+  await phone.sees("Your wallet has moved", "moved");
+  await phone.submit("Set up this device again");
+  assert.equal(await phone.read(), address);
+  await phone.pay("0.1", `0x${"6".repeat(40)}`);
+});
+
+test("a creation continues after a lost reply and a reload", async (t) => {
+  for (const failing of [1, CREATION_REQUESTS]) {
     const phone = await newPerson(t);
     let requests = 0;
     await phone.page
       .context()
-      .route("**/wallets/**", (route) => (++requests === failing ? loseReply(route) : route.continue()));
-    await phone.submit("Create a wallet");
-    await choose(phone, contacts.slice(0, 3));
+      .route(WALLET_REQUESTS, (route) => (++requests === failing ? loseReply(route) : route.continue()));
+    await phone.submit("Create a wallet", "lost-reply@example.org");
     await phone.sees("The server did not answer");
-    await choose(phone, contacts.slice(1));
-    if (failing === 1) {
-      await phone.sees("Reply from Friend 4");
-    } else {
-      await phone.sees("keeps the guardians that you chose then", "exists");
-      await phone.submit("Continue with that wallet");
-      await phone.sees("Reply from Friend 1");
-    }
-    await phone.submit("Start again with a new passkey");
-    await phone.sees("Choose three guardians");
+    await phone.signInAgain();
+    await saveRecoveryKey(phone);
   }
 });
 
-test("an account without a wallet can create one after a lost registration, and after an eviction", async (t) => {
+test("an account without a wallet can create one after a lost registration and an eviction", async (t) => {
   const phone = await newPerson(t);
   await phone.page.route("**/api/register", loseReply);
-  await phone.submit("Create a wallet");
+  await phone.submit("Create a wallet", "lost-registration@example.org");
   await phone.sees("The reply was lost");
-  await phone.signInAgain();
-  await phone.sees("Choose three guardians");
   await phone.evictStorage();
   await phone.signInAgain();
   await phone.submit("I have not created a wallet yet");
-  await choose(phone, contacts.slice(0, 3));
-  await phone.sees("Ask them to confirm");
+  await saveRecoveryKey(phone);
 });
 
-test("a wallet opens after its passkey gains a PRF, or regains it", async (t) => {
-  const [gains, regains] = [await newPerson(t), await newPerson(t)];
-  await gains.page.evaluate(hidePrf);
-  await createWallet(gains);
-  await createWallet(regains);
-  await regains.page.reload();
-  await regains.page.evaluate(hidePrf);
-  await regains.submit("Sign in with a passkey");
-  await regains.sees("did not unlock");
-  await regains.sees("cannot check for recoveries", "locked");
-  for (const phone of [gains, regains]) {
-    await phone.signInAgain();
-    await phone.sees("5 ETH");
-  }
-  assert.deepEqual(Person.faults, []);
-});
+test("a shut-out that fails at its last step says so, and a later sign-in finishes it", async (t) => {
+  const [phone, thief] = [await newPerson(t), await newPerson(t)];
+  await createWallet(phone);
+  await syncTo(thief, phone);
+  await thief.sees("5 ETH");
+  await phone.page.route("**/api/remove-other-passkeys", (route) => route.abort());
+  await phone.submit("Shut out a stolen device");
+  await phone.submit("Replace my passkey");
+  await phone.sees("Your old passkeys still sign in", "shut-out-unfinished");
 
-test("a failed step without a PRF does not leave a later wallet's key beside its share", async (t) => {
-  const phone = await newPerson(t);
-  await phone.page.evaluate(hidePrf);
-  await phone.submit("Create a wallet");
-  const mistyped = contacts.slice(0, 3).map((it) => ({ ...it, contact: "AAAA" }));
-  await choose(phone, mistyped);
-  await phone.page.locator("[role=alert]:not(:empty)").waitFor();
+  // The thief has a login, but the new secret alone stops it.
+  await thief.sees("This device has lost its half of the key");
+  await thief.submit("Set up this device again");
+  await thief.sees("does not open your wallet");
+  await thief.submit("Try this device's earlier key");
+  await thief.sees("This device has lost its half of the key");
+
+  await phone.page.unrouteAll();
   await phone.signInAgain();
-  await choose(phone, contacts.slice(0, 3));
-  await phone.sees("Ask them to confirm");
-  assert.equal(await phone.hasStoredKey(), false);
+  await phone.sees("Only your new passkey works now");
+  await thief.evictStorage();
+  await thief.signInAgain();
+  await thief.sees("This passkey is unknown, or was replaced");
+});
+
+test("a mailed code adds one passkey, and opens no wallet", async (t) => {
+  const [phone, other] = [await newPerson(t), await newPerson(t)];
+  const { email } = await createWallet(phone);
+  await other.open(`${url}/#lost-passkey`);
+  await other.submit("Mail me a code", email);
+  const code = await takeMail(email, "enter this code");
+  await other.submit("Create a new passkey", code);
+  await other.sees("does not open your wallet");
+  await other.open(`${url}/#lost-passkey`);
+  await other.submit("Create a new passkey", code);
+  await other.sees("This code is wrong or has expired");
+});
+
+test("the backend refuses a request without a session, a stale write and an unsigned event", async (t) => {
+  const guardian = await newPerson(t);
+  await guardian.open(`${url}/#guardian`);
+  const saving = guardian.page.waitForRequest((it) => it.url().endsWith("/guardian-data") && it.method() === "POST");
+  await guardian.submit("Become a guardian", "Bob");
+  const contact = await guardian.copy("Contact");
+  const { authorization = "" } = (await saving).headers();
+  async function status(path: string, body: object, headers: Record<string, string> = {}): Promise<number> {
+    const init = { method: "POST", headers: { "content-type": "application/json", ...headers } };
+    return (await fetch(url + path, { ...init, body: JSON.stringify(body) })).status;
+  }
+
+  assert.equal(await status("/api/guardian-data", { text: "other" }), 401);
+  assert.equal(await status("/api/guardian-data", { text: "other" }, { authorization }), 409);
+  assert.equal(await status("/api/token", {}), 401);
+  assert.equal(await status("/api/token", {}, { authorization }), 401);
+  assert.equal(await status("/api/register", {}), 400);
+  const count = mails.length;
+  assert.equal(await status("/events", { type: "recovery.requested", data: { name: "alice" } }), 401);
+  assert.equal(mails.length, count);
+
+  await guardian.openAsGuardian(`${url}/#guardian`);
+  assert.equal(await guardian.copy("Contact"), contact);
+  assert.deepEqual(Person.faults, []);
 });

@@ -1,12 +1,14 @@
-// The example's server and chain, and a browser, for one test file.
+// The example's servers and chain, and a browser, for one test file.
 
 import assert from "node:assert/strict";
 import { execSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { after } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { chromium } from "playwright-core";
-import { createPublicClient, http, parseEther } from "viem";
+import { type Address, createPublicClient, http, parseEther } from "viem";
+import type { Settings } from "../src/session.js";
 
 export const DELAY_SECONDS = 15;
 export const RECIPIENT = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
@@ -16,12 +18,15 @@ const server = spawn("node", ["build/start.js", "--port", "0", "--delay", `${DEL
   stdio: ["ignore", "pipe", "inherit"],
 });
 process.on("exit", () => server.kill());
-export const url = String(await once(createInterface(server.stdout), "line")).replace("Open ", "");
-export const { rpcUrl }: { rpcUrl: string } = await (await fetch(`${url}/api/settings`)).json();
+const output = createInterface(server.stdout);
+export const url = String(await once(output, "line")).replace("Open ", "");
+export const mails: string[] = [];
+output.on("line", (line) => mails.push(line));
+export const { rpcUrl, serverUrl }: Settings = await (await fetch(`${url}/api/settings`)).json();
 export const chain = createPublicClient({ transport: http(rpcUrl) });
 export const launchOptions = {
   executablePath: process.env.CHROMIUM ?? execSync("command -v chromium").toString().trim(),
-  args: ["--disable-gpu", "--disable-quic"],
+  args: ["--disable-gpu", "--disable-quic", "--disable-background-networking"],
 };
 export const browser = await chromium.launch(launchOptions);
 
@@ -30,6 +35,16 @@ after(async () => {
   server.kill();
 });
 
-export async function assertReceived(amount: string): Promise<void> {
-  assert.equal(await chain.getBalance({ address: RECIPIENT }), parseEther(amount));
+export async function assertReceived(amount: string, address: Address = RECIPIENT): Promise<void> {
+  assert.equal(await chain.getBalance({ address }), parseEther(amount));
+}
+
+/** Waits for a mail with a text, removes it, and returns its last word. */
+export async function takeMail(email: string, text: string): Promise<string> {
+  for (let attempt = 0; attempt < 300; attempt++) {
+    const index = mails.findIndex((it) => it.startsWith(`Mail to ${email}:`) && it.includes(text));
+    if (index >= 0) return String(mails.splice(index, 1)[0]?.split(" ").at(-1));
+    await sleep(100);
+  }
+  assert.fail(`no "${text}" in:\n${mails.join("\n")}`);
 }
