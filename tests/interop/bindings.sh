@@ -4,14 +4,23 @@
 #   tests/interop/bindings.sh [PART...]    the parts are: build lints package example kotlin vectors bench; the others need build
 #
 # Needs Node 20, chromium, clang, and Debian's libjna-java and libbcprov-java. Kotlin, ktlint and Rust for wasm32 come from conda-forge if
-# they are missing. With $SCREENSHOTS, the example's screens are saved in that folder.
+# they are missing. With $SCREENSHOTS, the example's screens are saved in that folder. The parts package and example build the ready
+# server, unless $QUORATE_WALLET_SERVER has the absolute path of one.
 # shellcheck disable=SC2317 # the parts are called indirectly
 set -euo pipefail
 cd "$(dirname "$0")/../../bindings"
 export CARGO_TARGET_DIR=$PWD/target NO_COLOR=1 npm_config_{audit,fund,update_notifier}=false npm_config_prefer_offline=true
+export QUORATE_ANVIL=${QUORATE_ANVIL:-$PWD/../examples/wallet/node_modules/.bin/anvil}
+
+provide_ready_server() {
+  if [ -n "${QUORATE_WALLET_SERVER:-}" ]; then return; fi
+  cargo build --locked --manifest-path ../Cargo.toml --target-dir ../target --profile quick --package quorate-wallet-server-cli
+  export QUORATE_WALLET_SERVER=$PWD/../target/quick/quorate-wallet-server
+}
 
 check_build() {
   npm --prefix ../examples/wallet run --silent setup
+  cargo build --locked
 }
 
 check_lints() {
@@ -24,11 +33,13 @@ check_lints() {
 }
 
 check_package() {
+  provide_ready_server
   cargo test --locked
   npm --prefix npm test --silent
 }
 
 check_example() {
+  provide_ready_server
   npm --prefix ../examples/wallet test --silent
 }
 
