@@ -8,8 +8,13 @@ function declaredPart(value: unknown, type: string, types: Types): unknown {
     return value.map((it) => declaredPart(it, type.slice(0, type.lastIndexOf("[")), types));
 
   const fields = Object.hasOwn(types, type) ? types[type] : undefined;
-  if (!fields || typeof value !== "object" || value === null) return value;
-  return Object.fromEntries(fields.map((it) => [it.name, declaredPart(Reflect.get(value, it.name), it.type, types)]));
+  if (!fields) return value;
+  ensure(typeof value === "object" && value !== null, `a value of the type ${type} is missing; pass an object`);
+
+  // Every object has a `constructor`, so such fields could nest without any data.
+  const read = (name: string) =>
+    name in Object.prototype && !Object.hasOwn(value, name) ? undefined : Reflect.get(value, name);
+  return Object.fromEntries(fields.map((it) => [it.name, declaredPart(read(it.name), it.type, types)]));
 }
 
 /**
@@ -20,7 +25,7 @@ export function signedPart({ domain = {}, message, primaryType, types: declared 
   const types = { EIP712Domain: getTypesForEIP712Domain({ domain }), ...(declared as object) } as Types;
   // Each level of a repeated field would double the work of hashing.
   for (const [name, fields] of Object.entries(types)) {
-    const isDistinct = new Set(fields?.map((it) => it.name)).size === (fields?.length ?? 0);
+    const isDistinct = new Set(fields?.map((it) => String(it.name))).size === (fields?.length ?? 0);
     ensure(isDistinct, `the type ${name} repeats a field's name; give each field its own`);
   }
 

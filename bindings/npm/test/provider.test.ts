@@ -224,6 +224,12 @@ test("invalid requests are refused before the user is asked", async (t) => {
     await rejects(call("eth_signTypedData_v4", from, data), -32602);
   const repeated = { ...typedData, types: { Order: [...typedData.types.Order, ...typedData.types.Order] } };
   await rejects(call("eth_signTypedData_v4", from, viem.stringify(repeated)), -32602, /repeats a field/);
+  const nested = (...names: unknown[]) => {
+    const types = { Order: names.map((name) => ({ name, type: "Part" })), Part: [] };
+    return call("eth_signTypedData_v4", from, viem.stringify({ ...typedData, types, message: { a: {} } }));
+  };
+  await rejects(nested("a", ["a"]), -32602, /repeats a field/);
+  await rejects(nested("constructor", "__proto__"), -32602, /is missing/);
   assert.deepEqual(asked, []);
 
   const config = await connectWagmi(t, provider);
@@ -376,6 +382,14 @@ test("a retry that a lagging node accepts for a used nonce does not hide the fir
   };
   assert.notEqual(await failing(undefined, lagging, pay), hash);
   assert.deepEqual([await pay(), await received()], [hash, 1n]);
+});
+
+test("a failed lookup of an old transaction does not block the account", async (t) => {
+  const { pay, received } = await setUp();
+  await (await refuse(pay))();
+  t.mock.timers.enable({ apis: ["Date"], now: Date.now() + 86_400_000 });
+  await failing("eth_getTransactionByHash", () => gatewayError, pay);
+  assert.equal(await received(), 2n);
 });
 
 test("after a false refusal, another or a much later request first learns of the payment", async (t) => {

@@ -167,11 +167,8 @@ impl Backend for ConfiguredBackend {
         let Some((kind, fields)) = events::describe(event) else { return };
         self.metrics.events.count(kind);
 
-        let is_uncharged = matches!(
-            event,
-            ServerEvent::Declined { .. } | ServerEvent::Signed { is_repeat: true, .. }
-        );
-        if is_uncharged && self.rates.uncharged_events.check_key(&wallet.to_owned()).is_err() {
+        let is_declined = matches!(event, ServerEvent::Declined { .. });
+        if is_declined && self.rates.decline_events.check_key(&wallet.to_owned()).is_err() {
             return;
         }
         tracing::info!(wallet, kind, "event");

@@ -13,7 +13,7 @@ pub(crate) struct RateLimits {
     /// Declined and repeated batches cost no quota, so these two keep one wallet from filling the
     /// calls to the hook and to the receiver of events, which all wallets share.
     pub(crate) batches: DefaultKeyedRateLimiter<String>,
-    pub(crate) uncharged_events: DefaultKeyedRateLimiter<String>,
+    pub(crate) decline_events: DefaultKeyedRateLimiter<String>,
 }
 
 impl RateLimits {
@@ -25,14 +25,14 @@ impl RateLimits {
             unknown_devices: RateLimiter::keyed(Quota::per_hour(rates.unknown_devices_per_hour)),
             reads: RateLimiter::keyed(per_minute),
             batches: RateLimiter::keyed(batches),
-            uncharged_events: RateLimiter::keyed(batches),
+            decline_events: RateLimiter::keyed(batches),
         }
     }
 
     /// Forgets the wallets whose rates have recovered.
     pub(crate) fn prune(&self) {
-        let Self { connections, unknown_devices, reads, batches, uncharged_events } = self;
-        for limiter in [connections, unknown_devices, reads, batches, uncharged_events] {
+        let Self { connections, unknown_devices, reads, batches, decline_events } = self;
+        for limiter in [connections, unknown_devices, reads, batches, decline_events] {
             limiter.retain_recent();
         }
     }

@@ -115,12 +115,16 @@ export class TransactionSender {
   async #reportEarlier(log: BroadcastLog, nonce: number, payment: Hex): Promise<Hex | undefined> {
     const settled = log.entries.filter((it) => it.nonce < nonce);
     const found = new Map<Broadcast, RpcTransaction | null>();
-    for (const it of settled) found.set(it, await this.#find(it.hash));
+    const isRecent = (it: Broadcast) => Date.now() - it.atMs < RETRY_WINDOW_MS;
+    for (const it of settled) {
+      // An RPC that cannot look up an old transaction must not block the account for ever.
+      const lookup = this.#find(it.hash);
+      found.set(it, await (isRecent(it) ? lookup : lookup.catch(() => null)));
+    }
 
     // A lagging node may not know a transaction, so only another one in a block shows that it cannot execute.
     const isReplaced = (entry: Broadcast) =>
-      settled.some((it) => it !== entry && it.nonce === entry.nonce && found.get(it)?.blockNumber);
-    const isRecent = (it: Broadcast) => Date.now() - it.atMs < RETRY_WINDOW_MS;
+      settled.some((it) => it.hash !== entry.hash && it.nonce === entry.nonce && found.get(it)?.blockNumber);
     const open = settled
       .filter((it) => it.state !== "reported" && !isReplaced(it))
       .filter((it) => isRecent(it) || (it.state === "unreported" && found.get(it)));
@@ -145,7 +149,9 @@ export class TransactionSender {
     const signed = await this.account.signTransaction(transaction, { serializer });
     const [hash, nonce] = [keccak256(signed), transaction.nonce ?? 0];
     const entry: Broadcast = { hash, nonce, payment, atMs: Date.now(), state: "unreported" };
-    const next = { last: isNext ? entry : log.last, entries: [...log.entries, entry] };
+    // If a retry has the same bytes, it is the same transaction.
+    const others = log.entries.filter((it) => it.hash !== hash);
+    const next = { last: isNext ? entry : log.last, entries: [...others, entry] };
     await this.#save(next);
 
     // The transport may repeat this request, which is safe: the same bytes execute once.

@@ -86,6 +86,10 @@ fn three_people_sign_a_file(dir: &Path) -> String {
     assert_output(&approve(dir, &id, "alice", "--compare altered.tar"), 11, "differs from");
     let as_commit = approve(dir, &id, "alice", "--compare app.tar --namespace git");
     assert_output(&as_commit, 11, "not in the namespace git");
+    let signed_data = b"SSHSIG\0\0\0\x04file\0\0\0\0\0\0\0\x06sha256\0\0\0\x20".as_slice();
+    let signed_data = [signed_data, &hex::decode(&hash).expect("a hash")].concat();
+    fs::write(dir.join("signed-data"), signed_data).expect("a file");
+    assert_output(&approve(dir, &id, "alice", "--compare signed-data"), 11, "differs from");
     assert_output(&approve(dir, &id, "alice", "--compare app.tar"), 0, &hash);
     assert_output(&approve(dir, &id, "bob", ""), 0, "\n    > file\n");
     assert_eq!(waiting(&sign_file("")), id);

@@ -84,11 +84,16 @@ pub(super) fn check(
     let ssh = SshSignedData::of_message(message);
     let algorithm = ssh.as_ref().map_or(HashAlg::Sha256, |data| data.algorithm);
     let (hash, file) = (hash_file(path, algorithm)?, path.display());
-    let outcome = match ssh.filter(|data| data.file_hash == hash) {
-        Some(data) if data.namespace == namespace => Ok(format!("an SSH signature of {file}")),
-        Some(_) => Err(format!("the request signs {file}, but not in the namespace {namespace}")),
+    // A file that holds the data of an SSH signature must not pass for that signature's file.
+    let outcome = match ssh {
+        Some(data) if data.file_hash == hash && data.namespace == namespace => {
+            Ok(format!("an SSH signature of {file}"))
+        }
+        Some(data) if data.file_hash == hash => {
+            Err(format!("the request signs {file}, but not in the namespace {namespace}"))
+        }
         None if algorithm.digest(message) == hash => Ok(format!("exactly the bytes of {file}")),
-        None => Err(format!(
+        _ => Err(format!(
             "the request differs from {file}, which has {algorithm} {}",
             hex::encode(hash)
         )),
