@@ -105,7 +105,7 @@ fn an_opaque_wallet_gets_approvals_and_a_count_but_no_amount() {
 
     let fees = draft.text().matches("max_fee").count();
     let reply = draft.change(&format!("{add} --daily-count 9"));
-    assert!(!reply["comparison"].to_string().contains("fee"), "{reply}");
+    assert_eq!(reply["comparison"]["change"], "loosening");
     assert_eq!(draft.text().matches("max_fee").count(), fees);
     let rule = draft.rule("release-messages");
     assert_eq!((rule.require[0].min, rule.limits[0].count), (2, Some(9)));

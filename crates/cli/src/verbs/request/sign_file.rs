@@ -49,7 +49,7 @@ pub(in crate::verbs) async fn run(context: &Context, args: &SignFileArgs) -> Res
     let id = status.id;
     let end = match args.wait {
         Some(seconds) => {
-            context.output.note(&format!("submitted request {id}"));
+            context.output.note(&format!("waiting for request {id}"));
             let progress = context.output.spinner("waiting");
             let on_status = |status: &Status| progress.message(&progress_line(status));
             client.wait_with(id, Duration::from_secs(seconds), on_status).await
