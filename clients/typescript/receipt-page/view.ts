@@ -96,13 +96,10 @@ export function showReceipt(verified: VerifiedReceipt): void {
   element("lines-v1").replaceChildren(...(receipt.lines_v1 ?? []).map((line) => createElement("li", line)));
   element("older-summary").hidden = !receipt.lines_v1;
   element("unattested-summary").hidden = isSummaryAttested;
-  // Nothing else says what an opaque message is for.
-  const isDescribed = intent.chain.startsWith("opaque:") && intent.note !== "";
   fillDescriptionList("request", {
     Wallet: `${intent.wallet} on ${intent.chain}`,
     "Requested by": `${intent.initiator}, with idempotency key ${intent.idempotency_key}`,
     Request: createElement("code", receipt.request),
-    ...(isDescribed ? { "Description (not verified)": intent.note } : {}),
   });
   fillTable("transfers", verified.transfers.map(transferRow));
   element("attempt").hidden = verified.transfers.length === 0;

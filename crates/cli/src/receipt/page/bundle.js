@@ -10158,12 +10158,10 @@ function showReceipt(verified2) {
   element("lines-v1").replaceChildren(...(receipt.lines_v1 ?? []).map((line) => createElement("li", line)));
   element("older-summary").hidden = !receipt.lines_v1;
   element("unattested-summary").hidden = isSummaryAttested;
-  const isDescribed = intent.chain.startsWith("opaque:") && intent.note !== "";
   fillDescriptionList("request", {
     Wallet: `${intent.wallet} on ${intent.chain}`,
     "Requested by": `${intent.initiator}, with idempotency key ${intent.idempotency_key}`,
-    Request: createElement("code", receipt.request),
-    ...isDescribed ? { "Description (not verified)": intent.note } : {}
+    Request: createElement("code", receipt.request)
   });
   fillTable("transfers", verified2.transfers.map(transferRow));
   element("attempt").hidden = verified2.transfers.length === 0;
