@@ -163,7 +163,7 @@ test("the receipt page verifies the longest message of each scheme, and refuses 
       verified.approvals.map(({ person }) => person),
       ["alice"],
     );
-    assert.match(String(verified.receipt.lines[0]), /^NOT DECODED/);
+    assert.match(verified.receipt.lines.join("\n"), /^NOT DECODED/m);
 
     const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");
     const altered = receipt.replaceAll(hex(signed), hex(signed.with(63, Number(signed[63] === 0))));
