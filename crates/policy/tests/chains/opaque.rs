@@ -2,6 +2,7 @@
 
 use quorate_policy::chain::Chain;
 use quorate_policy::document::Document;
+use quorate_policy::document::compare::describe;
 use quorate_policy::evaluate::{Code, Verdict};
 use quorate_policy::governance::{Change, GovernanceError, Installed, classify};
 use quorate_policy::intent::Intent;
@@ -221,6 +222,13 @@ fn no_tightening_adds_or_widens_an_opaque_wallet() {
 
     let without = Document::parse(policy(&[]).replace(&opaque_wallet(), "").as_bytes()).unwrap();
     assert_eq!(classify(&without, &parse(&[])).change, Change::Loosen);
+}
+
+#[test]
+fn governors_are_shown_no_fee() {
+    let described = describe(&parse(&[]));
+    let keys = Vec::from_iter(described.iter().flat_map(|it| &it.fields).map(|field| field.key));
+    assert!(keys.contains(&"key_id") && !keys.contains(&"max_fee"), "{keys:?}");
 }
 
 #[test]

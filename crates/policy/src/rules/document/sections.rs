@@ -61,12 +61,18 @@ pub(crate) fn visit(visitor: &mut impl Visitor) {
     visitor.section(&RULE);
 }
 
-/// Declares keys, each with its field and the function that renders it.
+/// Declares keys, each with its field, the function that renders it, and optionally the condition
+/// under which an entry has it.
 macro_rules! keys {
-    ($($name:literal: $($field:ident).+ => $read:expr,)+) => {
+    ($($name:literal $(if $has:path)?: $($field:ident).+ => $read:expr,)+) => {
         &[$(Key {
             name: $name,
-            read: |entry| apply(&entry.$($field).+, $read),
+            read: |entry| {
+                $(if !$has(entry) {
+                    return Vec::new();
+                })?
+                apply(&entry.$($field).+, $read)
+            },
             swap: |one, other| swap(&mut one.$($field).+, &mut other.$($field).+),
         }),+]
     };
@@ -271,12 +277,16 @@ const WALLET: Section<WalletEntry> = Section {
         "path": wallet.path => |path| text(&path_text(path)),
         "children": children => texts,
         "kinds": wallet.kinds => texts,
-        "max_fee": wallet.max_fee => |fee| vec![Value::Amount(*fee)],
+        "max_fee" if has_fees: wallet.max_fee => |fee| vec![Value::Amount(*fee)],
         "max_replacement_fee": wallet.max_replacement_fee => |fee| Vec::from_iter(fee.map(Value::Amount)),
         "fee_allowance": fee_allowance => |fee| Vec::from_iter(fee.map(Value::Amount)),
         "refresh_every": wallet.refresh_every => |every| Vec::from_iter(every.map(Value::Period)),
     ],
 };
+
+fn has_fees(entry: &WalletEntry) -> bool {
+    entry.wallet.chain.decodes_effects()
+}
 
 const SMART_ACCOUNT: Section<SmartAccount> = Section {
     name: "smart_account",
