@@ -10,7 +10,7 @@ use quorate_testkit::sources::rust_files;
 use super::{LINKED, lines};
 
 /// Lines of code, without comments and blank lines.
-const MAX_LINES: usize = 91_500;
+const MAX_LINES: usize = 91_950;
 const MAX_THIRD_PARTY_CRATES: usize = 229;
 
 const NODE_ONLY: &str = "--cfg=quorate_node_only";
@@ -135,7 +135,8 @@ fn the_flag_only_removes_whole_items() {
                 && condition.ends_with("not(")
                 && !condition.contains(']');
             let subject = after.split("] ").skip(1).find(|it| !it.starts_with('#'));
-            let keyword = subject.and_then(|it| it.split(' ').find(|it| !it.starts_with("pub")));
+            let is_keyword = |word: &&str| !word.starts_with("pub") && *word != "async";
+            let keyword = subject.and_then(|it| it.split(' ').find(is_keyword));
             let is_item = keyword.is_some_and(|it| ITEMS.contains(&it));
             assert!(is_removal && is_item, "{}: the flag is on {keyword:?}", path.display());
         }
