@@ -45,6 +45,7 @@ fn without_optional_families(problem: &Problem) -> String {
     use quorate_policy::internal::{all_kinds, families};
     let notations = families().filter_map(|family| family.syntax());
     let notations = notations.flat_map(|it| [it.chain, it.address, it.asset].map(str::to_owned));
+    let notations = notations.filter(|it| !it.is_empty());
     let released = quorate_policy::chain::Kind::ALL.len();
     let all = notations.chain(all_kinds().skip(released).map(|kind| format!("\"{kind}\"")));
     all.fold(problem.to_string(), |text, it| text.replace(&format!(", or {it}"), ""))

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use quorate_policy::internal::families;
 
 /// The files that may name a family, each with its reason.
-const EXCEPTIONS: [(&str, &str); 9] = [
+const EXCEPTIONS: [(&str, &str); 10] = [
     ("api/chain.rs", "re-exports released paths"),
     ("api/descriptor.rs", "re-exports released paths"),
     ("governance/records/restrictions.rs", "released: `Room::solana_addresses`"),
@@ -16,6 +16,7 @@ const EXCEPTIONS: [(&str, &str); 9] = [
     ("rules/reading/headlines.rs", "warns about approvals of unnamed ERC-20 tokens"),
     ("rules/statement/order.rs", "the signed blockhash statement uses Solana's notation"),
     ("tools/lint.rs", "released: `waits_on_solana`"),
+    ("tools/spending.rs", "refuses what only a policy could make safe, for the wallet server"),
 ];
 
 fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
