@@ -13,6 +13,7 @@ import {
   toEip1193Provider,
 } from "quorate-wallet/eip1193";
 import * as viem from "viem";
+import { generatePrivateKey, privateKeyToAccount } from "viem/accounts";
 import { type RpcFault, startChain } from "./support/chain.js";
 import { intercept } from "./support/server.js";
 import { createWallet, fails } from "./support/wallets.js";
@@ -381,6 +382,23 @@ test("a retry that a lagging node accepts for a used nonce does not hide the fir
     return method === SEND ? { result: viem.keccak256(params[0] as viem.Hex) } : forward();
   };
   assert.notEqual(await failing(undefined, lagging, pay), hash);
+  assert.deepEqual([await pay(), await received()], [hash, 1n]);
+});
+
+test("a transaction that was refused twice with the same bytes does not replace itself", async () => {
+  // Unlike the wallet, a local key signs the same transaction with the same bytes every time.
+  const account = privateKeyToAccount(generatePrivateKey());
+  const { TransactionSender } = await import(new URL("provider/sender.js", import.meta.resolve("quorate-wallet")).href);
+  const sender = new TransactionSender(viem.createClient({ chain: first.chain, transport: viem.http() }), account);
+  await first.fund(account.address);
+
+  const { to, received } = await setUp();
+  const transaction = { chainId: first.chain.id, to, value: 1n, gas: 21_000n, gasPrice: viem.parseGwei("10") };
+  const pay = () => sender.send(transaction, Date.now());
+  await refuse(pay);
+  const hash = await (await refuse(pay))();
+  assert.equal(await received(), 1n);
+
   assert.deepEqual([await pay(), await received()], [hash, 1n]);
 });
 
