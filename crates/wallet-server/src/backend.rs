@@ -69,7 +69,7 @@ pub trait Backend: Send + Sync + 'static {
     }
 
     /// Returns whether this login may fetch the wallet's encrypted copy, or store its first one.
-    /// Whoever also has the copy secret then acts as the device, at once. Default: never.
+    /// The copy and its secret give the device's share, with no recovery delay. Default: never.
     fn allow_copy(&self, _wallet: &str, _login: &Login) -> impl Future<Output = bool> + Send {
         async { false }
     }
