@@ -31,10 +31,14 @@
 //! the sender.
 //!
 //! # Security
-//! Secure with abort against all but one of the signers. A failed OT extension, multiplication or
-//! product check leaks a bit of a secret: [`crate::Abort::poisons`] says which pair setup must
-//! never be used again, and that has to be durable before anything else happens. A third party
-//! cannot make such a check fail between two honest nodes: every input is signed by one of the two.
+//! Designed to be secure with abort against all but one of the signers. Two signers follow a
+//! published protocol with some departures; no theorem covers three or more (specification, 10).
+//!
+//! A failed OT extension, multiplication or product check leaks a bit of a secret:
+//! [`crate::Abort::poisons`] says which pair setup must never be used again, and that has to be
+//! durable before anything else happens. Runs that are already in progress under that setup must
+//! then send nothing more. A third party cannot make such a check fail between two honest nodes:
+//! every input is signed by one of the two.
 //!
 //! # Randomness
 //! Every secret value is hedged (specification, 4.2). A generator that others can predict reveals

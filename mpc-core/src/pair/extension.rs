@@ -38,15 +38,15 @@ pub const ROWS: usize = 768;
 /// Number of additional OTs consumed by the consistency check.
 pub const CHECK_ROWS: usize = 128;
 
-/// Statistical security of the multiplication in bits.
+/// Statistical parameter of one multiplication. Its error is about `2 * 2^-STATISTICAL`.
 const STATISTICAL: usize = (ROWS - SCALAR_BITS - 2 * COMPUTATIONAL) / 3;
-/// Computational security in bits.
+/// Computational parameter in bits. The resulting security level is lower (specification, 10).
 const COMPUTATIONAL: usize = 128;
 /// Length of a scalar in bits.
 const SCALAR_BITS: usize = 256;
 
-// Section 5.5: enough transfers that the leakage of a malicious sender does not bias the product,
-// and one mask column is enough.
+// The conditions of Theorem B.16 of ePrint 2026/976: enough transfers that the leakage of a
+// malicious sender does not bias the product, and a field large enough for one mask column.
 const _: () = assert!(ROWS >= SCALAR_BITS + 3 * 80 + 2 * COMPUTATIONAL && STATISTICAL == 85);
 const _: () = assert!(SCALAR_BITS >= COMPUTATIONAL + 2 * (ROWS.ilog2() as usize + 1));
 const _: () = assert!(CHECK_ROWS == COMPUTATIONAL && COLUMNS == COMPUTATIONAL);
