@@ -1,7 +1,8 @@
 //! Runs a session to completion over the caller's transport and store, on any async runtime.
 
+use crate::Error;
+use crate::pair::poisoned_pair;
 use crate::session::{Inbound, Outbound, PoisonFlag, Ready, Session, Step, Write};
-use crate::{Error, Misuse};
 
 /// This node's channels to the other participants of one session, and its clock.
 ///
@@ -92,11 +93,8 @@ pub async fn drive<P: Session, T: Transport, S: Store>(
     let (mut session, mut step) = started;
     let flags = session.poison_flags();
     let check_pairs = || {
-        let why = "a pair setup is poisoned; replace it in a reshare with fresh pairs";
-        if flags.values().any(PoisonFlag::is_set) {
-            return Err(Error::from(Misuse::InvalidSigners(why)));
-        }
-        Ok(())
+        let is_poisoned = flags.values().any(PoisonFlag::is_set);
+        if is_poisoned { Err(poisoned_pair()) } else { Ok(()) }
     };
     check_pairs()?;
 
@@ -110,6 +108,7 @@ pub async fn drive<P: Session, T: Transport, S: Store>(
         };
 
         for message in effects.send {
+            check_pairs()?;
             transport.send(message).await.map_err(DriveError::Transport)?;
         }
         if let Some(output) = effects.output {
@@ -132,7 +131,7 @@ pub async fn drive<P: Session, T: Transport, S: Store>(
         if let Err(Error::Aborted(abort)) = &next
             && let Some(flag) = abort.poisons().and_then(|peer| flags.get(&peer))
         {
-            flag.set();
+            flag.record(true);
         }
         step = next?;
     }

@@ -94,13 +94,13 @@ pub trait Session {
 /// Marks a pair record in memory as poisoned. Shared by all sessions that use the record.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
-#[cfg_attr(quorate_node_only, expect(dead_code, reason = "only `drive` reads the flag"))]
 pub struct PoisonFlag(Arc<atomic::AtomicBool>);
 
-#[cfg(not(quorate_node_only))]
 impl PoisonFlag {
-    pub(crate) fn set(&self) {
-        self.0.store(true, atomic::Ordering::SeqCst);
+    /// Sets the flag if a check has failed, and returns whether it was set before. Both results
+    /// take the same atomic step, so neither can overtake the other.
+    pub(crate) fn record(&self, has_failed: bool) -> bool {
+        self.0.fetch_or(has_failed, atomic::Ordering::SeqCst)
     }
 
     pub(crate) fn is_set(&self) -> bool {

@@ -3,6 +3,7 @@
 mod addresses;
 mod channel;
 mod cluster;
+mod concurrent_checks;
 mod crashes;
 mod frames;
 mod history;

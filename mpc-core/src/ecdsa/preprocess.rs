@@ -50,7 +50,8 @@ pub struct Setup {
     pub signers: BTreeSet<NodeId>,
     /// 32 fresh bytes chosen for this run, never used before by any of the signers.
     pub pool_id: PoolId,
-    /// The active setup with every other signer.
+    /// The active setup with every other signer. Concurrent runs must share each record, so that a
+    /// failed check in one ends the others: see [`PairRecord::is_poisoned`].
     pub pairs: BTreeMap<NodeId, Arc<PairRecord>>,
 }
 

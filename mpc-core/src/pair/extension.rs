@@ -297,6 +297,17 @@ pub fn send(
     direction: &Direction,
     message: &Extension,
 ) -> Result<Sender, CheckFailed> {
+    let (sender, is_valid) = evaluate(seeds, nonce, direction, message);
+    is_valid.then_some(sender).ok_or(CheckFailed)
+}
+
+/// The sender's output, and whether the check allows its use. The time does not depend on that.
+pub(super) fn evaluate(
+    seeds: &SenderSeeds,
+    nonce: &Nonce,
+    direction: &Direction,
+    message: &Extension,
+) -> (Sender, bool) {
     let delta = u128::from_le_bytes(*seeds.delta());
     let mut streams = Columns::new(&nonce.0);
     let mut columns = Zeroizing::new([bits::Column::default(); COLUMNS]);
@@ -332,7 +343,7 @@ pub fn send(
     let is_valid = expected.ct_eq(&message.rows);
     #[cfg(quorate_constant_time)]
     let is_valid = crate::constant_time::declassified("check result", is_valid);
-    if bool::from(is_valid) { Ok(sender) } else { Err(CheckFailed) }
+    (sender, is_valid.into())
 }
 
 fn hash_rows(corrections_hash: &[u8; 32], combined: &[u128; CHECK_ROWS]) -> [u8; 32] {

@@ -4,10 +4,12 @@ use core::fmt;
 
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
+use super::extension::{self, Direction, Extension, Nonce, Sender};
 use super::{COLUMNS, ReceiverSeeds, SEED_BYTES, SenderSeeds};
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::id::{NodeId, PairId};
 use crate::session::PoisonFlag;
+use crate::{Abort, Error, Fault, Misuse};
 
 const VERSION: u8 = 1;
 
@@ -71,6 +73,30 @@ impl PairRecord {
         &self.sender
     }
 
+    /// Whether a session that shares this value has failed an extension check with it. Ask before
+    /// sending each message of such a session. The encoding does not have this state: store it
+    /// separately (specification, 6.4).
+    #[must_use]
+    pub fn is_poisoned(&self) -> bool {
+        self.poison.is_set()
+    }
+
+    /// Checks the peer's extension message. The first failure is the last result of this record:
+    /// every later check ends with the same error, whether or not it would pass.
+    pub(crate) fn check_extension(
+        &self,
+        nonce: &Nonce,
+        direction: &Direction,
+        message: &Extension,
+    ) -> Result<Sender, Error> {
+        let (sender, is_valid) = extension::evaluate(&self.sender, nonce, direction, message);
+        if self.poison.record(!is_valid) {
+            return Err(poisoned_pair());
+        }
+        let failure = || Abort::local(self.peer, Fault::ExtensionCheck).into();
+        is_valid.then_some(sender).ok_or_else(failure)
+    }
+
     /// The record as bytes, to be sealed at rest: `u8 1 | peer 32 | u32 generation | name 32 | both
     /// seeds 4096 | delta 16 | chosen seeds 2048`.
     ///
@@ -127,6 +153,12 @@ impl PairRecord {
             poison: PoisonFlag::default(),
         })
     }
+}
+
+/// The error of a session whose pair setup another session has poisoned.
+pub(crate) fn poisoned_pair() -> Error {
+    let why = "a pair setup is poisoned; replace it in a reshare with fresh pairs";
+    Misuse::InvalidSigners(why).into()
 }
 
 impl ZeroizeOnDrop for PairRecord {}

@@ -115,14 +115,15 @@ impl Signers {
         indices.iter().map(|index| self.committee.node(*index)).collect()
     }
 
-    /// A node's preprocessing setup.
+    /// A node's preprocessing setup. It has its own copies of the pair records, so a failed check
+    /// does not affect other runs.
     #[must_use]
     pub fn setup(&self, signers: &BTreeSet<NodeId>, me: NodeId, pool_id: PoolId) -> Setup {
-        let pairs = signers
-            .iter()
-            .filter(|node| **node != me)
-            .map(|peer| (*peer, Arc::clone(self.pair(&me, peer))))
-            .collect();
+        let copy = |peer: &NodeId| {
+            let bytes = self.pair(&me, peer).dangerous_to_bytes();
+            (*peer, Arc::new(PairRecord::dangerous_from_bytes(&bytes).expect("a record")))
+        };
+        let pairs = signers.iter().filter(|node| **node != me).map(copy).collect();
         Setup {
             roster: self.committee.roster.clone(),
             me,

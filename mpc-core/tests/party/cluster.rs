@@ -302,7 +302,7 @@ pub(super) fn envelope_of<'a>(frame: &'a [u8], kind: &str) -> Option<&'a [u8]> {
 
 /// Signs with a child key, and verifies with dalek or libsecp256k1.
 pub(super) async fn sign(
-    party: &mut TestParty,
+    party: &mut Party<impl RecordStore, Channel>,
     name: &str,
     key: &PublicKeyPackage,
     signers: &[NodeId],

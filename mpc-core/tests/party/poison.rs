@@ -15,8 +15,8 @@ use quorate_core::{DriveError, Error, Fault, Misuse, drive};
 use super::cluster::{Cluster, Crash, FRAME_HEADER, KEY, envelope_of, now, sign};
 
 /// Node 1 changes one bit of each message of this kind, and signs it again.
-fn cheat(cluster: &Cluster, kind: &'static str, byte: usize) {
-    let (identity, roster) = (cluster.load(1).0.identity, cluster.roster(&[0, 1, 2]));
+pub(super) fn cheat(cluster: &Cluster, kind: &'static str, byte: usize) {
+    let (identity, roster) = (cluster.load(1).0.identity, cluster.roster(&[0, 1]));
     cluster.network.borrow_mut().tamper = Some(Box::new(move |from, frame| {
         if let Some(bytes) = envelope_of(frame, kind)
             && from == identity.public().node_id()

@@ -93,6 +93,8 @@ pub(crate) struct Cluster {
     pub(crate) relay: Arc<Mutex<Relay>>,
     /// The frame version that the coordinator negotiates with a starting node.
     pub(crate) version: u32,
+    /// The threads of a starting node.
+    pub(crate) workers: usize,
     switch: Arc<Mutex<Vec<Option<Node>>>>,
     /// The number of nodes, counted from the first, that generate keys.
     committee: usize,
@@ -179,6 +181,7 @@ impl Cluster {
             salt: AtomicU8::new(101),
             relay: Arc::new(Mutex::new(Box::new(|piece| vec![piece]))),
             version: FRAME_VERSION,
+            workers: 1,
             switch: Arc::new(Mutex::new(vec![None; count])),
             committee,
         };
@@ -225,7 +228,7 @@ impl Cluster {
     fn run(&mut self, node: usize, engine: Engine) {
         // The node dials at once, and must be registered before the answer arrives.
         let mut nodes = self.switch.lock().unwrap();
-        let service = ServiceRuntime::new(1);
+        let service = ServiceRuntime::new(self.workers);
         let runtime = service.handle().clone();
         self.runtimes.insert(node, service);
         let ticking = engine.clone();

@@ -65,9 +65,7 @@ impl Preprocessing {
 
         let direction = Direction { receiver: peer, sender: self.me, pair: drawn.pair.name() };
         let nonce = extension::Nonce::new(&self.first_name, &commit.message.nonce, &direction);
-        let sender =
-            extension::send(drawn.pair.sender_seeds(), &nonce, &direction, &message.extension)
-                .map_err(|_| Abort::local(peer, Fault::ExtensionCheck))?;
+        let sender = drawn.pair.check_extension(&nonce, &direction, &message.extension)?;
         let context = vole::Context::new(&name, &direction, &sender.message_hash());
         let factors = drawn.factors.take().ok_or(Error::Unreachable("factors are used twice"))?;
         let (sent, multiplication) = vole::send(sender, &context, factors);

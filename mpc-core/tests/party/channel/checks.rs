@@ -89,6 +89,23 @@ fn one_bad_item_ends_its_batch_and_three_failures_block_all_channels() {
     attempt(&parties, "a", &items, &mut deliver).device.unwrap();
 }
 
+/// Each channel has its own pair setup, so only the items of one batch share a `delta`.
+#[test]
+fn a_failed_extension_check_withholds_the_results_of_its_whole_batch() {
+    for cheater in [DEVICE, SERVER] {
+        let (parties, _) = TwoParties::with_key(Purpose::Ecdsa);
+        // Only the last item's message is changed, so the first has passed by then.
+        let mut cheat = cheat(&parties, cheater, &CHEATS[0]);
+        let result = attempt(&parties, "a", &items(Purpose::Ecdsa, 2), &mut |side, frame| {
+            assert!(side == cheater || !frame.windows(6).any(|kind| kind == b"SIG/P2"));
+            cheat(side, frame)
+        });
+        let victim =
+            if cheater == DEVICE { result.server.map(drop) } else { result.device.map(drop) };
+        assert_failed(&channel_error(victim), &Fault::ExtensionCheck);
+    }
+}
+
 #[test]
 fn a_wrong_frost_share_blocks_the_device_until_it_is_unblocked() {
     let (parties, _) = TwoParties::with_key(Purpose::Bip340);

@@ -108,12 +108,14 @@ pub(super) fn repeat_pending_checks(
             continue;
         };
 
-        tracing::error!(peer = %check.peer, "a check interrupted by a crash failed; the pair is poisoned");
+        let session = SessionId::from_bytes(check.session);
+        tracing::error!(peer = %check.peer, %session, "a check interrupted by a crash failed; the pair is poisoned");
         let poison = PairFailure {
             peer: check.peer,
             generation: pairs.last_generation(&check.peer),
             why: abort.fault.to_string(),
-            session: check.session,
+            // Naming it would tell the peer that the checks stored before it have passed.
+            session: [0; 32],
             at_ms: now_ms,
             stored: false,
         };

@@ -103,9 +103,12 @@ impl PairTable {
         self.peers.get(peer)?.live.as_ref()
     }
 
-    /// Returns whether exactly these setups are live.
+    /// Returns whether exactly these setups are live. A failed extension check marks its record
+    /// before its task can take the write guard, so that mark counts too.
     pub(crate) fn are_live(&self, names: &BTreeMap<NodeId, PairId>) -> bool {
-        names.iter().all(|(peer, name)| self.live(peer).is_some_and(|live| live.name() == *name))
+        names.iter().all(|(peer, name)| {
+            self.live(peer).is_some_and(|live| live.name() == *name && !live.is_poisoned())
+        })
     }
 
     /// Returns a peer's current failure and its total failure count.

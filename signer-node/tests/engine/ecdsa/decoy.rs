@@ -1,4 +1,4 @@
-//! A peer that tries to have a decoy stored in place of the message that is checked.
+//! A peer that tries to get more than one guess: with decoys for the stored message, or many runs.
 
 use std::sync::Arc;
 
@@ -18,30 +18,48 @@ const CHEAT: usize = 0;
 const VICTIM: usize = 1;
 const POOL: [u8; 32] = [7; 32];
 
-/// Returns the id of a run of all three nodes, and the attacker's messages in it: its commitment,
-/// the decoys, and a guess at the victim's secret.
-fn first_round(cluster: &Cluster, identity: &Arc<IdentityKey>) -> (SessionId, Vec<Vec<u8>>) {
-    let pair = |peer| {
-        let record = PairRecord::dangerous_from_bytes(&cluster.pair_bytes(CHEAT, peer));
-        (cluster.id(peer), Arc::new(record.unwrap()))
+/// The attacker's two first messages to the victim in a run, and a wrong guess at the victim's
+/// secret that can replace the body of the second.
+fn first_round(
+    cluster: &Cluster,
+    identity: &Arc<IdentityKey>,
+    signers: &[usize],
+    pool: [u8; 32],
+) -> ([Envelope; 2], Vec<u8>) {
+    let pair = |peer: &usize| {
+        let record = PairRecord::dangerous_from_bytes(&cluster.pair_bytes(CHEAT, *peer));
+        (cluster.id(*peer), Arc::new(record.unwrap()))
     };
     let setup = Setup {
         roster: cluster.roster.clone(),
         me: cluster.id(CHEAT),
-        signers: cluster.nodes_of(&[0, 1, 2]),
-        pool_id: PoolId::from_bytes(POOL),
-        pairs: [1, 2].map(pair).into(),
+        signers: cluster.nodes_of(signers),
+        pool_id: PoolId::from_bytes(pool),
+        pairs: signers[1..].iter().map(pair).collect(),
     };
     let rng = &mut quorate_core::testing::rng(1);
-    let (run, step) = Preprocessing::start(setup, Arc::clone(identity), rng, 0, 1).unwrap();
+    let (_, step) = Preprocessing::start(setup, Arc::clone(identity), rng, 0, 1).unwrap();
     let Ready::AfterWrite(write, held) = step.split() else { panic!("a write is due") };
     let mut sent = held.release(write.stored()).unwrap().send;
     sent.retain(|said| said.to == Recipient::One(cluster.id(VICTIM)));
-    let [commit, extend] =
-        [0, 1].map(|at| Envelope::open(&cluster.roster, &sent[at].bytes).unwrap());
-    let mut guess = extend.body().to_vec();
+    let messages = [0, 1].map(|at| Envelope::open(&cluster.roster, &sent[at].bytes).unwrap());
+
+    let mut guess = messages[1].body().to_vec();
     // After the setup id: the first bit of each column.
     (0..128).for_each(|column| guess[32 + column * 112] ^= 1);
+    (messages, guess)
+}
+
+/// The message of a run between nodes. `signers` is a bit mask.
+fn run_message(pool: [u8; 32], signers: u32, envelope: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(envelope.len()).unwrap().to_be_bytes();
+    [&[2][..], &pool, &signers.to_be_bytes(), &length, envelope].concat()
+}
+
+/// Returns the id of a run of all three nodes, and the attacker's messages in it: its commitment,
+/// the decoys, and the guess.
+fn decoys(cluster: &Cluster, identity: &Arc<IdentityKey>) -> (SessionId, Vec<Vec<u8>>) {
+    let ([commit, extend], guess) = first_round(cluster, identity, &[0, 1, 2], POOL);
     let (session, to) = (SessionId::from_bytes([9; 32]), Recipient::One(cluster.id(2)));
     let (first, second) = (*commit.header(), *extend.header());
     let says = [
@@ -51,12 +69,9 @@ fn first_round(cluster: &Cluster, identity: &Arc<IdentityKey>) -> (SessionId, Ve
         (Header { to, ..second }, extend.body()),
         (second, guess.as_slice()),
     ];
-    let says = says.map(|(place, body)| {
-        let envelope = Envelope::seal(identity, &place, body);
-        let length = u32::try_from(envelope.len()).unwrap().to_be_bytes();
-        [&[2][..], &POOL, &0b111_u32.to_be_bytes(), &length, &envelope].concat()
-    });
-    (run.first_name(), says.into())
+    let says =
+        says.map(|(place, body)| run_message(POOL, 0b111, &Envelope::seal(identity, &place, body)));
+    (first.session, says.into())
 }
 
 /// Sends these messages in a new session with the victim, whichever of the two dials.
@@ -118,7 +133,7 @@ async fn a17_no_decoy_takes_the_record_of_a_check_that_a_crash_interrupts() {
     cluster.finish(&order).await;
     cluster.filled(&[0, 1, 2], 2).await;
     let identity = cluster.identity(CHEAT);
-    let (session, messages) = first_round(&cluster, &identity);
+    let (session, messages) = decoys(&cluster, &identity);
     cluster.stop(CHEAT).await;
     say(&cluster, &identity, &messages).await;
 
@@ -128,4 +143,39 @@ async fn a17_no_decoy_takes_the_record_of_a_check_that_a_crash_interrupts() {
     cluster.restart(VICTIM).await;
     cluster.engine(VICTIM).tick().await.unwrap();
     assert_eq!(cluster.pair(VICTIM, 1).status, "poisoned");
+
+    // Naming one of several stored checks would tell the peer that the earlier ones have passed.
+    let (_, alarm) = cluster.until(|| cluster.alarms.lock().unwrap().pop()).await;
+    assert_eq!(alarm.session, [0; 32].as_slice());
+}
+
+/// The first run is valid, and keeps the disk busy. The checks of the others then wait for the same
+/// commit, and start on several threads at once.
+#[tokio::test]
+async fn concurrent_runs_report_one_failed_check() {
+    let (mut cluster, _) = ready().await;
+    let identity = cluster.identity(CHEAT);
+    let mut messages = Vec::new();
+    for run in 0..12 {
+        let pool = [run; 32];
+        let ([commit, extend], guess) = first_round(&cluster, &identity, &[CHEAT, VICTIM], pool);
+        let body = if run == 0 { extend.body() } else { &guess };
+        messages.push(run_message(pool, 0b11, commit.as_bytes()));
+        messages.push(run_message(pool, 0b11, &Envelope::seal(&identity, extend.header(), body)));
+    }
+
+    cluster.workers = 8;
+    cluster.restart(VICTIM).await;
+    cluster.filled(&[CHEAT, VICTIM], 1).await;
+    cluster.stop(CHEAT).await;
+
+    let disk = cluster.block_disk(VICTIM);
+    say(&cluster, &identity, &messages).await;
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    drop(disk);
+
+    cluster.until(|| (cluster.pair(VICTIM, 1).status == "poisoned").then_some(())).await;
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    assert_eq!(cluster.pair(VICTIM, 1).strikes, 1);
+    assert!(cluster.alarms.lock().unwrap().len() <= 1);
 }
