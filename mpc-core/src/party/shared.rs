@@ -19,6 +19,8 @@ use super::{RecordStore, random_nonce};
 const REVISION: &str = "revision";
 /// The records of signing channels, which change only by their own compare-and-swap.
 const UNFENCED_PREFIXES: [&str; 2] = ["channels.", "ledger."];
+/// The public record that a channel reads for every request.
+const WALLET_PREFIX: &str = "wallet.";
 
 /// A record's key and its new value. `None` erases the record.
 pub type RecordChange<'a> = (&'a str, Option<&'a [u8]>);
@@ -60,6 +62,8 @@ pub struct FencedStore<S> {
     revision: Option<Vec<u8>>,
     /// Set until a write is known to have succeeded.
     is_stale: bool,
+    /// The key and value of the first wallet record that was read under `revision`.
+    wallet: Option<(String, Zeroizing<Vec<u8>>)>,
 }
 
 impl<S> core::fmt::Debug for FencedStore<S> {
@@ -75,7 +79,7 @@ impl<S: SharedStore> FencedStore<S> {
     /// A failure of the store.
     pub async fn open(mut store: S) -> io::Result<Self> {
         let revision = store.get(REVISION).await?.map(|bytes| bytes.to_vec());
-        Ok(Self { store, revision, is_stale: false })
+        Ok(Self { store, revision, is_stale: false, wallet: None })
     }
 
     fn ensure_current(&self) -> io::Result<()> {
@@ -96,7 +100,7 @@ impl<S: SharedStore> FencedStore<S> {
             expected.and_then(<[u8]>::first_chunk).map_or(0, |bytes| u64::from_be_bytes(*bytes));
         let next = [&count.wrapping_add(1).to_be_bytes()[..], &random_nonce()].concat();
         let changes = [(key, value), (REVISION, Some(&next[..]))];
-        self.is_stale = true;
+        (self.is_stale, self.wallet) = (true, None);
         if self.store.compare_and_swap(REVISION, expected, &changes).await? {
             (self.revision, self.is_stale) = (Some(next), false);
         }
@@ -106,9 +110,20 @@ impl<S: SharedStore> FencedStore<S> {
 
 impl<S: SharedStore> RecordStore for FencedStore<S> {
     async fn get(&mut self, key: &str) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
-        let value = self.store.get(key).await?;
-        if is_fenced(key) {
-            self.check_revision().await?;
+        if !is_fenced(key) {
+            return self.store.get(key).await;
+        }
+
+        // Every change of a fenced record changes the revision, so the check covers the copy too.
+        let copy = self.wallet.as_ref().filter(|(copied, _)| copied == key);
+        let value = match copy {
+            Some((_, value)) => Some(value.clone()),
+            None => self.store.get(key).await?,
+        };
+        self.check_revision().await?;
+
+        if self.wallet.is_none() && key.starts_with(WALLET_PREFIX) {
+            self.wallet = value.clone().map(|value| (key.to_owned(), value));
         }
         Ok(value)
     }
@@ -147,6 +162,22 @@ impl<S: SharedStore> RecordStore for FencedStore<S> {
             self.write(key, Some(value)).await?;
         }
         Ok(is_expected)
+    }
+
+    async fn create_and_replace(
+        &mut self,
+        first: (&str, &[u8]),
+        key: &str,
+        expected: Option<&[u8]>,
+        value: &[u8],
+    ) -> io::Result<bool> {
+        if is_fenced(first.0) || is_fenced(key) {
+            self.create(first.0, first.1).await?;
+            return self.replace(key, expected, value).await;
+        }
+
+        let changes = [(first.0, Some(first.1)), (key, Some(value))];
+        self.store.compare_and_swap(key, expected, &changes).await
     }
 }
 

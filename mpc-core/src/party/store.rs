@@ -52,4 +52,20 @@ pub trait RecordStore {
             Ok(is_expected)
         }
     }
+
+    /// As [`replace`](Self::replace), but first creates the public record `first`, whose value is
+    /// the same if it exists. After `false`, that record may exist or not. The default takes two
+    /// commits; a store that can make both changes in one should override it.
+    fn create_and_replace(
+        &mut self,
+        first: (&str, &[u8]),
+        key: &str,
+        expected: Option<&[u8]>,
+        value: &[u8],
+    ) -> impl Future<Output = io::Result<bool>> {
+        async move {
+            self.replace(first.0, None, first.1).await?;
+            self.replace(key, expected, value).await
+        }
+    }
 }

@@ -2,7 +2,7 @@
 //!
 //! A key is bound exactly if its batch is charged, and is never forgotten. One swap of
 //! `ledger.<name>` adds the charges and names the key as the latest. The key that it displaces is
-//! first copied to `ledger.<name>.<hash of the key>`.
+//! copied to `ledger.<name>.<hash of the key>`, before that swap or as a part of it.
 
 use std::collections::BTreeMap;
 
@@ -133,11 +133,18 @@ impl<S: RecordStore> Records<S> {
                 return Ok(Outcome::Declined(decline));
             }
 
-            if let Some((displaced, digest)) = latest {
-                // If the record exists, another attempt has written the same digest.
-                self.store.replace(&format!("{record}.{displaced}"), None, &digest).await?;
-            }
-            if self.store.replace(&record, old, &next.encode()).await? {
+            let next = next.encode();
+            let is_swapped = match latest {
+                // If its record exists, another attempt has written the same digest.
+                Some((displaced, digest)) => {
+                    let displaced = format!("{record}.{displaced}");
+                    self.store
+                        .create_and_replace((&displaced, &digest), &record, old, &next)
+                        .await?
+                }
+                None => self.store.replace(&record, old, &next).await?,
+            };
+            if is_swapped {
                 return Ok(Outcome::Signed);
             }
         }

@@ -69,6 +69,8 @@ pub(super) struct ChannelSigner {
     pub(super) peer_key: IdentityPublic,
     pub(super) roster: Roster,
     pub(super) share: KeyShare,
+    /// The wallet record that allowed this channel. A plain key has none.
+    wallet_record: Option<Vec<u8>>,
 }
 
 impl ChannelSigner {
@@ -182,9 +184,11 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         let tag = random_nonce();
         let connect = |registry: &mut ChannelRegistry| registry.connect(role, peer, tag);
         let connection = self.records.update_registry(name, connect).await?;
-        let share = match key {
-            ChannelKey::Wallet(wallet) => self.records.wallet_share(wallet).await?,
-            ChannelKey::Plain(key) => self.records.secrets(name, key).await?.share,
+        let (share, wallet_record) = match key {
+            ChannelKey::Wallet(wallet) => {
+                (self.records.wallet_share(wallet).await?, Some(wallet.to_record()))
+            }
+            ChannelKey::Plain(key) => (self.records.secrets(name, key).await?.share, None),
         };
 
         Ok(ChannelSigner {
@@ -198,6 +202,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
             peer_key,
             roster: key.roster().clone(),
             share,
+            wallet_record,
         })
     }
 
@@ -206,6 +211,13 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         &mut self,
         signer: &ChannelSigner,
     ) -> Result<(), PartyError> {
+        // Decoding the record's points would cost as much as a signature share.
+        if let Some(record) = &signer.wallet_record
+            && self.records.has_wallet_record(&signer.name, record).await?
+        {
+            return Ok(());
+        }
+
         let key = self.channel_key(&signer.name, signer.role).await?;
         let is_active = key.public().sharing() == signer.share.public().sharing();
         if is_active { Ok(()) } else { Err(stopped(CloseReason::StaleSharing)) }

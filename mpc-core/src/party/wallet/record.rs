@@ -107,6 +107,11 @@ impl Wallet {
         backup.verify(&self.public, index, &key).map_err(invalid_backup)
     }
 
+    /// The value of the record `wallet.<name>`.
+    pub(in crate::party) fn to_record(&self) -> Vec<u8> {
+        self.to_versioned()
+    }
+
     fn sharing_key(&self, kind: &str) -> String {
         format!("{kind}.{}.{}.{}", self.name, self.public.epoch().0, self.public.sharing())
     }
@@ -199,8 +204,18 @@ impl<S: RecordStore> Records<S> {
         self.read(&format!("{WALLET}.{name}"), Wallet::from_versioned).await
     }
 
+    /// Returns whether a wallet's record has exactly this value.
+    pub(in crate::party) async fn has_wallet_record(
+        &mut self,
+        name: &str,
+        record: &[u8],
+    ) -> Result<bool, PartyError> {
+        let stored = self.store.get(&format!("{WALLET}.{name}")).await?;
+        Ok(stored.is_some_and(|stored| **stored == *record))
+    }
+
     pub(super) async fn save_wallet(&mut self, wallet: &Wallet) -> Result<(), PartyError> {
-        Ok(self.store.put(&format!("{WALLET}.{}", wallet.name), &wallet.to_versioned()).await?)
+        Ok(self.store.put(&format!("{WALLET}.{}", wallet.name), &wallet.to_record()).await?)
     }
 
     pub(in crate::party) async fn wallet_share(
