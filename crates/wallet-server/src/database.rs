@@ -2,6 +2,7 @@
 //!
 //! Both databases run the same statements. Names are stored as bytes, so that no collation applies.
 
+mod group;
 mod postgres;
 mod sqlite;
 
@@ -13,6 +14,7 @@ use rustls::ClientConfig;
 use tokio::sync::{mpsc, oneshot};
 use zeroize::Zeroizing;
 
+use self::group::WriteQueue;
 use crate::error::{Result, ServerError};
 use crate::lock;
 
@@ -168,8 +170,16 @@ pub(crate) trait SqlConnection {
 type Job = Box<dyn FnOnce(Result<&mut dyn SqlConnection>) -> bool + Send>;
 
 /// The workers end when the pool is dropped.
-#[derive(Debug)]
-pub(crate) struct Pool(mpsc::Sender<Job>);
+pub(crate) struct Pool {
+    jobs: mpsc::Sender<Job>,
+    writes: WriteQueue,
+}
+
+impl fmt::Debug for Pool {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Pool").finish_non_exhaustive()
+    }
+}
 
 impl Pool {
     pub(crate) async fn open(database: Database, schema: &'static str) -> Result<Self> {
@@ -181,7 +191,7 @@ impl Pool {
                 .name("wallet-sql".into())
                 .spawn(move || work(&database, &jobs))?;
         }
-        let pool = Self(sender);
+        let pool = Self { jobs: sender, writes: WriteQueue::default() };
         pool.run(move |sql| sql.create_tables(schema)).await?;
         Ok(pool)
     }
@@ -199,7 +209,7 @@ impl Pool {
             is_usable
         });
         // A refused job drops its sender, which the next line reports.
-        drop(self.0.send(job).await);
+        drop(self.jobs.send(job).await);
         result.await.map_err(failure)?
     }
 }

@@ -9,6 +9,7 @@ mod rollback;
 mod rotation;
 mod secret;
 mod startup;
+mod transaction;
 mod vault;
 mod wallet_store;
 

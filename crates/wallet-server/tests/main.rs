@@ -44,6 +44,7 @@ mod device;
 mod durability;
 mod events;
 mod fairness;
+mod group_commit;
 mod master_keys;
 mod memory_store;
 mod recovery;

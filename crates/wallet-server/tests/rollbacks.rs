@@ -12,21 +12,29 @@ use crate::device::{Device, TIMEOUT_MS, payment, refusal};
 
 on_both_databases!(a_server_rollback_at_any_write_reuses_nothing_and_keeps_share_and_backup);
 
-/// Copies the tables before each transaction, until the result is called. Every transaction starts
-/// with an upsert of the wallet's row, which fires the trigger.
+/// Copies the tables before each write, until the result is called. Every write starts with an
+/// upsert of the wallet's row or of its spend records, which fires a trigger.
 fn record_writes(database: &TestDatabase) -> impl FnOnce() {
     database.execute("CREATE TABLE writes AS SELECT 0 AS total");
     let create = "CREATE TABLE history_@ AS SELECT * FROM quorate_@, writes LIMIT 0;";
     database.execute(&for_each_table(create));
     let copy = for_each_table("INSERT INTO history_@ SELECT * FROM quorate_@, writes;")
         + "UPDATE writes SET total = total + 1;";
-    let trigger = "CREATE TRIGGER history BEFORE INSERT ON quorate_wallets FOR EACH ROW";
+    let wallets = "CREATE TRIGGER history BEFORE INSERT ON quorate_wallets FOR EACH ROW";
+    let spends = "CREATE TRIGGER spends BEFORE INSERT ON quorate_records FOR EACH ROW";
     let (add, remove) = match database {
-        TestDatabase::Sqlite(_) => (format!("{trigger} BEGIN {copy} END"), "DROP TRIGGER history"),
+        TestDatabase::Sqlite(_) => (
+            format!(
+                "{wallets} BEGIN {copy} END;
+                {spends} WHEN NEW.name = CAST('channels.alice' AS BLOB) BEGIN {copy} END"
+            ),
+            "DROP TRIGGER history; DROP TRIGGER spends",
+        ),
         TestDatabase::Postgres(_) => (
             format!(
                 "CREATE FUNCTION copy_tables() RETURNS trigger LANGUAGE plpgsql
-                AS 'BEGIN {copy} RETURN NEW; END'; {trigger} EXECUTE FUNCTION copy_tables()"
+                AS 'BEGIN {copy} RETURN NEW; END'; {wallets} EXECUTE FUNCTION copy_tables();
+                {spends} WHEN (NEW.name = 'channels.alice') EXECUTE FUNCTION copy_tables()"
             ),
             "DROP FUNCTION copy_tables CASCADE",
         ),

@@ -46,7 +46,8 @@ pub(super) fn connect(path: &Path) -> Result<Connection> {
 impl SqlConnection for Connection {
     fn query(&mut self, sql: &'static str, parameters: &[Parameter<'_>]) -> Result<Vec<Row>> {
         // A transaction locks the whole file, so SQLite has no row locks.
-        let sql = sql.trim_end_matches("FOR SHARE").replace('$', "?");
+        let sql = sql.trim_end_matches("FOR SHARE").trim_end_matches("FOR UPDATE SKIP LOCKED");
+        let sql = sql.replace('$', "?");
         let mut statement = self.prepare_cached(&sql).map_err(failure)?;
         let count = statement.column_count();
         let parameters = parameters.iter().map(|parameter| match *parameter {

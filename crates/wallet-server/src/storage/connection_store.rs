@@ -150,4 +150,15 @@ impl RecordStore for ConnectionStore {
         self.renewals_left = 0;
         self.store.replace(key, expected, value).await
     }
+
+    async fn create_and_replace(
+        &mut self,
+        first: (&str, &[u8]),
+        key: &str,
+        expected: Option<&[u8]>,
+        value: &[u8],
+    ) -> io::Result<bool> {
+        self.renewals_left = 0;
+        self.store.create_and_replace(first, key, expected, value).await
+    }
 }

@@ -5,7 +5,7 @@ use zeroize::Zeroizing;
 
 use super::{bind, random, select_names};
 use crate::database::Parameter::{Bytes, Int};
-use crate::database::{Database, Pool, Row};
+use crate::database::{Database, Pool, Row, SqlConnection};
 use crate::error::Result;
 
 const SCHEMA: &str = "
@@ -90,17 +90,27 @@ impl Vault {
 
     /// Lowers neither of the two numbers.
     pub(super) async fn raise_mark(&self, wallet: &str, mark: Mark) -> Result<()> {
+        const TRY_LOCK: &str =
+            "SELECT sequence FROM quorate_marks WHERE wallet = $1 FOR UPDATE SKIP LOCKED";
         const UPSERT: &str = "INSERT INTO quorate_marks AS m VALUES ($1, $2, $3)
             ON CONFLICT (wallet) DO UPDATE SET
                 sequence = CASE WHEN m.sequence > $2 THEN m.sequence ELSE $2 END,
                 state_sequence = CASE WHEN COALESCE(m.state_sequence, m.sequence) > $3
                     THEN COALESCE(m.state_sequence, m.sequence) ELSE $3 END";
+        let raise = move |sql: &mut dyn SqlConnection, wallet: &[u8]| {
+            sql.query(UPSERT, &[Bytes(wallet), Int(mark.sequence), Int(mark.state_sequence)])
+        };
 
-        let wallet = Vec::from(wallet);
-        let raised = self.0.run(move |sql| {
-            sql.query(UPSERT, &[Bytes(&wallet), Int(mark.sequence), Int(mark.state_sequence)])
+        let key = Vec::from(wallet);
+        let grouped = self.0.run_grouped(move |sql| {
+            let row = sql.query(TRY_LOCK, &[Bytes(&key)])?.pop();
+            row.map(|_| raise(sql, &key)).transpose()
         });
-        raised.await.map(drop)
+        if grouped.await?.is_none() {
+            let key = Vec::from(wallet);
+            self.0.run(move |sql| raise(sql, &key)).await?;
+        }
+        Ok(())
     }
 
     /// Stores a new master key, and returns its id.

@@ -3,19 +3,19 @@
 //! No call returns a state that the vault's high-water mark does not cover, so the loss of any
 //! state that was acted on leaves the wallet's sequence number below the mark.
 
-use std::io;
 use std::sync::Arc;
+use std::{fmt, io};
 
 use quorate_core::party::RecordStore;
 use quorate_core::party::shared::{RecordChange, SharedStore};
 use subtle::ConstantTimeEq as _;
 use zeroize::Zeroizing;
 
-use super::master_key::{CurrentKey, lock_current_key};
+use super::master_key::CurrentKey;
+use super::transaction::{EncryptedRecord, Precondition, WriteTransaction};
 use super::vault::Mark;
 use super::{Storage, random, text};
-use crate::database::Parameter::{Bytes, Int};
-use crate::database::SqlConnection;
+use crate::database::Parameter::Bytes;
 use crate::error::{Result, ServerError};
 
 /// The records that must become unreadable in backups once they are erased.
@@ -36,25 +36,8 @@ const LIST: &str = "SELECT w.sequence, COALESCE(w.state_sequence, w.sequence), r
     FROM quorate_wallets w
     LEFT JOIN quorate_records r ON r.wallet = $1 AND r.name >= $2 AND r.name < $3
     WHERE w.wallet = $1";
-/// Returns the position before the step. Also locks the wallet's row, which serialises its
-/// transactions.
-const ADVANCE: &str = "INSERT INTO quorate_wallets VALUES ($1, $2, 0) ON CONFLICT (wallet)
-    DO UPDATE SET sequence = quorate_wallets.sequence + $2,
-        state_sequence = COALESCE(quorate_wallets.state_sequence, quorate_wallets.sequence)
-    RETURNING sequence - $2, state_sequence";
-const ADVANCE_STATE: &str =
-    "UPDATE quorate_wallets SET state_sequence = sequence WHERE wallet = $1";
-const GET_VALUE: &str = "SELECT value FROM quorate_records WHERE wallet = $1 AND name = $2";
-/// Retires the epoch key that a record of schema version 1 has in the vault.
-const RETIRE_UNWRAPPED: &str = "INSERT INTO quorate_retired_keys
-    SELECT epoch_key, wallet, name FROM quorate_records
-    WHERE wallet = $1 AND name = $2 AND length(epoch_key) = 16 ON CONFLICT DO NOTHING";
-const PUT: &str = "INSERT INTO quorate_records VALUES ($1, $2, $3, $4)
-    ON CONFLICT (wallet, name) DO UPDATE SET epoch_key = $3, value = $4";
-const ERASE: &str = "DELETE FROM quorate_records WHERE wallet = $1 AND name = $2";
 
 /// The [`SharedStore`] of one wallet. Its errors wrap a [`ServerError`].
-#[derive(Debug)]
 pub struct WalletStore {
     storage: Storage,
     wallet: Arc<str>,
@@ -62,27 +45,33 @@ pub struct WalletStore {
     mark: i64,
     /// Whether the handle works below the mark, on a frozen wallet, and nowhere else.
     is_frozen: bool,
+    /// The last record of a channel that was read. Its swap need not read it again.
+    last_read: Option<StoredRecord>,
 }
 
-struct EncryptedRecord {
-    /// The wrapped epoch key; empty if the record has none.
-    epoch_key: Vec<u8>,
+impl fmt::Debug for WalletStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("WalletStore").field("wallet", &self.wallet).finish_non_exhaustive()
+    }
+}
+
+/// A record as it was read.
+struct StoredRecord {
+    name: String,
+    value: Zeroizing<Vec<u8>>,
     ciphertext: Vec<u8>,
 }
-
-/// The name of a record and the ciphertext that it must have.
-type Precondition = (String, Option<Vec<u8>>);
 
 impl WalletStore {
     pub(super) async fn open(storage: Storage, wallet: Arc<str>) -> Result<Self> {
         let mark = storage.0.vault.mark(&wallet).await?.sequence;
-        Ok(Self { storage, wallet, mark, is_frozen: false })
+        Ok(Self { storage, wallet, mark, is_frozen: false, last_read: None })
     }
 
     /// Opens a wallet that is below `mark`. The handle's writes leave the sequence number, so the
     /// wallet stays frozen. They are refused once it has thawed, because no mark would cover them.
     pub(super) fn frozen(storage: Storage, wallet: &str, mark: i64) -> Self {
-        Self { storage, wallet: wallet.into(), mark, is_frozen: true }
+        Self { storage, wallet: wallet.into(), mark, is_frozen: true, last_read: None }
     }
 
     /// Checks a position from the database, and makes the vault's mark cover it.
@@ -101,8 +90,7 @@ impl WalletStore {
         Ok(())
     }
 
-    /// Returns a record's value and ciphertext.
-    async fn read(&mut self, name: &str) -> Result<Option<(Zeroizing<Vec<u8>>, Vec<u8>)>> {
+    async fn read(&mut self, name: &str) -> Result<Option<StoredRecord>> {
         let (wallet, key) = (Arc::clone(&self.wallet), Vec::from(name));
         let database = &self.storage.0.database;
         let rows =
@@ -117,7 +105,8 @@ impl WalletStore {
             false => Zeroizing::default(),
         };
         let value = self.storage.0.secret.decrypt(&epoch_key, &self.wallet, name, &ciphertext)?;
-        Ok(Some((value, std::mem::take(&mut *ciphertext))))
+        let ciphertext = std::mem::take(&mut *ciphertext);
+        Ok(Some(StoredRecord { name: name.to_owned(), value, ciphertext }))
     }
 
     /// `current` must be set if the record has an epoch key.
@@ -147,7 +136,7 @@ impl WalletStore {
     ) -> Result<bool> {
         for _ in 0..MAX_ATTEMPTS {
             let transaction = self.prepare(precondition.clone(), changes).await?;
-            match self.storage.0.database.run(move |sql| transaction.run(sql)).await {
+            match transaction.run(&self.storage.0.database).await {
                 Ok((position, is_committed)) => {
                     return self.observe(position).await.map(|()| is_committed);
                 }
@@ -193,61 +182,13 @@ impl WalletStore {
     }
 }
 
-struct WriteTransaction {
-    wallet: Arc<str>,
-    mark: i64,
-    is_frozen: bool,
-    is_sequenced: bool,
-    changes_state: bool,
-    /// The id of the key that wraps the new epoch keys. It must still be current.
-    master_key: Option<Vec<u8>>,
-    precondition: Option<Precondition>,
-    changes: Vec<(String, Option<EncryptedRecord>)>,
-}
-
-impl WriteTransaction {
-    /// Returns the wallet's position, and whether the changes were committed.
-    fn run(&self, sql: &mut dyn SqlConnection) -> Result<(Mark, bool)> {
-        let wallet = Bytes(self.wallet.as_bytes());
-        sql.begin()?;
-        let before = Mark::read(&mut sql.one(ADVANCE, &[wallet, Int(self.is_sequenced.into())])?)?;
-
-        let mut is_allowed = (before.sequence < self.mark) == self.is_frozen;
-        if let Some((name, expected)) = &self.precondition {
-            let found = sql.lookup(GET_VALUE, &[wallet, Bytes(name.as_bytes())])?;
-            is_allowed &= found.as_deref() == expected.as_ref();
-        }
-        if !is_allowed {
-            return sql.batch("ROLLBACK").map(|()| (before, false));
-        }
-
-        if let Some(id) = &self.master_key {
-            lock_current_key(sql, id)?;
-        }
-        if self.changes_state {
-            sql.query(ADVANCE_STATE, &[wallet])?;
-        }
-        for (name, record) in &self.changes {
-            let key = Bytes(name.as_bytes());
-            if has_epoch_key(name) {
-                sql.query(RETIRE_UNWRAPPED, &[wallet, key])?;
-            }
-            match record {
-                Some(EncryptedRecord { epoch_key, ciphertext }) => {
-                    sql.query(PUT, &[wallet, key, Bytes(epoch_key), Bytes(ciphertext)])?
-                }
-                None => sql.query(ERASE, &[wallet, key])?,
-            };
-        }
-
-        let after = if self.is_sequenced { before.next(self.changes_state) } else { before };
-        sql.batch("COMMIT").map(|()| (after, true))
-    }
-}
-
 impl RecordStore for WalletStore {
     async fn get(&mut self, key: &str) -> io::Result<Option<Zeroizing<Vec<u8>>>> {
-        Ok(self.read(key).await?.map(|(value, _)| value))
+        let Some(record) = self.read(key).await? else { return Ok(None) };
+        if !key.starts_with(UNSEQUENCED_PREFIX) && !key.starts_with(LEDGER_PREFIX) {
+            return Ok(Some(record.value));
+        }
+        Ok(Some(self.last_read.insert(record).value.clone()))
     }
 
     async fn list(&mut self, prefix: &str) -> io::Result<Vec<String>> {
@@ -294,17 +235,27 @@ impl SharedStore for WalletStore {
         expected: Option<&[u8]>,
         changes: &[RecordChange<'_>],
     ) -> io::Result<bool> {
-        let ciphertext = match (self.read(key).await?, expected) {
-            (None, None) => None,
-            (Some((value, ciphertext)), Some(expected)) if value.ct_eq(expected).into() => {
-                Some(ciphertext)
-            }
+        let is_expected = |record: &StoredRecord| {
+            record.name == key && expected.is_some_and(|value| record.value.ct_eq(value).into())
+        };
+
+        // A refusal proves nothing here: the same value may have been encrypted again since.
+        if let Some(StoredRecord { name, ciphertext, .. }) =
+            self.last_read.take().filter(is_expected)
+            && self.write(Some((name, Some(ciphertext))), changes).await?
+        {
+            return Ok(true);
+        }
+
+        let ciphertext = match self.read(key).await? {
+            None if expected.is_none() => None,
+            Some(record) if is_expected(&record) => Some(record.ciphertext),
             _ => return Ok(false),
         };
         Ok(self.write(Some((key.to_owned(), ciphertext)), changes).await?)
     }
 }
 
-fn has_epoch_key(name: &str) -> bool {
+pub(super) fn has_epoch_key(name: &str) -> bool {
     EPOCH_KEY_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
