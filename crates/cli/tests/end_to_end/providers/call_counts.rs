@@ -1,5 +1,5 @@
 //! The calls that one endpoint receives. They grow with blocks and with transfers, never with
-//! transfers times seconds. `docs/reference/benchmarks.md` has the figures that these tests print.
+//! transfers times seconds. `docs/reference/relayer.md` has the figures that these tests print.
 
 use std::time::Duration;
 
