@@ -16,6 +16,7 @@ mod ed25519;
 mod ristretto255;
 mod secp256k1;
 mod table;
+mod unroll;
 
 use core::fmt;
 use core::ops::{Add, AddAssign, Mul, Neg, Sub};
@@ -27,6 +28,7 @@ pub use ed25519::Ed25519;
 pub use ristretto255::{Multiples, Ristretto255};
 pub use secp256k1::{LazySum, Residue, Secp256k1};
 pub(crate) use table::Table;
+pub(crate) use unroll::unroll;
 
 use crate::codec::{DecodeError, Problem};
 use crate::secret::SecretScalar;

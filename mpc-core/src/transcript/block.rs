@@ -17,7 +17,7 @@
     reason = "indices into blocks of constant length; counters bounded by the callers' types"
 )]
 
-#[cfg(all(feature = "simd", target_arch = "x86_64"))]
+#[cfg(all(feature = "simd", any(target_arch = "x86_64", target_feature = "simd128")))]
 mod lanes;
 pub(super) mod stream;
 
@@ -41,15 +41,15 @@ const START: [u32; 8] = [
     0x5be0_cd19,
 ];
 
-#[cfg(all(feature = "simd", target_arch = "x86_64"))]
+#[cfg(all(feature = "simd", any(target_arch = "x86_64", target_feature = "simd128")))]
 use lanes::Vectors;
 
 /// Placeholder for builds without SIMD.
-#[cfg(not(all(feature = "simd", target_arch = "x86_64")))]
+#[cfg(not(all(feature = "simd", any(target_arch = "x86_64", target_feature = "simd128"))))]
 #[derive(Clone, Copy, Debug)]
 enum Vectors {}
 
-#[cfg(not(all(feature = "simd", target_arch = "x86_64")))]
+#[cfg(not(all(feature = "simd", any(target_arch = "x86_64", target_feature = "simd128"))))]
 impl Vectors {
     const fn detect() -> Option<Self> {
         None

@@ -13,6 +13,7 @@ use subtle::{Choice, ConditionallySelectable};
 use zeroize::{DefaultIsZeroes, Zeroize, ZeroizeOnDrop};
 
 use super::{Scalar, Secp256k1};
+use crate::group::unroll;
 
 /// Words of a residue, lowest first.
 const WORDS: usize = 4;
@@ -80,10 +81,10 @@ impl Residue {
     pub fn correct(&self, minus: &Self, plus: &Self) -> Self {
         let mut sum = TWICE_ORDER;
         let mut borrow = false;
-        for (position, word) in sum.iter_mut().enumerate() {
+        unroll!(position in 0..TWICE_ORDER.len() => {
             let minus = minus.0.get(position).copied().unwrap_or(0);
-            (*word, borrow) = word.borrowing_sub(minus, borrow);
-        }
+            (sum[position], borrow) = sum[position].borrowing_sub(minus, borrow);
+        });
         add_words(&mut sum, &self.0);
         add_words(&mut sum, &plus.0);
         canonicalize(sum)
@@ -95,6 +96,8 @@ impl Residue {
         let [a, b, c, d] = self.0;
         let mut sum = [a, b, c, d, 0];
         add_words(&mut sum, &other.only_if(choice).0);
+        // A compiler that knows the carry to be one bit turns its products into selections.
+        sum[WORDS] = core::hint::black_box(sum[WORDS]);
         canonicalize(sum)
     }
 
@@ -142,14 +145,14 @@ impl LazySum {
     #[inline(always)]
     pub fn add_product(&mut self, a: &Residue, b: &Residue) {
         let mut product = [0; 2 * WORDS];
-        for i in 0..WORDS {
+        unroll!(i in 0..WORDS => {
             let mut carry = 0;
-            for j in 0..WORDS {
+            unroll!(j in 0..WORDS => {
                 let place = &mut product[i + j];
-                (*place, carry) = a.0[i].carrying_mul_add(b.0[j], *place, carry);
-            }
+                (*place, carry) = mul_add(a.0[i], b.0[j], *place, carry);
+            });
             product[i + WORDS] = carry;
-        }
+        });
         add_words(&mut self.words, &product);
     }
 
@@ -180,14 +183,40 @@ impl core::fmt::Debug for LazySum {
     }
 }
 
+/// `a * b + c + d`, as its low and its high word.
+#[inline(always)]
+fn mul_add(a: u64, b: u64, c: u64, d: u64) -> (u64, u64) {
+    if cfg!(target_arch = "wasm32") {
+        mul_add_narrow(a, b, c, d)
+    } else {
+        a.carrying_mul_add(b, c, d)
+    }
+}
+
+/// [`mul_add`] from products of 32-bit digits. WebAssembly has no wider multiplication, so the
+/// compiler would call a routine for 128-bit factors. Constant time.
+#[inline(always)]
+const fn mul_add_narrow(a: u64, b: u64, c: u64, d: u64) -> (u64, u64) {
+    const DIGIT: u64 = 0xFFFF_FFFF;
+    let (a_low, a_high) = (a & DIGIT, a >> 32);
+    let (b_low, b_high) = (b & DIGIT, b >> 32);
+
+    // A product of two digits leaves room in a word for two more digits.
+    let bottom = a_low * b_low + (c & DIGIT) + (d & DIGIT);
+    let left = a_high * b_low + (c >> 32) + (bottom >> 32);
+    let right = a_low * b_high + (d >> 32) + (left & DIGIT);
+    let top = a_high * b_high + (left >> 32) + (right >> 32);
+    (right << 32 | bottom & DIGIT, top)
+}
+
 /// Adds `term` at the low end of `sum`, which has room for it.
 #[inline(always)]
 fn add_words<const N: usize>(sum: &mut [u64; N], term: &[u64]) {
     let mut carry = false;
-    for (position, word) in sum.iter_mut().enumerate() {
+    unroll!(position in 0..N => {
         let term = term.get(position).copied().unwrap_or(0);
-        (*word, carry) = word.carrying_add(term, carry);
-    }
+        (sum[position], carry) = sum[position].carrying_add(term, carry);
+    });
 }
 
 /// `low + high * C` of `high * 2^256 + low`: the same class, about 127 bits shorter. `OUT` words
@@ -196,18 +225,19 @@ fn add_words<const N: usize>(sum: &mut [u64; N], term: &[u64]) {
 fn fold<const IN: usize, const OUT: usize>(value: &[u64; IN]) -> [u64; OUT] {
     let mut sum = [0; OUT];
     sum[..WORDS].copy_from_slice(&value[..WORDS]);
-    for position in 0..IN - WORDS {
+    unroll!(position in 0..IN - WORDS => {
         let high = value[WORDS + position];
-        let (low, carry) = high.carrying_mul(COMPLEMENT[0], 0);
-        let (middle, top) = high.carrying_mul(COMPLEMENT[1], carry);
+        let (low, carry) = mul_add(high, COMPLEMENT[0], 0, 0);
+        let (middle, top) = mul_add(high, COMPLEMENT[1], carry, 0);
         let (top, over) = top.overflowing_add(high);
+        let term = [low, middle, top, u64::from(over), 0, 0, 0, 0];
         let mut carry = false;
-        for (word, term) in
-            sum[position..].iter_mut().zip([low, middle, top, u64::from(over), 0, 0, 0, 0])
-        {
-            (*word, carry) = word.carrying_add(term, carry);
-        }
-    }
+        unroll!(place in 0..OUT => {
+            if let Some(offset) = place.checked_sub(position) {
+                (sum[place], carry) = sum[place].carrying_add(term[offset], carry);
+            }
+        });
+    });
     sum
 }
 
@@ -222,8 +252,30 @@ fn canonicalize(value: [u64; WORDS + 1]) -> Residue {
     let subtract = Choice::from(u8::from(less[WORDS] != 0));
     let mask = u64::conditional_select(&0, &u64::MAX, subtract);
     let mut out = [0; WORDS];
-    for ((out, word), less) in out.iter_mut().zip(value).zip(less) {
-        *out = word ^ ((word ^ less) & mask);
-    }
+    unroll!(position in 0..WORDS => {
+        out[position] = value[position] ^ ((value[position] ^ less[position]) & mask);
+    });
     Residue(out)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn narrow_and_wide_products_agree() {
+        let digits = [0, 1, 0x8000_0000, 0xFFFF_FFFF];
+        let edges = digits.iter().flat_map(|high| digits.map(|low| high << 32 | low));
+        let bytes = crate::testing::bytes(6, 8 * 8);
+        let random = bytes.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word));
+        let words: Vec<u64> = edges.chain(random).collect();
+
+        let pairs = || words.iter().flat_map(|first| words.iter().map(|second| (*first, *second)));
+        for (a, b) in pairs() {
+            for (c, d) in pairs() {
+                let wide = a.carrying_mul_add(b, c, d);
+                assert_eq!(mul_add_narrow(a, b, c, d), wide, "{a} * {b} + {c} + {d}");
+            }
+        }
+    }
 }

@@ -1,16 +1,23 @@
 //! Sixteen SHA-256 blocks at a time, one per SIMD lane.
 //!
 //! A block is a chain of 64 dependent rounds, so hashing blocks one after the other leaves most of
-//! a processor idle, even with SHA-256 instructions. The instruction set is detected at run time by
-//! a library that returns a capability token. Runs in constant time.
+//! a processor idle, even with SHA-256 instructions. A library detects the instruction set and
+//! returns a capability token: at run time on x86-64, and at compile time for WebAssembly. Runs in
+//! constant time.
 
 use core::num::Wrapping;
-use core::ops::{Add, BitAnd, BitOr, BitXor};
+use core::ops::{Add, BitAnd, BitOr, BitXor, Shr};
 
-use fearless_simd::{Avx2, Avx512, Level, Simd, SimdBase, u32x16};
+#[cfg(target_arch = "wasm32")]
+use fearless_simd::WasmSimd128;
+#[cfg(target_arch = "x86_64")]
+use fearless_simd::{Avx2, Avx512};
+use fearless_simd::{Level, Simd, SimdBase, u32x4, u32x8, u32x16};
+#[cfg(target_arch = "x86_64")]
 use zeroize::Zeroizing;
 
 use super::LANES;
+use crate::group::unroll;
 
 /// The constants of the rounds (FIPS 180-4, section 4.2.2), sixteen in a row.
 const ROUNDS: [[u32; 16]; 4] = [
@@ -103,13 +110,18 @@ impl Word for Wrapping<u32> {
     }
 }
 
-impl<S: Simd> Word for u32x16<S> {
-    #[inline(always)]
-    fn rotate<const RIGHT: u32, const LEFT: u32>(self) -> Self {
-        const { assert!(RIGHT + LEFT == u32::BITS) };
-        (self >> RIGHT) | (self << LEFT)
-    }
+macro_rules! impl_word {
+    ($($vector:ident),*) => {$(
+        impl<S: Simd> Word for $vector<S> {
+            #[inline(always)]
+            fn rotate<const RIGHT: u32, const LEFT: u32>(self) -> Self {
+                const { assert!(RIGHT + LEFT == u32::BITS) };
+                (self >> RIGHT) | (self << LEFT)
+            }
+        }
+    )*};
 }
+impl_word!(u32x4, u32x8, u32x16);
 
 /// One round, with the sum of its constant and its word of the schedule (FIPS 180-4, section
 /// 6.2.2).
@@ -126,7 +138,7 @@ fn round<W: Word>([a, b, c, d, e, f, g, h]: [W; 8], input: W) -> [W; 8] {
 /// Word `number` of the message schedule. `recent` has the 16 words before it, each at its number
 /// modulo 16.
 #[inline(always)]
-fn next_word<S: Simd>(recent: &[u32x16<S>; 16], number: usize) -> u32x16<S> {
+fn next_word<W: Word + Shr<u32, Output = W>>(recent: &[W; 16], number: usize) -> W {
     let [early, late] = [recent[(number + 1) % 16], recent[(number + 14) % 16]];
     let low = early.rotate::<7, 25>() ^ early.rotate::<18, 14>() ^ (early >> 3);
     let high = late.rotate::<17, 15>() ^ late.rotate::<19, 13>() ^ (late >> 10);
@@ -144,34 +156,45 @@ fn begin<const DONE: usize>(start: &[u32; 8], words: &[[u32; LANES]; 16]) -> [u3
     state.map(|word| word.0)
 }
 
+/// Takes as many blocks at a time as one register has lanes, so that the state stays in registers.
 #[inline(always)]
-fn compress_with<S: Simd, const DONE: usize>(
+fn compress_with<S: Simd<u32s: Word>, const DONE: usize>(
     simd: S,
     start: &[u32; 8],
     words: &[[u32; LANES]; 16],
 ) -> [[u32; LANES]; 8] {
-    let splat = |word: u32| u32x16::splat(simd, word);
-    let mut state = begin::<DONE>(start, words).map(splat);
-    let mut schedule = words.each_ref().map(|lanes| u32x16::from_slice(simd, lanes));
-    for (sixteen, constants) in ROUNDS.iter().enumerate() {
-        for (number, constant) in constants.iter().enumerate() {
-            if sixteen > 0 {
-                schedule[number] = next_word(&schedule, number);
-            }
-            if sixteen > 0 || number >= DONE {
-                state = round(state, splat(*constant) + schedule[number]);
-            }
-        }
-    }
+    let splat = |word: u32| S::u32s::splat(simd, word);
+    let shared = begin::<DONE>(start, words).map(splat);
     let mut out = [[0; LANES]; 8];
-    for (out, (word, start)) in out.iter_mut().zip(state.into_iter().zip(start)) {
-        *out = (word + splat(*start)).into();
+    for first in (0..LANES).step_by(S::u32s::LEN) {
+        let lanes = first..first + S::u32s::LEN;
+        let mut state = shared;
+        let mut schedule = [splat(0); 16];
+        for (vector, word) in schedule.iter_mut().zip(words) {
+            *vector = S::u32s::from_slice(simd, &word[lanes.clone()]);
+        }
+
+        for (sixteen, constants) in ROUNDS.iter().enumerate() {
+            unroll!(number in 0..16 => {
+                if sixteen > 0 {
+                    schedule[number] = next_word(&schedule, number);
+                }
+                if sixteen > 0 || number >= DONE {
+                    state = round(state, splat(constants[number]) + schedule[number]);
+                }
+            });
+        }
+
+        for (out, (word, start)) in out.iter_mut().zip(state.iter().zip(start)) {
+            (*word + splat(*start)).store_slice(&mut out[lanes.clone()]);
+        }
     }
     out
 }
 
 /// Compresses consecutive blocks of one message. Their rounds depend on each other, but their
 /// message schedules do not, so those are computed in the lanes.
+#[cfg(target_arch = "x86_64")]
 #[inline(always)]
 fn compress_chain(simd: Avx2, state: &mut [u32; 8], batches: &[[[u8; 64]; LANES]]) {
     let mut inputs = Zeroizing::new([[0; LANES]; 64]);
@@ -207,8 +230,11 @@ fn compress_chain(simd: Avx2, state: &mut [u32; 8], batches: &[[[u8; 64]; LANES]
 }
 
 /// Compresses the leading blocks for which the lanes beat the library, and returns the others.
+/// One message has a single chain of rounds, which SHA-256 instructions compute faster.
+#[cfg(target_arch = "x86_64")]
 pub(super) fn compress_prefix<'a>(state: &mut [u32; 8], blocks: &'a [[u8; 64]]) -> &'a [[u8; 64]] {
     if let (batches @ [_, ..], rest) = blocks.as_chunks()
+        && !std::arch::is_x86_feature_detected!("sha")
         && let Some(Vectors::Avx2(simd)) = Vectors::detect()
     {
         simd.vectorize(
@@ -224,20 +250,34 @@ pub(super) fn compress_prefix<'a>(state: &mut [u32; 8], blocks: &'a [[u8; 64]]) 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Vectors {
     /// Sixteen lanes, with rotations.
+    #[cfg(target_arch = "x86_64")]
     Avx512(Avx512),
-    /// Eight lanes: for processors without instructions for SHA-256.
+    /// Eight lanes.
+    #[cfg(target_arch = "x86_64")]
     Avx2(Avx2),
+    /// Four lanes.
+    #[cfg(target_arch = "wasm32")]
+    Simd128(WasmSimd128),
 }
 
 impl Vectors {
     /// Returns the instruction set to use, if any.
     pub(super) fn detect() -> Option<Self> {
+        Self::supported().next()
+    }
+
+    /// The instruction sets of this processor, the fastest first.
+    fn supported() -> impl Iterator<Item = Self> {
         let level = Level::new();
-        match level.as_avx512() {
-            Some(vectors) => Some(Self::Avx512(vectors)),
-            None if std::arch::is_x86_feature_detected!("sha") => None,
-            None => level.as_avx2().map(Self::Avx2),
-        }
+        let kinds = [
+            #[cfg(target_arch = "x86_64")]
+            level.as_avx512().map(Self::Avx512),
+            #[cfg(target_arch = "x86_64")]
+            level.as_avx2().map(Self::Avx2),
+            #[cfg(target_arch = "wasm32")]
+            level.as_wasm_simd128().map(Self::Simd128),
+        ];
+        kinds.into_iter().flatten()
     }
 
     /// The states that 16 blocks lead to from `start`. Word by word, the words of all blocks side
@@ -248,14 +288,18 @@ impl Vectors {
         words: &[[u32; LANES]; 16],
     ) -> [[u32; LANES]; 8] {
         match self {
+            #[cfg(target_arch = "x86_64")]
             Self::Avx512(simd) => simd.vectorize(
                 #[inline(always)]
                 || compress_with::<_, DONE>(simd, start, words),
             ),
+            #[cfg(target_arch = "x86_64")]
             Self::Avx2(simd) => simd.vectorize(
                 #[inline(always)]
                 || compress_with::<_, DONE>(simd, start, words),
             ),
+            #[cfg(target_arch = "wasm32")]
+            Self::Simd128(simd) => compress_with::<_, DONE>(simd, start, words),
         }
     }
 }
@@ -268,6 +312,7 @@ mod tests {
     use super::*;
 
     /// Also runs on processors for which `compress_prefix` prefers the library.
+    #[cfg(target_arch = "x86_64")]
     #[test]
     fn a_chain_of_blocks_agrees_with_the_library() {
         let Some(simd) = Level::new().as_avx2() else { return };
@@ -280,11 +325,9 @@ mod tests {
 
     #[test]
     fn every_kind_of_vector_agrees_with_the_library() {
-        let level = Level::new();
-        let kinds = [level.as_avx512().map(Vectors::Avx512), level.as_avx2().map(Vectors::Avx2)];
         let bytes = crate::testing::bytes(3, LANES * 64);
         let mut blocks: Vec<[u8; 64]> = bytes.as_chunks().0.to_vec();
-        for vectors in kinds.into_iter().flatten() {
+        for vectors in Vectors::supported() {
             for done in [0, 8] {
                 let first = blocks[0];
                 blocks
