@@ -16,6 +16,9 @@ if [ ! -d "$(rustc --print target-libdir --target "$target")" ]; then
   PATH=$toolchain/bin:$PATH
 fi
 if [ "${1:-}" = --check ]; then exit; fi
+# Without `cpubits`, k256 uses 64-bit limbs, whose products WebAssembly cannot compute in one instruction.
+speed="'-Ctarget-feature=+simd128', '--cfg=cpubits=\"32\"'"
 # The locations of panics would put the builder's folders into a published module.
+paths="'--remap-path-prefix=${PWD%/*}=quorate', '--remap-path-prefix=${CARGO_HOME:-$HOME/.cargo}=cargo'"
 exec cargo "${1:?name a cargo command}" --locked --target "$target" --target-dir target/wasm \
-  --config "target.$target.rustflags=['--remap-path-prefix=${PWD%/*}=quorate', '--remap-path-prefix=${CARGO_HOME:-$HOME/.cargo}=cargo']" "${@:2}"
+  --config "target.$target.rustflags=[$speed, $paths]" "${@:2}"

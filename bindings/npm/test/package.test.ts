@@ -16,9 +16,9 @@ test("the first example has fewer than 30 lines", () => {
   assert.ok(readFileSync("examples/first-signature.ts", "utf8").trim().split("\n").length < 30);
 });
 
-test("the module has at most 715 kB gzipped", () => {
+test("the module has less than 680 kB gzipped", () => {
   const size = gzipSync(readFileSync("wasm/quorate_device_bg.wasm")).length;
-  assert.ok(size <= 715_000, `${size} bytes`);
+  assert.ok(size < 680_000, `${size} bytes`);
 });
 
 test("the tarball signs in a new Vite project without configuration, after an interrupted creation", async (t) => {

@@ -11,6 +11,7 @@ import { ref } from "@vue/reactivity";
 import { chromium, type Page } from "playwright-core";
 import { GuardianKey } from "quorate-wallet";
 import { launch, launchOptions, servePage } from "./support/browser.js";
+import { signInProcess } from "./support/process.js";
 import { folder, newDevice } from "./support/server.js";
 import { assertSigns, cardOf, createWallet, fails, guardians, keys } from "./support/wallets.js";
 
@@ -69,6 +70,12 @@ test("a browser that can never run the wallet gives unsupported", async () => {
   const old = await pageWith({});
   await old.evaluate("delete URL.canParse");
   assert.equal(await openIn(old), "opens");
+});
+
+// On x86-64, V8 has WebAssembly SIMD only with SSE4.1.
+test("an engine without SIMD gives unsupported, and says so", { skip: process.arch !== "x64" }, async () => {
+  const outcome = await signInProcess(newDevice(), { flags: ["--no-enable-sse4-1"] });
+  assert.match(outcome, /^unsupported: WebAssembly SIMD is missing/);
 });
 
 test("blocked site data gives unsupported", async (t) => {

@@ -1,9 +1,11 @@
 import { messageOf } from "../error.js";
+import { FetchClient } from "../worker/http.js";
 import { serve } from "../worker/serve.js";
 import { IndexedDbSlot } from "./slot.js";
 
 const receive = serve({
   module: (url) => fetch(url ?? new URL("../../wasm/quorate_device_bg.wasm", import.meta.url)),
+  http: ({ url, credentials }) => new FetchClient(url, credentials),
   slot: ({ store = "quorate-wallet", name }) => new IndexedDbSlot(store, name),
   respond: (response) => postMessage(response),
 });

@@ -1,4 +1,14 @@
-export class HttpClient {
+export type HttpReply = [status: number, body: Uint8Array];
+
+/** Posts to one server. It verifies certificates, and follows no redirect. */
+export interface HttpClient {
+  /** The login of the running call. */
+  headers: Record<string, string>;
+  /** The limits cover the whole response. */
+  post(path: string, body: Uint8Array<ArrayBuffer>, timeoutMs: number, maxBytes: number): Promise<HttpReply>;
+}
+
+export class FetchClient implements HttpClient {
   headers: Record<string, string> = {};
 
   constructor(
@@ -6,13 +16,7 @@ export class HttpClient {
     private readonly credentials: RequestCredentials | undefined,
   ) {}
 
-  /** Returns the status and the body. The limits cover the whole response. */
-  async post(
-    path: string,
-    body: Uint8Array<ArrayBuffer>,
-    timeoutMs: number,
-    maxBytes: number,
-  ): Promise<[number, Uint8Array]> {
+  async post(path: string, body: Uint8Array<ArrayBuffer>, timeoutMs: number, maxBytes: number): Promise<HttpReply> {
     const controller = new AbortController();
     const timer = setTimeout(() => controller.abort(new Error("timed out")), timeoutMs);
     try {

@@ -2,16 +2,19 @@ import initialize, { DeviceHandle, GuardianHandle, type InitInput } from "../../
 import { messageOf, WalletError } from "../error.js";
 import type { DeviceSettings, Failure, NumberedRequest, WorkerRequest, WorkerResponse } from "../messages.js";
 import { unlessLate } from "../timeout.js";
-import { HttpClient } from "./http.js";
+import type { HttpClient } from "./http.js";
 import { EncryptedStore, type Slot } from "./store.js";
 
 /** The server forgets an idle channel after two minutes. */
 const IDLE_MS = 110_000;
 /** A read waits this long for earlier calls, which a stalled server can hold up. */
 const READ_WAIT_MS = 1_000;
+/** The module `(module (type (func (param v128))))`. */
+const SIMD_PROBE = Uint8Array.of(0, 97, 115, 109, 1, 0, 0, 0, 1, 5, 1, 96, 1, 123, 0);
 
 export interface Platform {
   module(url: string | undefined): Promise<InitInput>;
+  http(settings: DeviceSettings): HttpClient;
   slot(settings: DeviceSettings): Slot;
   respond(response: WorkerResponse): void;
 }
@@ -24,8 +27,15 @@ interface OpenDevice {
   slot: Slot;
 }
 
-async function openDevice(settings: DeviceSettings, platform: Platform): Promise<OpenDevice> {
-  const [http, slot] = [new HttpClient(settings.url, settings.credentials), platform.slot(settings)];
+async function loadModule(url: string | undefined, platform: Platform): Promise<void> {
+  if (!WebAssembly.validate(SIMD_PROBE)) {
+    throw new WalletError("unsupported", "WebAssembly SIMD is missing; update the browser, or use a newer device");
+  }
+  await initialize({ module_or_path: platform.module(url) });
+}
+
+async function openDevice(settings: DeviceSettings, http: HttpClient, platform: Platform): Promise<OpenDevice> {
+  const slot = platform.slot(settings);
   const store = await EncryptedStore.open(slot, settings.name, settings.secret);
   const host = {
     sleep: (durationMs: number) => new Promise((resolve) => setTimeout(resolve, durationMs)),
@@ -66,12 +76,15 @@ export function serve(platform: Platform): (request: NumberedRequest) => void {
 
   async function answer(request: WorkerRequest): Promise<unknown> {
     switch (request.kind) {
-      case "openDevice":
-        await initialize({ module_or_path: platform.module(request.moduleUrl) });
-        device = await openDevice(request.settings, platform);
+      case "openDevice": {
+        // In Node, the module's loader loads undici, which would change the choice of the client.
+        const http = platform.http(request.settings);
+        await loadModule(request.moduleUrl, platform);
+        device = await openDevice(request.settings, http, platform);
         return;
+      }
       case "openGuardian":
-        await initialize({ module_or_path: platform.module(request.moduleUrl) });
+        await loadModule(request.moduleUrl, platform);
         guardian = new GuardianHandle(request.seed);
         request.seed.fill(0);
         return;
