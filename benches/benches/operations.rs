@@ -1,14 +1,10 @@
-//! Benchmarks each operation of each contestant with Criterion, which reports confidence intervals,
-//! outliers and the change since the last run. `ratios.rs` defines the operations.
+//! Benchmarks each step of Quorate's threshold ECDSA with Criterion, which reports confidence
+//! intervals, outliers and the change since the last run. `benches/peers` has FROST's steps.
 //!
 //! Run it with `cargo bench -p benches --bench operations`. With `-- --test` everything runs once;
-//! another argument filters by name, as in `-- "taproot 2 of 3: round 2/quorate"`. Times are thread
-//! CPU time, not wall-clock time.
-#![expect(
-    clippy::expect_used,
-    clippy::indexing_slicing,
-    reason = "a benchmark should stop on any failure"
-)]
+//! another argument filters by name, as in `-- "2 of 3: respond"`. Times are thread CPU time, not
+//! wall-clock time.
+#![expect(clippy::expect_used, reason = "a benchmark should stop on any failure")]
 
 use std::time::Duration;
 
@@ -24,8 +20,6 @@ mod ecdsa;
 #[expect(clippy::arithmetic_side_effects, reason = "a benchmark counts runs and bytes")]
 #[path = "contestants/life.rs"]
 mod life;
-#[path = "contestants/suites.rs"]
-mod suites;
 
 fn main() {
     let mut criterion = Criterion::default()
@@ -33,7 +27,7 @@ fn main() {
         .warm_up_time(Duration::from_millis(200))
         .measurement_time(Duration::from_secs(1))
         .configure_from_args();
-    let mut measure = |name: String, contestants: Vec<Contestant<'_>>| {
+    let measure = |name: String, contestants: Vec<Contestant<'_>>| {
         let mut group = criterion.benchmark_group(name);
         for (contestant, mut run) in contestants {
             group.bench_function(contestant, |bencher| {
@@ -42,7 +36,6 @@ fn main() {
         }
         group.finish();
     };
-    ecdsa::for_each_row(&mut measure);
-    suites::for_each_row(|_| true, &mut measure);
+    ecdsa::for_each_row(measure);
     criterion.final_summary();
 }

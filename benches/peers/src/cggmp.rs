@@ -15,8 +15,9 @@ use round_based::state_machine::{ProceedResult, StateMachine};
 use serde::Serialize;
 use sha2::Sha256;
 
+use crate::ecdsa::Peer;
 use crate::life::Pairs;
-use crate::{Cost, Peer, measure};
+use crate::table::{Cost, measure};
 
 type Primes = PregeneratedPrimes<SecurityLevel128>;
 
@@ -137,10 +138,6 @@ impl Cggmp {
 }
 
 impl Peer for Cggmp {
-    fn name(&self) -> &'static str {
-        "cggmp24"
-    }
-
     fn whole(&mut self) -> Option<Cost> {
         let signers: Vec<u16> = (0..self.threshold).collect();
         let data = DataToSign::digest::<Sha256>(b"a message");

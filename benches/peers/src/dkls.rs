@@ -2,14 +2,16 @@
 
 mod runs;
 
-use dkls23::protocols::PartyIndex;
+use dkls23::protocols::re_key::re_key;
+use dkls23::protocols::{Parameters, PartyIndex};
 use dkls23::secp256k1::Party;
 use serde::Serialize;
 
 pub(crate) use self::runs::generate;
 use self::runs::{index, random, sign, size};
+use crate::ecdsa::Peer;
 use crate::life::Pairs;
-use crate::{Cost, Peer, measure};
+use crate::table::{Cost, measure};
 
 pub(crate) struct Dkls {
     threshold: u8,
@@ -21,7 +23,10 @@ impl Dkls {
     pub(crate) fn new(threshold: u16, parties: u16) -> Self {
         let [threshold, parties] =
             [threshold, parties].map(|number| number.try_into().expect("small"));
-        let (keys, _) = generate(threshold, parties);
+        // A dealer skips the base OTs, which would take minutes for nine parties.
+        let parameters = Parameters::new(threshold, parties).expect("parameters");
+        let secret = rand::random::<u128>().into();
+        let (keys, _) = re_key(&parameters, &random(), &secret, None, |_| String::new());
         Self { threshold, parties, keys }
     }
 }
@@ -131,10 +136,6 @@ impl Dkls {
 }
 
 impl Peer for Dkls {
-    fn name(&self) -> &'static str {
-        "dkls23"
-    }
-
     fn whole(&mut self) -> Option<Cost> {
         Some(measure(self.threshold.into(), || sign(&self.keys, self.threshold)))
     }

@@ -9,8 +9,9 @@ use quorate_core::hd::DerivationPath;
 use quorate_core::id::{NodeId, Purpose};
 use quorate_core::testing::{Signers, Simulator, rng};
 
+use crate::ecdsa::Peer;
 use crate::life::{Life, Pairs};
-use crate::{Cost, Peer, measure};
+use crate::table::{Cost, measure};
 
 /// Each node's pair setups, by peer.
 type Setups = BTreeMap<NodeId, BTreeMap<NodeId, PairStatus>>;
@@ -115,10 +116,6 @@ impl Ours {
 }
 
 impl Peer for Ours {
-    fn name(&self) -> &'static str {
-        "quorate"
-    }
-
     fn whole(&mut self) -> Option<Cost> {
         Some(measure(self.threshold, || {
             let (entries, bytes) = self.preprocess();

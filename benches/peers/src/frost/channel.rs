@@ -1,9 +1,8 @@
 //! Authenticated, encrypted transport for ceremonies, for crates that leave it to the caller.
 //!
-//! It uses this workspace's envelopes, one-time keys and identity keys, so that these cost every
+//! It uses Quorate's envelopes, one-time keys and identity keys, so that these cost every
 //! contestant the same. It omits Quorate's additional steps: the commitment before dealing, and
 //! proofs for the higher coefficients and the sending key.
-#![expect(clippy::arithmetic_side_effects, reason = "group operations wrap by definition")]
 
 use std::collections::BTreeMap;
 

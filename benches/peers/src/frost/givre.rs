@@ -74,10 +74,6 @@ impl Givre {
 }
 
 impl Peer for Givre {
-    fn name(&self) -> &'static str {
-        "givre"
-    }
-
     fn round1(&mut self) -> Duration {
         timed(|| commit::<Ed25519>(&mut self.source, &self.shares[0])).1
     }

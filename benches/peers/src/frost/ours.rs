@@ -1,4 +1,4 @@
-//! This workspace's FROST.
+//! Quorate's FROST.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -107,10 +107,6 @@ impl Ours {
 }
 
 impl Peer for Ours {
-    fn name(&self) -> &'static str {
-        "quorate"
-    }
-
     fn round1(&mut self) -> Duration {
         let share = &self.simulator.output(1).share;
         timed(|| frost::commit(share, &mut self.source.0)).1

@@ -1,4 +1,16 @@
-//! The FROST contestants: every suite's implementations behind one trait, and their common steps.
+//! The rows of FROST, for Ed25519 and Taproot.
+//!
+//! `round 1`, `round 2` and `aggregate` are the work of one party: round 2 contains everything that
+//! a signer has to compute from the list of commitments, aggregation everything that a coordinator
+//! has to. `whole` is the work of `threshold` signers and one coordinator together, with values
+//! handed over as they are; `whole, over bytes` also encodes what is sent and decodes and validates
+//! it at every receiver.
+//!
+//! `keygen`, `refresh` (new shares for the same parties) and `reshare` (for two parties more, with
+//! a threshold one higher) are the work of all parties. Ours signs, encrypts and echoes every
+//! message and ends with a certificate, which the others leave to the caller; in the `certified`
+//! rows they are given that too. The crates of the Zcash Foundation can refresh but not reshare,
+//! givre neither.
 
 mod channel;
 mod givre;
@@ -8,7 +20,7 @@ mod zcash;
 
 use std::time::Duration;
 
-use benches::Contestant;
+use crate::table::{Cost, Library, Table};
 
 /// The message to sign.
 const MESSAGE: &[u8] = b"Thirty-two bytes, as a digest is";
@@ -16,8 +28,6 @@ const MESSAGE: &[u8] = b"Thirty-two bytes, as a digest is";
 /// One implementation with the shares of one key. Each method runs an operation once and returns
 /// its duration.
 pub(crate) trait Peer {
-    /// The crate's name.
-    fn name(&self) -> &'static str;
     /// One signer's first round.
     fn round1(&mut self) -> Duration;
     /// One signer's second round.
@@ -59,48 +69,33 @@ const STEPS: [(&str, Step); 10] = [
 /// Threshold and parties.
 const SIZES: [(u16, u16); 3] = [(2, 3), (3, 5), (5, 9)];
 
-type Make = fn(u16, u16) -> Vec<Box<dyn Peer>>;
+type Make = fn(u16, u16) -> Vec<Library<dyn Peer>>;
 
 const SUITES: [(&str, Make); 2] = [
     ("ed25519", |threshold, parties| {
         vec![
-            Box::new(ours::Ours::ed25519(threshold, parties)),
-            Box::new(givre::Givre::new(threshold, parties)),
-            Box::new(zcash::ed25519::Zcash::new(threshold, parties)),
+            ("quorate", Box::new(ours::Ours::ed25519(threshold, parties))),
+            ("givre", Box::new(givre::Givre::new(threshold, parties))),
+            ("frost-ed25519", Box::new(zcash::ed25519::Zcash::new(threshold, parties))),
         ]
     }),
     ("taproot", |threshold, parties| {
         vec![
-            Box::new(ours::Ours::taproot(threshold, parties)),
-            Box::new(zcash::taproot::Zcash::new(threshold, parties)),
+            ("quorate", Box::new(ours::Ours::taproot(threshold, parties))),
+            ("frost-secp256k1-tr", Box::new(zcash::taproot::Zcash::new(threshold, parties))),
         ]
     }),
 ];
 
-/// Calls `measure` for every row that `admits` selects, with its name and the contestants that
-/// support its step.
-pub(crate) fn for_each_row(
-    admits: impl Fn(&str) -> bool,
-    mut measure: impl FnMut(String, Vec<Contestant<'_>>),
-) {
+pub(crate) fn compare(table: &Table) {
+    let steps = STEPS.map(|(name, step)| {
+        let cost = |time| Cost { time, bytes: None };
+        (name, move |peer: &mut (dyn Peer + 'static)| step(peer).map(cost))
+    });
     for (suite, make) in SUITES {
         for (threshold, parties) in SIZES {
-            let row = |(step, run)| (format!("{suite} {threshold} of {parties}: {step}"), run);
-            let rows = STEPS.map(row).into_iter();
-            let mut rows = rows.filter(|(name, _)| admits(name)).peekable();
-            if rows.peek().is_none() {
-                continue;
-            }
-            let mut peers = make(threshold, parties);
-            for (name, run) in rows {
-                let able = peers.iter_mut().filter_map(|peer| -> Option<Contestant<'_>> {
-                    run(peer.as_mut())?;
-                    let name = peer.name();
-                    let again = move || run(peer.as_mut()).unwrap_or_default();
-                    Some((name, Box::new(again)))
-                });
-                measure(name, able.collect());
-            }
+            let prefix = format!("{suite} {threshold} of {parties}");
+            table.print_rows(&prefix, &steps, || make(threshold, parties));
         }
     }
 }
