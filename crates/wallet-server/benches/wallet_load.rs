@@ -1,14 +1,18 @@
-//! Signatures per processor second and memory per channel, with many wallets and open channels.
+//! Signatures per processor second, commits per signature and memory per channel, with many wallets
+//! and open channels. `--json` prints one JSON object for each scheme.
 //!
 //! The server is a child process, so the figures exclude the devices. They include SQLite, but not
 //! a PostgreSQL server or TLS. `docs/reference/benchmarks.md` lists the settings. Linux only.
 #![expect(
     clippy::arithmetic_side_effects,
+    clippy::print_stderr,
     clippy::print_stdout,
     clippy::unwrap_used,
     reason = "a benchmark prints its results, and a panic fails it"
 )]
 
+#[path = "wallet_load/commits.rs"]
+mod commits;
 #[path = "../tests/memory_store.rs"]
 mod memory_store;
 
@@ -32,11 +36,14 @@ use quorate_wallet_server::{
     Backend, Database, HttpClient, ServerConfig, ServerSecret, SigningBatch, Storage, WalletServer,
 };
 use rustix::time::{ClockId, clock_gettime};
+use serde_json::{Value, json};
 
+use self::commits::CommitCounter;
 use self::memory_store::MemoryStore;
 
 /// Requests in flight.
 const CONCURRENCY: usize = 16;
+const STORES: [&str; 2] = ["DATABASE", "VAULT"];
 
 type Device = Party<MemoryStore, RemoteTransport<HttpClient>>;
 
@@ -62,10 +69,13 @@ fn size(name: &str, smoke: usize, full: usize) -> usize {
     env::var(format!("QUORATE_BENCH_{name}")).map_or(default, |value| value.parse().unwrap()).max(1)
 }
 
+fn postgres_url(store: &str) -> Option<String> {
+    env::var(format!("QUORATE_BENCH_{store}")).ok()
+}
+
 async fn open_storage(folder: &Path) -> Storage {
-    let [database, vault] = ["DATABASE", "VAULT"].map(|name| {
-        let url = env::var(format!("QUORATE_BENCH_{name}"));
-        url.map_or_else(|_| Database::sqlite(folder.join(name)), Database::postgres)
+    let [database, vault] = STORES.map(|name| {
+        postgres_url(name).map_or_else(|| Database::sqlite(folder.join(name)), Database::postgres)
     });
     Storage::open(database, vault, ServerSecret::from_bytes([1; 32].into())).await.unwrap()
 }
@@ -162,9 +172,10 @@ fn wallet_name(number: usize) -> String {
 async fn measure(
     folder: &Path,
     storage: &Storage,
+    counter: &CommitCounter,
     scheme: Scheme,
     devices: &mut [(String, Device)],
-) {
+) -> Value {
     let (count, batch, rounds) = (devices.len(), size("BATCH", 1, 1), size("ROUNDS", 1, 5));
     // A new process, whose heap has no free space left over from key generation.
     let mut server = ServerProcess::start(folder);
@@ -184,19 +195,24 @@ async fn measure(
     };
     // The first ECDSA batch also completes the base OTs.
     sign_on_all(0).await;
+    let position = counter.position();
     let (opened, started) = (server.processor_seconds(), Instant::now());
     for round in 1..=rounds {
         sign_on_all(round).await;
     }
+    let (elapsed, signed) = (started.elapsed(), server.processor_seconds());
+
     let float = |value: usize| f64::from(u32::try_from(value).unwrap());
     let signatures = float(count * batch * rounds);
-    println!(
-        "| {scheme:?} | {batch} | {:.0} | {:.0} | {:.1} | {} |",
-        signatures / (server.processor_seconds() - opened),
-        signatures / started.elapsed().as_secs_f64(),
-        (opened - before) * 1000.0 / float(count),
-        server.resident_kib().saturating_sub(empty_kib) / count,
-    );
+    json!({
+        "scheme": format!("{scheme:?}"),
+        "in_flight": CONCURRENCY.min(count),
+        "signatures_per_processor_second": signatures / (signed - opened),
+        "signatures_per_second": signatures / elapsed.as_secs_f64(),
+        "commits_per_signature": f64::from(counter.commits_since(&position)) / signatures,
+        "processor_ms_to_connect_and_sign": (opened - before) * 1000.0 / float(count),
+        "kib_per_channel": server.resident_kib().saturating_sub(empty_kib) / count,
+    })
 }
 
 #[tokio::main]
@@ -209,7 +225,8 @@ async fn main() {
     let wallets = size("WALLETS", 10, 100_000).max(kinds.len() * channels);
     let folder = tempfile::tempdir().unwrap();
     let storage = open_storage(folder.path()).await;
-    println!("{wallets} stored wallets, {channels} open channels");
+    let counter = CommitCounter::open(folder.path());
+    eprintln!("storing {wallets} wallets, of which {channels} sign with each scheme");
 
     let (server, mut names) = (ServerProcess::start(folder.path()), (0..).map(wallet_name));
     let mut groups = Vec::new();
@@ -220,11 +237,9 @@ async fn main() {
     drop(server);
     copy_wallet(&storage, &wallet_name(0), groups.len() * channels..wallets).await;
 
-    println!(
-        "| scheme | batch | signatures/s per server core | signatures/s, one device thread \
-         | server ms to connect and sign once | KiB per channel |\n|---|--:|--:|--:|--:|--:|"
-    );
+    let is_json = env::args().any(|argument| argument == "--json");
     for (scheme, mut devices) in groups {
-        measure(folder.path(), &storage, scheme, &mut devices).await;
+        let result = measure(folder.path(), &storage, &counter, scheme, &mut devices).await;
+        if is_json { println!("{result}") } else { println!("{result:#}") }
     }
 }
