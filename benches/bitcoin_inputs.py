@@ -113,7 +113,7 @@ class TrialCluster:
         command = [self.program, *arguments.split(), "--json", "--quiet"]
         run = subprocess.run(command, cwd=self.folder, capture_output=True, text=True, check=False)
         if run.returncode != 0:
-            sys.exit(f"{' '.join(command)} failed:\n{run.stdout}{run.stderr}")
+            raise RuntimeError(f"{' '.join(command)} failed:\n{run.stdout}{run.stderr}")
         return json.loads(run.stdout)
 
     def create_wallets(self) -> dict[str, str]:
@@ -156,6 +156,20 @@ class TrialCluster:
         return self.seconds_when_idle() - before
 
 
+def measure_in_turns(builds: dict[str, str], sizes: list[int], runs: int) -> dict[tuple[str, int, str], float]:
+    """Returns the median seconds by address type, number of inputs and build."""
+    samples: dict[tuple[str, int, str], list[float]] = defaultdict(list)
+    with ExitStack() as cleanup:
+        clusters = {name: TrialCluster(program, cleanup) for name, program in builds.items()}
+        # Equal payments follow each other, because each may use entries that the last has left.
+        for scheme, inputs, run in product(SCHEMES, sizes, range(runs)):
+            for name, cluster in clusters.items():
+                took = cluster.pay(scheme, inputs)
+                print(f"run {run + 1}: {inputs} {scheme} {name}: {took:.2f} s", file=sys.stderr)
+                samples[SCHEMES[scheme], inputs, name].append(took)
+    return {case: statistics.median(taken) for case, taken in samples.items()}
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("builds", nargs="+", metavar="NAME=PROGRAM")
@@ -164,19 +178,12 @@ def main() -> None:
     options = parser.parse_args()
     if not all("=" in build for build in options.builds):
         parser.error("name each build, such as new=target/release/quorate")
-    samples: dict[tuple[str, int, str], list[float]] = defaultdict(list)
-    with ExitStack() as cleanup:
-        builds = (build.split("=", 1) for build in options.builds)
-        clusters = {name: TrialCluster(program, cleanup) for name, program in builds}
-        # Equal payments follow each other, because each may use entries that the last has left.
-        for scheme, inputs, run in product(SCHEMES, options.inputs, range(options.runs)):
-            for name, cluster in clusters.items():
-                took = cluster.pay(scheme, inputs)
-                print(f"run {run + 1}: {inputs} {scheme} {name}: {took:.2f} s", file=sys.stderr)
-                samples[SCHEMES[scheme], inputs, name].append(took)
+
+    builds = dict(build.split("=", 1) for build in options.builds)
+    medians = measure_in_turns(builds, options.inputs, options.runs)
     print("| type | inputs | build | processor time |\n|---|---|---|---|")
-    for (kind, inputs, name), taken in samples.items():
-        print(f"| {kind} | {inputs} | {name} | {statistics.median(taken):.2f} s |")
+    for (kind, inputs, name), seconds in medians.items():
+        print(f"| {kind} | {inputs} | {name} | {seconds:.2f} s |")
 
 
 if __name__ == "__main__":

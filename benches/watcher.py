@@ -17,11 +17,17 @@ import time
 import tomllib
 import urllib.request
 from pathlib import Path
-from typing import Any
+from typing import Any, TypedDict
 
-SIZES = (1_000, 100_000)
+SIZES = [1_000, 100_000]
 BLOCKS, TRANSACTIONS = 100, 20
 TIMEOUT_SECONDS = 900
+
+
+class Cost(TypedDict):
+    addresses: int
+    ms_per_block: float
+    megabytes: float
 
 
 def call(url: str, method: str, *params: object) -> Any:
@@ -55,7 +61,7 @@ class Watcher:
         deadline = time.monotonic() + TIMEOUT_SECONDS
         while self.height() < height:
             if self.process.poll() is not None or time.monotonic() > deadline:
-                sys.exit(f"the watcher did not reach block {height}")
+                raise RuntimeError(f"the watcher did not reach block {height}")
             time.sleep(1)
 
     def seconds(self) -> float:
@@ -66,11 +72,11 @@ class Watcher:
         return int(Path(f"/proc/{self.process.pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE") / 1e6
 
 
-def measure(quorate: str, cluster: Path, url: str, watchers: list[Watcher]) -> None:
+def follow(quorate: str, cluster: Path, url: str, sizes: list[int], watchers: list[Watcher]) -> list[Cost]:
     call(url, "evm_mine")
     call(url, "evm_setIntervalMining", 0)
     call(url, "evm_setAutomine", False)
-    watchers.extend(Watcher(quorate, cluster, url, size) for size in SIZES)
+    watchers.extend(Watcher(quorate, cluster, url, size) for size in sizes)
     height = int(call(url, "eth_blockNumber"), 16)
     for watcher in watchers:
         watcher.wait_for(height)
@@ -81,12 +87,13 @@ def measure(quorate: str, cluster: Path, url: str, watchers: list[Watcher]) -> N
         call(url, "evm_mine")
     for watcher in watchers:
         watcher.wait_for(height + BLOCKS)
-    costs = [(watcher.seconds() - start) / BLOCKS for watcher, start in zip(watchers, before, strict=True)]
-    for size, watcher, cost in zip(SIZES, watchers, costs, strict=True):
-        print(f"{size:>7} addresses: {cost * 1000:5.1f} ms per block, ratio {cost / costs[0]:.2f}, {watcher.megabytes():.0f} MB")
+    return [
+        Cost(addresses=size, ms_per_block=(watcher.seconds() - start) * 1000 / BLOCKS, megabytes=watcher.megabytes())
+        for size, watcher, start in zip(sizes, watchers, before, strict=True)
+    ]
 
 
-def main(quorate: str) -> None:
+def measure(quorate: str, sizes: list[int]) -> list[Cost]:
     with tempfile.TemporaryDirectory() as directory:
         cluster, connection = Path(directory, "cluster"), Path(directory, "connection.toml")
         demo = [quorate, "demo", "--chain", "--keep-running", "--dir", str(cluster), "--connection", str(connection)]
@@ -94,11 +101,12 @@ def main(quorate: str) -> None:
         started = tomllib.loads(connection.read_text())
         watchers: list[Watcher] = []
         try:
-            measure(quorate, cluster, started["rpc_url"], watchers)
+            return follow(quorate, cluster, started["rpc_url"], sizes, watchers)
         finally:
             for pid in [int(pid) for pid in started["pids"].split()] + [watcher.process.pid for watcher in watchers]:
                 os.kill(pid, signal.SIGKILL)
 
 
 if __name__ == "__main__":
-    main(sys.argv[1])
+    for cost in measure(sys.argv[1], SIZES):
+        print(f"{cost['addresses']:>7} addresses: {cost['ms_per_block']:5.1f} ms per block, {cost['megabytes']:.0f} MB")

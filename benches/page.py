@@ -1,0 +1,253 @@
+"""Writes saved results between the `measured:` comments of the benchmarks page and the README."""
+
+import re
+import sys
+from collections.abc import Callable, Iterable
+from pathlib import Path
+
+import charts
+import service
+from charts import duration, number, size
+from machine import ROOT
+from sections import ECDSA_ROWS, FROST_ROWS, Results
+
+PAGE, README = Path("docs/reference/benchmarks.md"), Path("README.md")
+BLOCK = re.compile(r"(<!-- measured: (\w+) -->\n)(.*?)(\n<!-- end -->)", re.DOTALL)
+NOT_MEASURED = "Not measured."
+HEADLINE_IN_FLIGHT = 64
+
+ECDSA_LIBRARIES = ["quorate", "dkls23", "cggmp24"]
+FROST_LIBRARIES = ["quorate", "frost-ed25519", "frost-secp256k1-tr", "givre"]
+WALLET_SCHEMES = {"Ed25519": "Ed25519", "EcdsaKeccak256": "ECDSA"}
+
+# The results of each section that was measured.
+Sections = dict[str, Results]
+
+
+def table(header: list[str], rows: Iterable[list[str]]) -> str:
+    lines = [f"| {' | '.join(cells)} |" for cells in [header, *rows]]
+    return "\n".join([lines[0], "|" + "---|" * len(header), *lines[1:]])
+
+
+def times(theirs: float, ours: float) -> str:
+    return f"{number(theirs / ours)}x"
+
+
+def costs_of(results: Results, row: str) -> dict[str, Results]:
+    return {it["library"]: it for it in results["costs"] if it["row"] == row}
+
+
+def comparison(results: Results, title: str, rows: dict[str, str], libraries: list[str]) -> str:
+    def cell(library: str, costs: dict[str, Results]) -> str:
+        if library not in costs:
+            return "-"
+        cost = costs[library]
+        text = duration(cost["ms"])
+        if len(costs) > 1 and cost["ms"] == min(it["ms"] for it in costs.values()):
+            text = f"**{text}**"
+        if library != "quorate":
+            text += f" ({times(cost['ms'], costs['quorate']['ms'])})"
+        return text + (f", {size(cost['bytes'])}" if cost["bytes"] else "")
+
+    header = [title, *(f"{it} {results['versions'].get(it, '')}".strip() for it in libraries)]
+    return table(
+        header, ([name, *(cell(it, costs_of(results, row)) for it in libraries)] for row, name in rows.items())
+    )
+
+
+def summary(sections: Sections) -> str:
+    costs = costs_of(sections["ecdsa"], "ecdsa 2 of 3: whole")
+    points = sections["service"]["points"]
+    level = max(it["in_flight"] for it in points if it["in_flight"] <= HEADLINE_IN_FLIGHT)
+    rates = {it["scheme"]: it["per_second"] for it in points if it["in_flight"] == level}
+    return (
+        f"On {sections['run']['machine']['Processor']}, a 2-of-3 ECDSA signature takes "
+        f"{duration(costs['quorate']['ms'])} of CPU time per signer "
+        f"(`dkls23`: {duration(costs['dkls23']['ms'])}).\n"
+        f"A whole cluster there signs {rates['ecdsa']:,.0f} ECDSA or {rates['ed25519']:,.0f} Ed25519 payments a second."
+    )
+
+
+def method(sections: Sections) -> str:
+    run = sections["run"]
+    rows = [*map(list, run["machine"].items()), ["Commit", ", ".join(run["commits"])]]
+    return table(["Machine and build", ""], rows)
+
+
+def ecdsa(sections: Sections) -> str:
+    chart = "![Time and bytes of each library, for a 2-of-3 key](peers.svg)"
+    return f"{chart}\n\n{comparison(sections['ecdsa'], '2 of 3, unless stated', ECDSA_ROWS, ECDSA_LIBRARIES)}"
+
+
+def frost(sections: Sections) -> str:
+    return comparison(sections["frost"], "2 of 3", FROST_ROWS, FROST_LIBRARIES)
+
+
+def wallet(sections: Sections) -> str:
+    runs = [sections["wallet-sqlite"], *filter(None, [sections.get("wallet-postgres")])]
+    load = runs[0]["load"]
+    text = (
+        f"Of {load['WALLETS']:,} stored wallets, {load['CHANNELS']} sign {load['ROUNDS']} times with each scheme, "
+        f"with {runs[0]['schemes'][0]['in_flight']} requests in flight."
+    )
+
+    columns = {
+        "signatures per processor second": "signatures_per_processor_second",
+        "commits per signature": "commits_per_signature",
+        "processor ms to connect and sign once": "processor_ms_to_connect_and_sign",
+    }
+    rows = (
+        [run["database"], WALLET_SCHEMES[it["scheme"]], *(number(it[key]) for key in columns.values())]
+        for run in runs
+        for it in run["schemes"]
+    )
+    return f"{text}\n\n{table(['database', 'scheme', *columns], rows)}"
+
+
+def npm(sections: Sections) -> str:
+    results = sections["npm"]
+    versions, tasks = results["versions"], results["longestTaskMs"]
+    text = (
+        f"Figures are medians of up to {results['runs']} runs, or {results['slowedRuns']} when slowed, with "
+        f"Node {versions['node']}, Chromium {versions['chromium'].split('.')[0]} and Rust {versions['rustc']}."
+    )
+
+    platforms = {"Node, ms": "node", "Chromium, ms": "chromium", "slowed, ms": "slowed"}
+    operations = (
+        [
+            it["name"],
+            str(it["requests"]),
+            f"{it['upBytes'] / 1000:.1f} / {it['downBytes'] / 1000:.1f}",
+            *(f"{number(it[key]['deviceMs'])} ({number(it[key]['totalMs'])})" for key in platforms.values()),
+        ]
+        for it in results["operations"]
+    )
+    module = (
+        f"The page's longest task while it signs is {duration(tasks['chromium'])}, or {duration(tasks['slowed'])} "
+        f"slowed. The module has {size(results['moduleGzipBytes'])} gzipped."
+    )
+
+    peers = (
+        [
+            it["name"],
+            duration(it["quorateMs"]),
+            f"{duration(it['dkls23Ms'])} ({times(it['dkls23Ms'], it['quorateMs'])})",
+        ]
+        for it in results["peers"]
+    )
+    operation_table = table(["operation", "requests", "kB up / down", *platforms], operations)
+    peer_table = table(["protocols alone, per party in Node", "quorate", "dkls23"], peers)
+    return f"{text}\n\n{operation_table}\n\n{module}\n\n{peer_table}"
+
+
+def payments(sections: Sections) -> str:
+    results = sections["service"]
+    text = f"Figures are medians of {results['runs']} runs of {results['seconds']} seconds."
+    chart = "![Throughput and latency against the number of payments in flight](concurrency.svg)"
+
+    header = ["scheme", "in flight", "payments per second", "median latency", "99th percentile"]
+    rows = (
+        [
+            service.SCHEMES[it["scheme"]],
+            str(it["in_flight"]),
+            f"{it['per_second']:,.0f}",
+            duration(it["median_ms"]),
+            duration(it["p99_ms"]),
+        ]
+        for it in results["points"]
+    )
+    return f"{text}\n\n{chart}\n\n{table(header, rows)}"
+
+
+def keys(sections: Sections) -> str:
+    results = sections["keys"]
+    refreshed = results["refreshed_per_second"]
+    rows = [
+        ["generated", number(results["made_per_second"])],
+        ["refreshed with new pair setups", number(refreshed["new_pairs"])],
+        ["refreshed with existing pair setups", number(refreshed["kept_pairs"])],
+    ]
+    text = (
+        f"A node writes {size(results['written_per_refresh'])} per refresh and keeps "
+        f"{size(results['stored_per_refresh'])}. Its memory peaks at {results['node_memory'] >> 20} MiB, "
+        f"and the coordinator's at {results['coordinator_memory'] >> 20} MiB."
+    )
+    header = [f"{results['keys']} {service.SCHEMES[results['scheme']]} keys", "keys per second"]
+    return f"{table(header, rows)}\n\n{text}"
+
+
+def bitcoin(sections: Sections) -> str:
+    results = sections["bitcoin"]
+    header = [f"{results['inputs']} inputs of type", f"processor time, median of {results['runs']}"]
+    return table(header, ([kind, f"{seconds:.2f} s"] for kind, seconds in results["seconds"].items()))
+
+
+def watcher(sections: Sections) -> str:
+    results = sections["watcher"]
+    header = ["deposit addresses", f"processor time for a block of {results['transactions']} transactions", "memory"]
+    rows = (
+        [f"{it['addresses']:,}", f"{it['ms_per_block']:.1f} ms", f"{it['megabytes']:.0f} MB"] for it in results["costs"]
+    )
+    return table(header, rows)
+
+
+# Each block's function, and the sections that it needs.
+BLOCKS: dict[str, tuple[Callable[[Sections], str], set[str]]] = {
+    "summary": (summary, {"ecdsa", "service"}),
+    "method": (method, set()),
+    "ecdsa": (ecdsa, {"ecdsa"}),
+    "frost": (frost, {"frost"}),
+    "wallet": (wallet, {"wallet-sqlite"}),
+    "npm": (npm, {"npm"}),
+    "service": (payments, {"service"}),
+    "keys": (keys, {"keys"}),
+    "bitcoin": (bitcoin, {"bitcoin"}),
+    "watcher": (watcher, {"watcher"}),
+}
+
+
+def peers_chart(results: Results) -> str:
+    rows = {name: costs_of(results, row) for row, name in ECDSA_ROWS.items() if "2 of 3" in row}
+    operations = {
+        name: {library: (it["ms"], it["bytes"]) for library, it in costs.items()}
+        for name, costs in rows.items()
+        if len(costs) > 1
+    }
+    return charts.draw_costs(operations, ECDSA_LIBRARIES)
+
+
+def service_chart(results: Results) -> str:
+    points = {
+        (it["scheme"], "", it["in_flight"]): service.Measurement(it["per_second"], it["median_ms"], it["p99_ms"])
+        for it in results["points"]
+    }
+    return service.draw_chart(points, [""], sorted({level for _, _, level in points}))
+
+
+def write(saved: dict[str, Results], folder: Path) -> None:
+    """Writes the page, its charts and the README below `folder`."""
+    commits = list(dict.fromkeys(it["commit"] for it in saved.values()))
+    sections = {name: it["results"] for name, it in saved.items()}
+    sections["run"] = {"machine": next(iter(saved.values()))["machine"], "commits": commits}
+
+    def fill(block: re.Match[str]) -> str:
+        render, needed = BLOCKS[block[2]]
+        return block[1] + (render(sections) if needed <= sections.keys() else NOT_MEASURED) + block[4]
+
+    files = {path: BLOCK.sub(fill, (ROOT / path).read_text()) for path in [PAGE, README]}
+    for name, chart, draw in [("ecdsa", "peers.svg", peers_chart), ("service", "concurrency.svg", service_chart)]:
+        if name in sections:
+            files[PAGE.with_name(chart)] = draw(sections[name])
+
+    (folder / PAGE).parent.mkdir(parents=True, exist_ok=True)
+    for path, text in files.items():
+        (folder / path).write_text(text)
+
+
+def check() -> None:
+    """Exits with an error unless the page has every block, and the README the page's summary."""
+    page, readme = ({it[2]: it[3] for it in BLOCK.finditer((ROOT / path).read_text())} for path in [PAGE, README])
+    if page.keys() != BLOCKS.keys():
+        sys.exit(f"{PAGE} lacks a `measured:` block or has an unknown one; it needs: {' '.join(BLOCKS)}")
+    if readme != {"summary": page["summary"]}:
+        sys.exit(f"the figures of {README} differ from those of {PAGE}; run benches/report.py")
