@@ -12,7 +12,7 @@ from machine import ROOT
 from sections import ECDSA_ROWS, FROST_ROWS, Results
 
 PAGE, README = Path("docs/reference/benchmarks.md"), Path("README.md")
-BLOCK = re.compile(r"(<!-- measured: (\w+) -->\n)(.*?)(\n<!-- end -->)", re.DOTALL)
+BLOCK = re.compile(r"(<!-- measured: (\w+) -->\n)(.*?)(\n\n<!-- end -->)", re.DOTALL)
 NOT_MEASURED = "Not measured."
 HEADLINE_IN_FLIGHT = 64
 
@@ -106,11 +106,8 @@ def wallet(sections: Sections) -> str:
 
 def npm(sections: Sections) -> str:
     results = sections["npm"]
-    versions, tasks = results["versions"], results["longestTaskMs"]
-    text = (
-        f"Figures are medians of up to {results['runs']} runs, or {results['slowedRuns']} when slowed, with "
-        f"Node {versions['node']}, Chromium {versions['chromium'].split('.')[0]} and Rust {versions['rustc']}."
-    )
+    tools = ", ".join(f"{name} {version}" for name, version in results["versions"].items())
+    text = f"Figures are medians of up to {results['runs']} runs, or {results['slowedRuns']} when slowed, with {tools}."
 
     platforms = {"Node, ms": "node", "Chromium, ms": "chromium", "slowed, ms": "slowed"}
     operations = (
@@ -122,6 +119,8 @@ def npm(sections: Sections) -> str:
         ]
         for it in results["operations"]
     )
+
+    tasks = results["longestTaskMs"]
     module = (
         f"The page's longest task while it signs is {duration(tasks['chromium'])}, or {duration(tasks['slowed'])} "
         f"slowed. The module has {size(results['moduleGzipBytes'])} gzipped."

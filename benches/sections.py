@@ -119,7 +119,7 @@ def npm(folder: str, is_smoke: bool) -> Results:
 
 
 def payments(program: str, is_smoke: bool) -> Results:
-    levels, runs, seconds = ([1, 8], 1, 1) if is_smoke else ([1, 8, 64, 256], 3, 4)
+    levels, runs, seconds = ([1, 8], 1, 1) if is_smoke else ([1, 8, 64, 256], 3, 5)
     medians = service.measure_in_turns({"quorate": program}, levels, runs, seconds)
     points = [{"scheme": scheme, "in_flight": level, **asdict(it)} for (scheme, _, level), it in medians.items()]
     return {"runs": runs, "seconds": seconds, "points": points}
