@@ -172,7 +172,7 @@ type Job = Box<dyn FnOnce(Result<&mut dyn SqlConnection>) -> bool + Send>;
 /// The workers end when the pool is dropped.
 pub(crate) struct Pool {
     jobs: mpsc::Sender<Job>,
-    writes: WriteQueue,
+    writes: Arc<WriteQueue>,
 }
 
 impl fmt::Debug for Pool {
@@ -191,7 +191,7 @@ impl Pool {
                 .name("wallet-sql".into())
                 .spawn(move || work(&database, &jobs))?;
         }
-        let pool = Self { jobs: sender, writes: WriteQueue::default() };
+        let pool = Self { jobs: sender, writes: Arc::default() };
         pool.run(move |sql| sql.create_tables(schema)).await?;
         Ok(pool)
     }

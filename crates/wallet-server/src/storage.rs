@@ -63,7 +63,8 @@ impl Storage {
         self.0.identity.public()
     }
 
-    /// Opens one wallet's records. Prefer [`Self::party`]: direct writes bypass the fence.
+    /// Opens one wallet's records. Prefer [`Self::party`]: direct writes bypass the fence, so open
+    /// parties and channels may not see them.
     ///
     /// # Errors
     /// An invalid name, or a failure of the vault.

@@ -3,8 +3,10 @@
 use std::cell::{Cell, RefCell};
 use std::io::{self, BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 use std::{env, thread};
 
+use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use quorate_core::party::RecordStore as _;
 use quorate_testkit::size::quick_or_full;
@@ -12,6 +14,7 @@ use quorate_wallet_server::{
     Database, HttpClient, ServerConfig, ServerSecret, Storage, WalletServer, WalletStore,
 };
 use tokio::net::TcpListener;
+use tokio::time::timeout;
 
 use crate::cluster::{Cluster, LIMIT, SECRET, TestBackend, TestDatabase};
 use crate::device::{Device, payment};
@@ -19,6 +22,7 @@ use crate::device::{Device, payment};
 on_both_databases!(
     a_refused_or_failed_write_leaves_the_others_of_its_group,
     a_failed_commit_fails_every_write_of_its_group,
+    a_write_that_is_no_longer_polled_delays_no_other,
     a_charge_and_the_key_that_it_displaces_are_one_write,
     a_swap_accepts_a_value_that_was_written_again_since_its_read,
     a_killed_server_has_stored_the_charge_of_every_signature,
@@ -93,6 +97,18 @@ async fn a_failed_commit_fails_every_write_of_its_group(cluster: Cluster) {
     fail_writes_of_one_wallet(&cluster.database, "DEFERRED");
     assert_eq!(swap_all(&mut handles).await, [None; 3]);
     assert_eq!(stored_values(&cluster, &wallets).await, ["old"; 3]);
+}
+
+async fn a_write_that_is_no_longer_polled_delays_no_other(cluster: Cluster) {
+    for polls in 1..4 {
+        let [mut idle, mut active] =
+            prepared_handles(&cluster, &["idle", &format!("w{polls}")]).await.try_into().unwrap();
+        let mut suspended = Box::pin(idle.replace(RECORD, Some(b"old"), b"old"));
+        (0..polls).find_map(|_| (&mut suspended).now_or_never());
+
+        let swap = active.replace(RECORD, Some(b"old"), b"new");
+        assert!(timeout(Duration::from_mins(1), swap).await.unwrap().unwrap());
+    }
 }
 
 #[tokio::test]

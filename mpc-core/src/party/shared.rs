@@ -56,7 +56,8 @@ impl StaleHandle {
     }
 }
 
-/// One party's handle to a [`SharedStore`]. It reserves the record `revision`.
+/// One party's handle to a [`SharedStore`]. It reserves the record `revision`, and may miss a write
+/// that bypasses it and leaves that record unchanged.
 pub struct FencedStore<S> {
     store: S,
     revision: Option<Vec<u8>>,

@@ -4,8 +4,9 @@
 //! an earlier write of the group. A write that took no part is left to its caller, who runs it
 //! alone. So a locked row or a failed statement affects no other wallet.
 
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::mem;
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 
@@ -15,8 +16,8 @@ use crate::lock;
 
 /// Bounds the rows that a stalled replica can keep locked.
 const MAX_GROUP: usize = 64;
-/// Once writes have waited so long, the next starts their group beside the running one. Otherwise
-/// a distant database would limit a replica to one connection.
+/// After this time a group starts beside the running one. Otherwise a distant database would limit
+/// a replica to one connection.
 const MAX_WAIT: Duration = Duration::from_millis(10);
 
 /// Runs a write's statements, and returns the function that answers its caller.
@@ -24,26 +25,20 @@ type Write = Box<dyn FnOnce(&mut dyn SqlConnection) -> Result<Answer> + Send>;
 /// Takes the result of the commit. Dropping it tells the caller that nothing was written.
 type Answer = Box<dyn FnOnce(Result<()>)>;
 
-#[derive(Default)]
-struct NextGroup {
-    writes: Vec<Write>,
-    since: Option<Instant>,
-}
-
-impl NextGroup {
-    /// Adds a write, and returns whether its caller must start the group without waiting.
-    fn push(&mut self, write: Write) -> bool {
-        self.writes.push(write);
-        self.since.get_or_insert_with(Instant::now);
-        self.since.take_if(|since| since.elapsed() > MAX_WAIT).is_some()
-    }
-}
-
+/// The writes that wait for the next group. Only workers wait on it, so a caller that is dropped or
+/// no longer polled delays no other.
 #[derive(Default)]
 pub(super) struct WriteQueue {
-    next: Arc<Mutex<NextGroup>>,
-    /// Held by the caller whose group is running, so that later writes collect for the next.
-    turn: tokio::sync::Mutex<()>,
+    state: Mutex<QueueState>,
+    group_ended: Condvar,
+}
+
+#[derive(Default)]
+struct QueueState {
+    writes: Vec<Write>,
+    /// Whether a job that will take `writes` has been sent to the workers.
+    has_job: bool,
+    running_groups: usize,
 }
 
 impl Pool {
@@ -55,44 +50,58 @@ impl Pool {
         &self,
         write: impl FnOnce(&mut dyn SqlConnection) -> Result<Option<T>> + Send + 'static,
     ) -> Result<Option<T>> {
-        let (sender, mut answer) = oneshot::channel();
-        let write: Write = Box::new(move |sql| {
+        let (sender, answer) = oneshot::channel();
+        lock(&self.writes.state).writes.push(Box::new(move |sql| {
             let output = if sender.is_closed() { None } else { write(sql)? };
             Ok(Box::new(move |commit: Result<()>| drop(sender.send(commit.map(|()| output)))))
-        });
-        let is_overdue = lock(&self.writes.next).push(write);
+        }));
 
-        // Any caller may start the next group, so one that is dropped leaves no other waiting.
-        let start_group = async {
-            let _turn = if is_overdue { None } else { Some(self.writes.turn.lock().await) };
-            // Requests that are ready to run may add their writes.
-            tokio::task::yield_now().await;
-            self.commit_waiting().await;
-        };
-        tokio::select! {
-            biased;
-            answer = &mut answer => return answer.unwrap_or(Ok(None)),
-            () = start_group => {}
+        // Requests that are ready to run may add their writes.
+        tokio::task::yield_now().await;
+        let slot = self.jobs.reserve().await.map_err(failure)?;
+        if self.writes.claim_job() {
+            let queue = Arc::clone(&self.writes);
+            slot.send(Box::new(move |connection| queue.run_group(connection)));
+        } else {
+            drop(slot);
         }
+
         answer.await.unwrap_or(Ok(None))
     }
+}
 
-    /// Commits all writes that are waiting when a worker is free.
-    async fn commit_waiting(&self) {
-        let next = Arc::clone(&self.writes.next);
-        let result = self.run(move |sql| {
-            let mut writes = std::mem::take(&mut *lock(&next)).writes.into_iter();
+impl WriteQueue {
+    /// Returns whether the caller must send a job for the waiting writes.
+    fn claim_job(&self) -> bool {
+        let mut state = lock(&self.state);
+        !state.writes.is_empty() && !mem::replace(&mut state.has_job, true)
+    }
+
+    /// Commits the waiting writes, and returns whether the connection can be used again.
+    fn run_group(&self, connection: Result<&mut dyn SqlConnection>) -> bool {
+        let mut writes = self.start_group().into_iter();
+        let result = connection.and_then(|sql| {
             while writes.len() > 0 {
                 commit(sql, writes.by_ref().take(MAX_GROUP))?;
             }
             Ok(())
         });
 
-        if let Err(error) = result.await {
-            tracing::debug!(%error, "group commit failed; its writes run alone");
-            // Without a connection, the worker has not taken them.
-            *lock(&self.writes.next) = NextGroup::default();
-        }
+        let mut state = lock(&self.state);
+        state.running_groups = state.running_groups.saturating_sub(1);
+        self.group_ended.notify_one();
+        result.is_ok()
+    }
+
+    /// Lets further writes collect while another group runs, and then takes them all.
+    fn start_group(&self) -> Vec<Write> {
+        let is_busy = |state: &mut QueueState| state.running_groups > 0;
+        let waited = self.group_ended.wait_timeout_while(lock(&self.state), MAX_WAIT, is_busy);
+        let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+
+        state.running_groups = state.running_groups.saturating_add(1);
+        state.has_job = false;
+        mem::take(&mut state.writes)
     }
 }
 
