@@ -7,6 +7,7 @@ use quorate_core::ecdsa::blame::blame;
 use quorate_core::ecdsa::combine;
 use quorate_core::ecdsa::preprocess::recheck;
 use quorate_core::envelope::Kind;
+use quorate_core::pair::PairRecord;
 use quorate_fuzz::forge;
 use quorate_fuzz::signers::Trial;
 
@@ -44,7 +45,9 @@ fn extension(trial: &Trial, kind: Kind, forged: &[u8]) {
     };
     let [commit, extend] = [Kind::EcdsaCommit, Kind::EcdsaExtend].map(pick);
     let victim = trial.victim();
-    let pair = trial.signers.pair(&victim, &trial.adversary());
+    // A copy, because a failed check poisons the record for later inputs.
+    let pair = trial.signers.pair(&victim, &trial.adversary()).dangerous_to_bytes();
+    let pair = &PairRecord::dangerous_from_bytes(&pair).expect("a record");
     let roster = &trial.signers.committee.roster;
     if let Err(error) = recheck(roster, &victim, pair, &trial.set, &commit, &extend) {
         trial.check_outcome(&error);

@@ -1,9 +1,10 @@
-//! Once an extension check has failed, no result of another check under that pair setup leaves.
+//! Once an extension check has failed, no later check under that pair setup gives a result.
 
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use quorate_core::ecdsa::preprocess::recheck;
 use quorate_core::ecdsa::{PoolEntry, Preprocessing, Setup};
 use quorate_core::id::{PoolId, Purpose};
 use quorate_core::party::shared::{FencedStore, RecordChange, SharedStore, StaleHandle};
@@ -25,12 +26,16 @@ struct Victim {
     setup: Setup,
 }
 
-/// A run that has the peer's commitment, with the extension message that it has yet to check.
-struct PendingRun(Preprocessing, Inbound);
+/// A run that has the peer's commitment, and has yet to check its extension message.
+struct PendingRun {
+    session: Preprocessing,
+    commit: Vec<u8>,
+    extend: Inbound,
+}
 
 impl PendingRun {
     fn check(mut self) -> Result<Effects<PoolEntry>, Error> {
-        self.0.handle(self.1, 0).map(release)
+        self.session.handle(self.extend, 0).map(release)
     }
 }
 
@@ -55,8 +60,13 @@ impl Victim {
         let bytes = self.signers.committee.reseal(&extend.bytes, change);
 
         let mut session = self.start(&self.setup, run).0;
-        drop(session.handle(Inbound { from, bytes: commit.bytes }, 0).unwrap());
-        PendingRun(session, Inbound { from, bytes })
+        drop(session.handle(Inbound { from, bytes: commit.bytes.clone() }, 0).unwrap());
+        PendingRun { session, commit: commit.bytes, extend: Inbound { from, bytes } }
+    }
+
+    fn recheck(&self, run: &PendingRun) -> Result<(), Error> {
+        let Setup { roster, me, signers, pairs, .. } = &self.setup;
+        recheck(roster, me, &pairs[&run.extend.from], signers, &run.commit, &run.extend.bytes)
     }
 }
 
@@ -82,6 +92,17 @@ fn open_runs_end_alike_after_a_failed_check_whether_or_not_theirs_would_pass() {
     let [valid, invalid] = [valid, invalid].map(|run| run.check().map(|it| it.send.len()));
     assert!(matches!(valid, Err(Error::Misuse(Misuse::InvalidSigners(_)))), "{valid:?}");
     assert_eq!(valid, invalid);
+}
+
+#[test]
+fn a_failed_recheck_ends_open_runs_and_later_rechecks() {
+    let victim = Victim::new();
+    let [valid, invalid] = [victim.pending_run(1, true), victim.pending_run(2, false)];
+
+    victim.recheck(&valid).unwrap();
+    assert!(is_failed_check(&victim.recheck(&invalid)));
+    assert!(is_failed_check(&victim.recheck(&valid)));
+    assert!(matches!(valid.check(), Err(Error::Misuse(_))));
 }
 
 #[test]

@@ -111,8 +111,9 @@ fn keep_first(slots: &mut BTreeMap<NodeId, Envelope>, envelope: Envelope) -> Res
 /// decode or refer to another pair setup, there is nothing to check.
 ///
 /// # Errors
-/// [`Fault::ExtensionCheck`], which poisons the pair; [`Error::Rejected`] if the bytes are not
-/// these two messages.
+/// [`Fault::ExtensionCheck`], which poisons the pair, also for a valid message if the record is
+/// [poisoned](PairRecord::is_poisoned) already; [`Error::Rejected`] if the bytes are not these two
+/// messages.
 pub fn recheck(
     roster: &Roster,
     me: &NodeId,
@@ -143,7 +144,7 @@ pub fn recheck(
 
     let direction = Direction { receiver: peer, sender: *me, pair: pair.name() };
     let nonce = extension::Nonce::new(&session, &commit.nonce, &direction);
-    extension::send(pair.sender_seeds(), &nonce, &direction, &message.extension)
+    pair.check_extension(&nonce, &direction, &message.extension)
         .map(|_| ())
         .map_err(|_| Abort::local(peer, Fault::ExtensionCheck).into())
 }
