@@ -157,3 +157,15 @@ test("a worker that has a global dispatcher sends its requests through it", asyn
   const worker = () => new Worker(new URL(`data:text/javascript,${encodeURIComponent(script)}`), { execArgv: [] });
   await assertSigns(await Wallet.open({ ...options, headers: {}, worker }));
 });
+
+test("node:http refuses a reply with more than five codings", async (t) => {
+  const server = createServer((request, response) => {
+    const codings = Array<string>(Number(request.url?.slice(1))).fill("gzip");
+    const body = codings.reduce((bytes) => gzipSync(bytes), Buffer.from(BODY));
+    response.writeHead(200, { "content-encoding": codings.join(", ") }).end(body);
+  });
+  const client = new NodeClient(`http://${await listen(t, server)}`);
+
+  assert.deepEqual([...(await client.post("/5", BODY, PATIENT_MS, MAX_BYTES))[1]], [...BODY]);
+  await assert.rejects(client.post("/6", BODY, PATIENT_MS, MAX_BYTES), /5 content codings/);
+});

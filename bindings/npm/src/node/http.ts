@@ -8,6 +8,8 @@ import { FetchClient, type HttpClient, type HttpReply } from "../worker/http.js"
 const DEFAULT_HEADERS = Object.entries({ accept: "*/*", "accept-encoding": "identity", "user-agent": "node" });
 /** A login cannot change a request's destination or framing. */
 const RESERVED_HEADER = /^(host|content-length|transfer-encoding)$/i;
+/** The request's timeout does not cover decompression, so a reply cannot ask for more of it. */
+const MAX_CODINGS = 5;
 
 /** Call it before anything loads undici, which then sets a default dispatcher. */
 export function httpClient(url: string): HttpClient {
@@ -71,6 +73,7 @@ export class NodeClient implements HttpClient {
 
     // A proxy can compress a reply unasked.
     const codings = (bytes.length > 0 && response.headers["content-encoding"]?.split(",")) || [];
+    if (codings.length > MAX_CODINGS) throw new Error(`the reply has over ${MAX_CODINGS} content codings`);
     const content = codings.reduceRight((rest, it) => decompress(rest, it.trim().toLowerCase(), maxBytes), bytes);
     return [response.statusCode ?? 0, content];
   }
