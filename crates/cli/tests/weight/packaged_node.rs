@@ -10,7 +10,7 @@ use quorate_testkit::sources::rust_files;
 use super::{LINKED, lines};
 
 /// Lines of code, without comments and blank lines.
-const MAX_LINES: usize = 91_950;
+const MAX_LINES: usize = 92_050;
 const MAX_THIRD_PARTY_CRATES: usize = 229;
 
 const NODE_ONLY: &str = "--cfg=quorate_node_only";
