@@ -1,7 +1,6 @@
 //! Runs a session to completion over the caller's transport and store, on any async runtime.
 
 use crate::Error;
-use crate::pair::poisoned_pair;
 use crate::session::{Inbound, Outbound, PoisonFlag, Ready, Session, Step, Write};
 
 /// This node's channels to the other participants of one session, and its clock.
@@ -94,7 +93,7 @@ pub async fn drive<P: Session, T: Transport, S: Store>(
     let flags = session.poison_flags();
     let check_pairs = || {
         let is_poisoned = flags.values().any(PoisonFlag::is_set);
-        if is_poisoned { Err(poisoned_pair()) } else { Ok(()) }
+        if is_poisoned { Err(PoisonFlag::error()) } else { Ok(()) }
     };
     check_pairs()?;
 

@@ -16,8 +16,6 @@ use zeroize::{Zeroize, ZeroizeOnDrop};
 
 use crate::secret::SecretStorage;
 
-#[cfg(not(quorate_node_only))]
-pub(crate) use record::poisoned_pair;
 pub use record::{PairRecord, RECORD_BYTES};
 
 /// Number of base OTs of a setup, and of columns of an OT extension.

@@ -106,6 +106,12 @@ impl PoisonFlag {
     pub(crate) fn is_set(&self) -> bool {
         self.0.load(atomic::Ordering::SeqCst)
     }
+
+    /// The error of a session that finds the flag set.
+    pub(crate) fn error() -> Error {
+        let why = "a pair setup is poisoned; replace it in a reshare with fresh pairs";
+        Misuse::InvalidSigners(why).into()
+    }
 }
 
 /// The result of an input: an optional write, then effects.

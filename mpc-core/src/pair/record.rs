@@ -9,7 +9,7 @@ use super::{COLUMNS, ReceiverSeeds, SEED_BYTES, SenderSeeds};
 use crate::codec::{DecodeError, Problem, Reader, Writer};
 use crate::id::{NodeId, PairId};
 use crate::session::PoisonFlag;
-use crate::{Abort, Error, Fault, Misuse};
+use crate::{Abort, Error, Fault};
 
 const VERSION: u8 = 1;
 
@@ -91,7 +91,7 @@ impl PairRecord {
     ) -> Result<Sender, Error> {
         let (sender, is_valid) = extension::evaluate(&self.sender, nonce, direction, message);
         if self.poison.record(!is_valid) {
-            return Err(poisoned_pair());
+            return Err(PoisonFlag::error());
         }
         let failure = || Abort::local(self.peer, Fault::ExtensionCheck).into();
         is_valid.then_some(sender).ok_or_else(failure)
@@ -153,12 +153,6 @@ impl PairRecord {
             poison: PoisonFlag::default(),
         })
     }
-}
-
-/// The error of a session whose pair setup another session has poisoned.
-pub(crate) fn poisoned_pair() -> Error {
-    let why = "a pair setup is poisoned; replace it in a reshare with fresh pairs";
-    Misuse::InvalidSigners(why).into()
 }
 
 impl ZeroizeOnDrop for PairRecord {}
