@@ -53,9 +53,11 @@ pub trait RecordStore {
         }
     }
 
-    /// As [`replace`](Self::replace), but first creates the public record `first`, whose value is
-    /// the same if it exists. After `false`, that record may exist or not. The default takes two
-    /// commits; a store that can make both changes in one should override it.
+    /// As [`replace`](Self::replace), but first creates the public record `first`, a key and its
+    /// value. A store may keep or overwrite an existing one, so callers must always pass the same
+    /// value for that key. After `false`, that record may exist or not.
+    ///
+    /// The default takes two commits. A store that can make both changes in one should override it.
     fn create_and_replace(
         &mut self,
         first: (&str, &[u8]),

@@ -211,7 +211,7 @@ impl<S: RecordStore, T: Transport<Error: core::error::Error + Send + Sync + 'sta
         &mut self,
         signer: &ChannelSigner,
     ) -> Result<(), PartyError> {
-        // Decoding the record's points would cost as much as a signature share.
+        // The same bytes passed the checks below at the handshake, and decoding them is slow.
         if let Some(record) = &signer.wallet_record
             && self.records.has_wallet_record(&signer.name, record).await?
         {
