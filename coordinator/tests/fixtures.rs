@@ -3,6 +3,8 @@
 
 use std::path::Path;
 
+use quorate_cluster_testkit::cluster::{CLUSTER, now_ms};
+use quorate_cluster_testkit::people::{machine_table, person_tables, sign_intent};
 use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset},
@@ -11,10 +13,6 @@ use quorate_policy::{
     solana::{Version, build},
 };
 use quorate_proto::v1;
-use quorate_testkit::{
-    cluster::{CLUSTER, now_ms},
-    people::{machine_table, person_tables, sign_intent},
-};
 
 const PAYEE: Address = Address::from_bytes([9; 32]);
 

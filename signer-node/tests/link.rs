@@ -4,6 +4,8 @@
 
 use std::time::Duration;
 
+use quorate_cluster_testkit::certificates::CertificateFolder;
+use quorate_cluster_testkit::cluster::{SERVER_NAME, cluster_file};
 use quorate_core::identity::IdentityPublic;
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::id::ClusterId;
@@ -16,8 +18,6 @@ use quorate_proto::link::hello_digest;
 use quorate_proto::v1::{
     self, FailureCode, coordinator_frame::Body as Call, node_frame::Body as Answer,
 };
-use quorate_testkit::certificates::CertificateFolder;
-use quorate_testkit::cluster::{SERVER_NAME, cluster_file};
 use quorate_testkit::files::{until_released, write_private};
 use signer_node::Config;
 use signer_node::config::Unlock;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use ed25519_dalek::Signer as _;
+use quorate_cluster_testkit::people::{common, person_key, sign_intent};
 use quorate_policy::{
     chain::Address,
     intent::{Intent, SignedIntent},
@@ -20,7 +21,6 @@ use quorate_proto::{
         transfers_client::TransfersClient,
     },
 };
-use quorate_testkit::people::{common, person_key, sign_intent};
 use tonic::transport::Channel;
 
 use super::world::{self, WAIT_TIMEOUT, World};

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use quorate_cluster_testkit::cluster::now_ms;
 use quorate_policy::governance::Matter;
 use quorate_proto::v1;
-use quorate_testkit::cluster::now_ms;
 
 use crate::lifecycle::world::World;
 

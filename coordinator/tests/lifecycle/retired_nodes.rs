@@ -1,11 +1,11 @@
 //! A retired node that keeps running.
 
+use quorate_cluster_testkit::people::person_key;
 use quorate_proto::channel::identity::Role;
 use quorate_proto::internal::members::{
     FormerMembers, FormerMembersQuery, members_client::MembersClient,
 };
 use quorate_proto::v1::{CreateKeyRequest, RequestState};
-use quorate_testkit::people::person_key;
 
 use crate::lifecycle::world::World;
 

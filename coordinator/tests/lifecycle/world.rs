@@ -3,6 +3,11 @@
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use ed25519_dalek::{Signature, VerifyingKey};
+use quorate_cluster_testkit::certificates::{CertificateFolder, coordinator_target};
+use quorate_cluster_testkit::cluster::{
+    CLUSTER, SERVER_NAME, ServiceRuntime, cluster_file, cluster_id, reserve_port,
+};
+use quorate_cluster_testkit::people::{common, sign_statement, signed_policy};
 use quorate_core::identity::IdentityPublic;
 use quorate_core::roster::Roster;
 use quorate_policy::{
@@ -24,12 +29,7 @@ use quorate_signer_node::{
     seal::{Owner, Secret},
     store::{Change, Store, Table},
 };
-use quorate_testkit::{
-    certificates::{CertificateFolder, coordinator_target},
-    cluster::{CLUSTER, SERVER_NAME, ServiceRuntime, cluster_file, cluster_id, reserve_port},
-    files::{until_released, write_private},
-    people::{common, sign_statement, signed_policy},
-};
+use quorate_testkit::files::{until_released, write_private};
 use tokio::{net::TcpSocket, sync::oneshot};
 use tonic::{Status, transport::Channel};
 

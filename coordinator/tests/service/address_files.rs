@@ -3,9 +3,9 @@
 use coordinator::internal::{
     EntryFields, Import, ImportError, Table, TableError, read_entries, select_list, write_entries,
 };
+use quorate_cluster_testkit::people::person_key;
 use quorate_policy::{document::Document, internal::address_book::AddressList};
 use quorate_proto::v1;
-use quorate_testkit::people::person_key;
 
 /// Examples of EIP-55 and BIP 173, Solana's System program, and the mint of USDC.
 const ETHEREUM: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";

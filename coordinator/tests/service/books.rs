@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use ed25519_dalek::Signer as _;
+use quorate_cluster_testkit::cluster::now_ms;
+use quorate_cluster_testkit::people::person_key;
 use quorate_policy::{chain::Address, document::PolicyHash};
 use quorate_proto::{
     books::{MAX_BATCH_PAGES, MAX_PAGE_BYTES, Page, PageHash, Row, RowKind, SignedAmount},
@@ -13,7 +15,6 @@ use quorate_proto::{
     },
     v1::{Failure, FailureCode},
 };
-use quorate_testkit::{cluster::now_ms, people::person_key};
 use tonic::transport::Channel;
 
 use super::cluster::{Cluster, LOOKS, Running, start};

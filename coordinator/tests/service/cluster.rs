@@ -11,6 +11,12 @@ use coordinator::{
     Config,
     store::{KeyRow, KeyStage, KeyStep, Postgres, Sqlite, Store},
 };
+use quorate_cluster_testkit::certificates::{CertificateFolder, coordinator_target};
+use quorate_cluster_testkit::cluster::{
+    SERVER_NAME, ServiceRuntime, cluster_file, cluster_id, now_ms,
+};
+pub(crate) use quorate_cluster_testkit::people::sign_intent as signed;
+use quorate_cluster_testkit::people::{common, sign_statement, signed_policy};
 use quorate_core::{
     id::Purpose,
     identity::IdentityKey,
@@ -30,13 +36,7 @@ use quorate_proto::{
     channel::{config::Files, dial, identity::Role},
     v1::{self, operator_client::OperatorClient, quorate_client::QuorateClient},
 };
-pub(crate) use quorate_testkit::people::sign_intent as signed;
-use quorate_testkit::{
-    certificates::{CertificateFolder, coordinator_target},
-    cluster::{SERVER_NAME, ServiceRuntime, cluster_file, cluster_id, now_ms},
-    files::{until_released, write_private},
-    people::{common, sign_statement, signed_policy},
-};
+use quorate_testkit::files::{until_released, write_private};
 use tokio::{runtime::Runtime, sync::oneshot};
 use tonic::transport::Channel;
 

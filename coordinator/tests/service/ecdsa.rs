@@ -11,6 +11,7 @@ use std::{
 };
 
 use coordinator::store::Store as _;
+use quorate_cluster_testkit::cluster::now_ms;
 use quorate_core::{
     ecdsa::{Opened, Payload, PoolEntry, Responded, SigningRequest},
     hd::DerivationPath,
@@ -23,7 +24,6 @@ use quorate_proto::v1::{
     self, Failure, FailureCode, NodeFrame, RequestState, coordinator_frame::Body as Call,
     node_frame::Body as Answer,
 };
-use quorate_testkit::cluster::now_ms;
 use tokio::sync::mpsc;
 
 mod blame;

@@ -12,11 +12,9 @@ mod signatures;
 use std::net::SocketAddr;
 
 use ed25519_dalek::Signer as _;
+use quorate_cluster_testkit::cluster::{now_ms, reserve_port};
+use quorate_cluster_testkit::people::person_key;
 use quorate_policy::intent::Intent;
-use quorate_testkit::{
-    cluster::{now_ms, reserve_port},
-    people::person_key,
-};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tokio::{

@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use quorate_cluster_testkit::cluster::now_ms;
 use quorate_core::{
     frost::{self, Package, Pool, SignatureShare, SigningRequest, Tweak, wire},
     id::{Attempt, Purpose, RequestId},
@@ -25,7 +26,6 @@ use quorate_proto::{
         node_link_client::NodeLinkClient,
     },
 };
-use quorate_testkit::cluster::now_ms;
 use rand_core::UnwrapErr;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;

@@ -1,6 +1,8 @@
 //! Passkey assertions: their signature counters, and nodes whose build cannot read them.
 
 use prost::bytes::Bytes;
+use quorate_cluster_testkit::cluster::now_ms;
+use quorate_cluster_testkit::people::common;
 use quorate_policy::{
     approval::{Approval, Decision},
     credential::CredentialKey,
@@ -12,7 +14,6 @@ use quorate_proto::{
     channel::identity::Role,
     v1::{self, Failure, FailureCode, operator_client::OperatorClient},
 };
-use quorate_testkit::{cluster::now_ms, people::common};
 
 use super::{
     cluster::{Cluster, Running, sign, start, start_again, submission},

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use coordinator::store::proposals::PER_AUTHOR;
 use prost::bytes::Bytes;
+use quorate_cluster_testkit::people::{common, person_key};
 use quorate_policy::{
     approval::Decision,
     chain::{Address, Asset, Chain},
@@ -17,7 +18,6 @@ use quorate_proto::{
     v1::{self, Failure, FailureCode, proposals_client::ProposalsClient},
     versions::{ADMINISTRATION, CLOSING, DECODING},
 };
-use quorate_testkit::people::{common, person_key};
 use quorate_testkit::postgres::database;
 use tonic::transport::Channel;
 

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_cluster_testkit::cluster::now_ms;
 use quorate_core::{identity::IdentityKey, keys::PublicKeyPackage};
 use quorate_policy::{
     amount::Amount,
@@ -18,7 +19,6 @@ use quorate_proto::{
     link::{Voucher, Waiver},
     v1::{self, Failure, FailureCode},
 };
-use quorate_testkit::cluster::now_ms;
 
 use super::cluster::FEE;
 

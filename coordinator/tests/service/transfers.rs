@@ -4,6 +4,8 @@ use std::{path::Path, sync::atomic::Ordering, time::Duration};
 
 use ed25519_dalek::Signer as _;
 use prost::{Message as _, bytes::Bytes};
+use quorate_cluster_testkit::cluster::now_ms;
+use quorate_cluster_testkit::people::{common, person_key};
 use quorate_policy::{
     approval::Decision,
     chain::Address,
@@ -24,10 +26,6 @@ use quorate_proto::{
     },
 };
 use quorate_testkit::postgres::database;
-use quorate_testkit::{
-    cluster::now_ms,
-    people::{common, person_key},
-};
 use tonic::transport::Channel;
 
 use super::{

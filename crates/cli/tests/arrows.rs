@@ -65,7 +65,11 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
         ),
         ("all-chains", BTreeSet::from(["quorate-policy"])),
         ("quickstart", BTreeSet::from(["quorate-core"])),
-        ("quorate-testkit", BTreeSet::from(["quorate-policy", "quorate-proto"])),
+        ("quorate-testkit", BTreeSet::new()),
+        (
+            "quorate-cluster-testkit",
+            BTreeSet::from(["quorate-policy", "quorate-proto", "quorate-testkit"]),
+        ),
         ("benches", all),
     ])
 }
@@ -167,7 +171,7 @@ fn no_module_of_the_cli_depends_on_the_subcommands() {
 #[test]
 fn tests_of_every_user_of_the_policy_crate_enable_all_chains() {
     let workspace = MetadataCommand::new().no_deps().exec().expect("the workspace");
-    let without_tests_of_chains = ["all-chains", "quorate-testkit"];
+    let without_tests_of_chains = ["all-chains", "quorate-cluster-testkit"];
     for package in &workspace.packages {
         let uses = |name| package.dependencies.iter().any(|it| it.name == name);
         let name = package.name.as_str();

@@ -23,9 +23,3 @@ pub mod sources;
 
 #[cfg(feature = "archives")]
 pub mod archives;
-#[cfg(feature = "cluster")]
-pub mod certificates;
-#[cfg(feature = "cluster")]
-pub mod cluster;
-#[cfg(feature = "cluster")]
-pub mod people;

@@ -1,5 +1,9 @@
 //! The policy that every node holds, and requests that it allows or denies.
 
+use quorate_cluster_testkit::cluster;
+use quorate_cluster_testkit::people::{
+    machine_table, person_key, person_tables, sign_statement, signed_document,
+};
 use quorate_core::id::{KeyId, Purpose};
 use quorate_core::keys::PublicKeyPackage;
 use quorate_node_state::governance::decision::Decision as GovernanceDecision;
@@ -19,10 +23,6 @@ use quorate_policy::statement::{Common, SignedStatement, Statement};
 use quorate_policy::time::Period;
 use quorate_policy::transaction::{self, Scheme};
 use quorate_proto::convert::wallet_keys::PackageKeys;
-use quorate_testkit::cluster;
-use quorate_testkit::people::{
-    machine_table, person_key, person_tables, sign_statement, signed_document,
-};
 
 use crate::clock::Now;
 use crate::simulator::seeded_rng::SeededRng;

@@ -11,6 +11,8 @@ use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorate_cluster_testkit::cluster::{ServiceRuntime, cluster_file};
+pub(crate) use quorate_cluster_testkit::people::person_key as key;
 use quorate_core::id::PartyIndex;
 use quorate_core::identity::IdentityPublic;
 use quorate_core::keys::PublicKeyPackage;
@@ -21,9 +23,7 @@ use quorate_policy::id::ClusterId;
 use quorate_proto::v1::coordinator_frame::Body as Call;
 use quorate_proto::v1::node_frame::Body as Answer;
 use quorate_proto::v1::{self, CoordinatorFrame, Failure, FailureCode};
-use quorate_testkit::cluster::{ServiceRuntime, cluster_file};
 use quorate_testkit::files::write_private;
-pub(crate) use quorate_testkit::people::person_key as key;
 use signer_node::clock::Reading;
 use signer_node::config::{Config, Unlock};
 use signer_node::engine::{Engine, FRAME_VERSION, OpenError};

@@ -1,6 +1,7 @@
 //! The API's operations, for admitted callers.
 
 use ed25519_dalek::{Signature, VerifyingKey};
+use quorate_cluster_testkit::people::common;
 use quorate_core::{hd::DerivationPath, keys::PublicKeyPackage};
 use quorate_policy::{
     approval::Decision,
@@ -13,7 +14,6 @@ use quorate_proto::{
     channel::identity::Role,
     v1::{self, operator_client::OperatorClient},
 };
-use quorate_testkit::people::common;
 use serde_json::{Value, json};
 
 use super::{MACHINE, Served, anonymous, call, serve, submission};

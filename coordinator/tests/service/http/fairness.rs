@@ -8,12 +8,13 @@ use std::{
 
 use coordinator::store::{Decision, Judge, Judgement, RequestId, Sqlite, Store as _};
 use futures_util::future::join_all;
+use quorate_cluster_testkit::cluster::now_ms;
+use quorate_cluster_testkit::people::person_key;
 use quorate_policy::{
     credential::CredentialKey,
     passkey::SoftwareAuthenticator,
     token::{Call, Token},
 };
-use quorate_testkit::{cluster::now_ms, people::person_key};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 use tokio::{sync::mpsc, time::timeout};

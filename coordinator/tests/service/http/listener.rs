@@ -2,12 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
+use quorate_cluster_testkit::cluster::{cluster_id, now_ms};
 use quorate_proto::channel::{
     config::{provider, read_leaf},
     identity::Role,
     pki::Validity,
 };
-use quorate_testkit::cluster::{cluster_id, now_ms};
 use rustls::{
     ClientConfig, RootCertStore,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},

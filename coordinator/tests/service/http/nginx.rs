@@ -8,8 +8,8 @@ use std::{
     time::Duration,
 };
 
+use quorate_cluster_testkit::cluster::reserve_port;
 use quorate_proto::channel::config::provider;
-use quorate_testkit::cluster::reserve_port;
 use quorate_testkit::skip;
 use rustls::{
     ClientConfig, RootCertStore,

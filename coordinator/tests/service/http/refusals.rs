@@ -1,6 +1,6 @@
 //! Bad input: each is refused with a problem document that names the field.
 
-use quorate_testkit::cluster::now_ms;
+use quorate_cluster_testkit::cluster::now_ms;
 use serde_json::json;
 
 use super::{JSON, MACHINE, Served, anonymous, call, serve, submission, token};

@@ -1,7 +1,7 @@
 //! Only the initiator of a request and operators receive its signatures.
 
+use quorate_cluster_testkit::people::person_key;
 use quorate_proto::v1::{self, audit_client::AuditClient, quorate_client::QuorateClient};
-use quorate_testkit::people::person_key;
 
 use super::{MACHINE, serve, submission};
 use crate::service::{

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_testkit::cluster::reserve_port;
+use quorate_cluster_testkit::cluster::reserve_port;
 use quorate_testkit::skip;
 use tokio::net::TcpSocket;
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
+use quorate_cluster_testkit::cluster::now_ms;
 use quorate_core::{identity::IdentityKey, keys::KeyShare};
 use quorate_policy::{
     intent::{Intent, SignedIntent},
@@ -22,7 +23,6 @@ use quorate_proto::{
     v1::{self, Failure, FailureCode, RequestState, coordinator_frame, node_frame},
     versions::{CLOSING, GREETING},
 };
-use quorate_testkit::cluster::now_ms;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 

@@ -11,6 +11,7 @@ use std::{
 use cli::{local::free_address, sample};
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_client::Order;
+use quorate_cluster_testkit::cluster::now_ms;
 use quorate_policy::{
     chain::Address,
     document::draft,
@@ -21,7 +22,7 @@ use quorate_proto::{
     books::{ChainProgress, Page, PageHash, Row, RowKind, SignedAmount},
     internal::books::{SignedPage, SignedPages},
 };
-use quorate_testkit::{cluster::now_ms, skip};
+use quorate_testkit::skip;
 use serde_json::{Value, json};
 
 use crate::end_to_end::{

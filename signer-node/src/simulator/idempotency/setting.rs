@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
+use quorate_cluster_testkit::people::{machine_table, sign_intent};
 use quorate_core::id::Purpose;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_core::testing::Simulator;
@@ -13,7 +14,6 @@ use quorate_policy::governance::SignedDocument;
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::records::Origin;
 use quorate_policy::solana::{Version, build};
-use quorate_testkit::people::{machine_table, sign_intent};
 
 use super::{DAY_MS, RETENTION_MS, START_MS};
 use crate::engine::identity::NodeIdentity;

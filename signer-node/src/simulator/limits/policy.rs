@@ -1,6 +1,7 @@
 //! The policy of the limits model, and requests under it. Two Bitcoin wallets share one rolling
 //! limit per destination, so a request can ask a different amount of each limit counter.
 
+use quorate_cluster_testkit::people::sign_intent;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::chain::{Asset, Chain, Network};
 use quorate_policy::document::PolicyHash;
@@ -9,7 +10,6 @@ use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::ledger::ScopeKey;
 use quorate_policy::meter::{Counted, Meter};
 use quorate_policy::time::Period;
-use quorate_testkit::people::sign_intent;
 
 use crate::simulator::dealer::key_id;
 use crate::simulator::treasury::{self, CLUSTER, INITIATOR, bitcoin_address};

@@ -2,13 +2,13 @@
 
 use std::sync::LazyLock;
 
+use quorate_cluster_testkit::people::{person_tables, sign_statement, signed_document};
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::SignedDocument;
 use quorate_policy::records::{Record, RecordId};
 use quorate_policy::statement::{
     Common, Freeze, KeyRef, Lift, Retire, Retirement, Statement, Suspend, Unfreeze,
 };
-use quorate_testkit::people::{person_tables, sign_statement, signed_document};
 
 use super::{HOUR_MS, LIFE_MS};
 use crate::simulator::treasury::CLUSTER;

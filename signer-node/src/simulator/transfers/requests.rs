@@ -2,6 +2,7 @@
 //! numbers, and a coin is a conflict key.
 
 use ed25519_dalek::Signer as _;
+use quorate_cluster_testkit::people::person_key;
 use quorate_core::keys::PublicKeyPackage;
 use quorate_policy::amount::Amount;
 use quorate_policy::approval::{Approval, Decision};
@@ -15,7 +16,6 @@ use quorate_policy::internal::transfers::{
 };
 use quorate_policy::statement::{SignedStatement, Statement};
 use quorate_proto::convert::wallet_keys::PackageKeys;
-use quorate_testkit::people::person_key;
 
 use super::DAY_MS;
 use super::chain::{Payment, Transaction};

@@ -1,5 +1,6 @@
 //! Sequences that random runs rarely or never reach.
 
+use quorate_cluster_testkit::people::person_key;
 use quorate_node_state::refusal::Refusal;
 use quorate_node_state::requests::sync::wire::{KeyPage, KeyQuery};
 use quorate_node_state::requests::sync::{decode_bindings, merge_keys};
@@ -7,7 +8,6 @@ use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_proto::internal::cause::Cause;
 use quorate_proto::internal::non_signing::NonSigningSubject;
 use quorate_proto::v1::FailureCode;
-use quorate_testkit::people::person_key;
 use tonic::codegen::Bytes;
 
 use super::cluster::{Cluster, SignCall};

@@ -1,8 +1,8 @@
 //! The clusters of the transfer model, and their policy.
 
+use quorate_cluster_testkit::people::{machine_table, person_key};
 use quorate_policy::document::PolicyHash;
 use quorate_policy::governance::SignedDocument;
-use quorate_testkit::people::{machine_table, person_key};
 
 use super::requests::{CHAIN, OBSERVER, RELAYER, UNAUTHORISED, WALLET};
 use crate::simulator::dealer::key_id;

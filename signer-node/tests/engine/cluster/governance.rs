@@ -1,5 +1,8 @@
 //! Policy documents, freezes and unfreezes.
 
+use quorate_cluster_testkit::people::{
+    machine_table, person_tables, sign_statement, signed_policy,
+};
 use quorate_core::id::Purpose;
 use quorate_policy::document::PolicyHash;
 use quorate_policy::internal::voting::Certificate;
@@ -9,7 +12,6 @@ use quorate_proto::internal::link::{self, node_query, node_reply};
 use quorate_proto::v1;
 use quorate_proto::v1::coordinator_frame::Body as Call;
 use quorate_proto::v1::node_frame::Body as Answer;
-use quorate_testkit::people::{machine_table, person_tables, sign_statement, signed_policy};
 
 use super::{Cluster, FINNEY, HOUR, place};
 

@@ -9,8 +9,9 @@ use quorate_proto::channel::{
     identity::{Role, SpkiPin},
     pki::{Authority, Issued, Validity, make_ca},
 };
+use quorate_testkit::files::write_private;
 
-use crate::{cluster::now_ms, files::write_private};
+use crate::cluster::now_ms;
 
 /// A folder with `ca.pem`, `crl.pem`, and `NAME.pem` and `NAME.key` for each certificate.
 #[derive(Debug)]
