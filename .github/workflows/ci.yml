@@ -45,7 +45,7 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup toolchain install 1.95 --profile minimal --no-self-update
-      - run: cargo +1.95 test --locked -p quorate-core
+      - run: cargo +1.95 test --locked -p quorate-core -p quorate-core-tests
       - run: cargo +1.95 build --locked -p quorate
       - run: target/debug/quorate --version
 
@@ -60,7 +60,7 @@ jobs:
           persist-credentials: false
       - run: rustup toolchain install 1.95 --profile minimal --no-self-update
       # The examples use the module `io`, which needs Unix.
-      - run: cargo +1.95 test --locked -p quorate-core --lib --test protocols
+      - run: cargo +1.95 test --locked -p quorate-core -p quorate-core-tests --lib --test protocols
 
   api:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -109,6 +109,8 @@ class Trial:
         while True:
             self.write_copy()
             command = ["cargo", "test", "--tests", "--no-run", "--message-format=json"]
+            if self.crate == "mpc-core":
+                command += ["--package=quorate-core", "--package=quorate-core-tests"]
             built = subprocess.run(command, cwd=self.copy / self.crate, stdout=subprocess.PIPE, check=False)
             said = [json.loads(line) for line in built.stdout.splitlines()]
             if built.returncode == 0:

@@ -28,7 +28,7 @@ fn sources() -> Vec<(String, String)> {
             }
         }
     }
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let root = Path::new(crate::CORE_FOLDER).join("src");
     let mut files = Vec::new();
     walk(&root, &mut files);
     assert!(files.len() > 20, "the walk found the sources");

@@ -23,7 +23,7 @@ use crate::records::Record;
 const EDITION: u32 = 1;
 
 fn file(edition: u32, name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("vectors/{edition}/{name}.txt"))
+    Path::new(crate::CORE_FOLDER).join(format!("vectors/{edition}/{name}.txt"))
 }
 
 /// The blocks of a file, in every edition.

@@ -1,5 +1,5 @@
 //! Tests of the public interface. They form one binary, because each further one would compile the
-//! generic arithmetic again.
+//! generic arithmetic again. The package `quorate-core-tests` builds it.
 #![expect(
     clippy::arithmetic_side_effects,
     clippy::expect_used,
@@ -26,3 +26,5 @@ mod pair;
 mod party;
 mod records;
 mod reshare;
+
+const CORE_FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../mpc-core");

@@ -64,6 +64,7 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
             ]),
         ),
         ("all-chains", BTreeSet::from(["quorate-policy"])),
+        ("quorate-core-tests", BTreeSet::new()),
         ("quickstart", BTreeSet::from(["quorate-core"])),
         ("quorate-testkit", BTreeSet::new()),
         (
@@ -196,7 +197,10 @@ fn every_test_file_is_compiled() {
             let Some(name) = entry.file_name().strip_suffix(".rs") else { continue };
             let is_target = package.targets.iter().any(|it| it.src_path == entry.path());
             let is_module = main.contains(&format!("mod {name};"));
-            assert!(is_target || is_module, "add `mod {name};` to {folder}/main.rs");
+            assert!(
+                name == "main" || is_target || is_module,
+                "add `mod {name};` to {folder}/main.rs"
+            );
         }
     }
 }
