@@ -1,4 +1,4 @@
-//! Bounds on the number of third-party dependencies and on the size of the packaged node;
+//! Bounds on the number of third-party dependencies, and the contents of the packaged node;
 //! docs/internals/dependencies.md explains the counts.
 #![cfg(test)]
 

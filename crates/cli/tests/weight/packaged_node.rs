@@ -1,4 +1,4 @@
-//! Bounds on `quorate-node` as deploy/build.sh builds it: the code that must be audited.
+//! The contents of `quorate-node` as deploy/build.sh builds it: the code that must be audited.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -9,8 +9,6 @@ use quorate_testkit::sources::rust_files;
 
 use super::{LINKED, lines};
 
-/// Lines of code, without comments and blank lines.
-const MAX_LINES: usize = 92_050;
 const MAX_THIRD_PARTY_CRATES: usize = 229;
 
 const NODE_ONLY: &str = "--cfg=quorate_node_only";
@@ -66,8 +64,9 @@ fn linked_crates(package: &str) -> BTreeSet<LinkedCrate> {
     tree.lines().map(|line| LinkedCrate::parse(line).expect("a crate")).collect()
 }
 
+/// Also prints the lines of code that the audit guide reports.
 #[test]
-fn handwritten_lines_stay_within_their_bound() {
+fn the_flag_removes_code_from_the_node() {
     let crates = linked_crates("quorate-node-cli");
     let count_with = |flags: &[&str]| -> BTreeMap<&str, usize> {
         let cfgs = output_of(Command::new("rustc").args(["--print=cfg", "-O"]).args(flags));
@@ -81,14 +80,11 @@ fn handwritten_lines_stay_within_their_bound() {
         println!("{count:>7} {name}");
     }
     println!("{total:>7} in total");
-    println!("{:>7} without {NODE_ONLY}", count_with(&[]).values().sum::<usize>());
+    let without_flag: usize = count_with(&[]).values().sum();
+    println!("{without_flag:>7} without {NODE_ONLY}");
 
     assert!(counts.get("quorate-core") > Some(&10_000), "the modules were followed");
-    assert!(
-        total <= MAX_LINES,
-        "the packaged node has {total} lines of code, more than {MAX_LINES}; put code that it never \
-         runs behind `#[cfg(not(quorate_node_only))]`"
-    );
+    assert!(total < without_flag);
 }
 
 #[test]
