@@ -71,18 +71,21 @@ fn allowed() -> BTreeMap<&'static str, BTreeSet<&'static str>> {
             "quorate-cluster-testkit",
             BTreeSet::from(["quorate-policy", "quorate-proto", "quorate-testkit"]),
         ),
-        ("benches", all),
+        ("test-features", BTreeSet::new()),
+        ("benches", all.into_iter().chain(["all-chains"]).collect()),
     ])
 }
 
 #[test]
 fn crates_depend_only_on_what_the_architecture_allows() {
-    let metadata = MetadataCommand::new()
+    let mut metadata = MetadataCommand::new()
         .manifest_path(concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.toml"))
         .no_deps()
         .other_options(vec!["--offline".to_owned()])
         .exec()
         .expect("cargo metadata of the workspace");
+    // The fuzz targets may use every crate.
+    metadata.packages.retain(|package| package.name != "quorate-fuzz");
     let ours: BTreeSet<&str> = metadata.packages.iter().map(|p| p.name.as_str()).collect();
     let allowed = allowed();
     assert_eq!(
@@ -172,7 +175,7 @@ fn no_module_of_the_cli_depends_on_the_subcommands() {
 #[test]
 fn tests_of_every_user_of_the_policy_crate_enable_all_chains() {
     let workspace = MetadataCommand::new().no_deps().exec().expect("the workspace");
-    let without_tests_of_chains = ["all-chains", "quorate-cluster-testkit"];
+    let without_tests_of_chains = ["all-chains", "quorate-cluster-testkit", "quorate-fuzz"];
     for package in &workspace.packages {
         let uses = |name| package.dependencies.iter().any(|it| it.name == name);
         let name = package.name.as_str();
