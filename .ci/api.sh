@@ -27,8 +27,8 @@ describe() {
   local features
   features=$(cargo metadata --no-deps --format-version 1 | python3 "$api/features.py")
   RUSTDOC=$api/rustdoc RUSTDOCFLAGS="-Zunstable-options --output-format=json --document-hidden-items ${*:2}" \
-    cargo doc --quiet --keep-going --workspace --exclude all-chains --no-deps --lib --features "$features" 2>"$work/$1.log" ||
-    { cat "$work/$1.log" >&2 && exit 1; }
+    cargo doc --quiet --keep-going --workspace --exclude={all-chains,quorate-fuzz,test-features} --no-deps --lib --features "$features" \
+    2>"$work/$1.log" || { cat "$work/$1.log" >&2 && exit 1; }
   mkdir "$work/$1"
   cargo metadata --no-deps --format-version 1 | python3 "$api/collect.py" "$work/$1"
 }

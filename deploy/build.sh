@@ -18,6 +18,7 @@ usage: deploy/build.sh [OPTION]...
   --native FILE       a quorate binary for this machine, which generates manual pages and completions when cross-building
   --version TEXT      [default: the binary's version and the commit time]
   --fast              compress quickly, for tests
+  --compile PROGRAM   only compile quorate, quorate-node or quorate-wallet-server, and print its path
   --check             only check that the compilers for the architecture are installed
 Honours SOURCE_DATE_EPOCH, DEBFULLNAME and DEBEMAIL.
 END
@@ -28,10 +29,10 @@ fail() {
   exit 1
 }
 
-out=dist arch='' binary='' node_binary='' wallet_binary='' native='' version='' check=false deb_compression=(-Zxz -z6) gzip_level=-9
+out=dist arch='' binary='' node_binary='' wallet_binary='' native='' version='' compile='' check=false deb_compression=(-Zxz -z6) gzip_level=-9
 while [ $# -gt 0 ]; do
   case $1 in
-  --out | --arch | --binary | --node-binary | --wallet-binary | --native | --version)
+  --out | --arch | --binary | --node-binary | --wallet-binary | --native | --version | --compile)
     [ -n "${2:-}" ] || fail "$1 needs a value"
     option=${1#--}
     printf -v "${option/-/_}" %s "$2"
@@ -223,6 +224,14 @@ if $check; then
   check_compilers "$here"
   exit
 fi
+if [ -z "${SOURCE_DATE_EPOCH:-}" ]; then
+  SOURCE_DATE_EPOCH=$(git -C "$source" log -1 --format=%ct 2>/dev/null) || fail "not a git repository: set SOURCE_DATE_EPOCH"
+fi
+export SOURCE_DATE_EPOCH
+if [ -n "$compile" ]; then
+  compile "${arch:-$here}" "$compile"
+  exit
+fi
 if [ -n "$binary" ]; then
   found=$(arch_of "$binary")
   [ "${arch:=$found}" = "$found" ] || fail "$binary is for $found, not for $arch"
@@ -246,10 +255,6 @@ command -v "$gnu-strip" >/dev/null || fail "$gnu-strip is missing: install binut
 if [ "$arch" = "$here" ]; then native=${native:-$binary}; elif [ -z "$native" ]; then native=$(compile "$here" quorate); fi
 native=$(realpath "$native")
 
-if [ -z "${SOURCE_DATE_EPOCH:-}" ]; then
-  SOURCE_DATE_EPOCH=$(git -C "$source" log -1 --format=%ct 2>/dev/null) || fail "not a git repository: set SOURCE_DATE_EPOCH"
-fi
-export SOURCE_DATE_EPOCH
 # So that a later commit is an upgrade.
 if [ -z "$version" ]; then version=$("$native" --version | cut -d' ' -f2)+$(date -d "@$SOURCE_DATE_EPOCH" +%Y%m%d%H%M%S); fi
 [[ $version =~ ^[0-9][A-Za-z0-9.+~]*$ ]] || fail "a version begins with a digit, and has only letters, digits and . + ~"

@@ -69,6 +69,13 @@ expect demo 1 'no test ran' '^demo +FAILED'
 part demo build 'step demo .ci/skips.sh report demo unlisted "install it"'
 expect demo 1 '^UNEXPECTED SKIP' '^demo +FAILED'
 
+# Only with CI=true does a part leave the developer's build.
+# shellcheck disable=SC2016 # the part expands the command
+part demo build 'step settings printenv CARGO_TARGET_DIR; echo "incremental: $(printenv CARGO_INCREMENTAL)"'
+unset CARGO_TARGET_DIR CARGO_INCREMENTAL
+CI=true expect demo 0 '/target/ci/build$' '^incremental: 0$'
+CI='' expect demo 0 '/target$' '^incremental: $'
+
 # A part ends only after its cluster, whose processes still write files when they are told to stop.
 cat >service <<'END'
 trap 'sleep 1; touch stopped; exit' TERM

@@ -7,7 +7,7 @@ import json
 import sys
 
 packages = json.load(sys.stdin)["packages"]
-libraries = {package["name"] for package in packages} - {"quorate-testkit"}
+libraries = {package["name"] for package in packages if package["publish"] != []}
 features = {
     f"{dependency['name']}/{feature}"
     for package in packages

@@ -4,9 +4,7 @@ set -euo pipefail
 results=${QUORATE_CI_RESULTS:?start a part with .ci/run PART}
 work=$(mktemp -d)
 
-export CARGO_TERM_COLOR=never CARGO_TERM_PROGRESS_WHEN=never CARGO_INCREMENTAL=0 RUST_BACKTRACE=1 PYTHONDONTWRITEBYTECODE=1
-# AWS-LC's CPU jitter entropy source slows the start of each of the tests' thousands of processes. The kernel's source remains.
-export AWS_LC_SYS_NO_JITTER_ENTROPY=1
+export CARGO_TERM_COLOR=never CARGO_TERM_PROGRESS_WHEN=never RUST_BACKTRACE=1 PYTHONDONTWRITEBYTECODE=1
 # The compiler's allocator then asks for huge pages, which saves page faults and address translations in a virtual machine.
 export MALLOC_CONF=thp:always,metadata_thp:always
 export QUORATE_SKIP_LOG=$results/skips QUORATE_FULL_TESTS=1
@@ -14,14 +12,22 @@ export QUORATE_SKIP_LOG=$results/skips QUORATE_FULL_TESTS=1
 export XDG_CONFIG_HOME=$work/config
 unset QUORATE_PROFILE
 
-# CI has its own crate cache, so that no step can depend on crates left by another build. It keeps the machine's registry configuration.
-mkdir -p target/ci/{home,tools}
-if [ -f "${CARGO_HOME:-$HOME/.cargo}/config.toml" ]; then cp "${CARGO_HOME:-$HOME/.cargo}/config.toml" target/ci/home/; fi
-export CARGO_HOME=$PWD/target/ci/home CARGO_TARGET_DIR=$PWD/target/ci/build
-# The programs of the parts `build`, `release` and `node`.
+mkdir -p target/ci/tools
+if [ "${CI:-}" = true ]; then
+  # No step may depend on what another build has left. The crate cache keeps the machine's registry configuration.
+  mkdir -p target/ci/home
+  if [ -f "${CARGO_HOME:-$HOME/.cargo}/config.toml" ]; then cp "${CARGO_HOME:-$HOME/.cargo}/config.toml" target/ci/home/; fi
+  export CARGO_HOME=$PWD/target/ci/home CARGO_TARGET_DIR=$PWD/target/ci/build CARGO_INCREMENTAL=0
+  # AWS-LC's CPU jitter entropy source slows the start of each of the tests' thousands of processes. The kernel's source remains.
+  export AWS_LC_SYS_NO_JITTER_ENTROPY=1
+else
+  # A developer's run shares the developer's build, so it sets nothing that changes what is built.
+  CARGO_TARGET_DIR=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+  export CARGO_TARGET_DIR
+fi
+# The programs of the part `build`, and those of `release` and `node`.
 debug=$CARGO_TARGET_DIR/debug
-release=$CARGO_TARGET_DIR/release
-packaged_node=$CARGO_TARGET_DIR/node/release/quorate-node
+release=$CARGO_TARGET_DIR/shipped
 
 source .ci/lib/tools.sh
 source .ci/lib/services.sh
@@ -58,7 +64,26 @@ counted() {
   grep -qE '(^| )[1-9][0-9]* passed' "$results/output" || { echo "no test ran; correct the step's filter" && exit 1; }
 }
 
-# Runs a command with none of CI's settings that change what is built.
-as_user() {
-  env -u AWS_LC_SYS_NO_JITTER_ENTROPY "$@"
+# Compiles a program into $release as a release does, so that the part `dist` reuses the build. A warning fails.
+build_release() {
+  local built
+  { built=$(env -u AWS_LC_SYS_NO_JITTER_ENTROPY deploy/build.sh --compile "$1") && install -D -t "$release" "$built"; } 2>&1 |
+    tee "$work/compiler"
+  if grep -q -e '-->' "$work/compiler"; then echo "$1 compiles with warnings; fix them" && exit 1; fi
+
+  # Tests set the clocks of a debug build ahead; nobody may do so with a release build.
+  if grep -q QUORATE_CLOCK_AHEAD "$release/$1"; then
+    echo "the release build of $1 reads QUORATE_CLOCK_AHEAD; put that code behind debug_assertions"
+    exit 1
+  fi
+}
+
+# Sets $quorate for a part that works with either build.
+choose_program() {
+  quorate=$debug/quorate
+  if [ "${QUORATE_CI_RELEASE:-}" = 1 ]; then
+    build_release quorate
+    build_release quorate-node
+    quorate=$release/quorate
+  fi
 }

@@ -64,7 +64,7 @@ foundry() {
 
 # Everything that `cargo test --workspace` can use: device emulators, chain nodes, a database and other third-party programs.
 tools_of_the_tests() {
-  debian curl:curl openssl:openssl strace:strace openssh-client:ssh-keygen bsdutils:script \
+  debian curl:curl openssl:openssl strace:strace openssh-client:ssh-keygen bsdutils:script sqlite3:sqlite3 \
     softhsm2 opensc p11-kit p11-kit-modules libp11-kit-dev swtpm libtss2-esys-3.0.2-0 libtss2-rc0 libtss2-mu0 libtss2-tcti-swtpm0 \
     systemd prometheus rsyslog rsyslog-gnutls nginx pgbouncer litecoind hledger tinyproxy-bin
   python_packages

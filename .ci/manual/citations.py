@@ -54,6 +54,8 @@ class Sources:
                 yield package
                 continue
             folder, manifest = self.packages[package]
+            if package == "quorate-core-tests":
+                folder = "mpc-core"
             for kind, name in re.findall(r"--(test|bench|example) (\w+)", arguments):
                 stem = f"{folder}/{TARGET_FOLDERS[kind]}/{name}"
                 is_discovered = manifest["package"].get(f"auto{TARGET_FOLDERS[kind]}", True) and (
@@ -76,7 +78,7 @@ def check(page: str, text: str, sources: Sources) -> Iterator[str]:
         # Metric names are built from pieces; end-to-end tests compare them with scrapes.
         if not name.startswith("quorate_") and name not in sources.all_words:
             yield f"{page}: no source has the name {name}; correct it"
-    for command in CARGO.finditer(text.replace("\\\n", "")):
+    for command in CARGO.finditer(text.replace("\\\n", "").replace("cargo test-crate ", "cargo test -p ")):
         for name in sources.unknown_arguments(command[1], command[2]):
             yield f"{page}: `{command[0]}` names {name}, which does not exist; correct it"
 

@@ -1,5 +1,5 @@
 # One job for each script in .ci/parts. The first tier runs on every change, and every part nightly and on request.
-# The jobs for macOS and Windows are not parts, because parts need Linux.
+# The jobs for macOS and Windows are not parts, because parts need Linux. Nor is `advisories`, whose result depends on the day.
 name: CI
 
 on:
@@ -41,7 +41,7 @@ jobs:
     runs-on: macos-latest
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - run: rustup toolchain install 1.95 --profile minimal --no-self-update
@@ -55,12 +55,24 @@ jobs:
     steps:
       # Tests compare files byte for byte.
       - run: git config --global core.autocrlf false
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - run: rustup toolchain install 1.95 --profile minimal --no-self-update
       # The examples use the module `io`, which needs Unix.
       - run: cargo +1.95 test --locked -p quorate-core -p quorate-core-tests --lib --test protocols
+
+  advisories:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: cargo install --locked --debug cargo-deny
+      - run: cargo deny --locked check advisories
+      - run: cargo deny --locked --manifest-path bindings/device/Cargo.toml check advisories
 
   api:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
@@ -79,12 +91,14 @@ jobs:
     with: { part: bindings }
 
   browser:
-    needs: [release]
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: [build]
     uses: ./.github/workflows/part.yml
     with: { part: browser }
 
   chains:
-    needs: [release]
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: [build]
     uses: ./.github/workflows/part.yml
     with: { part: chains }
 
@@ -94,7 +108,8 @@ jobs:
     with: { part: constant-time }
 
   containers:
-    needs: [release]
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: [build]
     uses: ./.github/workflows/part.yml
     with: { part: containers }
 
@@ -104,7 +119,7 @@ jobs:
     with: { part: deploy }
 
   dist:
-    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: [release, node]
     uses: ./.github/workflows/part.yml
     with: { part: dist, minutes: 120 }
 
@@ -121,7 +136,8 @@ jobs:
     with: { part: fuzz }
 
   interop:
-    needs: [release]
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: [build]
     uses: ./.github/workflows/part.yml
     with: { part: interop }
 
@@ -144,6 +160,7 @@ jobs:
     with: { part: mutants }
 
   native-bindings:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     needs: [build]
     uses: ./.github/workflows/part.yml
     with: { part: native-bindings }

@@ -32,7 +32,7 @@ jobs:
     env:
       PART: ${{ inputs.part }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -48,7 +48,7 @@ jobs:
       - id: part
         run: echo "needs=$(sed -n 's/^# Needs. //p' ".ci/parts/$PART" | tr ' ' ,)" >>"$GITHUB_OUTPUT"
       - if: steps.part.outputs.needs != ''
-        uses: actions/download-artifact@v4
+        uses: actions/download-artifact@v7
         with:
           pattern: "{${{ steps.part.outputs.needs }},}"
           path: target/artifacts
@@ -60,7 +60,7 @@ jobs:
       - if: inputs.is-build
         run: git ls-files -z --others --ignored --exclude-standard --directory | tar -cf "/tmp/$PART.tar" --format=posix --null -T -
       - if: inputs.is-build
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: ${{ inputs.part }}
           path: /tmp/${{ inputs.part }}.tar

@@ -27,7 +27,7 @@ jobs:
       DEBEMAIL: ${{ vars.DEBEMAIL }}
       BASE_IMAGE: ${{ vars.BASE_IMAGE }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -42,7 +42,7 @@ jobs:
           rustup target add aarch64-unknown-linux-gnu wasm32-unknown-unknown
           micromamba create --yes --prefix /opt/tools --channel conda-forge kubernetes-helm=4 nodejs=20
       - run: PATH=$PATH:/opt/tools/bin deploy/release.sh --arch amd64 --arch arm64 ${BASE_IMAGE:+--base "$BASE_IMAGE"}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: dist
           path: dist
@@ -56,16 +56,16 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with:
           node-version: 20
-      - uses: actions/setup-python@v5
+      - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with:
           name: dist
           path: dist
@@ -81,7 +81,7 @@ jobs:
       GH_REPO: ${{ github.repository }}
       GH_TOKEN: ${{ github.token }}
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with:
           name: dist
           path: dist

@@ -14,8 +14,8 @@ export QUORATE_ANVIL=${QUORATE_ANVIL:-$PWD/../examples/wallet/node_modules/.bin/
 
 provide_ready_server() {
   if [ -n "${QUORATE_WALLET_SERVER:-}" ]; then return; fi
-  cargo build --locked --manifest-path ../Cargo.toml --target-dir ../target --profile quick --package quorate-wallet-server-cli
-  export QUORATE_WALLET_SERVER=$PWD/../target/quick/quorate-wallet-server
+  cargo build --locked --manifest-path ../Cargo.toml --target-dir ../target --package quorate-wallet-server-cli
+  export QUORATE_WALLET_SERVER=$PWD/../target/debug/quorate-wallet-server
 }
 
 check_build() {

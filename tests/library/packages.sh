@@ -25,7 +25,7 @@ program() {
 }
 
 # Every member is packaged except the unpublished ones. Cargo drops the dev-dependencies on the testkit, because they name no version.
-cargo package --quiet --workspace --exclude all-chains --exclude benches --exclude quickstart --exclude quorate-testkit \
+cargo package --quiet --workspace --exclude={all-chains,benches,quickstart,test-features,quorate-{cluster-testkit,core-tests,fuzz,testkit}} \
   --no-verify --exclude-lockfile --allow-dirty --target-dir "$work"
 for package in "$work"/package/*.crate; do tar -xzf "$package" -C "$work"; done
 for file in "$work"/quorate-*/Cargo.toml; do
