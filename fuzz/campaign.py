@@ -124,8 +124,16 @@ def load_targets(chosen: Sequence[str]) -> list[Target]:
 
 def build(targets: Iterable[Target]) -> None:
     env = {"RUSTC_WRAPPER": str(ROOT / "fuzz/instrument.sh"), "QUORATE_FUZZ_COVERAGE": "1", "CARGO_INCREMENTAL": "0"}
-    command = ["cargo", "build", f"--manifest-path={FUZZ / 'Cargo.toml'}", f"--target-dir={BUILD}"]
-    subprocess.run([*command, *(f"--bin={target.name}" for target in targets)], env=os.environ | env, check=True)
+    command = ["cargo", "build", "--locked", "--package=quorate-fuzz", f"--target-dir={BUILD}"]
+    names = {target.name for target in targets}
+    programs = [
+        program for program in tomllib.loads((FUZZ / "Cargo.toml").read_text())["bin"] if program["name"] in names
+    ]
+
+    # A target always gets the same features, because its totals belong to one binary.
+    for feature in "core", "service":
+        if chosen := [f"--bin={program['name']}" for program in programs if feature in program["required-features"]]:
+            subprocess.run([*command, f"--features={feature}", *chosen], cwd=ROOT, env=os.environ | env, check=True)
 
 
 def find_llvm(given: Path | None) -> Path:

@@ -1,7 +1,8 @@
 //! Benchmarks writing, opening, searching and verifying an audit log.
 //!
-//! `cargo bench -p benches --bench audit` writes 500,000 entries; set `QUORATE_ENTRIES=5000000` for
-//! another count. The log is in the temporary directory, whose disk determines the write results.
+//! `cargo bench -p benches -F service --bench audit` writes 500,000 entries; set
+//! `QUORATE_ENTRIES=5000000` for another count. The log is in the temporary directory, whose disk
+//! determines the write results.
 #![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 #![expect(
     clippy::expect_used,

@@ -2,8 +2,8 @@
 //! of the decoded transaction, the comparison of two large policies, a payment under a small and
 //! a large address book, and ABI decoding.
 //!
-//! `cargo bench -p benches --bench decisions` measures and prints a table; with `-- --test`
-//! everything runs once; further words select rows by name, as in `-- "400 inputs"`.
+//! `cargo bench -p benches -F service --bench decisions` measures and prints a table; with `--
+//! --test` everything runs once; further words select rows by name, as in `-- "400 inputs"`.
 #![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 #![expect(clippy::expect_used, clippy::panic, reason = "a benchmark should stop on any failure")]
 

@@ -1,7 +1,7 @@
 //! Benchmarks listing and searching requests in a large coordinator store.
 //!
-//! `cargo bench -p benches --bench lists` uses 20,000 requests and prints a table; set `REQUESTS`
-//! for another count. With `-- --test`, everything runs once on a small store.
+//! `cargo bench -p benches -F service --bench lists` uses 20,000 requests and prints a table; set
+//! `REQUESTS` for another count. With `-- --test`, everything runs once on a small store.
 #![expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 #![expect(clippy::expect_used, reason = "a benchmark should stop on any failure")]
 

@@ -1,7 +1,7 @@
 //! Measures a node's startup time and memory with a year of payments in its store, and then with an
 //! address book of 100,000 entries as well.
 //!
-//! `cargo bench -p benches --bench start` creates a store with 20,000 payments; set
+//! `cargo bench -p benches -F service --bench start` creates a store with 20,000 payments; set
 //! `QUORATE_PAYMENTS=1000000` for another count. Payments are written month by month in the node's
 //! format, and a node runs on the store after each month, as it would in production.
 #![expect(clippy::print_stdout, reason = "the benchmark prints its results")]

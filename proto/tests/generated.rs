@@ -4,7 +4,7 @@
 //! changing a `.proto` file, regenerate it before using the new items:
 //!
 //! ```text
-//! QUORATE_GENERATE=1 cargo test -p quorate-proto --test it generated::
+//! QUORATE_GENERATE=1 cargo test-crate quorate-proto --test it generated::
 //! ```
 
 use std::{env, error::Error, fs, path::Path};
@@ -126,7 +126,7 @@ fn check_current(path: &str, fresh: impl AsRef<[u8]>) -> Result<(), Box<dyn Erro
     }
     assert!(
         env::var_os("QUORATE_GENERATE").is_some(),
-        "{path} does not match the .proto files; regenerate it:\nQUORATE_GENERATE=1 cargo test -p quorate-proto --test it generated::"
+        "{path} does not match the .proto files; regenerate it:\nQUORATE_GENERATE=1 cargo test-crate quorate-proto --test it generated::"
     );
     Ok(fs::write(here(path), fresh)?)
 }

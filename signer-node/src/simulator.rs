@@ -144,7 +144,7 @@ fn seeds(found: &str, usual: u64) -> Vec<u64> {
 /// Fails the test and prints the replay command.
 fn fail(test: &str, seed: u64, broken: &str) -> ! {
     panic!(
-        "seed {seed}: {broken}\nreplay: QUORATE_SIM_SEED={seed} cargo test -p quorate-signer-node --lib simulator::{test} -- --nocapture"
+        "seed {seed}: {broken}\nreplay: QUORATE_SIM_SEED={seed} cargo test-crate quorate-signer-node --lib simulator::{test} -- --nocapture"
     )
 }
 

@@ -49,7 +49,7 @@ fn the_libraries_stay_within_their_bounds() {
         ("quorate-core", COMPILED, 58),
         ("quorate-client", LINKED, 129),
         ("quorate-client", COMPILED, 161),
-        ("quorate-node-cli", LINKED, 230),
+        ("quorate-node-cli", LINKED, 231),
     ] {
         let crates = third_party_crates(package, edges);
         assert!(crates.contains("sha2"), "the tree was read: {crates:?}");

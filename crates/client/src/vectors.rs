@@ -222,7 +222,7 @@ fn checked_in_vectors_match_this_client() {
         let kept: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
         assert!(
             kept == made,
-            "{name}.json differs from this client's output. If released libraries still work with it, regenerate it:\nQUORATE_GENERATE=1 cargo test -p quorate-client --lib vectors"
+            "{name}.json differs from this client's output. If released libraries still work with it, regenerate it:\nQUORATE_GENERATE=1 cargo test-crate quorate-client --lib vectors"
         );
     }
 }

@@ -1,7 +1,7 @@
 //! Generates the fuzz seeds that do not come from other tools, and checks that each one reaches the
 //! code it is meant for.
 //!
-//! From the root of the repository: `cargo run --manifest-path fuzz/Cargo.toml --example seeds`
+//! From the root of the repository: `cargo run -p quorate-fuzz -F service --example seeds`
 //!
 //! With `-- --check` it writes no seed, and fails if a committed one is missing or out of date.
 
@@ -112,7 +112,7 @@ fn main() -> ExitCode {
             }
             if check {
                 eprintln!(
-                    "seed {target}/{name} is missing or out of date; run `cargo run --manifest-path fuzz/Cargo.toml --example seeds`"
+                    "seed {target}/{name} is missing or out of date; run `cargo run -p quorate-fuzz -F service --example seeds`"
                 );
                 status = ExitCode::FAILURE;
             } else {
