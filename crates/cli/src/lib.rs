@@ -85,7 +85,7 @@ pub mod verbs;
 
 use std::process::ExitCode;
 
-use quorate_node_cli::process;
+use quorate_node_cli::{help, process};
 
 use crate::{output::Output, profile::apply::ParseError};
 
@@ -94,7 +94,10 @@ use crate::{output::Output, profile::apply::ParseError};
 pub fn main() -> ExitCode {
     let line = match profile::apply::parse(std::env::args_os().collect()) {
         Ok(line) => line,
-        Err(ParseError::Usage(error)) => return process::report_parse_error(&error),
+        Err(ParseError::Usage(error)) => {
+            let error = help::for_terminal(error, args::tree::fitted_command);
+            return process::report_parse_error(&error);
+        }
         Err(ParseError::Profile(fail, output)) => {
             return ExitCode::from(output.shared().finish(output::into_shared(Err(fail))));
         }

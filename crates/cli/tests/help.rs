@@ -1,6 +1,10 @@
-//! Every subcommand has a description, examples and documented arguments.
+//! Every subcommand has a description, examples and documented arguments, which fit a terminal.
 
 use cli::args::command;
+use quorate_node_cli::help::fit;
+use quorate_testkit::help::in_terminal;
+
+const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
 
 fn shown(command: &clap::Command) -> impl Iterator<Item = &clap::Command> {
     command.get_subcommands().filter(|sub| !sub.is_hide_set())
@@ -73,9 +77,9 @@ fn the_help_lists_every_subcommand_under_exactly_one_role() {
 }
 
 #[test]
-fn at_most_35_top_level_subcommands_are_shown() {
+fn at_most_36_top_level_subcommands_are_shown() {
     let count = shown(&command()).count();
-    assert!(count <= 35, "{count} are shown; put the new one into a group");
+    assert!(count <= 36, "{count} are shown; put the new one into a group");
 }
 
 #[test]
@@ -110,7 +114,7 @@ fn global_options_have_their_own_section() {
 
 #[test]
 fn completion_offers_only_the_shown_subcommands() {
-    let mut quorate = std::process::Command::new(env!("CARGO_BIN_EXE_quorate"));
+    let mut quorate = std::process::Command::new(QUORATE);
     let output = quorate.args(["completion", "bash"]).output().expect("it runs");
     let script = String::from_utf8_lossy(&output.stdout);
     assert!(script.contains("wallet,limit)") && script.contains("quorate,watcher)"));
@@ -213,5 +217,56 @@ fn the_summary_lines_use_the_terms_of_custody() {
     let help = command().render_help().to_string();
     for term in ["allow-list", "block list", "spending limit", "approver", "payment", "quorum"] {
         assert!(help.contains(term), "{term} is missing:\n{help}");
+    }
+}
+
+#[test]
+fn the_help_fits_a_terminal() {
+    for arguments in ["", "-h", "help", "wallet", "backup recover --help", "help wallet add"] {
+        in_terminal(QUORATE, arguments, 80);
+    }
+    assert!(in_terminal(QUORATE, "--help", 60).contains("\n  status "));
+}
+
+#[test]
+fn the_help_is_not_wrapped_in_a_pipe() {
+    let mut quorate = std::process::Command::new(QUORATE);
+    quorate.args(["wallet", "add", "--help"]).env("COLUMNS", "40");
+    let help = String::from_utf8(quorate.output().expect("it runs").stdout).expect("text");
+
+    let root = command();
+    let add = root.find_subcommand("wallet").and_then(|wallet| wallet.find_subcommand("add"));
+    let examples = add.and_then(clap::Command::get_after_help).expect("examples");
+    assert!(help.contains(&examples.to_string()), "{help}");
+}
+
+fn assert_subcommands_fit(original: &clap::Command, fitted: &mut clap::Command, width: usize) {
+    for original in original.get_subcommands() {
+        let fitted = fitted.find_subcommand_mut(original.get_name()).expect("the subcommand");
+        let help = format!("{}{}", fitted.render_help(), fitted.render_long_help());
+        // A single word, such as a fingerprint, cannot be wrapped.
+        for line in help.lines().filter(|line| line.trim().contains(' ')) {
+            assert!(line.chars().count() <= width, "wider than {width} columns: {line}");
+        }
+        // Inside quotes, the indentation of the next line would become part of the value.
+        for line in help.lines().filter(|line| line.ends_with('\\')) {
+            assert_eq!(line.matches('"').count() % 2, 0, "{line}");
+        }
+
+        let joined = help.replace("\\\n    ", "");
+        let examples = original.get_after_help().map(ToString::to_string).unwrap_or_default();
+        for example in examples.lines().filter(|line| line.starts_with(' ')) {
+            assert!(joined.lines().any(|line| line == example), "{example}:\n{help}");
+        }
+        assert_subcommands_fit(original, fitted, width);
+    }
+}
+
+#[test]
+fn the_help_of_every_subcommand_fits_and_its_examples_can_be_pasted() {
+    for program in [command(), quorate_node_cli::args::command()] {
+        for width in [60, 80] {
+            assert_subcommands_fit(&program, &mut fit(program.clone(), width), width);
+        }
     }
 }

@@ -13,6 +13,7 @@ use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use quorate_policy::document::PolicyHash;
 
 use self::{backup::BackupCommand, seal::SealCommand, share::ShareCommand};
+use crate::help::NO_WRAPPING;
 
 /// Quorate signer node: runs the service and administers its store
 #[derive(Debug, Parser)]
@@ -180,7 +181,7 @@ pub struct NodeConfig {
 /// Builds the command tree of `quorate-node`.
 #[must_use]
 pub fn command() -> clap::Command {
-    respell_examples(with_global_heading(CommandLine::command()))
+    respell_examples(with_global_heading(CommandLine::command())).term_width(NO_WRAPPING)
 }
 
 /// Lists the global options under their own heading in the help of every subcommand.

@@ -26,6 +26,8 @@ pub mod disk;
 #[doc(hidden)]
 pub mod fail;
 #[doc(hidden)]
+pub mod help;
+#[doc(hidden)]
 pub mod inbox;
 #[doc(hidden)]
 pub mod interrupt;
@@ -73,7 +75,10 @@ pub fn main() -> ExitCode {
     let matches = args::command().try_get_matches();
     let line = match matches.and_then(|matches| CommandLine::from_arg_matches(&matches)) {
         Ok(line) => line,
-        Err(error) => return process::report_parse_error(&error),
+        Err(error) => {
+            let error = help::for_terminal(error, |width| help::fit(args::command(), width));
+            return process::report_parse_error(&error);
+        }
     };
     let output = Output::new(line.json, line.quiet);
     let signals = match line.command {

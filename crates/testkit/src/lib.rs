@@ -14,6 +14,7 @@
 
 #[cfg(unix)]
 pub mod files;
+pub mod help;
 pub mod imports;
 pub mod postgres;
 pub mod process;

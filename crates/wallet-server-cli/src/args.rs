@@ -4,9 +4,19 @@ use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
 
+/// Wrapped by hand, because clap does not wrap a usage line.
+const INIT_USAGE: &str = "quorate-wallet-server init [OPTIONS] --issuer <URL>
+           --audience <TEXT> --events-url <URL>
+           --limit <CHAIN,ASSET,AMOUNT,WINDOW>";
+
+/// Returns the terminal's width. For a file or a pipe it returns 0, which turns wrapping off.
+fn help_width() -> usize {
+    rustix::termios::tcgetwinsize(std::io::stdout()).map_or(0, |size| size.ws_col.into())
+}
+
 /// Holds the server's half of 2-of-2 wallets, and signs only what it has decoded and charged.
 #[derive(Debug, Parser)]
-#[command(name = "quorate-wallet-server", version)]
+#[command(name = "quorate-wallet-server", version, term_width = help_width())]
 pub(crate) struct Args {
     /// The configuration file.
     #[arg(long, global = true, value_name = "FILE", env = "QUORATE_WALLET_CONFIG")]
@@ -22,6 +32,7 @@ pub(crate) struct Args {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Write the configuration, create the keys and databases, and print the server's key.
+    #[command(override_usage = INIT_USAGE)]
     Init(InitArgs),
     /// Serve devices until SIGTERM or SIGINT.
     Run,

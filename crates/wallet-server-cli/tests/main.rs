@@ -10,6 +10,7 @@
 mod commands;
 mod configuration;
 mod device;
+mod help;
 mod http;
 mod keys;
 mod login;

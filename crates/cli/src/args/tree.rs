@@ -10,6 +10,7 @@ use std::{ffi::OsString, path::PathBuf};
 use clap::{Args, CommandFactory as _, Parser, Subcommand};
 use quorate_node_cli::{
     args::{StoreCommand, with_global_heading},
+    help::{self, NO_WRAPPING},
     process::SignalHandling,
 };
 
@@ -60,10 +61,16 @@ pub fn command() -> clap::Command {
     signer::with_optional_signer(strict_command())
 }
 
+/// Like [`command`], with help that fits `width` columns.
+pub(crate) fn fitted_command(width: usize) -> clap::Command {
+    help::fit(roles::group_help(command(), width), width)
+}
+
 /// Like [`command`], for a command line that the profile has completed.
 pub(crate) fn strict_command() -> clap::Command {
     let command = inherit_help(CommandLine::command(), &Cli::command());
-    roles::group_help(moved::show_in_groups(with_global_heading(command)))
+    let command = moved::show_in_groups(with_global_heading(command));
+    roles::group_help(command, usize::MAX).term_width(NO_WRAPPING)
 }
 
 /// Copies the description and examples of `released`, and of its subcommands, to their namesakes.
@@ -102,8 +109,8 @@ pub(crate) enum Command {
     Setup(SetupCommand),
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// The short spelling of `quorate cluster status`
-    #[command(hide = true, after_help = "Examples:\n  quorate status")]
+    /// Show the status of the coordinator and its nodes; short for `quorate cluster status`
+    #[command(after_help = "Examples:\n  quorate status")]
     Status,
     /// Install a node's or coordinator's directory as a systemd service
     #[command(

@@ -2,13 +2,14 @@
 
 pub(crate) mod manual;
 
-use std::sync::LazyLock;
+use std::{io, sync::LazyLock};
 
 use clap::Command;
+use quorate_node_cli::help::terminal_width;
 use serde_json::json;
 
 use crate::{
-    args::{HelpArgs, command},
+    args::{HelpArgs, command, tree::fitted_command},
     fail::{Exit, Fail},
     output::Reply,
 };
@@ -28,18 +29,28 @@ pub fn run(args: &HelpArgs) -> Result<Reply, Fail> {
     if let Some((_, text)) = TOPICS.into_iter().find(|(name, _)| *name == topic) {
         return Ok(Reply::new(text, json!({"topic": topic, "text": text})));
     }
-    let mut command = command();
+
+    let text = render(command(), &args.topic)?;
+    let json = json!({"topic": topic, "text": text});
+    let human = match terminal_width(io::stdout()) {
+        Some(width) => render(fitted_command(width), &args.topic)?,
+        None => text,
+    };
+    Ok(Reply::new(human, json))
+}
+
+/// Renders the help of the subcommand that `words` name.
+fn render(mut command: Command, words: &[String]) -> Result<String, Fail> {
     command.build();
     let mut found = &mut command;
-    for word in &args.topic {
+    for word in words {
         found = found.find_subcommand_mut(word).ok_or_else(|| {
+            let topic = words.join(" ");
             Fail::new(Exit::Usage, format_args!("unknown subcommand or topic `{topic}`"))
                 .hint("`quorate help` lists the subcommands; the topics are exit-codes and json")
         })?;
     }
-    let text = found.render_long_help().to_string();
-    let json = json!({"topic": topic, "text": text});
-    Ok(Reply::new(text, json))
+    Ok(found.render_long_help().to_string())
 }
 
 /// Copies a tree without its hidden subcommands, which a completion script would offer.

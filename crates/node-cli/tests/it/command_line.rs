@@ -2,6 +2,9 @@
 
 use clap::Command;
 use quorate_node_cli::args::command;
+use quorate_testkit::help::in_terminal;
+
+use crate::support::QUORATE_NODE;
 
 /// The name, help, value name and constraints of every argument.
 fn arguments(command: &Command) -> Vec<String> {
@@ -43,4 +46,11 @@ fn every_subcommand_has_examples_that_parse() {
     }
     command().debug_assert();
     check(&command());
+}
+
+#[test]
+fn the_help_fits_a_terminal() {
+    for arguments in ["", "--help", "backup create --help", "help backup restore"] {
+        in_terminal(QUORATE_NODE, arguments, 80);
+    }
 }
