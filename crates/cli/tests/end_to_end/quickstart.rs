@@ -169,10 +169,8 @@ impl GuideUser {
             ["export", ..] => self.exports.push_str(&format!("{command}; ")),
             ["kill", "$!", "&&", "wait"] => self.stop(),
             [program @ .., "&"] => return self.serve(program),
-            ["printf", ..] => {
-                return self.run(&command.replace("127.0.0.1:8080", &self.console.to_string()), 0);
-            }
             ["quorate", "cluster", "init", ..] => {
+                let command = command.replace("8080", &self.console.port().to_string());
                 return self.run(&format!("{command} --listen {}", self.listen), 0);
             }
             _ => {
