@@ -136,7 +136,7 @@ pub struct Common {
 pub enum Command {
     /// Run a local cluster and demonstrate what it signs and refuses
     #[command(
-        after_help = "Examples:\n  quorate demo\n  quorate demo --json > demo.json\n  quorate demo --lifecycle\n  quorate demo --keep-running --dir /tmp/quorate"
+        after_help = "Examples:\n  quorate demo\n  quorate demo --verbose\n  quorate demo --json > demo.json\n  quorate demo --lifecycle\n  quorate demo --keep-running --dir /tmp/quorate"
     )]
     Demo(DemoArgs),
     /// Create, inspect and benchmark a cluster, and rehearse its recovery

@@ -1,7 +1,7 @@
 //! `quorate demo`: runs a local cluster and shows which payments it signs and which it refuses.
 
 pub(crate) mod chain;
-pub(crate) mod console;
+mod console;
 mod coordinators;
 mod lifecycle;
 pub mod report;
@@ -14,12 +14,15 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use self::{chain::ChainServices, report::Report};
+use self::{
+    chain::ChainServices,
+    report::{Report, program},
+};
 use crate::{
-    args::{ClusterInitArgs, CoordinatorsArgs, DemoArgs},
+    args::{ClusterInitArgs, CoordinatorsArgs, DemoArgs, tree::FullDemoArgs},
     fail::Fail,
     local::{LocalCluster, free_address, free_addresses, postgres::Server},
-    output::{Output, Reply},
+    output::{Output, Reply, shell_word},
     receipt::Roster,
     sample,
 };
@@ -32,14 +35,29 @@ const TARGETS: &str = "prometheus-targets.json";
 /// # Errors
 /// Cluster setup fails. Later failures are reported as failed checks.
 pub async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {
+    run_without_chain(args, Report::new(output).verbose(false)).await
+}
+
+/// Runs the demo that the flags select, including those that the released [`DemoArgs`] lacks.
+pub(crate) async fn run_selected(flags: &FullDemoArgs, output: Output) -> Result<Reply, Fail> {
+    let report = Report::new(output).verbose(flags.verbose);
+    if flags.console {
+        Box::pin(console::run(&flags.args, flags.chain, output, report)).await
+    } else if flags.chain {
+        Box::pin(chain::run(&flags.args, report)).await
+    } else {
+        Box::pin(run_without_chain(&flags.args, report)).await
+    }
+}
+
+async fn run_without_chain(args: &DemoArgs, mut report: Report) -> Result<Reply, Fail> {
     let executable = executable()?;
     let place = DemoDir::new(args)?;
-    let mut report = Report::new(output);
     if let Some(count) = args.coordinators {
         return run_with_coordinators(&executable, &place, args, count, report).await;
     }
 
-    report.title("Starting a local cluster, one process per node and coordinator");
+    report.heading("Starting a local cluster, one process per node and coordinator");
     let mut cluster = if args.lifecycle {
         let init = lifecycle::cluster(place.dir())?;
         LocalCluster::create_as(&executable, &init, args.keep_running)?
@@ -69,7 +87,7 @@ pub async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {
 
     let (nodes, threshold) = (cluster.made().cluster.nodes.len(), cluster.made().cluster.threshold);
     if let (Some(web), Ok(())) = (web, &end) {
-        leave_running(cluster, None, place, &web, args, &report)?;
+        report.set_next_steps(leave_running(cluster, None, place, &web, args)?);
     }
     Ok(report.finish(nodes, threshold, &end))
 }
@@ -100,40 +118,52 @@ impl WebListener {
     }
 }
 
-/// Detaches the cluster from this process and prints how to reach and stop it.
+/// Detaches the cluster from this process and returns instructions to reach and stop it.
 fn leave_running(
     cluster: LocalCluster,
     chain: Option<ChainServices>,
     place: DemoDir,
     web: &WebListener,
     args: &DemoArgs,
-    report: &Report,
-) -> Result<(), Fail> {
+) -> Result<String, Fail> {
     let dir = place.keep();
-
-    report.title("The cluster keeps running:");
-    report.say(&format!("quorate cluster status --cluster {}/cluster.toml", dir.display()));
-    report.say(&format!("logs: {}/node-*/log {}/coordinator/log", dir.display(), dir.display()));
-    report.say(&format!("HTTP API: {}/v1/openapi.json", web.origin()));
-    let targets = dir.join(TARGETS);
-    report.say(&format!("metrics, for Prometheus: {}", targets.display()));
 
     let more = chain.as_ref().map(ChainServices::connection).unwrap_or_default();
     let mut ids = cluster.process_ids();
     ids.extend(chain.iter().flat_map(ChainServices::process_ids));
-    let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
-    report.say(&format!("stop it: kill {}", ids.join(" ")));
+    let pids = Vec::from_iter(ids.iter().map(ToString::to_string)).join(" ");
 
-    let connection = connection(&dir, &ids.join(" "), cluster.id(), web, more)?;
+    let connection = connection(&dir, &pids, cluster.id(), web, more)?;
     std::fs::write(&args.connection, connection).map_err(|e| Fail::write(&args.connection, &e))?;
-    report.say(&format!(
-            "the examples read {}: cargo run -p quorate-client --all-features --example ethereum_withdrawal",
-            args.connection.display()
-        ));
 
     cluster.release();
     chain.into_iter().for_each(ChainServices::release);
-    Ok(())
+    Ok(instructions(&dir, &args.connection, web, &pids))
+}
+
+fn instructions(dir: &Path, connection: &Path, web: &WebListener, pids: &str) -> String {
+    let has_metrics = dir.join(TARGETS).exists();
+    let dir = shell_word(dir);
+
+    let mut lines = vec![
+        "The cluster keeps running:".to_owned(),
+        format!("  HTTP API            {}/v1/openapi.json", web.origin()),
+        format!("  Logs                {dir}/*/log"),
+        format!("  Connection file     {}", connection.display()),
+    ];
+    if has_metrics {
+        lines.push(format!("  Prometheus targets  {dir}/{TARGETS}"));
+    }
+    lines.extend([
+        "\nNext, check its status, run an example backend, or stop it:".to_owned(),
+        format!("  {} status --cluster {dir}/cluster.toml", program()),
+        format!(
+            "  cargo run -p quorate-client --all-features --example ethereum_withdrawal {}",
+            shell_word(connection)
+        ),
+        format!("  kill {pids}"),
+    ]);
+    lines.join("\n")
 }
 
 /// Runs the demo with several coordinators that share a database.
@@ -144,7 +174,7 @@ async fn run_with_coordinators(
     count: u16,
     mut report: Report,
 ) -> Result<Reply, Fail> {
-    report.title("Several coordinators and one database");
+    report.heading("Several coordinators and one database");
     let server = match args.postgres {
         Some(_) => None,
         None => Some(Server::start()?),

@@ -354,6 +354,10 @@ pub(crate) struct FullDemoArgs {
     /// --keep-running or --console, only adds the chain and the relayer
     #[arg(long, conflicts_with_all = ["lifecycle", "coordinators"])]
     pub(crate) chain: bool,
+    /// Show every check with its duration, and the keys, transaction summaries and reasons for
+    /// denials
+    #[arg(long)]
+    pub(crate) verbose: bool,
 }
 
 #[derive(Debug, Subcommand)]

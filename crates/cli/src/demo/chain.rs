@@ -27,7 +27,7 @@ use crate::{
         anvil::{Anvil, require_anvil},
         relayer::LocalRelayer,
     },
-    output::{Output, Reply},
+    output::Reply,
     people,
     sample::{self, Sample},
 };
@@ -50,15 +50,14 @@ const CUSTOMERS: u8 = 210;
 const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Runs the demo, or with `--keep-running` only starts its services.
-pub(crate) async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> {
+pub(super) async fn run(args: &DemoArgs, mut report: Report) -> Result<Reply, Fail> {
     let (executable, anvil, place) = (executable()?, require_anvil()?, DemoDir::new(args)?);
-    let mut report = Report::new(output);
-    report.title("Starting three nodes, a coordinator, a relayer and a local Ethereum chain");
+    report.heading("Starting three nodes, a coordinator, a relayer and a local Ethereum chain");
     let started =
         "the policy names the relayer; it holds no key share and cannot choose a recipient";
     if !args.keep_running {
         let mut chain = ChainCluster::start(&executable, &anvil, &place.dir()).await?;
-        report.check("chain-up", true, started);
+        report.check_and_show("chain-up", true, started);
         let end = story::run(&mut chain, &mut report).await;
         let made = &chain.cluster.made().cluster;
         return Ok(report.finish(made.nodes.len(), made.threshold, &end));
@@ -70,9 +69,9 @@ pub(crate) async fn run(args: &DemoArgs, output: Output) -> Result<Reply, Fail> 
     let [solana, ecdsa, taproot] = &super::story::create_keys(&cluster).await?;
     let sample = super::story::policy(&cluster, [solana, ecdsa, taproot], None);
     let services = ChainServices::start(&executable, &anvil, &cluster, sample, ecdsa).await?;
-    report.check("chain-up", true, started);
+    report.check_and_show("chain-up", true, started);
     let (nodes, threshold) = (cluster.made().cluster.nodes.len(), cluster.made().cluster.threshold);
-    leave_running(cluster, Some(services), place, &web, args, &report)?;
+    report.set_next_steps(leave_running(cluster, Some(services), place, &web, args)?);
     Ok(report.finish(nodes, threshold, &Ok(())))
 }
 

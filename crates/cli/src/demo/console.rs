@@ -27,16 +27,20 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs until interrupted or, with `--keep-running`, until the cluster is ready.
 /// `has_chain` adds a local chain, a relayer and a watcher.
-pub(crate) async fn run(args: &DemoArgs, has_chain: bool, output: Output) -> Result<Reply, Fail> {
+pub(super) async fn run(
+    args: &DemoArgs,
+    has_chain: bool,
+    output: Output,
+    mut report: Report,
+) -> Result<Reply, Fail> {
     let anvil = has_chain.then(require_anvil).transpose()?;
     let place = DemoDir::new(args)?;
-    let mut report = Report::new(output);
-    report.title("Three nodes and a coordinator with its console");
+    report.heading("Three nodes and a coordinator with its console");
     let mut cluster = LocalCluster::create(&executable()?, &place.dir(), args.keep_running)?;
     let web = WebListener::configure(&cluster)?;
     cluster.start().await?;
     let keys = story::create_keys(&cluster).await?;
-    report.check("dkg", true, "keys for Solana, Ethereum and Bitcoin");
+    report.check_and_show("dkg", true, "keys for Solana, Ethereum and Bitcoin");
     let mut colleagues =
         [SimulatedApprover::new("alice", &web)?, SimulatedApprover::new("bob", &web)?];
     let sample = policy(&cluster, &keys, if args.keep_running { &[] } else { &colleagues });
@@ -48,7 +52,7 @@ pub(crate) async fn run(args: &DemoArgs, has_chain: bool, output: Output) -> Res
         None => story::install(&cluster, &sample).await.map(|_| None)?,
     };
     let waiting = payments::make(&cluster, &keys).await?;
-    report.check(
+    report.check_and_show(
         "payments",
         true,
         "sample payments submitted; 25,000 USDC and 5 SOL are waiting for two approvals",
@@ -68,14 +72,15 @@ pub(crate) async fn run(args: &DemoArgs, has_chain: bool, output: Output) -> Res
              Without --keep-running, the demo does this for you."
         );
         let reply = Reply::new(human, told(&origin));
-        leave_running(cluster, chain, place, &web, args, &report)?;
-        return Ok(reply);
+        let instructions = leave_running(cluster, chain, place, &web, args)?;
+        return Ok(reply.line(&format!("\n{instructions}")));
     }
     let [alice, _] = &mut colleagues;
     let link = alice.invite(USER).await?;
     let human = format!(
         "\nYou are {USER}. Open this address, create a passkey, and approve a payment:\n\n  {link}\n\n\
-         The demo simulates alice and bob. They add your passkey to the policy and co-sign what you sign. Press Ctrl-C to stop."
+         The demo simulates alice and bob. They add your passkey to the policy and co-sign what you sign.\n\
+         Press Ctrl-C to stop."
     );
     let _exit = output.finish(Ok(Reply::new(human, told(&link))));
     play(&mut cluster, &mut colleagues, &waiting, output).await
@@ -121,7 +126,7 @@ async fn play(
             let now = client.policy(0).await?.version;
             if std::mem::replace(&mut version, now) != now {
                 output.say(&format!(
-                    "each link works only once; to add another passkey, open: {}",
+                    "each link works only once; to add another passkey, open:\n  {}",
                     alice.invite(USER).await?
                 ));
             }

@@ -98,7 +98,7 @@ async fn retry<T, F: Future<Output = Result<T, Error>>>(call: impl Fn() -> F) ->
 pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Result<(), Fail> {
     let coordinators = cluster.coordinators();
     cluster.start().await?;
-    report.check(
+    report.check_and_show(
         "cluster-up",
         true,
         format!(
@@ -112,15 +112,15 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
     sample.wallets.push(wallet);
     cluster.install(&sample).await?;
     report.wallet(&cluster.client("client").await?.wallet(WALLET).await?);
-    report.check(
+    report.check_and_show(
         "policy-installed",
         true,
         "policy installed through one coordinator and active on all",
     );
 
-    report.title("1,000 payments while coordinators are killed and restarted");
+    report.heading("1,000 payments while coordinators are killed and restarted");
     let paid = pay_all(cluster, report, &key).await?;
-    report.check(
+    report.check_and_show(
         "all-paid",
         paid.len() == usize::try_from(PAYMENTS).unwrap_or(usize::MAX),
         format!("{} of {PAYMENTS} payments were signed", paid.len()),
@@ -177,7 +177,7 @@ async fn pay_all(
         tokio::time::sleep(Duration::from_secs(1)).await;
         cluster.start_coordinator_at(number)?;
         cluster.connected(nodes).await?;
-        report.check(
+        report.check_and_show(
             format!("coordinator-{number}-killed"),
             true,
             format!("coordinator {number} was killed after {count} payments and restarted"),
@@ -206,7 +206,11 @@ async fn compare(
             same &= there.signed_tx() == released.signed_tx();
         }
     }
-    report.check("same-everywhere", same, "every coordinator has the same signed transactions");
+    report.check_and_show(
+        "same-everywhere",
+        same,
+        "every coordinator has the same signed transactions",
+    );
     Ok(())
 }
 
@@ -226,7 +230,7 @@ async fn refuse_second(cluster: &LocalCluster, report: &mut Report, key: &Key) -
         }
     }
     let asked = SAMPLES.saturating_mul(cluster.coordinators().into());
-    report.check(
+    report.check_and_show(
         "one-transaction-a-name",
         refused == asked,
         format!("{refused} of {asked} second payments under a used idempotency key were refused"),

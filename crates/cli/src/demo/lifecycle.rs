@@ -79,18 +79,18 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
         cluster.start_node(index)?;
     }
     cluster.connected(FIRST.len()).await?;
-    report.check(
+    report.check_and_show(
         "cluster-up",
         true,
         "6 of 7 nodes are running; nodes 1, 2 and 3 will hold the keys",
     );
 
-    report.title("Generating three 2-of-3 keys on nodes 1, 2 and 3");
+    report.heading("Generating three 2-of-3 keys on nodes 1, 2 and 3");
     let mut keys = Vec::new();
     for (name, scheme) in [("ecdsa", "ecdsa"), (WALLET, "ed25519"), ("taproot", "bip340")] {
         keys.push(cluster.create_key_on(&[1, 2, 3], name, scheme, 2).await?);
     }
-    report.check("dkg", true, "ECDSA, Ed25519 and BIP 340");
+    report.check_and_show("dkg", true, "ECDSA, Ed25519 and BIP 340");
     let mut sample = cluster.made().sample.clone();
     sample.loosen_delay = "0s".to_owned();
     // A restored node asks all quota holders for earlier idempotency keys, and node 4 is
@@ -170,7 +170,14 @@ impl Lifecycle<'_> {
                 "public keys and addresses unchanged; epoch {epoch}, {threshold} of nodes {nodes:?}"
             ),
         );
-        self.sign(step).await
+        self.sign(step).await?;
+
+        let holders = Vec::from_iter(nodes.iter().map(ToString::to_string)).join(", ");
+        let addresses = if epoch == 0 { "" } else { ", with the same addresses" };
+        self.report.summary(&format!(
+            "{threshold} of nodes {holders} signed on Solana, Ethereum and Bitcoin{addresses}"
+        ));
+        Ok(())
     }
 
     /// Signs one payment per chain, each below the approval threshold.
@@ -229,6 +236,8 @@ impl Lifecycle<'_> {
                 ended.why()
             ),
         );
+        let governors = who.join(" and ");
+        self.report.summary(&format!("all three keys have new shares, authorised by {governors}"));
 
         if ended.is_done() {
             Ok(())
@@ -241,10 +250,10 @@ impl Lifecycle<'_> {
     }
 
     async fn refresh(&mut self) -> Result<(), Fail> {
-        self.report.title("Refresh: new shares on the same nodes, authorised by one governor");
+        self.report.heading("Refresh: new shares on the same nodes, authorised by one governor");
         let stolen = ShareCopy::of(self.cluster, 1)?;
         let other = ShareCopy::of(self.cluster, 2)?;
-        self.report.check(
+        self.report.check_and_show(
             "control-two-shares-are-the-key",
             stolen.with(&[&other], &self.keys)? == self.keys.len(),
             "an attacker who copies the stores of nodes 1 and 2 in one epoch can recover every key",
@@ -253,7 +262,7 @@ impl Lifecycle<'_> {
         self.order("refresh", &change, &["alice"]).await?;
         self.check_keys("refresh", 1, 2, &[1, 2, 3]).await?;
         let other = ShareCopy::of(self.cluster, 2)?;
-        self.report.check(
+        self.report.check_and_show(
             "old-share-useless",
             stolen.with(&[&other], &self.keys)? == 0,
             "node 1's share from before the refresh and node 2's from after it recover no key",
@@ -262,7 +271,7 @@ impl Lifecycle<'_> {
     }
 
     async fn reshare(&mut self) -> Result<(), Fail> {
-        self.report.title("Reshare from 2-of-3 to 3-of-5 while node 1 is down");
+        self.report.heading("Reshare from 2-of-3 to 3-of-5 while node 1 is down");
         let removed = ShareCopy::of(self.cluster, 1)?;
         self.cluster.crash_node(1)?;
 
@@ -278,7 +287,7 @@ impl Lifecycle<'_> {
         let others = [ShareCopy::of(self.cluster, 2)?, ShareCopy::of(self.cluster, 3)?];
         let control = ShareCopy::of(self.cluster, 4)?;
         let [two, three] = &others;
-        self.report.check(
+        self.report.check_and_show(
             "removed-share-useless",
             removed.with(&[two, three], &self.keys)? == 0
                 && control.with(&[two, three], &self.keys)? == self.keys.len(),
@@ -288,7 +297,7 @@ impl Lifecycle<'_> {
         self.cluster.start_node(1)?;
         self.cluster.connected(6).await?;
         let erased = self.erased(1).await?;
-        self.report.check(
+        self.report.check_and_show(
             "removed-share-erased",
             erased,
             "node 1 restarted, received the activation certificate and erased its shares",
@@ -311,12 +320,13 @@ impl Lifecycle<'_> {
     }
 
     async fn disk_lost(&mut self) -> Result<(), Fail> {
-        self.report.title("Node 4 loses its disk and is replaced by node 7, a new machine");
+        self.report.heading("Node 4 loses its disk and is replaced by node 7, a new machine");
         self.cluster.crash_node(4)?;
         self.cluster.lose_store(4)?;
         self.cluster.start_node(7)?;
         self.cluster.connected(6).await?;
         self.sign("without-node-4").await?;
+        self.report.summary("signing continues without node 4");
         let change = Change {
             members: BTreeSet::from([2, 3, 5, 6, 7]),
             threshold: 0,
@@ -361,12 +371,16 @@ impl Lifecycle<'_> {
                 WINDOW.as_secs()
             ),
         );
+        let window = WINDOW.as_secs();
+        self.report.summary(&format!(
+            "earlier spending is unknown, so signing paused for one limit window ({window} s here)"
+        ));
         Ok(())
     }
 
     async fn total_loss(&mut self) -> Result<(), Fail> {
         const NODES: [u16; 5] = [2, 3, 5, 6, 7];
-        self.report.title("Backing up all shares, then losing every node");
+        self.report.heading("Backing up all shares, then losing every node");
         let mut rng = UnwrapErr(getrandom::SysRng);
         let recovery = ExchangeKey::generate(&mut rng);
         let params = Params::new(2, 3).map_err(Fail::failed)?;
@@ -390,7 +404,7 @@ impl Lifecycle<'_> {
             }
         }
         let due = NODES.len().saturating_mul(self.keys.len());
-        self.report.check(
+        self.report.check_and_show(
             "backups-verified",
             good == due && files.len() == due,
             format!(
@@ -424,7 +438,7 @@ impl Lifecycle<'_> {
         self.cluster.connected(6).await?;
         self.cluster.recover(&NODES, &governance, 4).await?;
         self.cluster.caught_up().await?;
-        self.report.check(
+        self.report.check_and_show(
             "restored",
             true,
             format!(
@@ -432,7 +446,7 @@ impl Lifecycle<'_> {
                 started.elapsed().as_secs_f64()
             ),
         );
-        self.report.title(
+        self.report.heading(
             "Refresh after the restore: pair setups and nonces are lost, and copies of the shares exist",
         );
         let change = Change { fresh_pairs: true, ..Change::default() };
@@ -454,7 +468,7 @@ impl Lifecycle<'_> {
                     Err(Problem::Stale { .. })
                 );
         }
-        self.report.check(
+        self.report.check_and_show(
             "old-backup-refused",
             outdated,
             "backups from before the refresh are rejected as stale",

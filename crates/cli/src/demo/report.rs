@@ -1,23 +1,35 @@
 //! Demo output: progress lines while it runs, and one JSON object at the end.
+//!
+//! Every check is recorded, and a failed check always prints its detail. The *short* output has
+//! sections with one summary for each scenario. The *verbose* output has a title for each scenario,
+//! and every check.
 
-use std::{collections::BTreeMap, time::Instant};
+use std::{collections::BTreeMap, path::PathBuf, time::Instant};
 
 use quorate_client::{Error, Fix, Prepared, Released, admin::Wallet};
+use quorate_node_cli::help::wrap;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::{
     fail::{Exit, Fail},
-    output::{Output, Reply},
+    output::{Output, Reply, shell_word},
 };
 
 /// Chain of the demo's first wallet.
 pub const CHAIN: &str = "solana:localnet";
+/// Width of the short output, in columns.
+const WIDTH: usize = 100;
 
 /// The checks, requests and wallets of one demo run.
 #[derive(Debug)]
 pub struct Report {
     output: Output,
+    is_verbose: bool,
+    /// Whether a check has failed since the last summary.
+    scenario_failed: bool,
+    /// Replaces the default advice at the end.
+    next_steps: Option<String>,
     started: Instant,
     step: Instant,
     wallets: Vec<Value>,
@@ -50,12 +62,15 @@ struct Check {
 }
 
 impl Report {
-    /// Creates an empty report and starts its timer.
+    /// Creates an empty report with verbose output, and starts its timer.
     #[must_use]
     pub fn new(output: Output) -> Self {
         let now = Instant::now();
         Self {
             output,
+            is_verbose: true,
+            scenario_failed: false,
+            next_steps: None,
             started: now,
             step: now,
             wallets: Vec::new(),
@@ -65,24 +80,84 @@ impl Report {
         }
     }
 
-    /// Prints a heading.
-    pub fn title(&self, text: &str) {
+    /// Selects the verbose or the short output.
+    pub(super) fn verbose(self, is_verbose: bool) -> Self {
+        Self { is_verbose, ..self }
+    }
+
+    /// Prints a heading in both outputs.
+    pub(super) fn heading(&self, text: &str) {
         self.output.say(&format!("\n{text}"));
     }
 
-    /// Prints an indented line within a step.
-    pub fn say(&self, text: &str) {
-        self.output.say(&format!("            {text}"));
+    /// Prints a heading in the short output.
+    pub(super) fn section(&self, text: &str) {
+        if !self.is_verbose {
+            self.heading(text);
+        }
     }
 
-    /// Records a check and prints it with the time since the previous one.
+    /// Prints a heading in the verbose output.
+    pub fn title(&self, text: &str) {
+        if self.is_verbose {
+            self.heading(text);
+        }
+    }
+
+    /// Prints an indented line in the verbose output.
+    pub fn say(&self, text: &str) {
+        if self.is_verbose {
+            self.output.say(&format!("            {text}"));
+        }
+    }
+
+    /// Records a check. The verbose output shows it with the time since the previous one.
     pub fn check(&mut self, name: impl Into<String>, ok: bool, detail: impl Into<String>) {
+        let name = name.into();
         let detail = detail.into();
-        let word = if ok { "ok    " } else { "FAILED" };
-        let took = self.step.elapsed().as_secs_f64();
+
+        if self.is_verbose {
+            let word = if ok { "ok    " } else { "FAILED" };
+            let took = self.step.elapsed().as_secs_f64();
+            self.output.say(&format!("{took:>7.2} s  {word}  {detail}"));
+        } else if !ok {
+            self.print_wrapped("  FAILED  ", &format!("check `{name}`: {detail}"));
+        }
+
         self.step = Instant::now();
-        self.output.say(&format!("{took:>7.2} s  {word}  {detail}"));
-        self.checks.push(Check { name: name.into(), ok, detail });
+        self.scenario_failed |= !ok;
+        self.checks.push(Check { name, ok, detail });
+    }
+
+    /// Ends a scenario with its line of the short output. The line is printed only if every check
+    /// since the last summary passed, because it would otherwise be false.
+    pub(super) fn summary(&mut self, text: &str) {
+        if !self.is_verbose && !self.scenario_failed {
+            self.print_wrapped("  ok  ", text);
+        }
+        self.scenario_failed = false;
+    }
+
+    /// Records a check whose detail is also its scenario's summary.
+    pub(super) fn check_and_show(
+        &mut self,
+        name: impl Into<String>,
+        ok: bool,
+        detail: impl Into<String>,
+    ) {
+        let detail = detail.into();
+        self.check(name, ok, &detail);
+        self.summary(&detail);
+    }
+
+    fn print_wrapped(&self, label: &str, text: &str) {
+        let line = format!("{label}{text}");
+        self.output.say(&wrap(line.split_inclusive(' '), WIDTH, label.len()).join("\n"));
+    }
+
+    /// Sets the text with which the demo ends, even after a failed check.
+    pub(super) fn set_next_steps(&mut self, text: String) {
+        self.next_steps = Some(text);
     }
 
     /// Records a wallet.
@@ -175,13 +250,23 @@ impl Report {
             Err(fail) => fail.message.clone(),
         };
         self.check("completed", end.is_ok(), detail);
+
         let failed = self.checks.iter().filter(|c| !c.ok).count();
         let json = json!({
             "cluster": {"nodes": nodes, "threshold": threshold}, "lifecycle": self.steps,
             "wallets": self.wallets, "requests": self.requests, "checks": self.checks,
         });
+
+        let next_steps = match self.next_steps {
+            Some(text) => text,
+            None if failed == 0 => suggestions(),
+            None => {
+                "Run the demo again with `--verbose --dir DIR`, and read the services' logs in DIR."
+                    .to_owned()
+            }
+        };
         let human = format!(
-            "\n{} of {} checks passed in {:.1} s",
+            "\n{} of {} checks passed in {:.1} s\n\n{next_steps}",
             self.checks.len().saturating_sub(failed),
             self.checks.len(),
             self.started.elapsed().as_secs_f64(),
@@ -189,6 +274,22 @@ impl Report {
         let exit = if failed == 0 { Exit::Done } else { Exit::CheckFailed };
         Reply::new(human, json).exit(exit)
     }
+}
+
+/// Returns this program as the user started it. After `cargo run`, it is not on the path.
+pub(super) fn program() -> String {
+    let path = std::env::args_os().next().unwrap_or_else(|| "quorate".into());
+    shell_word(&PathBuf::from(path))
+}
+
+fn suggestions() -> String {
+    let program = program();
+    format!(
+        "Next:
+  Approve a payment in your browser   {program} demo --console
+  See every check and transaction     {program} demo --verbose
+  Set up a cluster of your own        docs/getting-started.md"
+    )
 }
 
 /// Converts microseconds to milliseconds for display; exact up to 2^53.

@@ -56,7 +56,11 @@ struct Story<'a> {
 /// Runs every step.
 pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Result<(), Fail> {
     cluster.start().await?;
-    report.check("cluster-up", true, "3 nodes connected to the coordinator and authenticated");
+    report.check_and_show(
+        "cluster-up",
+        true,
+        "3 nodes connected to the coordinator and authenticated",
+    );
 
     report.title("Generating keys; no node ever holds a whole private key");
     let key = cluster.create_key(WALLET).await?;
@@ -73,6 +77,9 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
     );
     let taproot = cluster.create_key_of("taproot", "bip340").await?;
     report.check("dkg-taproot", true, format!("key for Bitcoin: {:?}", taproot.public));
+    report.summary(
+        "they generated three 2-of-3 keys together; no node ever holds a whole private key",
+    );
 
     report.title("Installing a policy signed by two governors");
     let ssh = SshKey::generate(&cluster.layout().people().join("carol-ssh"))?;
@@ -84,6 +91,7 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
         true,
         format!("active on the coordinator and every node: {hash}"),
     );
+    report.summary("two governors signed a policy, which every node enforces by itself");
 
     let client = cluster.client("client").await?;
     for wallet in &sample.wallets {
@@ -96,17 +104,25 @@ pub(super) async fn run(cluster: &mut LocalCluster, report: &mut Report) -> Resu
     }
     let initiator = people::read_key(&cluster.layout().initiator_key())?;
     let mut story = Story { cluster, report, client, initiator, key, taproot, ssh, payments: 0 };
+
+    story
+        .report
+        .section("Solana: the hot wallet may pay 12 SOL in 24 hours, to listed addresses only");
     story.small("small", "0.4 SOL to the exchange needs no approval", SOL * 4 / 10).await?;
+    story.report.summary("0.4 SOL to the exchange needs no approval: signed");
     story.large().await?;
     story.over_limit().await?;
     story.nearly_all().await?;
     story.not_listed().await?;
     story.late_approval().await?;
     story.new_recipient().await?;
+
+    story.report.section("Other chains, under the same policy");
     story.other_chains().await?;
     if tron::is_supported() {
         story.usdt_on_tron().await?;
     }
+
     story.freeze().await?;
     story.node_killed().await?;
     story.rest_without_a_node().await?;
@@ -236,6 +252,9 @@ impl Story<'_> {
             status.state == State::Announced,
             format!("{}: {}", status.state, status.why()),
         );
+        self.report.summary(
+            "5 SOL needs 2 of 3 approvals and a 3-second delay, in which any approver can object",
+        );
 
         let review = self.review(&prepared).await?;
         let alice = self.approval("alice", sample::CREDENTIAL, &review)?;
@@ -246,6 +265,7 @@ impl Story<'_> {
             status.state == State::Announced,
             format!("alice approved: {}", status.why()),
         );
+        self.report.summary("  alice approved: still waiting");
 
         let (second, how) = self.second_approval(&review)?;
         self.client.decide(prepared.id(), &second).await?;
@@ -272,6 +292,7 @@ impl Story<'_> {
             waited >= APPROVAL_DELAY,
             format!("signed {:.2} s after submission", waited.as_secs_f64()),
         );
+        self.report.summary(&format!("  {how}: signed after the delay"));
         Ok(())
     }
 
@@ -337,9 +358,10 @@ impl Story<'_> {
         match end {
             Ok(_) => self.report.check(name, false, "signed, but should have been denied"),
             Err(error) => {
+                let is_pending = matches!(error, Error::Ask(Ask::Approvals { .. }));
                 let why = denial(&error).ok_or_else(|| Fail::from(error))?;
                 self.report.refused(name, chain, &raw, prepared, &why, started);
-                self.report.check(name, true, why);
+                self.report.check(name, !is_pending, why);
             }
         }
         Ok(())
@@ -347,21 +369,26 @@ impl Story<'_> {
 
     async fn over_limit(&mut self) -> Result<(), Fail> {
         self.report.title("Another 7 SOL would exceed the limit of 12 SOL in 24 hours");
-        self.denied("over-limit", EXCHANGE, 7 * SOL).await
+        self.denied("over-limit", EXCHANGE, 7 * SOL).await?;
+        self.report.summary("another 7 SOL would exceed the limit of 12 SOL: denied");
+        Ok(())
     }
 
     async fn not_listed(&mut self) -> Result<(), Fail> {
         self.report.title("0.1 SOL to an address that is not on the allow-list");
-        self.denied("not-on-allow-list", UNLISTED, SOL / 10).await
+        self.denied("not-on-allow-list", UNLISTED, SOL / 10).await?;
+        self.report.summary("0.1 SOL to an unlisted address: denied");
+        Ok(())
     }
 
     async fn freeze(&mut self) -> Result<(), Fail> {
-        self.report.title("One person can freeze all signing; unfreezing takes two");
+        self.report.heading("One person can freeze all signing; unfreezing takes two");
         let common = people::common(self.cluster.id(), "bob", sample::CREDENTIAL)?;
         let freeze = self.cluster.sign("bob", &Statement::Freeze(Freeze { common }))?;
         let state = self.client.freeze(&freeze).await?;
         self.report.check("freeze", state.frozen, "bob alone froze the cluster");
         self.denied("frozen", EXCHANGE, SOL / 10).await?;
+        self.report.summary("bob froze the cluster; a payment of 0.1 SOL: denied");
 
         let mut statements = Vec::new();
         for person in ["alice", "carol"] {
@@ -373,15 +400,20 @@ impl Story<'_> {
             Ok(state) => state.frozen,
             Err(_) => true,
         };
-        self.report.check("unfreeze-needs-quorum", still, "alice alone cannot unfreeze it");
+        self.report.check_and_show(
+            "unfreeze-needs-quorum",
+            still,
+            "alice alone cannot unfreeze it",
+        );
         let state = self.client.unfreeze(&statements).await?;
         self.report.check("unfreeze", !state.frozen, "alice and carol together unfroze it");
         self.small("after-unfreeze", "0.1 SOL after the unfreeze", SOL / 10).await?;
+        self.report.summary("alice and carol together unfroze it; a payment of 0.1 SOL: signed");
         Ok(())
     }
 
     async fn node_killed(&mut self) -> Result<(), Fail> {
-        self.report.title("Killing node 3 (SIGKILL)");
+        self.report.heading("Killing node 3 (SIGKILL)");
         self.cluster.crash_node(3)?;
         let end =
             self.small("node-killed", "0.1 SOL with the two remaining nodes", SOL / 10).await?;
@@ -390,6 +422,7 @@ impl Story<'_> {
             end.status().signers == [1, 2],
             format!("nodes {:?} signed", end.status().signers),
         );
+        self.report.summary("0.1 SOL: signed by nodes 1 and 2");
         Ok(())
     }
 

@@ -21,8 +21,8 @@ use crate::{
         proposal::ProposalCommand,
         recover::FullBackupCommand,
         tree::{
-            ApproverCommand, CertCommand, ClusterCommand, Command, CommandLine, FullDemoArgs,
-            KeyCommand, NodeCommand, NonceAccountCommand, OrderCommand, PairCommand, PolicyCommand,
+            ApproverCommand, CertCommand, ClusterCommand, Command, CommandLine, KeyCommand,
+            NodeCommand, NonceAccountCommand, OrderCommand, PairCommand, PolicyCommand,
             RequestCommand,
         },
     },
@@ -97,11 +97,8 @@ fn send(context: Context, expected: Expected, path: PathBuf) -> Running {
 
 fn dispatch(context: Context, profile: Option<OsString>, command: Command) -> Running {
     match command {
-        Command::Demo(FullDemoArgs { args, console: true, chain }) => {
-            Box::pin(async move { demo::console::run(&args, chain, context.output).await })
-        }
-        Command::Demo(FullDemoArgs { args, chain: true, .. }) => {
-            Box::pin(async move { demo::chain::run(&args, context.output).await })
+        Command::Demo(args) => {
+            Box::pin(async move { demo::run_selected(&args, context.output).await })
         }
         Command::Relayer(it) => Box::pin(async move { super::relayer::run(&context, it).await }),
         Command::Watcher(it) => dispatch(context, profile, Command::Relayer(it.into())),
@@ -111,7 +108,6 @@ fn dispatch(context: Context, profile: Option<OsString>, command: Command) -> Ru
             Box::pin(async move { super::allowance::run(&context, it).await })
         }
         Command::Reserves(it) => Box::pin(async move { super::reserves::run(&context, it).await }),
-        Command::Demo(it) => released(context, args::Command::Demo(it.args)),
         Command::Setup(it) => Box::pin(async move { super::setup::run(&it) }),
         Command::Cluster(it) => cluster_command(context, it),
         Command::Status => cluster_command(context, ClusterCommand::Status { nagios: false }),

@@ -2,6 +2,7 @@
 
 use std::{
     fs,
+    os::unix::{fs::symlink, process::CommandExt as _},
     path::Path,
     process::{Command, Stdio},
     time::{Duration, Instant},
@@ -193,6 +194,45 @@ fn the_demo_passes_its_checks_and_its_signatures_verify() {
         for signed in to_mine {
             anvil.mines(&signed, ethereum);
         }
+    }
+}
+
+#[test]
+fn the_demo_is_short_and_ends_with_the_next_steps() {
+    let mut demo = crate::end_to_end::world::command();
+    let run = demo.arg0("target/debug/quorate").arg("demo").output().expect("the demo runs");
+    let text = String::from_utf8(run.stdout).expect("text");
+    assert_eq!(run.status.code(), Some(0), "{text}");
+
+    assert!(text.lines().count() <= 60, "{text}");
+    for line in text.lines() {
+        assert!(line.chars().count() <= 100, "too wide: {line}");
+        assert!(!line.contains(['[', '{']), "debug output: {line}");
+        let mut numbers = line.split(|character: char| !character.is_ascii_digit());
+        assert!(numbers.all(|digits| digits.len() <= 4), "base units: {line}");
+    }
+
+    let (_, next_steps) = text.split_once("\nNext:\n").expect("next steps");
+    assert!(next_steps.contains(" target/debug/quorate demo --console\n"), "{text}");
+}
+
+#[test]
+fn a_failed_check_shows_its_detail_and_a_passed_one_only_with_verbose() {
+    // This `ssh-keygen` writes no key, which stops the demo after key generation.
+    let programs = tempfile::tempdir().expect("a temporary directory");
+    symlink("/bin/true", programs.path().join("ssh-keygen")).expect("a link");
+
+    for flag in [None, Some("--verbose")] {
+        let mut demo = crate::end_to_end::world::command();
+        demo.arg("demo").args(flag).env("PATH", programs.path());
+        let run = demo.output().expect("the demo runs");
+        let text = String::from_utf8(run.stdout).expect("text");
+        assert_eq!(run.status.code(), Some(11), "{text}");
+
+        let (passed, failed) = text.split_once("FAILED").expect("a failed check");
+        assert_eq!(passed.contains("key for Bitcoin: "), flag.is_some(), "{text}");
+        assert!(failed.contains("carol-ssh.pub"), "{text}");
+        assert!(failed.contains("--dir DIR"), "{text}");
     }
 }
 

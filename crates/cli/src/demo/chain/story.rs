@@ -71,7 +71,8 @@ impl Story<'_> {
     }
 
     async fn withdrawals(&mut self) -> Result<(), Fail> {
-        self.report.title("200 withdrawals of USDC at once; one needs approvals and one is denied");
+        self.report
+            .heading("200 withdrawals of USDC at once; one needs approvals and one is denied");
         self.send(0..WITHDRAWALS).await?;
         for number in (0..WITHDRAWALS).filter(|it| ![WAITING.0, DENIED.0].contains(it)) {
             self.chain.wait_until(self.id(number)?, is_mined).await?;
@@ -79,15 +80,26 @@ impl Story<'_> {
 
         let mined = self.mined().await?;
         let detail = format!("{mined} are mined without waiting for the other two");
-        self.report.check("withdrawals-mined", mined == 198, detail);
+        self.report.check_and_show("withdrawals-mined", mined == 198, detail);
 
-        for (name, customer, state) in [
-            ("withdrawal-denied", DENIED.1, TransferState::Void),
-            ("withdrawal-waiting", WAITING.0, TransferState::Waiting),
+        for (name, customer, state, summary) in [
+            (
+                "withdrawal-denied",
+                DENIED.1,
+                TransferState::Void,
+                "one to an unlisted address is denied",
+            ),
+            (
+                "withdrawal-waiting",
+                WAITING.0,
+                TransferState::Waiting,
+                "one of 25,000 USDC waits for approvals",
+            ),
         ] {
             let status = self.chain.client.transfer(self.id(customer)?).await?;
             let detail = format!("{} is {}: {}", status.amount_text, status.state, status.detail);
             self.report.check(name, status.state == state, detail);
+            self.report.summary(summary);
         }
 
         for person in ["alice", "bob"] {
@@ -99,6 +111,7 @@ impl Story<'_> {
             true,
             format!("alice and bob approved; paid by {hash}"),
         );
+        self.report.summary("alice and bob approved, and the 25,000 USDC were paid");
         Ok(())
     }
 
@@ -118,7 +131,8 @@ impl Story<'_> {
 
     async fn fee_spike(&mut self) -> Result<(), Fail> {
         const CUSTOMER: u8 = WITHDRAWALS;
-        self.report.title("The base fee jumps to 40 gwei while a withdrawal waits in the mempool");
+        self.report
+            .heading("The base fee jumps to 40 gwei while a withdrawal waits in the mempool");
         let first = self.send_unmined(CUSTOMER).await?.transaction_hash;
         let spike = json!([format!("{SPIKE:#x}")]);
         self.chain.anvil.call("anvil_setNextBlockBaseFeePerGas", spike).await?;
@@ -127,12 +141,15 @@ impl Story<'_> {
         let detail =
             format!("replaced with the same nonce and a higher fee, within the cap: {paid}");
         self.report.check("fee-spike", paid != first, detail);
+        self.report.summary(
+            "the relayer replaced the transaction: same nonce, higher fee, within the policy's cap",
+        );
         Ok(())
     }
 
     async fn reorg(&mut self) -> Result<(), Fail> {
         const CUSTOMER: u8 = WITHDRAWALS + 1;
-        self.report.title("A reorg removes the block that holds a withdrawal");
+        self.report.heading("A reorg removes the block that holds a withdrawal");
         self.send_unmined(CUSTOMER).await?;
         self.chain.anvil.call("evm_mine", json!([])).await?;
         let before = self.wait_for(CUSTOMER, TransferState::Included).await?.block;
@@ -143,13 +160,13 @@ impl Story<'_> {
         let [before, after] = [before, after].map(Option::unwrap_or_default);
         let detail =
             format!("included in block {before}, then sent again, and final in block {after}");
-        self.report.check("reorg", after > before, detail);
+        self.report.check_and_show("reorg", after > before, detail);
         Ok(())
     }
 
     async fn killed_relayer(&mut self) -> Result<(), Fail> {
         const CUSTOMERS: Range<u8> = WITHDRAWALS + 2..super::CUSTOMERS;
-        self.report.title("The relayer is killed with SIGKILL in the middle of 8 withdrawals");
+        self.report.heading("The relayer is killed with SIGKILL in the middle of 8 withdrawals");
         self.chain.anvil.set_mining(false).await?;
         self.send(CUSTOMERS).await?;
         let has_attempt = |status: &TransferStatus| !status.attempts.is_empty();
@@ -160,12 +177,16 @@ impl Story<'_> {
         for customer in CUSTOMERS {
             self.wait_for(customer, TransferState::Final).await?;
         }
-        self.report.check("relayer-killed", true, "it resumed from its journal; all 8 are final");
+        self.report.check_and_show(
+            "relayer-killed",
+            true,
+            "it resumed from its journal; all 8 are final",
+        );
         Ok(())
     }
 
     async fn balances(&mut self) -> Result<(), Fail> {
-        self.report.title("Comparing the chain with the transfers");
+        self.report.heading("Comparing the chain with the transfers");
         let (anvil, token) = (&self.chain.anvil, &self.chain.token);
         let (mut wrong, mut paid, mut total) = (0_usize, 0_usize, 0_u64);
         for (customer, (id, usdc)) in &self.transfers {
@@ -185,7 +206,11 @@ impl Story<'_> {
             "{paid} transfers, {mined} transactions, {} USDC paid; {wrong} balances differ",
             spent / TOKEN_UNIT
         );
-        self.report.check("paid-once", wrong == 0 && spent == total && mined == paid, detail);
+        self.report.check_and_show(
+            "paid-once",
+            wrong == 0 && spent == total && mined == paid,
+            detail,
+        );
         Ok(())
     }
 }

@@ -30,6 +30,10 @@ pub(super) async fn pass(
         cluster.start_node(*node)?;
     }
     cluster.connected(nodes.len()).await?;
-    report.check("months-later", true, "all services restarted with their clocks moved ahead");
+    report.check_and_show(
+        "months-later",
+        true,
+        "all services restarted with their clocks moved ahead",
+    );
     Ok(())
 }

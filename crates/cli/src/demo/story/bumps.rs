@@ -23,6 +23,7 @@ impl Story<'_> {
         let raw = ethereum_at(40, CHAIN_ID, 0, gas, EXCHANGE, value, Vec::new());
         self.pay("ethereum-fee-bump", ETHEREUM, raw).await?;
         self.report.replaces("ethereum-transfer");
+        self.report.summary("0.2 ETH, then a fee bump with the same nonce: both signed");
 
         self.report.title(
             "0.0125 BTC, then a fee bump: same inputs and recipient, twice the fee (BIP 125)",
@@ -31,6 +32,7 @@ impl Story<'_> {
         self.pay("bitcoin-payment", BITCOIN, first?).await?;
         self.pay("bitcoin-fee-bump", BITCOIN, second?).await?;
         self.report.replaces("bitcoin-payment");
+        self.report.summary("0.0125 BTC, then a fee bump with the same inputs: both signed");
         Ok(())
     }
 }

@@ -138,14 +138,23 @@ impl Story<'_> {
         for waiting in [tokens, coins] {
             self.check_released_after_delay(waiting).await?;
         }
+        self.report.summary(
+            "25,000 USDC on Ethereum, and 0.8 BTC: each signed after two approvals and a delay",
+        );
 
         self.report.title("Payments that the policy denies regardless of approvals");
         let raw = ethereum(CHAIN_ID, 2, TRANSFER_GAS, UNLISTED, ETHER / 5, Vec::new());
         self.denied_raw("ethereum-not-on-allow-list", ETHEREUM, raw).await?;
+        self.report.summary("0.2 ETH to an unlisted address: denied");
+
         let raw = ethereum(CHAIN_ID, 2, TOKEN_GAS, TOKEN, 0, erc20_approve_all(EXCHANGE));
         self.denied_raw("ethereum-unlimited-approve", ETHEREUM, raw).await?;
+        self.report.summary("an unlimited USDC allowance, which no rule allows: denied");
+
         let raw = self.withdrawal(2, COIN * 15 / 10)?;
-        self.denied_raw("bitcoin-over-limit", BITCOIN, raw).await
+        self.denied_raw("bitcoin-over-limit", BITCOIN, raw).await?;
+        self.report.summary("another 1.5 BTC would exceed the limit of 2 BTC in 24 hours: denied");
+        Ok(())
     }
 
     /// Builds a two-input withdrawal. One input belongs to a child key of the wallet, and the

@@ -49,14 +49,18 @@ impl Story<'_> {
                 end.status().signers
             ),
         );
+        self.report.summary(
+            "13.5 SOL from the vault wallet, 90% of its own limit: signed after two approvals",
+        );
         Ok(())
     }
 
     /// With one of three nodes down, two thirds of the remaining limit is available. The denial of
     /// a larger payment says so.
     pub(super) async fn rest_without_a_node(&mut self) -> Result<(), Fail> {
-        self.report
-            .title("1.5 SOL of that limit remains; without node 3, two thirds of it is available");
+        self.report.title(
+            "1.5 SOL of the vault's limit remains; without node 3, two thirds of it is available",
+        );
         let started = Instant::now();
         let raw = self.vault_payment(LEFT).await?;
         let prepared = self.prepared("rest-too-large", VAULT, &raw).await?;
@@ -68,8 +72,15 @@ impl Story<'_> {
         let told = ["1.5 SOL left", "at most 1 SOL"].map(|figure| why.contains(figure));
         let refused = status.state == State::Denied && told == [true; 2];
         self.report.check("rest-too-large", refused, why);
+        self.report.summary(
+            "the last 1.5 SOL of the vault wallet's limit, of which node 3 holds a third: denied",
+        );
+
         let raw = self.vault_payment(WITHOUT_ONE).await?;
-        self.pay("rest-without-node-3", VAULT, raw).await
+        self.pay("rest-without-node-3", VAULT, raw).await?;
+        self.report
+            .summary("1 SOL from the vault, the two thirds that nodes 1 and 2 may spend: signed");
+        Ok(())
     }
 
     /// Builds a payment from the vault that costs `lamports` including its fee.

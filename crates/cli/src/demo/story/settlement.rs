@@ -83,6 +83,7 @@ impl Story<'_> {
                 end.status().signers
             ),
         );
+        self.report.summary("5 SOL from the settlement wallet, approved after two minutes: signed with a durable nonce");
         Ok(())
     }
 
@@ -118,6 +119,8 @@ impl Story<'_> {
         let blockhash = [self.payments; 32];
         let raw = build::message(from, &instructions, blockhash, Version::Legacy);
         let raw = raw.map_err(Fail::failed)?;
-        self.pay("usdc-to-new-recipient", WALLET, raw).await
+        self.pay("usdc-to-new-recipient", WALLET, raw).await?;
+        self.report.summary("250 USDC to a supplier, creating their token account: signed");
+        Ok(())
     }
 }

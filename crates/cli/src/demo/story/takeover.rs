@@ -18,7 +18,7 @@ use crate::{
 impl Story<'_> {
     /// Replaces the coordinator and sends requests directly to nodes 1 and 2.
     pub(super) async fn hostile(&mut self) -> Result<(), Fail> {
-        self.report.title("An attacker takes over the coordinator's host, certificate and key");
+        self.report.heading("An attacker takes over the coordinator's host, certificate and key");
         let (_, plain) = self.order("no-approvals", EXCHANGE, 3 * SOL / 2).await?;
         let (raw, approved) = self.order("approved", EXCHANGE, 3 * SOL / 2 + 7).await?;
         self.client.submit(&approved).await?;
@@ -31,7 +31,7 @@ impl Story<'_> {
         let rogue = Rogue::start(self.cluster.layout(), id, address).await?;
         let nodes = [1, 2];
         rogue.connected(&nodes, TIMEOUT).await?;
-        self.report.check(
+        self.report.check_and_show(
             "take-over",
             true,
             "nodes 1 and 2 connected to the compromised coordinator",
@@ -79,6 +79,7 @@ impl Story<'_> {
                 .join("; ");
             self.report.refused(name, CHAIN, raw, prepared, &why, started);
             self.report.check(name, refused, format!("{what}: {why}"));
+            self.report.summary(&format!("{what}: denied"));
         }
         let own = receipts.get(1).map_or(&[][..], |r| &r[..]);
         let reactions =
@@ -88,11 +89,15 @@ impl Story<'_> {
             !raw.is_empty() && reactions.values().all(|r| !r.is_refusal()),
             "control: for the unchanged, approved request both nodes return their signature share",
         );
+        self.report.summary(
+            "only for the unchanged, approved payment did the nodes return their signature shares",
+        );
+
         rogue.stop().await;
         self.cluster.start_coordinator()?;
         self.cluster.start_node(3)?;
         self.cluster.connected(3).await?;
-        self.report.check(
+        self.report.check_and_show(
             "everybody-back",
             true,
             "the real coordinator and node 3 restarted from their stores",

@@ -122,6 +122,8 @@ impl Story<'_> {
     pub(super) async fn usdt_on_tron(&mut self) -> Result<(), Fail> {
         self.report.title("250 USDT on Tron needs no approval (TRC-20 transfer)");
         let raw = usdt_transfer(&self.client.wallet(WALLET).await?.address, 250 * UNIT)?;
-        self.pay("tron-usdt", WALLET, raw).await
+        self.pay("tron-usdt", WALLET, raw).await?;
+        self.report.summary("250 USDT on Tron: signed");
+        Ok(())
     }
 }
