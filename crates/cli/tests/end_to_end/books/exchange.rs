@@ -17,7 +17,7 @@ use super::{
         FORWARD, FORWARDER, REBASING, TAXED, UNWRAP, WRAP, WRAPPED, calldata, selector, word,
     },
     expected::{COIN, VerifiedRows},
-    generator::{DEPOSIT_ADDRESSES, Generator, TOKENS, asset, number},
+    generator::{DEPOSIT_ADDRESSES, Generator, TOKENS, WITHOUT_GAS, asset, number},
 };
 use crate::end_to_end::{
     providers::{
@@ -104,7 +104,7 @@ impl Exchange {
         generator.receive_all_kinds(deployment).await;
         generator.call_all_kinds(deployment).await;
         for (kind, wallets, asset) in [
-            (RowKind::Sweep, ("deposits/0", Some("deposits")), plain.as_str()),
+            (RowKind::Sweep, (WITHOUT_GAS, Some("deposits")), plain.as_str()),
             (RowKind::Sweep, ("deposits/1", Some("deposits")), COIN),
             (RowKind::Withdrawal, ("hot", None), &taxed),
             (RowKind::Internal, ("hot", Some("deposits/2")), &plain),

@@ -30,6 +30,8 @@ use crate::end_to_end::{
 /// The tokens of the policy.
 pub(super) const TOKENS: [&str; 4] = [ERC20, TAXED, REBASING, WRAPPED];
 pub(super) const DEPOSIT_ADDRESSES: u32 = 8;
+/// The deposit address that never receives enough coins for a fee, so its sweep needs a top-up.
+pub(super) const WITHOUT_GAS: &str = "deposits/0";
 /// All amounts are multiples of it, so that neither a tax nor a share's value leaves a remainder.
 const UNIT: u64 = 600;
 const THIEF: [u8; 20] = [0x66; 20];
@@ -230,7 +232,13 @@ impl Generator {
 
     /// Mines every kind of payment, and then a rebase.
     pub(super) async fn receive_all_kinds(&mut self, deployment: &Deployment) {
-        let (mut cases, (to, amount)) = (self.cases(), self.payment_terms());
+        let mut cases = self.cases();
+
+        // Only a validator withdrawal, which counts in gwei, is large enough to pay a fee.
+        let (mut to, mut amount) = self.payment_terms();
+        while to == self.addresses[WITHOUT_GAS] {
+            (to, amount) = self.payment_terms();
+        }
         let withdrawal = Payment::validator_withdrawal(&to, amount);
         let named = Payment::through(FORWARDER, &to, amount, false);
         cases.push(vec![withdrawal.clone(), named, withdrawal]);
