@@ -64,7 +64,7 @@ impl Device {
     }
 
     /// A process that another test is starting holds the last handle's lock until its `exec`.
-    async fn open_store(&self) -> FileStore {
+    pub(crate) async fn open_store(&self) -> FileStore {
         for _ in 0..1000 {
             match FileStore::open(self.store.path().join("store")) {
                 Err(error) if error.kind() == ErrorKind::ResourceBusy => {}

@@ -8,6 +8,7 @@
 )]
 
 mod commands;
+mod compat;
 mod configuration;
 mod device;
 mod help;

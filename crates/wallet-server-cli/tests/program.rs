@@ -24,10 +24,14 @@ pub(crate) struct Installation {
 
 impl Installation {
     pub(crate) async fn new() -> Self {
-        let (folder, services) = (tempfile::tempdir().unwrap(), Services::start().await);
-        let mut installation = Self { folder, services, keys: Value::Null };
+        let mut installation = Self::empty().await;
         installation.keys = installation.succeeds(&installation.init_line());
         installation
+    }
+
+    pub(crate) async fn empty() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        Self { folder, services: Services::start().await, keys: Value::Null }
     }
 
     pub(crate) fn init_line(&self) -> String {

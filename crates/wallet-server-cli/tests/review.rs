@@ -16,10 +16,10 @@ use crate::http::get;
 use crate::program::{Installation, Server};
 use crate::services::Call;
 
-const ETHER: u128 = 10_u128.pow(18);
+pub(crate) const ETHER: u128 = 10_u128.pow(18);
 const UNKNOWN_PROGRAM: [u8; 32] = [9; 32];
 
-fn ether_payment(chain_id: u64, wei: u128) -> Item {
+pub(crate) fn ether_payment(chain_id: u64, wei: u128) -> Item {
     let transaction = TxEip1559 {
         chain_id,
         gas_limit: 21_000,
@@ -32,7 +32,7 @@ fn ether_payment(chain_id: u64, wei: u128) -> Item {
     Item::new(Scheme::EcdsaKeccak256, path, transaction.encoded_for_signing())
 }
 
-async fn limits(server: &Server, device: &Device) -> Value {
+pub(crate) async fn limits(server: &Server, device: &Device) -> Value {
     let url = format!("{}/v1/limits/{}", server.url, device.name);
     get(&url, &device.token).await.json()["limits"].take()
 }

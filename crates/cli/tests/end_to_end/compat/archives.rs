@@ -1,8 +1,9 @@
-//! The archived clusters from 69b2c29 on, through the CLI: each opens and signs, and the backups of
-//! the last two releases restore. Each archive has a README that lists its contents.
+//! The archived clusters from 69b2c29 on, through the CLI: each opens and signs, and the backups
+//! from a45eb382 on restore. Each archive has a README that lists its contents.
 
 mod journals;
 mod recorded;
+mod releases;
 
 use std::{
     collections::BTreeMap,
@@ -15,13 +16,17 @@ use std::{
 use cli::transactions::{TRANSFER_GAS, ethereum};
 use serde_json::{Value, json};
 
+use self::releases::{
+    RELEASE_5A494C80, RELEASE_69B2C29, RELEASE_A45EB382, RELEASE_C51F889C, Release,
+};
 use super::unpack::{SERVICES, unpack_cluster};
 use crate::end_to_end::{
-    verbs::ok,
+    verbs::{expect_exit, ok},
     world::{QUORATE, WAIT_TIMEOUT},
 };
 
 const INITIATOR: &str = "--initiator backend --initiator-key client/initiator.key";
+const ALICE: &str = "--person alice --credential key --signing-key people/alice.key";
 /// A Solana payment that every archived policy allows.
 const SOLANA_PAYMENT: &str = "--wallet hot --to 7tj9biW3KRJ7EEWmVUGigHiouCTXhV2dzcyvwma7Cyu7 \
     --lamports 1000 --blockhash LbUiWL3xVV8hTFYBVdbTNrpDo41NKS6o3LHHuDzjfcY";
@@ -44,6 +49,9 @@ impl Drop for Service {
 
 struct ArchivedCluster {
     services: BTreeMap<&'static str, Service>,
+    release: Release,
+    /// The policy version that every node must reach.
+    policy_version: u64,
     /// The directory created by `cluster init`.
     root: PathBuf,
     /// Whether all processes run two days ahead of the machine's clock.
@@ -52,12 +60,24 @@ struct ArchivedCluster {
 }
 
 impl ArchivedCluster {
-    /// Starts the cluster of a release.
-    fn open(release: &str) -> Self {
+    fn unpack(release: Release) -> Self {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let root = unpack_cluster(release, dir.path());
+        let root = unpack_cluster(release.commit, dir.path());
+        let policy_version = release.policy_version + u64::from(release.has_pending_policy);
 
-        let mut cluster = Self { services: BTreeMap::new(), root, is_ahead: false, _dir: dir };
+        Self {
+            services: BTreeMap::new(),
+            release,
+            policy_version,
+            root,
+            is_ahead: false,
+            _dir: dir,
+        }
+    }
+
+    /// Starts the cluster of a release.
+    fn open(release: Release) -> Self {
+        let mut cluster = Self::unpack(release);
         cluster.start(&SERVICES);
         cluster.await_ready();
         cluster
@@ -123,7 +143,7 @@ impl ArchivedCluster {
             let is_ready = |node: &&Value| {
                 node["connected"] == true
                     && node["catching_up"] == false
-                    && node["policy_version"] == 1
+                    && node["policy_version"] == self.policy_version
             };
             nodes.filter(is_ready).count() == 3
         });
@@ -132,7 +152,7 @@ impl ArchivedCluster {
 
     /// Stops a service and deletes all that it wrote. Its configuration and key files remain.
     fn lose(&mut self, service: &str) {
-        self.services.remove(service).expect("the service was running");
+        self.services.remove(service);
         for entry in fs::read_dir(self.root.join(service)).expect("a directory") {
             let path = entry.expect("an entry").path();
             let name = path.file_name().expect("a name").to_string_lossy();
@@ -147,14 +167,13 @@ impl ArchivedCluster {
     fn restore(&self, node: &str, options: &str) {
         let restored =
             self.run(&format!("backup restore ../backups --config {node}/node.toml {options}"));
-        assert_eq!(restored["backups"].as_array().map(Vec::len), Some(3));
+        assert_eq!(restored["backups"].as_array().map(Vec::len), Some(self.release.key_count()));
     }
 
     /// Completes a restore as the runbook does: backups hold no pair setups, and a restored node
     /// signs under a daily limit only after a day.
     fn refresh_and_pass_limit_windows(&mut self) {
-        let signer = "--person alice --credential key --signing-key people/alice.key";
-        let refreshed = self.run(&format!("key refresh eth-hot --fresh-pairs --yes {signer}"));
+        let refreshed = self.run(&format!("key refresh eth-hot --fresh-pairs --yes {ALICE}"));
         assert_eq!(refreshed["state"], "done");
         self.services.clear();
         self.is_ahead = true;
@@ -183,14 +202,36 @@ impl ArchivedCluster {
         request["signers"].clone()
     }
 
-    /// Signs with the Ed25519, ECDSA and BIP 340 keys, and returns the signers of each.
+    /// Has an opaque message approved and signed, and returns its signers.
     #[track_caller]
-    fn sign_with_every_key(&self, chain: u64) -> [Value; 3] {
-        [
+    fn sign_opaque_message(&self) -> Value {
+        fs::write(self.root.join("message.bin"), "release 2.0").expect("written");
+        let request = "--wallet release --tx message.bin --idempotency-key today-release";
+        let output =
+            self.try_run(&format!("request submit {request} {INITIATOR} --save message.intent"));
+        expect_exit(&output, 5);
+
+        let waiting: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+        let id = waiting["request_id"].as_str().expect("an id");
+        self.run(&format!("approve {id} --yes --compare message.bin {ALICE}"));
+
+        let request = self.run("request submit --intent message.intent --wait 60");
+        assert_eq!(request["state"], "released");
+        request["signers"].clone()
+    }
+
+    /// Returns the signers of each key.
+    #[track_caller]
+    fn sign_with_every_key(&self, chain: u64) -> Vec<Value> {
+        let mut signers = vec![
             self.sign("today-hot", SOLANA_PAYMENT),
             self.sign("today-eth", &self.ethereum_payment("eth", chain, EXCHANGE)),
             self.sign("today-tap", "--wallet tap --message today"),
-        ]
+        ];
+        if self.release.has_opaque_key {
+            signers.push(self.sign_opaque_message());
+        }
+        signers
     }
 
     #[track_caller]
@@ -222,7 +263,7 @@ impl ArchivedCluster {
 
 #[test]
 fn the_cluster_of_69b2c29_opens_and_signs() {
-    let cluster = ArchivedCluster::open("69b2c29");
+    let cluster = ArchivedCluster::open(RELEASE_69B2C29);
     assert_eq!(cluster.run("cluster status")["suspended"][0]["person"], "dora");
     assert_eq!(cluster.run("receipt verify ../receipt-p3.json")["idempotency_key"], "p3");
     cluster.assert_refused("p1", SOLANA_PAYMENT, "conflict");
@@ -231,7 +272,7 @@ fn the_cluster_of_69b2c29_opens_and_signs() {
 
 #[test]
 fn the_cluster_of_a45eb382_opens_and_signs() {
-    let cluster = ArchivedCluster::open("a45eb382");
+    let cluster = ArchivedCluster::open(RELEASE_A45EB382);
     cluster.await_archived_decisions();
     assert_eq!(cluster.run("receipt verify ../receipt-p3.json")["idempotency_key"], "p3");
     let transfer = cluster.run("transfer status --idempotency-key w1 --initiator backend");
@@ -243,11 +284,11 @@ fn the_cluster_of_a45eb382_opens_and_signs() {
 
 #[test]
 fn the_cluster_of_5a494c80_opens_whole_and_signs() {
-    let mut cluster = ArchivedCluster::open("5a494c80");
+    let mut cluster = ArchivedCluster::open(RELEASE_5A494C80);
     cluster.await_archived_decisions();
 
     recorded::assert_address_book(&cluster);
-    recorded::assert_payments(&cluster);
+    recorded::assert_payments(&cluster, &["p1", "f0", "f399"]);
     recorded::assert_transfers(&cluster);
     recorded::assert_books(&cluster);
     recorded::assert_backups(&cluster);
@@ -256,33 +297,74 @@ fn the_cluster_of_5a494c80_opens_whole_and_signs() {
     cluster.sign_with_every_key(31337);
 
     cluster.services.clear();
-    recorded::assert_audit_logs(&cluster);
+    recorded::assert_audit_logs(&cluster, [2077, 431, 231, 229]);
+}
+
+#[test]
+fn the_cluster_of_c51f889c_opens_whole_certifies_its_pending_policy_and_signs() {
+    let mut cluster = ArchivedCluster::unpack(RELEASE_C51F889C);
+    let policies = cluster.read_json("policies.json");
+
+    // The pending version is due, but the votes for it are in the stores of nodes 1 and 2.
+    cluster.start(&["coordinator", "node-3"]);
+    cluster.until("node status", |status| status["nodes"][2]["policy_version"] == 3);
+    assert_eq!(cluster.run("policy show")["hash"], policies["in_force"]);
+
+    cluster.start(&["node-1", "node-2"]);
+    cluster.await_ready();
+    cluster.until("policy show", |policy| policy["hash"] == policies["pending"]);
+    cluster.await_archived_decisions();
+
+    recorded::assert_address_book(&cluster);
+    recorded::assert_payments(&cluster, &["p1", "p2", "p3"]);
+    recorded::assert_transfers(&cluster);
+    recorded::assert_books(&cluster);
+    recorded::assert_backups(&cluster);
+    assert_eq!(cluster.run("receipt verify ../receipt-o1.json")["idempotency_key"], "o1");
+
+    cluster.assert_removal_holds();
+    cluster.sign_with_every_key(31337);
+
+    cluster.services.clear();
+    recorded::assert_audit_logs(&cluster, [105, 44, 44, 41]);
 }
 
 #[test]
 #[ignore = "slow: restores a node and refreshes a key"]
 fn backups_of_a45eb382_restore_a_node_among_its_peers() {
-    restore_a_node_among_its_peers("a45eb382");
+    restore_a_node_among_its_peers(RELEASE_A45EB382);
 }
 
 #[test]
 #[ignore = "slow: restores a node and refreshes a key"]
 fn backups_of_5a494c80_restore_a_node_among_its_peers() {
-    restore_a_node_among_its_peers("5a494c80");
+    restore_a_node_among_its_peers(RELEASE_5A494C80);
+}
+
+#[test]
+#[ignore = "slow: restores a node and refreshes a key"]
+fn backups_of_c51f889c_restore_a_node_among_its_peers() {
+    restore_a_node_among_its_peers(RELEASE_C51F889C);
 }
 
 #[test]
 #[ignore = "slow: restores every node and refreshes a key"]
 fn backups_of_a45eb382_and_a_policy_export_recover_from_total_loss() {
-    recover_from_total_loss("a45eb382", RECOVERY_KEY);
+    recover_from_total_loss(RELEASE_A45EB382, RECOVERY_KEY);
 }
 
 #[test]
+#[ignore = "slow: restores every node and refreshes a key"]
 fn backups_of_5a494c80_and_a_policy_export_recover_from_total_loss() {
-    recover_from_total_loss("5a494c80", RECOVERY_PARTS);
+    recover_from_total_loss(RELEASE_5A494C80, RECOVERY_PARTS);
 }
 
-fn restore_a_node_among_its_peers(release: &str) {
+#[test]
+fn backups_of_c51f889c_and_a_policy_export_recover_from_total_loss() {
+    recover_from_total_loss(RELEASE_C51F889C, RECOVERY_PARTS);
+}
+
+fn restore_a_node_among_its_peers(release: Release) {
     let mut cluster = ArchivedCluster::open(release);
     cluster.lose("node-3");
     cluster.restore("node-3", RECOVERY_KEY);
@@ -293,13 +375,20 @@ fn restore_a_node_among_its_peers(release: &str) {
     // Without node 1, every signature needs the restored node.
     cluster.services.remove("node-1");
     cluster.until("node status", |status| status["nodes"][0]["connected"] == false);
-    assert_eq!(cluster.sign_with_every_key(31337), [(); 3].map(|()| json!([2, 3])));
+    assert_eq!(cluster.sign_with_every_key(31337), vec![json!([2, 3]); release.key_count()]);
 }
 
-fn recover_from_total_loss(release: &str, key_options: &str) {
-    let mut cluster = ArchivedCluster::open(release);
+fn recover_from_total_loss(release: Release, key_options: &str) {
+    // No node runs before the loss, because it could add this build's files to the backups.
+    let mut cluster = ArchivedCluster::unpack(release);
+    cluster.start(&["coordinator"]);
+    cluster.until("policy show", |policy| policy["version"] == release.policy_version);
     let policy = cluster.run("policy show")["hash"].as_str().expect("a hash").to_owned();
-    let records = cluster.run("policy export --out before.records")["records"].clone();
+    let exported = cluster.run("policy export --out before.records")["records"].as_u64();
+
+    // A recovery drops a pending version.
+    let records = exported.expect("a number") - u64::from(release.has_pending_policy);
+    cluster.policy_version = release.policy_version;
 
     for service in SERVICES {
         cluster.lose(service);

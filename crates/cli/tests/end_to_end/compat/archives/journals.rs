@@ -15,7 +15,10 @@ use quorate_client::{Client, Options, books::RowKind};
 use quorate_testkit::skip;
 use serde_json::{Value, json};
 
-use super::{ArchivedCluster, EXCHANGE, INITIATOR, Service};
+use super::{
+    ArchivedCluster, EXCHANGE, INITIATOR, Service,
+    releases::{RELEASE_5A494C80, RELEASE_A45EB382, RELEASE_C51F889C, Release},
+};
 use crate::end_to_end::{
     books::expected::{BookSource, COIN, ExpectedBooks, ExpectedRow},
     verbs::ok,
@@ -27,7 +30,7 @@ const ARCHIVED_FEE: i128 = 37_084_556_901_000;
 
 /// The values that differ between the archives.
 struct ArchivedJournals {
-    release: &'static str,
+    release: Release,
     /// The chain's URL in the archived configurations.
     url: &'static str,
     /// The main address of the wallet `eth`.
@@ -88,7 +91,7 @@ async fn receipt(chain: &Anvil, hash: &Value) -> (u64, i128) {
 #[ignore = "slow: starts a cluster and waits for finality"]
 async fn the_journals_of_a45eb382_migrate_and_repeat_no_deposit_or_payment() {
     let journals = ArchivedJournals {
-        release: "a45eb382",
+        release: RELEASE_A45EB382,
         url: "http://127.0.0.1:18744",
         main: "0xE857398aBD8548bA784cF733a5f9F310887aE12E",
         customer: "0xb211C04be68C3eb74E2CDAF9B72436F77dbA02eb",
@@ -105,19 +108,34 @@ async fn the_journals_of_a45eb382_migrate_and_repeat_no_deposit_or_payment() {
 #[ignore = "slow: starts a cluster and waits for finality"]
 async fn the_journals_of_5a494c80_continue_the_books_and_repeat_no_deposit_or_payment() {
     let journals = ArchivedJournals {
-        release: "5a494c80",
+        release: RELEASE_5A494C80,
         url: "http://127.0.0.1:25744",
         main: "0xcD6c1E2e6BBf12Ac7413595AEDCBB56FBAb067a2",
         customer: "0xD30a6e4685AA9d5ce83D49F2922F8e71cC8FfbbE",
     };
+    continue_journals(&journals, archived_books(&journals)).await;
+}
 
-    // The rows of the archive's `books.json`.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: starts a cluster and waits for finality"]
+async fn the_journals_of_c51f889c_continue_the_books_and_repeat_no_deposit_or_payment() {
+    let journals = ArchivedJournals {
+        release: RELEASE_C51F889C,
+        url: "http://127.0.0.1:25754",
+        main: "0xf5D23774aFd7715eF22053Ba9d3a0673cC5d3384",
+        customer: "0x348928625173D2723EC34a00F4E39B3c250e9281",
+    };
+    continue_journals(&journals, archived_books(&journals)).await;
+}
+
+/// Returns the rows of the archive's `books.json`.
+fn archived_books(journals: &ArchivedJournals) -> ExpectedBooks {
     let mut books = ExpectedBooks::default();
     books.add(ExpectedRow::new(RowKind::Opening, journals.main, COIN, 10 * ETHER));
     books.add(ExpectedRow::new(RowKind::Deposit, journals.customer, COIN, 2 * ETHER));
     books.add(ExpectedRow::new(RowKind::Withdrawal, journals.main, COIN, -ETHER));
     books.add(ExpectedRow::new(RowKind::Fee, journals.main, COIN, -ARCHIVED_FEE));
-    continue_journals(&journals, books).await;
+    books
 }
 
 /// Makes one deposit and one transfer, and asserts that nothing else is added to the `expected`

@@ -1,8 +1,8 @@
-//! Compares this build's answers with those that 5a494c80 recorded in its archive.
+//! Compares this build's answers with those that a release recorded, from 5a494c80 on.
 
 use serde_json::Value;
 
-use super::{ArchivedCluster, SOLANA_PAYMENT};
+use super::{ArchivedCluster, SERVICES, SOLANA_PAYMENT};
 
 /// Asserts that every recorded field has its recorded value. A later build may add fields.
 #[track_caller]
@@ -25,13 +25,13 @@ pub(super) fn assert_address_book(cluster: &ArchivedCluster) {
     }
 }
 
-pub(super) fn assert_payments(cluster: &ArchivedCluster) {
+pub(super) fn assert_payments(cluster: &ArchivedCluster, idempotency_keys: &[&str]) {
     assert_eq!(cluster.run("receipt verify ../receipt-p3.json")["idempotency_key"], "p3");
 
     // The request has expired, so only the stored signature can answer it.
     assert_eq!(cluster.run("request submit --intent ../p1.intent --wait 60")["state"], "released");
 
-    for idempotency_key in ["p1", "f0", "f399"] {
+    for idempotency_key in idempotency_keys {
         cluster.assert_refused(idempotency_key, SOLANA_PAYMENT, "conflict");
     }
 }
@@ -67,21 +67,25 @@ pub(super) fn assert_books(cluster: &ArchivedCluster) {
 }
 
 pub(super) fn assert_backups(cluster: &ArchivedCluster) {
-    assert_eq!(list(&cluster.run("backup verify ../backups")["backups"]).len(), 9);
+    let report = cluster.run("backup verify ../backups");
+    assert_eq!(list(&report["backups"]).len(), 3 * cluster.release.key_count());
 
     cluster.run("backup join ../parts/part-2.txt ../parts/part-3.txt --out ../joined.key");
     assert_eq!(cluster.read("joined.key"), cluster.read("recovery.key"));
 }
 
 /// Asserts that each log verifies from its first entry, and that this build has continued it.
-pub(super) fn assert_audit_logs(cluster: &ArchivedCluster) {
-    for (service, archived_size, options) in [
-        ("coordinator", 2077, "--against node-1/audit --archive ../archive/coordinator"),
-        ("node-1", 431, "--against coordinator/audit --archive ../archive/node-1"),
-        ("node-2", 231, "--against coordinator/audit"),
-        ("node-3", 229, "--against coordinator/audit"),
-    ] {
-        let report = cluster.run(&format!("audit verify --log {service}/audit {options}"));
+/// The sizes are in the order of [`SERVICES`].
+pub(super) fn assert_audit_logs(cluster: &ArchivedCluster, archived_sizes: [u64; 4]) {
+    for (service, archived_size) in SERVICES.into_iter().zip(archived_sizes) {
+        let witness = if service == "coordinator" { "node-1" } else { "coordinator" };
+        let mut line = format!("audit verify --log {service}/audit --against {witness}/audit");
+        let oldest_entries = format!("../archive/{service}");
+        if cluster.root.join(&oldest_entries).exists() {
+            line += &format!(" --archive {oldest_entries}");
+        }
+
+        let report = cluster.run(&line);
         assert!(list(&report["unchecked"]).is_empty(), "{report}");
         assert!(report["size"].as_u64() > Some(archived_size), "{report}");
     }
