@@ -52,7 +52,7 @@ pub(crate) struct Receipt {
     request: Hex<[u8; 32]>,
     /// The transaction summary, in the highest version that an attesting node logged.
     lines: Vec<String>,
-    /// Version 1 of the summary, if `lines` has version 2 and a node or an approver used version 1.
+    /// The summary as an older build words it, if a node or an approver used that too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     lines_v1: Option<Vec<String>>,
     pub(crate) cluster: Roster,

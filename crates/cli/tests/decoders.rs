@@ -46,7 +46,9 @@ fn decoders() -> BTreeSet<String> {
     let packages = folders.into_iter().flatten().map(|entry| entry.expect("an entry").path());
     let is_product = |path: &Path| {
         path.join("src").is_dir()
-            && !["benches", "cluster-testkit", "fuzz", "testkit"].iter().any(|it| path.ends_with(it))
+            && !["benches", "cluster-testkit", "fuzz", "testkit"]
+                .iter()
+                .any(|it| path.ends_with(it))
     };
     let files = packages.filter(|it| is_product(it)).flat_map(|it| rust_files(&it.join("src")));
     files

@@ -3,11 +3,13 @@
 //! To spend from one, use a *wallet selector* wherever a wallet id is expected, such as in
 //! [`Order::new`](crate::Order::new), [`Client::wallet`] or [`Signer::new`](crate::Signer::new):
 //!
-//! | selector | sends from | exempt from limits if it pays |
+//! | selector | sends from | needs no list entry if it pays |
 //! |---|---|---|
 //! | `deposits/7` | child 7 | the main address |
 //! | `deposits/to/7` | the main address | child 7 |
 //! | `deposits/7/to/9` | child 7 | the main address or child 9 |
+//!
+//! Limits count what a child receives, and only the fee of a sweep to the main address.
 
 use std::{fmt, ops::RangeInclusive};
 

@@ -21,7 +21,7 @@ pub(crate) struct ChildArgs {
     #[arg(long, value_name = "INDEX", requires = "wallet", conflicts_with = "intent", value_parser = clap::value_parser!(u32).range(..=LAST_INDEX))]
     child: Option<u32>,
     /// The recipient is this deposit address of the wallet, for example to fund its fees; limits
-    /// count only the fee
+    /// count the amount
     #[arg(long, value_name = "INDEX", requires = "wallet", conflicts_with = "intent", value_parser = clap::value_parser!(u32).range(..=LAST_INDEX))]
     to_child: Option<u32>,
 }

@@ -7,10 +7,7 @@ use quorate_policy::{
     evaluate::late_blockhash,
     gate::{Said, question},
     intent::SignedIntent,
-    internal::{
-        SummaryVersion,
-        summary::{Summary, SummaryError, accepts_v1, version_of},
-    },
+    internal::summary::{Summary, SummaryError, accepts_v1},
     statement::{Assurance, SignedStatement, Statement},
 };
 
@@ -29,8 +26,8 @@ pub(crate) struct Vote {
     pub(crate) is_carried_over: bool,
     /// The transfer or retry that it approves, if the request is an attempt.
     pub(crate) embedded: Option<RequestId>,
-    /// The version of the summary that it covers.
-    pub(super) version: SummaryVersion,
+    /// The position of the summary that it covers, among those of its request.
+    pub(super) summary: usize,
 }
 
 /// A request with the transaction summaries that its approvers can sign.
@@ -50,13 +47,16 @@ impl SummarizedRequest {
     ) -> Result<Self, SummaryError> {
         let intent = signed.intent();
         let v1 = Summary::v1(document, intent, wallet);
-        let summaries = match Summary::v2(document, intent, wallet) {
-            Ok(v2) => {
-                let v1 = v1.filter(|_| accepts_v1(intent, &v2.transaction));
-                [v2].into_iter().chain(v1).collect()
-            }
-            Err(error) => vec![v1.ok_or(error)?],
+        let mut summaries = match Summary::v2(document, intent, wallet) {
+            Ok(v2) => vec![v2],
+            Err(error) => return Ok(Self { summaries: vec![v1.ok_or(error)?], signed }),
         };
+
+        summaries.extend(Summary::superseded(document, intent, wallet));
+        if summaries.iter().any(|summary| accepts_v1(intent, &summary.transaction)) {
+            summaries.extend(v1);
+        }
+        summaries.dedup_by(|older, newer| older.lines == newer.lines);
         Ok(Self { signed, summaries })
     }
 }
@@ -80,14 +80,19 @@ impl ApprovalContext {
         votes: &[Vote],
     ) -> (Vec<String>, Option<Vec<String>>) {
         let is_logged =
-            |it: &Summary| attestations.iter().any(|one| one.matches_summary(it.lines.details()));
-        let is_approved = |it: &Summary| {
-            votes.iter().any(|vote| !vote.is_carried_over && vote.version == version_of(&it.lines))
+            |details: &[String]| attestations.iter().any(|node| node.matches_summary(details));
+        let is_approved = |position: usize| {
+            votes.iter().any(|vote| !vote.is_carried_over && vote.summary == position)
         };
-        let details = |it: &Summary| it.lines.details().to_vec();
-        let mut versions = self.request.summaries.iter().skip_while(|it| !is_logged(it));
-        let lines = versions.next().map(details).unwrap_or_default();
-        (lines, versions.next().filter(|it| is_logged(it) || is_approved(it)).map(details))
+
+        let versions = self.request.summaries.iter().map(|summary| summary.lines.details());
+        let mut used = versions
+            .enumerate()
+            .skip_while(|(_, details)| !is_logged(details))
+            .filter(|(position, details)| is_logged(details) || is_approved(*position))
+            .map(|(_, details)| details.to_vec());
+        let newest = used.next().unwrap_or_default();
+        (newest, used.next())
     }
 
     /// Verifies a statement. Returns the approval, or `None` for the initiator's late blockhash and
@@ -124,12 +129,12 @@ impl ApprovalContext {
         let embedded = self.embedded.iter().find(|it| it.signed.digest() == approval.request);
         let SummarizedRequest { signed: about, summaries } =
             replaced.or(embedded).unwrap_or(&self.request);
-        let check = |Summary { lines, .. }: &Summary| {
+        let check = |(position, Summary { lines, .. }): (usize, &Summary)| {
             let checked = lines.check(approval, about.intent(), self.hash.as_bytes());
-            checked.map(|()| version_of(lines)).map_err(|e| e.to_string())
+            checked.map(|()| position).map_err(|e| e.to_string())
         };
-        let version = summaries.iter().map(check).reduce(Result::or);
-        let version = version.ok_or("the request has no summary")??;
+        let summary = summaries.iter().enumerate().map(check).reduce(Result::or);
+        let summary = summary.ok_or("the request has no summary")??;
 
         Ok(Some(Vote {
             person: signed.person().to_owned(),
@@ -141,7 +146,7 @@ impl ApprovalContext {
             issued_ms: approval.common.issued_ms,
             is_carried_over: replaced.is_some(),
             embedded: embedded.map(|_| RequestId::from_bytes(approval.request)),
-            version,
+            summary,
         }))
     }
 }

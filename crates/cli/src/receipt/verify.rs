@@ -88,8 +88,6 @@ impl Receipt {
         let Summary { lines, .. } =
             logged.ok_or_else(|| VerifyError::new("lines", "they do not match the intent"))?;
         let policy = (ballot.hash.to_string(), ballot.document.version());
-        let is_v1 = |it: &&Summary| version_of(&it.lines) < version_of(lines);
-        let lines_v1 = summaries.iter().find(is_v1).map(|it| it.lines.details());
         for one in &attestations {
             let node = one.node;
             VerifyError::unless(
@@ -98,8 +96,7 @@ impl Receipt {
                 format_args!("node {node} signed under a different policy"),
             )?;
             VerifyError::unless(
-                one.matches_summary(&self.lines)
-                    || lines_v1.is_some_and(|v1| one.matches_summary(v1)),
+                summaries.iter().any(|summary| one.matches_summary(summary.lines.details())),
                 "lines",
                 format_args!("node {node} logged a different transaction summary"),
             )?;

@@ -16,6 +16,7 @@
 //! * One small anchor output is allowed. Anybody can spend it, so it counts as fee.
 //! * Change must go where wallet software looks for it: to the address of an input, to the wallet's
 //!   own path, or below it to `i`, `0/i` or `1/i`, with `i` at most [`MAX_CHANGE_NUMBER`].
+//!   Evaluation counts what a deposit address gains, and denies a gain outside those paths.
 //! * The fee rate is at most [`MAX_RATE`] satoshi per virtual byte.
 //! * The fee is exact, because the sums of inputs and outputs are both verified.
 //!
@@ -32,9 +33,6 @@ pub(super) mod family;
 mod message;
 
 pub use self::decoder::Refusal;
-#[cfg(not(quorate_node_only))]
-#[cfg(feature = "ethereum")]
-pub(crate) use self::decoder::outputs::is_discoverable;
 #[cfg(not(quorate_node_only))]
 #[cfg(feature = "bitcoin")]
 pub use self::decoder::slim;

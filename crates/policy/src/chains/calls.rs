@@ -9,6 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::message::Field;
 use super::types::{Address, Selector};
 
+/// The selector of `setApprovalForAll`, the one function of a collection that names no item.
+pub(crate) const SET_APPROVAL_FOR_ALL: [u8; 4] = [0xa2, 0x2c, 0xb4, 0x65];
+
 /// The index of a call in its [`CallTrace`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FrameId(usize);

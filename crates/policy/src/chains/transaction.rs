@@ -2,6 +2,7 @@
 //!
 //! [`crate::transaction`] has the overview.
 
+pub(crate) mod change;
 pub(crate) mod deposit_use;
 pub(crate) mod hash;
 pub(crate) mod memory;
@@ -142,6 +143,8 @@ pub(crate) struct Remarks {
     /// A reason to deny the request whatever the rules say. It is not a [`Refusal`], so that
     /// payments signed before the check existed still decode.
     pub(crate) violation: Option<Violation>,
+    /// Becomes the violation when the request is counted: a fee that no limit would see.
+    pub(crate) uncounted_fee: Option<Violation>,
     /// The contents that rules can match, if it is typed data.
     pub(crate) typed: Option<message::Typed>,
     /// The contract calls that lead to each transfer, and the data that was not decoded.

@@ -1,6 +1,7 @@
 //! Passes the payload of a request to its decoder: that of a transaction, a message or a transfer.
 
 pub(crate) mod context;
+pub(crate) mod counting;
 mod payload;
 pub(crate) mod request;
 

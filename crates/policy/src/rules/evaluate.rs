@@ -28,6 +28,7 @@
 pub(crate) mod attempt;
 mod blocked;
 mod calls;
+mod change;
 mod conditions;
 #[cfg(not(quorate_node_only))]
 pub(crate) mod destinations;

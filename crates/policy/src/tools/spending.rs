@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::base::amount::Amount;
 use crate::base::id::{RuleId, WalletId};
-use crate::base::path::{parse_path, path_text};
-use crate::chains::bitcoin::is_discoverable;
+use crate::base::path::parse_path;
 use crate::chains::calls::definition::FunctionDefinition;
 use crate::chains::context::entries::{AssetEntry, SmartAccounts};
 use crate::chains::context::queries::PolicyQueries;
@@ -17,6 +16,7 @@ use crate::chains::refusal::DecodeError;
 use crate::chains::token_address;
 use crate::chains::transaction::{Remarks, Transaction, WalletKeys};
 use crate::chains::types::{Address, Asset, Chain, Kind, Selector};
+use crate::rules::decode::counting::add_outflows;
 use crate::rules::decode::decode_with_remarks;
 use crate::rules::document::asset::{check_decimals, check_on_chain, parse_name};
 use crate::rules::document::units::format::network_unit_among;
@@ -106,27 +106,15 @@ impl AssetList {
             queries: &OnlyLimits,
         };
         let context = DecodeContext { version: SummaryVersion::V2, policy: Some(policy) };
-        let (transaction, mut remarks) =
-            decode_with_remarks(&WalletRef { chain, keys, path, context }, raw)?;
-        check_violations(&remarks, path)?;
+        let wallet = WalletRef { chain, keys, path, context };
+        let (mut transaction, mut remarks) = decode_with_remarks(&wallet, raw)?;
+        add_outflows(&wallet, &mut transaction, &mut remarks).map_err(DecodeError::from)?;
+        check_violations(&remarks)?;
 
-        self.count_token_id_zero(chain, &transaction, &mut remarks);
         let (_, totals) =
             add_up(&id, chain, &transaction, &remarks).map_err(|it| violation(it.message))?;
         let has_unknown_effect = has_unknown_effect(&transaction, &remarks);
         Ok(Spending { transaction, totals, has_unknown_effect })
-    }
-
-    /// ERC-721 shares `approve` and `transferFrom` with ERC-20, with an id in place of the amount.
-    /// Item 0 would be free, so zero counts as one unless the token is known to be divisible.
-    fn count_token_id_zero(&self, chain: Chain, transaction: &Transaction, remarks: &mut Remarks) {
-        for (index, transfer) in transaction.transfers.iter().enumerate() {
-            let may_be_collection = matches!(transfer.asset, Asset::Erc20(_))
-                && self.unit(chain, transfer.asset).is_none_or(|(_, decimals)| decimals == 0);
-            if may_be_collection && transfer.amount.is_zero() {
-                remarks.counted_amounts.insert(index, Amount::from_u64(1));
-            }
-        }
     }
 }
 
@@ -156,23 +144,14 @@ fn violation(message: impl core::fmt::Display) -> SpendingError {
     SpendingError::Violation(message.to_string())
 }
 
-fn check_violations(remarks: &Remarks, path: &[u32]) -> Result<(), SpendingError> {
+fn check_violations(remarks: &Remarks) -> Result<(), SpendingError> {
     if let Some(found) = &remarks.violation {
         return Err(violation(format!("{}; {}", found.message, found.remedy)));
     }
     if remarks.is_attempt_only {
         return Err(violation("only a relayer may create or reclaim a marker; use another seed"));
     }
-
-    // The decoder takes the address of any input for change, and anyone can fund a remote address.
-    let is_remote = |change: &&Vec<u32>| !change.strip_prefix(path).is_some_and(is_discoverable);
-    match remarks.terms.change_paths.iter().find(is_remote) {
-        Some(change) => Err(violation(format!(
-            "wallet software would not find change at {}; use another change address",
-            path_text(change)
-        ))),
-        None => Ok(()),
-    }
+    Ok(())
 }
 
 fn has_unknown_effect(transaction: &Transaction, remarks: &Remarks) -> bool {

@@ -1,5 +1,7 @@
 //! Deposit addresses: child ranges, wallet selectors and sweeps.
 
+mod change;
+mod outflows;
 mod ranges;
 mod solana_and_bitcoin;
 
@@ -119,6 +121,12 @@ fn counts_only_the_fee(approved: &Approved) -> bool {
     matches!(approved.debits(), [fee] if fee.destination.is_none())
 }
 
+/// Returns the amounts other than zero that limits count besides the fee.
+fn counted_amounts(approved: &Approved) -> Vec<u64> {
+    let payments = approved.debits().iter().filter(|debit| debit.destination.is_some());
+    payments.map(|debit| debit.amount.to_u64().unwrap()).filter(|amount| *amount > 0).collect()
+}
+
 #[test]
 fn one_rule_sweeps_equal_amounts_from_children_across_the_range() {
     let policy = installed(&exchange(LISTED));
@@ -167,15 +175,18 @@ fn payments_to_others_share_the_wallets_limits() {
 }
 
 #[test]
-fn funding_is_a_sweep_only_to_the_named_child() {
+fn a_top_up_counts_and_needs_no_list_entry_for_the_named_child() {
     let policy = installed(&exchange(LISTED));
     let (case, keys) = (Case::new(&policy), keys());
-    let funding = transaction(child(7), 2 * 10_u128.pow(18), Vec::new());
+    let funding = transaction(child(7), 500, Vec::new());
     let decide = |selector| case.decide_with(&keys, &request(selector, funding.clone()), &[]);
     for (selector, path) in [("deposits/to/7", &[60, 45][..]), ("deposits/3/to/7", &[60, 45, 3])] {
         let approved = approved(decide(selector));
-        assert!(counts_only_the_fee(&approved));
+        assert_eq!(counted_amounts(&approved), [500]);
         assert_eq!(approved.path(), path);
+
+        let above_limit = request(selector, tokens(child(7), 1_001));
+        assert_eq!(denied(&case.decide_with(&keys, &above_limit, &[])), [Code::Limit]);
     }
     assert_eq!(denied(&decide("deposits")), [Code::NoRule]);
     assert!(sentences(&decide("deposits/to/8"))[0].contains("no plain transfer to it"));

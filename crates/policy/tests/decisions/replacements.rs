@@ -3,17 +3,17 @@
 use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use alloy_primitives::{Address as EthereumAddress, TxKind, U256};
 use quorate_policy::amount::Amount;
-use quorate_policy::approval::{Approval, Decision, summary_lines};
+use quorate_policy::approval::{Approval, Decision};
 use quorate_policy::chain::Chain;
 use quorate_policy::conflict::ConflictKey;
 use quorate_policy::evaluate::{Code, Facts, Fraction, Verdict, evaluate};
 use quorate_policy::governance::{Change, Installed, classify};
 use quorate_policy::intent::{Intent, SignedIntent};
 use quorate_policy::internal::SummaryVersion;
-use quorate_policy::internal::summary::{accepts_v1, details};
+use quorate_policy::internal::summary::Summaries;
 use quorate_policy::ledger::{Earlier, LedgerView, ScopeKey};
 use quorate_policy::statement::{SignedStatement, Statement};
-use quorate_policy::transaction::{self, Scheme, WalletKeys};
+use quorate_policy::transaction::{Scheme, WalletKeys};
 
 use crate::chains::psbt;
 use crate::decisions::support::*;
@@ -97,14 +97,8 @@ fn yes(
     who: &str,
 ) -> SignedStatement {
     let asked = signed.intent();
-    let chain = Chain::parse(&asked.chain).unwrap();
-    let path = &policy.document().wallets().values().next().unwrap().path;
-    let decoded = transaction::decode(chain, &asked.raw_tx, keys, path).unwrap();
-    let lines = if accepts_v1(asked, &decoded) {
-        summary_lines(asked, &decoded.rendering)
-    } else {
-        details(asked, &decoded, SummaryVersion::V2).all().to_vec()
-    };
+    let summaries = Summaries::new(policy.document(), asked, keys).unwrap();
+    let lines = summaries.get(SummaryVersion::V1).lines.details().to_vec();
     let hash = *policy.hash().as_bytes();
     let common = common(who, "laptop", NOW - MINUTE);
     let vote = Approval::new(common, asked, hash, Decision::Approve, lines);

@@ -122,7 +122,9 @@ fn change_cannot_hide_funds() {
         let spend = |inputs: &[&[u32]], path| Spend::new(purpose, inputs, (path, 69_000));
         spend(&[BASE], OUTSIDE).batch().assert_charges(&[(BTC, COIN.into())]);
         spend(&[BASE], remote).batch().assert_declined("is change at");
-        spend(&[BASE, remote], remote).batch().assert_declined("would not find change");
+        let gain = Spend::new(purpose, &[BASE, remote], (remote, COIN + 1));
+        gain.batch().assert_declined("would not find");
+        spend(&[remote], remote).batch().assert_charges(&[(BTC, 31_000)]);
         spend(&[remote], BASE).batch().assert_charges(&[(BTC, 31_000)]);
         spend(&[OUTSIDE], OUTSIDE).batch().assert_declined("not the wallet's");
 

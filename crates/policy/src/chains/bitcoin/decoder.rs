@@ -4,7 +4,7 @@ mod anchor;
 pub(super) mod attempt;
 mod bip322;
 mod data;
-pub(super) mod outputs;
+mod outputs;
 mod owner;
 mod psbt;
 mod refusal;
@@ -39,6 +39,7 @@ use crate::chains::conflict::ConflictKey;
 use crate::chains::context::SummaryVersion;
 use crate::chains::family::WalletRef;
 use crate::chains::refusal::DecodeError;
+use crate::chains::transaction::change::{MAX_CHANGE_INDEX, PAYS_NOBODY};
 use crate::chains::transaction::{AssembleError, Caveats, Remarks, Scheme, Transaction};
 use crate::chains::types::{Address, Chain, Network};
 
@@ -53,7 +54,7 @@ pub const MAX_DATA: usize = 6_000;
 /// The maximum depth of a key below the wallet's path: a change flag and an index.
 pub const MAX_BELOW: usize = 2;
 /// The highest index of a change address. Wallet software would not find higher ones.
-pub const MAX_CHANGE_NUMBER: u32 = 1_000_000;
+pub const MAX_CHANGE_NUMBER: u32 = MAX_CHANGE_INDEX;
 /// The highest fee rate in satoshi per virtual byte, regardless of the wallet's `max_fee`.
 pub const MAX_RATE: u64 = 5_000;
 /// Decimals of the coin.
@@ -116,7 +117,7 @@ pub(crate) fn plan(
     }
     let mut whole = Vec::from_iter(anchor::input_line(&anchors));
     if outputs.transfers.is_empty() {
-        whole.push("pays nobody but the wallet itself: only the fee is spent".to_owned());
+        whole.push(PAYS_NOBODY.to_owned());
         outputs.transfers.push(transfer(from, (from, 0), 0));
     }
     whole.push(format!(

@@ -1,5 +1,6 @@
 //! The transaction decoder. The parent module lists what it accepts.
 
+mod access_list;
 pub(crate) mod attempt;
 mod delegation;
 mod error;
@@ -251,6 +252,7 @@ pub(crate) fn decode_for(wallet: &WalletRef<'_>, raw: &[u8]) -> Result<Decoded, 
     // A zero transfer to oneself cancels the pending transaction with the same nonce.
     let cancels = is_plain && data.is_empty() && transfers.iter().all(Transfer::is_empty);
     remarks.purpose = (!cancels).then(|| purpose(&unsigned));
+    remarks.uncounted_fee = access_list::violation(chain_id, tx, &remarks.calls);
 
     let account = Address::Ethereum(from);
     let transaction = Transaction {

@@ -118,6 +118,12 @@ pub(crate) fn network(chain_id: u64) -> Option<&'static Network> {
     NETWORKS.iter().find(|network| network.chain_id == chain_id)
 }
 
+/// Returns whether a chain charges an L1 data fee.
+#[cfg(feature = "ethereum")]
+pub(crate) fn data_fee(chain_id: u64) -> DataFee {
+    network(chain_id).map_or(DataFee::Possible, |network| network.data_fee)
+}
+
 /// Returns the name of a chain, or its id if it is not well known.
 pub(crate) fn name(chain_id: u64) -> String {
     network(chain_id).map_or_else(|| format!("EVM chain {chain_id}"), |it| it.name.to_owned())

@@ -11,15 +11,15 @@ pub(crate) struct DepositUse {
     /// The recipient of each sweep, by index in
     /// [`Transaction::transfers`](crate::transaction::Transaction::transfers).
     pub(crate) sweeps: BTreeMap<usize, OwnAddress>,
-    /// Whether sweeps to a deposit address count against limits. They do in a transfer, because a
-    /// relayer initiates top-ups, and what arrives there may be credited to a customer.
-    pub(crate) counts_top_ups: bool,
+    /// Whether sweeps to a deposit address are exempt too, as in the receipts of older builds.
+    pub(crate) exempts_top_ups: bool,
 }
 
 impl DepositUse {
-    /// Returns whether the transfer with this index is a sweep that limits do not count.
+    /// Returns whether the transfer with this index is a sweep that limits do not count. Whatever
+    /// reaches a deposit address counts, because a customer may be credited with it.
     pub(crate) fn is_exempt(&self, index: usize) -> bool {
-        self.sweeps.get(&index).is_some_and(|to| *to == OwnAddress::Main || !self.counts_top_ups)
+        self.sweeps.get(&index).is_some_and(|to| *to == OwnAddress::Main || self.exempts_top_ups)
     }
 }
 

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::change::Change;
+
 /// The lock times and change paths of a transaction. Empty on other chains.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Terms {
@@ -12,8 +14,10 @@ pub(crate) struct Terms {
     pub(crate) relative_locks: BTreeMap<([u8; 32], u32), u32>,
     /// The derivation paths of the inputs.
     pub(crate) input_paths: BTreeSet<Vec<u32>>,
-    /// The derivation paths of the change outputs.
-    pub(crate) change_paths: BTreeSet<Vec<u32>>,
+    /// The outputs to the wallet's key, by derivation path.
+    pub(crate) change: BTreeMap<Vec<u32>, Change>,
+    /// The gains that limits count, by the index of the deposit address.
+    pub(crate) counted_gains: BTreeMap<u32, u64>,
 }
 
 impl Terms {
@@ -27,15 +31,19 @@ impl Terms {
         let keeps_relative_locks = self.relative_locks == approved.relative_locks
             || cancels && self.relative_locks.iter().all(is_approved);
         let is_known =
-            |path| approved.change_paths.contains(path) || approved.input_paths.contains(path);
+            |path| approved.change.contains_key(path) || approved.input_paths.contains(path);
+        let is_raised = |(child, gain)| Some(gain) > approved.counted_gains.get(child);
+
         if self.version != approved.version {
             Some("transaction version")
         } else if !keeps_lock_time {
             Some("lock time")
         } else if !keeps_relative_locks {
             Some("relative lock time")
-        } else if !self.change_paths.iter().all(is_known) {
+        } else if !self.change.keys().all(is_known) {
             Some("change address")
+        } else if self.counted_gains.iter().any(is_raised) {
+            Some("amount for a deposit address")
         } else {
             None
         }

@@ -3,8 +3,9 @@
 use super::classify;
 use super::matches::Nesting;
 use super::rules::compare_rules;
-use crate::rules::document::Document;
+use crate::chains::transaction::change::AddressRole;
 use crate::rules::document::semantics::Semantics;
+use crate::rules::document::{Document, Wallet};
 use crate::rules::installed::Change;
 
 /// Error for a version that is classified as a tightening, but may allow something new.
@@ -23,9 +24,14 @@ pub struct UnsafeTightening {
 /// # Errors
 /// [`UnsafeTightening`].
 pub fn check_tightening(old: &Document, new: &Document) -> Result<(), UnsafeTightening> {
-    #[cfg(feature = "ethereum")]
-    if let Some(reason) =
-        new.wallets().values().find_map(|it| super::decoding::weaker_decoding(old, new, it))
+    let mut counts_less = new.wallets().values().filter_map(|wallet| {
+        #[cfg(feature = "ethereum")]
+        if let Some(reason) = super::decoding::weaker_decoding(old, new, wallet) {
+            return Some(reason);
+        }
+        freed_deposit_address(old, new, wallet)
+    });
+    if let Some(reason) = counts_less.next()
         && classify(old, new).change == Change::Tighten
     {
         let remedy = "submit it together with a loosening, or add a restriction".to_owned();
@@ -64,4 +70,29 @@ pub fn check_tightening(old: &Document, new: &Document) -> Result<(), UnsafeTigh
         }
         _ => Ok(()),
     }
+}
+
+/// Names a deposit address that becomes a change address. Limits would no longer count its gains,
+/// while the watcher would still credit them to its customer.
+fn freed_deposit_address(old: &Document, new: &Document, wallet: &Wallet) -> Option<String> {
+    if !wallet.chain.implementation().info().owns_child_keys {
+        return None;
+    }
+    let before = old.children_of(&wallet.id)?;
+    let after = new.children_of(&wallet.id);
+
+    // Change addresses have the lowest indices of a branch, so the lowest dropped index decides.
+    let first = *before.indices().start();
+    let lowest_dropped = match after {
+        Some(after) if after.indices().contains(&first) => after.indices().end().checked_add(1)?,
+        _ => first,
+    };
+
+    let role = AddressRole::of(&before.path_of(lowest_dropped)?, &wallet.path, after);
+    matches!(role, AddressRole::NearChange | AddressRole::FarChange).then(|| {
+        format!(
+            "deposit address {lowest_dropped} of wallet {} becomes a change address, whose gains limits do not count",
+            wallet.id
+        )
+    })
 }

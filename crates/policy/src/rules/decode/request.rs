@@ -1,6 +1,7 @@
 //! Decodes the payload of a request, for parties that display or verify it.
 
 use super::context::decode_context;
+use super::counting::{Counting, add_outflows};
 use super::decode_with_remarks;
 use crate::chains::context::{DecodeContext, SummaryVersion};
 use crate::chains::family::WalletRef;
@@ -27,18 +28,24 @@ pub fn decode_request(
         SummaryVersion::V1 => DecodeContext::without_policy(version),
         SummaryVersion::V2 => decode_context(document, wallet),
     };
-    decode_from(&sender, &intent.raw_tx, keys, context).map(|(transaction, _)| transaction)
+    decode_from(&sender, &intent.raw_tx, keys, context, Counting::Current)
+        .map(|(transaction, _)| transaction)
 }
 
-/// Decodes a payload at the sender's path and marks its sweeps.
+/// Decodes a payload at the sender's path, adds its outflows and marks its sweeps.
 pub(crate) fn decode_from(
     sender: &Sender<'_>,
     raw: &[u8],
     keys: &dyn WalletKeys,
     context: DecodeContext<'_>,
+    counting: Counting,
 ) -> Result<(Transaction, Remarks), DecodeError> {
     let wallet = WalletRef { chain: sender.wallet.chain, keys, path: &sender.path, context };
     let (mut transaction, mut remarks) = decode_with_remarks(&wallet, raw)?;
+    match counting {
+        Counting::Current => add_outflows(&wallet, &mut transaction, &mut remarks)?,
+        Counting::Superseded => transaction.caveats.deposit.exempts_top_ups = !remarks.is_relayed,
+    }
     sweep::mark(sender, &wallet, &mut transaction, &mut remarks)?;
     Ok((transaction, remarks))
 }

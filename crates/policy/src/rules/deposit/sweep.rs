@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Sender;
 use crate::base::path::path_text;
 use crate::chains::family::WalletRef;
-use crate::chains::transaction::deposit_use::{DepositUse, OwnAddress};
+use crate::chains::transaction::deposit_use::OwnAddress;
 use crate::chains::transaction::{Refusal, Remarks, Transaction, Transfer, Violation};
 use crate::chains::types::{Address, Asset, Kind};
 use crate::chains::{token_accounts, token_address};
@@ -50,7 +50,9 @@ pub(crate) fn mark(
         })
         .collect();
 
-    let deposit = DepositUse { child: sender.child, sweeps, counts_top_ups: remarks.is_relayed };
+    let deposit = &mut transaction.caveats.deposit;
+    deposit.child = sender.child;
+    deposit.sweeps.extend(sweeps);
     match deposit.sweeps.keys().filter(|index| deposit.is_exempt(**index)).count() {
         0 => {}
         1 => transaction.rendering.push("1 sweep within the wallet, exempt from limits".to_owned()),
@@ -58,7 +60,6 @@ pub(crate) fn mark(
             .rendering
             .push(format!("{count} sweeps within the wallet, exempt from limits")),
     }
-    transaction.caveats.deposit = deposit;
     transaction.caveats.requires_v2 = true;
 
     if remarks.violation.is_none() {

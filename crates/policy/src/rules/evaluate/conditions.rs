@@ -8,7 +8,7 @@ use super::reason::{Code, Reason};
 use super::request::Request;
 use super::rules::Matched;
 use super::votes::{Subject, Votes};
-use super::{Facts, Missing, Needs, blocked, limits, validity};
+use super::{Facts, Missing, Needs, blocked, change, limits, validity};
 use crate::base::id::PrincipalId;
 use crate::base::moment::Moment;
 use crate::base::record_id::PolicyHash;
@@ -16,6 +16,7 @@ use crate::base::time::format_utc;
 use crate::chains::context::SummaryVersion;
 use crate::chains::intent::SignedIntent;
 use crate::chains::transaction::WalletKeys;
+use crate::rules::decode::counting::Counting;
 use crate::rules::document::Document;
 use crate::rules::document::semantics::Semantics;
 use crate::rules::meter::Metered;
@@ -25,6 +26,7 @@ use crate::rules::statement::SignedStatement;
 #[derive(Clone, Copy)]
 pub(super) struct Evaluation<'a> {
     pub(super) version: SummaryVersion,
+    pub(super) counting: Counting,
     pub(super) semantics: Semantics,
     pub(super) document: &'a Document,
     pub(super) hash: &'a PolicyHash,
@@ -68,12 +70,20 @@ impl<'a> Evaluation<'a> {
     ) -> Self {
         let version = SummaryVersion::V2;
         let semantics = Semantics::Current;
-        Self { version, semantics, document, hash, keys, statements, facts: *facts }
+        let counting = Counting::Current;
+        Self { version, counting, semantics, document, hash, keys, statements, facts: *facts }
     }
 
     /// Authenticates and decodes a request.
     pub(super) fn request(&self, signed: &SignedIntent) -> Result<Request<'a>, Vec<Reason>> {
-        Request::check(self.document, self.keys, signed, self.facts.now_ms, self.version)
+        Request::check(
+            self.document,
+            self.keys,
+            signed,
+            self.facts.now_ms,
+            self.version,
+            self.counting,
+        )
     }
 
     /// Returns the rules that match a request, without checking them.
@@ -92,6 +102,9 @@ impl<'a> Evaluation<'a> {
         request.check_wallet_bounds(denials);
         let mut matched = self.find_rules(request);
         matched.check(request, denials);
+        if self.counting == Counting::Current {
+            denials.extend(change::check_sweep(&matched, request));
+        }
         blocked::check(self.document, request, denials);
         let metered = self.check_limits(&mut matched, request, denials);
         (matched, metered)

@@ -9,6 +9,7 @@ use crate::chains::payload::Attempt;
 use crate::chains::transaction::WalletKeys;
 use crate::chains::types::{Address, Asset, Chain};
 use crate::chains::{token_accounts, token_address};
+use crate::rules::decode::counting::Counting;
 use crate::rules::document::address_book::entry::Entry;
 use crate::rules::document::address_list::ListId;
 use crate::rules::document::{Document, Rule};
@@ -23,7 +24,8 @@ pub fn list_destinations(
     (signed, version): (&SignedIntent, SummaryVersion),
     applies: impl Fn(&Rule) -> bool,
 ) -> BTreeSet<ListDestination> {
-    let decode = |signed| Request::check(document, keys, signed, u64::MAX, version).ok();
+    let decode =
+        |signed| Request::check(document, keys, signed, u64::MAX, version, Counting::Current).ok();
     let attempt = Attempt::decode(&signed.intent().raw_tx).ok();
     let Some(request) = decode(signed) else {
         return BTreeSet::new();

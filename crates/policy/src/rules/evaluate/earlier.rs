@@ -6,13 +6,12 @@
 
 use std::collections::BTreeSet;
 
-use super::Facts;
+use super::conditions::Evaluation;
 use super::reason::{Code, Reason};
 use super::request::Request;
 use crate::chains::conflict::ConflictKey;
 use crate::chains::intent::SignedIntent;
-use crate::chains::transaction::{Transaction, WalletKeys};
-use crate::rules::document::Document;
+use crate::chains::transaction::Transaction;
 use crate::rules::statement::SignedStatement;
 
 /// An earlier version whose approvals count for the current request.
@@ -27,12 +26,11 @@ pub(super) struct Predecessor {
 /// Returns the earlier version in the ledger whose approvals count for this request. The error
 /// explains why those of a replaced request do not.
 pub(super) fn find(
-    document: &Document,
+    evaluation: &Evaluation<'_>,
     request: &Request<'_>,
     signed: &SignedIntent,
-    keys: &dyn WalletKeys,
-    facts: &Facts<'_>,
 ) -> Result<Option<Predecessor>, Reason> {
+    let facts = &evaluation.facts;
     let uses = &request.transaction.conflicts;
     let Some(earlier) = facts.ledger.earlier(uses, facts.now_ms) else {
         return Ok(None);
@@ -49,8 +47,7 @@ pub(super) fn find(
     }
 
     // A request that would be invalid today passes on no approvals.
-    let Ok(asked) = Request::check(document, keys, &earlier.signed, facts.now_ms, request.version)
-    else {
+    let Ok(asked) = evaluation.request(&earlier.signed) else {
         return Ok(None);
     };
     let purpose = request.remarks.purpose;

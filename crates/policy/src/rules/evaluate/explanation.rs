@@ -8,6 +8,7 @@ use crate::base::record_id::PolicyHash;
 use crate::chains::context::SummaryVersion;
 use crate::chains::intent::SignedIntent;
 use crate::chains::transaction::{Transaction, WalletKeys};
+use crate::rules::decode::counting::Counting;
 use crate::rules::document::Document;
 use crate::rules::ledger::Debit;
 use crate::rules::reading::Lines;
@@ -80,13 +81,17 @@ fn explain_signed(
     intent: &SignedIntent,
     first_seen: &FirstSeen,
 ) -> Explanation {
-    let semantics = evaluation.document.oldest_semantics();
-    explanation(match decide(evaluation, intent, first_seen) {
-        Decision::Denied(_) | Decision::Needs(_) if semantics != evaluation.semantics => {
-            decide(&Evaluation { semantics, ..*evaluation }, intent, first_seen)
+    let mut decision = decide(evaluation, intent, first_seen);
+
+    let mut older_semantics = vec![evaluation.semantics, evaluation.document.oldest_semantics()];
+    older_semantics.dedup();
+    for semantics in older_semantics {
+        if !matches!(decision, Decision::Pass(_)) {
+            let older = Evaluation { semantics, counting: Counting::Superseded, ..*evaluation };
+            decision = decide(&older, intent, first_seen);
         }
-        decision => decision,
-    })
+    }
+    explanation(decision)
 }
 
 fn explanation(decision: Decision) -> Explanation {
@@ -107,7 +112,7 @@ pub struct Outflow {
     pub transaction: Transaction,
     /// The counted transfers, then the highest possible fee plus rent.
     pub debits: Vec<Debit>,
-    /// The indices of the transfers that stay within the wallet.
+    /// The indices of the transfers between the wallet's addresses. Limits count the top-ups.
     pub sweeps: Vec<usize>,
     /// The transaction summary.
     pub lines: Lines,
@@ -122,7 +127,8 @@ pub fn outflow_of(
     now_ms: u64,
 ) -> Option<Outflow> {
     let Request { transaction, debits, .. } =
-        Request::check(document, keys, signed, now_ms, SummaryVersion::V2).ok()?;
+        Request::check(document, keys, signed, now_ms, SummaryVersion::V2, Counting::Current)
+            .ok()?;
     let sweeps = transaction.caveats.deposit.sweeps.keys().copied().collect();
     let lines = lines_v2(document, signed.intent(), keys, &transaction);
     Some(Outflow { transaction, debits, sweeps, lines })

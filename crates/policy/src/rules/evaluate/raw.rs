@@ -4,7 +4,7 @@ use super::conditions::{Candidate, Evaluation};
 use super::late::{self, Payload};
 use super::reason::{Code, Reason};
 use super::request::Request;
-use super::{Decision, Pass, earlier, gate};
+use super::{Decision, Pass, change, earlier, gate};
 use crate::base::time::Period;
 use crate::chains::intent::{self, SignedIntent};
 
@@ -14,7 +14,7 @@ pub(super) fn decide<'a>(
     mut request: Request<'a>,
     mut denials: Vec<Reason>,
 ) -> Decision {
-    let Evaluation { document, keys, statements, ref facts, .. } = *evaluation;
+    let Evaluation { document, statements, ref facts, .. } = *evaluation;
     let intent = signed.intent();
     let bytes = late::complete(document, &mut request, signed, statements, facts, &mut denials);
     let raw_digest = match &bytes {
@@ -35,8 +35,7 @@ pub(super) fn decide<'a>(
     let gated =
         gate::check(document, (intent, &request), statements, facts, &mut matched, &mut denials);
 
-    let (predecessor, not_inherited) = match earlier::find(document, &request, signed, keys, facts)
-    {
+    let (predecessor, not_inherited) = match earlier::find(evaluation, &request, signed) {
         Ok(predecessor) => (predecessor, None),
         Err(why) => (None, Some(why)),
     };
@@ -48,6 +47,7 @@ pub(super) fn decide<'a>(
     let candidate = Candidate { predecessor, ..Candidate::new(signed, &request) };
     let mut conditions = evaluation.check_conditions(&candidate, &matched, gated, &mut denials);
     if !denials.is_empty() {
+        change::explain_gain(&request, &mut denials);
         return Decision::Denied(denials);
     }
     if conditions.are_met() && bytes == Payload::Open {

@@ -15,6 +15,7 @@ use crate::chains::payload::has_authorization;
 use crate::chains::transaction::{self, Remarks, Transaction, Transfer, Violation, WalletKeys};
 use crate::chains::types::{Address, Asset, Chain, Kind};
 use crate::rules::decode::context::decode_context;
+use crate::rules::decode::counting::Counting;
 use crate::rules::decode::request::decode_from;
 use crate::rules::deposit::{Sender, resolve_sender};
 use crate::rules::document::units::Units;
@@ -49,6 +50,7 @@ impl<'d> Request<'d> {
         signed: &SignedIntent,
         now_ms: u64,
         version: SummaryVersion,
+        counting: Counting,
     ) -> Result<Self, Vec<Reason>> {
         let intent = signed.intent();
         let mut reasons = Vec::new();
@@ -102,7 +104,7 @@ impl<'d> Request<'d> {
 
         // Decode only for an authenticated initiator.
         let transaction = initiator.as_ref().and_then(|_| {
-            let decoded = decode(document, &sender, &intent.raw_tx, keys, version);
+            let decoded = decode(document, &sender, &intent.raw_tx, keys, version, counting);
             decoded.map_err(|reason| reasons.push(reason)).ok()
         });
         match (transaction, initiator) {
@@ -160,6 +162,7 @@ impl<'d> Request<'d> {
         transaction.caveats.deposit.sweeps = sweep.map(|own| (0, *own)).into_iter().collect();
         let remarks = Remarks {
             calls: self.remarks.calls.clone(),
+            counted_amounts: transfer.remarks.counted_amounts.clone(),
             violation: transfer.remarks.violation.clone(),
             ..Remarks::default()
         };
@@ -170,8 +173,8 @@ impl<'d> Request<'d> {
         Ok(Self { debits: self.debits.clone(), ..payment })
     }
 
-    /// Returns whether one of the request's transfers moves nothing out of the wallet: it is empty
-    /// or a sweep.
+    /// Returns whether one of the request's transfers pays only the wallet's addresses: it is empty,
+    /// a sweep or a top-up. It then needs no entry in a list.
     pub(super) fn stays_in_wallet(&self, transfer: &Transfer) -> bool {
         let Transfer { kind, asset, from, to, .. } = *transfer;
         transfer.is_empty() || self.sweeps.contains(&(kind, asset, from, to))
@@ -283,12 +286,13 @@ fn decode(
     raw: &[u8],
     keys: &dyn WalletKeys,
     version: SummaryVersion,
+    counting: Counting,
 ) -> Result<(Transaction, Remarks), Reason> {
     let context = match version {
         SummaryVersion::V1 => DecodeContext::without_policy(version),
         SummaryVersion::V2 => decode_context(document, sender.wallet),
     };
-    decode_from(sender, raw, keys, context).map_err(|refusal| {
+    decode_from(sender, raw, keys, context, counting).map_err(|refusal| {
         let code = match refusal.released() {
             transaction::Refusal::Key => Code::KeyMismatch,
             _ => Code::Undecodable,

@@ -112,6 +112,21 @@ impl Summary {
         Ok(Self { lines: lines_v2(document, intent, keys, &transaction), transaction })
     }
 
+    /// Renders version 2 as builds up to 0.1.5 did, which counted less. It is valid only in
+    /// receipts.
+    #[cfg(not(quorate_node_only))]
+    #[must_use]
+    pub fn superseded(document: &Document, intent: &Intent, keys: &dyn WalletKeys) -> Option<Self> {
+        use crate::rules::decode::counting::Counting;
+        use crate::rules::decode::request::decode_from;
+
+        let sender = resolve_sender(document, intent).ok()?;
+        let context = decode_context(document, sender.wallet);
+        let (transaction, _) =
+            decode_from(&sender, &intent.raw_tx, keys, context, Counting::Superseded).ok()?;
+        Some(Self { lines: lines_v2(document, intent, keys, &transaction), transaction })
+    }
+
     /// Renders version 1 as the released functions do, even if version 2 refuses the request.
     /// Check [`accepts_v1`] before using it for an approval.
     #[must_use]

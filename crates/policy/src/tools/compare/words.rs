@@ -63,7 +63,7 @@ pub const KEYS: &[(&str, &str)] = &[
     ("chain", "chain"),
     ("key_id", "signing key"),
     ("path", "derivation path"),
-    ("children", "deposit addresses (transfers within the wallet are exempt from limits)"),
+    ("children", "deposit addresses (sweeps to the main address are exempt from limits)"),
     ("kinds", "kinds of transfer (transfer includes stake and own_account)"),
     ("max_fee", "maximum fee"),
     ("max_replacement_fee", "maximum replacement fee without new approvals"),

@@ -82,8 +82,13 @@ impl Generator<'_> {
             is_by_passkey = random.percent(60);
             self.transfer_request()
         } else if wallet.has_children && fixture.family == "evm" && random.percent(15) {
-            selector.push_str("/to/1");
-            evm::sweep(self)
+            if random.percent(50) {
+                selector.push_str("/to/1");
+                evm::sweep(self, &[0, 1])
+            } else {
+                selector.push_str("/1");
+                evm::sweep(self, &[])
+            }
         } else if random.percent(8) {
             self.text_message()
         } else {

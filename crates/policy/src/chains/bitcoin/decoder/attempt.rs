@@ -7,13 +7,10 @@ use super::psbt::Psbt;
 use crate::base::amount::Amount;
 use crate::chains::attempts::{AttemptView, TransferSupport, require};
 use crate::chains::bitcoin::address::{BitcoinAddress, BitcoinScript};
-use crate::chains::family::WalletRef;
 use crate::chains::payload::TransferIntent;
+use crate::chains::transaction::change::{ALWAYS_WATCHED, AddressRole};
 use crate::chains::transaction::{Transaction, Transfer};
 use crate::chains::types::{Address, Chain};
-
-/// The number of unused addresses that wallet software scans (BIP 44).
-const GAP_LIMIT: u32 = 20;
 
 pub(in crate::chains::bitcoin) struct BitcoinTransfers;
 
@@ -62,6 +59,10 @@ impl TransferSupport for BitcoinTransfers {
         let has_address = |output: &TxOut| BitcoinScript::read(&output.script_pubkey).is_some();
         let pays_only_claims = !attempt.claims.is_empty()
             || attempt.transaction.transfers.iter().all(Transfer::is_empty);
+        let children = attempt.wallet.context.policy.and_then(|policy| policy.children);
+        let mut change_roles =
+            terms.change.keys().map(|path| AddressRole::of(path, attempt.wallet.path, children));
+
         require([
             (
                 pays_only_claims
@@ -70,8 +71,8 @@ impl TransferSupport for BitcoinTransfers {
                 "it may have only one output for each transfer and one for change",
             ),
             (
-                terms.change_paths.iter().all(|path| is_change_path(&attempt.wallet, path)),
-                "its change must go to the main address or to 1/0 to 1/19 below it, and not to a deposit address",
+                change_roles.all(AddressRole::is_always_watched),
+                &format!("its change must go to {ALWAYS_WATCHED}"),
             ),
             (
                 tx.input.len() == attempt.transaction.tasks.len(),
@@ -81,12 +82,4 @@ impl TransferSupport for BitcoinTransfers {
             (terms.lock_time == 0 && terms.relative_locks.is_empty(), "remove its lock times"),
         ])
     }
-}
-
-/// Returns whether a relayer may send change to this path. Change at a high index would be hard to
-/// find, and change at a deposit address would be credited to a customer.
-fn is_change_path(wallet: &WalletRef<'_>, path: &[u32]) -> bool {
-    let deposits = wallet.context.policy.and_then(|policy| policy.children);
-    matches!(path.strip_prefix(wallet.path), Some([] | [1, ..GAP_LIMIT]))
-        && !deposits.is_some_and(|range| range.contains(path))
 }

@@ -11,12 +11,13 @@ use super::psbt::{self, Psbt};
 use super::render::{Entry, Role};
 use super::spend::{Source, Spend};
 use super::unsupported::Unsupported;
-use super::{MAX_CHANGE_NUMBER, MAX_DATA, Refusal, coins, data};
+use super::{MAX_DATA, Refusal, coins, data};
 use crate::base::amount::Amount;
 use crate::base::digest::{self, Tag};
 use crate::base::path::path_text;
 use crate::chains::bitcoin::address::{BitcoinAddress, BitcoinScript};
 use crate::chains::refusal::DecodeError;
+use crate::chains::transaction::change::{AddressRole, Change};
 use crate::chains::transaction::{Remarks, Terms, Transfer};
 use crate::chains::types::{Address, Asset, Kind, Network};
 
@@ -45,7 +46,7 @@ impl Outputs {
             .map(|spend| (spend.previous.script_pubkey.as_script(), spend.path.as_slice()))
             .collect();
         let (mut found, mut data, mut unhinted) = (Self::default(), 0_usize, BTreeSet::new());
-        let mut change_paths = BTreeSet::new();
+        let mut returned = BTreeMap::new();
         let mut purpose: Vec<Vec<u8>> = Vec::new();
 
         for (index, (outer, claims)) in parsed.tx.output.iter().zip(&parsed.outputs).enumerate() {
@@ -84,7 +85,9 @@ impl Outputs {
                         path_text(&path)
                     ),
                 );
-                change_paths.insert(path);
+                let first = Change { address: to, output: index, gain: 0 };
+                let change = returned.entry(path).or_insert(first);
+                change.gain = change.gain.saturating_add(satoshi);
                 continue;
             }
 
@@ -103,9 +106,15 @@ impl Outputs {
             let why = "its OP_RETURN data is too long to show to approvers";
             return Err(Refusal::Malformed(why).into());
         }
-        let back = !change_paths.is_empty();
+        let back = !returned.is_empty();
         if found.transfers.is_empty() && !back {
             return Err(Refusal::NoTransfer.into());
+        }
+
+        for spend in &spends {
+            if let Some(change) = returned.get_mut(&spend.path) {
+                change.gain = change.gain.saturating_sub(spend.previous.value.to_sat());
+            }
         }
 
         // A transaction with a single output besides its anchor is a sweep and has no change.
@@ -114,7 +123,7 @@ impl Outputs {
         purpose.sort_unstable();
         found.remarks = Remarks {
             purpose: (!purpose.is_empty()).then(|| digest::hash_list(Tag::PURPOSE, &purpose)),
-            terms: terms(&parsed.tx, &spends, change_paths),
+            terms: terms(&parsed.tx, &spends, returned),
             has_data: data > 0,
             maybe_change: if back || is_sweep { BTreeSet::new() } else { unhinted },
             ..Remarks::default()
@@ -134,7 +143,11 @@ fn check_anchor(output: usize, satoshi: u64, is_second: bool) -> Result<(), Deco
     Err(DecodeError::new(Refusal::NotAnAddress { output }, cause))
 }
 
-fn terms(tx: &bitcoin::Transaction, spends: &[&Spend], change_paths: BTreeSet<Vec<u32>>) -> Terms {
+fn terms(
+    tx: &bitcoin::Transaction,
+    spends: &[&Spend],
+    change: BTreeMap<Vec<u32>, Change>,
+) -> Terms {
     let relative_lock = |input: &bitcoin::TxIn| {
         let lock = input.sequence.to_relative_lock_time()?.to_consensus_u32();
         let bitcoin::OutPoint { txid, vout } = input.previous_output;
@@ -146,7 +159,8 @@ fn terms(tx: &bitcoin::Transaction, spends: &[&Spend], change_paths: BTreeSet<Ve
         lock_time: if tx.is_lock_time_enabled() { tx.lock_time.to_consensus_u32() } else { 0 },
         relative_locks: tx.input.iter().filter_map(relative_lock).collect(),
         input_paths: spends.iter().map(|spend| spend.path.clone()).collect(),
-        change_paths,
+        change,
+        counted_gains: BTreeMap::new(),
     }
 }
 
@@ -164,17 +178,11 @@ fn change(
             _ => Ok(None),
         };
     };
-    if path.strip_prefix(wallet.own.path.as_slice()).is_some_and(is_discoverable) {
-        Ok(Some(path))
-    } else {
-        let path = path_text(&path);
-        Err(Refusal::FarChange { output, path })
+    // A refusal may not depend on the policy, so deposit addresses are told apart only later.
+    if AddressRole::of(&path, &wallet.own.path, None) == AddressRole::Remote {
+        return Err(Refusal::FarChange { output, path: path_text(&path) });
     }
-}
-
-/// Returns whether wallet software would find change at this relative path.
-pub(crate) fn is_discoverable(below: &[u32]) -> bool {
-    matches!(below, [] | [0..=MAX_CHANGE_NUMBER] | [0 | 1, 0..=MAX_CHANGE_NUMBER])
+    Ok(Some(path))
 }
 
 pub(super) fn transfer(from: Address, (to, satoshi): (Address, u64), output: usize) -> Transfer {

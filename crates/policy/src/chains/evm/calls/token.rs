@@ -1,6 +1,7 @@
 //! Decodes the calldata of ERC-20 functions and of Permit2's `approve`, bit by bit.
 
 use crate::base::amount::Amount;
+use crate::chains::calls::SET_APPROVAL_FOR_ALL;
 use crate::chains::evm::Refusal;
 
 /// The meaning of a transaction's calldata.
@@ -37,7 +38,6 @@ const INCREASE_ALLOWANCE: [u8; 4] = [0x39, 0x50, 0x93, 0x51];
 const INCREASE_APPROVAL: [u8; 4] = [0xd7, 0x3d, 0xd6, 0x23];
 const PERMIT: [u8; 4] = [0xd5, 0x05, 0xac, 0xcf];
 const PERMIT2_APPROVE: [u8; 4] = [0x87, 0x51, 0x7c, 0x45];
-const SET_APPROVAL_FOR_ALL: [u8; 4] = [0xa2, 0x2c, 0xb4, 0x65];
 const TRANSFER: [u8; 4] = [0xa9, 0x05, 0x9c, 0xbb];
 const TRANSFER_FROM: [u8; 4] = [0x23, 0xb8, 0x72, 0xdd];
 

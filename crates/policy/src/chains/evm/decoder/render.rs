@@ -6,7 +6,7 @@ use alloy_primitives::U256;
 use super::{DELEGATING_TYPE, amount};
 use crate::base::amount::Amount;
 use crate::chains::evm::calls::CallReader;
-use crate::chains::evm::networks::{DataFee, network};
+use crate::chains::evm::networks::{DataFee, data_fee, network};
 use crate::chains::types::Address;
 
 /// Returns the lines that follow those of the calls.
@@ -16,7 +16,7 @@ pub(super) fn trailer(
     fee_max: Amount,
 ) -> Vec<String> {
     let (chain_id, network) = (reader.chain_id, network(reader.chain_id));
-    let data_fee = match network.map_or(DataFee::Possible, |network| network.data_fee) {
+    let data_fee = match data_fee(chain_id) {
         _ if reader.is_v1() => None,
         DataFee::None => None,
         DataFee::Extra => Some("charges"),

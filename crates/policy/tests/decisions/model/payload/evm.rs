@@ -137,12 +137,15 @@ fn payload(generator: &Generator<'_>) -> Payload {
     call(generator, &SAFES).into_payload(generator.fee())
 }
 
-/// Returns a payment to the wallet's deposit address 1.
-pub(in crate::decisions::model) fn sweep(generator: &Generator<'_>) -> Payload {
-    let (child, value) = (generator.fixture.own_address(&[0, 1]), generator.amount(4));
-    let transfer = TransferSpec::new("transfer", NATIVE, &child, value).inside(&child, &[], true);
-    let transfers = vec![TransferSpec { is_internal: true, is_counted: false, ..transfer }];
-    let to = child.parse::<Address>().unwrap().into_array();
+/// Returns a payment to the wallet's address at a path. Only one to the main address is exempt.
+pub(in crate::decisions::model) fn sweep(generator: &Generator<'_>, path: &[u32]) -> Payload {
+    let recipient = generator.fixture.own_address(path);
+    let value = generator.amount(4);
+    let transfer =
+        TransferSpec::new("transfer", NATIVE, &recipient, value).inside(&recipient, &[], true);
+    let transfers =
+        vec![TransferSpec { is_internal: true, is_counted: !path.is_empty(), ..transfer }];
+    let to = recipient.parse::<Address>().unwrap().into_array();
     Call { to, value, data: Vec::new(), labels: vec!["sweep"], transfers }
         .into_payload(generator.fee())
 }

@@ -1,0 +1,66 @@
+//! The outputs that return to a wallet's key, and the one definition of which of them stay in the
+//! wallet.
+
+use crate::base::child_range::ChildRange;
+use crate::chains::types::Address;
+
+/// The highest index of a change address. Wallet software would not find higher ones.
+pub(crate) const MAX_CHANGE_INDEX: u32 = 1_000_000;
+/// The number of unused addresses that wallet software scans (BIP 44).
+const GAP_LIMIT: u32 = 20;
+
+/// The summary line of a transaction that has only change.
+pub(crate) const PAYS_NOBODY: &str = "pays nobody but the wallet itself: only the fee is spent";
+/// The addresses for which [`AddressRole::is_always_watched`] holds, for messages.
+pub(crate) const ALWAYS_WATCHED: &str =
+    "the main address or to 1/0 to 1/19 below it, and not to a deposit address";
+
+/// The meaning of one of a key's addresses to a Bitcoin wallet.
+///
+/// Coins stay in the wallet only at its main address and its change addresses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AddressRole {
+    Main,
+    /// A change address within the gap limit.
+    NearChange,
+    /// Any other change address. A recovery scan finds it, but the watcher may not see it.
+    FarChange,
+    /// The deposit address with this index. A customer may be credited with what it gains.
+    Deposit(u32),
+    /// An address that only whoever chose its path can find.
+    Remote,
+}
+
+impl AddressRole {
+    /// Returns the role of `path` in the wallet with this main path and these deposit addresses.
+    pub(crate) fn of(path: &[u32], main: &[u32], children: Option<&ChildRange>) -> Self {
+        if let Some(index) = path.last()
+            && children.is_some_and(|range| range.contains(path))
+        {
+            return Self::Deposit(*index);
+        }
+
+        match path.strip_prefix(main) {
+            Some([]) => Self::Main,
+            Some([1, ..GAP_LIMIT]) => Self::NearChange,
+            Some([..=MAX_CHANGE_INDEX] | [0 | 1, ..=MAX_CHANGE_INDEX]) => Self::FarChange,
+            _ => Self::Remote,
+        }
+    }
+
+    /// Returns whether coins here are the wallet's own and in the watcher's sight. Relayers and
+    /// sweepers may send change nowhere else, so that their keys cost only fees.
+    pub(crate) const fn is_always_watched(self) -> bool {
+        matches!(self, Self::Main | Self::NearChange)
+    }
+}
+
+/// The outputs of one transaction to one address of the wallet's key.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Change {
+    pub(crate) address: Address,
+    /// The index of the first such output.
+    pub(crate) output: usize,
+    /// Their sum less the inputs from that address, in base units; zero if the address loses.
+    pub(crate) gain: u64,
+}

@@ -1,0 +1,143 @@
+//! Adds the outflows that a decoder's transfers do not show, so that limits count everything that
+//! leaves a wallet. Nodes and the wallet server's review share this step.
+//!
+//! It follows decoding, because it depends on the policy, and the cache of decoded transactions
+//! does not.
+
+use crate::base::amount::{Amount, decimal};
+use crate::base::path::path_text;
+use crate::chains::calls::SET_APPROVAL_FOR_ALL;
+use crate::chains::family::WalletRef;
+use crate::chains::transaction::change::{AddressRole, Change, PAYS_NOBODY};
+use crate::chains::transaction::deposit_use::OwnAddress;
+use crate::chains::transaction::wording::Wording;
+use crate::chains::transaction::{Refusal, Remarks, Transaction, Transfer, Violation};
+use crate::chains::types::{Asset, Kind, Selector};
+use crate::rules::document::units::format::network_unit_among;
+
+/// The rules by which outflows are counted. Requests are always signed under `Current`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Counting {
+    /// Those of builds up to 0.1.5, for their receipts: no address of the key counts in a raw
+    /// request, and nothing of this module applies.
+    #[cfg_attr(quorate_node_only, expect(dead_code, reason = "nodes verify no receipts"))]
+    Superseded,
+    Current,
+}
+
+/// Completes a transaction that was decoded for `wallet`.
+///
+/// # Errors
+/// [`Refusal::Key`] if the wallet's address cannot be derived.
+pub(crate) fn add_outflows(
+    wallet: &WalletRef<'_>,
+    transaction: &mut Transaction,
+    remarks: &mut Remarks,
+) -> Result<(), Refusal> {
+    count_item_zero(wallet, transaction, remarks);
+
+    // An attempt may have no access list, and only change that stays in the wallet.
+    if remarks.is_relayed {
+        return Ok(());
+    }
+    if let Some(violation) = remarks.uncounted_fee.take() {
+        remarks.violation.get_or_insert(violation);
+    }
+
+    let gains = deposit_gains(wallet, remarks);
+    if gains.is_empty() {
+        return Ok(());
+    }
+    remarks.terms.counted_gains =
+        gains.iter().map(|(child, change)| (*child, change.gain)).collect();
+    add_top_ups(wallet, &gains, transaction)
+}
+
+/// Returns the change by which deposit addresses gain, with their indices. A gain of a remote
+/// address is a violation, even if that address has an input: anybody can fund it.
+fn deposit_gains(wallet: &WalletRef<'_>, remarks: &mut Remarks) -> Vec<(u32, Change)> {
+    let children = wallet.context.policy.and_then(|policy| policy.children);
+    let mut gains = Vec::new();
+
+    for (path, change) in remarks.terms.change.iter().filter(|(_, change)| change.gain > 0) {
+        match AddressRole::of(path, wallet.path, children) {
+            AddressRole::Main | AddressRole::NearChange | AddressRole::FarChange => {}
+            AddressRole::Deposit(child) => gains.push((child, *change)),
+            AddressRole::Remote => {
+                remarks.violation.get_or_insert_with(|| Violation {
+                    message: format!(
+                        "output {} adds to the coins at {}, where wallet software would not find them",
+                        change.output,
+                        path_text(path)
+                    ),
+                    remedy: "send the change to the main address or a change address".to_owned(),
+                });
+            }
+        }
+    }
+    gains
+}
+
+/// Adds each gain as a payment to its deposit address, and says so in the summary.
+fn add_top_ups(
+    wallet: &WalletRef<'_>,
+    gains: &[(u32, Change)],
+    transaction: &mut Transaction,
+) -> Result<(), Refusal> {
+    let from = wallet.address()?;
+    // The zero transfer stands for a transaction that pays nobody.
+    transaction.transfers.retain(|transfer| !transfer.is_empty());
+    transaction.rendering.retain(|line| line != PAYS_NOBODY);
+
+    let wording =
+        Wording::new("{amount} to {to}").counted_as("that customers may be credited with");
+    let mut total = Amount::ZERO;
+    for (child, change) in gains {
+        let amount = Amount::from_u64(change.gain);
+        total = total.saturating_add(amount);
+
+        let index = transaction.transfers.len();
+        transaction.caveats.deposit.sweeps.insert(index, OwnAddress::Child(*child));
+        transaction.caveats.wordings.insert(index, wording.clone());
+        transaction.transfers.push(Transfer {
+            kind: Kind::Transfer,
+            asset: Asset::Native,
+            from,
+            to: change.address,
+            amount,
+            instruction: change.output,
+            selector: None,
+        });
+    }
+
+    let coin = wallet.chain.coin();
+    let total = decimal(total, coin.decimals);
+    transaction
+        .rendering
+        .push(format!("deposit addresses gain {total} {}, counted by limits", coin.name));
+    transaction.caveats.requires_v2 = true;
+    Ok(())
+}
+
+/// Counts an amount of zero as one, unless the token is known to be divisible. Collections share
+/// functions with ERC-20, with an id in place of the amount, so item 0 would be free.
+fn count_item_zero(wallet: &WalletRef<'_>, transaction: &Transaction, remarks: &mut Remarks) {
+    if wallet.chain.implementation().contracts().is_none() {
+        return;
+    }
+    let assets = wallet.context.policy.map(|policy| policy.assets).unwrap_or_default();
+
+    for (index, transfer) in transaction.transfers.iter().enumerate() {
+        if transfer.asset == Asset::Native || !transfer.amount.is_zero() {
+            continue;
+        }
+
+        let unit = network_unit_among(assets, wallet.chain, transfer.asset);
+        let is_divisible = unit.is_some_and(|(_, decimals)| decimals > 0);
+        let selector = remarks.calls.path(index).next().and_then(|(_, frame)| frame.selector);
+        let revokes_operator = selector == Some(Selector(SET_APPROVAL_FOR_ALL));
+        if !is_divisible && !revokes_operator {
+            remarks.counted_amounts.insert(index, Amount::from_u64(1));
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Confines the change of sweeps, and explains denials that change has caused.
+
+use super::reason::{Code, Reason};
+use super::request::Request;
+use super::rules::Matched;
+use crate::base::path::path_text;
+use crate::chains::transaction::change::{ALWAYS_WATCHED, AddressRole};
+use crate::rules::document::Destinations;
+
+/// Denies change that an attempt could not have, if only rules for payments to the main address
+/// allow the request. Such a rule matches every transaction that has only change, and must not let
+/// its initiator move the wallet's coins out of the watcher's sight.
+pub(super) fn check_sweep(matched: &Matched<'_>, request: &Request<'_>) -> Option<Reason> {
+    let children = request.document.children_of(&request.wallet.id);
+    let (path, change) = request.remarks.terms.change.iter().find(|(path, _)| {
+        !AddressRole::of(path, &request.wallet.path, children).is_always_watched()
+    })?;
+
+    // On a chain with change, every transfer names the main address as its source.
+    let only_main = Destinations::Addresses([request.transaction.transfers.first()?.from].into());
+    let mut allowing = matched.allow().iter().filter(|found| !found.transfers.is_empty());
+    let rule = allowing.clone().next()?.rule;
+    if allowing.any(|found| found.rule.matches.to != only_main) {
+        return None;
+    }
+
+    let message = format!(
+        "output {} is change at {}, but the rule allows only sweeps to the main address",
+        change.output,
+        path_text(path)
+    );
+    let remedy = format!("send the change to {ALWAYS_WATCHED}");
+    Some(Reason::new(Code::NoRule, message).rule(&rule.id).remedy(remedy))
+}
+
+/// Adds the output with the largest counted gain to the remedy of the first denial that it may
+/// have caused. The initiator's wallet software calls that output change, and shows no payment.
+pub(super) fn explain_gain(request: &Request<'_>, denials: &mut [Reason]) {
+    let terms = &request.remarks.terms;
+    let Some((child, _)) = terms.counted_gains.iter().max_by_key(|(_, gain)| **gain) else {
+        return;
+    };
+    let children = request.document.children_of(&request.wallet.id);
+    let change = children.and_then(|range| terms.change.get(&range.path_of(*child)?));
+    let denial =
+        denials.iter_mut().find(|reason| matches!(reason.code, Code::Limit | Code::NoRule));
+
+    if let Some((change, denial)) = change.zip(denial) {
+        let others = denial.remedy.as_ref().map(|remedy| format!("; or {remedy}"));
+        denial.remedy = Some(format!(
+            "output {} counts as a payment to deposit address {child}, so send change to the main address instead{}",
+            change.output,
+            others.unwrap_or_default()
+        ));
+    }
+}
