@@ -149,6 +149,19 @@ fn one_rejection_denies_and_does_not_expire() {
 }
 
 #[test]
+fn an_outdated_approval_is_reported_until_its_signer_approves_again() {
+    let (policy, intent) = setup();
+    let case = Case::new(&policy);
+    let outdated = approve(&intent, &installed(&format!("{}\n", document(TWO))), "alice");
+
+    for (approver, is_reported) in [("bob", true), ("alice", false)] {
+        let approvals = [outdated.clone(), approve(&intent, &policy, approver)];
+        let (have, ignored) = approval_count(&case.decide(&intent, &approvals));
+        assert_eq!((have, ignored.is_some()), (1, is_reported));
+    }
+}
+
+#[test]
 fn a91_altering_any_field_invalidates_an_approval() {
     let (policy, intent) = setup();
     let case = Case::new(&policy);

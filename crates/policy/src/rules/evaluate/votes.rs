@@ -28,7 +28,7 @@ pub(super) struct Votes {
     assurances: Vec<(PrincipalId, Assurance)>,
     /// The principals who rejected.
     rejecters: BTreeSet<PrincipalId>,
-    /// The submitted statements that do not count.
+    /// The submitted statements that do not count, except superseded approvals.
     pub(super) ignored: Vec<Reason>,
 }
 
@@ -111,6 +111,7 @@ impl Votes {
             )
         });
 
+        let mut ignored = Vec::new();
         for signed in statements.iter().chain(given).filter(is_vote) {
             let about = match signed.statement() {
                 Statement::LateBlockhash(_) => continue,
@@ -129,14 +130,25 @@ impl Votes {
                 Ok(Vote::Reject(id)) => {
                     votes.rejecters.insert(id);
                 }
-                Err(why) => {
-                    let message =
-                        format!("the statement by {} does not count: {why}", signed.person());
-                    votes.ignored.push(Reason::new(Code::ApprovalIgnored, message));
-                }
+                Err(why) => ignored.push((signed, why)),
+            }
+        }
+
+        for (signed, why) in ignored {
+            if !votes.is_superseded(signed) {
+                let message = format!("the statement by {} does not count: {why}", signed.person());
+                votes.ignored.push(Reason::new(Code::ApprovalIgnored, message));
             }
         }
         votes
+    }
+
+    /// Returns whether a statement is an approval by somebody whose other approval counts, as after
+    /// a policy change.
+    fn is_superseded(&self, signed: &SignedStatement) -> bool {
+        let Statement::Approval(approval) = signed.statement() else { return false };
+        approval.decision == Decision::Approve
+            && self.approvers.iter().any(|approver| approver.as_str() == signed.person())
     }
 
     /// Adds a denial for each rejection; one is enough.
