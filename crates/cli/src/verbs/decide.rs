@@ -2,7 +2,7 @@
 //! nodes, show it, then sign.
 
 pub(super) mod names;
-mod opaque;
+pub(super) mod opaque;
 mod readings;
 
 use quorate_client::{Client, RequestId, Review, State, status::Reason};

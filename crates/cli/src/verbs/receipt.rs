@@ -7,6 +7,7 @@ use quorate_policy::time::format_utc;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
+use super::decide::opaque::message_of;
 use crate::{
     args::receipt::{ReceiptCommand, ReceiptGetArgs, ReceiptVerifyArgs},
     context::Context,
@@ -19,6 +20,7 @@ use crate::{
         gather::{Sources, open_log},
         page,
     },
+    sshsig::SshSignedData,
 };
 
 /// The default path of the cluster file.
@@ -150,6 +152,16 @@ fn receipt_reply(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply 
         row("", line.clone());
     }
 
+    // The summary has the hash of the SSH wrapper, which does not identify the file to a reader.
+    let mut signed_file = Value::Null;
+    if let Some(data) = message_of(intent).and_then(SshSignedData::of_message) {
+        let algorithm = data.algorithm.as_str();
+        let hash = hex::encode(&data.file_hash);
+        row("signed file", format!("{algorithm} {hash}"));
+        row("namespace", as_text(&data.namespace));
+        signed_file = json!({"algorithm": algorithm, "hash": hash, "namespace": data.namespace});
+    }
+
     let (rules, hash) = (checked.rules.join(", "), checked.policy);
     row("policy", format!("version {}, {hash}", checked.policy_version));
     row("allowed by", rules);
@@ -225,7 +237,7 @@ fn receipt_reply(roster: &Roster, checked: &Checked, by: Option<&str>) -> Reply 
     });
 
     let exit = by.map_or(Exit::CheckFailed, |_| Exit::Done);
-    Reply::new(rows.join("\n"), json).exit(exit)
+    Reply::new(rows.join("\n"), json).field("signed_file", signed_file).exit(exit)
 }
 
 fn addition_object(verified: &VerifiedAddition) -> Value {

@@ -25,7 +25,7 @@ pub(super) struct ExpectedFile<'a> {
     pub(super) namespace: &'a str,
 }
 
-fn message_of(intent: &Intent) -> Option<&[u8]> {
+pub(in crate::verbs) fn message_of(intent: &Intent) -> Option<&[u8]> {
     opaque_message(Chain::parse(&intent.chain).ok()?.family(), &intent.raw_tx)
 }
 
