@@ -107,7 +107,7 @@ impl Engine {
             }
 
             let audit = Arc::new(Audit::new(&resources, recorder));
-            let governance = Arc::new(Governance::load(&resources).await?);
+            let governance = Arc::new(Governance::load(&resources, stored_keys.keys()).await?);
             let key_lifecycle =
                 Arc::new(KeyLifecycle::new(&resources, Arc::clone(&governance), stored_keys));
             let requests =

@@ -51,6 +51,7 @@ mod long_history;
 mod messages;
 mod monitoring;
 mod names;
+mod networks;
 mod nonce_account;
 mod offline;
 mod opaque;

@@ -61,6 +61,8 @@ pub use crate::tools::compare::first_governors::{GovernorMismatch, governor_mism
 pub use crate::tools::lint::defaults::lint_defaults;
 #[cfg(not(quorate_node_only))]
 pub use crate::tools::lint::semantics::lint_semantics;
+#[cfg(not(quorate_node_only))]
+pub use crate::tools::lint::wallets::lint_change_branches;
 
 /// Address lists, their additions and removals, and the replication of those records.
 pub mod address_book {
@@ -110,6 +112,16 @@ pub mod dry_run {
     pub use crate::rules::document::restriction::in_force::with_restrictions;
     #[cfg(not(quorate_node_only))]
     pub use crate::rules::evaluate::explanation::{Outflow, outflow_of};
+}
+
+/// The separation of the keys of main networks and test networks.
+pub mod networks {
+    pub use crate::rules::installed::key_history::KeyHistory;
+    pub use crate::rules::installed::networks::{
+        NetworkConflict, PublicKeyLookup, check_networks, main_network_of,
+    };
+    #[cfg(not(quorate_node_only))]
+    pub use crate::tools::lint::wallets::lint_networks;
 }
 
 /// Batch approvals, and transfers that a passkey initiates.

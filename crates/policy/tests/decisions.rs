@@ -32,6 +32,7 @@ mod long_history;
 mod manual;
 mod messages;
 mod model;
+mod networks;
 mod orders;
 mod passkeys;
 mod properties;

@@ -16,6 +16,8 @@ use quorate_policy::governance::SignedDocument;
 use quorate_policy::internal::catch_up::is_reversible_stop;
 use quorate_policy::records::{Book, Moment, Origin, Record, RecordId};
 use quorate_policy::statement::{SignedStatement, StatementKind};
+use quorate_policy::transaction::WalletKeys as _;
+use quorate_proto::convert::wallet_keys::PackageKeys;
 use quorate_proto::v1::{FailureCode, FreezeState, InstallPolicy, Order, PolicyState};
 
 use crate::engine::audit::AuditLog;
@@ -75,8 +77,14 @@ impl GovernanceService {
         let signed = SignedDocument { document: call.document.into(), signatures };
         let cluster = self.local.cluster.clone();
         let record = Record::Policy(signed.clone());
+
+        let shared = Arc::clone(&self.state);
+        let keys = move |key_id: &[u8; 32], path: &[u32]| {
+            let package = shared.lock().keyring.get(key_id)?.lineage.active().clone();
+            PackageKeys(&package).public_key_at(path)
+        };
         let evaluate = move |book: &Book, now| {
-            let after = with_document(book, &cluster, &signed, origin, now)?;
+            let after = with_document(book, &cluster, &keys, &signed, origin, now)?;
             let id = RecordId::of_text(&signed.document);
             Ok((Decision::of(book, after, id), ()))
         };

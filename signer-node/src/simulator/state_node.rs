@@ -245,7 +245,8 @@ impl StateNode {
         now: Now,
     ) -> Result<Decision, Refusal> {
         let book = self.state.governance.book();
-        let after = with_document(book, &self.local.cluster, signed, origin, now.into())?;
+        let after =
+            with_document(book, &self.local.cluster, &|_, _| None, signed, origin, now.into())?;
         let decision = Decision::of(book, after, RecordId::of_text(&signed.document));
         self.apply_decision(&decision);
         Ok(decision)

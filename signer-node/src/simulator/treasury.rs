@@ -257,7 +257,8 @@ pub(crate) fn first_decision(
     now_ms: u64,
 ) -> GovernanceDecision {
     let (empty, now) = (Book::restore(cluster.clone(), Vec::new()), Now::new(now_ms, now_ms));
-    let book = with_document(&empty, cluster, policy, Origin::Coordinator, now.into());
+    let book =
+        with_document(&empty, cluster, &|_, _| None, policy, Origin::Coordinator, now.into());
     GovernanceDecision::of(
         &empty,
         book.expect("a valid policy"),

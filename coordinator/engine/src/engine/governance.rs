@@ -13,7 +13,7 @@ use super::{
     deadlines::{Deadlines, Wake},
     resources::Resources,
 };
-use crate::{clock, config::Config, error::RunError, links::Links};
+use crate::{clock, config::Config, error::RunError, keys::Keys, links::Links};
 
 mod chain_support;
 mod freeze;
@@ -32,6 +32,7 @@ pub(crate) struct Governance {
     cluster: Arc<ClusterFile>,
     config: Arc<Config>,
     store: Arc<dyn Store>,
+    keys: Arc<Keys>,
     links: Arc<Links>,
     deadlines: Arc<Deadlines>,
     stopping: CancellationToken,
@@ -50,7 +51,7 @@ impl Governance {
     /// # Errors
     /// [`RunError::Store`], or [`RunError::Mismatch`] if the stored policies do not follow from the
     /// cluster file.
-    pub(super) async fn load(resources: &Resources) -> Result<Self, RunError> {
+    pub(super) async fn load(resources: &Resources, keys: Arc<Keys>) -> Result<Self, RunError> {
         let Resources { cluster, store, .. } = resources;
         let today = cluster.nodes.iter().map(|node| node.index).collect();
         let nodes = store.node_sets(today, clock::now_ms()).await?;
@@ -60,6 +61,7 @@ impl Governance {
             cluster: Arc::clone(&resources.cluster),
             config: Arc::clone(&resources.config),
             store: Arc::clone(&resources.store),
+            keys,
             links: Arc::clone(&resources.links),
             deadlines: Arc::clone(&resources.deadlines),
             stopping: resources.stopping.clone(),

@@ -29,7 +29,7 @@ pub(crate) struct KeyLifecycle {
     tasks: Tasks,
     stopping: CancellationToken,
     governance: Arc<Governance>,
-    keys: Keys,
+    keys: Arc<Keys>,
     ceremonies: dkg::Ceremonies,
     operations: operations::Operations,
     evidence: evidence::EvidenceIndex,
@@ -37,7 +37,7 @@ pub(crate) struct KeyLifecycle {
 
 /// The persistent state of a [`KeyLifecycle`], as read at startup.
 pub(super) struct StoredKeyState {
-    keys: Keys,
+    keys: Arc<Keys>,
     ceremonies: dkg::Ceremonies,
     operations: operations::Operations,
     evidence: evidence::EvidenceIndex,
@@ -63,7 +63,12 @@ impl StoredKeyState {
         let keys = peers::read_keys(&**store, |row| ceremonies.record(row)).await?;
         let operations =
             operations::Operations::load(store.key_orders(operations::MAX_LISTED).await?);
-        Ok(Self { keys, ceremonies, operations, evidence })
+        Ok(Self { keys: Arc::new(keys), ceremonies, operations, evidence })
+    }
+
+    /// Returns the registry of keys, which the [`KeyLifecycle`] will keep current.
+    pub(super) fn keys(&self) -> Arc<Keys> {
+        Arc::clone(&self.keys)
     }
 }
 
@@ -93,7 +98,7 @@ impl KeyLifecycle {
     }
 
     /// Returns the cluster's keys.
-    pub(crate) const fn keys(&self) -> &Keys {
+    pub(crate) fn keys(&self) -> &Keys {
         &self.keys
     }
 

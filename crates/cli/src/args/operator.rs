@@ -295,8 +295,8 @@ pub struct KeyAddressArgs {
     /// The child key's path, such as m/0/5; hardened steps are not possible without the secret key
     #[arg(long, value_name = "PATH", default_value = "m")]
     pub path: String,
-    /// The chain, such as ethereum:1, bitcoin:regtest or solana:devnet [default: every mainnet that
-    /// supports this key]
+    /// The chain, such as ethereum:1, bitcoin:regtest or solana:devnet [default: the chain of the
+    /// key's opaque wallet, or else every mainnet that supports this key]
     #[arg(long, value_name = "CHAIN")]
     pub chain: Option<String>,
     /// Derive this many children of the path instead, from index 0

@@ -4,6 +4,7 @@ mod age;
 pub(super) mod deposit;
 pub(super) mod export;
 mod import;
+mod wallet_chains;
 mod watch;
 
 use std::time::Duration;
@@ -20,7 +21,7 @@ use quorate_proto::{
 };
 use serde_json::{Value, json};
 
-use self::watch::WatchOnlyWallet;
+use self::{wallet_chains::WalletChains, watch::WatchOnlyWallet};
 use super::order;
 use crate::{
     args::{Dealing, KeyAddressArgs, KeyCommand, KeyCreateArgs, KeyShowArgs, OrderArgs},
@@ -126,34 +127,33 @@ async fn create(context: &Context, args: &KeyCreateArgs) -> Result<Reply, Fail> 
          To use it, add a wallet for it to the policy: `quorate wallet add --help`",
         args.name,
         args.scheme,
-        lines(&child),
+        lines(&child.addresses()),
         confirmed.line,
     );
 
     let json = json!({
         "name": args.name, "key_id": key_id, "scheme": args.scheme, "threshold": threshold,
-        "public_key": public_key, "address": first(&child), "addresses": object_of(&child),
+        "public_key": public_key, "address": first(&child), "addresses": object_of(&child.addresses()),
         "chain_code": hex::encode(key.chain_code()), "request_id": hex::encode(&end.request_id),
         "confirmed_by": confirmed.json, "confirmed": confirmed.enough,
     });
     Ok(Reply::new(human, json))
 }
 
-/// A child's addresses on the main networks, one per line.
-fn lines(child: &Child) -> String {
-    child
-        .addresses()
-        .iter()
-        .map(|(chain, address)| format!("address     {address}  ({chain})\n"))
-        .collect()
+/// Returns a child's address on one chain, or else on each main network, with the chain's name.
+fn addresses<'a>(child: &Child, chain: Option<&'a str>) -> Result<Vec<(&'a str, String)>, Fail> {
+    match chain {
+        Some(chain) => Ok(vec![(chain, child.address(chain)?)]),
+        None => Ok(child.addresses()),
+    }
 }
 
-fn object_of(child: &Child) -> Value {
-    child
-        .addresses()
-        .into_iter()
-        .map(|(chain, address)| (chain.to_owned(), Value::from(address)))
-        .collect()
+fn lines(addresses: &[(&str, String)]) -> String {
+    addresses.iter().map(|(chain, address)| format!("address     {address}  ({chain})\n")).collect()
+}
+
+fn object_of(addresses: &[(&str, String)]) -> Value {
+    addresses.iter().cloned().collect()
 }
 
 /// The address on the scheme's most common chain.
@@ -264,6 +264,9 @@ async fn show(context: &Context, args: &KeyShowArgs) -> Result<Reply, Fail> {
     let key = public(&info)?;
     let confirmed = confirmed(context, client.cluster(), &info);
 
+    let wallets = WalletChains::fetch(&client, &info.key_id).await;
+    let chain = wallets.opaque();
+
     if let (Some(path), Some(_)) = (&args.package, &key) {
         let text = format!("{}\n", hex::encode(&info.public_package));
         disk::write_new(path, text.as_bytes())?;
@@ -290,8 +293,14 @@ async fn show(context: &Context, args: &KeyShowArgs) -> Result<Reply, Fail> {
 
     let mut json = object(&info, now_ms);
     if let (Some((key, child)), Value::Object(fields)) = (child, &mut json) {
+        let addresses = addresses(&child, chain.as_deref())?;
+        wallets.warn_if_unspendable(context.output, &addresses);
+        if let Some(chain) = &chain {
+            fields.insert("address".to_owned(), key.address(chain, &keys::path("m")?)?.into());
+        }
+
         let chain_code = hex::encode(key.chain_code());
-        let watched = WatchOnlyWallet::new(key, watch::MAIN, &path);
+        let watched = WatchOnlyWallet::new(key, chain.as_deref().unwrap_or(watch::MAIN), &path);
         human.push_str(&confirmed.line);
         fields.insert("confirmed_by".to_owned(), confirmed.json);
         fields.insert("confirmed".to_owned(), confirmed.enough.into());
@@ -303,14 +312,14 @@ async fn show(context: &Context, args: &KeyShowArgs) -> Result<Reply, Fail> {
                 hex::encode(child.public_key())
             ));
         }
-        human.push_str(&lines(&child));
+        human.push_str(&lines(&addresses));
         human.push_str(&watched.lines());
 
         fields.insert("chain_code".to_owned(), chain_code.into());
         fields.insert("descriptors".to_owned(), watched.json());
         fields.insert("path".to_owned(), path.to_string().into());
         fields.insert("child_key".to_owned(), hex::encode(child.public_key()).into());
-        fields.insert("addresses".to_owned(), object_of(&child));
+        fields.insert("addresses".to_owned(), object_of(&addresses));
     }
     Ok(Reply::new(human, json))
 }
@@ -327,8 +336,11 @@ async fn address(context: &Context, args: &KeyAddressArgs) -> Result<Reply, Fail
     })?;
 
     let confirmed = confirmed(context, client.cluster(), &info);
-    let chain = args.chain.as_deref().unwrap_or(watch::MAIN);
-    let watched = WatchOnlyWallet::new(&key, chain, &path);
+    let wallets = WalletChains::fetch(&client, &info.key_id).await;
+    let chain = args.chain.clone().or_else(|| wallets.opaque());
+    wallets.warn_if_unspendable(context.output, &addresses(&key.child(&path)?, chain.as_deref())?);
+
+    let watched = WatchOnlyWallet::new(&key, chain.as_deref().unwrap_or(watch::MAIN), &path);
     let paths = match args.count {
         Some(count) => (0..count)
             .map(|index| keys::path(&format!("{path}/{index}")))
@@ -340,11 +352,7 @@ async fn address(context: &Context, args: &KeyAddressArgs) -> Result<Reply, Fail
     let mut rows = Vec::new();
     for path in &paths {
         let child = key.child(path)?;
-        let addresses = match &args.chain {
-            Some(chain) => vec![(chain.as_str(), child.address(chain)?)],
-            None => child.addresses(),
-        };
-        for (chain, address) in addresses {
+        for (chain, address) in addresses(&child, chain.as_deref())? {
             human.push_str(&format!("{address}  {path}  {chain}\n"));
             rows.push(json!({
                 "path": path.to_string(), "chain": chain, "address": address,

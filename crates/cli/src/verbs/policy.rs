@@ -33,6 +33,7 @@ pub(super) mod eval;
 mod labels;
 pub(super) mod listing;
 mod lookalikes;
+mod networks;
 pub(super) mod records;
 mod restriction;
 pub(super) mod review;
@@ -47,7 +48,7 @@ mod warnings;
 /// The document is invalid, a signature is refused, or the coordinator is unreachable.
 pub async fn run(context: &Context, command: PolicyCommand) -> Result<Reply, Fail> {
     match command {
-        PolicyCommand::Lint(args) => check::run(context, &args),
+        PolicyCommand::Lint(args) => check::run(context, &args).await,
         PolicyCommand::Eval(args) => {
             eval::run(context, &args, &crate::args::eval::EvalSources::default()).await
         }

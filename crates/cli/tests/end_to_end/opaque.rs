@@ -17,7 +17,7 @@ use ed25519_dalek::{Signature, VerifyingKey};
 use hex::FromHex as _;
 use quorate_client::keys::confirmed_by;
 use quorate_testkit::skip;
-use serde_json::Value;
+use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use crate::end_to_end::{
@@ -30,7 +30,7 @@ use crate::end_to_end::{
 const INITIATOR: &str = "--initiator backend --initiator-key client/initiator.key --json";
 const SIGN_FILE: &str = "request sign-file app.tar --wallet release --idempotency-key app-1";
 
-fn run(dir: &Path, line: &str) -> Output {
+pub(super) fn run(dir: &Path, line: &str) -> Output {
     quorate(dir, &Vec::from_iter(line.split_whitespace()))
 }
 
@@ -54,7 +54,12 @@ async fn until_confirmed(cluster: &LocalCluster, name: &str) {
 }
 
 /// Submits a message from the file `name`, which is also the idempotency key.
-fn submit(dir: &Path, wallet: &str, (name, message): (&str, &[u8]), flags: &str) -> Output {
+pub(super) fn submit(
+    dir: &Path,
+    wallet: &str,
+    (name, message): (&str, &[u8]),
+    flags: &str,
+) -> Output {
     fs::write(dir.join(name), message).expect("a file");
     let request = format!("request submit --wallet {wallet} --idempotency-key {name}");
     run(dir, &format!("{request} {flags} {name} {INITIATOR}"))
@@ -77,7 +82,7 @@ fn waiting(output: &Output) -> String {
     reply["request_id"].as_str().expect("an id").to_owned()
 }
 
-fn signer(person: &str) -> String {
+pub(super) fn signer(person: &str) -> String {
     format!("--person {person} --credential key --signing-key people/{person}.key")
 }
 
@@ -131,6 +136,16 @@ fn three_people_sign_a_file(dir: &Path) -> String {
         }
     }
     id
+}
+
+fn only_the_opaque_address_is_offered(dir: &Path) {
+    for line in ["key show release", "key address release"] {
+        let shown = expect_exit(&run(dir, line), 0);
+        assert!(shown.contains("opaque:ed25519") && !shown.contains("solana"), "{shown}");
+    }
+    let key = ok(&run(dir, "key show release --json"));
+    assert_eq!(key["address"], key["addresses"]["opaque:ed25519"]);
+    assert_output(&run(dir, "key address release --chain solana:mainnet"), 0, "Pay nothing");
 }
 
 fn a_text_is_shown_but_cannot_pass_for_the_summary(dir: &Path, console: &Browser) {
@@ -188,6 +203,7 @@ async fn opaque_messages_are_signed_under_approvals_limits_and_freezes() {
     let id = three_people_sign_a_file(dir);
     expect_exit(&run(dir, &format!("receipt get {id} --out receipt.json")), 0);
     a_text_is_shown_but_cannot_pass_for_the_summary(dir, &console);
+    only_the_opaque_address_is_offered(dir);
 
     // The opaque wallet signs the bytes of another wallet's payment only with its own key.
     let payment = transfer(hot.solana().expect("an Ed25519 key"), PAYEE, 5, [9; 32]);
@@ -210,10 +226,15 @@ async fn opaque_messages_are_signed_under_approvals_limits_and_freezes() {
 
     cluster.crash_coordinator().expect("the process was running");
     assert_output(&run(dir, "receipt verify receipt.json"), 0, "NOT DECODED");
+
+    let hash = hex::encode(Sha256::digest(fs::read(dir.join("app.tar")).expect("the file")));
+    assert_output(&run(dir, "receipt verify receipt.json"), 0, &hash);
+    let file = &ok(&run(dir, "receipt verify receipt.json --json"))["signed_file"];
+    assert_eq!(*file, json!({"algorithm": "sha256", "hash": hash, "namespace": "file"}));
 }
 
 /// Imports a key from a file, and returns its id.
-async fn import(cluster: &mut LocalCluster, name: &str, source: &str) -> Vec<u8> {
+pub(super) async fn import(cluster: &mut LocalCluster, name: &str, source: &str) -> Vec<u8> {
     let (dir, line) =
         (cluster.layout().root().to_owned(), format!("key import {name} {source} --json"));
     let shown = ok(&run(&dir, &format!("{line} --dry-run")));

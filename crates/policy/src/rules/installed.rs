@@ -1,6 +1,7 @@
 //! A policy version that governance has accepted. Only such a version can approve a request.
 
 pub(crate) mod key_history;
+pub(crate) mod networks;
 pub(crate) mod senders;
 
 use core::fmt;

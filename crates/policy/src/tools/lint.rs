@@ -9,6 +9,7 @@ pub(crate) mod semantics;
 mod smart_accounts;
 pub(crate) mod transfers;
 mod units;
+pub(crate) mod wallets;
 
 use core::fmt;
 use std::collections::BTreeSet;

@@ -6,6 +6,7 @@ use quorate_policy::document::restriction::Restriction;
 use quorate_policy::governance::{self, Change, SignedDocument};
 use quorate_policy::internal::address_book::RecordKind;
 use quorate_policy::internal::check_tightening;
+use quorate_policy::internal::networks::{NetworkConflict, PublicKeyLookup, check_networks};
 use quorate_policy::records::{Book, Moment, Origin, Record, RecordId};
 use quorate_policy::statement::SignedStatement;
 use quorate_proto::v1::FailureCode;
@@ -57,6 +58,7 @@ pub(crate) fn decode_policy_row(
 pub fn with_document(
     book: &Book,
     cluster: &ClusterFile,
+    keys: PublicKeyLookup<'_>,
     signed: &SignedDocument,
     origin: Origin,
     now: Moment,
@@ -91,6 +93,13 @@ pub fn with_document(
         if let Some(before) = book.in_force(&now).filter(|_| newest.change() == Change::Tighten) {
             check_tightening(before.document(), newest.document()).map_err(|error| {
                 Refusal::new(FailureCode::Denied, error.to_string(), "edit and sign it again")
+            })?;
+        }
+
+        // The first version needs no certificate, so nodes that disagreed on it would fork.
+        if let Some(before) = book.in_force(&now) {
+            check_networks(Some(before), newest.document(), keys).map_err(|conflict| {
+                Refusal::new(FailureCode::Denied, conflict.to_string(), NetworkConflict::HINT)
             })?;
         }
     }

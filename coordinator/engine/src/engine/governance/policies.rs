@@ -23,14 +23,20 @@ use quorate_policy::{
         check_keepers, classify,
     },
     internal::{
-        OptionalFamilies, StopError, address_book::RecordKind, check_tightening,
-        policy_needs_closing, policy_needs_decoding, transfers::policy_needs_transfers,
+        OptionalFamilies, StopError,
+        address_book::RecordKind,
+        check_tightening,
+        networks::{NetworkConflict, check_networks},
+        policy_needs_closing, policy_needs_decoding,
+        transfers::policy_needs_transfers,
     },
     keepers::Keepers,
     records::{self, Acceptance, Moment, Record, RecordError, RecordId},
     time::format_utc,
+    transaction::WalletKeys as _,
 };
 use quorate_proto::{
+    convert::wallet_keys::PackageKeys,
     v1::{self, Failure, FailureCode, coordinator_frame, node_frame},
     versions,
 };
@@ -507,6 +513,7 @@ impl Governance {
             check_tightening(before.document(), installed.document())
                 .map_err(|error| Failure::new(FailureCode::Denied, error.to_string()))?;
         }
+        self.check_networks(before.as_ref(), installed.document())?;
         if before.is_none() {
             self.check_none_is_restored(&hash)?;
         } else {
@@ -519,6 +526,20 @@ impl Governance {
         info.change = installed.change().to_string();
         info.waits = waits(before.as_ref(), installed, now_ms);
         Ok((after, info))
+    }
+
+    /// Refuses a new wallet whose key would serve both a main network and a test network.
+    pub(super) fn check_networks(
+        &self,
+        before: Option<&Installed>,
+        after: &Document,
+    ) -> Result<(), Failure> {
+        let keys = |key_id: &[u8; 32], path: &[u32]| {
+            PackageKeys(&self.keys.get(key_id)?.package).public_key_at(path)
+        };
+        check_networks(before, after, &keys).map_err(|conflict| {
+            Failure::new(FailureCode::Denied, conflict.to_string()).hint(NetworkConflict::HINT)
+        })
     }
 
     /// Refuses a first policy that a restored node does not have. The first governors can always

@@ -6,12 +6,15 @@ use quorate_policy::{
     cluster::ClusterFile,
     document::{Document, PolicyHash},
     governance::{GovernanceError, check_keepers},
-    internal::{governor_mismatches, lint_defaults, lint_semantics, transfers::lint_transfers},
+    internal::{
+        governor_mismatches, lint_change_branches, lint_defaults, lint_semantics,
+        transfers::lint_transfers,
+    },
     lint::{Advice, Level, Nodes, credentials, lint, waits_on_solana},
 };
 use serde_json::{Value, json};
 
-use super::{document_errors, read};
+use super::{document_errors, networks, read};
 use crate::{
     args::PolicyLintArgs,
     context::Context,
@@ -19,7 +22,7 @@ use crate::{
     output::Reply,
 };
 
-pub(super) fn run(context: &Context, args: &PolicyLintArgs) -> Result<Reply, Fail> {
+pub(super) async fn run(context: &Context, args: &PolicyLintArgs) -> Result<Reply, Fail> {
     let (bytes, document) = read(&args.document)?;
     let cluster = cluster_of(context, &document, &args.document)?;
 
@@ -31,6 +34,9 @@ pub(super) fn run(context: &Context, args: &PolicyLintArgs) -> Result<Reply, Fai
     found.extend(lint_transfers(&document, nodes));
     found.extend(lint_semantics(&document));
     found.extend(lint_defaults(&document));
+    found.extend(lint_change_branches(&document));
+    let (shared_keys, are_keys_compared) = networks::lint(context, &document).await;
+    found.extend(shared_keys);
     found.sort_by_key(|one| std::cmp::Reverse(one.level));
 
     let hash = PolicyHash::of(&bytes);
@@ -47,6 +53,11 @@ pub(super) fn run(context: &Context, args: &PolicyLintArgs) -> Result<Reply, Fai
     if cluster.is_none() {
         human.push_str(
             "note     effective limits are not shown: pass the document's cluster file with --cluster FILE\n",
+        );
+    }
+    if !are_keys_compared {
+        human.push_str(
+            "note     the keys of test networks were not compared with all keys and versions: that needs the coordinator, and an approver's or operator's certificate\n",
         );
     }
 

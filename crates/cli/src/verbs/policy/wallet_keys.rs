@@ -43,7 +43,7 @@ pub(super) async fn warnings(
     warnings.collect()
 }
 
-async fn key_list(context: &Context) -> Option<Vec<KeyInfo>> {
+pub(super) async fn key_list(context: &Context) -> Option<Vec<KeyInfo>> {
     let listed = async { context.connect("operator").await.ok()?.keys().await.ok() };
     tokio::time::timeout(FETCH_TIMEOUT, listed).await.ok()?
 }

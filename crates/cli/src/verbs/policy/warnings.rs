@@ -13,7 +13,7 @@ use quorate_policy::{
 };
 use quorate_proto::v1::{ClusterInfo, Suspended};
 
-use super::{check, restriction::words, sign::FETCH_TIMEOUT, wallet_keys};
+use super::{check, networks, restriction::words, sign::FETCH_TIMEOUT, wallet_keys};
 use crate::context::Context;
 
 const QUOTA_HOLDERS: &str = "more than one quota holder (keeper) changes: if the coordinator withholds this document from some nodes, the old and the new holders can each spend the quota that they do not share; change one at a time";
@@ -52,7 +52,12 @@ pub(super) async fn of(context: &Context, old: Option<&Document>, new: &Document
         all.extend(governor_mismatches(new, &cluster).iter().map(ToString::to_string));
     }
 
-    all.extend(wallet_keys::warnings(context, old, new).await);
+    let (of_keys, of_networks) = tokio::join!(
+        wallet_keys::warnings(context, old, new),
+        networks::warnings(context, old, new)
+    );
+    all.extend(of_keys);
+    all.extend(of_networks);
     all
 }
 

@@ -72,6 +72,7 @@ fn validate_policy(
         check_sender_history(current, &document).map_err(|error| invalid_policy(&error))?;
         check_tightening(current.document(), &document).map_err(|error| invalid_policy(&error))?;
     }
+    governance.check_networks(current, &document)?;
     governance.check_builds(current, &document, now_ms)?;
 
     let loosens_from =

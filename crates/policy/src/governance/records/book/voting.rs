@@ -133,7 +133,8 @@ impl Book {
         }
     }
 
-    /// Evaluates a version that another party holds, with every check of a direct submission.
+    /// Evaluates a version that another party holds, with every check of a direct submission
+    /// except that of its keys' networks, on which the voters decide.
     pub(super) fn evaluate_held(
         &self,
         id: RecordId,

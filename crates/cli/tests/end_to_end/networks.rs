@@ -1,0 +1,95 @@
+//! One secret under two key ids, on a main network and on a test network.
+
+use std::{fs, path::Path, time::Duration};
+
+use cli::verbs::request::transfer;
+use ed25519_dalek::SigningKey;
+
+use crate::end_to_end::{
+    opaque::{import, run, signer, submit},
+    readings::faulty,
+    verbs::{assert_output, expect_exit},
+    world::{PAYEE, WAIT_TIMEOUT, start_cluster},
+};
+
+const SEED: [u8; 32] = [5; 32];
+const CONFLICT: &str = "wallet devnet on solana:devnet shares its secret key";
+const SIGNED_VERSION: &str = "next.toml --statement alice.policy --statement bob.policy";
+
+fn wallet(network: &str, key_id: &[u8]) -> String {
+    let key_id = hex::encode(key_id);
+    format!(
+        "\n[[wallet]]\nid = '{network}'\nkey_id = '{key_id}'\nchain = 'solana:{network}'\nkinds = ['transfer']\nmax_fee = '5000'\n\
+         [[rule]]\nid = '{network}'\neffect = 'allow'\nmatch = {{ wallet = '{network}' }}\n"
+    )
+}
+
+fn sign_next_version(dir: &Path, added: &str) {
+    expect_exit(&run(dir, "policy edit next.toml --no-editor"), 0);
+    let draft = fs::read_to_string(dir.join("next.toml")).expect("the draft");
+    fs::write(dir.join("next.toml"), draft + added).expect("a file");
+
+    for person in ["alice", "bob"] {
+        let line = format!("policy sign next.toml --yes --out {person}.policy {}", signer(person));
+        let signed = run(dir, &line);
+        assert_output(&signed, 0, CONFLICT);
+        assert_output(&signed, 0, "has an imported key");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_test_wallet_on_a_mainnet_secret_is_refused_unless_it_is_in_force() {
+    let (mut cluster, _dir) = start_cluster().await;
+    let dir = &cluster.layout().root().to_owned();
+    fs::write(dir.join("seed"), hex::encode(SEED)).expect("a file");
+    let real = import(&mut cluster, "real", "--seed-file seed").await;
+    let rehearsal = import(&mut cluster, "rehearsal", "--seed-file seed").await;
+
+    let mut sample = cluster.made().sample.clone();
+    sample.loosen_delay = "0s".to_owned();
+    faulty::install_first(&cluster, &(sample.render() + &wallet("mainnet", &real))).await;
+    sign_next_version(dir, &wallet("devnet", &rehearsal));
+
+    for line in [
+        format!("proposal open next.toml --yes {}", signer("alice")),
+        format!("policy activate {SIGNED_VERSION}"),
+        format!("node order {SIGNED_VERSION} --config node-1/node.toml --yes"),
+    ] {
+        assert_output(&run(dir, &line), 4, CONFLICT);
+    }
+
+    // Two nodes apply the version, as older builds would. The other parties must follow them.
+    for node in [1, 2] {
+        let line = format!("node accept {SIGNED_VERSION} --config node-{node}/node.toml --yes");
+        expect_exit(&run(dir, &line), 0);
+    }
+    let client = cluster.client("operator").await.expect("a client");
+    let all_follow = async {
+        loop {
+            let info = client.cluster_info().await.expect("the status");
+            let nodes = info.nodes.into_iter().map(|node| node.status?.policy);
+            if nodes.chain([info.policy]).all(|policy| policy.unwrap_or_default().version == 2) {
+                break;
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    tokio::time::timeout(WAIT_TIMEOUT, all_follow).await.expect("one policy at all parties");
+
+    let address = SigningKey::from_bytes(&SEED).verifying_key().to_bytes();
+    for (wallet, lamports) in [("mainnet", 1), ("devnet", 2)] {
+        let payment = transfer(address, PAYEE, lamports, [9; 32]).expect("a transfer");
+        expect_exit(&submit(dir, wallet, (wallet, &payment), "--wait 60 --tx"), 0);
+    }
+    assert_output(&run(dir, "key address rehearsal"), 0, "cannot get a wallet on solana:mainnet");
+
+    // The warning outlasts the main wallet.
+    assert_output(&run(dir, "policy lint next.toml --strict"), 11, CONFLICT);
+    let both = fs::read_to_string(dir.join("next.toml")).expect("the policy");
+    let (before, after) = both.split_once(&wallet("mainnet", &real)).expect("the main wallet");
+    fs::write(dir.join("next.toml"), [before, after].concat()).expect("a file");
+    assert_output(&run(dir, "policy lint next.toml"), 0, CONFLICT);
+
+    cluster.crash_coordinator().expect("the process was running");
+    assert_output(&run(dir, "policy lint next.toml"), 0, "were not compared");
+}
