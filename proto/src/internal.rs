@@ -34,3 +34,6 @@ pub const OLDEST_ENTRY: [u8; 32] = *b"quorate/audit/v1/oldest-entry\0\0\0";
 /// The metadata key in the response to a freeze or a suspension. Its value has the numbers of the
 /// nodes that lack the stop, separated by commas.
 pub const LACKING_NODES: &str = "quorate-lacking-nodes";
+
+/// The [frame version](crate::versions) that adds `pair_setups: renewed` to reshare statements.
+pub const PAIR_RENEWAL: u32 = 14;

@@ -7,6 +7,8 @@ use core::fmt;
 
 use thiserror::Error;
 
+use crate::internal::PAIR_RENEWAL;
+
 /// The version of every greeting. A peer that announces no version supports only this one.
 pub const GREETING: u32 = 1;
 
@@ -55,7 +57,7 @@ pub const CLOSING: u32 = 12;
 pub const CERTIFICATES: u32 = 13;
 
 /// The software name and version that services report, with the highest supported frame version.
-pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.13");
+pub const SOFTWARE: &str = concat!("quorate/", env!("CARGO_PKG_VERSION"), "+frames.14");
 
 /// The feature that each version adds.
 const ADDED: &[(u32, &str)] = &[
@@ -81,6 +83,7 @@ const ADDED: &[(u32, &str)] = &[
         "closing commitments, which prove that a transfer is unpaid, and policies with schema 3",
     ),
     (CERTIFICATES, "new policy versions, which need the nodes' votes, and relearning transfers"),
+    (PAIR_RENEWAL, "renewing pair setups by default in refreshes and reshares"),
 ];
 
 /// Returns the features that are unavailable with a peer whose highest version is `version`.
@@ -98,7 +101,7 @@ pub struct Versions {
 
 impl Versions {
     /// The versions that this build supports.
-    pub const OURS: Self = Self { lowest: GREETING, highest: CERTIFICATES };
+    pub const OURS: Self = Self { lowest: GREETING, highest: PAIR_RENEWAL };
 
     /// Normalises a range that a peer announced. Zero means [`GREETING`], and `highest` is raised
     /// to at least `lowest`.
@@ -209,7 +212,7 @@ mod tests {
     #[test]
     fn no_feature_is_disabled_at_the_highest_version() {
         assert_eq!(off_at(Versions::OURS.highest()).count(), 0);
-        assert_eq!(off_at(GREETING).count(), 13);
+        assert_eq!(off_at(GREETING).count(), 14);
     }
 
     #[test]

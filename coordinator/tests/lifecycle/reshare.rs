@@ -223,6 +223,37 @@ async fn a_key_is_refreshed_on_schedule_without_approvers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn scheduled_refreshes_of_one_committee_wait_for_its_new_pair_setups() {
+    let mut world = World::new(3).await;
+    let hot = world.create_key("hot", "ed25519", &[]).await;
+    let names = ["one", "two"];
+    let mut wallets = String::new();
+    for name in names {
+        let key_id = hex::encode(world.create_key(name, "ecdsa", &[]).await.key_id);
+        wallets.push_str(&format!(
+            r#"[[wallet]]
+id = "{name}"
+key_id = "{key_id}"
+chain = "ethereum:1"
+kinds = ["transfer"]
+max_fee = "100000"
+refresh_every = "10s"
+"#
+        ));
+    }
+
+    // Both keys are due when the policy takes effect.
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    world.install_policy(&hot, &wallets).await;
+
+    for name in names {
+        world.until(name, "it was refreshed", |key| key.epoch >= 1).await;
+        let sharing = world.key(name).await.sharing.expect("a sharing");
+        assert_eq!(sharing.attempt, 1, "no attempt of {name} was refused");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_store_learns_a_key_of_a_later_epoch_from_the_nodes() {
     let mut world = World::new(4).await;
     let key = world.create_key("hot", "ed25519", &[1, 2, 3]).await;

@@ -40,7 +40,8 @@ pub struct Change {
     /// The dealers, by node number. Empty means all current holders. If a node is lost, list the
     /// available ones.
     pub dealers: BTreeSet<u16>,
-    /// Whether to renew the pair setups too. Applies to ECDSA only.
+    /// Whether to renew the pair setups too. Applies to ECDSA only, and also lifts the ban on a
+    /// poisoned pair. Without it, an earlier copy of a node's store can expose its new share.
     pub fresh_pairs: bool,
 }
 

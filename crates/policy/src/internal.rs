@@ -55,6 +55,7 @@ pub use crate::rules::document::units::written::{UnitError, WrittenAmount};
 pub use crate::rules::evaluate::explanation::explain_as;
 pub use crate::rules::installed::senders::{check_sender_history, check_senders_kept};
 pub use crate::rules::optional_families::OptionalFamilies;
+pub use crate::rules::statement::pair_setups::PairSetups;
 #[cfg(not(quorate_node_only))]
 pub use crate::tools::compare::first_governors::{GovernorMismatch, governor_mismatches};
 #[cfg(not(quorate_node_only))]

@@ -3,7 +3,7 @@
 //! A setup is prepared with the share of the session that created it, activated by the certificate,
 //! and retired by the next setup. A failed check poisons the pair: in memory first, and on disk
 //! before any answer. Nothing retries a poisoned pair, and neither a key generation nor a
-//! policy-driven refresh replaces it. Only a reshare that approvers ordered after the failure
+//! policy-driven refresh replaces it. Only `pair_setups: fresh`, signed after the failure,
 //! creates a working setup of a higher generation; the failure count is kept. A restored store does
 //! not know which pairs had failed, so approvers must order its first setup with each former peer.
 //!
@@ -145,7 +145,7 @@ impl Pairs {
         }
     }
 
-    fn unknown_after_restore(&self, peer: &NodeId) -> Refusal {
+    pub(crate) fn unknown_after_restore(&self, peer: &NodeId) -> Refusal {
         let peer = self.local.indices(&[*peer]);
         Refusal::new(
             FailureCode::Denied,

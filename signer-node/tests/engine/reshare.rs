@@ -59,10 +59,20 @@ impl Cluster {
 
     /// Like [`Self::draft`], for one order that covers several keys.
     fn draft_all(&self, names: &[&str], wish: &Wish) -> Vec<(v1::StartReshare, Request)> {
+        self.draft_with_id(names, wish, rand_bytes())
+    }
+
+    /// Like [`Self::draft_all`], with this request id.
+    pub(crate) fn draft_with_id(
+        &self,
+        names: &[&str],
+        wish: &Wish,
+        request: [u8; 32],
+    ) -> Vec<(v1::StartReshare, Request)> {
         let keys = names.iter();
         let keys = keys.map(|name| (*name, &self.keys[*name], wish.attempt, wish.attempt));
         let draft = Draft {
-            request: rand_bytes(),
+            request,
             keys: keys.collect(),
             members: numbers(&wish.members),
             threshold: wish.threshold,

@@ -103,8 +103,8 @@ async fn a62_messages_of_a_later_build_are_dropped_and_the_session_continues() {
         vec![200; 100],
         vec![255; 70_000],
         peer.next_version(&order),
-        // Versions 2 to 14.
-        vec![5, 0, 0, 0, 2, 0, 0, 0, 14],
+        // Versions 2 to 15.
+        vec![5, 0, 0, 0, 2, 0, 0, 0, 15],
     ];
     cluster.stop(later).await;
     let (me, sessions) = (peer.me, Arc::new(AtomicU64::new(0)));
@@ -121,8 +121,8 @@ async fn a62_messages_of_a_later_build_are_dropped_and_the_session_continues() {
 
     // A key generation makes the node dial.
     cluster.call(node, Call::StartDkg(order.clone())).await.unwrap();
-    let agreed = wait_for(|| cluster.engine(node).peer_version(&me).filter(|it| *it == 13));
-    assert_eq!(agreed.await, Some(13), "it has read the last message");
+    let agreed = wait_for(|| cluster.engine(node).peer_version(&me).filter(|it| *it == 14));
+    assert_eq!(agreed.await, Some(14), "it has read the last message");
     assert_eq!(sessions.load(Ordering::SeqCst), 1, "in the first session");
     assert!(cluster.evidence.lock().unwrap().is_empty());
     assert!(cluster.alarms.lock().unwrap().is_empty());
@@ -139,8 +139,8 @@ async fn nodes_of_this_build_agree_on_its_highest_version() {
         let peer = cluster.id(peer);
         let agreed = wait_for(|| {
             let version = cluster.engine(node).peer_version(&peer);
-            version.filter(|version| *version == 13)
+            version.filter(|version| *version == 14)
         });
-        assert_eq!(agreed.await, Some(13));
+        assert_eq!(agreed.await, Some(14));
     }
 }

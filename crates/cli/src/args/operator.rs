@@ -177,7 +177,11 @@ pub enum KeyCommand {
         after_help = "Examples:\n  quorate key show hot\n  quorate key show hot --path m/0/5"
     )]
     Show(KeyShowArgs),
-    /// Replace the shares of keys on the same nodes, which makes old or stolen shares useless
+    /// Replace the shares and pair setups of keys on the same nodes
+    ///
+    /// A refresh makes stolen shares and pair setups useless once the old shares and their backups
+    /// are erased. It does not replace a node's identity key or data key: if a node's store may
+    /// have been read, use `quorate node replace`.
     #[command(
         after_help = "Examples:\n  quorate key refresh hot --dry-run\n  quorate key refresh hot eth-hot --person alice --credential key --signing-key people/alice.key"
     )]

@@ -65,7 +65,7 @@ pub struct Dealing {
     /// the others]
     #[arg(long, value_name = "NODES", value_delimiter = ',')]
     pub dealers: Vec<u16>,
-    /// Create new pair setups for all pairs of members (ECDSA)
+    /// Renew the ECDSA pair setups even with older nodes or a poisoned pair, whose ban this lifts
     #[arg(long)]
     pub fresh_pairs: bool,
 }

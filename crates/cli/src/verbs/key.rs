@@ -4,14 +4,14 @@ mod age;
 pub(super) mod deposit;
 pub(super) mod export;
 mod import;
+mod reshare;
 mod wallet_chains;
 mod watch;
 
 use std::time::Duration;
 
 use quorate_client::{
-    Client, PublicKey,
-    ceremony::{self, Change},
+    Client, PublicKey, ceremony,
     keys::{self, Child},
 };
 use quorate_policy::{cluster::ClusterFile, governance::Matter};
@@ -24,8 +24,7 @@ use serde_json::{Value, json};
 use self::{wallet_chains::WalletChains, watch::WatchOnlyWallet};
 use super::order;
 use crate::{
-    args::{Dealing, KeyAddressArgs, KeyCommand, KeyCreateArgs, KeyShowArgs, OrderArgs},
-    bounded,
+    args::{KeyAddressArgs, KeyCommand, KeyCreateArgs, KeyReshareArgs, KeyShowArgs},
     clock::now_ms,
     context::Context,
     disk,
@@ -45,12 +44,10 @@ pub async fn run(context: &Context, command: KeyCommand) -> Result<Reply, Fail> 
         KeyCommand::Show(args) => show(context, &args).await,
         KeyCommand::Address(args) => address(context, &args).await,
         KeyCommand::Refresh(args) => {
-            let change = change(&[], None, &args.dealing);
-            reshare(context, &args.keys, &change, &args.order).await
+            reshare::run(context, &args.keys, &[], None, &args.dealing, &args.order).await
         }
-        KeyCommand::Reshare(args) => {
-            let change = change(&args.nodes, args.threshold, &args.dealing);
-            reshare(context, &args.keys, &change, &args.order).await
+        KeyCommand::Reshare(KeyReshareArgs { keys, nodes, threshold, dealing, order }) => {
+            reshare::run(context, &keys, &nodes, threshold, &dealing, &order).await
         }
         KeyCommand::Export(args) => export::begin(context, &args).await,
         KeyCommand::ExportConsent(args) => export::consent(context, &args).await,
@@ -62,32 +59,6 @@ pub async fn run(context: &Context, command: KeyCommand) -> Result<Reply, Fail> 
             order::place(context, &client, &Matter::Retire(matter), &args.order).await
         }
     }
-}
-
-fn change(members: &[u16], threshold: Option<u16>, dealing: &Dealing) -> Change {
-    Change {
-        members: members.iter().copied().collect(),
-        threshold: threshold.unwrap_or(0),
-        dealers: dealing.dealers.iter().copied().collect(),
-        fresh_pairs: dealing.fresh_pairs,
-    }
-}
-
-async fn reshare(
-    context: &Context,
-    names: &[String],
-    change: &Change,
-    args: &OrderArgs,
-) -> Result<Reply, Fail> {
-    let client = context.connect("operator").await?;
-    let cluster = bounded::read(&context.common.cluster, bounded::CONFIG_FILE)?;
-    let cluster = ClusterFile::parse(&cluster).map_err(Fail::invalid)?;
-    let mut infos = Vec::new();
-    for name in names {
-        infos.push(client.key(name).await?);
-    }
-    let plan = ceremony::draft(&cluster, &infos, change)?;
-    order::place(context, &client, &Matter::Reshare(plan), args).await
 }
 
 async fn create(context: &Context, args: &KeyCreateArgs) -> Result<Reply, Fail> {

@@ -146,7 +146,7 @@ fn check_renewable(info: &ClusterInfo, one: u16, other: u16) -> Result<Vec<PairR
     }
     if sides.iter().all(PairReport::works) {
         return Err(Fail::invalid(format_args!("the setup of nodes {one} and {other} works"))
-            .hint("`quorate key refresh KEY --fresh-pairs` renews working setups"));
+            .hint("`quorate key refresh KEY` renews working setups"));
     }
     if let Some(stopped) = sides.iter().find(|report| report.state.is(PairSetupState::Stopped)) {
         return Err(Fail::invalid(stopped.words())

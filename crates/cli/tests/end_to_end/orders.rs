@@ -240,3 +240,50 @@ async fn an_operator_sees_the_effect_of_draining_and_the_age_of_keys() {
     let (_, orders, _) = run(&dir, &["order", "list", "--ended"]);
     assert_eq!(orders["orders"].as_array().map(Vec::len), Some(0), "none was sent");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refresh_renews_the_pair_setups_once_whichever_key_is_named_first() {
+    let (cluster, _dir) = start_cluster().await;
+    let dir = cluster.layout().root().to_owned();
+    cluster.install(&cluster.made().sample.clone()).await.expect("a policy");
+    for (name, scheme) in [("sol", "ed25519"), ("eth", "ecdsa"), ("btc", "ecdsa")] {
+        assert!(quorate(&dir, &["key", "create", name, "--scheme", scheme]).status.success());
+    }
+
+    for (arguments, expected) in
+        [("sol", "kept"), ("sol eth", "renewed"), ("sol eth --fresh-pairs", "fresh")]
+    {
+        let command = format!("key refresh {arguments} --dry-run");
+        let (_, reply, _) = run(&dir, &command.split(' ').collect::<Vec<_>>());
+        assert_eq!(reply["order"]["pair_setups"], expected);
+    }
+
+    // A body that lifts bans does not pass for the default.
+    let refresh = "key refresh eth --person alice --credential key --ssh-body body";
+    for (flags, expected) in
+        [("--fresh-pairs", "pair_setups: fresh"), ("--ssh-signature body", "is not this order")]
+    {
+        let command = format!("{refresh} {flags}");
+        let output = quorate(&dir, &command.split(' ').collect::<Vec<_>>());
+        assert!(String::from_utf8_lossy(&output.stderr).contains(expected), "{output:?}");
+    }
+
+    let alice = person("alice");
+    let (code, reply, _) = run(&dir, &with(&["key", "refresh", "sol", "eth", "btc"], &alice));
+    assert_eq!(code, 0, "{reply}");
+
+    // Nodes report their setups with their next status.
+    let operator = cluster.client("operator").await.expect("a client");
+    let mut generations = Vec::new();
+    for _ in 0..300 {
+        let nodes = operator.cluster_info().await.expect("the nodes").nodes;
+        let statuses = nodes.into_iter().filter_map(|node| node.status);
+        generations =
+            statuses.flat_map(|status| status.pairs).map(|pair| pair.generation).collect();
+        if !generations.contains(&1) {
+            break;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
+    assert_eq!(generations, [2; 6]);
+}

@@ -24,6 +24,7 @@ mod authenticate;
 pub(crate) mod batch;
 mod keys;
 mod order;
+pub(crate) mod pair_setups;
 pub mod reshare;
 #[cfg(not(quorate_node_only))]
 pub(crate) mod signing;

@@ -5,6 +5,7 @@ use quorate_policy::governance::{
     Matter, NotDue, OrderError, STANDING_ATTEMPTS, authorise, classify, refresh_every,
     standing_refresh,
 };
+use quorate_policy::internal::PairSetups;
 use quorate_policy::statement::reshare::{LAST_ATTEMPT, ReshareKey};
 use quorate_policy::statement::{
     Exportation, Plan, Retirement, SignedStatement, Statement, StatementError,
@@ -101,6 +102,25 @@ fn a_reshare_statement_has_fields_and_a_description() {
         rest = found.unwrap_or_else(|| panic!("{part} in {text}")).1;
     }
     assert!(rest.is_empty(), "{rest}");
+}
+
+#[test]
+fn a_renewal_that_lifts_no_ban_has_one_text() {
+    let plan = Plan { request: PairSetups::renewed_request([8; 32]), ..reshare() };
+    let matter = Matter::Reshare(plan);
+    let good = text(&matter);
+    assert_eq!(Matter::of(&Statement::parse(good.as_bytes()).unwrap()), Some(matter));
+
+    for (from, to) in [
+        ("pair_setups: renewed", "pair_setups: fresh"),
+        ("pair_setups: renewed", "pair_setups: kept"),
+        ("pair_setups: renewed", "pair_setups: other"),
+        ("line: no ban on a poisoned pair is lifted\n", ""),
+        ("2f72656e65776564\n", "0808080808080808\n"),
+        ("ecdsa", "ed25519"),
+    ] {
+        assert!(Statement::parse(good.replace(from, to).as_bytes()).is_err(), "{from} -> {to}");
+    }
 }
 
 #[test]

@@ -23,7 +23,8 @@ pub struct Draft<'a> {
     pub threshold: u16,
     /// The dealers, by node number; empty for all holders.
     pub dealers: BTreeSet<u16>,
-    /// Whether to renew the pair setups.
+    /// Whether to renew the pair setups. Only a plan's first key does that, so ECDSA keys then come
+    /// first.
     pub fresh_pairs: bool,
 }
 
@@ -56,7 +57,12 @@ impl Draft<'_> {
 
         let dealers = if self.dealers.is_empty() { &holding } else { &self.dealers };
         let threshold = first.params().threshold();
-        let keys = self.keys.iter().map(|(name, package, first, last)| ReshareKey {
+
+        let mut keys = self.keys.clone();
+        if self.fresh_pairs {
+            keys.sort_by_key(|(_, package, ..)| !package.purpose().needs_pairs());
+        }
+        let keys = keys.iter().map(|(name, package, first, last)| ReshareKey {
             key: key_ref(name, package),
             first: *first,
             last: *last,

@@ -8,6 +8,7 @@ mod activate;
 mod driver;
 mod gates;
 mod permit;
+mod setups;
 mod statement_cache;
 
 use std::collections::BTreeMap;

@@ -26,6 +26,10 @@ struct PairEntry {
     /// Set if the next session must create a new setup because the peer would not reuse the live
     /// one. Not stored.
     needs_renewal: bool,
+    /// The time at which a reshare last prepared a setup; no earlier one is reusable. Activation
+    /// does not count, because the coordinator can delay it. Not stored, so a restart makes every
+    /// setup due for renewal.
+    renewed_ms: Option<u64>,
 }
 
 impl PairEntry {
@@ -163,6 +167,16 @@ impl PairTable {
         if let Some(state) = self.peers.get_mut(peer) {
             state.needs_renewal = true;
         }
+    }
+
+    /// Records that a reshare has prepared a setup with a peer.
+    pub(crate) fn record_renewal(&mut self, peer: NodeId, now_ms: u64) {
+        self.peers.entry(peer).or_default().renewed_ms = Some(now_ms);
+    }
+
+    /// Returns whether a reshare is known to have prepared a setup with a peer after `cutoff_ms`.
+    pub(crate) fn is_renewed_after(&self, peer: &NodeId, cutoff_ms: u64) -> bool {
+        self.peers.get(peer).is_some_and(|state| state.renewed_ms > Some(cutoff_ms))
     }
 
     /// Marks a peer's current failure as durable.

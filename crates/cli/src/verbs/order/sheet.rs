@@ -8,6 +8,7 @@ use quorate_core::identity::IdentityPublic;
 use quorate_policy::{
     cluster::ClusterFile,
     governance::Matter,
+    internal::PairSetups,
     statement::{Common, KeyRef, Statement, reshare::Seat},
 };
 use serde_json::{Value, json};
@@ -96,6 +97,13 @@ pub(super) fn check_node_indexes(matter: &Matter, cluster: &ClusterFile) -> Resu
 /// Returns whether two orders are equal apart from the request id, which is new in each draft.
 #[must_use]
 pub(super) fn equal_except_request_id(one: &Matter, other: &Matter) -> bool {
+    // A reshare's request id also selects whether bans are lifted.
+    if let (Matter::Reshare(one), Matter::Reshare(other)) = (one, other)
+        && PairSetups::of(one) != PairSetups::of(other)
+    {
+        return false;
+    }
+
     let mut one = one.clone();
     let request = other.request();
     match &mut one {
@@ -131,6 +139,7 @@ pub(super) fn object(matter: &Matter) -> Value {
                 "keys": keys, "holders": seats(&plan.holders), "threshold": plan.threshold,
                 "dealers": plan.dealers, "members": seats(&plan.members),
                 "new_threshold": plan.new_threshold, "fresh_pairs": plan.fresh_pairs,
+                "pair_setups": PairSetups::of(plan).as_str(),
             })
         }
     }

@@ -27,6 +27,7 @@ use core::fmt::Display;
 use std::collections::BTreeSet;
 
 use super::keys::{KeyRef, number};
+use super::pair_setups::PairSetups;
 use super::text::{TextReader, TextWriter, parse_hex};
 use super::{Common, StatementError};
 
@@ -69,7 +70,8 @@ pub struct ReshareKey {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
     /// The random 32-byte id of the operation and of the protocol request, the same in every
-    /// signer's statement.
+    /// signer's statement. With `fresh_pairs`, an id that ends in `/renewed` lifts no poisoned
+    /// pair's ban.
     pub request: [u8; 32],
     /// The keys, 1 to [`MAX_KEYS`], in processing order.
     pub keys: Vec<ReshareKey>,
@@ -145,6 +147,9 @@ impl Plan {
         if self.fresh_pairs {
             lines.push("all pairs of nodes make new pair setups".to_owned());
         }
+        if PairSetups::of(self) == PairSetups::Renewed {
+            lines.push("no ban on a poisoned pair is lifted".to_owned());
+        }
         lines.push("public keys and addresses stay as they are".to_owned());
         lines
     }
@@ -169,7 +174,7 @@ impl Plan {
             .fold(writer, |writer, node| writer.line("dealer", &format!("node {node}")));
         seats("member", writer, &self.members)
             .line("new_threshold", &self.new_threshold.to_string())
-            .line("pair_setups", if self.fresh_pairs { "fresh" } else { "kept" })
+            .line("pair_setups", PairSetups::of(self).as_str())
     }
 
     fn read(reader: &mut TextReader<'_>) -> Result<Self, StatementError> {
@@ -185,11 +190,7 @@ impl Plan {
             .collect::<Result<_, _>>()?;
         let members = read_seats("member", reader)?;
         let new_threshold = number("new_threshold", reader.value("new_threshold")?)?;
-        let fresh_pairs = match reader.value("pair_setups")? {
-            "fresh" => true,
-            "kept" => false,
-            _ => return Err(StatementError::BadValue { key: "pair_setups" }),
-        };
+        let pair_setups = reader.value("pair_setups")?;
 
         let plan = Self {
             request,
@@ -199,8 +200,11 @@ impl Plan {
             dealers,
             members,
             new_threshold,
-            fresh_pairs,
+            fresh_pairs: pair_setups != PairSetups::Kept.as_str(),
         };
+        if pair_setups != PairSetups::of(&plan).as_str() {
+            return Err(StatementError::BadValue { key: "pair_setups" });
+        }
         plan.check()?;
         Ok(plan)
     }
@@ -257,6 +261,10 @@ impl Plan {
         }
         if !fits(self.new_threshold, &self.members) {
             return bad("new_threshold");
+        }
+
+        if PairSetups::of(self) == PairSetups::Renewed && !PairSetups::are_used_by_first_key(self) {
+            return bad("pair_setups");
         }
         Ok(())
     }

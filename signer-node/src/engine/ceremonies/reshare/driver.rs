@@ -172,8 +172,10 @@ impl Resharer {
         self.pass_gate(approved, Gate::Commit, Vec::new()).await;
         self.state.commit_now(changes).await?;
 
+        let now_ms = self.state.lock().mark().wall_ms;
         let mut known = self.pairs.write();
         rows.iter().for_each(|row| known.follow(row));
+        opened.pairs().iter().for_each(|pair| known.record_renewal(pair.peer(), now_ms));
         drop(known);
         self.state.lock().keyring.add_prepared(
             key,

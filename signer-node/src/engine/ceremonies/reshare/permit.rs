@@ -2,7 +2,6 @@
 //! import, which is followed by a refresh. In each case this node builds the request from its own
 //! key record and cluster file, and compares it with the one received.
 
-use quorate_core::id::NodeId;
 use quorate_core::reshare::Request;
 use quorate_node_state::keyring::known_key::KnownKey;
 use quorate_node_state::refusal::Refusal;
@@ -12,6 +11,7 @@ use quorate_proto::convert::reshare::{ordered, standing};
 use quorate_proto::v1::{Failure, FailureCode};
 
 use super::Resharer;
+use super::setups::ReshareAuthority;
 use crate::clock::Now;
 use crate::engine::shared::LockedState;
 
@@ -77,11 +77,11 @@ impl Resharer {
 
         // Allowing an import also allows the refresh that makes the dealer's shares obsolete.
         let import = active.epoch().0 == 0 && state.ceremonies.is_imported(&held.request);
-        let rebuilt = if statements.is_empty() && import {
+        let (rebuilt, authority) = if statements.is_empty() && import {
             if sent.attempt().0 > governance::STANDING_ATTEMPTS {
                 return Err(refuse("nobody has ordered one more attempt".to_owned()));
             }
-            standing(sent, active, &local.roster)
+            (standing(sent, active, &local.roster), ReshareAuthority::Import)
         } else if statements.is_empty() {
             let document = document.ok_or_else(|| refuse("nobody has ordered this".to_owned()))?;
             governance::standing_refresh(
@@ -92,7 +92,13 @@ impl Resharer {
                 now.wall_ms,
             )
             .map_err(|error| refuse(format!("nobody has ordered this: {error}")))?;
-            standing(sent, active, &local.roster)
+
+            // A refresh may start slightly early, when the setups of the previous one are still
+            // younger than the interval.
+            let interval = governance::refresh_every(document, active.key_id().as_bytes());
+            let interval_ms = interval.map_or(0, |interval| interval.as_ms());
+            let cutoff_ms = now.wall_ms.saturating_sub(interval_ms).max(held.since_ms);
+            (standing(sent, active, &local.roster), ReshareAuthority::Scheduled { cutoff_ms })
         } else {
             let matter = governance::authorise(document, &local.cluster, statements, now.wall_ms)
                 .map_err(|error| refuse(error.to_string()))?;
@@ -101,11 +107,14 @@ impl Resharer {
             };
             let request = ordered(&plan, &held.name, active, sent.attempt().0, &local.roster);
             // An order does not say whether proofs are used: the builds in the cluster decide that.
-            if sent.has_possession_proofs() {
+            let request = if sent.has_possession_proofs() {
                 request.map(Request::with_possession_proofs)
             } else {
                 request
-            }
+            };
+
+            let issued = statements.iter().map(|signed| signed.statement().common().issued_ms);
+            (request, ReshareAuthority::Approved { plan, signed_ms: issued.min().unwrap_or(0) })
         };
 
         let rebuilt = rebuilt.map_err(Failure::from)?;
@@ -117,8 +126,7 @@ impl Resharer {
 
         self.check_committee(&rebuilt)?;
         state.check_not_retired(now, rebuilt.participants())?;
-        let issued = |signed: &SignedStatement| signed.statement().common().issued_ms;
-        self.check_setups(&rebuilt, statements.iter().map(issued).min())?;
+        self.check_setups(state, &rebuilt, &authority)?;
         Ok(rebuilt)
     }
 
@@ -161,29 +169,6 @@ impl Resharer {
                 format!("{threshold} of {} is no majority", params.parties()),
                 "the cluster file does not allow a minority to sign",
             ));
-        }
-        Ok(())
-    }
-
-    /// Checks that a poisoned pair gets a new setup only by an order signed after the failure, so
-    /// that the approvers could know of it. The order was signed at `ordered_ms` or later. A
-    /// policy-driven refresh never qualifies.
-    fn check_setups(&self, request: &Request, ordered_ms: Option<u64>) -> Result<(), Refusal> {
-        let me = self.local.node;
-        if !request.active().purpose().needs_pairs() || !request.is_member(&me) {
-            return Ok(());
-        }
-        let pairs = self.pairs.read();
-        let peers = request.roster().nodes().filter(|node: &NodeId| *node != me);
-        for peer in peers {
-            let Some((poison, _)) = pairs.poison_of(&peer) else {
-                continue;
-            };
-            // A failure that is not durable yet has not been reported to anyone.
-            let known = ordered_ms.is_some_and(|ordered_ms| ordered_ms >= poison.at_ms);
-            if !request.fresh_pairs() || !known || !poison.stored {
-                return Err(self.pairs.refusal_for(poison));
-            }
         }
         Ok(())
     }

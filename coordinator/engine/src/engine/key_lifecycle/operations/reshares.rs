@@ -98,14 +98,8 @@ impl KeyLifecycle {
             let first = names.remove(0);
             let done = self.run_key(&id, &first, &authority, true, &stop).await;
             if !done {
-                let why = "the first key, which was to create the pair setups, failed";
                 for name in &names {
-                    self.fail_key(
-                        &id,
-                        name,
-                        refuse(FailureCode::Aborted, why, "see the failure of that key"),
-                    )
-                    .await;
+                    self.skip_key(&id, name).await;
                 }
                 names.clear();
             }
@@ -132,6 +126,13 @@ impl KeyLifecycle {
             None => self.end_operation(id, OperationState::Done, None).await,
             Some(key) => self.end_operation(id, OperationState::Failed, key.failure.clone()).await,
         }
+    }
+
+    /// Fails a key whose pair setups another key has failed to renew.
+    pub(super) async fn skip_key(&self, id: &OperationId, name: &KeyIdBytes) {
+        let why = "the first key, which was to create the pair setups, failed";
+        let failure = refuse(FailureCode::Aborted, why, "see the failure of that key");
+        self.fail_key(id, name, failure).await;
     }
 
     async fn fail_key(&self, id: &OperationId, name: &KeyIdBytes, failure: Failure) {
@@ -246,6 +247,13 @@ impl KeyLifecycle {
 
             match self.attempt(id, authority, &key, &request, stop).await? {
                 Ok(()) => {}
+                // Another attempt would keep the same setups; the next refresh renews them.
+                Err(failure)
+                    if failure.code() == FailureCode::Stale
+                        && matches!(authority, ReshareAuthority::Scheduled { .. }) =>
+                {
+                    return Err(Some(failure));
+                }
                 Err(failure) => {
                     if failure.code() == FailureCode::Version {
                         refused_with_proofs = Some(request.has_possession_proofs());

@@ -3,7 +3,7 @@
 //! clock. An overdue refresh raises an alert.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, PoisonError},
 };
 
@@ -15,8 +15,9 @@ use quorate_proto::{
     internal::states::{OperationStage, OperationState},
     v1,
 };
+use tokio_util::sync::CancellationToken;
 
-use super::{OperationId, SCHEDULED, reshares::ReshareAuthority};
+use super::{KeyIdBytes, OperationId, SCHEDULED, reshares::ReshareAuthority};
 use crate::{clock, engine::key_lifecycle::KeyLifecycle, keys::Key};
 
 /// Minimum grace period, in milliseconds. A refresh is overdue once it is late by this and by a
@@ -41,6 +42,13 @@ impl RefreshSchedule {
     }
 }
 
+/// A scheduled refresh that is stored and has not started.
+struct QueuedRefresh {
+    id: OperationId,
+    key: KeyIdBytes,
+    stop: CancellationToken,
+}
+
 impl KeyLifecycle {
     /// Returns a key's refresh schedule: at once for an imported key, otherwise by the policy in
     /// force. Returns `None` if the policy has no interval for the key.
@@ -61,9 +69,7 @@ impl KeyLifecycle {
     pub(super) async fn start_due_refreshes(self: &Arc<Self>) {
         let now_ms = clock::now_ms();
         let busy = self.operations.busy();
-        // The first due key of a committee creates new pair setups for all of that committee's
-        // keys.
-        let mut renewed: BTreeSet<Vec<NodeId>> = BTreeSet::new();
+        let mut committees: BTreeMap<BTreeSet<NodeId>, Vec<QueuedRefresh>> = BTreeMap::new();
         for key in self.keys.all() {
             let Some(due) = self.refresh_schedule(&key, now_ms) else {
                 continue;
@@ -83,10 +89,54 @@ impl KeyLifecycle {
                 continue;
             }
 
-            let committee: Vec<NodeId> = key.package.nodes().values().copied().collect();
-            let fresh_pairs = key.package.purpose().needs_pairs() && renewed.insert(committee);
-            self.start_refresh(&key, fresh_pairs, now_ms).await;
+            let Some(refresh) = self.queue_refresh(&key, now_ms).await else {
+                continue;
+            };
+            if key.package.purpose().needs_pairs() {
+                let committee = key.package.nodes().values().copied().collect();
+                committees.entry(committee).or_default().push(refresh);
+            } else {
+                self.spawn_refresh(refresh);
+            }
         }
+
+        for refreshes in committees.into_values() {
+            self.tasks.spawn(Arc::clone(self).refresh_committee(refreshes));
+        }
+    }
+
+    /// Refreshes the due ECDSA keys of one committee. The first renews the pair setups, and the
+    /// others wait for it, because nodes refuse to keep the old ones.
+    async fn refresh_committee(self: Arc<Self>, refreshes: Vec<QueuedRefresh>) {
+        let mut refreshes = refreshes.into_iter();
+        let Some(first) = refreshes.next() else {
+            return;
+        };
+        let is_renewed = self.run_refresh(first, true).await;
+
+        for refresh in refreshes {
+            if is_renewed {
+                self.spawn_refresh(refresh);
+            } else if !self.stopping.is_cancelled() {
+                self.skip_key(&refresh.id, &refresh.key).await;
+                self.finish_operation(&refresh.id).await;
+            }
+        }
+    }
+
+    /// Starts a refresh that renews no pair setups.
+    fn spawn_refresh(self: &Arc<Self>, refresh: QueuedRefresh) {
+        let lifecycle = Arc::clone(self);
+        self.tasks.spawn(async move { lifecycle.run_refresh(refresh, false).await });
+    }
+
+    /// Runs a refresh to its end. Returns whether the shares were replaced.
+    async fn run_refresh(self: &Arc<Self>, refresh: QueuedRefresh, fresh_pairs: bool) -> bool {
+        let QueuedRefresh { id, key, stop } = refresh;
+        let authority = ReshareAuthority::Scheduled { fresh_pairs };
+        let is_done = self.run_key(&id, &key, &authority, fresh_pairs, &stop).await;
+        self.finish_operation(&id).await;
+        is_done
     }
 
     /// Returns whether a scheduled refresh of this sharing failed recently.
@@ -127,11 +177,10 @@ impl KeyLifecycle {
         }
     }
 
-    async fn start_refresh(self: &Arc<Self>, key: &Arc<Key>, fresh_pairs: bool, now_ms: u64) {
+    /// Stores and claims the operation of a due refresh.
+    async fn queue_refresh(&self, key: &Key, now_ms: u64) -> Option<QueuedRefresh> {
         let mut id: OperationId = [0; 32];
-        if getrandom::fill(&mut id).is_err() {
-            return;
-        }
+        getrandom::fill(&mut id).ok()?;
 
         let name = key.id();
         let reason = if key.row.imported && key.package.epoch().0 == 0 {
@@ -163,19 +212,12 @@ impl KeyLifecycle {
         if let Err(error) = self.store_operation(&id).await {
             log::error!(%error, "failed to store a scheduled refresh");
             self.operations.table().remove(&id);
-            return;
+            return None;
         }
         log::info!(key = %key.row.name, "a refresh is due");
 
-        let Some((_, stop)) = self.operations.claim(&id) else {
-            return;
-        };
-        let lifecycle = Arc::clone(self);
-        self.tasks.spawn(async move {
-            let authority = ReshareAuthority::Scheduled { fresh_pairs };
-            lifecycle.run_key(&id, &name, &authority, fresh_pairs, &stop).await;
-            lifecycle.finish_operation(&id).await;
-        });
+        let (_, stop) = self.operations.claim(&id)?;
+        Some(QueuedRefresh { id, key: name, stop })
     }
 }
 

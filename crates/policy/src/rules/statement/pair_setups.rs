@@ -1,0 +1,60 @@
+//! The `pair_setups` line of a reshare statement.
+//!
+//! The released [`Plan`] cannot gain a field, and its `fresh_pairs` has only two values. A plan
+//! therefore holds the third as a fixed suffix of its request id. The signed text states the value
+//! in full, and a text whose value disagrees with its request id is rejected.
+
+use super::Plan;
+
+/// The suffix of the request id of a [`PairSetups::Renewed`] plan. The other 24 bytes are random.
+const RENEWED_SUFFIX: [u8; 8] = *b"/renewed";
+
+/// The effect of a reshare on the pair setups of the new committee.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PairSetups {
+    /// Pairs keep the setups that they have.
+    Kept,
+    /// All pairs make new setups. A node with a poisoned pair refuses the reshare.
+    Renewed,
+    /// All pairs make new setups, including those that were poisoned before the plan was signed.
+    Fresh,
+}
+
+impl PairSetups {
+    /// Returns the value of a plan.
+    #[must_use]
+    pub fn of(plan: &Plan) -> Self {
+        match (plan.fresh_pairs, plan.request.ends_with(&RENEWED_SUFFIX)) {
+            (false, _) => Self::Kept,
+            (true, true) => Self::Renewed,
+            (true, false) => Self::Fresh,
+        }
+    }
+
+    /// Returns whether a plan's first key uses pair setups. No other key of a plan renews them.
+    #[must_use]
+    pub fn are_used_by_first_key(plan: &Plan) -> bool {
+        let scheme = plan.keys.first().map(|first| first.key.scheme.as_str());
+        matches!(scheme, Some("ecdsa" | "ecdsa-raw"))
+    }
+
+    /// Turns a random request id into one that selects [`Self::Renewed`] over [`Self::Fresh`].
+    #[cfg(not(quorate_node_only))]
+    #[must_use]
+    pub const fn renewed_request(mut request: [u8; 32]) -> [u8; 32] {
+        if let Some(suffix) = request.last_chunk_mut() {
+            *suffix = RENEWED_SUFFIX;
+        }
+        request
+    }
+
+    /// Returns the value in the signed text.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Kept => "kept",
+            Self::Renewed => "renewed",
+            Self::Fresh => "fresh",
+        }
+    }
+}

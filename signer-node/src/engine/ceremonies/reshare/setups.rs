@@ -1,0 +1,119 @@
+//! Decides whether a reshare may keep or replace this node's pair setups.
+//!
+//! A stolen setup exposes every share that later signs with it. The coordinator must therefore not
+//! be able to keep a setup that is due for renewal, nor to replace a poisoned one.
+
+use quorate_core::id::NodeId;
+use quorate_core::reshare::{Certificate, Request};
+use quorate_node_state::refusal::Refusal;
+use quorate_policy::internal::PairSetups;
+use quorate_policy::statement::Plan;
+use quorate_proto::v1::FailureCode;
+
+use super::Resharer;
+use crate::engine::shared::LockedState;
+
+/// The authority under which a node permits a reshare.
+pub(super) enum ReshareAuthority {
+    /// A key operation whose statements were all signed at `signed_ms` or later.
+    Approved { plan: Plan, signed_ms: u64 },
+    /// The policy's interval. Only setups that were made after `cutoff_ms` may be kept.
+    Scheduled { cutoff_ms: u64 },
+    /// An import. Its dealer knows the shares, but no setup.
+    Import,
+}
+
+impl Resharer {
+    /// Checks that the authority allows the request's effect on this node's pair setups.
+    pub(super) fn check_setups(
+        &self,
+        state: &LockedState,
+        request: &Request,
+        authority: &ReshareAuthority,
+    ) -> Result<(), Refusal> {
+        let me = self.local.node;
+        if !request.active().purpose().needs_pairs() || !request.is_member(&me) {
+            return Ok(());
+        }
+
+        let peers: Vec<NodeId> = request.roster().nodes().filter(|node| *node != me).collect();
+        for peer in &peers {
+            self.check_ban(peer, request, authority)?;
+        }
+        if request.fresh_pairs() {
+            return Ok(());
+        }
+
+        match authority {
+            ReshareAuthority::Approved { plan, .. } => check_first_key(state, request, plan),
+            ReshareAuthority::Scheduled { cutoff_ms } => self.check_age(&peers, *cutoff_ms),
+            ReshareAuthority::Import => Ok(()),
+        }
+    }
+
+    /// Checks that a poisoned pair gets a new setup only by [`PairSetups::Fresh`], signed after the
+    /// failure, so that the approvers could know of it.
+    fn check_ban(
+        &self,
+        peer: &NodeId,
+        request: &Request,
+        authority: &ReshareAuthority,
+    ) -> Result<(), Refusal> {
+        let pairs = self.pairs.read();
+        let is_approved = matches!(authority, ReshareAuthority::Approved { .. });
+        // Only a restored store has no record of a fellow member. It may have forgotten a ban.
+        if !is_approved && pairs.last_generation(peer) == 0 {
+            return Err(self.pairs.unknown_after_restore(peer));
+        }
+
+        let Some((poison, _)) = pairs.poison_of(peer) else {
+            return Ok(());
+        };
+        let is_lifted = matches!(authority, ReshareAuthority::Approved { plan, signed_ms }
+            if PairSetups::of(plan) == PairSetups::Fresh && *signed_ms >= poison.at_ms);
+        // A failure that is not durable yet has not been reported to anyone.
+        if is_lifted && request.fresh_pairs() && poison.stored {
+            return Ok(());
+        }
+        Err(self.pairs.refusal_for(poison))
+    }
+
+    /// Checks that the setups with these peers were all made after `cutoff_ms`.
+    fn check_age(&self, peers: &[NodeId], cutoff_ms: u64) -> Result<(), Refusal> {
+        let pairs = self.pairs.read();
+        if peers.iter().all(|peer| pairs.is_renewed_after(peer, cutoff_ms)) {
+            return Ok(());
+        }
+        Err(Refusal::new(
+            FailureCode::Stale,
+            "the scheduled refresh keeps pair setups that are due for renewal",
+            "wait for the coordinator to schedule it again, or run `quorate key refresh`",
+        ))
+    }
+}
+
+/// Checks that a plan's first key has renewed the setups that its other keys keep. The coordinator
+/// could otherwise skip that key.
+fn check_first_key(state: &LockedState, request: &Request, plan: &Plan) -> Result<(), Refusal> {
+    if !plan.fresh_pairs || !PairSetups::are_used_by_first_key(plan) {
+        return Ok(());
+    }
+
+    // The id alone proves no renewal, because the coordinator chooses that of a scheduled refresh.
+    let is_renewal = |certified: &Request| {
+        certified.request_id() == request.request_id()
+            && certified.roster() == request.roster()
+            && certified.fresh_pairs()
+            && certified.active().purpose().needs_pairs()
+    };
+    let first = plan.keys.first().and_then(|first| state.keyring.get(&first.key.key));
+    let chain = first.into_iter().flat_map(|held| held.lineage.chain());
+    if chain.map(Certificate::request).any(is_renewal) {
+        return Ok(());
+    }
+    Err(Refusal::new(
+        FailureCode::Conflict,
+        "the first key of the operation has not renewed the pair setups at this node",
+        "complete the reshare of that key first",
+    ))
+}
