@@ -7,20 +7,16 @@ addresses at m/0 and m/1/99999 by chain and key, from the cluster.
 """
 
 import base64
-import contextlib
 import csv
 import json
 import os
-import socket
 import subprocess
 import sys
 import tempfile
-import time
-import urllib.error
-import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
 
+from chain_node import bitcoin_node, rpc
 from embit import psbt, script, transaction
 from embit.descriptor import Descriptor
 from eth_account import Account as EvmAccount
@@ -66,40 +62,6 @@ def addresses(chain: str, key: str) -> list[str]:
 
 def open_keystore(out: Path, name: str) -> str:
     return bytes(EvmAccount.decrypt((out / f"{name}.json").read_text(), (out / "passphrase.txt").read_text())).hex()
-
-
-def rpc(url: str, method: str, *params: Json) -> Json:
-    body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).encode()
-    request = urllib.request.Request(url, body, {"Content-Type": "application/json", "Authorization": "Basic dGVzdDp0ZXN0"})
-    try:
-        response = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=120)
-    except urllib.error.HTTPError as error:
-        response = error
-    answer = json.load(response)
-    if answer.get("error"):
-        raise ConnectionError(f"{method}: {answer['error']}")
-    return answer["result"]
-
-
-@contextlib.contextmanager
-def bitcoin_node(program: str, *options: str) -> Iterator[str]:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port = probe.getsockname()[1]
-    isolated = ["-regtest", "-listen=0", "-connect=0", "-dnsseed=0", "-dns=0", "-discover=0", "-networkactive=0"]
-    server = ["-rpcbind=127.0.0.1", "-rpcallowip=127.0.0.1", f"-rpcport={port}", "-rpcuser=test", "-rpcpassword=test"]
-    data = f"-datadir={Path(tempfile.mkdtemp(dir='.')).resolve()}"
-    with subprocess.Popen([program, *isolated, *server, data, *options], stdout=subprocess.DEVNULL) as node:
-        try:
-            url, deadline = f"http://127.0.0.1:{port}", time.monotonic() + 120
-            while node.poll() is None and time.monotonic() < deadline:
-                with contextlib.suppress(OSError):
-                    rpc(url, "getblockcount")
-                    break
-                time.sleep(0.1)
-            yield url
-        finally:
-            node.kill()
 
 
 def sign_with_embit(requests: Json, coins: Json, payee: script.Script) -> str:
