@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import socket
 import subprocess
 import tempfile
@@ -13,12 +14,14 @@ from pathlib import Path
 
 from json_server import Json
 
+WITHOUT_PROXY = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
 
 def rpc(url: str, method: str, *params: Json) -> Json:
     body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).encode()
     request = urllib.request.Request(url, body, {"Content-Type": "application/json", "Authorization": "Basic dGVzdDp0ZXN0"})
     try:
-        response = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=120)
+        response = WITHOUT_PROXY.open(request, timeout=120)
     except urllib.error.HTTPError as error:
         response = error
     answer = json.load(response)
@@ -27,15 +30,22 @@ def rpc(url: str, method: str, *params: Json) -> Json:
     return answer["result"]
 
 
-@contextlib.contextmanager
-def bitcoin_node(program: str, *options: str) -> Iterator[str]:
+def free_port() -> int:
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
-        port = probe.getsockname()[1]
+        return int(probe.getsockname()[1])
+
+
+@contextlib.contextmanager
+def bitcoin_node() -> Iterator[str]:
+    """Runs QUORATE_BITCOIND, or else litecoind, with its data below the current directory, and yields its URL."""
+    program = os.environ.get("QUORATE_BITCOIND")
+    options = ("-natpmp=0", "-fixedseeds=0") if program else ("-vbparams=mweb:-2:0", "-disablewallet")
+    port = free_port()
     isolated = ["-regtest", "-listen=0", "-connect=0", "-dnsseed=0", "-dns=0", "-discover=0", "-networkactive=0"]
     server = ["-rpcbind=127.0.0.1", "-rpcallowip=127.0.0.1", f"-rpcport={port}", "-rpcuser=test", "-rpcpassword=test"]
     data = f"-datadir={Path(tempfile.mkdtemp(dir='.')).resolve()}"
-    with subprocess.Popen([program, *isolated, *server, data, *options], stdout=subprocess.DEVNULL) as node:
+    with subprocess.Popen([program or "litecoind", *isolated, *server, data, *options], stdout=subprocess.DEVNULL) as node:
         try:
             url, deadline = f"http://127.0.0.1:{port}", time.monotonic() + 120
             while node.poll() is None and time.monotonic() < deadline:

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Executes accepted transactions on anvil and in LiteSVM, and compares their effects with what approvers saw and limits counted.
+# Executes accepted transactions on local chains, and compares their effects with what approvers saw and limits counted.
 #
 #   tests/chains/differential.sh QUORATE [--seed N]
 #
-# QUORATE_ANVIL names anvil, and QUORATE_PYTHON a Python with eth-account and solders.
+# QUORATE_ANVIL names anvil, and QUORATE_PYTHON a Python with bip-utils, embit, eth-account and solders.
+# QUORATE_BITCOIND names a Bitcoin node to use in place of litecoind.
 set -euo pipefail
 quorate=$(realpath "${1:?name the quorate binary}")
 shift
@@ -22,3 +23,4 @@ done
 
 "$QUORATE_PYTHON" -B evm_differential.py "$quorate" "$QUORATE_ANVIL" "$work" "$@"
 "$QUORATE_PYTHON" -B solana_differential.py "$quorate" "$@"
+"$QUORATE_PYTHON" -B sequence_differential.py "$quorate" --count 2000 "$@"

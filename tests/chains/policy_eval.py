@@ -3,12 +3,14 @@
 import json
 import subprocess
 import sys
+from dataclasses import dataclass
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
 from solders.keypair import Keypair
 
+DAY_MS = 86_400_000
 CREATED_MS = 1_796_083_200_000
 EVALUATED_AT = "2026-12-01T00:00:01Z"
 
@@ -17,8 +19,44 @@ def fields(*values: bytes) -> bytes:
     return b"".join(len(value).to_bytes(4) + value for value in values)
 
 
-def tagged(tag: str, value: bytes) -> bytes:
-    return sha256(sha256(f"quorate/policy/v1/{tag}".encode()).digest() * 2 + fields(value)).digest()
+def tagged(tag: str, *values: bytes) -> bytes:
+    return sha256(sha256(f"quorate/policy/v1/{tag}".encode()).digest() * 2 + fields(*values)).digest()
+
+
+@dataclass(frozen=True)
+class Intent:
+    """An unsigned request that is valid for a day."""
+
+    cluster_id: str
+    key_id: bytes
+    selector: str
+    chain: str
+    payload: bytes
+    initiator: str
+    created_ms: int
+
+    @property
+    def expires_ms(self) -> int:
+        return self.created_ms + DAY_MS
+
+    def encode(self) -> bytes:
+        header = b"\x01" + fields(self.cluster_id.encode()) + self.key_id
+        body = fields(self.selector.encode(), self.chain.encode(), self.payload, self.initiator.encode(), b"key")
+        return header + body + self.created_ms.to_bytes(8) + self.expires_ms.to_bytes(8) + fields(b"")
+
+    def digest(self) -> bytes:
+        return tagged("intent", self.encode())
+
+    def sign(self, key: Keypair) -> bytes:
+        return self.encode() + bytes(key.sign_message(tagged("intent/signature", self.digest())))
+
+
+def run_eval(command: list[str | Path]) -> dict[str, Any]:
+    done = subprocess.run([*command, "--json"], capture_output=True, timeout=60, check=False)
+    answer: dict[str, Any] = json.loads(done.stdout or "{}")
+    if "verdict" not in answer:
+        sys.exit(f"policy eval failed: {done.stdout.decode()}{done.stderr.decode()}")
+    return answer
 
 
 class Evaluator:
@@ -53,11 +91,6 @@ chain = "{chain}"
         self.command: list[str | Path] = [program, "policy", "eval", policy, "--intent", self.intent, "--public-key", public_key.hex()]
 
     def evaluate(self, payload: bytes) -> dict[str, Any]:
-        intent = b"\x01" + fields(b"c-01") + b"\x11" * 32 + fields(b"hot", self.chain.encode(), payload, b"backend", b"key")
-        intent += CREATED_MS.to_bytes(8) + (CREATED_MS + 60_000).to_bytes(8) + fields(b"")
-        self.intent.write_bytes(intent + bytes(self.initiator.sign_message(tagged("intent/signature", tagged("intent", intent)))))
-        done = subprocess.run([*self.command, "--at", EVALUATED_AT, "--json"], capture_output=True, timeout=60, check=False)
-        answer: dict[str, Any] = json.loads(done.stdout or "{}")
-        if "verdict" not in answer:
-            sys.exit(f"policy eval failed: {done.stdout.decode()}{done.stderr.decode()}")
-        return answer
+        intent = Intent("c-01", b"\x11" * 32, "hot", self.chain, payload, "backend", CREATED_MS)
+        self.intent.write_bytes(intent.sign(self.initiator))
+        return run_eval([*self.command, "--at", EVALUATED_AT])

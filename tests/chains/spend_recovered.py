@@ -82,9 +82,8 @@ def sign_with_embit(requests: Json, coins: Json, payee: script.Script) -> str:
 def check_bitcoin() -> None:
     """With QUORATE_BITCOIND, the node's wallet spends. litecoind's has no Taproot descriptors, so there embit signs."""
     program = os.environ.get("QUORATE_BITCOIND")
-    options = ("-natpmp=0", "-fixedseeds=0") if program else ("-vbparams=mweb:-2:0", "-disablewallet")
     payee = script.Script(b"\x00\x14" + bytes(range(20)))
-    with bitcoin_node(program or "litecoind", *options) as url:
+    with bitcoin_node() as url:
         for key in ("eth-hot", "tap"):
             out = recover(key, "bitcoin:regtest")
             scripts = [script.address_to_scriptpubkey(it).data.hex() for it in addresses("bitcoin:regtest", key)]
