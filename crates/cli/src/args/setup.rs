@@ -298,7 +298,7 @@ pub(crate) enum CertRequestCommand {
     },
     /// Remove a coordinator's old key from the cluster file, once it uses its new one
     #[command(
-        after_help = "Examples:\n  quorate cert unpin 0b1c2d3e4f5061728394a5b6c7d8e9fa0b1c2d3e4f5061728394a5b6c7d8e9fa --dir authority"
+        after_help = "Examples:\n  quorate cert unpin --dir authority 0b1c2d3e4f5061728394a5b6c7d8e9fa0b1c2d3e4f5061728394a5b6c7d8e9fa"
     )]
     Unpin {
         /// The pin of the old key, as `cert accept` printed it

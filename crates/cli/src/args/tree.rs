@@ -7,7 +7,7 @@
 
 use std::{ffi::OsString, path::PathBuf};
 
-use clap::{Args, CommandFactory as _, Parser, Subcommand};
+use clap::{Args, CommandFactory as _, Parser, Subcommand, builder::Resettable};
 use quorate_node_cli::{
     args::{StoreCommand, with_global_heading},
     help::{self, NO_WRAPPING},
@@ -77,7 +77,7 @@ pub(crate) fn strict_command() -> clap::Command {
 fn inherit_help(command: clap::Command, released: &clap::Command) -> clap::Command {
     command
         .about(released.get_about().cloned().unwrap_or_default())
-        .long_about(None)
+        .long_about(Resettable::from(released.get_long_about().cloned()))
         .after_help(released.get_after_help().cloned().unwrap_or_default())
         .mut_subcommands(|below| match released.find_subcommand(below.get_name()) {
             Some(released) => inherit_help(below, released),
