@@ -103,10 +103,19 @@ fn receipts_of_earlier_builds_verify_and_no_field_can_be_changed() {
 #[test]
 fn receipts_from_before_and_during_an_upgrade_verify() {
     let dir = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../../vectors/receipts/upgrade"));
-    for name in ["safe-over-limit", "safe-delegate-call", "mixed-cluster", "both-versions"] {
+    for name in [
+        "safe-over-limit",
+        "safe-delegate-call",
+        "mixed-cluster",
+        "both-versions",
+        "top-up-over-limit",
+        "top-up-mixed",
+        "bitcoin-gain-over-limit",
+        "bitcoin-gain-mixed",
+    ] {
         let mut receipt = Receipt::read(&dir.join(format!("{name}.json"))).expect(name);
         receipt.check().expect(name);
-        // Version 1 must be present exactly if it was used beside version 2.
+        // An older summary must be present exactly if it was used beside a newer one.
         receipt.lines_v1 = receipt.lines_v1.is_none().then(|| receipt.lines.clone());
         assert_eq!(receipt.check().expect_err(name).part, "lines");
     }
