@@ -115,7 +115,10 @@ fn a_renewal_that_lifts_no_ban_has_one_text() {
         ("pair_setups: renewed", "pair_setups: fresh"),
         ("pair_setups: renewed", "pair_setups: kept"),
         ("pair_setups: renewed", "pair_setups: other"),
-        ("line: no ban on a poisoned pair is lifted\n", ""),
+        (
+            "line: no ban on a poisoned pair is lifted, unless a restored node has forgotten it\n",
+            "",
+        ),
         ("2f72656e65776564\n", "0808080808080808\n"),
         ("ecdsa", "ed25519"),
     ] {

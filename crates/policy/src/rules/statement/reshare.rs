@@ -148,7 +148,10 @@ impl Plan {
             lines.push("all pairs of nodes make new pair setups".to_owned());
         }
         if PairSetups::of(self) == PairSetups::Renewed {
-            lines.push("no ban on a poisoned pair is lifted".to_owned());
+            lines.push(
+                "no ban on a poisoned pair is lifted, unless a restored node has forgotten it"
+                    .to_owned(),
+            );
         }
         lines.push("public keys and addresses stay as they are".to_owned());
         lines
