@@ -83,6 +83,15 @@ async fn a_test_wallet_on_a_mainnet_secret_is_refused_unless_it_is_in_force() {
     }
     assert_output(&run(dir, "key address rehearsal"), 0, "cannot get a wallet on solana:mainnet");
 
+    // Signers of a further mainnet wallet on that key are warned too.
+    expect_exit(&run(dir, "policy edit more.toml --no-editor"), 0);
+    let draft = fs::read_to_string(dir.join("more.toml")).expect("the draft");
+    let savings = wallet("mainnet", &real).replace("'mainnet'", "'savings'");
+    let savings = savings.replace("kinds =", "path = 'm/1'\nkinds =");
+    fs::write(dir.join("more.toml"), draft + &savings).expect("a file");
+    let line = format!("policy sign more.toml --yes --out more.policy {}", signer("alice"));
+    assert_output(&run(dir, &line), 0, CONFLICT);
+
     // The warning outlasts the main wallet.
     assert_output(&run(dir, "policy lint next.toml --strict"), 11, CONFLICT);
     let both = fs::read_to_string(dir.join("next.toml")).expect("the policy");

@@ -38,7 +38,8 @@ pub(super) async fn lint(context: &Context, document: &Document) -> (Vec<Advice>
     (conflicts(document, &history, &keys.unwrap_or_default()), is_complete)
 }
 
-/// Returns the warnings for the signers of a version that adds or changes a test network's wallet.
+/// Returns the warnings for the signers of a version that adds or changes a wallet, and has one on
+/// a test network. A key may always return to its main network, so only this warning covers that.
 pub(super) async fn warnings(
     context: &Context,
     old: Option<&Document>,
@@ -46,10 +47,8 @@ pub(super) async fn warnings(
 ) -> Vec<String> {
     let is_kept =
         |wallet: &Wallet| old.and_then(|old| old.wallets().get(&wallet.id)) == Some(wallet);
-    let changed = new.wallets().values().filter(|wallet| !is_kept(wallet));
-    let changed =
-        Vec::from_iter(changed.filter_map(|wallet| Some((wallet, main_network_of(wallet.chain)?))));
-    if changed.is_empty() {
+    let wallets = || new.wallets().values();
+    if wallets().all(is_kept) || wallets().all(|wallet| main_network_of(wallet.chain).is_none()) {
         return Vec::new();
     }
 
@@ -59,8 +58,10 @@ pub(super) async fn warnings(
         Vec::from_iter(conflicts(new, &history, &keys).iter().map(Advice::to_string));
 
     // An imported key may also hold funds at addresses that no policy names.
-    for (wallet, main) in changed {
-        if keys.iter().any(|key| key.imported && *key.key_id == wallet.key_id) {
+    for wallet in wallets().filter(|wallet| !is_kept(wallet)) {
+        if let Some(main) = main_network_of(wallet.chain)
+            && keys.iter().any(|key| key.imported && *key.key_id == wallet.key_id)
+        {
             warnings.push(format!(
                 "wallet {} has an imported key, and its signatures are also valid on {main}; confirm that the key holds no real funds",
                 wallet.id
