@@ -82,7 +82,7 @@ fn unbreakable_parts(line: &str) -> Vec<String> {
         let max_flag_width = MAX_OPTION_WIDTH.saturating_sub(word.len());
         match parts.last_mut() {
             Some(part) if is_quoted || (is_value && part.len() <= max_flag_width) => {
-                part.push_str(word)
+                part.push_str(word);
             }
             _ => parts.push(word.to_owned()),
         }
