@@ -146,8 +146,15 @@ def isClassifiedTightening : Bool :=
   c.addsNoPrincipal && c.keepsRejecters && c.addsNoMember && c.narrowsWallets &&
     c.narrowsAllowlist && c.narrowsRules c.stableMode
 
+/-- Returns whether every Bitcoin wallet keeps its deposit addresses, whose gains limits count. -/
+def keepsCountedAddresses : Bool :=
+  c.new.wallets.all fun new =>
+    new.chain ∉ c.chains.bitcoinChains || new.hasChildren ||
+      !(c.old.wallet? new.id).any (·.hasChildren)
+
 /-- Returns whether `check_tightening` fails. From schema 3, the two modes are equal. -/
-def isRefused : Bool := c.isClassifiedTightening && !c.narrowsRules c.submissionMode
+def isRefused : Bool :=
+  c.isClassifiedTightening && !(c.narrowsRules c.submissionMode && c.keepsCountedAddresses)
 
 /-- Returns whether a newly submitted version is accepted as a tightening. -/
 def isTightening : Bool := c.isClassifiedTightening && !c.isRefused

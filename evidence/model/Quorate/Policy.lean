@@ -34,6 +34,8 @@ structure Chains where
   wrappedAssets : List Asset
   paymentKinds : List Kind
   builtIns : List BuiltIn
+  /-- The chains on which a former deposit address is a change address. -/
+  bitcoinChains : List Chain := []
 
 /-- A key of a rule's match. An absent key matches everything. -/
 abbrev Filter (α : Type) := Option (List α)

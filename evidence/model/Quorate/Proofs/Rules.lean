@@ -41,7 +41,7 @@ theorem of {old new : Policy} (tightening : Change.isTightening ⟨q.chains, old
   simp only [Change.isRefused, classified, Bool.true_and, Bool.not_not, Change.narrowsRules,
     Bool.and_eq_true, List.all_eq_true] at rules
   simp only [Change.isClassifiedTightening, Bool.and_eq_true, and_assoc] at classified
-  have ⟨⟨_, _⟩, _⟩ := rules
+  have ⟨⟨_, _⟩, _⟩ := rules.1
   have ⟨_, _, _, _, _, _⟩ := classified
   constructor <;> first | assumption | rfl
 

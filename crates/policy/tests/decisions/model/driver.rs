@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::fixture::Fixture;
 use super::outcome::{ChangeClass, Outcome};
-use super::payload::{evm, solana};
+use super::payload::{bitcoin, evm, solana};
 use super::policy::PolicySpec;
 use super::request::Scenario;
 use crate::decisions::support::wallet_key;
@@ -109,7 +109,9 @@ fn chains() -> Value {
         }
     }
     let Fixture { chain, other_chain, .. } = solana::fixture();
+    let bitcoin = bitcoin::fixture();
     json!({
+        "bitcoinChains": [bitcoin.chain, bitcoin.other_chain],
         "solanaChains": [chain, other_chain],
         "solanaAddresses": names(&addresses),
         "derivedAddresses": names(&derived),
