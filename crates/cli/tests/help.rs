@@ -1,4 +1,5 @@
 //! Every subcommand has a description, examples and documented arguments, which fit a terminal.
+#![cfg(test)]
 
 use cli::args::command;
 use quorate_node_cli::help::fit;
