@@ -56,6 +56,9 @@ pub struct Proposal {
     pub attempt: Attempt,
     /// Whether all pairs of the new committee make new pair setups. Keys without pair setups ignore
     /// it. To renew many keys of one committee, ask for it with the first only.
+    ///
+    /// A reshare heals the theft of an ECDSA share only if the setups are renewed too: with a
+    /// member's stolen setup, its peer learns that member's new share from one signature.
     pub fresh_pairs: bool,
     /// 32 fresh bytes, never used before.
     pub request_id: RequestId,
