@@ -18,8 +18,8 @@ use crate::rules::document::units::format::network_unit_among;
 /// The rules by which outflows are counted. Requests are always signed under `Current`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Counting {
-    /// Those of builds up to 0.1.5, for their receipts: no address of the key counts in a raw
-    /// request, and nothing of this module applies.
+    /// The counting of builds up to 0.1.5, for their receipts. It exempts raw top-ups, and skips
+    /// [`add_outflows`].
     #[cfg_attr(quorate_node_only, expect(dead_code, reason = "nodes verify no receipts"))]
     Superseded,
     Current,

@@ -1,7 +1,7 @@
 //! Keeps the keys of a main network apart from those of its test networks.
 //!
-//! Where a signature does not name its network, no new wallet joins the two through a key: at any
-//! path, under any key id, in this version or an earlier one.
+//! A new wallet may not share a secret key between a main network and a test network whose
+//! signatures are valid on both. The check covers every path, key id and earlier policy version.
 //!
 //! Only a version's direct submission is checked. Earlier releases accepted such wallets, and
 //! parties know different keys, so refusing a stored, certified or attested version would fork the
