@@ -37,3 +37,12 @@ pub const LACKING_NODES: &str = "quorate-lacking-nodes";
 
 /// The [frame version](crate::versions) that adds `pair_setups: renewed` to reshare statements.
 pub const PAIR_RENEWAL: u32 = 14;
+
+/// The [frame version](crate::versions) from which a node lists its transfers and attempts.
+pub const COPY_INDEX: u32 = 14;
+
+/// The most entries that one page of that list covers.
+pub const COPY_PAGE_ENTRIES: usize = 128;
+
+/// The reason code of a relearnt transfer that gets no attempt until its initiator repeats it.
+pub const AWAITS_REPETITION: &str = "awaits_repetition";

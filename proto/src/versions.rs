@@ -7,7 +7,7 @@ use core::fmt;
 
 use thiserror::Error;
 
-use crate::internal::PAIR_RENEWAL;
+use crate::internal::{COPY_INDEX, PAIR_RENEWAL};
 
 /// The version of every greeting. A peer that announces no version supports only this one.
 pub const GREETING: u32 = 1;
@@ -84,6 +84,7 @@ const ADDED: &[(u32, &str)] = &[
     ),
     (CERTIFICATES, "new policy versions, which need the nodes' votes, and relearning transfers"),
     (PAIR_RENEWAL, "renewing pair setups by default in refreshes and reshares"),
+    (COPY_INDEX, "relearning transfers for which no backend has asked"),
 ];
 
 /// Returns the features that are unavailable with a peer whose highest version is `version`.
@@ -212,7 +213,7 @@ mod tests {
     #[test]
     fn no_feature_is_disabled_at_the_highest_version() {
         assert_eq!(off_at(Versions::OURS.highest()).count(), 0);
-        assert_eq!(off_at(GREETING).count(), 14);
+        assert_eq!(off_at(GREETING).count(), 15);
     }
 
     #[test]

@@ -45,7 +45,7 @@ const INTERNAL_FILES: [&str; 6] =
 const LINK_COPIES: [&str; 3] = ["NodeLink", "CoordinatorFrame", "NodeFrame"];
 
 /// The items of `link.proto` that only `internal::link` has.
-const LINK_ADDITIONS: [&str; 16] = [
+const LINK_ADDITIONS: [&str; 18] = [
     "NodeQuery",
     "NodeReply",
     "BallotQuery",
@@ -54,6 +54,8 @@ const LINK_ADDITIONS: [&str; 16] = [
     "SigningCapacity",
     "HistoryQuery",
     "TransferHistory",
+    "CopyCursor",
+    "CopyPage",
     "ChainFamilies",
     "TransferCall",
     "Close",

@@ -115,7 +115,7 @@ pub struct WaiveRound {
 /// A call that is answered by the NodeReply of the same kind, from version 13.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeQuery {
-    #[prost(oneof = "node_query::Kind", tags = "1, 2, 3")]
+    #[prost(oneof = "node_query::Kind", tags = "1, 2, 3, 4")]
     pub kind: ::core::option::Option<node_query::Kind>,
 }
 /// Nested message and enum types in `NodeQuery`.
@@ -128,11 +128,14 @@ pub mod node_query {
         Capacity(super::CapacityQuery),
         #[prost(message, tag = "3")]
         History(super::HistoryQuery),
+        /// from version 14
+        #[prost(message, tag = "4")]
+        Copies(super::CopyCursor),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeReply {
-    #[prost(oneof = "node_reply::Kind", tags = "1, 2, 3")]
+    #[prost(oneof = "node_reply::Kind", tags = "1, 2, 3, 4")]
     pub kind: ::core::option::Option<node_reply::Kind>,
 }
 /// Nested message and enum types in `NodeReply`.
@@ -145,6 +148,8 @@ pub mod node_reply {
         Capacity(super::SigningCapacity),
         #[prost(message, tag = "3")]
         History(super::TransferHistory),
+        #[prost(message, tag = "4")]
+        Copies(super::CopyPage),
     }
 }
 /// Asks for the policy version that a node holds without a certificate.
@@ -216,6 +221,33 @@ pub struct TransferHistory {
     /// false if the node may have lost any of this
     #[prost(bool, tag = "5")]
     pub is_complete: bool,
+}
+/// An entry of a node's index of transfers and attempts. As a query it asks for the entries after
+/// it, or for the first ones if the index does not have it.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CopyCursor {
+    #[prost(uint64, tag = "1")]
+    pub position: u64,
+    /// the first 8 bytes of the entry's request id, big-endian
+    #[prost(sfixed64, tag = "2")]
+    pub id_prefix: i64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CopyPage {
+    /// transfers and attempts, in the order of arrival; at most 128
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub signed_intents: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// the last entry that the page covers; absent if it covers none
+    #[prost(message, optional, tag = "2")]
+    pub last: ::core::option::Option<CopyCursor>,
+    #[prost(bool, tag = "3")]
+    pub has_more: bool,
+    /// false if the node may have lost entries after the query's cursor
+    #[prost(bool, tag = "4")]
+    pub is_complete: bool,
+    /// the version in force at the node; zero without a policy
+    #[prost(uint64, tag = "5")]
+    pub policy_version: u64,
 }
 /// The cause of a Failure, where its code does not determine the next step.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

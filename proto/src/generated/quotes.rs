@@ -9,6 +9,18 @@ pub struct RelayerReportAdditions {
     /// at most 256
     #[prost(message, repeated, tag = "101")]
     pub received: ::prost::alloc::vec::Vec<ReceivedAmount>,
+    /// at most 256
+    #[prost(message, repeated, tag = "102")]
+    pub unpaid: ::prost::alloc::vec::Vec<UnpaidRound>,
+}
+/// The conflict key that a transfer's `unpaid` entry in the same report is about.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UnpaidRound {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub transfer_id: ::prost::bytes::Bytes,
+    /// its 32-byte digest
+    #[prost(bytes = "bytes", tag = "2")]
+    pub conflict_key: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QuoteQuery {

@@ -146,6 +146,9 @@ impl Components {
             node_query::Kind::History(query) => {
                 node_reply::Kind::History(self.state.lock().history(&query, now)?)
             }
+            node_query::Kind::Copies(cursor) => {
+                node_reply::Kind::Copies(self.state.lock().copies_after(cursor, now)?)
+            }
         }))
     }
 

@@ -3,6 +3,7 @@
 pub(crate) mod attempts;
 mod bindings;
 mod copies;
+mod copy_index;
 pub mod history;
 pub mod idempotency;
 pub mod intents;

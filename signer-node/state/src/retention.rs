@@ -17,7 +17,7 @@ use crate::limits::ledger::{ENTRY_RETENTION_MS, MAX_WINDOW_MS};
 use crate::rows::{Change, Table};
 
 /// Longer than any intent lives (30 days), in milliseconds.
-const INTENT_RETENTION_MS: u64 = 31 * 86_400_000;
+pub(super) const INTENT_RETENTION_MS: u64 = 31 * 86_400_000;
 
 /// Also covers the day after a transfer's expiry, in which it can still get a non-signing
 /// commitment.

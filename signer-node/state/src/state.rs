@@ -6,7 +6,9 @@ use quorate_core::id::NodeId;
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::transaction::Memory;
 use quorate_proto::clock::Now;
-use quorate_proto::internal::link::{HistoryQuery, SigningCapacity, TransferHistory};
+use quorate_proto::internal::link::{
+    CopyCursor, CopyPage, HistoryQuery, SigningCapacity, TransferHistory,
+};
 
 use crate::effects::{Capacity, Effects};
 use crate::governance::Governance;
@@ -87,6 +89,16 @@ impl<S> State<S> {
         let mut history = self.requests.history(&self.limits, query, now)?;
         history.is_complete &= self.knows_all_keys(now);
         Ok(history)
+    }
+
+    /// Returns one page of the transfers and attempts that this node has seen after a cursor.
+    pub fn copies_after(&self, cursor: CopyCursor, now: Now) -> Result<CopyPage, Refusal> {
+        let mut page = self.requests.copies_after(&self.limits, cursor, now)?;
+        page.is_complete &= self.knows_all_keys(now);
+        if let Ok(policy) = self.governance.active(&now) {
+            page.policy_version = policy.document().version();
+        }
+        Ok(page)
     }
 
     /// Returns whether this node can confirm that no other request has this one's idempotency key,

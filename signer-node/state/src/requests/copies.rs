@@ -12,8 +12,9 @@
 use quorate_policy::intent::SignedIntent;
 use quorate_policy::internal::transfers::{MAX_ROUNDS, round_id};
 use quorate_proto::clock::Now;
+use quorate_proto::internal::COPY_PAGE_ENTRIES;
 use quorate_proto::internal::cause::Cause;
-use quorate_proto::internal::link::{HistoryQuery, TransferHistory};
+use quorate_proto::internal::link::{CopyCursor, CopyPage, HistoryQuery, TransferHistory};
 use sha2::{Digest as _, Sha256};
 
 use super::Requests;
@@ -21,6 +22,7 @@ use super::bindings::Binding;
 use super::idempotency::{hash_key, key_digest};
 use crate::limits::LimitState;
 use crate::refusal::Refusal;
+use crate::retention::INTENT_RETENTION_MS;
 use crate::rows::{Change, Table};
 
 /// The most attempts that are kept for one transfer.
@@ -28,6 +30,9 @@ const SLOTS: u8 = 128;
 
 /// The most bytes of attempts in one answer. A coordinator admits 1.5 MiB for a transfer.
 const MAX_ANSWER_BYTES: usize = 2_560 << 10;
+
+/// A page of the index ends with the copy at which it reaches this size.
+const PAGE_BYTES: usize = 256 << 10;
 
 #[derive(Clone, Copy)]
 enum RowKind {
@@ -74,6 +79,39 @@ impl Requests {
 
     fn copy(&self, kind: RowKind, name: &[u8; 32]) -> Result<Option<Vec<u8>>, Refusal> {
         Ok(self.disk.lookup(Table::Entries, &kind.key(name))?)
+    }
+
+    /// Returns the copies that follow a cursor in the [index](super::copy_index).
+    pub(crate) fn copies_after(
+        &self,
+        limits: &LimitState,
+        cursor: CopyCursor,
+        now: Now,
+    ) -> Result<CopyPage, Refusal> {
+        let index = &self.intents.copy_index;
+        let kept_from_ms = now.wall_ms.saturating_sub(INTENT_RETENTION_MS);
+        let is_complete = index.contains(cursor) || limits.unknown_until_ms(now) <= kept_from_ms;
+        let mut page = CopyPage { is_complete, ..CopyPage::default() };
+
+        let mut bytes = 0_usize;
+        for (count, entry) in index.after(cursor).enumerate() {
+            if count == COPY_PAGE_ENTRIES || bytes >= PAGE_BYTES {
+                page.has_more = true;
+                break;
+            }
+            page.last = Some(entry.cursor());
+
+            // Retries and cancellations have no copy.
+            let copy = match self.copy(RowKind::Attempt, &entry.id)? {
+                None => self.copy(RowKind::Transfer, &entry.key)?,
+                attempt => attempt,
+            };
+            if let Some(copy) = copy {
+                bytes = bytes.saturating_add(copy.len());
+                page.signed_intents.push(copy.into());
+            }
+        }
+        Ok(page)
     }
 
     /// Returns the transfer that has the idempotency key in a query, with its attempts.

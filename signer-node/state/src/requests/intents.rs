@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sha2::{Digest as _, Sha256};
 
 use super::bindings::{Binding, Bindings};
+use super::copy_index::CopyIndex;
 use crate::codec::{Malformed, Reader, Writer};
 use crate::rows::{Change, Table};
 
@@ -92,6 +93,8 @@ pub struct Intents {
     /// The takeover count of each request when this node was last asked to sign it.
     turns: BTreeMap<[u8; 32], u32>,
     bindings: Bindings,
+    /// Keeps its entries after their intents have expired.
+    pub(super) copy_index: CopyIndex,
 }
 
 impl Intents {
@@ -112,7 +115,11 @@ impl Intents {
                 self.by_key.entry(seen.key).or_insert(seen.intent);
                 self.by_expiry.insert((seen.expires_ms, seen.intent));
                 self.seen.entry(seen.intent).or_insert_with(|| {
-                    self.raw = self.raw.saturating_add(seen.is_raw.into());
+                    if seen.is_raw {
+                        self.raw = self.raw.saturating_add(1);
+                    } else {
+                        self.copy_index.push(&seen);
+                    }
                     seen
                 });
             }
