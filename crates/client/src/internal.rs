@@ -32,6 +32,12 @@ pub fn transfers(client: &Client) -> TransfersClient<Channel> {
     client.transfers_api()
 }
 
+/// Returns whether a relearnt transfer gets no attempt until its initiator submits it again.
+#[must_use]
+pub fn awaits_repetition(status: &crate::TransferStatus) -> bool {
+    status.reasons.iter().any(|reason| reason.code == quorate_proto::internal::AWAITS_REPETITION)
+}
+
 /// Returns a client on the same connection that does not verify closings.
 #[must_use]
 pub fn without_node_pins(client: &Client) -> Client {

@@ -154,6 +154,8 @@ pub(crate) struct Job {
     pub(crate) is_unsignable: bool,
     /// Whether the nodes may have signed attempts for which a restored coordinator has no signature.
     pub(crate) has_lost_signature: bool,
+    /// Whether it was relearnt after a restore, and keeps its conflict key until it is repeated.
+    pub(crate) awaits_repetition: bool,
     /// The conflict key that the first attempt has fixed.
     pub(crate) conflict_key: Option<Digest>,
     /// The attempts of this round, oldest first. The jobs of a batch share them.

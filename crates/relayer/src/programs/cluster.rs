@@ -182,13 +182,6 @@ impl Cluster {
         }
     }
 
-    /// Returns whether the wallet's key has signed an attempt's transaction.
-    pub(crate) async fn is_signed(&self, attempt: &SignedIntent) -> bool {
-        let Ok(prepared) = Prepared::from_bytes(&attempt.encode()) else { return false };
-        let Ok(status) = self.client.status(prepared.id()).await else { return false };
-        self.client.accept(status).await.is_ok()
-    }
-
     pub(crate) async fn report(
         &self,
         transfers: Vec<v1::ChainReport>,

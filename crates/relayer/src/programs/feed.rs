@@ -17,7 +17,10 @@ use quorate_policy::{
         transfers::{MAX_ROUNDS, RoundEnd, TransferIntent, authenticate, fee_cap},
     },
 };
-use quorate_proto::{internal::states::TransferState, v1};
+use quorate_proto::{
+    internal::{AWAITS_REPETITION, states::TransferState},
+    v1,
+};
 
 use crate::programs::{
     cluster::{Cluster, RETRY_PAUSE},
@@ -32,6 +35,8 @@ const MIN_INTERVAL: Duration = Duration::from_millis(50);
 const POLICY_INTERVAL: Duration = Duration::from_secs(10);
 /// The interval of polls for all open transfers, which repair a missed change or a lost report.
 const FULL_INTERVAL: Duration = Duration::from_secs(30);
+/// The most transfers that are held back until the last page of a poll.
+const MAX_DEFERRED: usize = 100_000;
 /// The reason code of a transfer that accepts no more attempts.
 const TRANSFER_CLOSED: &str = "transfer_closed";
 /// The reason code of a transfer with an attempt whose signature the coordinator has lost.
@@ -49,6 +54,7 @@ pub(crate) struct TransferUpdate {
     /// Whether it accepts no more attempts for another reason than its expiry.
     pub(crate) is_stopped: bool,
     pub(crate) has_lost_signature: bool,
+    pub(crate) awaits_repetition: bool,
     pub(crate) ended: Vec<RoundEnd>,
     /// Oldest first.
     pub(crate) attempts: Vec<ListedAttempt>,
@@ -61,9 +67,6 @@ pub(crate) struct ListedAttempt {
     pub(crate) attempt: SignedAttempt,
     /// The hash that the coordinator states, if it says that the attempt is signed.
     pub(crate) hash: Option<String>,
-    /// Whether the policy in force has the keys of its relayer and initiators. After a change of
-    /// keys it does not, and the attempt can still be paid.
-    pub(crate) is_authentic: bool,
 }
 
 impl TransferUpdate {
@@ -88,8 +91,7 @@ impl TransferUpdate {
                 && attempt.payload.claims.iter().any(|claim| claim.transfer == transfer);
             let hash =
                 (wire.state() == v1::RequestState::Released).then_some(wire.transaction_hash);
-            let is_authentic = is_own && authenticate(policy, &attempt.intent);
-            is_own.then_some(ListedAttempt { attempt, hash, is_authentic })
+            is_own.then_some(ListedAttempt { attempt, hash })
         });
 
         let ended = status.round_ends.iter().map(|end| RoundEnd::decode(end).ok());
@@ -97,6 +99,7 @@ impl TransferUpdate {
         Some(Self {
             is_stopped: has_reason(TRANSFER_CLOSED) && !has_reason(Code::Expired.as_str()),
             has_lost_signature: has_reason(SIGNATURE_LOST),
+            awaits_repetition: has_reason(AWAITS_REPETITION),
             attempts: attempts.collect(),
             ended: ended.collect::<Option<_>>()?,
             fee_cap: fee_cap(wallet, &payment).min(wallet.max_fee),
@@ -140,6 +143,8 @@ pub(crate) struct Feed {
     policy_fetched: Instant,
     full_polled: Instant,
     is_failing: bool,
+    /// The transfers without attempts on the earlier pages of a poll for all open ones.
+    deferred: Vec<TransferUpdate>,
 }
 
 impl Feed {
@@ -159,6 +164,7 @@ impl Feed {
             policy_fetched: now,
             full_polled: now,
             is_failing: false,
+            deferred: Vec::new(),
         }
     }
 
@@ -191,6 +197,7 @@ impl Feed {
     fn restart(&mut self) {
         self.query.changed_since_ms = 0;
         self.query.page = Default::default();
+        self.deferred.clear();
         self.full_polled = Instant::now();
     }
 
@@ -235,6 +242,19 @@ impl Feed {
                 "ignored transfers that are malformed or do not match the policy"
             );
         }
+
+        let updates = if was_full { self.defer_unstarted(updates) } else { updates };
         Ok(Page { updates, is_standby: false })
+    }
+
+    /// Moves the transfers without attempts to the end of the last page. A relayer with an empty
+    /// journal thus knows every conflict key in use before it chooses one.
+    fn defer_unstarted(&mut self, mut updates: Vec<TransferUpdate>) -> Vec<TransferUpdate> {
+        let is_unstarted = |update: &mut TransferUpdate| update.attempts.is_empty();
+        self.deferred.extend(updates.extract_if(.., is_unstarted));
+        if self.query.page.is_empty() || self.deferred.len() > MAX_DEFERRED {
+            updates.append(&mut self.deferred);
+        }
+        updates
     }
 }

@@ -174,7 +174,7 @@ fn job_of(update: &TransferUpdate, round: u8) -> Option<Job> {
     let id = update.transfer.digest();
     let mut conflict_key = None;
     let mut attempts: Vec<Arc<AttemptRecord>> = Vec::new();
-    for ListedAttempt { attempt, hash, .. } in &update.attempts {
+    for ListedAttempt { attempt, hash } in &update.attempts {
         let mut claims = attempt.payload.claims.iter();
         let claim = claims.find(|claim| claim.transfer.digest() == id && claim.round() == round);
         if claim.is_some_and(|it| *conflict_key.get_or_insert(it.conflict_key) == it.conflict_key) {
@@ -199,6 +199,7 @@ fn job_of(update: &TransferUpdate, round: u8) -> Option<Job> {
         is_stopped: update.is_stopped,
         is_unsignable: false,
         has_lost_signature: false,
+        awaits_repetition: false,
         conflict_key: Some(conflict_key?),
         attempts,
         earlier_attempts: Vec::new(),
@@ -285,11 +286,8 @@ mod tests {
 
     fn retried() -> TransferUpdate {
         let retry = RoundEnd::Retry(fixtures::transfer());
-        let listed = |ended, key| ListedAttempt {
-            attempt: fixtures::attempt(ended, key),
-            hash: None,
-            is_authentic: false,
-        };
+        let listed =
+            |ended, key| ListedAttempt { attempt: fixtures::attempt(ended, key), hash: None };
         TransferUpdate {
             transfer: fixtures::transfer(),
             payment: Arc::new(fixtures::payment(Asset::Native)),
@@ -298,6 +296,7 @@ mod tests {
             may_attempt: false,
             is_stopped: true,
             has_lost_signature: false,
+            awaits_repetition: false,
             ended: vec![retry.clone()],
             attempts: vec![listed(Vec::new(), 1), listed(vec![retry], 2)],
             report: None,

@@ -80,6 +80,10 @@ impl Slot<'_> {
         self.job.is_some_and(|job| job.is_stopped)
     }
 
+    pub(super) fn awaits_repetition(&self) -> bool {
+        self.job.is_some_and(|job| job.awaits_repetition)
+    }
+
     /// Returns whether its job will get no further signature, and no other request holds the nonce.
     pub(super) fn is_dead(&self) -> bool {
         let conflict = AttemptState::Refused { is_conflict: true };
@@ -106,12 +110,22 @@ impl Slot<'_> {
 /// Returns the held nonces from `mined` on.
 pub(super) fn slots(sender: Sender, work: &Workload, mined: u64) -> BTreeMap<u64, Slot<'_>> {
     let mut slots: BTreeMap<u64, Slot<'_>> = BTreeMap::new();
-    let jobs = work.jobs.iter().filter(|job| sender.nonce_of(job).is_some());
-    let attempts = jobs.flat_map(|job| job.attempts.iter().map(move |it| (Some(job), it)));
+    let mut jobs = Vec::from_iter(work.jobs.iter().filter(|job| sender.nonce_of(job).is_some()));
+    // After a restore, two jobs can have one nonce. It belongs to the one that may be signed.
+    jobs.sort_by_key(|job| {
+        let is_unsigned = job.attempts.iter().all(|attempt| attempt.signed().is_none());
+        (is_unsigned, !job.has_lost_signature)
+    });
+
+    let attempts =
+        jobs.into_iter().flat_map(|job| job.attempts.iter().map(move |it| (Some(job), it)));
     for (job, record) in attempts.chain(work.cancellations.iter().map(|it| (None, it))) {
         let transaction = UnsignedTransaction::decode(&record.transaction);
         if let Some(transaction) = transaction.filter(|it| it.nonce >= mined) {
             let slot = slots.entry(transaction.nonce).or_default();
+            if slot.job.zip(job).is_some_and(|(holder, job)| holder.id != job.id) {
+                continue;
+            }
             slot.job = slot.job.or(job);
             slot.attempts.push((record, transaction));
         }
@@ -180,6 +194,11 @@ impl NonceHistory {
         range: std::ops::Range<u64>,
     ) -> Vec<u64> {
         range.filter(|it| !slots.contains_key(it) && !self.taken.contains_key(it)).collect()
+    }
+
+    /// Has the age of a gap counted from the next step.
+    pub(super) fn restart_gap(&mut self, nonce: u64) {
+        self.gaps.remove(&nonce);
     }
 
     /// Returns the nonces in a range that have no signed transaction although a higher one in it has,

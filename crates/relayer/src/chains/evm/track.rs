@@ -26,6 +26,10 @@ use crate::chains::{
     rpc::{ErrorClass, RpcError},
 };
 
+/// The most searches in one step for transactions whose signature a restore has lost. Each takes
+/// dozens of calls, and an empty store relearns a month of transfers.
+const MAX_LOST_SEARCHES: usize = 16;
+
 /// The effect of the transaction that used a round's nonce.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Effect {
@@ -129,6 +133,13 @@ impl RoundReceipts {
         AccountHead { height, mined }: AccountHead,
         jobs: &[Job],
     ) {
+        // Jobs whose search has failed take turns after the others.
+        let mut jobs = Vec::from_iter(jobs);
+        jobs.sort_by_key(|job| {
+            self.unresolved.get(&(job.id, job.round)).map(|(height, _)| *height)
+        });
+
+        let mut lost_searches = 0..MAX_LOST_SEARCHES;
         let mut searches = Vec::new();
         for job in jobs {
             let round = (job.id, job.round);
@@ -143,6 +154,9 @@ impl RoundReceipts {
             let is_searched = last
                 .is_some_and(|(at, it)| *at == height && it.problem == Problem::ConflictKeyUsed);
             if self.progress(job).is_none() && !is_searched {
+                if job.has_lost_signature && lost_searches.next().is_none() {
+                    continue;
+                }
                 let cancellations = self.cancellations.iter().filter(|it| it.0 == nonce);
                 let hints: Vec<B256> = cancellations.map(|(_, hash)| *hash).collect();
                 searches

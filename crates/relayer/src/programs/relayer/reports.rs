@@ -15,7 +15,7 @@ use quorate_proto::{
 };
 use tokio::sync::Notify;
 
-use super::worker::take_received;
+use super::worker::{take_received, take_unpaid};
 use crate::programs::cluster::{Cluster, RETRY_PAUSE};
 
 const LOG_TARGET: &str = "quorate_relayer::reports";
@@ -85,7 +85,8 @@ impl ReportQueue {
 
             let mut entries = transfers.clone();
             let received = entries.iter_mut().filter_map(take_received).collect();
-            let additions = RelayerReportAdditions { quotes, received };
+            let unpaid = entries.iter_mut().filter_map(take_unpaid).collect();
+            let additions = RelayerReportAdditions { quotes, received, unpaid };
             match cluster.report(entries, balances.clone(), &additions).await {
                 Ok(()) => {}
                 Err(error @ Error::Retry(_)) => return Err(error),

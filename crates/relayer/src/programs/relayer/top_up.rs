@@ -1,8 +1,8 @@
 //! Sends gas from a wallet's main address to a deposit address, as an ordinary transfer.
 
 use quorate_client::{
-    Client, Error, Fix, RequestId, Transfer, TransferState, TransferStatus,
-    internal::{default_fee_cap, policy_wallet, recent_quote},
+    Client, Error, Fix, Prepared, RequestId, Transfer, TransferState, TransferStatus,
+    internal::{awaits_repetition, default_fee_cap, policy_wallet, recent_quote},
 };
 use quorate_policy::{
     amount::Amount,
@@ -82,6 +82,11 @@ impl GasStation {
                         || has_problem(&status, Problem::ConflictKeyUsed);
                     earlier.push((has_no_pause, status.updated_ms));
                     last = status.detail;
+                }
+                // The transfer still lacks gas, so a relearnt top-up is still wanted.
+                Ok(status) if awaits_repetition(&status) => {
+                    client.submit_transfer(&Prepared::from_bytes(&status.signed_intent)?).await?;
+                    return Ok(TopUp::Pending);
                 }
                 Ok(status) if is_outpriced(&status) => return Ok(TopUp::Pending),
                 Ok(status) => {

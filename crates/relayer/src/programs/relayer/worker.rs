@@ -44,7 +44,10 @@ use self::{
     tasks::TaskResult,
     throttle::Throttle,
 };
-pub(crate) use self::{report::take_received, state::record_of};
+pub(crate) use self::{
+    report::{take_received, take_unpaid},
+    state::record_of,
+};
 use crate::{
     chains::{
         configured::OpenAccount,

@@ -35,8 +35,17 @@ impl Planner {
 
         let range = step.head.mined..self.window_end(step.head);
         let window_end = range.end;
-        let gaps = self.history.gaps(range, now_ms).clone().into_iter();
-        let gaps = gaps.filter(|(nonce, since_ms)| {
+        let mut gaps = self.history.gaps(range, now_ms).clone();
+
+        // A relearnt transfer keeps its nonce, and gets the whole wait once it has been repeated.
+        let is_kept = |nonce: &u64| step.slots.get(nonce).is_some_and(Slot::awaits_repetition);
+        let mut uncancelled: Vec<u64> = gaps.keys().copied().filter(is_kept).collect();
+        for nonce in &uncancelled {
+            gaps.remove(nonce);
+            self.history.restart_gap(*nonce);
+        }
+
+        let gaps = gaps.into_iter().filter(|(nonce, since_ms)| {
             let is_released = self.history.is_released(step.slots, *nonce)
                 && now_ms.saturating_sub(*since_ms) >= to_ms(self.settings.replace_after);
             let is_dead = step.slots.get(nonce).is_some_and(Slot::is_dead);
@@ -45,10 +54,10 @@ impl Planner {
         let mut nonces: Vec<u64> = gaps.map(|(nonce, _)| nonce).collect();
 
         // The attempt of a stopped transfer may be withheld, so a refused cancellation can leave a gap.
-        let uncancelled = step.slots.iter().filter(|(_, slot)| {
+        let refused = step.slots.iter().filter(|(_, slot)| {
             slot.is_stopped() && !slot.is_cancelled() && slot.cancellations().next().is_some()
         });
-        let mut uncancelled: Vec<u64> = uncancelled.map(|(nonce, _)| *nonce).collect();
+        uncancelled.extend(refused.map(|(nonce, _)| *nonce));
         if !nonces.is_empty() || !uncancelled.is_empty() {
             let pending = step.reader.nonce(BlockNumberOrTag::Pending).await?;
             nonces.retain(|nonce| *nonce >= pending);
@@ -80,11 +89,17 @@ impl Planner {
 
         // A nonce beyond the window comes from an earlier or hostile instance.
         let gap = first_gap.unwrap_or(window_end);
+        let holder = step.slots.get(&gap).and_then(|slot| slot.job);
+        let relearnt = holder.filter(|job| job.awaits_repetition);
         for (nonce, slot) in step.slots.range(gap..) {
             let Some(job) = slot.job else { continue };
-            let detail = match first_gap {
-                Some(gap) => format!("nonce {gap} is unused; it must be sent or cancelled"),
-                None => {
+            let detail = match (first_gap, relearnt) {
+                (Some(gap), Some(relearnt)) => format!(
+                    "nonce {gap} belongs to the relearnt transfer {}; repeat or cancel that one",
+                    hex::encode(relearnt.id)
+                ),
+                (Some(gap), None) => format!("nonce {gap} is unused; it must be sent or cancelled"),
+                (None, _) => {
                     format!("its nonce is {nonce}, and the account's next is {}", step.head.mined)
                 }
             };

@@ -3,7 +3,7 @@
 use quorate_policy::amount::Amount;
 use quorate_proto::{
     internal::{
-        quotes::ReceivedAmount,
+        quotes::{ReceivedAmount, UnpaidRound},
         states::{ReportOutcome, Stateful as _, TransferState},
     },
     v1,
@@ -45,12 +45,14 @@ pub(super) fn blocked(job: &Job, problem: Option<Problem>, detail: &str) -> v1::
     }
 }
 
-/// Returns the last report of a round that the chain has settled.
+/// Returns the last report of a round that the chain has settled. An unpaid one keeps its conflict
+/// key in `detail`, so that the journal stores both.
 pub(super) fn settled(job: &Job) -> Option<v1::ChainReport> {
     match &job.progress {
         Progress::Final(inclusion) => Some(in_block(job, ReportOutcome::Final, inclusion)),
         Progress::Unpaid(problem, inclusion) => Some(v1::ChainReport {
             problem: problem.as_str().to_owned(),
+            detail: job.conflict_key.map(hex::encode).unwrap_or_default(),
             ..in_block(job, ReportOutcome::Unpaid, inclusion)
         }),
         Progress::Pending | Progress::Used | Progress::Included(_) => None,
@@ -74,6 +76,15 @@ pub(crate) fn take_received(report: &mut v1::ChainReport) -> Option<ReceivedAmou
         amount: std::mem::take(&mut report.detail),
         amount_text: String::new(),
     })
+}
+
+/// Removes the conflict key that [`settled`] has added, and returns it in the form that is sent.
+pub(crate) fn take_unpaid(report: &mut v1::ChainReport) -> Option<UnpaidRound> {
+    if !report.is(ReportOutcome::Unpaid) || report.detail.is_empty() {
+        return None;
+    }
+    let conflict_key = hex::decode(std::mem::take(&mut report.detail)).ok()?.into();
+    Some(UnpaidRound { transfer_id: report.transfer_id.clone(), conflict_key })
 }
 
 /// Returns the obstacle of an open round.

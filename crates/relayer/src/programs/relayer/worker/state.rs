@@ -55,6 +55,7 @@ pub(super) struct OpenTransfer {
     is_closed: bool,
     is_stopped: bool,
     has_lost_signature: bool,
+    awaits_repetition: bool,
     /// Whether a limit has denied the account's latest cancellation since it was stopped.
     is_cancellation_denied: bool,
     /// The state that the coordinator shows.
@@ -148,6 +149,7 @@ impl OpenTransfer {
             is_closed: false,
             is_stopped: false,
             has_lost_signature: false,
+            awaits_repetition: false,
             is_cancellation_denied: false,
             state: None,
             ended: Vec::new(),
@@ -220,6 +222,7 @@ impl AccountState {
         transfer.is_closed = update.is_closed();
         transfer.is_stopped = update.is_stopped;
         transfer.has_lost_signature = update.has_lost_signature;
+        transfer.awaits_repetition = update.awaits_repetition;
         let retried = update.attempts.iter().filter_map(|ListedAttempt { attempt, .. }| {
             let mut claims = attempt.payload.claims.iter();
             let round = claims.find(|claim| claim.transfer == update.transfer)?.round();
@@ -268,26 +271,28 @@ impl AccountState {
 
     /// Returns whether to fetch an attempt that the coordinator lists for a transfer: it is new and
     /// belongs to an open round, or it is said to be signed after all.
+    ///
+    /// A round keeps its conflict key, whichever relayer key made its attempts. An attempt with
+    /// another conflict key than the journal's counts only once its signature has been verified.
     pub(super) fn should_adopt(&self, listed: &ListedAttempt, id: Digest) -> bool {
-        let ListedAttempt { attempt, hash, is_authentic } = listed;
+        let ListedAttempt { attempt, hash } = listed;
         let is_signed = hash.is_some();
         if let Some((_, known)) = self.attempts.get(&attempt.intent.digest()) {
             return is_signed && matches!(known.state, AttemptState::Refused { .. });
         }
         let Some(transfer) = self.transfers.get(&id) else { return false };
         let claim = attempt.payload.claims.iter().find(|claim| claim.transfer.digest() == id);
-        (is_signed || *is_authentic)
-            && claim.is_some_and(|claim| match transfer.rounds.get(&claim.round()) {
-                Some(round) => {
-                    round.outcome.is_none()
-                        && round.attempts.len() < MAX_ATTEMPTS
-                        && (is_signed || round.conflict_key == claim.conflict_key)
-                }
-                None => {
-                    let end = transfer.ended.get(usize::from(claim.round()));
-                    !transfer.is_closed && matches!(end, None | Some(RoundEnd::Retry(_)))
-                }
-            })
+        claim.is_some_and(|claim| match transfer.rounds.get(&claim.round()) {
+            Some(round) => {
+                round.outcome.is_none()
+                    && round.attempts.len() < MAX_ATTEMPTS
+                    && (is_signed || round.conflict_key == claim.conflict_key)
+            }
+            None => {
+                let end = transfer.ended.get(usize::from(claim.round()));
+                !transfer.is_closed && matches!(end, None | Some(RoundEnd::Retry(_)))
+            }
+        })
     }
 
     /// Returns the number of attempts that wait for a signature.
@@ -410,6 +415,7 @@ impl AccountState {
             is_stopped: transfer.is_stopped,
             is_unsignable,
             has_lost_signature: transfer.has_lost_signature,
+            awaits_repetition: transfer.awaits_repetition && !is_abandoned,
             conflict_key,
             attempts,
             earlier_attempts: earlier.map(|(_, attempt)| Arc::clone(attempt)).collect(),

@@ -46,6 +46,7 @@ fn update(state: &str, ended: Vec<RoundEnd>) -> TransferUpdate {
         may_attempt: true,
         is_stopped: false,
         has_lost_signature: false,
+        awaits_repetition: false,
         ended,
         attempts: Vec::new(),
         report: None,
@@ -68,9 +69,9 @@ fn accepts(state: &AccountState, key: u8, now_ms: u64) -> bool {
     state.claims(&Draft { transaction: vec![2], number: 0, claims }, now_ms).is_some()
 }
 
-fn listed(key: u8, is_signed: bool, is_authentic: bool) -> ListedAttempt {
+fn listed(key: u8, is_signed: bool) -> ListedAttempt {
     let hash = is_signed.then(String::new);
-    ListedAttempt { attempt: attempt(Vec::new(), key), hash, is_authentic }
+    ListedAttempt { attempt: attempt(Vec::new(), key), hash }
 }
 
 fn close(state: &mut AccountState, outcome: &str) {
@@ -116,19 +117,19 @@ fn the_next_round_starts_only_after_the_earlier_one_is_unpaid() {
 fn a_key_that_another_instance_got_signed_is_tracked_but_not_extended() {
     let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
     let (id, other) = (transfer().digest(), attempt(Vec::new(), 2));
-    assert!(!state.should_adopt(&listed(2, false, true), id));
-    assert!(state.should_adopt(&listed(2, true, true), id));
+    assert!(!state.should_adopt(&listed(2, false), id));
+    assert!(state.should_adopt(&listed(2, true), id));
     state.add_attempt(other, signed());
     assert_eq!(state.jobs(NOW_MS).first().and_then(|job| job.conflict_key), Some([2; 32]));
     assert!(!accepts(&state, 1, NOW_MS) && !accepts(&state, 2, NOW_MS));
 }
 
 #[test]
-fn an_attempt_by_a_replaced_key_is_taken_over_only_if_it_is_signed() {
+fn an_empty_journal_takes_over_an_attempt_even_without_its_signature() {
     let (mut state, id) = (AccountState::default(), transfer().digest());
     state.update(&update("signed", Vec::new()));
-    assert!(state.should_adopt(&listed(1, true, false), id));
-    assert!(!state.should_adopt(&listed(1, false, false), id));
+    assert!(state.should_adopt(&listed(1, true), id));
+    assert!(state.should_adopt(&listed(1, false), id));
 }
 
 #[test]
@@ -234,7 +235,7 @@ fn a_payment_by_an_earlier_round_ends_a_round_before_its_first_attempt() {
     let mut state = with_attempt(signed());
     close(&mut state, "unpaid");
     let retried = update("approved", vec![RoundEnd::Retry(transfer())]);
-    state.update(&TransferUpdate { attempts: vec![listed(1, true, true)], ..retried });
+    state.update(&TransferUpdate { attempts: vec![listed(1, true)], ..retried });
     let job = state.jobs(NOW_MS).pop().expect("a job");
     assert_eq!((job.round, job.attempts.len(), job.earlier_attempts.len()), (1, 0, 1));
     let at = Inclusion { hash: "0x01".to_owned(), block: 1, fee: Amount::ZERO };
