@@ -12,7 +12,7 @@ use quorate_policy::{
     evaluate::{Code, Facts, Fraction, Reason, Verdict},
     governance::Installed,
     id::WalletId,
-    intent::{MAX_SIGNED, SignedIntent},
+    intent::{Intent, MAX_SIGNED, SignedIntent},
     internal::{
         SummaryVersion,
         deposit::{resolve_sender, wallet_id},
@@ -136,15 +136,7 @@ pub(crate) fn read(
         ));
     }
 
-    // The policy evaluation refuses an undecodable transaction later, with the decoder's message.
-    let own = PackageKeys(&key.package);
-    let (lines, conflict_keys) = decode_intent(document, intent, &own)
-        .map(|decoded| {
-            let lines = details(intent, &decoded, SummaryVersion::V2).details().to_vec();
-            (lines, exclusive_keys(&decoded.conflicts))
-        })
-        .unwrap_or_default();
-
+    let (lines, conflict_keys) = describe(document, intent, &key);
     Ok(Intake {
         id: RequestId::from_bytes(signed.digest()),
         bytes,
@@ -155,6 +147,20 @@ pub(crate) fn read(
         lines,
         conflict_keys,
     })
+}
+
+/// Returns the details of an intent's summary, and its conflict keys. Both are empty for an
+/// undecodable transaction, which the policy evaluation refuses later with the decoder's message.
+pub(crate) fn describe(
+    document: &Document,
+    intent: &Intent,
+    key: &Key,
+) -> (Vec<String>, Vec<[u8; 32]>) {
+    let Ok(decoded) = decode_intent(document, intent, &PackageKeys(&key.package)) else {
+        return Default::default();
+    };
+    let lines = details(intent, &decoded, SummaryVersion::V2).details().to_vec();
+    (lines, exclusive_keys(&decoded.conflicts))
 }
 
 /// The stage at which a request is evaluated.
@@ -318,18 +324,28 @@ impl Intake {
 
     /// Returns the row to store.
     pub(crate) fn row(&self, policy: &Installed, live_bound: usize) -> NewRequest {
-        let intent = self.signed.intent();
-        NewRequest {
-            id: self.id,
-            initiator: intent.initiator.clone(),
-            idempotency_key: intent.idempotency_key.clone(),
-            wallet: wallet_id(&intent.wallet).to_owned(),
-            signed_intent: self.bytes.clone(),
-            transaction: intent.raw_digest(),
-            expires_ms: intent.expires_ms,
-            lines: self.lines.clone(),
-            policy_hash: Bytes::copy_from_slice(policy.hash().as_bytes()),
-            live_bound,
-        }
+        let row = bare_row(self.id, self.signed.intent(), self.bytes.clone(), policy);
+        NewRequest { lines: self.lines.clone(), live_bound, ..row }
+    }
+}
+
+/// Returns the row of a signed intent, without a summary or a bound on the live requests.
+pub(crate) fn bare_row(
+    id: RequestId,
+    intent: &Intent,
+    signed_intent: Bytes,
+    policy: &Installed,
+) -> NewRequest {
+    NewRequest {
+        id,
+        initiator: intent.initiator.clone(),
+        idempotency_key: intent.idempotency_key.clone(),
+        wallet: wallet_id(&intent.wallet).to_owned(),
+        signed_intent,
+        transaction: intent.raw_digest(),
+        expires_ms: intent.expires_ms,
+        lines: Vec::new(),
+        policy_hash: Bytes::copy_from_slice(policy.hash().as_bytes()),
+        live_bound: usize::MAX,
     }
 }

@@ -24,9 +24,12 @@
 //!    proof that the round is unpaid, or an approved retry.
 //! 6. **A report counts only if it is the latest issued and a stored attempt supports it**, so a
 //!    late or repeated one changes nothing. `blocked` needs no attempt, and changes no state. An
-//!    attempt whose signature is lost supports any transaction hash.
+//!    attempt whose signature is lost supports any transaction hash. `unpaid` must be about the
+//!    round's own conflict key.
 //! 7. **A transfer is `approved` only after a majority of quota holders has bound its idempotency
 //!    key**, so a repetition that the nodes will refuse takes no nonce.
+//! 8. **A relearnt transfer gets no attempt until its initiator repeats it**, because the store may
+//!    have lost its cancellation too.
 //!
 //! # Transitions
 //!
@@ -40,6 +43,8 @@
 //! | `AttemptSigned` | | an earlier `blocked` report is outdated; logs the transaction hash |
 //! | `AttemptRecalled` | no other conflict key; not terminal | the round's conflict key, the ends of earlier rounds, and a lost signature |
 //! | `Recalled` | | the store has all attempts that the nodes have |
+//! | `RecalledUnasked` | | it awaits its repetition |
+//! | `Repeated` | | it no longer does |
 //! | `Reported` | invariant 6; not terminal | the outcome on the chain |
 //! | `Observed` | the round's conflict key; not terminal | with enough observers, the round is unpaid |
 //! | `RoundUnsigned` | the current round; not terminal | the round is unpaid |
@@ -61,7 +66,7 @@
 //! | the current round is reported sent | `sent` |
 //! | the current round has a signed attempt that can pay | `signed` |
 //! | stopped, and already `unknown`, or payable, or the nodes did not close it | `unknown` |
-//! | the policy allows it, and its idempotency key is bound | `approved` |
+//! | the policy allows it, it awaits no repetition, and its idempotency key is bound | `approved` |
 //! | otherwise | `waiting` |
 //!
 //! Before an event reaches the store, [`announcement`] and [`closing_run`] decide what the nodes'

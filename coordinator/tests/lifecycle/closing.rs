@@ -68,21 +68,48 @@ impl Payouts {
         (signed, status.expect("accepted").into_inner().state)
     }
 
+    async fn find(&self, query: v1::TransferQuery) -> Result<v1::TransferStatus, FailureCode> {
+        let status = TransfersClient::new(self.channel().await).get_transfer(query).await;
+        status.map(tonic::Response::into_inner).map_err(|error| Failure::from(&error).code())
+    }
+
+    /// Returns the first page of the relayer's open transfers.
+    async fn poll(&self) -> Result<Vec<v1::TransferStatus>, FailureCode> {
+        let query = v1::PollTransfersQuery { relayer: "relayer".into(), ..Default::default() };
+        let work = TransfersClient::new(self.channel().await).poll_transfers(query).await;
+        work.map(|work| work.into_inner().transfers).map_err(|error| Failure::from(&error).code())
+    }
+
+    async fn restore_without_nodes(&mut self) {
+        for node in 1..=3 {
+            self.world.crash_node(node).await;
+        }
+        self.world.restore_coordinator().await;
+    }
+
     /// Waits for a state, and returns the transfer's status and closing.
     async fn until(
         &self,
         transfer: &SignedIntent,
         state: &str,
     ) -> (v1::TransferStatus, TransferClosing) {
+        self.until_status(transfer, |status| status.state == state).await
+    }
+
+    async fn until_status(
+        &self,
+        transfer: &SignedIntent,
+        is_awaited: impl Fn(&v1::TransferStatus) -> bool,
+    ) -> (v1::TransferStatus, TransferClosing) {
         let (channel, end) = (self.channel().await, tokio::time::Instant::now() + WAIT_TIMEOUT);
         loop {
-            let status = TransfersClient::new(channel.clone()).get_transfer(query(transfer)).await;
-            let status = status.expect("answers").into_inner();
-            if status.state == state {
+            let status = self.find(query(transfer)).await;
+            assert!(matches!(status, Ok(_) | Err(FailureCode::Unavailable)), "{status:?}");
+            if let Some(status) = status.clone().ok().filter(&is_awaited) {
                 let closing = ClosingsClient::new(channel).get_closing(query(transfer)).await;
                 return (status, closing.expect("answers").into_inner());
             }
-            assert!(tokio::time::Instant::now() < end, "not {state}: {status:?}");
+            assert!(tokio::time::Instant::now() < end, "still {status:?}");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
@@ -167,7 +194,11 @@ async fn a_restored_coordinator_neither_revives_a_closed_transfer_nor_closes_a_p
     payouts.observe(&failed).await;
     payouts.until_closed(&failed, "failed").await;
 
-    payouts.world.restore_coordinator().await;
+    // Both arrive before the coordinator can relearn their keys.
+    payouts.restore_without_nodes().await;
+    let (repeated, _) = payouts.send(4, 1_000).await;
+    let (other, _) = payouts.send(5, TOO_MUCH).await;
+    (1..=3).for_each(|node| payouts.world.start_node(node));
     payouts.world.until_connected(3).await;
     payouts.until_closed(&void, "void").await;
     payouts.until_closed(&failed, "failed").await;
@@ -176,13 +207,12 @@ async fn a_restored_coordinator_neither_revives_a_closed_transfer_nor_closes_a_p
     assert_eq!(payouts.request_state(&paid).await, RequestState::Released);
 
     // The same payment continues as the original.
-    let (repeated, _) = payouts.send(4, 1_000).await;
     assert_eq!(payouts.until(&repeated, "signed").await.0.transfer_id, lost.digest()[..]);
 
     // Another payment under a forgotten key must never read as unpaid.
-    let (other, state) = payouts.send(5, TOO_MUCH).await;
-    assert_eq!(state, "unknown");
-    let (status, closing) = payouts.until(&other, "unknown").await;
+    let is_answered = |status: &v1::TransferStatus| status.vouched_by == "nodes";
+    let (status, closing) = payouts.until_status(&other, is_answered).await;
+    assert_eq!(status.state, "unknown");
     assert_eq!(closing.unknown_reason, "key_taken");
     assert_eq!(closing.key_holder, also_lost.digest()[..]);
     assert!(status.next_step.ends_with("do not refund it or send a new transfer."));
@@ -218,4 +248,49 @@ async fn a_majority_announces_and_closes_transfers_and_one_node_does_not() {
     payouts.world.start_node(3);
     payouts.world.until_connected(3).await;
     assert_eq!(payouts.until(&denied, "void").await.1.commitments.len(), 3);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_coordinator_relearns_unasked_before_it_answers_or_acts() {
+    let mut payouts = Payouts::new().await;
+    payouts.world.copy_store();
+    payouts.world.crash_node(3).await;
+    let (signed, _) = payouts.send(0, 1_000).await;
+    payouts.sign(&signed).await;
+    let mut unsigned = Vec::new();
+    // More than one page of a node's index.
+    for number in 1..=130 {
+        unsigned.push(payouts.send(number, 1_000).await.0);
+    }
+
+    // The only node that answers has seen none of them.
+    payouts.world.start_node(3);
+    payouts.world.until_connected(3).await;
+    payouts.restore_without_nodes().await;
+    payouts.world.start_node(3);
+    payouts.world.until_connected(1).await;
+    let by_key = |key: &str| v1::TransferQuery {
+        initiator: signed.intent().initiator.clone(),
+        idempotency_key: key.to_owned(),
+        ..Default::default()
+    };
+    let (by_id, by_own_key, work) = tokio::join!(
+        payouts.find(query(&signed)),
+        payouts.find(by_key(&signed.intent().idempotency_key)),
+        payouts.poll(),
+    );
+    assert_eq!([by_id.err(), by_own_key.err(), work.err()], [Some(FailureCode::Unavailable); 3]);
+
+    payouts.world.start_node(1);
+    for transfer in &unsigned {
+        let (status, _) = payouts.until(transfer, "waiting").await;
+        assert_eq!(status.reasons[0].code, "awaits_repetition");
+    }
+    payouts.until(&signed, "signed").await;
+    assert_eq!(payouts.find(by_key("unused")).await, Err(FailureCode::Unknown));
+    let work = payouts.poll().await.expect("it has caught up");
+    assert!(work.iter().all(|status| !status.may_attempt));
+
+    payouts.send(1, 1_000).await;
+    payouts.sign(&unsigned[0]).await;
 }

@@ -7,9 +7,12 @@
 use std::{collections::BTreeSet, fmt, sync::Arc};
 
 use prost::bytes::Bytes;
-use quorate_policy::internal::transfers::SignedObservation;
+use quorate_policy::{intent::SignedIntent, internal::transfers::SignedObservation};
 use quorate_proto::{
-    internal::quotes::{Quote, QuoteQuery},
+    internal::{
+        link::CopyCursor,
+        quotes::{Quote, QuoteQuery},
+    },
     v1,
 };
 
@@ -18,7 +21,7 @@ use super::{
     runner::{AnyDatabase, Runs},
     steps::{
         requests, transfers as steps,
-        transfers::{balances, lists, quotes, recall, reports},
+        transfers::{balances, catch_up, lists, quotes, recall, reports},
     },
 };
 
@@ -303,17 +306,45 @@ impl TransferStore {
         self.runner().write(move |db| recall::attempts(db, id, &attempts, recall, now_ms))
     }
 
-    /// Like [`Self::submit`], for a forgotten transfer that takes the place of its repetition.
-    pub fn replace(
+    /// Like [`Self::submit`], for a forgotten transfer. It takes the place of its repetition, or
+    /// else awaits one.
+    pub fn adopt(
         &self,
-        repetition: RequestId,
-        (original, amount_text): (NewRequest, String),
+        original: NewRequest,
+        amount_text: String,
+        repetition: Option<RequestId>,
         judge: Judge,
         now_ms: u64,
     ) -> Answer<'_, Decided> {
-        self.runner().write(move |db| {
-            recall::replace(db, repetition, (&original, &amount_text), &judge, now_ms)
+        self.runner().write(move |db| match repetition {
+            Some(id) => recall::replace(db, id, &original, &amount_text, &judge, now_ms),
+            None => recall::track(db, &original, &amount_text, &judge, now_ms),
         })
+    }
+
+    /// Records that the initiator has submitted a transfer's payment again.
+    #[must_use]
+    pub fn confirm_repetition(&self, id: RequestId, now_ms: u64) -> Answer<'_, ()> {
+        self.runner()
+            .write(move |db| steps::on_event(db, id, TransferEvent::Repeated, now_ms).map(drop))
+    }
+
+    /// Returns the listed transfers that the store lacks, and those that lack a listed attempt.
+    #[must_use]
+    pub fn forgotten(&self, listed: Vec<SignedIntent>) -> Answer<'_, Vec<SignedIntent>> {
+        self.runner().read(move |db| catch_up::forgotten(db, &listed))
+    }
+
+    /// Returns the entry of a node's index up to which this store has all transfers and attempts.
+    #[must_use]
+    pub fn cursor(&self, node: u16) -> Answer<'_, CopyCursor> {
+        self.runner().read(move |db| catch_up::cursor(db, node))
+    }
+
+    /// Stores that entry.
+    #[must_use]
+    pub fn save_cursor(&self, node: u16, cursor: CopyCursor) -> Answer<'_, ()> {
+        self.runner().write(move |db| catch_up::save_cursor(db, node, cursor))
     }
 
     /// Stops a transfer that the nodes refuse for good.

@@ -7,7 +7,7 @@ use quorate_policy::{
     evaluate::Code,
     internal::transfers::{Claim, Payload, RetryIntent, RoundEnd},
 };
-use quorate_proto::v1;
+use quorate_proto::{internal::AWAITS_REPETITION, v1};
 
 use super::{Progress, ReportOutcome, TRANSFER_CLOSED, TransferRecord, TransferState};
 use crate::{
@@ -43,6 +43,7 @@ pub(crate) enum NewLink<'a> {
 pub(crate) enum AdmissionRefusal {
     NotFound,
     Stopped(TransferState),
+    AwaitsRepetition,
     OtherEvidence { round: u8 },
     PaidEarlier,
     RetryEnded,
@@ -67,6 +68,11 @@ impl AdmissionRefusal {
             Self::Stopped(state) => (
                 TRANSFER_CLOSED,
                 format!("transfer {id} is {} and accepts no more attempts", state.as_str()),
+                READ_AGAIN,
+            ),
+            Self::AwaitsRepetition => (
+                AWAITS_REPETITION,
+                format!("transfer {id} was relearnt after a restore, and has not been repeated"),
                 READ_AGAIN,
             ),
             Self::OtherEvidence { round } => (
@@ -164,6 +170,10 @@ fn check_claim(
     claim: &Claim,
     bytes: usize,
 ) -> Result<(), AdmissionRefusal> {
+    if transfer.awaits_repetition() {
+        return Err(AdmissionRefusal::AwaitsRepetition);
+    }
+
     let round = transfer.round();
     let ends = transfer.round_ends().map(|end| end.to_vec());
     if !ends.eq(claim.ended.iter().map(RoundEnd::encode)) {
@@ -176,8 +186,7 @@ fn check_claim(
         return Err(AdmissionRefusal::RetryEnded);
     }
 
-    let fixed = transfer.round_at(round).map(|it| &it.conflict_key).filter(|key| !key.is_empty());
-    if fixed.is_some_and(|key| *key != claim.conflict_key[..]) {
+    if transfer.has_other_conflict_key(round, &claim.conflict_key) {
         return Err(AdmissionRefusal::OtherConflictKey { round });
     }
 
@@ -194,8 +203,7 @@ fn check_retry(transfer: &TransferRecord, retry: &RetryIntent) -> Result<(), Adm
     if retry.round != round {
         return Err(AdmissionRefusal::RetryOfOtherRound { round, named: retry.round });
     }
-    let fixed = transfer.round_at(round).map(|it| &it.conflict_key).filter(|key| !key.is_empty());
-    if fixed.zip(retry.conflict_digest()).is_some_and(|(fixed, named)| *fixed != named[..]) {
+    if retry.conflict_digest().is_some_and(|named| transfer.has_other_conflict_key(round, &named)) {
         return Err(AdmissionRefusal::RetryOfOtherConflictKey { round });
     }
     if transfer.chain_outcome() != Some(ReportOutcome::Unpaid) {

@@ -46,6 +46,12 @@ impl TransferRecord {
         })
     }
 
+    /// Returns whether it is only tracked until its initiator submits it again.
+    #[must_use]
+    pub fn awaits_repetition(&self) -> bool {
+        self.progress.is_unrepeated && self.accepts_attempts()
+    }
+
     /// Returns whether another transfer with its idempotency key may take its place.
     #[must_use]
     pub const fn is_replaceable(&self) -> bool {
@@ -81,8 +87,7 @@ impl Transition {
         if self.transfer.state.is_terminal() {
             return Err(Refusal::Ended);
         }
-        let fixed = self.transfer.round_at(claim.round()).map(|round| &round.conflict_key);
-        if fixed.is_some_and(|key| !key.is_empty() && *key != claim.conflict_key[..]) {
+        if self.transfer.has_other_conflict_key(claim.round(), &claim.conflict_key) {
             return Err(Refusal::OtherConflictKey);
         }
 
@@ -118,6 +123,19 @@ impl Transition {
         let detail = json!({ "attempt": request.id.to_string(), "may_be_signed": may_be_signed });
         self.log("transfer-recalled", detail);
         Ok(())
+    }
+
+    pub(super) fn on_recalled_unasked(&mut self) -> Result<(), Refusal> {
+        self.transfer.progress.is_unrepeated = true;
+        self.update_state(None)
+    }
+
+    pub(super) fn on_repeated(&mut self) -> Result<(), Refusal> {
+        if !self.transfer.awaits_repetition() {
+            return Ok(());
+        }
+        self.transfer.progress.is_unrepeated = false;
+        self.update_state(None)
     }
 
     pub(super) fn on_recalled(&mut self, started_ms: u64) -> Result<(), Refusal> {

@@ -121,6 +121,9 @@ pub struct Progress {
     /// milliseconds.
     #[prost(uint64, tag = "15")]
     pub(crate) recalled_ms: u64,
+    /// Whether it was relearnt from the nodes, and its initiator has not submitted it since.
+    #[prost(bool, tag = "16")]
+    pub(crate) is_unrepeated: bool,
 }
 
 /// An attempt or a retry of a transfer.
@@ -175,6 +178,14 @@ impl TransferRecord {
 
     pub(crate) fn round_at(&self, round: u8) -> Option<&Round> {
         self.progress.rounds.get(usize::from(round))
+    }
+
+    /// Returns whether an attempt has fixed another conflict key for a round.
+    #[must_use]
+    pub fn has_other_conflict_key(&self, round: u8, conflict_key: &[u8]) -> bool {
+        self.round_at(round).is_some_and(|round| {
+            !round.conflict_key.is_empty() && round.conflict_key != conflict_key
+        })
     }
 
     /// Changes a round, which is created if it is new.
@@ -260,9 +271,12 @@ impl TransferRecord {
         retry.map_or(&self.request.status, |retry| &retry.status)
     }
 
-    /// Returns whether the transfer and its retries meet every condition of the policy.
+    /// Returns whether the transfer and its retries meet every condition of the policy, and it
+    /// awaits no repetition.
     pub(crate) fn is_allowed(&self) -> bool {
-        is_ready(&self.request.status) && self.used_retries().all(|retry| is_ready(&retry.status))
+        !self.awaits_repetition()
+            && is_ready(&self.request.status)
+            && self.used_retries().all(|retry| is_ready(&retry.status))
     }
 
     /// Returns whether the relayer should submit an attempt if it needs one.

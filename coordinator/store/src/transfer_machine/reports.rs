@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use quorate_policy::{evaluate::MAX_SKEW_MS, internal::deposit::wallet_id};
 use quorate_proto::{
-    internal::quotes::{Quote, ReceivedAmount},
+    internal::quotes::{Quote, ReceivedAmount, UnpaidRound},
     v1,
 };
 use serde_json::json;
@@ -33,6 +33,8 @@ pub struct NewReport {
     pub quotes: Vec<Quote>,
     /// The amounts that recipients got, where they differ from the amounts sent.
     pub received: Vec<ReceivedAmount>,
+    /// The conflict keys that the `unpaid` entries are about.
+    pub unpaid: Vec<UnpaidRound>,
 }
 
 impl NewReport {
@@ -48,6 +50,17 @@ impl NewReport {
         let is_recent = now_ms <= self.issued_ms.saturating_add(MAX_SKEW_MS);
         is_blocked && is_recent && self.wallets.contains(&status.wallet)
     }
+
+    /// Returns whether an `unpaid` entry is about the conflict key of its round. An older relayer
+    /// names no key, and may have chosen another one than that of a relearnt attempt.
+    fn is_about_round_key(&self, transfer: &TransferRecord, entry: &v1::ChainReport) -> bool {
+        let round = u8::try_from(entry.round).ok().and_then(|number| transfer.round_at(number));
+        let named = self.unpaid.iter().find(|unpaid| unpaid.transfer_id == entry.transfer_id);
+        round.is_some_and(|round| match named {
+            Some(named) => named.conflict_key == round.conflict_key,
+            None => !round.is_recalled,
+        })
+    }
 }
 
 impl Transition {
@@ -62,6 +75,10 @@ impl Transition {
         }
         let outcome = ReportOutcome::parse(&entry.outcome).ok_or(Refusal::UnsupportedReport)?;
         let round = round_of(transfer, entry, outcome).ok_or(Refusal::UnsupportedReport)?;
+        if outcome == ReportOutcome::Unpaid && !report.is_about_round_key(transfer, entry) {
+            return Err(Refusal::OtherConflictKey);
+        }
+
         let entry = v1::ChainReport { round, ..entry.clone() };
         let progress = &transfer.progress;
         let known = progress.report.as_ref();

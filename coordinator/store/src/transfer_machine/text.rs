@@ -2,13 +2,15 @@
 //! payment.
 
 use quorate_policy::internal::transfers::round_id;
-use quorate_proto::v1;
+use quorate_proto::{internal::AWAITS_REPETITION, v1};
 
 use super::{ReportOutcome, TransferRecord, TransferState, UnknownReason};
 use crate::state::State;
 
 const CHECK_RELAYER: &str = "Check the relayer's log";
 const DO_NOT_PAY_AGAIN: &str = "do not refund it or send a new transfer";
+const UNREPEATED: &str =
+    "it was relearnt after a restore of the coordinator, and may have been cancelled before";
 
 /// Returns the description of a problem in a report, and its remedy.
 fn describe_problem(problem: &str) -> (&'static str, &'static str) {
@@ -135,6 +137,14 @@ impl TransferRecord {
         for reason in reasons.iter_mut().filter(|reason| !keeps_remedy(reason)) {
             reason.remedy.clear();
         }
+
+        if self.awaits_repetition() {
+            reasons.push(v1::Reason {
+                code: AWAITS_REPETITION.to_owned(),
+                message: UNREPEATED.to_owned(),
+                ..v1::Reason::default()
+            });
+        }
         reasons
     }
 
@@ -148,6 +158,9 @@ impl TransferRecord {
         let mut text = match (self.state, self.unknown_reason()) {
             (TransferState::Waiting, _) if !self.accepts_attempts() => {
                 describe_unknown(UnknownReason::Closing).0.to_owned()
+            }
+            (TransferState::Waiting, _) if self.awaits_repetition() => {
+                format!("Not ready to sign: {UNREPEATED}")
             }
             (TransferState::Waiting, _) if self.is_allowed() => {
                 "Not ready to sign: too few nodes have recorded its idempotency key".to_owned()
@@ -223,6 +236,10 @@ impl TransferRecord {
             }
             TransferState::Void | TransferState::Failed => {
                 return "To pay, send a new transfer with a new idempotency key.".to_owned();
+            }
+            _ if self.awaits_repetition() => {
+                "If it is still wanted, repeat it with the same idempotency key, or else cancel it"
+                    .to_owned()
             }
             _ if !missing.is_empty() && self.obstacle() != &self.request.status => {
                 format!("Look up the nonce or coin that the retry shows; the retry needs {missing}")

@@ -32,6 +32,10 @@ pub(crate) enum TransferEvent<'a> {
     /// The attempts that the nodes have are stored. It has the coordinator's start, or zero if some
     /// nodes' answers are missing.
     Recalled(u64),
+    /// The transfer has just been stored from a node's copy, and not from a submission.
+    RecalledUnasked,
+    /// Its initiator has submitted the same payment again.
+    Repeated,
     /// A relayer's report has this entry about the transfer.
     Reported(&'a NewReport, &'a v1::ChainReport),
     /// An observer states that a round can never pay.
@@ -62,7 +66,7 @@ pub(crate) enum Refusal {
     StaleReport,
     /// The event is not about the current round.
     OtherRound,
-    /// The round does not have the observed conflict key.
+    /// The round does not have the observed or reported conflict key.
     OtherConflictKey,
     /// The transfer can still be paid, or its closing has finished.
     NotClosable,
@@ -128,6 +132,8 @@ pub(crate) fn apply(
         }
         TransferEvent::AttemptRecalled(attempt) => transition.on_attempt_recalled(attempt)?,
         TransferEvent::Recalled(started_ms) => transition.on_recalled(started_ms)?,
+        TransferEvent::RecalledUnasked => transition.on_recalled_unasked()?,
+        TransferEvent::Repeated => transition.on_repeated()?,
         TransferEvent::Reported(report, entry) => transition.on_report(report, entry)?,
         TransferEvent::Observed(signed, rules) => transition.on_observation(signed, rules)?,
         TransferEvent::RoundUnsigned { round, commitments } => {

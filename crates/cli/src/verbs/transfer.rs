@@ -161,6 +161,8 @@ async fn send(context: &Context, args: TransferSendArgs) -> Result<Reply, Fail> 
     let earlier = match client.transfer_by_key(&transfer.initiator, &transfer.idempotency_key).await
     {
         Err(Error::Fix(Fix::Unknown { .. } | Fix::Malformed { .. })) => None,
+        // The coordinator stores the transfer, and compares it with the nodes' once they are back.
+        Err(Error::Retry(Retry::Unavailable { .. })) if has_own_key => None,
         found => Some(found.map_err(failure)?),
     };
     if let Some(earlier) = &earlier {

@@ -38,6 +38,11 @@ pub(crate) struct Poll {
 impl Queries {
     /// Returns a transfer by its id or that of one of its retries.
     pub(crate) async fn transfer(&self, id: RequestId) -> Result<TransferRecord, Failure> {
+        let has_caught_up = self.requests.has_caught_up();
+        match self.transfers.transfer(id).await {
+            Err(StoreError::NotFound) if !has_caught_up => self.requests.await_catch_up().await?,
+            found => return found.map_err(from_store),
+        }
         self.transfers.transfer(id).await.map_err(from_store)
     }
 
@@ -48,9 +53,11 @@ impl Queries {
         key: String,
     ) -> Result<TransferRecord, Failure> {
         match self.transfers.transfer_by_key(initiator.clone(), key.clone()).await {
-            Err(StoreError::NotFound) => self.requests.recall_by_key(&initiator, &key).await?,
+            Err(StoreError::NotFound) => self.requests.await_catch_up().await?,
             found => return found.map_err(from_store),
         }
+        // Older nodes have no index, and none lists a transfer that was closed unannounced.
+        self.requests.recall_by_key(&initiator, &key).await?;
         self.transfers.transfer_by_key(initiator, key).await.map_err(from_store)
     }
 
@@ -88,6 +95,11 @@ impl Queries {
     /// instance holds the lease.
     pub(crate) async fn poll_transfers(&self, poll: Poll) -> Result<Option<TransferPage>, Failure> {
         let Poll { lease, wallets, is_observer, mut since, wait, bounds } = poll;
+        // A relayer would give the conflict key of a forgotten transfer to another one.
+        if !is_observer {
+            self.requests.await_catch_up().await?;
+        }
+
         let deadline = Instant::now().checked_add(wait).unwrap_or_else(Instant::now);
         if let Some((relayer, instance)) = lease {
             let now_ms = clock::now_ms();

@@ -70,8 +70,8 @@ impl NodeCallSlots {
 }
 
 /// Returns a transfer's amount with its unit; empty for any other request.
-fn amount_text(policy: &Installed, intake: &Intake) -> String {
-    let intent = intake.signed.intent();
+fn amount_text(policy: &Installed, signed: &SignedIntent) -> String {
+    let intent = signed.intent();
     match (Chain::parse(&intent.chain), TransferIntent::decode(&intent.raw_tx)) {
         (Ok(chain), Ok(it)) => format_amount(policy.document(), chain, it.asset, it.amount),
         _ => String::new(),
@@ -169,12 +169,16 @@ impl Requests {
         // A repeated submission gets its stored answer, whatever has happened since.
         let is_new = async || self.record(intake.id).await.is_err();
 
-        // A relayer with a restored journal repeats attempts that the nodes may have signed.
-        let awaits_recall =
-            intake.embedded.iter().any(|it| self.recalls.transfers().contains(&it.id));
-        if is_attempt && (awaits_recall || !self.signing.has_quorum(&intake.key)) && is_new().await
-        {
-            return Err(unavailable().into());
+        if is_attempt {
+            // A relayer with a restored journal repeats attempts that the nodes may have signed.
+            let awaits_recall =
+                intake.embedded.iter().any(|it| self.recalls.transfers().contains(&it.id));
+            let can_sign = !awaits_recall
+                && self.signing.has_quorum(&intake.key)
+                && self.await_catch_up().await.is_ok();
+            if !can_sign && is_new().await {
+                return Err(unavailable().into());
+            }
         }
         if let Err(failure) =
             self.check_retry_support(&intake.signed).and_then(|()| check_recipient(policy, intake))
@@ -189,8 +193,19 @@ impl Requests {
         }
 
         let row = intake.row(policy, self.live_bound(intake.kind));
-        let decided = self.transfers.submit(row, amount_text(policy, intake), evaluator, now_ms);
-        let decided = decided.await?;
+        let amount = amount_text(policy, &intake.signed);
+        let decided = self.transfers.submit(row, amount, evaluator, now_ms).await;
+        if intake.kind == Some(PayloadKind::Transfer) {
+            match &decided {
+                Ok(Decided { changed: false, .. }) => self.on_repeated(intake.id, intake).await?,
+                Err(StoreError::Conflict { existing }) => {
+                    self.on_repeated(*existing, intake).await?
+                }
+                _ => {}
+            }
+        }
+
+        let decided = decided?;
         if !is_attempt || decided.record.state != State::Denied {
             return Ok(decided);
         }

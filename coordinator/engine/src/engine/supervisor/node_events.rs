@@ -57,6 +57,7 @@ impl Supervisor {
     async fn on_node_connected(self: Arc<Self>, link: Arc<Link>) {
         let _measured = link.heartbeat(self.config.links.heartbeat_timeout).await;
         self.governance.sync_records(&link).await;
+        self.requests.follow_index(Arc::clone(&link));
         self.key_lifecycle.end_lost_sessions(link.index());
         self.key_lifecycle.recover_keys().await;
         self.key_lifecycle.send_certificates(&link).await;

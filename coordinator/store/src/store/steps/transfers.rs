@@ -20,6 +20,7 @@ use crate::{
 
 pub(super) mod admission;
 pub(in crate::store) mod balances;
+pub(in crate::store) mod catch_up;
 pub(in crate::store) mod closing;
 pub(in crate::store) mod lists;
 pub(in crate::store) mod quotes;

@@ -36,6 +36,10 @@ pub(super) enum Step {
     /// A node returns the one attempt of this round, which claims that the earlier ones are waived,
     /// and says whether it may have signed.
     Recall(u8, bool),
+    RecallUnasked,
+    Repeat,
+    /// A report that round 0 is unpaid, which names this conflict key.
+    Unpaid(u8),
     /// A report about round 0, with its outcome and time of issue.
     Report(&'static str, u64),
     /// This observer confirms that round 0, with conflict key 1, is unpaid. Two are enough.
@@ -142,8 +146,11 @@ impl Driver {
             Step::Attempt(conflict_key) => self.submit_attempt(conflict_key),
             Step::Release => self.finish_signing(State::Released),
             Step::FailSigning => self.finish_signing(State::Failed),
+            Step::RecallUnasked => self.apply(TransferEvent::RecalledUnasked),
+            Step::Repeat => self.apply(TransferEvent::Repeated),
+            Step::Unpaid(conflict_key) => self.report("unpaid", 1, Some(conflict_key)),
             Step::Recall(round, may_be_signed) => self.recall(round, may_be_signed),
-            Step::Report(outcome, issued_ms) => self.report(outcome, issued_ms),
+            Step::Report(outcome, issued_ms) => self.report(outcome, issued_ms, None),
             Step::Observe(observer) => self.observe(observer),
             Step::Unsigned(round) => {
                 self.apply(TransferEvent::RoundUnsigned { round, commitments: &[vec![1].into()] });
@@ -258,8 +265,17 @@ impl Driver {
         self.apply(event);
     }
 
-    fn report(&mut self, outcome: &str, issued_ms: u64) {
-        let report = NewReport { wallets: ["hot".into()].into(), issued_ms, ..Default::default() };
+    fn report(&mut self, outcome: &str, issued_ms: u64, conflict_key: Option<u8>) {
+        let unpaid = conflict_key.map(|key| quorate_proto::internal::quotes::UnpaidRound {
+            conflict_key: vec![key; 32].into(),
+            ..Default::default()
+        });
+        let report = NewReport {
+            wallets: ["hot".into()].into(),
+            issued_ms,
+            unpaid: Vec::from_iter(unpaid),
+            ..Default::default()
+        };
         let entry = v1::ChainReport {
             outcome: outcome.into(),
             transaction_hash: "hash0".into(),

@@ -6,8 +6,8 @@
 use std::{sync::Arc, time::Duration};
 
 use quorate_client::{
-    Client, Error, Fix, Retry,
-    internal::without_node_pins,
+    Client, Error, Fix, Prepared, Retry, TransferStatus,
+    internal::{awaits_repetition, without_node_pins},
     transfer::{CLOSING_UNVERIFIED, TransferQuery},
 };
 use quorate_policy::initiator::InitiatorKey;
@@ -80,7 +80,7 @@ pub(super) async fn run(context: &Context, args: &TransferImportArgs) -> Result<
         None => Ok(()),
     };
     let mut outcome = Ok(());
-    if rows.iter().any(PayoutRow::is_unsent) {
+    if rows.iter().any(|row| row.is_unsent() || relearnt(row).is_some()) {
         confirm(args).await?;
         let key: Arc<dyn InitiatorKey> = open_initiator(&args.options.initiator)?.1.into();
         // An unusable results file must stop the payout before it starts.
@@ -224,11 +224,21 @@ async fn find_resend(client: Client, row: PayoutRow) -> Result<PayoutRow, Error>
     Ok(row)
 }
 
+/// Returns a row's transfer if a restored coordinator waits for its repetition.
+fn relearnt(row: &PayoutRow) -> Option<&TransferStatus> {
+    row.status.as_ref().filter(|status| awaits_repetition(status))
+}
+
 async fn submit(
     client: Client,
     key: Arc<dyn InitiatorKey>,
     mut row: PayoutRow,
 ) -> Result<PayoutRow, Error> {
+    if let Some(status) = relearnt(&row) {
+        let original = Prepared::from_bytes(&status.signed_intent)?;
+        row.status = Some(retrying(|| client.submit_transfer(&original)).await?);
+        return find_resend(client, row).await;
+    }
     if row.is_unsent() {
         let mut transfer = row.payout.transfer.clone();
         transfer.idempotency_key = row.payout.idempotency_key(row.number);

@@ -3,63 +3,97 @@
 //! # Invariants
 //!
 //! 1. **Only what an initiator or relayer has signed is adopted**, so one node's answer suffices.
+//!    A former or suspended key may be stolen. Its signature counts only if a majority may have
+//!    acknowledged it, and only for tracking: the nodes sign nothing more for it.
 //! 2. **A transfer is neither announced nor closed for good before the nodes have been asked**, and
 //!    a relayer gets no permission for an attempt on a transfer that predates this start.
 //! 3. **A transfer replaces its repetition only if they are the same payment**, and the repetition
 //!    cannot have had a majority.
+//! 4. **A transfer is absent only if enough nodes say so.**
+//!
+//! [`catch_up`] finds the transfers for which nobody has asked.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, MutexGuard, PoisonError},
+    sync::{MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
-use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use prost::bytes::Bytes;
 use quorate_coordinator_store::{
     failure::from_store,
     log,
-    store::{Record, RequestId, StoreError},
+    store::{NewRequest, Record, RequestId, StoreError},
     transfer_machine::{RecalledAttempt, TransferRecord, node_refusals::majority_of, payload_of},
 };
 use quorate_policy::{
+    evaluate::MAX_SKEW_MS,
     intent::SignedIntent,
-    internal::transfers::{Payload, PayloadKind, RoundEnd, SignedObservation, was_authentic},
+    internal::transfers::{Payload, RoundEnd, SignedObservation, was_authentic},
 };
 use quorate_proto::{
-    internal::link::{HistoryQuery, TransferHistory, node_query, node_reply},
+    internal::link::HistoryQuery,
     v1::{Failure, FailureCode},
-    versions::CERTIFICATES,
 };
+use tokio::sync::watch;
 
-use super::{amount_text, is_same_payment};
+use self::histories::Histories;
+use super::{amount_text, hold_back, is_same_payment};
 use crate::{
     clock,
     engine::requests::Requests,
     intake::{self, Intake, Stage},
-    links::Link,
 };
 
-/// Timeout for a node to read its copies.
-const NODE_TIMEOUT: Duration = Duration::from_secs(3);
+mod catch_up;
+mod histories;
+
 /// The time after the start for which nodes that are not connected may be about to connect.
 const CONNECT_TIME: Duration = Duration::from_secs(20);
 
-/// The start of this process, and the transfers from before it that are still to be recalled.
+/// The start of this process, and the progress of relearning since then.
 pub(in crate::engine::requests) struct RecallQueue {
     started: Instant,
     /// The same time in Unix milliseconds.
     pub(in crate::engine::requests) started_ms: u64,
+    /// The transfers from before the start that are still to be recalled.
     transfers: std::sync::Mutex<BTreeSet<RequestId>>,
+    /// The nodes whose index has been read to its end, each with whether it was complete.
+    read_indexes: watch::Sender<BTreeMap<u16, bool>>,
 }
 
 impl RecallQueue {
     pub(in crate::engine::requests) fn new() -> Self {
-        Self { started: Instant::now(), started_ms: clock::now_ms(), transfers: Default::default() }
+        Self {
+            started: Instant::now(),
+            started_ms: clock::now_ms(),
+            transfers: std::sync::Mutex::default(),
+            read_indexes: watch::Sender::default(),
+        }
     }
 
     pub(in crate::engine::requests) fn transfers(&self) -> MutexGuard<'_, BTreeSet<RequestId>> {
         self.transfers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn has_waited_for_nodes(&self) -> bool {
+        self.started.elapsed() > CONNECT_TIME
+    }
+
+    /// Returns whether enough quota holders have answered. `is_complete` says whether a node has
+    /// kept all its records, and is `None` if it has not answered.
+    fn are_enough(
+        &self,
+        holders: &BTreeSet<u16>,
+        is_complete: impl Fn(u16) -> Option<bool>,
+    ) -> bool {
+        let answers: Vec<bool> = holders.iter().copied().filter_map(is_complete).collect();
+        let complete = answers.iter().filter(|is_complete| **is_complete).count();
+
+        // Restored nodes never become complete, so their answers must do once the others are absent.
+        let expects_no_more = answers.len() == holders.len() || self.has_waited_for_nodes();
+        let counted = if expects_no_more { answers.len() } else { complete };
+        counted >= majority_of(holders)
     }
 }
 
@@ -74,93 +108,25 @@ pub(super) enum RecallOutcome {
     Replaced,
 }
 
-/// The nodes' answers about one idempotency key.
-struct Histories {
-    by_node: BTreeMap<u16, TransferHistory>,
-    holders: BTreeSet<u16>,
-    is_settled: bool,
+/// A node's copy of a transfer or attempt that its initiator has signed.
+struct AuthenticCopy {
+    signed: SignedIntent,
+    row: NewRequest,
+    /// The validated request, or the reason why the policy in force no longer accepts it.
+    intake: Result<Intake, Failure>,
 }
 
-impl Histories {
-    fn count(&self, filter: impl Fn(&TransferHistory) -> bool) -> usize {
-        self.holders.iter().filter(|node| self.by_node.get(node).is_some_and(&filter)).count()
-    }
-
-    /// Returns the transfers that nodes have returned, the most frequent first.
-    fn transfers(&self) -> Vec<&Bytes> {
-        let returned = self.by_node.values().map(|history| &history.signed_transfer);
-        let mut transfers =
-            Vec::from_iter(BTreeSet::from_iter(returned.filter(|it| !it.is_empty())));
-        transfers.sort_by_key(|bytes| self.count(|it| it.signed_transfer != **bytes));
-        transfers
-    }
-
-    /// Returns whether a majority may ever have bound the key to this request.
-    fn may_be_bound_to(&self, id: RequestId) -> bool {
-        let denies = |it: &TransferHistory| {
-            it.key_holder != id.as_bytes()[..] && (it.is_complete || !it.key_holder.is_empty())
-        };
-        self.holders.len().saturating_sub(self.count(denies)) >= majority_of(&self.holders)
-    }
-
-    /// Returns a transfer's attempts, each with the rounds in which a node that has it may have signed.
-    fn attempts(&self, id: RequestId) -> BTreeMap<&Bytes, BTreeSet<u32>> {
-        let mut attempts: BTreeMap<_, BTreeSet<u32>> = BTreeMap::new();
-        for history in self.by_node.values().filter(|it| it.key_holder == id.as_bytes()[..]) {
-            for attempt in &history.attempts {
-                attempts.entry(attempt).or_default().extend(&history.signed_rounds);
-            }
-        }
-        attempts
-    }
-}
-
-/// Asks one node. An older build has kept nothing, and so has nothing to add.
-async fn ask(link: Arc<Link>, query: HistoryQuery) -> Option<(u16, TransferHistory)> {
-    if link.version() < CERTIFICATES {
-        return Some((link.index(), TransferHistory { is_complete: true, ..Default::default() }));
-    }
-    match link.query(node_query::Kind::History(query), NODE_TIMEOUT).await {
-        Ok(node_reply::Kind::History(history)) => Some((link.index(), history)),
-        _ => None,
-    }
-}
-
-/// Returns whether an idempotency key is that of a resent payout, such as `inv-7#2`.
-fn is_resend_key(key: &str) -> bool {
-    matches!(key.as_bytes(), [.., b'#', b'2'..=b'9'])
+fn still_relearning() -> Failure {
+    let message = "too few nodes have reported their transfers to the coordinator";
+    Failure::new(FailureCode::Unavailable, message).hint(
+        "check the nodes with `quorate cluster status`, and ask again; a transfer that is missing here may be paid",
+    )
 }
 
 impl Requests {
     /// Returns whether a relayer may make an attempt for a transfer (invariant 2).
     pub(crate) fn may_attempt(&self, transfer: &TransferRecord) -> bool {
         transfer.may_attempt() && !transfer.needs_recall(self.recalls.started_ms)
-    }
-
-    /// Asks the connected nodes. Stops early if a majority has nothing to relearn.
-    async fn ask_for_histories(&self, query: HistoryQuery) -> Histories {
-        let _slot = self.node_calls.all.acquire().await;
-        let links = self.links.all().into_iter();
-        let mut answers: FuturesUnordered<_> = links.map(|link| ask(link, query.clone())).collect();
-        let holders = self.current_holders();
-        let majority = majority_of(&holders);
-        let mut found = Histories { by_node: BTreeMap::new(), holders, is_settled: false };
-
-        let is_blank =
-            |it: &TransferHistory| it.attempts.is_empty() && it.signed_transfer.is_empty();
-        while let Some(answer) = answers.next().await {
-            found.by_node.extend(answer);
-            found.is_settled = found.count(|it| it.is_complete) >= majority;
-            if found.is_settled && found.by_node.values().all(is_blank) {
-                break;
-            }
-        }
-
-        // Restored nodes never become complete, so their answers must do once the others are absent.
-        let has_waited = self.recalls.started.elapsed() > CONNECT_TIME;
-        let needed = if has_waited { majority } else { found.holders.len() };
-        found.is_settled |= found.count(|_| true) >= needed;
-        found
     }
 
     /// Adopts what the nodes have under the idempotency key of a stored transfer.
@@ -193,45 +159,114 @@ impl Requests {
     /// Adopts the transfer that the nodes have under an idempotency key which the store lacks.
     ///
     /// # Errors
-    /// `UNAVAILABLE` if too few nodes answer about a resend, whose row would otherwise read as unpaid.
+    /// `UNAVAILABLE` unless the store now has all that enough nodes have (invariant 4).
     pub(in crate::engine) async fn recall_by_key(
         &self,
         initiator: &str,
         key: &str,
     ) -> Result<(), Failure> {
-        let (initiator, idempotency_key) = (initiator.to_owned(), key.to_owned());
-        let query = HistoryQuery { initiator, idempotency_key, ..HistoryQuery::default() };
-        let found = self.ask_for_histories(query.clone()).await;
-
-        let has_key = |it: &Intake| {
-            let intent = it.signed.intent();
-            (&intent.initiator, &intent.idempotency_key)
-                == (&query.initiator, &query.idempotency_key)
+        let query = HistoryQuery {
+            initiator: initiator.to_owned(),
+            idempotency_key: key.to_owned(),
+            ..HistoryQuery::default()
         };
-        if let Some(original) = self.authentic_transfers(&found).find(has_key) {
-            return match self.adopt_transfer(&original, None, &found).await {
-                Ok(()) | Err(StoreError::Conflict { .. }) => Ok(()),
-                Err(error) => Err(from_store(error)),
-            };
+        let found = self.ask_for_histories(query).await;
+        if !found.is_settled {
+            return Err(still_relearning());
         }
-        if found.is_settled || !is_resend_key(key) {
-            return Ok(());
+
+        let original = self
+            .authentic_transfers(&found)
+            .find(|copy| copy.row.initiator == initiator && copy.row.idempotency_key == key);
+        let Some(original) = original else { return Ok(()) };
+
+        // An empty store recovers its keys from the nodes too, and needs them for the summary.
+        let has_key = self.key_lifecycle.keys().get(&original.signed.intent().key_id).is_some();
+        if !has_key && !self.recalls.has_waited_for_nodes() {
+            return Err(still_relearning());
         }
-        let message = "too few nodes are connected to tell whether this resend exists";
-        Err(Failure::new(FailureCode::Unavailable, message).hint("start the nodes, and ask again"))
+
+        match self.adopt_transfer(original, None, &found).await {
+            // Another request has taken the key. It may be a repetition, which the original replaces.
+            Err(StoreError::Conflict { existing }) => {
+                let holders = self.transfers.transfers(vec![existing]).await.map_err(from_store)?;
+                for holder in holders {
+                    self.recall(&holder.request).await.map_err(from_store)?;
+                }
+                Ok(())
+            }
+            adopted => adopted.map_err(from_store),
+        }
     }
 
-    /// Validates a signed intent from a node like a submitted one (invariant 1).
-    fn read_recalled(&self, bytes: &Bytes, kind: PayloadKind) -> Option<Intake> {
-        let (policy, cluster) = (self.governance.policy().ok()?, self.cluster.cluster_id.as_str());
-        let intake =
-            intake::read(cluster, &policy, self.key_lifecycle.keys(), bytes.clone()).ok()?;
-        (intake.kind == Some(kind))
-            .then(|| intake.in_version(&policy, self.summary_version(&policy)))
+    /// Lets a relearnt transfer continue, if this authenticated submission repeats it.
+    pub(super) async fn on_repeated(
+        &self,
+        stored_id: RequestId,
+        submitted: &Intake,
+    ) -> Result<(), StoreError> {
+        let stored = self.transfers.transfers(vec![stored_id]).await?.pop();
+        let is_awaited = stored.is_some_and(|stored| {
+            stored.awaits_repetition() && is_same_payment(&stored, &submitted.signed)
+        });
+        if is_awaited {
+            self.transfers.confirm_repetition(stored_id, clock::now_ms()).await?;
+            self.feed.notify();
+        }
+        Ok(())
     }
 
-    fn authentic_transfers<'a>(&'a self, found: &'a Histories) -> impl Iterator<Item = Intake> {
-        found.transfers().into_iter().filter_map(|it| self.read_recalled(it, PayloadKind::Transfer))
+    /// Authenticates a node's copy of a transfer, or of one of its attempts (invariant 1).
+    fn authenticate_copy(
+        &self,
+        bytes: &Bytes,
+        transfer: &SignedIntent,
+        found: &Histories,
+    ) -> Option<AuthenticCopy> {
+        let policy = self.governance.policy().ok()?;
+        let keys = self.key_lifecycle.keys();
+        let cluster_id = self.cluster.cluster_id.as_str();
+        let signed = SignedIntent::decode(bytes).ok()?;
+        let failure = match intake::read(cluster_id, &policy, keys, bytes.clone()) {
+            Ok(intake) => {
+                let intake = intake.in_version(&policy, self.summary_version(&policy));
+                let row = intake.row(&policy, usize::MAX);
+                return Some(AuthenticCopy { signed, row, intake: Ok(intake) });
+            }
+            Err(failure) => failure,
+        };
+
+        // An attempt states its own time, so a key that ended before its transfer must not count.
+        let since_ms = transfer.intent().created_ms.saturating_sub(MAX_SKEW_MS);
+        let is_authentic = signed.intent().cluster_id == cluster_id
+            && found.may_be_acknowledged(bytes)
+            && (self.has_honest_witness(bytes, found)
+                || was_authentic(&self.governance.book(), &signed, since_ms));
+        if !is_authentic {
+            return None;
+        }
+
+        let id = RequestId::from_bytes(signed.digest());
+        let mut row = intake::bare_row(id, signed.intent(), bytes.clone(), &policy);
+        if let Some(key) = keys.get(&signed.intent().key_id) {
+            (row.lines, _) = intake::describe(policy.document(), signed.intent(), &key);
+        }
+        Some(AuthenticCopy { signed, row, intake: Err(failure) })
+    }
+
+    /// Returns whether so many nodes have a copy that an honest one has authenticated it.
+    fn has_honest_witness(&self, copy: &Bytes, found: &Histories) -> bool {
+        found.witnesses(copy) >= self.cluster.threshold.into()
+    }
+
+    fn authentic_transfers<'a>(
+        &'a self,
+        found: &'a Histories,
+    ) -> impl Iterator<Item = AuthenticCopy> {
+        found.transfers().into_iter().filter_map(|bytes| {
+            let Some(Payload::Transfer(_)) = payload_of(bytes) else { return None };
+            self.authenticate_copy(bytes, &SignedIntent::decode(bytes).ok()?, found)
+        })
     }
 
     /// Returns whether the original of a transfer has taken its place (invariant 3).
@@ -244,11 +279,12 @@ impl Requests {
         if !transfer.is_replaceable() || found.may_be_bound_to(id) {
             return Ok(false);
         }
-        let is_original = |it: &Intake| it.id != id && is_same_payment(transfer, &it.signed);
+        let is_original =
+            |copy: &AuthenticCopy| copy.row.id != id && is_same_payment(transfer, &copy.signed);
         let Some(original) = self.authentic_transfers(found).find(is_original) else {
             return Ok(false);
         };
-        self.adopt_transfer(&original, Some(id), found).await?;
+        self.adopt_transfer(original, Some(id), found).await?;
         self.refresh(id).await;
         Ok(true)
     }
@@ -256,23 +292,28 @@ impl Requests {
     /// Stores a forgotten transfer with its attempts, and has it announced.
     async fn adopt_transfer(
         &self,
-        original: &Intake,
+        original: AuthenticCopy,
         repetition: Option<RequestId>,
         found: &Histories,
     ) -> Result<(), StoreError> {
+        let AuthenticCopy { signed, row, intake } = original;
+        let id = row.id;
         let policy = self.governance.policy().map_err(|_| StoreError::NotFound)?;
-        // It was accepted before, so neither a used-up limit nor a freeze may end it now.
-        let judge = self.evaluator(&policy, original, Stage::Waiting, self.nodes(original));
-        let (row, amount) = (original.row(&policy, usize::MAX), amount_text(&policy, original));
-        let decided = match repetition {
-            Some(id) => self.transfers.replace(id, (row, amount), judge, clock::now_ms()).await?,
-            None => self.transfers.submit(row, amount, judge, clock::now_ms()).await?,
+        let judge = match intake {
+            // It was accepted before, so neither a used-up limit nor a freeze may end it now.
+            Ok(intake) => self.evaluator(&policy, &intake, Stage::Waiting, self.nodes(&intake)),
+            Err(failure) => hold_back(failure),
         };
-        log::warn!(request = %original.id, "relearnt a transfer from the nodes");
 
-        self.schedule(&self.update_or_admit(decided.record));
-        self.announce_again(original.id);
-        let transfer = self.transfers.transfer(original.id).await?;
+        let amount = amount_text(&policy, &signed);
+        let decided = self.transfers.adopt(row, amount, repetition, judge, clock::now_ms()).await?;
+        if decided.changed {
+            log::warn!(request = %id, "relearnt a transfer from the nodes");
+            self.schedule(&self.update_or_admit(decided.record));
+            self.announce_again(id);
+        }
+
+        let transfer = self.transfers.transfer(id).await?;
         self.adopt_attempts(&transfer, found).await?;
         self.adopt_observations(&transfer, found).await;
         Ok(())
@@ -283,8 +324,9 @@ impl Requests {
         transfer: &TransferRecord,
         found: &Histories,
     ) -> Result<(), StoreError> {
-        let (id, started_ms) = (transfer.request.id, self.recalls.started_ms);
-        let (mut attempts, mut is_untrackable) = (Vec::new(), false);
+        let id = transfer.request.id;
+        let started_ms = self.recalls.started_ms;
+        let mut attempts = Vec::new();
         for (bytes, signed_rounds) in found.attempts(id) {
             let Ok(signed) = SignedIntent::decode(bytes) else { continue };
             let Some(Payload::Attempt(attempt)) = payload_of(bytes) else { continue };
@@ -294,29 +336,25 @@ impl Requests {
             let is_own = signed.intent().wallet == transfer.signed.intent().wallet;
             let Some(claim) = claim.filter(|_| is_news && is_own) else { continue };
 
-            let may_be_signed = signed_rounds.contains(&claim.round().into());
-            let intake = self.read_recalled(bytes, PayloadKind::Attempt);
-            if let Some((intake, policy)) = intake.zip(self.governance.policy().ok()) {
-                let request = intake.row(&policy, usize::MAX);
-                attempts.push((
-                    signed.intent().created_ms,
-                    RecalledAttempt { request, claim, may_be_signed },
-                ));
-            } else if may_be_signed && transfer.attempts.iter().all(|it| it.round != claim.round())
-            {
-                // A relayer tracks no unsigned attempt of a former key, and would make a second one.
-                is_untrackable |=
-                    was_authentic(&self.governance.book(), &signed, signed.intent().created_ms);
+            let Some(copy) = self.authenticate_copy(bytes, &transfer.signed, found) else {
+                continue;
+            };
+            // A contradiction stops the transfer, which one node with a former key must not achieve.
+            let is_doubtful = copy.intake.is_err() && !self.has_honest_witness(bytes, found);
+            if is_doubtful && transfer.has_other_conflict_key(claim.round(), &claim.conflict_key) {
+                continue;
             }
+
+            // The first attempt of a round fixes its conflict key, so a signed one must come first.
+            let may_be_signed = signed_rounds.contains(&claim.round().into());
+            let rank = (!may_be_signed, is_doubtful, signed.intent().created_ms);
+            attempts.push((rank, RecalledAttempt { request: copy.row, claim, may_be_signed }));
         }
 
-        if is_untrackable {
-            self.transfers.stop_refused(id, clock::now_ms()).await?;
-        } else if attempts.is_empty() && !(found.is_settled && transfer.needs_recall(started_ms)) {
+        if attempts.is_empty() && !(found.is_settled && transfer.needs_recall(started_ms)) {
             return Ok(());
         }
-        // The conflict key of a signed attempt must prevail.
-        attempts.sort_by_key(|(created_ms, attempt)| (!attempt.may_be_signed, *created_ms));
+        attempts.sort_by_key(|(rank, _)| *rank);
         let attempts = attempts.into_iter().map(|(_, attempt)| attempt).collect();
         self.transfers
             .recall(id, attempts, (started_ms, found.is_settled), clock::now_ms())

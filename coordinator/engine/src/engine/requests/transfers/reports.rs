@@ -163,11 +163,12 @@ impl Requests {
         at_most("transfers", &report.transfers, MAX_ITEMS)?;
         at_most("balances", &report.balances, MAX_ITEMS)?;
         report.transfers.iter().try_for_each(check_transfer)?;
-        let RelayerReportAdditions { quotes, received } =
+        let RelayerReportAdditions { quotes, received, unpaid } =
             RelayerReportAdditions::decode(signed.report.clone())
                 .map_err(|_| malformed("encoding"))?;
         at_most("quotes", &quotes, MAX_ITEMS)?;
         at_most("received", &received, MAX_ITEMS)?;
+        at_most("unpaid", &unpaid, MAX_ITEMS)?;
         quotes.iter().try_for_each(check_quote)?;
 
         let mut verified = NewReport {
@@ -178,6 +179,7 @@ impl Requests {
             balances: Vec::new(),
             quotes,
             received,
+            unpaid,
         };
         for balance in &report.balances {
             let balance = check_balance(document, &verified, balance)?;

@@ -48,6 +48,22 @@ pub(in crate::store) fn attempts(
     apply(db, load(db, id)?, TransferEvent::Recalled(recalled_ms), now_ms).map(drop)
 }
 
+/// Stores a forgotten transfer that nobody has repeated.
+pub(in crate::store) fn track(
+    db: &dyn Database,
+    original: &NewRequest,
+    amount_text: &str,
+    judge: &Judge,
+    now_ms: u64,
+) -> Result<Decided, StoreError> {
+    let decided = requests::submit(db, original, amount_text, judge, Reach::Sign, now_ms)?;
+    // Its initiator may have submitted it while the nodes were being asked.
+    if decided.changed {
+        apply(db, load(db, original.id)?, TransferEvent::RecalledUnasked, now_ms)?;
+    }
+    Ok(decided)
+}
+
 /// Stores a forgotten transfer in place of its repetition, whose id then finds it.
 ///
 /// # Errors
@@ -55,7 +71,8 @@ pub(in crate::store) fn attempts(
 pub(in crate::store) fn replace(
     db: &dyn Database,
     repetition: RequestId,
-    (original, amount_text): (&NewRequest, &str),
+    original: &NewRequest,
+    amount_text: &str,
     judge: &Judge,
     now_ms: u64,
 ) -> Result<Decided, StoreError> {

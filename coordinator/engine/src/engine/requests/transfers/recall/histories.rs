@@ -1,0 +1,126 @@
+//! Collects the nodes' answers about one idempotency key.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    pin::pin,
+    sync::Arc,
+    time::Duration,
+};
+
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use prost::bytes::Bytes;
+use quorate_coordinator_store::{store::RequestId, transfer_machine::node_refusals::majority_of};
+use quorate_proto::{
+    internal::link::{HistoryQuery, TransferHistory, node_query, node_reply},
+    versions::CERTIFICATES,
+};
+
+use crate::{engine::requests::Requests, links::Link};
+
+/// Timeout for a node to read its copies.
+const NODE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time for which answers beyond a majority's are awaited. Only a signer knows that it has signed.
+const LATE_ANSWER_WAIT: Duration = Duration::from_millis(500);
+
+/// The nodes' answers about one idempotency key.
+pub(super) struct Histories {
+    by_node: BTreeMap<u16, TransferHistory>,
+    holders: BTreeSet<u16>,
+    /// Whether enough nodes have answered.
+    pub(super) is_settled: bool,
+}
+
+fn has_copy(history: &TransferHistory, copy: &Bytes) -> bool {
+    history.signed_transfer == *copy || history.attempts.contains(copy)
+}
+
+impl Histories {
+    /// Counts the quota holders whose answer passes a filter.
+    fn count(&self, filter: impl Fn(&TransferHistory) -> bool) -> usize {
+        self.holders.iter().filter(|node| self.by_node.get(node).is_some_and(&filter)).count()
+    }
+
+    fn has_majority_without(&self, denies: impl Fn(&TransferHistory) -> bool) -> bool {
+        self.holders.len().saturating_sub(self.count(denies)) >= majority_of(&self.holders)
+    }
+
+    /// Counts the quota holders that have returned a signed transfer or attempt.
+    pub(super) fn witnesses(&self, copy: &Bytes) -> usize {
+        self.count(|history| has_copy(history, copy))
+    }
+
+    /// Returns whether a majority may ever have acknowledged a signed transfer or attempt.
+    pub(super) fn may_be_acknowledged(&self, copy: &Bytes) -> bool {
+        self.has_majority_without(|history| history.is_complete && !has_copy(history, copy))
+    }
+
+    /// Returns whether a majority may ever have bound the key to this request.
+    pub(super) fn may_be_bound_to(&self, id: RequestId) -> bool {
+        self.has_majority_without(|history| {
+            history.key_holder != id.as_bytes()[..]
+                && (history.is_complete || !history.key_holder.is_empty())
+        })
+    }
+
+    /// Returns the transfers that nodes have returned, the most frequent first.
+    pub(super) fn transfers(&self) -> Vec<&Bytes> {
+        let returned = self.by_node.values().map(|history| &history.signed_transfer);
+        let distinct: BTreeSet<&Bytes> = returned.filter(|copy| !copy.is_empty()).collect();
+        let mut transfers = Vec::from_iter(distinct);
+        transfers.sort_by_key(|copy| std::cmp::Reverse(self.witnesses(copy)));
+        transfers
+    }
+
+    /// Returns a transfer's attempts, each with the rounds in which a node that has it may have signed.
+    pub(super) fn attempts(&self, id: RequestId) -> BTreeMap<&Bytes, BTreeSet<u32>> {
+        let mut attempts: BTreeMap<_, BTreeSet<u32>> = BTreeMap::new();
+        for history in self.by_node.values().filter(|it| it.key_holder == id.as_bytes()[..]) {
+            for attempt in &history.attempts {
+                attempts.entry(attempt).or_default().extend(&history.signed_rounds);
+            }
+        }
+        attempts
+    }
+}
+
+/// Asks one node. An older build has kept nothing, and so has nothing to add.
+async fn ask(link: Arc<Link>, query: HistoryQuery) -> Option<(u16, TransferHistory)> {
+    if link.version() < CERTIFICATES {
+        return Some((link.index(), TransferHistory { is_complete: true, ..Default::default() }));
+    }
+    match link.query(node_query::Kind::History(query), NODE_TIMEOUT).await {
+        Ok(node_reply::Kind::History(history)) => Some((link.index(), history)),
+        _ => None,
+    }
+}
+
+impl Requests {
+    /// Asks the connected nodes. Stops early if a majority has nothing to relearn.
+    pub(super) async fn ask_for_histories(&self, query: HistoryQuery) -> Histories {
+        let _slot = self.node_calls.all.acquire().await;
+        let links = self.links.all().into_iter();
+        let mut answers: FuturesUnordered<_> = links.map(|link| ask(link, query.clone())).collect();
+        let holders = self.current_holders();
+        let mut found = Histories { by_node: BTreeMap::new(), holders, is_settled: false };
+
+        while found.count(|history| history.is_complete) < majority_of(&found.holders)
+            && let Some(answer) = answers.next().await
+        {
+            found.by_node.extend(answer);
+        }
+
+        let is_blank = |history: &TransferHistory| {
+            history.attempts.is_empty() && history.signed_transfer.is_empty()
+        };
+        if !found.by_node.values().all(is_blank) {
+            let mut late = pin!(answers.take_until(tokio::time::sleep(LATE_ANSWER_WAIT)));
+            while let Some(answer) = late.next().await {
+                found.by_node.extend(answer);
+            }
+        }
+
+        let is_complete = |node| Some(found.by_node.get(&node)?.is_complete);
+        found.is_settled = self.recalls.are_enough(&found.holders, is_complete);
+        found
+    }
+}
