@@ -39,6 +39,9 @@ pub struct Installed {
     pub(crate) hash: PolicyHash,
     pub(crate) change: Change,
     pub(crate) effective_ms: u64,
+    /// Set if a stored decision, such as a certificate, has put this version into force. A clock
+    /// that is set back does not undo that.
+    pub(crate) is_activated: bool,
     /// The suspensions ended by this version or an earlier one.
     pub(crate) reinstated: BTreeSet<RecordId>,
     /// The restrictions lifted by this version or an earlier one.
@@ -69,7 +72,18 @@ impl Installed {
         let senders = before.map(|before| before.senders.clone()).unwrap_or_default();
         let senders = senders.after(&document, effective_ms.max(accepted_ms));
         let keys = before.map(|before| before.keys.clone()).unwrap_or_default().after(&document);
-        Self { document, hash, change, effective_ms, reinstated, lifted, list_ids, senders, keys }
+        Self {
+            document,
+            hash,
+            change,
+            effective_ms,
+            is_activated: false,
+            reinstated,
+            lifted,
+            list_ids,
+            senders,
+            keys,
+        }
     }
 
     /// The document.

@@ -31,9 +31,12 @@ impl Recovery {
             let obstacles = self.progress().obstacles.clone();
             let causes: Vec<String> = obstacles.iter().map(ToString::to_string).collect();
             let cause = format!("nobody has vouched for its policy: {}", causes.join("; "));
-            let remedy = format!(
-                "start the other nodes; if too few of them have kept their stores, run on its host, with the hash of the policy in force from the governors' own records: {RECOVER}"
-            );
+            let remedy = match obstacles.last() {
+                Some(held @ Obstacle::HeldTightening(_)) => held.remedy(),
+                _ => format!(
+                    "start the other nodes; if too few of them have kept their stores, run on its host, with the hash of the policy in force from the governors' own records: {RECOVER}"
+                ),
+            };
             let peers = obstacles.iter().filter_map(Obstacle::node).collect();
             return vec![wait(RecoveryStage::Governance, &peers, cause, remedy)];
         }

@@ -373,7 +373,10 @@ impl Book {
     /// milliseconds; see [`Moment::reached`].
     #[must_use]
     pub fn reached(&self, now: &Moment) -> u64 {
-        self.chain.reached(now)
+        // A coordinator has no witnessed clock, so a correction would bring the old policy back.
+        let activated =
+            self.newest().filter(|newest| self.needs_certificates && newest.is_activated);
+        self.chain.reached(now).max(activated.map_or(0, Installed::effective_ms))
     }
 
     /// The nodes that the active policy has retired.

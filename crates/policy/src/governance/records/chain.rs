@@ -51,6 +51,7 @@ struct Link {
     effective_ms: u64,
     /// Whether it needs a certificate that this party does not have.
     is_held: bool,
+    is_activated: bool,
     reinstated: BTreeSet<RecordId>,
     lifted: BTreeSet<RecordId>,
     list_ids: BTreeSet<ListId>,
@@ -178,6 +179,7 @@ impl Chain {
             hash: PolicyHash::from_bytes(*id.as_bytes()),
             change: link.change,
             effective_ms: link.effective_ms,
+            is_activated: link.is_activated,
             reinstated: link.reinstated.clone(),
             lifted: link.lifted.clone(),
             list_ids: link.list_ids.clone(),
@@ -198,7 +200,7 @@ impl Chain {
         let document = parse(record)?;
         let mut previous = base.map(|base| self.installed(&base)).transpose()?;
         let hash = PolicyHash::from_bytes(*id.as_bytes());
-        let newest = Installed::after(
+        let mut newest = Installed::after(
             previous.as_deref(),
             document,
             hash,
@@ -206,6 +208,7 @@ impl Chain {
             effective_ms,
             decided.wall_ms,
         );
+        newest.is_activated = base.is_some() && !is_held && effective_ms <= decided.wall_ms;
 
         if let Some(previous) = &mut previous {
             let senders = previous.senders.until(&newest.senders);
@@ -225,6 +228,7 @@ impl Chain {
             change,
             effective_ms,
             is_held,
+            is_activated: newest.is_activated,
             reinstated: newest.reinstated.clone(),
             lifted: newest.lifted.clone(),
             list_ids: newest.list_ids.clone(),

@@ -29,7 +29,7 @@ pub fn evaluate_with(
 ) -> Verdict {
     let document = installed.document();
     let hash = installed.hash();
-    if facts.now_ms < installed.effective_ms() {
+    if !installed.is_activated && facts.now_ms < installed.effective_ms() {
         let message = format!("policy version {} is not in force yet", document.version());
         let remedy = format!("in force from {}", format_utc(installed.effective_ms()));
         let reason = Reason::new(Code::PolicyNotInForce, message).remedy(remedy);

@@ -185,8 +185,7 @@ fn a_restored_node_waits_for_an_open_vote_and_takes_a_held_tightening() {
         assert_eq!(outcome.unwrap().book.held(&moment(1)).map(|it| it.id), Some(veto.id));
     }
     let without_document = CatchUp { records: &[], ..vetoed };
-    let lacking = Obstacle::LackingStops { node: 2, count: 1, first: veto.id };
-    assert_eq!(without_document.by_peers(&terms).unwrap_err(), [lacking]);
+    assert_eq!(without_document.by_peers(&terms).unwrap_err(), [Obstacle::HeldTightening(2)]);
 }
 
 #[test]

@@ -83,6 +83,9 @@ pub enum Obstacle {
     /// The peers' history lacks the version that was named when this node was created.
     #[error("the history of the other nodes lacks the policy {0}, which this node must find in it")]
     MissingAnchor(RecordId),
+    /// A peer holds a tightening that this node cannot accept, as when its signer is suspended.
+    #[error("node {0} holds a tightening that this node can accept only once it is in force")]
+    HeldTightening(u16),
 }
 
 impl Obstacle {
@@ -94,6 +97,7 @@ impl Obstacle {
             | Self::CatchingUp(node)
             | Self::WaitingAt(node)
             | Self::OpenVote(node)
+            | Self::HeldTightening(node)
             | Self::OtherPolicy { node, .. }
             | Self::LackingStops { node, .. } => Some(*node),
             _ => None,
@@ -113,6 +117,9 @@ impl Obstacle {
             }
             Self::OpenVote(node) => format!(
                 "start the other nodes, so that the vote ends; if they are lost, run `quorate node accept` with that version on the host of node {node}, then name its hash here"
+            ),
+            Self::HeldTightening(node) => format!(
+                "wait until its delay ends and the other nodes certify it; if too few can vote, run `quorate node accept` with that version on the host of node {node}, then give its hash to `quorate node recover`"
             ),
             Self::LaterInFile { .. } => {
                 format!("{ask}; leave that file out only if they know that it is wrong")

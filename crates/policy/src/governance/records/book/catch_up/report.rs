@@ -163,7 +163,11 @@ impl HistoryReport {
         let stops = self.records.iter().filter(|(_, listed)| listed.class == RecordClass::Stop);
         let mut lacking = stops.map(|(id, _)| *id).filter(|id| !is_known(id));
         let first = lacking.next()?;
-        Some(Obstacle::LackingStops { node, count: lacking.count().saturating_add(1), first })
+        let count = lacking.count().saturating_add(1);
+        if count == 1 && self.policy.pending == Some(first) {
+            return Some(Obstacle::HeldTightening(node));
+        }
+        Some(Obstacle::LackingStops { node, count, first })
     }
 
     /// Returns the obstacle if the peer shows that the named version is not the last one in force.
