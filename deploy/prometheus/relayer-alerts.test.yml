@@ -42,3 +42,14 @@ tests:
     promql_expr_test:
       - {eval_time: 29m, expr: 'count(ALERTS{alertname="QuorateTransferUnknown"})', exp_samples: []}
       - {eval_time: 60m, expr: 'count(ALERTS{alertname="QuorateTransferUnknown",alertstate="firing"})', exp_samples: [{value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'quorate_wallet_stall_seconds{job="quorate",instance="a",wallet="hot",chain="ethereum:1"}', values: 0+60x130}
+      - {series: 'quorate_wallet_stall_seconds{job="quorate",instance="b",wallet="hot",chain="ethereum:1"}', values: 0+60x130}
+      - {series: 'quorate_wallet_stall_seconds{job="quorate",instance="a",wallet="busy",chain="ethereum:1"}', values: 20+0x130}
+      - {series: 'quorate_wallet_stall_seconds{job="quorate",instance="a",wallet="coins",chain="bitcoin:mainnet"}', values: 0+60x130}
+    promql_expr_test:
+      - {eval_time: 5m, expr: 'count(ALERTS{alertname="QuorateWalletStalled",alertstate="firing"})', exp_samples: []}
+      - {eval_time: 10m, expr: 'count(ALERTS{alertname="QuorateWalletStalled",alertstate="firing"})', exp_samples: [{value: 1}]}
+      - {eval_time: 120m, expr: 'count(ALERTS{alertname="QuorateWalletStalled",alertstate="firing"})', exp_samples: [{value: 1}]}
+      - {eval_time: 130m, expr: 'count(ALERTS{alertname="QuorateWalletStalled",alertstate="firing"})', exp_samples: [{value: 2}]}

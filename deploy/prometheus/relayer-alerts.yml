@@ -30,6 +30,15 @@ groups:
         annotations:
           summary: "Transfers from {{ $labels.wallet }} are blocked: {{ $labels.problem }}"
           runbook: docs/runbooks/transfer-stuck.md#alerts
+      # The coordinator measures this, so it needs no relayer. An hour without a Bitcoin block is common.
+      - alert: QuorateWalletStalled
+        expr: |-
+          max by (job, wallet) (
+            quorate_wallet_stall_seconds{chain!~"bitcoin:.*"} > 300 or quorate_wallet_stall_seconds > 7200)
+        labels: {severity: warning}
+        annotations:
+          summary: "The oldest approved transfer of {{ $labels.wallet }} is not being mined"
+          runbook: docs/runbooks/transfer-stuck.md#alerts
       - alert: QuorateTransferStuck
         expr: max by (job, state) (quorate_transfer_oldest_seconds{state=~"approved|signed|sent|included"}) > 7200
         labels: {severity: warning}

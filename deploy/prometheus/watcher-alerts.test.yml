@@ -100,3 +100,17 @@ tests:
       - {eval_time: 120m, expr: 'count(ALERTS{alertname="QuorateWatcherBooksBehind"})', exp_samples: []}
       - {eval_time: 130m, expr: 'count(ALERTS{alertname="QuorateWatcherBooksBehind",alertstate="firing"})', exp_samples: [{value: 1}]}
       - {eval_time: 370m, expr: 'count(ALERTS{alertname="QuorateWatcherBooksBehind",alertstate="firing"})', exp_samples: [{value: 2}]}
+  - interval: 5m
+    input_series:
+      - {series: 'quorate_watcher_reconciled_time_seconds{job="quorate",instance="w",chain="ethereum:1"}', values: 0+0x480}
+      - {series: 'quorate_watcher_reconciled_time_seconds{job="quorate",instance="w",chain="ethereum:10"}', values: 60+0x480}
+      - {series: 'quorate_watcher_reconciled_time_seconds{job="quorate",instance="w",chain="bitcoin:mainnet"}', values: 60+0x480}
+      - {series: 'quorate_watcher_reconciled_time_seconds{job="quorate",instance="w",chain="ethereum:8453"}', values: 0+0x12 300+300x468}
+      - {series: 'quorate_watcher_reconciled_time_seconds{job="quorate",instance="w",chain="tron:mainnet"}', values: 0+0x480}
+      - {series: 'quorate_watcher_addresses{job="quorate",instance="w",chain="tron:mainnet"}', values: 0+0x480}
+    promql_expr_test:
+      - {eval_time: 2h, expr: 'count(ALERTS{alertname="QuorateBooksNotReconciled",alertstate="firing"})', exp_samples: []}
+      - {eval_time: 4h, expr: 'count(ALERTS{alertname="QuorateBooksNotReconciled",alertstate="firing"})', exp_samples: [{value: 1}]}
+      - {eval_time: 10h, expr: 'count(ALERTS{alertname="QuorateBooksNotReconciled",alertstate="firing"})', exp_samples: [{value: 2}]}
+      - {eval_time: 38h, expr: 'count(ALERTS{alertname="QuorateBooksNotReconciled",alertstate="firing"})', exp_samples: [{value: 2}]}
+      - {eval_time: 40h, expr: 'count(ALERTS{alertname="QuorateBooksNotReconciled",alertstate="firing"})', exp_samples: [{value: 3}]}

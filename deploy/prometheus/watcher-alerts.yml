@@ -81,6 +81,18 @@ groups:
         annotations:
           summary: "The books of {{ $labels.chain }} get no new final block"
           runbook: docs/runbooks/unsigned-outflow.md#alerts
+      # The time is 0 until the first complete pass, and absent if the rotation is off. Bitcoin is scanned twice a day.
+      - alert: QuorateBooksNotReconciled
+        expr: |-
+          (time() - quorate_watcher_reconciled_time_seconds{chain!~"bitcoin:.*"} > 21600
+            or time() - quorate_watcher_reconciled_time_seconds > 129600
+            or quorate_watcher_reconciled_time_seconds == 0)
+          unless quorate_watcher_addresses == 0
+        for: 3h
+        labels: {severity: warning}
+        annotations:
+          summary: "The books of {{ $labels.chain }} are not being reconciled, so deposits may lack rows"
+          runbook: docs/runbooks/unsigned-outflow.md#alerts
       - alert: QuorateWalletsUnwatched
         expr: quorate_watcher_unwatched_wallets > 0
         for: 15m

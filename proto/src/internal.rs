@@ -31,6 +31,10 @@ pub mod text;
 /// intent has this hash. Logs of older builds prove nothing for it.
 pub const OLDEST_ENTRY: [u8; 32] = *b"quorate/audit/v1/oldest-entry\0\0\0";
 
+/// The metadata key in a readiness report. Each of its values names a stalled wallet.
+#[cfg(not(quorate_node_only))]
+pub const STALLED_WALLET: &str = "quorate-stalled-wallet";
+
 /// The metadata key in the response to a freeze or a suspension. Its value has the numbers of the
 /// nodes that lack the stop, separated by commas.
 pub const LACKING_NODES: &str = "quorate-lacking-nodes";

@@ -129,3 +129,13 @@ pub async fn wait_until(
 pub async fn former_members(client: &Client) -> Result<Vec<FormerMembers>, Error> {
     client.former_members().await
 }
+
+/// Like [`Client::readiness`], with the wallets whose approved transfers are not being mined.
+///
+/// # Errors
+/// [`Error::Retry`] if the coordinator is unreachable.
+pub async fn readiness_and_stalls(
+    client: &Client,
+) -> Result<Option<(quorate_proto::v1::ReadinessReport, Vec<String>)>, Error> {
+    client.readiness_and_stalls().await
+}

@@ -11,6 +11,7 @@ use quorate_policy::{
 };
 use quorate_proto::{
     convert::wallet_keys::PackageKeys,
+    internal::STALLED_WALLET,
     internal::members::{
         FormerMember, FormerMembers, FormerMembersList, FormerMembersQuery, members_server::Members,
     },
@@ -29,7 +30,14 @@ impl Readiness for Api {
         request: Request<v1::ReadinessQuery>,
     ) -> Result<Response<v1::ReadinessReport>, Status> {
         self.admit_caller(request.extensions())?;
-        Ok(Response::new(self.engine.supervisor.readiness()))
+
+        // The wallets go into the metadata, because released messages cannot grow.
+        let mut response = Response::new(self.engine.supervisor.readiness());
+        let stalled = self.engine.requests.stalled_wallets();
+        for wallet in stalled.iter().filter_map(|wallet| wallet.parse().ok()) {
+            response.metadata_mut().append(STALLED_WALLET, wallet);
+        }
+        Ok(response)
     }
 }
 

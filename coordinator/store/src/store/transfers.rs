@@ -4,7 +4,11 @@
 //! Transfers, attempts and retries are also requests. The steps of [`Store`] that
 //! change such a request update its transfers in the same transaction.
 
-use std::{collections::BTreeSet, fmt, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    sync::Arc,
+};
 
 use prost::bytes::Bytes;
 use quorate_policy::{intent::SignedIntent, internal::transfers::SignedObservation};
@@ -83,6 +87,14 @@ pub struct OpenCount {
     pub count: u64,
     /// The earliest time at which one of them entered the state, Unix milliseconds.
     pub oldest_ms: u64,
+}
+
+/// The oldest transfer of a wallet that is approved and not mined.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct QueueHead {
+    pub id: RequestId,
+    /// The start of the wait, Unix milliseconds.
+    pub since_ms: u64,
 }
 
 /// The state of one address's quote for one asset.
@@ -194,6 +206,12 @@ impl TransferStore {
     #[must_use]
     pub fn open_counts(&self, now_ms: u64) -> Answer<'_, Vec<OpenCount>> {
         self.runner().read(move |db| lists::open_counts(db, now_ms))
+    }
+
+    /// Returns the head of each wallet's queue, with the time at which it entered its state.
+    #[must_use]
+    pub fn queue_heads(&self, now_ms: u64) -> Answer<'_, BTreeMap<String, QueueHead>> {
+        self.runner().read(move |db| lists::queue_heads(db, now_ms))
     }
 
     /// Gives an instance the relayer's lease until at least `until_ms`. Returns false while another

@@ -56,6 +56,7 @@ async fn status(context: &Context) -> Result<Reply, Fail> {
         info.nodes.len(),
     );
     human.push_str(&readiness.lines());
+    human.extend(readiness.stalls().map(|stall| format!("STALLED   {stall}\n")));
     human.extend(info.nodes.iter().map(|node| super::node::line(node) + &waits.lines(node)));
     human.push_str(&waiting.lines(MAX_IN_STATUS));
     human.push_str(&alarms(&info));
@@ -80,6 +81,7 @@ async fn status(context: &Context) -> Result<Reply, Fail> {
     let json = json!({
         "cluster_id": info.cluster_id, "threshold": info.threshold, "nodes": nodes, "frozen": frozen,
         "ready": readiness.is_ready(), "blockers": readiness.blockers(), "spare": readiness.report.spare_nodes,
+        "stalled_wallets": readiness.stalled_wallets,
         "policy": {"version": policy.version, "hash": hex::encode(&policy.hash), "active": policy.active},
         "suspended": info.suspended.iter().map(|one| json!({
             "record": hex::encode(&one.record), "person": one.person, "credential": one.credential,

@@ -1,6 +1,7 @@
 //! The coordinator's reports on whether a payment could be signed now, what nodes wait for, and
 //! which retired nodes may still have shares.
 
+use quorate_proto::internal::STALLED_WALLET;
 use quorate_proto::internal::members::{
     FormerMembers, FormerMembersQuery, members_client::MembersClient,
 };
@@ -17,11 +18,22 @@ impl Client {
     /// # Errors
     /// [`Error::Retry`] if the coordinator is unreachable.
     pub async fn readiness(&self) -> Result<Option<v1::ReadinessReport>, Error> {
+        Ok(self.readiness_and_stalls().await?.map(|(report, _)| report))
+    }
+
+    pub(crate) async fn readiness_and_stalls(
+        &self,
+    ) -> Result<Option<(v1::ReadinessReport, Vec<String>)>, Error> {
         let mut service = ReadinessClient::new(self.channel.clone());
         self.with_timeout(async move {
             match service.get_readiness(v1::ReadinessQuery {}).await {
                 Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
-                answer => answer.map(|response| response.map(Some)),
+                answer => answer.map(|response| {
+                    let values = response.metadata().get_all(STALLED_WALLET).iter();
+                    let stalled: Vec<String> =
+                        values.filter_map(|value| value.to_str().ok()).map(str::to_owned).collect();
+                    response.map(|report| Some((report, stalled)))
+                }),
             }
         })
         .await

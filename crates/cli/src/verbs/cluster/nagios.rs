@@ -83,6 +83,9 @@ fn evaluate(info: &v1::ClusterInfo, readiness: &Readiness) -> Findings {
         0 => say(Level::Warning, "no spare node".to_owned()),
         _ => {}
     }
+    for stall in readiness.stalls() {
+        say(Level::Warning, stall);
+    }
 
     if let Some(clock) = &info.clock {
         let text = format!("the coordinator's clock: {}", clock.fault);

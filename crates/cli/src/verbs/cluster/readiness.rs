@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_client::Client;
+use quorate_client::{Client, internal::readiness_and_stalls};
 use quorate_proto::{
     internal::states::{ShareState, Stateful as _},
     v1,
@@ -14,6 +14,7 @@ use crate::{fail::Fail, output::printable, verbs::waiting::Waiting};
 /// The coordinator's readiness report, or an estimate for a coordinator of an older build.
 pub(super) struct Readiness {
     pub(super) report: v1::ReadinessReport,
+    pub(super) stalled_wallets: Vec<String>,
     /// The report was derived from the cluster's state, which says nothing about the store.
     is_estimate: bool,
 }
@@ -21,8 +22,10 @@ pub(super) struct Readiness {
 /// Asks the coordinator for the state of the cluster, its readiness and the waiting changes.
 pub(super) async fn fetch(client: &Client) -> Result<(v1::ClusterInfo, Readiness, Waiting), Fail> {
     let info = client.cluster_info().await?;
-    let readiness = match client.readiness().await? {
-        Some(report) => Readiness { report, is_estimate: false },
+    let readiness = match readiness_and_stalls(client).await? {
+        Some((report, stalled_wallets)) => {
+            Readiness { report, stalled_wallets, is_estimate: false }
+        }
         None => Readiness::estimate(&info),
     };
     Ok((info, readiness, Waiting::fetch(client).await?))
@@ -47,6 +50,7 @@ impl Readiness {
         });
         Self {
             report: v1::ReadinessReport { blockers: blockers.collect(), spare_nodes },
+            stalled_wallets: Vec::new(),
             is_estimate: true,
         }
     }
@@ -72,6 +76,14 @@ impl Readiness {
             None => "unknown: the coordinator runs an older build that does not check its store",
         };
         format!("payments  {state}\n")
+    }
+
+    /// Describes each stalled wallet, with the next step.
+    pub(super) fn stalls(&self) -> impl Iterator<Item = String> {
+        self.stalled_wallets.iter().map(|wallet| {
+            let wallet = printable(wallet);
+            format!("the oldest approved transfer of wallet {wallet} is not being mined; see docs/runbooks/transfer-stuck.md")
+        })
     }
 
     /// The `blockers` field of the JSON output.

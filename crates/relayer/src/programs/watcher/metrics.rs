@@ -1,7 +1,7 @@
 //! The watcher's metrics, and the periodic work that they depend on.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
@@ -77,6 +77,8 @@ struct State {
     delegated: BTreeMap<Chain, usize>,
     is_freeze_pending: bool,
     books: Vec<ChainProgress>,
+    /// The chains whose books are never reconciled, because their rotation is switched off.
+    without_rotation: BTreeSet<String>,
 }
 
 impl WatcherMetrics {
@@ -114,6 +116,10 @@ impl WatcherMetrics {
         self.state().books.clone_from(&newest.chains);
     }
 
+    pub(super) fn note_rotation_off(&self, chain: Chain) {
+        self.state().without_rotation.insert(chain.to_string());
+    }
+
     pub(super) fn set_freeze_pending(&self, is_pending: bool) {
         self.state().is_freeze_pending = is_pending;
     }
@@ -136,8 +142,10 @@ impl WatcherMetrics {
             scrape.put(&UNDECIDED, &labels, u64::from(counts.undecided));
             let books = state.books.iter().find(|it| it.chain == *chain);
             scrape.put(&BOOKED, &labels, Milliseconds(books.map_or(0, |it| it.block_ms)));
-            let reconciled_ms = books.and_then(|it| it.reconciled_ms);
-            scrape.put(&RECONCILED, &labels, Milliseconds(reconciled_ms.unwrap_or(0)));
+            if !state.without_rotation.contains(chain) {
+                let reconciled_ms = books.and_then(|it| it.reconciled_ms);
+                scrape.put(&RECONCILED, &labels, Milliseconds(reconciled_ms.unwrap_or(0)));
+            }
         }
 
         scrape.put(&UNWATCHED, &[], state.unwatched.len());

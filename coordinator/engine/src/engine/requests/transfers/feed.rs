@@ -9,7 +9,10 @@ use std::{
 
 use quorate_coordinator_store::{
     log,
-    store::{RequestId, StoreError, transfers::OpenCount},
+    store::{
+        RequestId, StoreError,
+        transfers::{OpenCount, QueueHead},
+    },
     transfer_machine::TransferState,
 };
 use quorate_service::metrics::{Figure, Milliseconds, Scrape, Tally};
@@ -19,6 +22,8 @@ use tokio::{
 };
 
 use crate::{clock, engine::requests::Requests};
+
+mod stalls;
 
 /// Interval for updating the metrics, and for finding changes of which no notification came.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -43,6 +48,8 @@ pub(in crate::engine::requests) struct TransferFeed {
     any: watch::Sender<()>,
     watchers: Mutex<BTreeMap<RequestId, watch::Sender<()>>>,
     open: Mutex<Vec<OpenCount>>,
+    /// By wallet, each with the start of the wallet's stall.
+    heads: Mutex<BTreeMap<String, QueueHead>>,
     ended: Tally<TransferState>,
 }
 
@@ -99,6 +106,7 @@ impl Requests {
             self.feed.watchers().retain(|_, watcher| !watcher.is_closed());
             let open = self.transfers.open_counts(clock::now_ms()).await?;
             *self.feed.open.lock().unwrap_or_else(PoisonError::into_inner) = open;
+            self.update_stalls().await?;
         }
         let (changes, counter) = self.transfers.changes(since).await?;
         for change in &changes {
@@ -119,6 +127,8 @@ impl Requests {
     }
 
     pub(in crate::engine) fn report_transfers(&self, scrape: &mut Scrape) {
+        self.report_stalls(scrape);
+
         let open = self.feed.open.lock().unwrap_or_else(PoisonError::into_inner);
         for state in TransferState::ALL {
             let labels = [("state", state.as_str())];

@@ -1,6 +1,6 @@
 //! Finds, lists and counts transfers. Each list reads one index from its cursor.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     Database, Intents, RequestId, Row, StoreError, UNREADABLE, change_counter, find, load, params,
@@ -11,7 +11,7 @@ use crate::{
     store::{
         sql::AsParam as _,
         steps::{hashes, pages::bound},
-        transfers::{Change, OpenCount, PageBounds, TransferFilter, TransferPage},
+        transfers::{Change, OpenCount, PageBounds, QueueHead, TransferFilter, TransferPage},
     },
     transfer_machine::{TransferRecord, TransferState},
 };
@@ -164,6 +164,22 @@ pub(in crate::store) fn changes(
     };
     let changes = db.rows(CHANGES, params![bound(since)])?.into_iter().map(change);
     Ok((changes.collect::<Result<_, StoreError>>()?, counter))
+}
+
+pub(in crate::store) fn queue_heads(
+    db: &dyn Database,
+    now_ms: u64,
+) -> Result<BTreeMap<String, QueueHead>, StoreError> {
+    let sql = format!(
+        "SELECT wallet, id, state_since_ms FROM transfer WHERE number IN (\
+         SELECT min(number) FROM transfer INDEXED BY transfer_open \
+         WHERE {OPEN} AND state IN ('approved', 'signed', 'sent') GROUP BY wallet)"
+    );
+    let head = |mut row: Row| {
+        let wallet = row.take::<String>(0)?;
+        Ok((wallet, QueueHead { id: row.take(1)?, since_ms: row.count(2)? }))
+    };
+    db.rows(&sql, params![bound(now_ms)])?.into_iter().map(head).collect()
 }
 
 pub(in crate::store) fn open_counts(

@@ -366,6 +366,7 @@ impl Reconciler {
     async fn work(&mut self, watcher: &Watcher) -> Result<Wait, StepError> {
         let (chain, books) = (self.witnesses.chain, &watcher.settings.books);
         if books.calls_per_day == 0 {
+            watcher.metrics.note_rotation_off(chain);
             watcher.database.transact(move |tx| checks::clear(tx, chain)).await?;
             return Ok(Wait::For(MAX_PAUSE));
         }
@@ -385,6 +386,8 @@ impl Reconciler {
         // The scans for old coins have shown Bitcoin's addresses to the endpoints already.
         if books.rotation.unwrap_or_else(|| rotates || chain.family() == Family::Bitcoin) {
             pause = pause.min(self.rotate(watcher, &directory, extent).await?);
+        } else {
+            watcher.metrics.note_rotation_off(chain);
         }
         if self.witnesses.has_history() && !has_more {
             self.retry(watcher, &directory).await?;
