@@ -1,6 +1,11 @@
 //! Counts the quota holders that a wallet's payments need besides their signers.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+    sync::Arc,
+    time::Duration,
+};
 
 use quorate_policy::{
     document::{Document, Effect, Wallet},
@@ -35,35 +40,37 @@ pub(super) fn beyond(nodes: usize, needed: usize) -> i64 {
     signed(nodes).saturating_sub(signed(needed))
 }
 
-/// The most that any rule for a wallet asks of the quota holders.
-#[derive(Clone, Copy, Default)]
+/// The demand of one allow rule on the quota holders.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Demand {
     /// The longest window of a limit, in milliseconds.
     window_ms: Option<u64>,
     is_strict: bool,
 }
 
-impl Demand {
-    fn max(self, other: Self) -> Self {
-        let window_ms = self.window_ms.max(other.window_ms);
-        Self { window_ms, is_strict: self.is_strict || other.is_strict }
-    }
-}
-
 /// The available quota holders, and what the policy asks of them.
 pub(super) struct HolderCapacity<'p> {
     document: &'p Document,
     /// By wallet; `None` stands for the rules that match every wallet.
-    demands: BTreeMap<Option<&'p WalletId>, Demand>,
+    demands: BTreeMap<Option<&'p WalletId>, BTreeSet<Demand>>,
     holders: usize,
     available: Vec<SigningCapacity>,
 }
 
 impl HolderCapacity<'_> {
-    /// Returns the margin for a wallet. `threshold` is the greater of its key's and the cluster's.
-    pub(super) fn margin(&self, wallet: &Wallet, threshold: u16) -> Margin {
-        let demand = |wallet| self.demands.get(&wallet).copied().unwrap_or_default();
-        let Demand { window_ms, is_strict } = demand(None).max(demand(Some(&wallet.id)));
+    /// Returns the range of the margins of a wallet's allow rules, from the most demanding to the
+    /// least. `threshold` is the greater of its key's and the cluster's.
+    pub(super) fn margins(&self, wallet: &Wallet, threshold: u16) -> RangeInclusive<Margin> {
+        let scopes = [None, Some(&wallet.id)].into_iter();
+        let demands = scopes.filter_map(|scope| self.demands.get(&scope)).flatten();
+        let margins = demands.map(|demand| self.margin(wallet, threshold, *demand));
+
+        let basic = self.margin(wallet, threshold, Demand::default());
+        margins.clone().min().unwrap_or(basic)..=margins.max().unwrap_or(basic)
+    }
+
+    fn margin(&self, wallet: &Wallet, threshold: u16, demand: Demand) -> Margin {
+        let Demand { window_ms, is_strict } = demand;
 
         // Only transfers need a strict quorum.
         let is_strict = is_strict && relayer_of(self.document, wallet.id.as_str()).is_some();
@@ -104,14 +111,13 @@ impl Supervisor {
         document: &'p Document,
         available: &[u16],
     ) -> HolderCapacity<'p> {
-        let mut demands: BTreeMap<_, Demand> = BTreeMap::new();
+        let mut demands: BTreeMap<_, BTreeSet<Demand>> = BTreeMap::new();
         for rule in document.rules().iter().filter(|rule| rule.effect == Effect::Allow) {
             let window_ms = rule.limits.iter().filter_map(|it| Some(it.window?.as_ms())).max();
             let demand = Demand { window_ms, is_strict: is_strict_rule(document, rule) };
             let named = rule.matches.wallets.iter().flatten().map(Some);
             for wallet in named.chain(rule.matches.wallets.is_none().then_some(None)) {
-                let known = demands.entry(wallet).or_default();
-                *known = known.max(demand);
+                demands.entry(wallet).or_default().insert(demand);
             }
         }
 

@@ -1,7 +1,7 @@
 //! Decides whether a payment could be signed now. Health checks, `cluster status` and the metrics
 //! all use this one answer, which waits for neither the store nor a node.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc, time::Duration};
 
 use quorate_coordinator_store::log;
 use quorate_policy::governance::Installed;
@@ -159,15 +159,16 @@ impl Supervisor {
         blockers.chain(self.wallet_blocker(frozen)).collect()
     }
 
-    /// Returns the reason why no wallet can sign, if none can. One broken key must not take the
-    /// other wallets off a load balancer.
+    /// Returns the reason why no wallet can sign, if none can. One broken key or one demanding
+    /// rule must not take all other payments off a load balancer.
     fn wallet_blocker(&self, frozen: bool) -> Option<PaymentBlocker> {
         let Ok(policy) = self.governance.policy_at(clock::now_ms()) else {
             return Some(PaymentBlocker::NoPolicy);
         };
         let available = self.available_nodes(Some(&policy), frozen);
         let (mut has_signers, mut blocker) = (BTreeMap::new(), PaymentBlocker::NoWallet);
-        for (key, (spare, shortage)) in self.wallet_margins(&policy, &available) {
+        for (key, margins) in self.wallet_margins(&policy, &available) {
+            let (spare, shortage) = *margins.end();
             let has_signers = *has_signers.entry(key.id()).or_insert_with(|| {
                 self.signing.has_signer_set(&key, &self.available_holders(&key, &available))
             });
@@ -180,21 +181,21 @@ impl Supervisor {
         Some(blocker)
     }
 
-    /// Returns the key of each wallet that has an active one, and the margin of its quota holders.
+    /// Returns the key of each wallet that has an active one, and the margins of its quota holders.
     fn wallet_margins<'a>(
         &'a self,
         policy: &'a Installed,
         available: &[u16],
-    ) -> impl Iterator<Item = (Arc<Key>, Margin)> + use<'a> {
+    ) -> impl Iterator<Item = (Arc<Key>, RangeInclusive<Margin>)> + use<'a> {
         let capacity = self.holder_capacity(policy.document(), available);
         policy.document().wallets().values().filter_map(move |wallet| {
             let key = self.key_lifecycle.keys().get(&wallet.key_id).filter(|key| !key.ended)?;
             let threshold = key.package.params().threshold().max(self.cluster.threshold);
-            Some((key, capacity.margin(wallet, threshold)))
+            Some((key, capacity.margins(wallet, threshold)))
         })
     }
 
-    /// Returns how many more nodes may fail before some key cannot sign or some wallet cannot pay;
+    /// Returns how many more nodes may fail before some key cannot sign or some rule cannot pay;
     /// negative once one cannot.
     pub(super) fn spare_nodes(&self) -> i64 {
         let policy = self.governance.policy_at(clock::now_ms()).ok();
@@ -206,7 +207,7 @@ impl Supervisor {
             beyond(holders.len(), key.package.params().threshold().into())
         });
         let wallets = policy.iter().flat_map(|policy| self.wallet_margins(policy, &available));
-        let spare = spare.chain(wallets.map(|(_, (spare, _))| spare)).min();
+        let spare = spare.chain(wallets.map(|(_, margins)| margins.start().0)).min();
         spare.unwrap_or_else(|| beyond(available.len(), self.cluster.threshold.into()))
     }
 

@@ -79,7 +79,7 @@ fn evaluate(info: &v1::ClusterInfo, readiness: &Readiness) -> Findings {
     let lacks_quorum = blockers.iter().any(|it| it.reason == "no_quorum");
     match spare {
         _ if lacks_quorum => {}
-        ..0 => say(Level::Critical, "too few nodes can sign with some key".to_owned()),
+        ..0 => say(Level::Critical, "some key or rule has too few nodes".to_owned()),
         0 => say(Level::Warning, "no spare node".to_owned()),
         _ => {}
     }

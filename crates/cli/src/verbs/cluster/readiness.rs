@@ -71,7 +71,9 @@ impl Readiness {
         };
         let state = match self.is_ready() {
             Some(false) => return self.report.blockers.iter().map(blocked).collect(),
-            Some(true) if self.report.spare_nodes < 0 => "ready, but some keys cannot sign",
+            Some(true) if self.report.spare_nodes < 0 => {
+                "ready, but some key or rule has too few nodes"
+            }
             Some(true) => "ready",
             None => "unknown: the coordinator runs an older build that does not check its store",
         };
