@@ -39,7 +39,10 @@ pub(super) fn progress(change: &WaitingItem) -> Vec<String> {
         lines.push(format!("signed by {}", printable(&change.signed.join(", "))));
     }
     if !is_collecting(change) {
-        lines.push(format!("takes effect at {}", format_utc(change.effective_ms)));
+        lines.push(match change.missing.first() {
+            Some(votes) => format!("takes effect with {}", printable(votes)),
+            None => format!("takes effect at {}", format_utc(change.effective_ms)),
+        });
         return lines;
     }
     lines.push(format!("needs {}", printable(&change.missing.join(" and "))));

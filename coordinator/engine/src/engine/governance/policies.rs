@@ -360,6 +360,11 @@ fn waits(before: Option<&Installed>, installed: &Installed, now_ms: u64) -> Vec<
     waits
 }
 
+/// Returns whether the policy in force applies. Only the first is in force before its `not_before`.
+pub(super) fn has_started(in_force: &Installed, now_ms: u64) -> bool {
+    in_force.document().version() > 1 || now_ms >= in_force.effective_ms()
+}
+
 fn info(row: &PolicyRow, effective_ms: u64, active: bool) -> v1::PolicyInfo {
     v1::PolicyInfo {
         version: row.version,
@@ -450,7 +455,7 @@ impl Governance {
             version: active.document().version(),
             hash: Bytes::copy_from_slice(active.hash().as_bytes()),
             effective_ms: active.effective_ms(),
-            active: now_ms >= active.effective_ms(),
+            active: has_started(active, now_ms),
             pending_version: pending.map_or(0, |pending| pending.document().version()),
         }
     }
@@ -487,7 +492,7 @@ impl Governance {
                 .filter(|pending| pending.hash().as_bytes() == row.hash.as_ref())
                 .map_or(row.installed_ms, Installed::effective_ms)
         };
-        Ok(info(row, effective_ms, is_active && now_ms >= effective_ms))
+        Ok(info(row, effective_ms, is_active && has_started(active, now_ms)))
     }
 
     /// Validates a document. Returns the records with it added, and a description of the change.
@@ -664,7 +669,7 @@ impl Governance {
 
         let mut info = self.policy_info(stored.version)?;
         (info.change, info.waits, info.nodes) = (stored.change, stored.waits, nodes);
-        info.waits.extend(self.missing_certificate());
+        info.waits.extend(self.missing_votes(&info.hash).map(|votes| format!("it needs {votes}")));
         Ok(info)
     }
 
@@ -682,12 +687,7 @@ impl Governance {
             versions.find(|it| it.hash == hash).map(|it| it.version)
         };
         let record = RecordId::from_bytes(*hash.as_bytes());
-        if let Some(version) = known.filter(|_| self.policies.records().vetoed().contains(&record))
-        {
-            let message = format!("this document of version {version} was vetoed while it waited");
-            let hint = "draft the next version with `quorate policy edit`, and have it signed";
-            return Err(Failure::new(FailureCode::Conflict, message).hint(hint));
-        }
+        self.check_not_replaced(record)?;
         if let Some(version) = known {
             return self.policy_info(version);
         }

@@ -275,7 +275,8 @@ impl Governance {
         if let Err(failure) = self.update_proposals(Step::Drop(collection.id)).await {
             log::warn!(error = failure.message, "failed to delete an installed proposal");
         }
-        let change = v1::WaitingItem { effective_ms, ..collection.describe() };
+        let missing = Vec::from_iter(self.missing_votes(&collection.id));
+        let change = v1::WaitingItem { missing, effective_ms, ..collection.describe() };
         Ok(Some(v1::ProposalOutcome { change: Some(change), nodes }))
     }
 

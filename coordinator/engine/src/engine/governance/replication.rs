@@ -476,7 +476,7 @@ impl Governance {
         }
 
         behind.extend(self.disagreements_with(status.index));
-        behind.extend(self.overdue_certificate(&theirs));
+        behind.extend(self.overdue_certificate(status.index, &theirs));
         if !behind.is_empty() {
             let next = "nodes exchange records once a minute; if this lasts, see docs/runbooks/governance-disagreement.md";
             behind.push(next.to_owned());

@@ -10,7 +10,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::Arc,
+    sync::{Arc, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -60,6 +60,8 @@ impl Exchange {
 
 /// The last exchange with each node.
 pub(super) type Exchanges = BTreeMap<u16, Exchange>;
+/// The version that each node holds.
+pub(super) type HeldVersions = BTreeMap<u32, RecordId>;
 
 fn now() -> Moment {
     Moment::of_wall(clock::now_ms())
@@ -214,6 +216,11 @@ impl Governance {
         let voters = links.iter().filter(|link| nodes.contains(&link.index()));
         let ballots = join_all(voters.map(|link| ask_ballot(link, &[]))).await;
 
+        let held = ballots.iter().flatten().filter_map(|(link, ballot)| {
+            Some((u32::from(link.index()), record_id(&ballot.version)?))
+        });
+        *self.held_by_voters.lock().unwrap_or_else(PoisonError::into_inner) = held.collect();
+
         let base = record_id(&self.policy_state().hash)?;
         let holds_veto = self.held().is_some_and(|held| held.change == Change::Tighten);
         let mut ready: BTreeMap<RecordId, Vec<Arc<Link>>> = BTreeMap::new();
@@ -249,11 +256,7 @@ impl Governance {
         version: RecordId,
         mut nodes: Vec<v1::NodePolicy>,
     ) -> Result<Vec<v1::NodePolicy>, Failure> {
-        if self.book().vetoed().contains(&version) {
-            let message = "the nodes have certified another document of this version";
-            return Err(Failure::new(FailureCode::Conflict, message)
-                .hint("that one is in force; to stop payments under it, run `quorate freeze`, then tighten it with `quorate policy edit`"));
-        }
+        self.check_not_replaced(version)?;
         for link in
             self.links.all().iter().filter(|it| policy_of(it).hash == version.as_bytes()[..])
         {
@@ -267,6 +270,25 @@ impl Governance {
             self.check_tightening_holds(&self.with_absent_nodes(nodes.clone()))?;
         }
         Ok(nodes)
+    }
+
+    /// Refuses a version that a rival has replaced, and says whether the rival has taken effect.
+    pub(super) fn check_not_replaced(&self, id: RecordId) -> Result<(), Failure> {
+        let book = self.book();
+        let known = book.versions().iter().find(|known| known.hash.as_bytes() == id.as_bytes());
+        let Some(lost) = known.filter(|_| book.vetoed().contains(&id)) else { return Ok(()) };
+
+        let version = lost.version;
+        if self.policy_state().version < version {
+            let message = format!("this document of version {version} was vetoed while it waited");
+            let hint = "draft the next version with `quorate policy edit`, and have it signed";
+            return Err(Failure::new(FailureCode::Conflict, message).hint(hint));
+        }
+        let message = format!(
+            "another document of version {version} has taken effect, so this one never will"
+        );
+        Err(Failure::new(FailureCode::Conflict, message)
+            .hint("`quorate policy show` prints the policy in force; to stop payments under it, run `quorate freeze`, then tighten it with `quorate policy edit`"))
     }
 
     /// Returns the number of this version if it is the newest, and a tightening.
@@ -300,19 +322,30 @@ impl Governance {
         ))
     }
 
-    /// Describes the wait of a version that is due and has no certificate.
-    pub(super) fn missing_certificate(&self) -> Option<String> {
-        self.held().filter(|held| held.is_due)?;
-        Some(format!("it needs the votes of {} quota holders", self.voters().quorum))
+    /// Describes the votes that this version lacks, if it is due and has no certificate.
+    pub(super) fn missing_votes(&self, version: &[u8]) -> Option<String> {
+        self.held().filter(|held| held.is_due && held.id.as_bytes()[..] == *version)?;
+        Some(format!("the votes of {} quota holders", self.voters().quorum))
     }
 
     /// Describes the wait of a node for the certificate of a version that has long been due.
-    pub(super) fn overdue_certificate(&self, theirs: &v1::PolicyState) -> Option<String> {
+    pub(super) fn overdue_certificate(
+        &self,
+        node: u32,
+        theirs: &v1::PolicyState,
+    ) -> Option<String> {
         let is_overdue =
             |held: &HeldVersion| held.due_ms.saturating_add(OVERDUE_MS) < clock::now_ms();
         self.held().filter(|held| is_overdue(held) && theirs.pending_version > 0)?;
+
+        let held = self.held_by_voters.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let document = match held.get(&node) {
+            Some(own) if held.values().all(|other| other == own) => format!(" (hash {own})"),
+            Some(own) => format!(" (hash {own}; another node holds a different document)"),
+            None => String::new(),
+        };
         Some(format!(
-            "policy version {} needs the votes of {} quota holders whose wait has ended; start them, replace it with a tightening, or run `quorate node accept` on each host",
+            "policy version {}{document} needs the votes of {} quota holders whose wait has ended; start them, replace it with a tightening, or run `quorate node accept` with the same document on every host",
             theirs.pending_version,
             self.voters().quorum
         ))

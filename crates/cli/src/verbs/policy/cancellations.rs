@@ -26,12 +26,16 @@ pub(super) fn other_pending<'w>(
 
 /// The refusal of a loosening while another version is pending.
 pub(super) fn blocked_by(pending: &WaitingItem) -> Fail {
-    let (version, from) = (pending.version, format_utc(pending.effective_ms));
+    let version = pending.version;
+    let end = match pending.missing.is_empty() {
+        true => format_utc(pending.effective_ms),
+        false => "the nodes certify it".to_owned(),
+    };
     let message = format!(
-        "version {version} is pending until {from}; until then only a tightening is accepted, so nothing was signed"
+        "version {version} is pending until {end}; until then only a tightening is accepted, so nothing was signed"
     );
     Fail::new(Exit::Conflict, message).hint(format_args!(
-        "make this change from {from} on; or veto version {version} with an unchanged draft from `quorate policy edit`, then propose both changes together"
+        "make this change after that; or veto version {version} with an unchanged draft from `quorate policy edit`, then propose both changes together"
     ))
 }
 

@@ -67,9 +67,11 @@ impl Outcomes {
         let (now_ms, mut exit) = (now_ms()?, Exit::Done);
         let (mut text, mut objects, mut open) = (String::new(), Vec::new(), Vec::new());
         for Outcome { change, nodes, review } in self.0 {
+            let refusals = nodes.iter().filter(|node| node.failure.is_some()).count();
+            let is_accepted = change.missing.is_empty() && refusals <= nodes.len() / 2;
             let state = match change.effective_ms {
                 0 => "open",
-                ms if ms <= now_ms => "in force",
+                ms if ms <= now_ms && is_accepted => "in force",
                 _ => "installed",
             };
             let (id, summary) = (short_id(&change), printable(&change.summary));

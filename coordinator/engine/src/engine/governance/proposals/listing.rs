@@ -23,7 +23,10 @@ use quorate_proto::v1::{self, Failure, FailureCode};
 use sha2::{Digest as _, Sha256};
 
 use super::{
-    super::{Governance, policies::off_runtime},
+    super::{
+        Governance,
+        policies::{has_started, off_runtime},
+    },
     malformed, not_open,
 };
 use crate::{
@@ -235,13 +238,12 @@ impl Governance {
         })
     }
 
-    /// Returns the changes that have their quorum and wait for their delay.
+    /// Returns the changes that have their quorum and wait for their delay or their certificate.
     pub(crate) fn delayed_changes(&self) -> Vec<v1::WaitingItem> {
         let (book, now_ms) = (self.policies.records(), clock::now_ms());
         let now = Moment::of_wall(now_ms);
-        // The first version is reported as in force even before its `not_before`.
-        let versions = book.in_force(&now).into_iter().chain(book.pending(&now));
-        let versions = versions.filter(|it| it.effective_ms() > now_ms).map(|policy| {
+        let first = book.in_force(&now).filter(|policy| !has_started(policy, now_ms));
+        let versions = first.into_iter().chain(book.pending(&now)).map(|policy| {
             let (id, loosens) = (policy.hash().as_bytes(), policy.change() == Change::Loosen);
             let signatures = match book.accepted(&RecordId::from_bytes(*id)) {
                 Some((Record::Policy(signed), _)) => signed.signatures.as_slice(),
@@ -250,6 +252,7 @@ impl Governance {
             let signers: BTreeSet<_> = signatures.iter().map(|it| it.person().to_owned()).collect();
             v1::WaitingItem {
                 signed: signers.into_iter().take(MAX_NAMES).collect(),
+                missing: Vec::from_iter(self.missing_votes(id)),
                 effective_ms: policy.effective_ms(),
                 ..describe_policy(id, policy.document().version(), loosens)
             }
