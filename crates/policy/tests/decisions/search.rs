@@ -23,6 +23,7 @@ fn scenario(records: impl FnOnce(&Item) -> Vec<Item>) -> Scenario {
     Scenario {
         items: core::iter::once(first).chain(rest).collect(),
         honest: 2,
+        needs_certificates: true,
         loses_store: false,
         last_tick: 2,
     }
@@ -38,6 +39,11 @@ impl Scenario {
     /// Two ticks instead of three, for scenarios with many states.
     const fn short(mut self) -> Self {
         self.last_tick = 1;
+        self
+    }
+
+    const fn with_timers(mut self) -> Self {
+        self.needs_certificates = false;
         self
     }
 
@@ -225,6 +231,7 @@ searches! {
     a_removed_key_is_powerless: removed_key().short(),
     back_dated_consents_shorten_no_wait: back_dated_loosening(),
     forks_are_kept_and_ended_by_a_loosening: fork(),
+    a_veto_holds_in_the_released_timer_mode: loosening_and_veto().with_timers(),
     a_machine_suspends_only_itself: machine_suspends_everybody(),
     suspended_keys_alone_do_not_unfreeze: suspended_quorum().short(),
     operators_recover_from_suspensions: recovery().short(),
@@ -245,6 +252,7 @@ fn every_broken_rule_is_found() {
         (Mutation::FreezeDatedBySigner, unfreeze_by_date(), Violation::G2),
         (Mutation::WaitFromSignersDate, loosening_and_veto(), Violation::G3),
         (Mutation::OneAttestation, loosening_and_veto(), Violation::G3),
+        (Mutation::OneAttestation, loosening_and_veto(), Violation::Uncertified),
         (Mutation::RevokedKeyFreezes, removed_key().short(), Violation::G4),
         (Mutation::NoAlert, loosening_and_veto(), Violation::G5),
         (Mutation::NoRecovery, suspended_quorum(), Violation::G6),

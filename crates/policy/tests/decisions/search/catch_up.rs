@@ -9,13 +9,14 @@ mod grounds;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
-use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::internal::catch_up::{CatchUp, HistoryReport, PeerTerms};
+use quorate_policy::internal::voting::Certificate;
 use quorate_policy::records::{Book, Moment, Origin, Record, RecordId, Role, Testimony};
 use quorate_testkit::size;
 
 use super::BOTH;
 use super::catalogue::{FOUNDED_MS, Item, moment};
+use super::certificates::{cluster, quorum_for};
 use crate::decisions::support::{self, NOW};
 
 /// The time of the restore. All waits of the true history have ended.
@@ -51,9 +52,8 @@ enum Mutation {
     FilesIgnored,
 }
 
-fn cluster() -> ClusterFile {
-    let node = |index: u16| NodeEntry { index, identity: [0; 32], exchange: [0; 32] };
-    ClusterFile { nodes: (1..=5).map(node).collect(), ..support::cluster() }
+fn empty_book() -> Book {
+    Book::new(cluster(2, 5)).requiring_certificates()
 }
 
 /// A node's records at some time.
@@ -62,7 +62,19 @@ struct Snapshot(Book, Moment);
 
 impl Snapshot {
     fn then(&self, item: &Item, at: Moment) -> Self {
-        Self(self.0.submit(item.record.clone(), Origin::Host, at).unwrap(), at)
+        Self(self.at(at).0.submit(item.record.clone(), Origin::Host, at).unwrap(), at).at(at)
+    }
+
+    /// Lets time pass. A held version gets its certificate as soon as it is due.
+    fn at(&self, now: Moment) -> Self {
+        let Some(held) = self.0.held(&now).filter(|held| held.is_due) else {
+            return Self(self.0.clone(), now);
+        };
+        let due = Moment::of_wall(held.due_ms);
+        let votes = quorum_for(held.id, &self.0, &due);
+        let book = self.0.replicate_certified([], [], votes.as_slice(), Role::Node, due).book;
+        assert_eq!(book.held(&now), None);
+        Self(book, now)
     }
 
     fn records(&self) -> Vec<Arc<Record>> {
@@ -87,11 +99,11 @@ impl Snapshot {
     }
 
     fn report(&self) -> Arc<HistoryReport> {
-        Arc::new(self.0.report(None, (None, usize::MAX), &RESTORED))
+        Arc::new(self.at(RESTORED).0.report(None, (None, usize::MAX), &RESTORED))
     }
 
     fn policy(&self) -> RecordId {
-        policy_of(&self.0).unwrap()
+        policy_of(&self.at(RESTORED).0).unwrap()
     }
 }
 
@@ -112,6 +124,7 @@ fn stops_of(book: &Book) -> BTreeSet<RecordId> {
 /// A message of the hostile coordinator.
 enum Delivery {
     FirstHand(Record),
+    Certified(Record, Certificate),
     Attested(Vec<Arc<Record>>, Vec<Arc<Testimony>>),
 }
 
@@ -135,7 +148,7 @@ impl World {
         let removal =
             veto.next(BOTH, NOW, |next| (next.has_grace, next.retires_nodes) = (false, true));
         let founded = Moment::of_wall(FOUNDED_MS);
-        let empty = Snapshot(Book::new(cluster()), founded);
+        let empty = Snapshot(empty_book(), founded);
         let start = empty.then(&first, founded);
         let waiting = start.then(&addition, moment(0)).then(&loosening, moment(0));
         let frozen = waiting.then(&veto, moment(0)).then(&Item::freeze(&["grace"], NOW), moment(0));
@@ -143,18 +156,18 @@ impl World {
             .then(&removal, moment(0))
             .then(&Item::remove(&["erin"]), moment(0))
             .then(&Item::freeze(&["erin"], NOW), moment(0));
-        let last = Snapshot(last.0, RESTORED);
+        let last = last.at(RESTORED);
 
         let (forged, late_suspension) = (Item::forged_first(), Item::suspend("erin", &["grace"]));
         let (late_freeze, late_restriction) =
             (Item::back_dated_freeze(&["grace"]), Item::restrict(&["grace"]));
         let false_history = Snapshot(empty.then(&forged, moment(0)).0, RESTORED);
-        let unvetoed = Snapshot(waiting.0.clone(), RESTORED);
+        let unvetoed = waiting.at(RESTORED);
         let with_addition = Snapshot(start.then(&addition, moment(0)).0, RESTORED);
         let with_suspension = frozen.then(&late_suspension, moment(0)).0;
         let with_suspension =
             with_suspension.submit(removal.record, Origin::HostDespiteSuspension, moment(0));
-        let with_suspension = Snapshot(with_suspension.unwrap(), RESTORED);
+        let with_suspension = Snapshot(with_suspension.unwrap(), moment(0)).at(RESTORED);
         let attested =
             |it: &Snapshot, by: &[u16]| Delivery::Attested(it.records(), it.attested_by(by));
         Self {
@@ -165,6 +178,7 @@ impl World {
                 attested(&frozen, &[HONEST, HOSTILE]),
                 attested(&last, &[HONEST, HOSTILE]),
                 attested(&with_suspension, &[HOSTILE]),
+                Delivery::Certified(veto.record, quorum_for(veto.id, &start.0, &RESTORED).unwrap()),
                 Delivery::FirstHand(late_freeze.record),
                 Delivery::FirstHand(late_restriction.record),
             ],
@@ -190,7 +204,7 @@ impl World {
     /// The base that a backup gives.
     fn restore(&self, backup: &Snapshot) -> Book {
         let at = if self.breaks(Mutation::WaitingBackedUp) { RESTORED } else { backup.1 };
-        let (empty, backup) = (Book::new(cluster()), Snapshot(backup.0.clone(), at));
+        let (empty, backup) = (empty_book(), backup.at(at));
         let known = CatchUp {
             node: 1,
             base: &empty,
@@ -213,6 +227,13 @@ impl World {
             next += 1;
             let after = self.deliveries.iter().filter_map(|delivery| match delivery {
                 Delivery::FirstHand(record) => book.with(record.clone(), RESTORED).ok(),
+                Delivery::Certified(record, votes) => {
+                    let votes = core::slice::from_ref(votes);
+                    Some(
+                        book.replicate_certified([record.clone()], [], votes, Role::Node, RESTORED)
+                            .book,
+                    )
+                }
                 Delivery::Attested(records, attestations) => {
                     let (shown, said) =
                         (records.iter().map(|it| (**it).clone()), attestations.iter());
@@ -242,7 +263,7 @@ impl World {
         let survivor = self.history.last().unwrap();
         let replayed = self.deliveries.iter().flat_map(|delivery| match delivery {
             Delivery::Attested(_, attestations) => attestations.clone(),
-            Delivery::FirstHand(_) => Vec::new(),
+            Delivery::FirstHand(_) | Delivery::Certified(..) => Vec::new(),
         });
         let replayed: Vec<_> = replayed.collect();
         let (no_reports, nobody) = (BTreeMap::new(), BTreeSet::new());
@@ -296,7 +317,7 @@ impl World {
     fn search(&self, wanted: Option<Violation>) -> (BTreeSet<Violation>, usize, usize) {
         let (mut found, mut states, mut ended) = (BTreeSet::new(), 0, 0);
         let backups = self.history.iter().map(|backup| self.restore(backup));
-        for base in [Book::new(cluster())].into_iter().chain(backups) {
+        for base in [empty_book()].into_iter().chain(backups) {
             // A base may act on nothing that was waiting when the backup was made.
             found.extend(
                 self.forbidden.iter().find(|id| base.follows(id)).map(|_| Violation::Revived),

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ed25519_dalek::{Signer as _, SigningKey};
 use quorate_policy::cluster::{ClusterFile, NodeEntry};
 use quorate_policy::internal::voting::Certificate;
-use quorate_policy::records::{Origin, RecordId, Role, Testimony};
+use quorate_policy::records::{Book, Moment, Origin, RecordId, Role, Testimony};
 
 use super::BOTH;
 use super::catalogue::{Item, moment};
@@ -45,7 +45,7 @@ fn identity(node: u16) -> SigningKey {
     support::key(&node.to_string(), "identity")
 }
 
-fn cluster(threshold: u16, nodes: u16) -> ClusterFile {
+pub(super) fn cluster(threshold: u16, nodes: u16) -> ClusterFile {
     let node = |index: u16| {
         let identity = identity(index).verifying_key().to_bytes();
         NodeEntry { index, identity, exchange: [0; 32] }
@@ -65,6 +65,17 @@ fn certificate(version: &Item, voters: &[u16]) -> Certificate {
     let empty = Certificate::new(version.id, version.terms().parent.unwrap());
     let digest = empty.digest(&support::cluster());
     with_votes(empty, &digest, voters)
+}
+
+/// Returns the votes of a quorum for a version as the successor of a book's policy, if it has one.
+pub(super) fn quorum_for(version: RecordId, book: &Book, now: &Moment) -> Option<Certificate> {
+    let base = RecordId::from_bytes(*book.in_force(now)?.hash().as_bytes());
+    let voters = book.voters(now);
+    let quorum = Vec::from_iter(voters.nodes.into_iter().take(voters.quorum));
+
+    let empty = Certificate::new(version, base);
+    let digest = empty.digest(book.cluster());
+    Some(with_votes(empty, &digest, &quorum))
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,9 +1,9 @@
 //! Breadth-first enumeration of every state that a scenario can reach.
 //!
 //! The coordinator and one node are hostile, so they have no state: any record can reach any honest
-//! node at any time, at first hand, from its host, or with any attestations that exist. Results of
-//! the real code are cached per node state, and states that differ only in the order of nodes are
-//! one.
+//! node at any time, at first hand, from its host, or with any attestations that exist. Any node can
+//! be asked for its vote, and the hostile one votes for everything. Results of the real code are
+//! cached per node state, and states that differ only in the order of nodes are one.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::hash::{BuildHasherDefault, Hasher};
@@ -14,6 +14,7 @@ use quorate_policy::records::RecordId;
 use quorate_testkit::size::quick_or_full;
 
 use super::catalogue::{Action, Item, credential, moment};
+use super::certificates::cluster;
 use super::invariants::{self, Recoveries, Violation};
 use super::replica::{Delivery, Mutation, Replica};
 
@@ -36,6 +37,8 @@ pub(super) struct Scenario {
     pub(super) items: Vec<Item>,
     /// 2 for a cluster of 2 of 3, 3 for one of 2 of 4.
     pub(super) honest: usize,
+    /// Unset for the mode of the released library, in which a timer activates versions.
+    pub(super) needs_certificates: bool,
     /// Whether one node may lose its store.
     pub(super) loses_store: bool,
     /// Records are delivered at ticks 0 to this one. One more tick lets the last waits end.
@@ -47,6 +50,7 @@ pub(super) struct Scenario {
 pub(super) struct View {
     pub(super) policy: Option<usize>,
     pub(super) pending: Option<usize>,
+    has_voted: bool,
     pub(super) accepted: Items,
     /// Freezes, suspensions, restrictions and additions in force.
     pub(super) in_force: Items,
@@ -82,6 +86,7 @@ impl View {
         Self {
             policy: policy.and_then(|it| find(it.hash().as_bytes())),
             pending: book.pending(&now).and_then(|it| find(it.hash().as_bytes())),
+            has_voted: book.held(&now).is_some_and(|held| held.has_voted),
             accepted: set(&|item| book.follows(&item.id)),
             in_force: set(&|item| in_force.contains(&item.id)),
             vetoed: set(&|item| vetoed.contains(&item.id)),
@@ -99,6 +104,8 @@ pub(super) struct Node {
     pub(super) barred: Items,
     /// Versions that waited here and were replaced, and additions that must count as vetoed.
     pub(super) vetoed: Items,
+    /// The versions for which it has ever voted, by the version that they follow.
+    votes: [Items; MAX_ITEMS],
     /// The store that it lost and the tick of the loss: its attestations are still around.
     lost: Option<(u16, u8)>,
 }
@@ -109,6 +116,14 @@ pub(super) struct State {
     pub(super) nodes: Vec<Node>,
     /// The tick at which an honest node first accepted each record.
     pub(super) first_accepted: [Option<u8>; MAX_ITEMS],
+}
+
+impl State {
+    /// Returns whether the honest votes and the hostile one certify `version` after `base`.
+    fn can_certify(&self, base: usize, version: usize) -> bool {
+        let honest = self.nodes.iter().filter(|node| has(node.votes[base], version)).count();
+        2 * (honest + 1) > self.nodes.len() + 1
+    }
 }
 
 /// The result of a delivery: the node's next state if it accepted, and whether it alerts.
@@ -166,7 +181,6 @@ pub(super) struct Report {
 
 pub(super) struct Search<'a> {
     scenario: &'a Scenario,
-    mutation: Option<Mutation>,
     replicas: Vec<Replica>,
     known: HashMap<Vec<u8>, u16>,
     views: Table<(u16, u8), Rc<View>>,
@@ -190,7 +204,6 @@ impl<'a> Search<'a> {
     ) -> Report {
         let mut search = Self {
             scenario,
-            mutation,
             replicas: Vec::new(),
             known: HashMap::new(),
             views: Table::default(),
@@ -202,7 +215,11 @@ impl<'a> Search<'a> {
             current: 0,
             violations: BTreeMap::new(),
         };
-        let node = search.node(Replica::founded(&scenario.items[0], mutation));
+
+        let size = u16::try_from(scenario.honest + 1).unwrap();
+        let founded = Replica::founded_in(cluster(2, size), &scenario.items[0]);
+        let founded = if scenario.needs_certificates { founded.upgraded() } else { founded };
+        let node = search.node(founded.with_mutation(mutation));
         let start = State {
             tick: 0,
             nodes: vec![node; scenario.honest],
@@ -229,7 +246,13 @@ impl<'a> Search<'a> {
     }
 
     fn node(&mut self, replica: Replica) -> Node {
-        Node { replica: self.intern(replica), barred: 0, vetoed: 0, lost: None }
+        Node {
+            replica: self.intern(replica),
+            barred: 0,
+            vetoed: 0,
+            votes: [0; MAX_ITEMS],
+            lost: None,
+        }
     }
 
     fn intern(&mut self, replica: Replica) -> u16 {
@@ -299,7 +322,8 @@ impl<'a> Search<'a> {
                 let mut next = state.clone();
                 next.nodes[at] = Node {
                     lost: Some((state.nodes[at].replica, tick)),
-                    ..self.node(Replica::empty(self.mutation))
+                    votes: state.nodes[at].votes,
+                    ..self.node(self.replicas[0].without_store())
                 };
                 self.visit(next, Some(Step::LoseStore));
             }
@@ -321,6 +345,12 @@ impl<'a> Search<'a> {
                 vec![Delivery::Coordinator, Delivery::Host, Delivery::Attested(0, None)];
             if self.scenario.items[item].is_recovery {
                 deliveries.push(Delivery::DespiteSuspension);
+            }
+            if views[at].pending == Some(item) {
+                deliveries.push(Delivery::Vote);
+            }
+            if views[at].policy.is_some_and(|base| state.can_certify(base, item)) {
+                deliveries.push(Delivery::Certified);
             }
             let old = lost.iter().filter_map(|view| view.attested[item]);
             for time in honest.iter().copied().chain(old) {
@@ -381,6 +411,16 @@ impl<'a> Search<'a> {
         let waits = |pending: &usize| [after.pending, after.policy].contains(&Some(*pending));
         if let Some(replaced) = before.pending.filter(|pending| !waits(pending)) {
             node.vetoed |= 1 << replaced;
+        }
+        if let (true, Some(base), Some(held)) = (after.has_voted, after.policy, after.pending) {
+            node.votes[base] |= 1 << held;
+        }
+        let is_certified = |version| (0..items.len()).any(|base| state.can_certify(base, version));
+        let activated = after.policy.filter(|policy| *policy != 0 && before.policy != after.policy);
+        if let Some(version) = activated.filter(|_| self.scenario.needs_certificates) {
+            // Only the votes of a quorum activate a version, and they outrank a local veto.
+            self.note(invariants::require(is_certified(version), Violation::Uncertified), step);
+            node.vetoed &= !(1 << version);
         }
         let changes_list = before.policy.is_some_and(|old| {
             let delay = items[old].terms().list_delay_minutes;

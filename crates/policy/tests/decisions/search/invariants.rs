@@ -28,9 +28,11 @@ pub(super) enum Violation {
     G7,
     /// A machine has suspended somebody else.
     MachineSuspends,
+    /// A version has taken effect without the votes of a quorum.
+    Uncertified,
 }
 
-fn require(holds: bool, violation: Violation) -> Result<(), Violation> {
+pub(super) fn require(holds: bool, violation: Violation) -> Result<(), Violation> {
     holds.then_some(()).ok_or(violation)
 }
 
@@ -52,9 +54,13 @@ pub(super) fn of_node(
     let Some(newest) = view.pending.or(view.policy) else {
         return Ok(());
     };
-    let recover = |item: &Item, tick: u8| {
+    let recover = |node: &Replica, item: &Item, tick: u8| {
         let (after, _) = node.deliver(item, Delivery::DespiteSuspension, moment(tick));
         after.ok_or(Violation::G6)
+    };
+    let activate = |node: &Replica, version: &Item, tick: u8| {
+        let (after, _) = node.deliver(version, Delivery::Override, moment(tick));
+        after.unwrap_or_else(|| node.clone())
     };
     let (freeze, next) = recoveries.entry((newest, tick)).or_insert_with(|| {
         let issued_ms = moment(tick + 1).wall_ms;
@@ -63,9 +69,10 @@ pub(super) fn of_node(
             items[newest].next(&["erin", "frank"], issued_ms, |next| next.max_fee = 77_000),
         )
     });
-    let phase = recover(freeze, tick)?.book().phase(&moment(tick + 2));
+    let phase = recover(node, freeze, tick)?.book().phase(&moment(tick + 2));
     require(matches!(phase, Phase::Frozen { .. }), Violation::G6)?;
-    let after = recover(next, tick + 1)?;
+    let settled = activate(node, &items[newest], tick + 1);
+    let after = activate(&recover(&settled, next, tick + 1)?, next, tick + 2);
     let policy = after.book().in_force(&moment(tick + 2));
     let is_installed = policy.is_some_and(|it| it.hash().as_bytes() == next.id.as_bytes());
     require(is_installed, Violation::G6)
@@ -139,7 +146,9 @@ pub(super) fn of_acceptance(
         let is_allowed = signers != [MACHINE] || holder == MACHINE;
         require(is_allowed, Violation::MachineSuspends)?;
     }
-    if item == 0 || delivery == Delivery::DespiteSuspension || has(views[at].accepted, item) {
+    // A suspension cancels no certified version: an honest voter has checked its signers.
+    let ignores_suspensions = matches!(delivery, Delivery::DespiteSuspension | Delivery::Certified);
+    if item == 0 || ignores_suspensions || has(views[at].accepted, item) {
         return Ok(());
     }
     let is_new = state.first_accepted[item].is_none();

@@ -7,11 +7,13 @@ use std::collections::BTreeMap;
 
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::internal::address_book::RecordKind;
+use quorate_policy::internal::voting::Certificate;
 use quorate_policy::records::{
     Acceptance, Book, Moment, Origin, Record, RecordId, Role, Testimony,
 };
 
 use super::catalogue::{Action, FOUNDED_MS, Item, credential};
+use super::certificates::quorum_for;
 use crate::decisions::support::cluster;
 
 /// A deliberately broken rule.
@@ -45,6 +47,12 @@ pub(super) enum Delivery {
     DespiteSuspension,
     /// With one or two attestations, which name these times.
     Attested(u64, Option<u64>),
+    /// As a request for the node's vote.
+    Vote,
+    /// With a certificate.
+    Certified,
+    /// By `node accept`.
+    Override,
 }
 
 #[derive(Clone, Debug)]
@@ -57,16 +65,18 @@ pub(super) struct Replica {
 }
 
 impl Replica {
-    pub(super) fn empty(mutation: Option<Mutation>) -> Self {
-        Self { book: Book::new(cluster()), rows: Vec::new(), mutation, needs_certificates: false }
+    pub(super) fn with_mutation(self, mutation: Option<Mutation>) -> Self {
+        Self { mutation, ..self }
     }
 
-    pub(super) fn founded(first: &Item, mutation: Option<Mutation>) -> Self {
-        Self { mutation, ..Self::founded_in(cluster(), first) }
+    pub(super) fn without_store(&self) -> Self {
+        Self { rows: Vec::new(), ..self.clone() }.restarted()
     }
 
+    /// Creates a node that has the first policy, and activates versions on a timer.
     pub(super) fn founded_in(cluster: ClusterFile, first: &Item) -> Self {
-        let empty = Self { book: Book::new(cluster), ..Self::empty(None) };
+        let book = Book::new(cluster);
+        let empty = Self { book, rows: Vec::new(), mutation: None, needs_certificates: false };
         let (node, _) = empty.deliver(first, Delivery::Coordinator, Moment::of_wall(FOUNDED_MS));
         node.unwrap()
     }
@@ -125,6 +135,15 @@ impl Replica {
     pub(super) fn deliver(&self, item: &Item, how: Delivery, now: Moment) -> (Option<Self>, bool) {
         let origin = match how {
             Delivery::Attested(one, other) => return self.replicate(item, one, other, now),
+            Delivery::Vote => {
+                let voted = self.book.with_vote(item.id, &now);
+                return (voted.map(|book| self.stored(book, &[item.id])), false);
+            }
+            Delivery::Certified => {
+                let certificate = quorum_for(item.id, &self.book, &now);
+                return (self.activate(item, certificate.as_slice(), Role::Node, now), false);
+            }
+            Delivery::Override => return (self.activate(item, &[], Role::Operator, now), false),
             Delivery::Coordinator => Origin::Coordinator,
             Delivery::Host => Origin::Host,
             Delivery::DespiteSuspension if self.breaks(Mutation::NoRecovery) => Origin::Host,
@@ -133,6 +152,17 @@ impl Replica {
         let after = self.book.submit(item.record.clone(), origin, now).ok();
         let after = after.filter(|_| !self.book.follows(&item.id));
         (after.map(|book| self.stored(book, &[item.id])), false)
+    }
+
+    fn activate(
+        &self,
+        item: &Item,
+        votes: &[Certificate],
+        role: Role,
+        now: Moment,
+    ) -> Option<Self> {
+        let result = self.book.replicate_certified([item.record.clone()], [], votes, role, now);
+        (!result.accepted.is_empty()).then(|| self.stored(result.book, &result.accepted))
     }
 
     fn replicate(

@@ -8,7 +8,7 @@ use crate::decisions::orders::{retire, signed};
 const FOUNDED: Moment = Moment::of_wall(FOUNDED_MS);
 
 fn founded(first: &Item) -> Snapshot {
-    Snapshot(Book::new(cluster()), FOUNDED).then(first, FOUNDED)
+    Snapshot(empty_book(), FOUNDED).then(first, FOUNDED)
 }
 
 /// The knowledge of a restored node 1 whose only peer, unless it is lost too, is the survivor.
@@ -25,7 +25,7 @@ struct Case {
 
 impl Case {
     fn new(base: &Snapshot, survivor: &Snapshot) -> Self {
-        let (base, survivor) = (base.clone(), Snapshot(survivor.0.clone(), RESTORED));
+        let (base, survivor) = (base.clone(), survivor.at(RESTORED));
         Self {
             provisional: base.clone(),
             base,
@@ -113,7 +113,7 @@ fn the_file_of_a_lost_node_refutes_an_older_policy() {
 
 #[test]
 fn restored_peers_do_not_show_that_a_cluster_never_had_a_policy() {
-    let empty = Book::new(cluster());
+    let empty = empty_book();
     for is_restored in [false, true] {
         let mut report = empty.report(Some(&empty), (None, usize::MAX), &RESTORED);
         report.policy.is_restored = is_restored;
@@ -139,7 +139,7 @@ fn a_suspension_does_not_move_between_a_key_and_its_replacement() {
     let [old, new] = ["laptop", "new"].map(|name| hex::encode(support::public("grace", name)));
     let replacement = first.next(BOTH, NOW, |_| ()).edited(&old, &new);
     let suspended = base.then(&Item::suspend("grace", &["erin"]), moment(0));
-    let survivor = suspended.then(&replacement, moment(0));
+    let survivor = suspended.then(&replacement, moment(0)).at(RESTORED);
     let recovered = Case::new(&base, &survivor).recover(replacement.id).unwrap().book;
     let is_usable = |book: &Book| {
         book.in_force(&RESTORED).unwrap().document().credential("grace", "laptop").is_some()
@@ -166,7 +166,7 @@ fn a_suspension_does_not_move_between_a_key_and_its_replacement() {
 
 #[test]
 fn a_key_retirement_from_before_the_first_policy_needs_only_the_first_governors() {
-    let empty = Snapshot(Book::new(cluster()), moment(0));
+    let empty = Snapshot(empty_book(), moment(0));
     let retirement = Record::order(signed(&retire(), BOTH)).unwrap();
     let retired = empty.0.submit(retirement.clone(), Origin::Host, moment(0)).unwrap();
     let first = Item::first().edited("min = 2", "min = 3");
@@ -194,7 +194,7 @@ fn an_addition_of_the_base_is_vetoed_only_by_a_version_from_within_its_wait() {
 fn an_addition_that_took_effect_while_a_version_waited_is_not_vetoed() {
     let slow = |item: Item| item.edited("delay = \"40m\" }", "delay = \"90m\" }");
     let first = slow(Item::first_with_list());
-    let start = Snapshot(Book::new(cluster()), moment(0)).then(&first, moment(0));
+    let start = Snapshot(empty_book(), moment(0)).then(&first, moment(0));
     let looser = slow(first.next(BOTH, NOW, |next| next.list_delay_minutes = Some(20)));
     let addition = first.add(BOTH, None);
     let survivor = start.then(&looser, moment(0)).then(&addition, moment(1));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use quorate_policy::cluster::ClusterFile;
 use quorate_policy::codec::CodecError;
+use quorate_policy::evaluate::Code;
 use quorate_policy::governance::GovernanceError;
 use quorate_policy::internal::catch_up::{CatchUp, Obstacle, PeerTerms};
 use quorate_policy::internal::voting::Certificate;
@@ -14,7 +15,7 @@ use super::{certificate, cluster, versions, with_votes};
 use crate::decisions::search::BOTH;
 use crate::decisions::search::catalogue::{Item, moment};
 use crate::decisions::search::replica::{Delivery, Replica};
-use crate::decisions::support::NOW;
+use crate::decisions::support::{Case, NOW, SOL, denied, pay, place};
 
 /// Returns a book that has the first policy and requires certificates.
 fn founded(cluster: ClusterFile) -> Book {
@@ -186,6 +187,20 @@ fn a_restored_node_waits_for_an_open_vote_and_takes_a_held_tightening() {
     }
     let without_document = CatchUp { records: &[], ..vetoed };
     assert_eq!(without_document.by_peers(&terms).unwrap_err(), [Obstacle::HeldTightening(2)]);
+}
+
+#[test]
+fn a_certified_version_stays_in_force_when_the_clock_is_set_back() {
+    let [first, _, tightening] = versions();
+    let node = Replica::founded_in(cluster(2, 3), &first).upgraded();
+    let node = node.deliver(&tightening, Delivery::Certified, moment(1)).0.unwrap();
+
+    for book in [node.book(), node.restarted().book()] {
+        assert_eq!(in_force(book, 0), tightening.id);
+        let verdict =
+            Case::new(book.in_force(&moment(0)).unwrap()).decide(&pay(place(1), SOL), &[]);
+        assert!(!denied(&verdict).contains(&Code::PolicyNotInForce));
+    }
 }
 
 #[test]
