@@ -46,6 +46,8 @@ struct Demand {
     /// The longest window of a limit, in milliseconds.
     window_ms: Option<u64>,
     is_strict: bool,
+    /// Set for a rule with `amount_over`, which usually adds to a rule for all amounts.
+    is_for_large_amounts: bool,
 }
 
 /// The available quota holders, and what the policy asks of them.
@@ -63,14 +65,16 @@ impl HolderCapacity<'_> {
     pub(super) fn margins(&self, wallet: &Wallet, threshold: u16) -> RangeInclusive<Margin> {
         let scopes = [None, Some(&wallet.id)].into_iter();
         let demands = scopes.filter_map(|scope| self.demands.get(&scope)).flatten();
-        let margins = demands.map(|demand| self.margin(wallet, threshold, *demand));
+        let margin = |demand: &Demand| self.margin(wallet, threshold, *demand);
 
-        let basic = self.margin(wallet, threshold, Demand::default());
-        margins.clone().min().unwrap_or(basic)..=margins.max().unwrap_or(basic)
+        let basic = margin(&Demand::default());
+        let lowest = demands.clone().map(margin).min();
+        let highest = demands.filter(|demand| !demand.is_for_large_amounts).map(margin).max();
+        lowest.unwrap_or(basic)..=highest.unwrap_or(basic)
     }
 
     fn margin(&self, wallet: &Wallet, threshold: u16, demand: Demand) -> Margin {
-        let Demand { window_ms, is_strict } = demand;
+        let Demand { window_ms, is_strict, .. } = demand;
 
         // Only transfers need a strict quorum.
         let is_strict = is_strict && relayer_of(self.document, wallet.id.as_str()).is_some();
@@ -114,7 +118,11 @@ impl Supervisor {
         let mut demands: BTreeMap<_, BTreeSet<Demand>> = BTreeMap::new();
         for rule in document.rules().iter().filter(|rule| rule.effect == Effect::Allow) {
             let window_ms = rule.limits.iter().filter_map(|it| Some(it.window?.as_ms())).max();
-            let demand = Demand { window_ms, is_strict: is_strict_rule(document, rule) };
+            let demand = Demand {
+                window_ms,
+                is_strict: is_strict_rule(document, rule),
+                is_for_large_amounts: rule.matches.amount_over.is_some(),
+            };
             let named = rule.matches.wallets.iter().flatten().map(Some);
             for wallet in named.chain(rule.matches.wallets.is_none().then_some(None)) {
                 demands.entry(wallet).or_default().insert(demand);
