@@ -2,6 +2,7 @@
 
 mod postgres;
 mod postgres_tls;
+mod transfers;
 
 use std::{
     fs,

@@ -11,18 +11,19 @@ use quorate_policy::document::PolicyHash;
 
 use crate::end_to_end::{
     offline::{by, run},
+    verbs::quorate,
     world::{PAYEE, TestCluster, WAIT_TIMEOUT, WALLET, start_cluster},
 };
 
 const DELAY: Duration = Duration::from_secs(15);
 const DAILY: u64 = 7_000_001;
 
-/// Starts a cluster whose loosenings wait for [`DELAY`].
-async fn cluster_with_delay() -> TestCluster {
+/// Starts a cluster whose loosenings wait for this time.
+async fn cluster_with_delay(delay: Duration) -> TestCluster {
     let (cluster, dir) = start_cluster().await;
     let key = cluster.create_key(WALLET).await.expect("a key");
     let mut sample = cluster.made().sample.clone();
-    sample.loosen_delay = format!("{}s", DELAY.as_secs());
+    sample.loosen_delay = format!("{}s", delay.as_secs());
     sample.wallets.push(SampleWallet::solana(
         WALLET,
         key.id,
@@ -66,7 +67,7 @@ async fn followed_by(world: &TestCluster, count: usize, policy: PolicyHash) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_that_are_down_across_a_delay_do_not_undo_its_veto() {
-    let mut world = cluster_with_delay().await;
+    let mut world = cluster_with_delay(DELAY).await;
     let root = &world.cluster.layout().root().to_owned();
     let (_, loosen) = draft(root, "loose.toml", DAILY * 10, &["alice", "bob"]);
     let (tightening, veto) = draft(root, "veto.toml", DAILY - 1, &["carol"]);
@@ -77,10 +78,12 @@ async fn nodes_that_are_down_across_a_delay_do_not_undo_its_veto() {
     }
 
     assert!(run(root, &veto, 6).to_string().contains("node 2 lacks it"));
+    assert!(run(root, &loosen, 8).to_string().contains("was vetoed"));
     tokio::time::sleep(DELAY.saturating_sub(accepted.elapsed())).await;
     world.cluster.start_node(2).expect("it starts");
     followed_by(&world, 2, tightening).await;
     run(root, &veto, 0);
+    assert!(run(root, &loosen, 8).to_string().contains("has taken effect"));
 
     // The coordinator plays no part in keeping it.
     let cluster = &mut world.cluster;
@@ -95,7 +98,7 @@ async fn nodes_that_are_down_across_a_delay_do_not_undo_its_veto() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_loosening_waits_for_a_quorum_and_then_takes_effect_by_itself() {
-    let mut world = cluster_with_delay().await;
+    let mut world = cluster_with_delay(DELAY).await;
     let root = &world.cluster.layout().root().to_owned();
     let (loosening, loosen) = draft(root, "loose.toml", DAILY * 10, &["alice", "bob"]);
     run(root, &loosen, 0);
@@ -106,8 +109,55 @@ async fn a_loosening_waits_for_a_quorum_and_then_takes_effect_by_itself() {
     tokio::time::sleep(DELAY + Duration::from_secs(2)).await;
     assert_eq!(world.client.policy(0).await.expect("a policy").version, 1);
     followed_by(&world, 0, loosening).await;
+    let shown = run(root, "policy show", 0);
+    assert_eq!(shown["waiting"][0]["missing"][0], "the votes of 2 quota holders");
 
     world.cluster.start_node(3).expect("it starts");
     followed_by(&world, 2, loosening).await;
     assert_eq!(world.client.policy(0).await.expect("a policy").version, 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proposal_without_a_certificate_is_not_reported_as_in_force() {
+    let mut world = cluster_with_delay(Duration::ZERO).await;
+    let root = &world.cluster.layout().root().to_owned();
+    let (loosening, _) = draft(root, "loose.toml", DAILY * 10, &[]);
+    run(root, &format!("proposal open loose.toml {} --yes", by("alice")), 0);
+    for node in [2, 3] {
+        world.cluster.crash_node(node).expect("the process was running");
+    }
+
+    let line = format!("proposal sign {loosening} {} --yes", by("bob"));
+    let output = quorate(root, &Vec::from_iter(line.split(' ')));
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(text.contains("is installed") && text.contains("with the votes of 2"), "{output:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_status_shows_each_document_of_a_split_vote() {
+    let mut world = cluster_with_delay(Duration::ZERO).await;
+    let root = &world.cluster.layout().root().to_owned();
+    let (first, on_host) = draft(root, "first.toml", DAILY * 10, &["alice", "bob"]);
+    let (second, activate) = draft(root, "second.toml", DAILY * 20, &["alice", "bob"]);
+
+    let cluster = &mut world.cluster;
+    cluster.crash_node(3).expect("the process was running");
+    cluster.crash_node(1).expect("the process was running");
+    run(root, &activate, 0);
+    cluster.crash_coordinator().expect("the process was running");
+    cluster.start_node(1).expect("it starts");
+    let order = on_host.replace("policy activate", "node order");
+    run(root, &format!("{order} --config node-1/node.toml --yes"), 0);
+    cluster.start_coordinator().expect("it starts");
+    cluster.connected(2).await.expect("two nodes connect");
+
+    let started = Instant::now();
+    loop {
+        let status = run(root, "cluster status", 0).to_string();
+        if [first, second].iter().all(|hash| status.contains(&format!("{hash}; another node"))) {
+            return;
+        }
+        assert!(started.elapsed() < WAIT_TIMEOUT, "{status}");
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
 }

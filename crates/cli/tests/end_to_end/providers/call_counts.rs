@@ -131,3 +131,14 @@ async fn on_tron_a_watcher_takes_65000_calls_a_day() {
     deployment.start("", "").await;
     watcher_stays_within(&deployment, 65_000, 30, 3).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_watcher_without_reconciliation_exports_no_time_that_would_alert() {
+    let Some(mut deployment) = Deployment::create(LOCAL, 1).await else { return };
+    NO_RECONCILIATION.clone_into(&mut deployment.watcher_tables);
+    deployment.start("poll_interval = \"1s\"", "").await;
+
+    let watcher = &deployment.watcher;
+    watcher.until("books are reported", async || watcher.metric("booked_time").await >= 0.0).await;
+    assert!(!watcher.scrape().await.contains("quorate_watcher_reconciled_time_seconds"));
+}

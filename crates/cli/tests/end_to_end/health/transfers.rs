@@ -1,0 +1,97 @@
+//! The health of a cluster that pays transfers.
+
+use cli::internal::{ChainCluster, find_anvil};
+use quorate_client::{RequestId, TransferState};
+use quorate_testkit::skip;
+use serde_json::json;
+use tempfile::TempDir;
+use tokio::time::{Duration, Instant, sleep};
+
+use super::Checks;
+use crate::end_to_end::{
+    offline::run,
+    world::{QUORATE, WAIT_TIMEOUT, stopped_cluster},
+};
+
+/// Starts a cluster in which only large payments are strict.
+async fn start() -> Option<(ChainCluster, Checks, TempDir)> {
+    let Some(anvil) = find_anvil() else {
+        skip::report("anvil", "install Foundry, or set QUORATE_ANVIL");
+        return None;
+    };
+    let (cluster, dir) = stopped_cluster();
+    let checks = Checks::enable(&cluster);
+    let strict = |policy: String| {
+        policy
+            + "\n[[rule]]\nid = \"strict\"\neffect = \"allow\"\nacknowledgements = \"strict\"\n\
+               match = { wallet = [\"eth-hot\", \"deposits\"], kind = \"transfer\", \
+               to = \"allowlist\", asset = \"native\", amount_over = \"50 ETH\" }\n"
+    };
+    let chain = ChainCluster::start_with(QUORATE.as_ref(), &anvil, cluster, strict).await;
+    Some((chain.expect("a cluster"), checks, dir))
+}
+
+async fn send(chain: &ChainCluster, key: &str, state: TransferState) -> RequestId {
+    let id = chain.send(&ChainCluster::withdrawal("0.1 ETH", 1, key)).await.expect("accepted");
+    chain.wait_for(id, state).await.expect("the state is reached");
+    id
+}
+
+async fn until_stalled(checks: &Checks, wallets: &[&str]) {
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    while checks.run("cluster status")["stalled_wallets"] != json!(wallets) {
+        assert!(Instant::now() < deadline, "expected {wallets:?}");
+        sleep(Duration::from_millis(200)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_strict_rule_counts_only_against_the_spare_nodes() {
+    let Some((mut chain, checks, _dir)) = start().await else { return };
+    chain.cluster.crash_node(3).expect("the process was running");
+    send(&chain, "small", TransferState::Final).await;
+
+    let status = checks.run("cluster status");
+    assert_eq!((&status["ready"], &status["spare"]), (&json!(true), &json!(-1)));
+    assert_eq!(checks.http_status("/v1/health"), 200);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wallet_is_stalled_until_its_oldest_transfer_is_mined() {
+    let Some((mut chain, checks, _dir)) = start().await else { return };
+    chain.relayer.crash().expect("the process was running");
+    let first = send(&chain, "first", TransferState::Approved).await;
+    until_stalled(&checks, &[]).await;
+
+    // Ten minutes pass without a relayer.
+    chain.cluster.crash_coordinator().expect("the process was running");
+    rusqlite::Connection::open(checks.root.join("coordinator/coordinator.db"))
+        .expect("a store")
+        .execute("UPDATE transfer SET state_since_ms = state_since_ms - 600000", [])
+        .expect("updated");
+    chain.cluster.start_coordinator().expect("it starts");
+    chain.cluster.connected(3).await.expect("all nodes reconnect");
+    until_stalled(&checks, &["eth-hot"]).await;
+
+    // Neither a cancellation nor a broadcast is a payment.
+    let second = send(&chain, "second", TransferState::Approved).await;
+    checks.run(&format!(
+        "transfer cancel {first} --initiator backend --initiator-key client/initiator.key"
+    ));
+    chain.anvil.call("evm_setIntervalMining", json!([0])).await.expect("mining stops");
+    chain.relayer.start().expect("it starts");
+    chain.wait_for(second, TransferState::Sent).await.expect("broadcast");
+    sleep(Duration::from_secs(3)).await;
+    let problems = run(&checks.root, "cluster status --nagios", 1)["problems"].to_string();
+    assert!(problems.contains("wallet eth-hot is not being mined"), "{problems}");
+
+    // The queue advances, although its next transfer cannot be paid.
+    let mut capped = ChainCluster::withdrawal("0.1 ETH", 1, "capped");
+    "1000".clone_into(&mut capped.fee_cap);
+    let capped = chain.send(&capped).await.expect("accepted");
+    chain.wait_for(capped, TransferState::Approved).await.expect("approved");
+    chain.anvil.call("evm_setIntervalMining", json!([1])).await.expect("mining resumes");
+    until_stalled(&checks, &[]).await;
+    let series = r#"quorate_wallet_stall_seconds{wallet="eth-hot",chain="ethereum:31337"}"#;
+    assert!(checks.is_positive(series).await);
+}
