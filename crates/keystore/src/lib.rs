@@ -55,7 +55,7 @@ pub use untrusted_path::UntrustedPath;
 /// Items for the other crates of this workspace, with no stability promise.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::subprocess::kill_running_programs;
+    pub use crate::{pkcs11::end_login, subprocess::kill_running_programs};
 
     /// Every valid value of a device's `kind`.
     pub const DEVICE_KINDS: [&str; 4] = ["pkcs11", "program", "systemd-creds", "transit"];

@@ -24,7 +24,7 @@ use quorate_proto::settings::{Reader, check_readable};
 use zeroize::Zeroizing;
 
 use crate::{
-    Cause, DeviceError, Issued, Key, Places,
+    Cause, Device, DeviceError, Issued, Key, Places,
     device::{invalid_ticket, key_of, random},
     files,
 };
@@ -231,6 +231,15 @@ impl Token {
         };
 
         cause.error(format_args!("token {label:?} answers {code:?} to {function:?}: {next}"))
+    }
+}
+
+/// Makes the next call to a token check its PIN as a new process would. This ends the logins of all
+/// tokens of its module, so a process that signs with one of them must not call it.
+pub fn end_login(device: &Device) {
+    if let Some(token) = device.token().filter(|token| token.pin.is_some()) {
+        // The next call reports a module that is missing or hangs.
+        let _unusable = module::end_logins(token);
     }
 }
 

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use quorate_audit::{Entry, Kind};
+use quorate_keystore::internal::end_login;
 use quorate_policy::time::Period;
 use quorate_service::record::Recorder;
 use tokio::task::JoinSet;
@@ -15,6 +16,10 @@ use tokio::task::JoinSet;
 use super::{Owner, Seal, SealError};
 use crate::config::Config;
 use crate::store::Wraps;
+
+/// The number of probes that share a token's login. Only a new login notices a changed PIN, but it
+/// reinitialises the module and writes to the token.
+const PROBES_PER_LOGIN: u64 = 10;
 
 /// The health of one configured seal.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -159,8 +164,10 @@ impl Watch {
             return core::future::pending().await;
         }
         let mut answered = Instant::now();
+        let mut probes = 0_u64;
         loop {
-            if self.probe(recorder).await {
+            probes = probes.wrapping_add(1);
+            if self.probe(recorder, probes.is_multiple_of(PROBES_PER_LOGIN)).await {
                 answered = Instant::now();
             } else if let Some(limit) = self.stop_after.filter(|limit| answered.elapsed() >= *limit)
             {
@@ -175,12 +182,17 @@ impl Watch {
 
     /// Returns whether any device unwraps the data key. A device that hangs delays only the tokens
     /// of the same PKCS#11 module.
-    async fn probe(&self, recorder: &Recorder) -> bool {
+    async fn probe(&self, recorder: &Recorder, checks_pin: bool) -> bool {
         let mut probes = JoinSet::new();
         for seal in self.watched.iter().cloned() {
             let wraps = Arc::clone(&self.wraps);
             let owner = self.owner.clone();
-            probes.spawn_blocking(move || (seal.open(&wraps, &owner).map(drop), seal));
+            probes.spawn_blocking(move || {
+                if let Some(device) = seal.device().filter(|_| checks_pin) {
+                    end_login(device);
+                }
+                (seal.open(&wraps, &owner).map(drop), seal)
+            });
         }
         let mut any = false;
         while let Some(probe) = probes.join_next().await {

@@ -93,6 +93,12 @@ pub(super) fn allow_pin(token: &Token, state: PathBuf) -> Result<(), DeviceError
     })
 }
 
+/// Finalises the module between two calls. Less would not check a PIN: all sessions of a process
+/// share one login, and even after the last is closed, SoftHSM accepts the PIN that it started with.
+pub(super) fn end_logins(token: &Token) -> Result<(), DeviceError> {
+    run(token, |module, token| module.library(token).map(|library| module.reset(library)))
+}
+
 fn run<T: Send + 'static>(
     token: &Token,
     work: impl FnOnce(&mut Module, &Token) -> Result<T, DeviceError> + Send + 'static,

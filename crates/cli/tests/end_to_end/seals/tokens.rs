@@ -126,6 +126,43 @@ fn a_wrong_pin_reaches_the_token_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_running_node_notices_a_changed_pin_with_one_attempt_and_keeps_signing() {
+    let Some(spy) = module("pkcs11-spy.so", "opensc").filter(|_| has_softhsm()) else {
+        return;
+    };
+    let (rig, cluster, dir) = Rig::new();
+    rig.make_token(TOKEN);
+    let keys = rig.token_keys(&spy, "one");
+    let seals = format!("[seal.hsm]\n{keys}[seal.twin]\n{keys}");
+    rig.configure(1, &format!("{seals}[seal]\nprobe_interval = \"200ms\"\n"));
+    for seal in ["hsm", "twin"] {
+        rig.ok(&format!("node seal add {seal} {NODE}"));
+    }
+    let mut world = Rig::world(cluster, dir).await;
+    world.cluster.crash_node(3).expect("the process was running");
+    world.cluster.connected(2).await.expect("two are left");
+    let calls = |name: &str| rig.text("calls").matches(name).count();
+    let logged = |text: &str| rig.text("c/node-1/log").matches(text).count();
+
+    // SoftHSM may not find the token while the node logs in.
+    let mut change = rig.tool("pkcs11-tool");
+    change.args(["--module", SOFTHSM, "--token-label", TOKEN]);
+    change.args(["--change-pin", "--pin", PIN, "--new-pin", "16180339"]);
+    until("the new PIN", || change.output().expect("pkcs11-tool").status.success());
+    until("both seals' loss", || logged(r#""cause":"wrong-pin""#) >= 2);
+    pay(&mut world, "with-a-changed-pin").await;
+
+    let sessions = calls("C_OpenSession");
+    until("eleven more probes of both seals", || calls("C_OpenSession") >= sessions + 22);
+    assert_eq!(calls("CKR_PIN_INCORRECT"), 1);
+
+    let returns = logged("seal is back");
+    rig.write("hsm.pin", "16180339\n");
+    until("both seals' return", || logged("seal is back") >= returns + 2);
+    assert_eq!(calls("CKR_PIN_INCORRECT"), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn softhsm_is_killed_and_restarted_under_load() {
     let Some(module) = remote_module() else {
         return;
