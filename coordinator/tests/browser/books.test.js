@@ -21,6 +21,14 @@ match = { wallet = "deposits", kind = "erc20_transfer", to = "allowlist", initia
 require = [{ group = "treasury", min = 2 }]
 limits = [{ scope = "wallet", window = "24h", asset = "native", max = "10 ETH" }]
 `;
+const REVIEWED_PAYMENTS = `
+[[rule]]
+id = "reviewed-payments"
+effect = "allow"
+match = { wallet = "deposits", kind = ["transfer", "erc20_transfer"], to = "any", initiator = "backend" }
+require = [{ group = "treasury", min = 2 }]
+limits = [{ scope = "wallet", window = "24h", asset = "native", max = "5000 ETH" }]
+`;
 const BACKEND = "--initiator backend --initiator-key c/client/initiator.key";
 
 /** @param {string | bigint} value */
@@ -204,6 +212,52 @@ test("the books", { timeout: 420_000, skip: !process.env.QUORATE_ANVIL }, async 
     assert.match(await row("gas-top-ups").innerText(), /gas-top-ups, token-sweeps\s+deposits\s+10 ETH in 1 day/);
     assert.equal(await row("token-sweeps").count(), 1);
     await alice.inspect("overview-limits");
+  });
+
+  await t.test("a waiting payment shows its sender's balance, its limits and its recipient's history", async () => {
+    await cluster.changePolicy((policy) => policy + REVIEWED_PAYMENTS);
+    let sent = 0;
+    /** @param {string} flags @param {string} amount @returns {Promise<string>} */
+    const show = async (flags, amount) => {
+      const { transfer_id: id } = await cluster.run(`transfer send ${flags} --idempotency-key invoice-${++sent} --wait 0 ${BACKEND}`, `--amount=${amount}`);
+      await page.goto(`/console/requests/${id}`);
+      return id;
+    };
+    const tokenBalance = () => page.locator("#context .balance").first().innerText();
+
+    // Of the wallet's 8,227.50 USDC, only the swept part is at the address that pays.
+    const rejected = await show(`--wallet deposits --to ${payee}`, "8100 USDC");
+    assert.equal(await tokenBalance(), "8,000 USDC");
+    await alice.sees("balance in the books is less than this payment");
+    assert.match(await page.innerText("#paid-before"), /^1 payment\s+Latest: 1,250\.50 USDC/);
+    assert.match(await page.innerText("#limits"), /Limit left\s+≈\s[\d.]+ ETH/);
+    for (const box of ["#context", "#limits"]) assert.match(await page.innerText(box), /not verified by the nodes/);
+    await alice.inspect("request-shortfall");
+    await alice.open("简体中文", "button");
+    await alice.inspect("request-shortfall-chinese");
+    await alice.open("English", "button");
+
+    await cluster.as("carol", `reject ${rejected} --yes`);
+    await show(`--wallet deposits --to ${payee}`, "8000 USDC");
+    assert.match(await page.innerText("#paid-before"), /^1 payment/);
+    assert.equal(await page.locator("#shortfall, #signed-before").count(), 0);
+
+    await show("--wallet deposits/2", "200 USDC");
+    assert.equal(await tokenBalance(), "227.50 USDC");
+
+    const exact = "1,198.478009852725007231";
+    await show(`--wallet deposits --to ${CUSTOMER}`, `${exact.replace(",", "")} ETH`);
+    await alice.sees("No confirmed ETH payment found");
+    await page.setViewportSize({ width: 375, height: 740 });
+    const amountOnScreen = await page.locator("h1 [data-line]").evaluate((line, length) => {
+      const range = new Range();
+      range.setStart(line.childNodes[0], 0);
+      range.setEnd(line.childNodes[0], length);
+      return { text: range.toString(), lines: range.getClientRects().length };
+    }, exact.length);
+    assert.deepEqual(amountOnScreen, { text: exact, lines: 1 });
+    await page.locator("#limits summary").first().press("Enter");
+    await alice.inspect("request-long-amount");
   });
 
   await t.test("held funds and unexplained differences are warned of, also if they cancel", async () => {

@@ -89,14 +89,14 @@ struct OwnAddresses<'v> {
 }
 
 /// Returns whether a transfer pays this owner, on Solana also through its token account.
-fn pays(transfer: &Transfer, owner: Address) -> bool {
+pub(super) fn pays(transfer: &Transfer, owner: Address) -> bool {
     let accounts = token_address(transfer.asset).into_iter();
     transfer.to == owner
         || accounts.flat_map(|mint| token_accounts(owner, mint)).any(|it| it == transfer.to)
 }
 
 /// Returns whether a wallet's transactions can spend from all of its addresses at once.
-fn pools_coins(wallet: &Wallet) -> bool {
+pub(super) fn pools_coins(wallet: &Wallet) -> bool {
     implementation(wallet.chain.family()).info().owns_child_keys
 }
 

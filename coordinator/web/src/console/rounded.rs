@@ -1,7 +1,7 @@
 //! Amounts rounded for reading.
 //!
-//! A rounded amount is marked, keeps its exact value, and is zero only if that is. Pages on which
-//! somebody signs never round.
+//! A rounded amount is marked, keeps its exact value, and is zero only if that is. An amount that
+//! somebody signs is never rounded.
 
 use quorate_policy::{
     chain::{Asset, Chain},

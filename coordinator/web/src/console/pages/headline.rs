@@ -6,6 +6,8 @@
 /// The longest word of a label that is shown before its address, as in signed summaries. Every
 /// address is longer.
 const MAX_WORD: usize = 20;
+/// The longest amount that fits a line of large type on a phone, in characters.
+const MAX_AMOUNT: usize = 18;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Headline<'a> {
@@ -40,6 +42,12 @@ impl<'a> Headline<'a> {
             small,
             ..Self::default()
         }
+    }
+
+    /// Returns whether the amount needs smaller type. If it wrapped, its last digits would read as
+    /// an amount of their own.
+    pub(super) fn has_long_amount(&self) -> bool {
+        self.large.find(' ').is_some_and(|length| length > MAX_AMOUNT)
     }
 
     /// Splits the line of a plain payment that names its recipient by address. Returns `None` for

@@ -29,7 +29,9 @@ use quorate_proto::{
 };
 
 use super::{
+    funds::Funds,
     inbox::deadline_ms,
+    recipient_history::RecipientHistory,
     review::Review,
     versions::{self, VersionRow},
 };
@@ -37,6 +39,7 @@ use crate::console::{
     display::{self, Fact, Mark, Time, Tone},
     rejection::{self, MAX_REASON},
     retries::{KeyLookup, RetryOffer, is_reported_unpaid},
+    rounded::Rounded,
     text::Text,
     transfer_status::{self, Progress, TransactionLink},
     visit::{Outcome, Visit},
@@ -66,6 +69,8 @@ struct Page<'a> {
     conflicts: &'a [RequestId],
     times: Vec<(&'static str, Time)>,
     limits: Vec<Limit>,
+    funds: Option<Funds>,
+    history: Option<RecipientHistory>,
     may_approve: bool,
     /// The label of the button that rejects, if there is one.
     reject: Option<&'static str>,
@@ -95,7 +100,7 @@ struct Limit {
     name: String,
     percent_before: usize,
     percent_after: usize,
-    facts: [Fact; 3],
+    amounts: [(&'static str, Rounded); 3],
 }
 
 fn groups(record: &Record) -> impl Iterator<Item = &v1::GroupNeed> {
@@ -245,8 +250,12 @@ fn limits(
             ),
             percent_before: percent(*left),
             percent_after: percent(after),
-            facts: [("request.left", *left), ("request.uses", *asked), ("request.remains", after)]
-                .map(|(key, amount)| Fact::new(t.say(key), said(amount))),
+            amounts: [
+                ("request.left", *left),
+                ("request.uses", *asked),
+                ("request.remains", after),
+            ]
+            .map(|(key, amount)| (t.say(key), Rounded::new(&said(amount)))),
         })
     };
 
@@ -309,6 +318,15 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
     let waits = is_open && !is_approved_retry && transfer.is_none_or(transfer_status::is_unsigned);
 
     let used = if waits { calls.limits_used(&record).await? } else { Vec::new() };
+    // Beside a retry, "no payment found" would read as evidence that its transfer is unpaid.
+    let (funds, history) = match payment.filter(|_| waits && review.retry().is_none()) {
+        Some(payment) => (
+            Funds::load(&visit, &review.selector, payment).await?,
+            RecipientHistory::load(&visit, payment).await?,
+        ),
+        None => (None, None),
+    };
+
     let mut why = why(t, &record, transfer.is_none() && review.retry().is_none());
     if !is_asked && is_missing(&record, &visit.me.person) {
         why.push(Fact::new(t.say("request.no_passkey"), "quorate approve"));
@@ -350,6 +368,8 @@ pub(in crate::console) async fn show(visit: Arc<Visit>) -> Outcome {
         // A signed transaction can be paid after its transfer has expired.
         times: if is_open && !waits { Vec::new() } else { times(t, &record) },
         limits: payment.map(|it| limits(t, document, it, &used)).unwrap_or_default(),
+        funds,
+        history,
         may_approve: review.reading.allows_approval && is_asked,
         reject,
         next: next.filter(|_| !is_asked),

@@ -36,6 +36,8 @@ pub(super) struct Review {
     pub(super) id: RequestId,
     pub(super) created_ms: u64,
     pub(super) chain: Option<Chain>,
+    /// The intent's wallet selector.
+    pub(super) selector: String,
     pub(super) payment: Option<Payment>,
     pub(super) payload: Option<Payload>,
     pub(super) summary: Summary,
@@ -152,6 +154,7 @@ impl Review {
             id: record.id,
             created_ms: record.status.created_ms,
             chain,
+            selector: intent.wallet.clone(),
             summary: payment
                 .as_ref()
                 .map_or_else(|| Summary::unknown(t), |it| Summary::of(t, document, &labels, it)),

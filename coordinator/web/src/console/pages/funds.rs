@@ -1,0 +1,94 @@
+//! The balances from which a waiting payment would be paid, according to the books.
+
+use std::collections::BTreeMap;
+
+use quorate_coordinator_store::store::search::Payment;
+use quorate_policy::{
+    amount::Amount,
+    chain::{Asset, Chain},
+    document::Wallet,
+    internal::deposit::WalletSelector,
+};
+use quorate_proto::{books::SignedAmount, internal::books::AddressBalancesQuery, v1};
+
+use crate::console::{
+    books,
+    display::{self, Time},
+    outgoing::pools_coins,
+    rounded::Rounded,
+    visit::Visit,
+};
+
+/// Maximum assets listed. The shortfall covers all.
+const ASSETS: usize = 8;
+
+pub(super) struct Funds {
+    /// The names of the paid assets and the fee's coin, each with its balance. The watcher may not
+    /// follow an asset or address that its books lack, so that is `None` and not zero.
+    pub(super) balances: Vec<(String, Option<Rounded>)>,
+    /// Whether a balance is less than the amount, without the fee.
+    pub(super) has_shortfall: bool,
+    /// The time of the last booked block.
+    pub(super) time: Time,
+    pub(super) silent_since: Option<Time>,
+}
+
+impl Funds {
+    /// Returns `None` if the payment's chain has no books.
+    pub(super) async fn load(
+        visit: &Visit,
+        selector: &str,
+        payment: &Payment,
+    ) -> Result<Option<Self>, v1::Failure> {
+        let document = visit.document();
+        let Some(wallet) = display::wallet(document, selector) else { return Ok(None) };
+        let Some(status) = visit.calls.books_status().await? else { return Ok(None) };
+        let Some(progress) = status.chain(&wallet.chain.to_string()) else { return Ok(None) };
+
+        let mut needed = BTreeMap::from([(Asset::Native, Amount::ZERO)]);
+        for transfer in payment.transfers.iter().filter(|one| display::is_payment(one.kind)) {
+            let sum = needed.entry(transfer.asset).or_insert(Amount::ZERO);
+            *sum = sum.saturating_add(transfer.amount);
+        }
+
+        let booked = sender_balances(visit, wallet, selector).await?;
+        let balance = |asset: &Asset| booked.get(&asset.to_string()).copied();
+        let row = |asset: &Asset| {
+            let round = |amount| Rounded::balance(document, (wallet.chain, *asset), amount);
+            (display::asset(document, wallet.chain, *asset), balance(asset).map(round))
+        };
+
+        Ok(Some(Self {
+            balances: needed.keys().rev().take(ASSETS).map(row).collect(),
+            has_shortfall: needed.iter().any(|(asset, amount)| {
+                balance(asset).unwrap_or_default().saturating_sub((*amount).into()).is_negative()
+            }),
+            time: Time::at(progress.block_ms),
+            silent_since: books::silent_since(&status),
+        }))
+    }
+}
+
+/// Returns the balances, by asset, of only those addresses from which a selector pays.
+async fn sender_balances(
+    visit: &Visit,
+    wallet: &Wallet,
+    selector: &str,
+) -> Result<BTreeMap<String, SignedAmount>, v1::Failure> {
+    if let Ok(WalletSelector { child: Some(child), .. }) = WalletSelector::parse(selector) {
+        let wallet = format!("{}/{child}", wallet.id);
+        let query = AddressBalancesQuery { wallet, ..Default::default() };
+        let rows = visit.calls.address_balances(query).await?.balances.into_iter();
+        let parsed =
+            rows.filter_map(|row| Some((row.asset, SignedAmount::parse(&row.amount).ok()?)));
+        return Ok(parsed.collect());
+    }
+
+    let mut totals = visit.calls.wallet_totals(Some(wallet.id.to_string())).await?;
+    totals.retain(|total| Chain::parse(&total.chain).ok() == Some(wallet.chain));
+    let balances = totals.into_iter().map(|total| {
+        let excluded = if pools_coins(wallet) { total.held } else { total.at_deposit_addresses };
+        (total.asset, total.amount.saturating_sub(excluded))
+    });
+    Ok(balances.collect())
+}
