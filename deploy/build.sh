@@ -17,6 +17,7 @@ usage: deploy/build.sh [OPTION]...
                       with --binary: also package this quorate-wallet-server, which is otherwise left out
   --native FILE       a quorate binary for this machine, which generates manual pages and completions when cross-building
   --version TEXT      [default: the binary's version and the commit time]
+  --max-glibc VERSION fail if a program needs a newer GNU C library
   --fast              compress quickly, for tests
   --compile PROGRAM   only compile quorate, quorate-node or quorate-wallet-server, and print its path
   --check             only check that the compilers for the architecture are installed
@@ -29,10 +30,10 @@ fail() {
   exit 1
 }
 
-out=dist arch='' binary='' node_binary='' wallet_binary='' native='' version='' compile='' check=false deb_compression=(-Zxz -z6) gzip_level=-9
+out=dist arch='' binary='' node_binary='' wallet_binary='' native='' version='' max_glibc='' compile='' check=false deb_compression=(-Zxz -z6) gzip_level=-9
 while [ $# -gt 0 ]; do
   case $1 in
-  --out | --arch | --binary | --node-binary | --wallet-binary | --native | --version | --compile)
+  --out | --arch | --binary | --node-binary | --wallet-binary | --native | --version | --max-glibc | --compile)
     [ -n "${2:-}" ] || fail "$1 needs a value"
     option=${1#--}
     printf -v "${option/-/_}" %s "$2"
@@ -48,6 +49,8 @@ done
 for program in dpkg-deb readelf python3 cargo; do
   command -v $program >/dev/null || fail "$program is missing: install dpkg, binutils, python3 and Rust"
 done
+public_cas=(/usr/share/ca-certificates/mozilla/*.crt)
+[ -n "$compile" ] || [ -f "${public_cas[0]}" ] || fail "Mozilla's CA certificates are missing: install Debian's ca-certificates"
 
 gnu_type() {
   case $1 in
@@ -157,7 +160,7 @@ make_tree() {
   install -D -m 644 -t "$share/quorate/drop-ins" "$source"/deploy/systemd/drop-ins/*.conf
   install -D -m 755 -t "$share/quorate/kms" "$source"/deploy/kms/*.sh
   cp "$source/signer-node/node.full.toml" "$source/coordinator/coordinator.full.toml" "$share/quorate/examples"
-  copy "$share/doc/quorate" README.md SECURITY.md CHANGELOG.md docs
+  copy "$share/doc/quorate" README.md SECURITY.md CHANGELOG.md docs examples/hledger/quorate.rules
   describe_components "$1"
   install -D -m 644 -t "$share/quorate/ops/nginx" "$source"/deploy/nginx/*.conf
   # Operators' Prometheus configurations refer to these installed paths.
@@ -179,6 +182,9 @@ make_tarball() {
   cp -al "$work/tree" "$work/local"
   sed -i 's|/usr/|/usr/local/|' "$work"/local/lib/systemd/system/*.service
   install -m 644 -t "$work/local/share/doc/quorate" "$source"/LICENSE-*
+  # For the images. This machine's own bundle could also have private CAs.
+  awk 1 "${public_cas[@]}" >"$work/local/share/quorate/ca-certificates.crt"
+  install -m 644 /usr/share/doc/ca-certificates/copyright "$work/local/share/doc/quorate/ca-certificates-copyright"
   # No directory entries, so that existing directories keep their owners and modes.
   (cd "$work/local" && find . -type f -printf '%P\0' | sort -z |
     tar --create --null --files-from=- --format=gnu --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" |
@@ -250,6 +256,10 @@ fi
 for program in "$node_binary" ${wallet_binary:+"$wallet_binary"}; do
   [ "$(arch_of "$program")" = "$arch" ] || fail "$program is not a binary for $arch"
 done
+if [ -n "$max_glibc" ]; then
+  needed=$(newest GLIBC "$binary" "$node_binary" ${wallet_binary:+"$wallet_binary"})
+  dpkg --compare-versions "$needed" le "$max_glibc" || fail "the programs need glibc $needed, above $max_glibc: build on an older system"
+fi
 gnu=$(gnu_type "$arch")
 command -v "$gnu-strip" >/dev/null || fail "$gnu-strip is missing: install binutils-${gnu/_/-}"
 if [ "$arch" = "$here" ]; then native=${native:-$binary}; elif [ -z "$native" ]; then native=$(compile "$here" quorate); fi

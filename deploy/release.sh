@@ -5,6 +5,8 @@ set -euo pipefail
 export LC_ALL=C.UTF-8 TZ=UTC npm_config_{audit,fund,update_notifier}=false npm_config_loglevel=error
 umask 022
 source=$(cd "$(dirname "$0")/.." && pwd)
+# The oldest C library that docs/guides/install.md promises.
+glibc=2.34
 
 usage() {
   cat <<'END'
@@ -141,7 +143,7 @@ pack_image() {
 }
 
 pack_programs() {
-  deploy/build.sh --arch "$1" --version "$version" --out "$work/$1" >/dev/null
+  deploy/build.sh --arch "$1" --version "$version" --max-glibc "$glibc" --out "$work/$1" >/dev/null
   pack_image "$1" quorate
   pack_image "$1" quorate-node --target node
   pack_image "$1" quorate-wallet-server --target wallet-server

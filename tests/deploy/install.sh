@@ -71,6 +71,7 @@ inside() {
 
 # Builds two package versions, and the first one twice to check reproducibility.
 pack() {
+  [[ $(deploy/build.sh "${binaries[@]}" --max-glibc 2.17 --out "$work/refused" 2>&1) == *"need glibc"* ]] || fail "--max-glibc was ignored"
   deploy/build.sh --fast "${binaries[@]}" --version 1 --out "$work/dist" >"$work/sums"
   (umask 077 && TZ=Asia/Tokyo deploy/build.sh --fast "${binaries[@]}" --version 1 --out "$work/again") | cmp - "$work/sums"
   if [ -n "${QUORATE_PYTHON:-}" ]; then

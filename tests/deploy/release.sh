@@ -69,6 +69,7 @@ check_archive() {
   for program in quorate quorate-node quorate-wallet-server; do
     [ "$(without_rust "$program" --version)" = "$program $version" ] || fail "$program has another version than $version"
   done
+  [ -s archive/share/doc/quorate/examples/hledger/quorate.rules ] || fail "the archive lacks the hledger rules that its manual links to"
   without_rust quorate demo
   without_rust quorate-wallet-server init --config wallet-server/wallet-server.toml --issuer https://login.example --audience wallet \
     --events-url http://127.0.0.1:3000/events --limit 'ethereum:1,native,0.5 ETH,1d'

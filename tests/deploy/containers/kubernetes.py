@@ -44,6 +44,8 @@ class Installation:
             "registry.example.com/quorate:1": runtime.build(containerfile, runtime.work / "dist"),
             "registry.example.com/quorate-node:1": runtime.build(containerfile, runtime.work / "dist", "node"),
         }
+        for image in self.images.values():
+            assert "BEGIN CERTIFICATE" in (image.root / "etc/ssl/cert.pem").read_text()
         self.pods: dict[str, Pod] = {}
         self.recovery_key = re.findall(r"\b[0-9a-f]{64}\b", run("quorate backup keygen --out recovery.key"))[0]
 
