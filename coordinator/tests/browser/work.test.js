@@ -124,6 +124,16 @@ test("people at work", async (t) => {
     await alice.inspect("filters");
   });
 
+  await t.test("a recipient's history is bounded, and a signed raw request does not count as paid", async () => {
+    const { id } = await cluster.pay(2);
+    await alice.page.goto(`/console/requests/${id}`);
+    assert.match(await alice.page.innerText("#paid-before"), /No confirmed SOL payment found\s+Only the newest/);
+    await alice.page.locator("#signed-before", { hasText: "24 payments" }).waitFor();
+    assert.equal(await alice.page.locator("#shortfall, .balance").count(), 0, "this cluster has no books");
+    await alice.inspect("request-history");
+    await cluster.as("carol", `reject ${id} --yes`);
+  });
+
   await t.test("one person freezes, and two lift it one after the other", async () => {
     await alice.open("Freeze");
     await alice.inspect("freeze");
