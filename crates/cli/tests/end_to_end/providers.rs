@@ -8,13 +8,13 @@ mod workload;
 
 use std::{fs, process::Output};
 
-use cli::{internal::LocalRelayer, transactions::erc20_approve_all};
-use quorate_client::TransferState;
+use cli::{internal::LocalRelayer, sample::INITIATOR, transactions::erc20_approve_all};
+use quorate_client::{Transfer, TransferState, TransferStatus};
 use serde_json::json;
 
 use self::{
     chain::{LOCAL, TRON},
-    deployment::{Deployment, sweep_count},
+    deployment::{Deployment, KeyOrigin, sweep_count},
     workload::Workload,
 };
 use crate::end_to_end::{
@@ -211,6 +211,37 @@ async fn rising_gas_is_estimated_again() {
     deployment.raise_fee_caps();
     run_behind(&mut deployment, Profile::RisingGas, &["rejected"]).await;
     assert!(deployment.providers[0].relayer.altered() > 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow: waits for finality"]
+async fn sweeps_and_top_ups_pay_for_new_accounts() {
+    // Without cancellations, a top-up's cap is ten times as high.
+    let edit = |policy: String| {
+        policy.replace("[[relayer]]", "[[relayer]]\ncancellations = { count = 9, window = '1d' }")
+    };
+    let created = Deployment::create_with(LOCAL, 1, KeyOrigin::Generated, edit).await;
+    let Some(mut deployment) = created else { return };
+    let main = deployment.address("deposits").await;
+    deployment.chain.fund(&main, 0, 0).await;
+    deployment.chain.fund(&deployment.address("deposits/0").await, 10, 0).await;
+    deployment.chain.fund(&deployment.address("deposits/1").await, 0, workload::AMOUNT).await;
+    deployment.providers[0].set(Profile::NewAccountGas);
+    deployment.start(FAST, "").await;
+
+    let max_fee = deployment.chain.max_fee();
+    let coins = format!("{} base units of native", 5 * max_fee);
+    let has_outcome = |status: &TransferStatus| {
+        status.state == TransferState::Final
+            || matches!(status.problem.as_deref(), Some("fee_above_cap" | "top_up_failed"))
+    };
+    for sweep in [
+        Transfer::new("deposits/0", coins, &main, "coins", INITIATOR),
+        workload::transfer("deposits/1", &main, "tokens"),
+    ] {
+        let status = deployment.until(deployment.send(sweep).await, has_outcome).await;
+        assert_eq!(status.state, TransferState::Final, "{status:?}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

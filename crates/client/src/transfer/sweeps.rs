@@ -150,8 +150,12 @@ impl Client {
         } else {
             // All sweeps of a wallet share one quote, except where the fee depends on the coins.
             let account = if is_bitcoin { &sender } else { selector.wallet };
-            fee_cap =
-                recent_quote(self, account, asset).await.map(|it| it.sweep_fee_cap(wallet, asset));
+            let mut quote = recent_quote(self, account, asset).await;
+            // The first coins create the main address's account, which only their sender can price.
+            if asset == Asset::Native && quote.is_some_and(|quote| quote.balance.is_zero()) {
+                quote = recent_quote(self, &sender, asset).await;
+            }
+            fee_cap = quote.map(|quote| quote.sweep_fee_cap(wallet, asset));
         }
 
         let mut transfer = transfer.clone();

@@ -89,9 +89,15 @@ pub(crate) struct Quote {
     pub(crate) block: u64,
 }
 
-/// Reads amounts that the relayer only reports. None of its decisions depends on them.
+/// Reads amounts for reports and fee caps. No decision about a round depends on them.
 pub(crate) trait AmountReader {
     fn quote<'a>(&'a mut self, asset: &'a Asset) -> BoxFuture<'a, Result<Quote, RpcError>>;
+
+    /// Returns the fee of a top-up of this deposit address, on a chain where it can exceed the fee
+    /// in the main address's quote.
+    fn top_up_fee(&mut self) -> BoxFuture<'_, Result<Option<Amount>, RpcError>> {
+        Box::pin(async { Ok(None) })
+    }
 
     /// Returns the amount of a token that a job's recipient got in the transaction with this hash,
     /// if the chain shows it. It follows the [`Driver::inspect`] that found the job final.

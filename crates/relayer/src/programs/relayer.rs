@@ -111,7 +111,11 @@ async fn run_relayer(
             chains: Arc::clone(&chains),
             journal,
             reports: ReportQueue::default(),
-            gas_station: gas_station.map(|((initiator, _), key)| GasStation { initiator, key }),
+            gas_station: gas_station.map(|((initiator, _), key)| GasStation {
+                initiator,
+                key,
+                chains: Arc::clone(&chains),
+            }),
             backlog: AtomicUsize::new(0),
             is_standby: AtomicBool::new(true),
             inboxes: Mutex::default(),

@@ -97,6 +97,8 @@ pub(crate) enum Profile {
     MinimumTip,
     /// Every transaction needs more gas from the 1st, 10th, 100th and 1,000th broadcast on.
     RisingGas,
+    /// Coins for an account that does not exist are estimated as under EIP-8037.
+    NewAccountGas,
     /// It does not support EIP-1559.
     LegacyGas,
     /// It accepts transactions, and passes none on.

@@ -1,8 +1,10 @@
 //! Sends gas from a wallet's main address to a deposit address, as an ordinary transfer.
 
+use std::sync::Arc;
+
 use quorate_client::{
     Client, Error, Fix, Prepared, RequestId, Transfer, TransferState, TransferStatus,
-    internal::{awaits_repetition, default_fee_cap, policy_wallet, recent_quote},
+    internal::{Quote, awaits_repetition, default_fee_cap, policy_wallet, recent_quote},
 };
 use quorate_policy::{
     amount::Amount,
@@ -13,7 +15,10 @@ use quorate_policy::{
 };
 
 use crate::{
-    chains::driver::{Digest, Problem},
+    chains::{
+        configured::Chains,
+        driver::{Digest, Problem},
+    },
     programs::cluster::Cluster,
     time::now_ms,
 };
@@ -31,6 +36,7 @@ const FIRST_PAUSE_MS: u64 = 60_000;
 pub(crate) struct GasStation {
     pub(crate) initiator: String,
     pub(crate) key: Box<dyn InitiatorKey>,
+    pub(crate) chains: Arc<Chains>,
 }
 
 /// The state of the top-ups for one transfer.
@@ -103,7 +109,7 @@ impl GasStation {
                     let amount = format!("{amount} base units of native");
                     let mut request = Transfer::new(selector, amount, "", key, &self.initiator);
                     request.note = format!("Gas for transfer {}", hex::encode(transfer));
-                    if let Some(quote) = recent_quote(client, wallet, Asset::Native).await {
+                    if let Some(quote) = self.quote(client, wallet, account).await {
                         request.fee_cap = quote
                             .fee_cap(policy_wallet(&policy, wallet)?, margin(&policy, wallet))
                             .to_string();
@@ -122,6 +128,14 @@ impl GasStation {
         }
 
         Ok(TopUp::Unavailable(format!("{} were made; the last: {last}", earlier.len())))
+    }
+
+    /// Returns the main address's quote, with the fee for paying this deposit address.
+    async fn quote(&self, client: &Client, wallet: &str, account: &str) -> Option<Quote> {
+        let quote = recent_quote(client, wallet, Asset::Native).await?;
+        let mut recipient = self.chains.open(client, account).await.ok()?;
+        let fee = recipient.driver.top_up_fee().await.ok()?;
+        Some(Quote { fee: fee.unwrap_or(quote.fee), ..quote })
     }
 
     /// Cancels a top-up. The caller repeats that for as long as the top-up is open.

@@ -15,6 +15,8 @@ use super::{Profile, Proxy};
 pub(super) const GWEI: u64 = 1_000_000_000;
 /// One rise of the gas need, which exceeds the relayer's margin.
 const GAS_STEP: u64 = 250_000;
+/// The gas for the state of a new account under EIP-8037: 120 bytes at 1,530 each.
+const NEW_ACCOUNT_GAS: u64 = 183_600;
 /// The latency of a balance query under [`Profile::NewestState`], in which new blocks can arrive.
 const BALANCE_LATENCY: Duration = Duration::from_millis(150);
 
@@ -118,6 +120,11 @@ pub(super) async fn altered_answer(
         (Profile::RisingGas, "eth_estimateGas") => {
             let estimate = number(&proxy.call(method, params).await?)?;
             result(quantity(estimate + proxy.state().history.extra_gas()))
+        }
+        (Profile::NewAccountGas, "eth_estimateGas") if params[0]["value"] != "0x0" => {
+            let balance = proxy.call("eth_getBalance", &json!([params[0]["to"], "latest"])).await?;
+            let extra = if balance == "0x0" { NEW_ACCOUNT_GAS } else { 0 };
+            result(quantity(number(&proxy.call(method, params).await?)? + extra))
         }
         (Profile::LegacyGas, "eth_getBlockByNumber" | "eth_getBlockByHash") => {
             let mut block = proxy.call(method, params).await?;

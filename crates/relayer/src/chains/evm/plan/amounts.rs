@@ -1,6 +1,6 @@
 //! Quotes, and the amount that a token delivers.
 
-use alloy_primitives::{Address, U256};
+use alloy_primitives::{Address, Bytes, U256};
 use futures_util::future::BoxFuture;
 use quorate_policy::{
     amount::Amount,
@@ -13,30 +13,55 @@ use crate::chains::{
     driver::{AmountReader, Driver as _, Job, Quote},
     evm::{
         EvmDriver,
+        chain::ChainReader,
         transaction::{Call, to_amount},
     },
     rpc::RpcError,
 };
 
+/// Returns the gas that a call uses, or zero if it fails.
+async fn estimate(sender: &ChainReader, call: &Call, height: u64) -> Result<u64, RpcError> {
+    match sender.estimate_gas(call, height).await {
+        Err(RpcError::Rejected { .. }) => Ok(0),
+        result => result,
+    }
+}
+
+/// Returns the gas limit for sending coins. Only a payment above zero creates its recipient's
+/// account, which takes about ten times the gas under EIP-8037.
+async fn coin_gas(sender: &ChainReader, to: Address, height: u64) -> Result<u64, RpcError> {
+    let call = Call { to, value: U256::ONE, input: Bytes::new() };
+    let gas = match estimate(sender, &call, height).await? {
+        // The sender has no coins yet.
+        0 => estimate(sender, &Call::cancelling(to), height).await?,
+        gas => gas,
+    };
+    Ok(gas_limit(gas, false))
+}
+
 impl EvmDriver {
     /// Returns the gas limit for sending a balance to the main address.
     async fn sweep_gas(&self, asset: Asset, balance: Amount, height: u64) -> Result<u64, RpcError> {
         let main = self.planner.main.unwrap_or(self.sender.address);
-        let estimate = async |call: Call| match self.reader.estimate_gas(&call, height).await {
-            Err(RpcError::Rejected { .. }) => Ok(0),
-            result => result,
-        };
-        // Some rollups charge their L1 data as gas, so a coin transfer is estimated too.
-        let coin_gas = estimate(Call::cancelling(main)).await?;
         if asset == Asset::Native {
-            return Ok(gas_limit(coin_gas, false));
+            return coin_gas(&self.reader, main, height).await;
         }
-        let usual = coin_gas.saturating_sub(MIN_COIN_GAS).saturating_add(MIN_TOKEN_GAS);
-        let gas = match Call::sending(asset, balance, main).filter(|_| !balance.is_zero()) {
-            Some(call) => estimate(call).await?.max(usual),
-            None => usual,
+
+        // Some rollups charge their L1 data as gas, so an empty transaction is estimated too.
+        let base = estimate(&self.reader, &Call::cancelling(main), height).await?;
+        let usual = base.saturating_sub(MIN_COIN_GAS).saturating_add(MIN_TOKEN_GAS);
+        let gas = match Call::sending(asset, balance, main) {
+            Some(call) if !balance.is_zero() => estimate(&self.reader, &call, height).await?,
+            _ => 0,
         };
-        Ok(gas_limit(gas, true))
+        Ok(gas_limit(gas.max(usual), true))
+    }
+
+    async fn market_fee(&self, gas: u64, height: u64) -> Result<Amount, RpcError> {
+        let (market, data_fee) = self.chain.prices(height).await?;
+        let price = market.with_floor(self.chain.tracker.fee_floor(), u128::MAX).price();
+        let fee = U256::from(price).saturating_mul(U256::from(gas));
+        Ok(to_amount(fee.saturating_add(data_fee.unwrap_or_default())))
     }
 }
 
@@ -45,11 +70,20 @@ impl AmountReader for EvmDriver {
         Box::pin(async move {
             let (balance, block) = self.balance(asset).await?;
             let gas = self.sweep_gas(*asset, balance, block).await?;
-            let (market, data_fee) = self.chain.prices(block).await?;
-            let price = market.with_floor(self.chain.tracker.fee_floor(), u128::MAX).price();
-            let fee = U256::from(price).saturating_mul(U256::from(gas));
-            let fee = to_amount(fee.saturating_add(data_fee.unwrap_or_default()));
+            let fee = self.market_fee(gas, block).await?;
             Ok(Quote { balance, fee, reserve: Amount::ZERO, block })
+        })
+    }
+
+    fn top_up_fee(&mut self) -> BoxFuture<'_, Result<Option<Amount>, RpcError>> {
+        Box::pin(async move {
+            let Some(address) = self.planner.main else { return Ok(None) };
+            let endpoints = self.reader.endpoints.clone();
+            let main = ChainReader { endpoints, address, confirmations: None };
+
+            let height = self.chain.tracker.height().await?;
+            let gas = coin_gas(&main, self.sender.address, height).await?;
+            self.market_fee(gas, height).await.map(Some)
         })
     }
 
