@@ -13,7 +13,7 @@
 //! | agreement among RPC endpoints | `rpc.rs`, `agreement.rs` |
 //! | call budgets; priorities | `rpc/budget.rs`; `rpc/gate.rs` |
 //! | classes of errors; bounds on responses | `rpc/error_tables.rs`; `rpc/reply.rs` |
-//! | each chain's defaults; what `check` probes | `settings/defaults.rs`; `capabilities/probes.rs` |
+//! | each chain's defaults; the calls of `check` | `settings/defaults.rs`; each family's `capabilities.rs` |
 //! | head, finality and fees, shared among accounts | `tracker.rs` |
 //! | an endpoint's chain check and back-off; its secrets | `rpc/endpoint.rs`; `settings/endpoint.rs` |
 //! | building and tracking transactions | `driver.rs`, and one folder for each family |

@@ -5,6 +5,7 @@
 
 mod balances;
 mod blocks;
+pub(super) mod capabilities;
 mod coins;
 mod fees;
 pub(crate) mod holdings;

@@ -1,19 +1,29 @@
-//! Finds out what an endpoint supports, with a few calls that change nothing.
+//! Finds out what an endpoint supports. Every call goes through a reader that the services use, so
+//! the check sends and parses what they do. No call changes anything or names a wallet's address.
 
-mod probes;
 #[cfg(test)]
 mod tests;
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use quorate_policy::chain::Family;
-use serde_json::Value;
+use quorate_policy::{
+    chain::{Address, Asset},
+    document::Document,
+};
 
 use crate::chains::{
-    families,
+    bitcoin,
+    directory::Directory,
+    evm, families,
     rpc::{Endpoint, ErrorClass, Priority, RpcError},
     settings::ChainSettings,
+    solana,
+    tokens::known_tokens,
+    tron,
 };
+
+/// The depth of a block that every node behind a load balancer should have.
+pub(super) const RECENT_DEPTH: u64 = 4;
 
 /// The names of the capabilities that decide whether a contract's deposit is explained.
 pub(crate) const OLD_STATE: &str = "old state";
@@ -42,79 +52,96 @@ pub struct Capability {
     pub detail: String,
 }
 
-/// A call that shows one capability.
-struct Probe {
-    name: &'static str,
-    /// A JSON-RPC method and its list of parameters, or a path and the object to post.
-    call: (&'static str, Value),
-    accepts: fn(&Value) -> bool,
-    required_by: &'static [Service],
-    /// The effect of its absence, and the next step.
-    effect: &'static str,
-}
-
-/// Tests each capability that matters on the endpoint's chain.
-pub(crate) async fn probe(
+/// Tests each capability that matters on the endpoint's chain. Reading a block needs the policy.
+pub(crate) async fn check(
     endpoint: &Endpoint,
     settings: &ChainSettings,
     service: Service,
+    policy: Option<&Arc<Document>>,
 ) -> Result<Vec<Capability>, RpcError> {
-    // At this priority, a probe that times out does not fail the next ones.
+    let directory = policy.map(|policy| Directory {
+        chain: settings.chain,
+        quorum: 1,
+        accounts: Arc::default(),
+        tokens: known_tokens(policy, settings.chain),
+        last_scan: 0,
+        policy: Arc::clone(policy),
+        blocked: Arc::default(),
+    });
+
+    // At this priority, a call that times out does not fail the next ones.
     let endpoint = &endpoint.with_priority(Priority::Search);
-    let (probes, tracers) = match families::name(settings.chain) {
-        "bitcoin" => (probes::bitcoin(endpoint).await?, Vec::new()),
-        "solana" => (probes::solana(endpoint).await?, Vec::new()),
-        "tron" => (probes::tron(endpoint).await?, Vec::new()),
-        _ => probes::evm(endpoint, settings, service).await?,
-    };
-
-    let mut found = Vec::new();
-    for probe in probes {
-        found.push(probe.run(endpoint, service).await);
+    let mut check = EndpointCheck { endpoint, settings, service, directory, found: Vec::new() };
+    match families::name(settings.chain) {
+        "bitcoin" => bitcoin::capabilities::run(&mut check).await?,
+        "solana" => solana::capabilities::run(&mut check).await?,
+        "tron" => tron::capabilities::run(&mut check).await?,
+        _ => evm::capabilities::run(&mut check).await?,
     }
-
-    if service == Service::Watcher && settings.chain.family() == Family::Ethereum {
-        let reading = probes::evm_reading(endpoint).await;
-        // Any answer passes the probes of old state.
-        if reading.supported == Some(false) {
-            found.retain(|it| ![OLD_STATE, RECENT_STATE].contains(&it.name));
-        }
-        found.push(reading);
-    }
-
-    found.extend(any_of(tracers, endpoint, service).await);
-    Ok(found)
+    Ok(check.found)
 }
 
-/// Tests a capability that has several sources. It is missing only if each one is.
-async fn any_of(probes: Vec<Probe>, endpoint: &Endpoint, service: Service) -> Option<Capability> {
-    let mut results = Vec::new();
-    for probe in probes {
-        let result = probe.run(endpoint, service).await;
-        if result.supported == Some(true) {
-            return Some(result);
-        }
-        results.push(result);
-    }
-    results.into_iter().min_by_key(|it| it.supported.is_some())
+/// The check of one endpoint, with its results so far.
+pub(crate) struct EndpointCheck<'a> {
+    pub(super) endpoint: &'a Endpoint,
+    pub(super) settings: &'a ChainSettings,
+    pub(super) service: Service,
+    directory: Option<Directory>,
+    pub(super) found: Vec<Capability>,
 }
 
-impl Probe {
-    async fn run(self, endpoint: &Endpoint, service: Service) -> Capability {
+impl EndpointCheck<'_> {
+    /// Returns a directory with the policy's tokens and no address.
+    pub(super) fn directory(&self) -> Result<&Directory, RpcError> {
+        let missing = || RpcError::Unavailable("not tested without the coordinator".to_owned());
+        self.directory.as_ref().ok_or_else(missing)
+    }
+
+    pub(super) fn sample_token(&self) -> Option<Asset> {
+        self.directory.as_ref()?.tokens.first().copied()
+    }
+
+    /// Pairs an owner with the coin, and with one of the policy's tokens.
+    pub(super) fn sample_balances(&self, owner: Address) -> Vec<(Address, Asset)> {
+        let assets = [Asset::Native].into_iter().chain(self.sample_token());
+        assets.map(|asset| (owner, asset)).collect()
+    }
+
+    /// Adds a capability that these services need. `effect` says what its absence causes, and the
+    /// next step.
+    pub(super) fn required(
+        &mut self,
+        name: &'static str,
+        services: &[Service],
+        effect: &str,
+    ) -> &mut Capability {
+        let required = services.contains(&self.service);
+        self.found.push_mut(Capability { name, supported: None, required, detail: effect.into() })
+    }
+
+    pub(super) fn optional(&mut self, name: &'static str, effect: &str) -> &mut Capability {
+        self.required(name, &[], effect)
+    }
+}
+
+impl Capability {
+    /// Records a read whose success shows the capability.
+    pub(super) fn record<T>(&mut self, read: Result<T, RpcError>) {
+        self.record_support(read.map(|_| true));
+    }
+
+    /// Records a read whose value says whether the endpoint has the capability.
+    pub(super) fn record_support(&mut self, is_supported: Result<bool, RpcError>) {
         use ErrorClass::{Pruned, TooLarge, Unsupported};
-        let Self { name, call: (method, params), accepts, required_by, effect } = self;
-        let answer: Result<Value, _> = match params {
-            Value::Object(_) => endpoint.post(method, &params).await,
-            _ => endpoint.call(method, params).await,
-        };
-        let (supported, detail) = match answer {
-            Ok(answer) if accepts(&answer) => (Some(true), String::new()),
-            Ok(_) => (Some(false), effect.to_owned()),
+
+        let effect = std::mem::take(&mut self.detail);
+        (self.supported, self.detail) = match is_supported {
+            Ok(true) => (Some(true), String::new()),
+            Ok(false) => (Some(false), effect),
             Err(error) if matches!(error.class(), Pruned | TooLarge | Unsupported) => {
                 (Some(false), format!("{effect} ({error})"))
             }
             Err(error) => (None, format!("if this persists, {effect} ({error})")),
         };
-        Capability { name, supported, required: required_by.contains(&service), detail }
     }
 }

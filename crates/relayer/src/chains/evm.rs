@@ -3,6 +3,7 @@
 mod allowances;
 mod balances;
 mod blocks;
+pub(super) mod capabilities;
 mod chain;
 mod fees;
 mod fields;
@@ -33,9 +34,9 @@ use quorate_policy::{
 pub use self::allowances::{Allowance, AllowanceList, Allowances, Standard};
 pub(crate) use self::{
     allowances::SavedScans,
-    balances::{EvmBalances, MAX_BALANCES, batch_probe},
+    balances::{EvmBalances, MAX_BALANCES},
     blocks::EvmBlocks,
-    traces::{TraceReader, trace_probes},
+    traces::TraceReader,
 };
 use self::{
     chain::{AccountHead, ChainReader},

@@ -130,7 +130,11 @@ impl Scenario {
         (outcome.movements, outcome.changes) = (block.movements.len(), block.changes.len());
         assert_deposits_have_changes(&block);
         self.reconcile(&account, &block, outcome).await;
-        outcome.note(capabilities::probe(endpoint, &account.settings, Service::Watcher).await);
+        let policy = fixtures::directory(&account, &[]).policy;
+        for service in [Service::Relayer, Service::Watcher] {
+            let check = capabilities::check(endpoint, &account.settings, service, Some(&policy));
+            outcome.note(Box::pin(check).await);
+        }
         let reserves = outcome.note(self.read_and_compare_reserves(&account).await).flatten();
         outcome.reserves = reserves.map_or(0, |it| it.balances().count());
         self.read_evm_history(&account, outcome).await;
@@ -310,6 +314,43 @@ fn address(text: &str) -> Address {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Returns whether the check blames a required capability when a seed's node refuses a method.
+    async fn check_reports(family: &str, service: Service, method: &str) -> bool {
+        let seed =
+            std::fs::read_to_string(format!("../../fuzz/corpus/rpc_{family}/mined")).unwrap();
+        let refusal = r#"{"error": {"code": -32602, "message": "planted"}, "Error": "planted"}"#;
+        let script = ReplyScript::new(format!("{seed}\n{method} 200 {refusal}").as_bytes());
+        script.set_sent(true);
+
+        let scenario = SCENARIOS.iter().find(|scenario| scenario.chain.starts_with(family));
+        let (account, _) = scenario.unwrap().open(Arc::new(script));
+        let endpoint = account.endpoints.iter().next().unwrap();
+        let found = capabilities::check(endpoint, &account.settings, service, None).await.unwrap();
+        found.iter().any(|capability| capability.required && capability.detail.contains("planted"))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_check_reports_a_refusal_of_a_call_that_the_service_needs() {
+        for (family, service, method) in [
+            ("bitcoin", Service::Relayer, "getmempoolinfo"),
+            ("bitcoin", Service::Relayer, "gettxout"),
+            ("bitcoin", Service::Relayer, "getrawtransaction"),
+            ("bitcoin", Service::Watcher, "scantxoutset"),
+            ("ethereum", Service::Relayer, "eth_getTransactionCount"),
+            ("ethereum", Service::Relayer, "eth_getTransactionReceipt"),
+            ("solana", Service::Relayer, "isBlockhashValid"),
+            ("solana", Service::Relayer, "simulateTransaction"),
+            ("solana", Service::Relayer, "getSignatureStatuses"),
+            ("solana", Service::Watcher, "getMultipleAccounts"),
+            ("solana", Service::Watcher, "getTransaction"),
+            ("tron", Service::Relayer, "wallet/getchainparameters"),
+            ("tron", Service::Relayer, "wallet/getaccountresource"),
+            ("tron", Service::Watcher, "walletsolidity/getaccount"),
+        ] {
+            assert!(check_reports(family, service, method).await, "{method}");
+        }
+    }
 
     /// A seed that fails at its first call would leave the rest of the code unfuzzed.
     #[test]

@@ -5,6 +5,7 @@
 
 mod balances;
 mod blocks;
+pub(super) mod capabilities;
 mod fees;
 mod history;
 pub(crate) mod holdings;

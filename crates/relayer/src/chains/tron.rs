@@ -5,6 +5,7 @@
 
 mod balances;
 mod blocks;
+pub(super) mod capabilities;
 mod node;
 mod planner;
 mod polling;

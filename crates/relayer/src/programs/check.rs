@@ -3,6 +3,8 @@
 mod books;
 mod load;
 
+use std::sync::Arc;
+
 use futures_util::future::{BoxFuture, join_all};
 use quorate_client::{Client, admin::Wallet};
 use quorate_policy::{
@@ -72,16 +74,19 @@ async fn run_checks(
     top_up_key: Option<[u8; 32]>,
 ) -> Result<Vec<Check>, RunError> {
     let chains = service::chains(config)?;
+    let connected = connect(config).await;
+    let cluster = connected.and_then(|(client, text)| Ok((client, Arc::new(parse_policy(&text)?))));
+    let policy = cluster.as_ref().ok().map(|(_, policy)| policy);
+
     let mut calls = Vec::new();
     for (settings, endpoints) in chains.iter() {
         for endpoint in endpoints.iter() {
-            calls.push(check_endpoint(endpoint, settings, config.watch.as_ref()));
+            calls.push(check_endpoint(endpoint, settings, config.watch.as_ref(), policy));
         }
     }
     let mut checks = join_all(calls).await;
 
-    let connected = connect(config).await;
-    match connected.and_then(|(client, text)| Ok((client, parse_policy(&text)?))) {
+    match cluster {
         Ok((client, policy)) => {
             let found = format!("connected; policy version {}", policy.version());
             checks.push(Check::new("coordinator", Ok(found)));
@@ -111,9 +116,10 @@ async fn check_endpoint(
     endpoint: &Endpoint,
     settings: &ChainSettings,
     watch: Option<&WatchSettings>,
+    policy: Option<&Arc<Document>>,
 ) -> Check {
     let (name, chain) = (format!("endpoint {}", endpoint.name()), settings.chain);
-    // Read before a refused probe can lower it.
+    // Read before a refused call can lower it.
     let ceiling = u64::from(endpoint.stats().calls_per_second);
     let (service, calls) = match watch {
         Some(watch) => {
@@ -123,11 +129,11 @@ async fn check_endpoint(
         None => (Service::Relayer, load::of_relayer(settings)),
     };
 
-    let probed = async {
+    let checked = async {
         endpoint.check_identity().await?;
-        capabilities::probe(endpoint, settings, service).await
+        capabilities::check(endpoint, settings, service, policy).await
     };
-    let capabilities = match probed.await {
+    let capabilities = match checked.await {
         Ok(capabilities) => capabilities,
         Err(error) => return Check::new(name, Err(error.to_string())),
     };
@@ -137,9 +143,13 @@ async fn check_endpoint(
         Service::Watcher if settings.block_time.is_none() => " at one block per poll_interval",
         Service::Watcher => "",
     };
-    let missing = capabilities.iter().find(|it| it.required && it.supported == Some(false));
+    let required = || capabilities.iter().filter(|capability| capability.required);
+    let missing = required().find(|capability| capability.supported == Some(false));
+    let unknown = required().find(|capability| capability.supported.is_none());
     let result = if let Some(missing) = missing {
         Err(format!("serves {chain}, but lacks {}", missing.name))
+    } else if let Some(unknown) = unknown {
+        Err(format!("serves {chain}, but the check of {} failed", unknown.name))
     } else if service == Service::Watcher && calls > ceiling.saturating_mul(load::SECONDS_PER_DAY) {
         Err(format!(
             "{calls} calls a day exceed its budget; raise calls_per_second or poll_interval, or lower books.calls_per_day"
@@ -240,6 +250,9 @@ async fn check_wallet(client: &Client, chains: &Chains, wallet: &str) -> Result<
     if amount.is_zero() {
         return Err(format!("{address} cannot pay fees; send it the chain's coin"));
     }
+
+    let quote = open.driver.quote(&Asset::Native).await;
+    quote.map_err(|error| format!("failed to quote a fee; check the endpoints ({error})"))?;
     Ok(format!("{address} holds {amount} base units of the coin at block {block}"))
 }
 
@@ -251,18 +264,27 @@ mod tests {
     use crate::chains::rpc::scripted::{self, reply};
 
     #[tokio::test(start_paused = true)]
-    async fn only_a_required_capability_fails_an_endpoint() {
-        for (missing, is_ok) in [("eth_getLogs", true), ("eth_getBlockByNumber", false)] {
+    async fn an_endpoint_passes_only_if_each_required_call_works() {
+        for (refused, code, is_ok) in [
+            ("eth_getLogs", -32601, true),
+            ("eth_estimateGas", -32601, false),
+            ("eth_estimateGas", -32602, false),
+            ("eth_estimateGas", 429, false),
+        ] {
             let (settings, endpoints) =
                 scripted::chain("ethereum:1", &[10], move |_, method, _| {
+                    let hash = alloy_primitives::B256::ZERO;
+                    let block = json!({"hash": hash, "number": "0x64", "transactions": []});
                     let answer = match method {
-                        _ if method == missing => json!({"error": {"code": -32601}}),
-                        "eth_blockNumber" => json!({"result": "0x64"}),
-                        _ => json!({"result": {}}),
+                        _ if method == refused => json!({"error": {"code": code}}),
+                        "eth_getBlockByNumber" => json!({"result": block}),
+                        "eth_getTransactionReceipt" => json!({"result": null}),
+                        _ => json!({"result": "0x64"}),
                     };
                     reply(200, answer.to_string())
                 });
-            let check = check_endpoint(endpoints.iter().next().unwrap(), &settings, None).await;
+            let endpoint = endpoints.iter().next().unwrap();
+            let check = check_endpoint(endpoint, &settings, None, None).await;
             assert_eq!((check.ok, check.calls_per_day), (is_ok, Some(15_840)), "{check:?}");
         }
     }

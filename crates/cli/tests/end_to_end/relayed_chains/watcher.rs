@@ -34,6 +34,7 @@ use super::{
     transfer, tron,
 };
 use crate::end_to_end::{
+    verbs::quorate,
     watched::{LEAKED, Watched, import_leaked_key},
     world::{QUORATE, WAIT_TIMEOUT, start_cluster},
 };
@@ -69,6 +70,19 @@ async fn import(
     relayer.configure(tables).expect("a configuration");
     let key = people::read_key(&cluster.layout().initiator_key()).expect("the initiator");
     (Backend { client: watched.client.clone(), key, relayer_log: relayer.log() }, relayer, watched)
+}
+
+/// Asserts that the endpoints with which these services work also pass their checks.
+fn endpoints_pass_the_check(services: [&LocalRelayer; 2]) {
+    for service in services {
+        let config = service.config();
+        let config = config.to_str().expect("a path");
+        let output = quorate(service.dir(), &["relayer", "check", "--config", config, "--json"]);
+
+        let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+        let endpoint = &report["checks"][0];
+        assert!(endpoint["ok"] == true && endpoint["capabilities"].is_array(), "{report:#}");
+    }
 }
 
 async fn refuses_the_next_payment(backend: &Backend, amount: &str, recipient: &str) {
@@ -130,6 +144,7 @@ async fn a_leaked_bitcoin_key_freezes() {
     node.call("generatetodescriptor", &json!([2, descriptor(&address)]));
     mine(&node, 100);
     watched.start(&tables).await;
+    endpoints_pass_the_check([&relayer, &watched.process]);
     relayer.start().expect("a process");
 
     let payment = backend.send(&transfer("old", "0.5 BTC", &payee(1), "ordinary")).await;
@@ -166,6 +181,7 @@ async fn a_leaked_solana_key_freezes() {
     let tables = chain_tables("solana", chain, &node, "");
     let (backend, mut relayer, mut watched) = import(&mut cluster, "ed25519", chain, &tables).await;
     watched.start(&tables).await;
+    endpoints_pass_the_check([&relayer, &watched.process]);
     relayer.start().expect("a process");
     let address = backend.address("old").await;
     let airdrop = node.call("testAirdrop", &json!([address, 10_000_000_000_u64]));
@@ -233,6 +249,7 @@ async fn a_leaked_tron_key_freezes() {
     let tables = chain_tables("tron", chain, &node, "");
     let (backend, mut relayer, mut watched) = import(&mut cluster, "ecdsa", chain, &tables).await;
     watched.start(&tables).await;
+    endpoints_pass_the_check([&relayer, &watched.process]);
     relayer.start().expect("a process");
     let own = backend.address("tron").await;
     for token in ["", tron::TOKEN] {

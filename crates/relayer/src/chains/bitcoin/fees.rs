@@ -83,7 +83,7 @@ async fn mempool_rates(endpoint: Endpoint) -> Result<(u64, u64), RpcError> {
     Ok((satoshi(mempool.mempoolminfee).unwrap_or(0), incremental.unwrap_or(0)))
 }
 
-async fn estimate(endpoint: Endpoint) -> Result<Option<u64>, RpcError> {
+pub(super) async fn estimate(endpoint: Endpoint) -> Result<Option<u64>, RpcError> {
     #[derive(Deserialize)]
     struct Estimate {
         feerate: Option<f64>,
@@ -96,19 +96,25 @@ async fn estimate(endpoint: Endpoint) -> Result<Option<u64>, RpcError> {
     }
 }
 
-/// Returns the median of the recent blocks' median rates, or zero if none is known.
-async fn recent_rate(endpoint: Endpoint, tip: u64) -> Result<u64, RpcError> {
+/// Returns the 10th, 25th, 50th, 75th and 90th percentile of a block's rates per virtual byte (the
+/// node's `help getblockstats`).
+pub(super) async fn block_rates(endpoint: &Endpoint, height: u64) -> Result<[u64; 5], RpcError> {
     #[derive(Deserialize)]
     struct Stats {
-        /// The 10th, 25th, 50th, 75th and 90th, per virtual byte (the node's `help getblockstats`).
         feerate_percentiles: [u64; 5],
     }
+    let params = json!([height, ["feerate_percentiles"]]);
+    Ok(endpoint.call::<Stats>("getblockstats", params).await?.feerate_percentiles)
+}
+
+/// Returns the median of the recent blocks' median rates, or zero if none is known.
+async fn recent_rate(endpoint: Endpoint, tip: u64) -> Result<u64, RpcError> {
     let mut rates = Vec::new();
     for height in (1..=tip).rev().take(RECENT_BLOCKS) {
-        match endpoint.call("getblockstats", json!([height, ["feerate_percentiles"]])).await {
+        match block_rates(&endpoint, height).await {
             // An empty block says nothing about the market.
-            Ok(Stats { feerate_percentiles: [.., 0] }) => {}
-            Ok(Stats { feerate_percentiles: [_, _, median, ..] }) => rates.push(median),
+            Ok([.., 0]) => {}
+            Ok([_, _, median, ..]) => rates.push(median),
             // Payments must not depend on this method, which an endpoint may not allow.
             Err(_) => break,
         }

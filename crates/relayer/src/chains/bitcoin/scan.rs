@@ -97,12 +97,15 @@ async fn scan_when_idle(endpoint: &Endpoint, params: &Value) -> Result<ScanReply
                 return Err(busy);
             }
             sleep(BUSY_PAUSE).await;
-            let status = endpoint.call::<Option<IgnoredAny>>("scantxoutset", json!(["status"]));
-            if status.await?.is_none() {
+            if !is_scanning(endpoint).await? {
                 break;
             }
         }
     }
+}
+
+pub(super) async fn is_scanning(endpoint: &Endpoint) -> Result<bool, RpcError> {
+    Ok(endpoint.call::<Option<IgnoredAny>>("scantxoutset", json!(["status"])).await?.is_some())
 }
 
 /// Aborts a scan that exceeds the limit, because the node would continue it and refuse all others.

@@ -32,6 +32,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::Instant;
 
+pub(super) use self::scan::approval_logs;
 use self::scan::{ApprovalScan, OwnerScan, ScanRequest};
 use super::{
     chain::{ChainReader, Simulation, height, read},

@@ -56,17 +56,6 @@ pub(crate) struct EvmBalances {
     ignores_blocks: Mutex<Option<(Instant, bool)>>,
 }
 
-/// Returns the parameters of an `eth_call` that shows whether an endpoint runs batches, and a test
-/// of its result.
-pub(crate) fn batch_probe(height: U64) -> (Value, fn(&Value) -> bool) {
-    const QUERIES: &[BalanceQuery] = &[BalanceQuery { owner: Address::ZERO, token: None }];
-    let accepts = |result: &Value| {
-        let output = Output::deserialize(result).ok().and_then(|it| it.0).unwrap_or_default();
-        matches!(batch::decode(QUERIES, &output), BatchOutput::Amounts(..))
-    };
-    (json!([{"data": batch::code(QUERIES)}, height]), accepts)
-}
-
 impl EvmBalances {
     pub(crate) const fn new(endpoint: Endpoint) -> Self {
         Self { endpoint, limit: Mutex::new(None), ignores_blocks: Mutex::new(None) }

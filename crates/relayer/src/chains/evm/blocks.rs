@@ -25,6 +25,7 @@ use quorate_policy::{
 use serde::Deserialize;
 use serde_json::{json, value::RawValue};
 
+pub(super) use self::receipts::block_receipts;
 use self::receipts::{Execution, ReceiptReader};
 use super::{
     chain::header,

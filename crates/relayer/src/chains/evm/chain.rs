@@ -56,7 +56,7 @@ pub(super) struct MinedTransaction {
     #[serde(default, deserialize_with = "fields::quantity")]
     gas: Option<U256>,
     #[serde(default, deserialize_with = "fields::quantity")]
-    gas_price: Option<U256>,
+    pub(super) gas_price: Option<U256>,
     #[serde(default, deserialize_with = "fields::quantity")]
     max_fee_per_gas: Option<U256>,
     #[serde(default, deserialize_with = "fields::quantity")]
@@ -379,9 +379,8 @@ impl ChainReader {
 
         let (from, nonce) = (self.address, Some(U256::from(nonce)));
         let ask = |it: Endpoint| async move {
-            let params = json!([BlockNumberOrTag::Number(used_at), true]);
-            let block: Block = it.call("eth_getBlockByNumber", params).await?;
-            Ok(block.transactions.into_iter().find(|tx| tx.from == from && tx.nonce == nonce))
+            let mined = transactions(&it, used_at).await?;
+            Ok(mined.into_iter().find(|tx| tx.from == from && tx.nonce == nonce))
         };
         self.endpoints.agreed(ask).await
     }
@@ -398,6 +397,15 @@ pub(super) async fn header(
     let found: Option<Header> =
         endpoint.call("eth_getBlockByNumber", json!([block, false])).await?;
     found.ok_or_else(|| RpcError::Unavailable(format!("{}: no block {block}", endpoint.name())))
+}
+
+pub(super) async fn transactions(
+    endpoint: &Endpoint,
+    height: u64,
+) -> Result<Vec<MinedTransaction>, RpcError> {
+    let params = json!([BlockNumberOrTag::Number(height), true]);
+    let block: Block = endpoint.call("eth_getBlockByNumber", params).await?;
+    Ok(block.transactions)
 }
 
 /// Calls a function that returns one number. Returns `None` if it returns anything else.
@@ -431,8 +439,8 @@ fn request(from: Option<Address>, call: &Call) -> TransactionRequest {
         from,
         to: Some(TxKind::Call(call.to)),
         value: Some(call.value),
-        // Older nodes read only `data`.
-        input: TransactionInput::both(call.input.clone()),
+        // Older nodes read only `data`, and Hardhat refuses a call that also has `input`.
+        input: TransactionInput { input: None, data: Some(call.input.clone()) },
         ..TransactionRequest::default()
     }
 }

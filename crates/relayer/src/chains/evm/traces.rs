@@ -78,20 +78,6 @@ impl Source {
     }
 }
 
-/// A method with its parameters, and a test of its result.
-type TraceProbe = ((&'static str, Value), fn(&Value) -> bool);
-
-/// Returns the calls of which one must work for a block to be traced.
-pub(crate) fn trace_probes(number: U64, hash: B256) -> [TraceProbe; 3] {
-    SOURCES.map(|source| {
-        let accepts: fn(&Value) -> bool = match source {
-            Source::TransferLogs => |logs| logs.get(0).is_some(),
-            Source::NestedCalls | Source::FlatCalls => Value::is_array,
-        };
-        (source.call(number, hash), accepts)
-    })
-}
-
 #[derive(Deserialize)]
 struct TracedBlock {
     number: U64,
@@ -169,6 +155,20 @@ impl TraceReader {
         hash: &str,
         directory: &Directory,
     ) -> Result<Option<Vec<InnerTransfer>>, RpcError> {
+        let Some(block) = self.block(height, hash).await? else { return Ok(None) };
+        if block.transactions.is_empty() {
+            return Ok(Some(Vec::new()));
+        }
+        Ok(self.trace(&block).await?.map(|all| watched(all, &block, directory)))
+    }
+
+    /// Returns whether a source covers the block. It asks for the traces of an empty block too.
+    pub(super) async fn covers(&self, height: u64, hash: &str) -> Result<bool, RpcError> {
+        let Some(block) = self.block(height, hash).await? else { return Ok(false) };
+        Ok(self.trace(&block).await?.is_some())
+    }
+
+    async fn block(&self, height: u64, hash: &str) -> Result<Option<TracedBlock>, RpcError> {
         let block = match self.endpoint.call("eth_getBlockByHash", json!([hash, true])).await {
             Err(error) if is_lasting(&error) => return Ok(None),
             answer => answer?,
@@ -176,17 +176,14 @@ impl TraceReader {
         let is_wanted =
             |it: &TracedBlock| it.number == U64::from(height) && hash.parse() == Ok(it.hash);
         let block = Option::filter(block, is_wanted);
-        let block =
-            block.ok_or_else(|| self.endpoint.invalid(format_args!("no block {height}")))?;
+        block.map(Some).ok_or_else(|| self.endpoint.invalid(format_args!("no block {height}")))
+    }
 
-        if block.transactions.is_empty() {
-            return Ok(Some(Vec::new()));
-        }
-
+    async fn trace(&self, block: &TracedBlock) -> Result<Option<Vec<CoinTransfer>>, RpcError> {
         let mut failure = None;
         for source in SOURCES {
-            match self.read(source, &block).await {
-                Ok(Some(all)) => return Ok(Some(watched(all, &block, directory))),
+            match self.read(source, block).await {
+                Ok(Some(all)) => return Ok(Some(all)),
                 Ok(None) => {}
                 Err(error) => failure = failure.or(Some(error)),
             }

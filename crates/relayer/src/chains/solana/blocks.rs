@@ -305,13 +305,18 @@ impl SolanaBlocks {
         Ok(())
     }
 
+    /// Returns a signed transaction. It is empty if it is unknown or malformed.
+    pub(super) async fn transaction(&self, signature: &str) -> Result<Vec<u8>, RpcError> {
+        let config = json!({"commitment": CONFIRMED, "encoding": "base64", "maxSupportedTransactionVersion": 1});
+        let found: Option<EncodedTransaction> =
+            self.0.call("getTransaction", json!([signature, config])).await?;
+        Ok(found.and_then(|found| BASE64.decode(found.transaction.0).ok()).unwrap_or_default())
+    }
+
     /// Returns the message that a transaction's signers have signed.
     async fn message(&self, signature: &str) -> Result<Vec<u8>, RpcError> {
-        let config = json!({"commitment": CONFIRMED, "encoding": "base64", "maxSupportedTransactionVersion": 1});
-        let found: EncodedTransaction =
-            self.0.call("getTransaction", json!([signature, config])).await?;
-        let bytes = BASE64.decode(found.transaction.0).unwrap_or_default();
+        let bytes = self.transaction(signature).await?;
         let message = split_solana_transaction(&bytes).map(|(message, _)| message.to_vec());
-        message.ok_or_else(|| self.0.invalid("malformed transaction"))
+        message.ok_or_else(|| self.0.invalid("a transaction is missing or malformed"))
     }
 }

@@ -32,7 +32,7 @@ const RECLAIM_MARGIN_MS: u64 = 24 * 60 * 60 * 1000;
 /// A transaction in a block.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Status {
+pub(super) struct Status {
     slot: u64,
     #[serde(deserialize_with = "Option::deserialize")]
     err: Option<IgnoredAny>,
@@ -71,7 +71,9 @@ pub(super) async fn view(
     let address = |job| marker_of(job).address(sender).unwrap_or(sender);
     let markers: Vec<Address> = jobs.iter().map(address).collect();
     let (found, final_slot) = accounts(endpoint, &markers, FINALIZED).await?;
-    let statuses = statuses(endpoint, jobs).await?;
+    let signed = jobs.iter().flat_map(|job| &job.attempts).filter_map(|attempt| attempt.signed());
+    let signatures = Vec::from_iter(signed.map(|transaction| transaction.hash.clone()));
+    let statuses = statuses(endpoint, &signatures).await?;
 
     let mut all = Vec::new();
     for (((job, expiry), marker), account) in jobs.iter().zip(expiries).zip(markers).zip(found) {
@@ -170,10 +172,10 @@ async fn progress_from_history(
 }
 
 /// Returns the statuses of the signed attempts that are in a block, by signature.
-async fn statuses(endpoint: &Endpoint, jobs: &[Job]) -> Result<BTreeMap<String, Status>, RpcError> {
-    let attempts = jobs.iter().flat_map(|job| &job.attempts);
-    let signatures: Vec<String> =
-        attempts.filter_map(|it| Some(it.signed()?.hash.clone())).collect();
+pub(super) async fn statuses(
+    endpoint: &Endpoint,
+    signatures: &[String],
+) -> Result<BTreeMap<String, Status>, RpcError> {
     let mut all = BTreeMap::new();
     for chunk in signatures.chunks(MAX_SIGNATURES) {
         let params = json!([chunk, {"searchTransactionHistory": true}]);

@@ -14,7 +14,7 @@ use quorate_policy::{
     amount::Amount,
     chain::{Address, Asset},
 };
-use serde::Deserialize;
+use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 use super::{
@@ -250,14 +250,21 @@ impl TronBlocks {
         post(&self.endpoint, (LATEST, "getblock"), query).await
     }
 
+    /// Downloads a block's receipts. Those of an empty block are an empty object or an empty list.
+    pub(super) async fn receipts_at<T: DeserializeOwned>(
+        &self,
+        height: u64,
+    ) -> Result<T, RpcError> {
+        post(&self.endpoint, (LATEST, "gettransactioninfobyblocknum"), json!({"num": height})).await
+    }
+
     /// Returns the receipt of each transaction, in order.
     async fn receipts(&self, block: &FullBlock) -> Result<Vec<Receipt>, RpcError> {
         if block.transactions.is_empty() {
             return Ok(Vec::new());
         }
         let number = block.header().number;
-        let path = (LATEST, "gettransactioninfobyblocknum");
-        let all: Vec<Receipt> = post(&self.endpoint, path, json!({"num": number})).await?;
+        let all: Vec<Receipt> = self.receipts_at(number).await?;
         let mut by_id: HashMap<_, _> = all.into_iter().map(|it| (it.id.clone(), it)).collect();
         let is_of_block = |it: &Receipt| block.header().matches(it);
         let receipt = |it: &Transaction| by_id.remove(&hex::encode(it.id)).filter(is_of_block);

@@ -3,10 +3,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
     time::Duration,
 };
 
-use alloy_primitives::{Address, U64};
+use alloy_primitives::{Address, B256, U64};
 use quorate_policy::chain::Asset;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -231,10 +232,8 @@ impl ApprovalScan {
             owners.insert(owner.into_word(), scan);
         }
 
-        let topics = json!([APPROVAL_EVENTS, Vec::from_iter(owners.keys())]);
-        let (start, end) = (U64::from(from), U64::from(to));
-        let filter = json!([{"fromBlock": start, "toBlock": end, "topics": topics}]);
-        let logs: Vec<Log> = match self.endpoint.call("eth_getLogs", filter).await {
+        let words = Vec::from_iter(owners.keys().copied());
+        let logs = match approval_logs(&self.endpoint, from..=to, &words, None).await {
             // A spam token can fill one block with more events than any provider returns.
             Err(error) if from == to && error.class() == ErrorClass::TooLarge => {
                 let known = tokens.iter().filter_map(|asset| match asset {
@@ -242,10 +241,7 @@ impl ApprovalScan {
                     _ => None,
                 });
                 let known = Vec::from_iter(known.chain([PERMIT2.into()]));
-                let filter = json!([{
-                    "fromBlock": start, "toBlock": end, "topics": topics, "address": known,
-                }]);
-                let logs = self.endpoint.call("eth_getLogs", filter).await?;
+                let logs = approval_logs(&self.endpoint, from..=to, &words, Some(&known)).await?;
                 owners.values_mut().for_each(|scan| scan.mark_overflowed(tokens));
                 logs
             }
@@ -262,4 +258,20 @@ impl ApprovalScan {
         }
         Ok(())
     }
+}
+
+/// Reads the owners' approval events, from these contracts or else from all.
+pub(in crate::chains::evm) async fn approval_logs(
+    endpoint: &Endpoint,
+    blocks: RangeInclusive<u64>,
+    owners: &[B256],
+    contracts: Option<&[Address]>,
+) -> Result<Vec<Log>, RpcError> {
+    let mut filter = BTreeMap::from([
+        ("fromBlock", json!(U64::from(*blocks.start()))),
+        ("toBlock", json!(U64::from(*blocks.end()))),
+        ("topics", json!([APPROVAL_EVENTS, owners])),
+    ]);
+    filter.extend(contracts.map(|contracts| ("address", json!(contracts))));
+    endpoint.call("eth_getLogs", json!([filter])).await
 }

@@ -42,7 +42,7 @@ const MAX_TRANSFERS: usize = 500_000;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Receipt {
+pub(crate) struct Receipt {
     transaction_hash: B256,
     block_hash: B256,
     from: Option<Address>,
@@ -140,6 +140,13 @@ fn may_have_transfers(bloom: &Bloom, tokens: &[Address]) -> bool {
 fn are_distinct_in(logs: &[Log], block: B256) -> bool {
     let mut seen = HashSet::new();
     logs.iter().all(|log| log.block_hash.is_none_or(|it| it == block) && seen.insert(log))
+}
+
+pub(crate) async fn block_receipts(
+    endpoint: &Endpoint,
+    height: U64,
+) -> Result<Option<Vec<Receipt>>, RpcError> {
+    endpoint.call("eth_getBlockReceipts", json!([height])).await
 }
 
 /// Turns a refusal of this particular query into `None`.
@@ -263,8 +270,7 @@ impl ReceiptReader {
         if lock().is_paused() || !self.uses_block_receipts {
             return Ok(None);
         }
-        let answer: Result<Option<Vec<Receipt>>, _> =
-            self.endpoint.call("eth_getBlockReceipts", json!([block.number])).await;
+        let answer = block_receipts(&self.endpoint, block.number).await;
         let mut state = lock();
         *state = state.after(block.number, answer.as_ref().err());
         unless_refused(answer.map(Option::unwrap_or_default))

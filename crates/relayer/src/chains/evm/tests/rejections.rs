@@ -143,7 +143,7 @@ async fn only_an_execution_error_is_a_revert_and_no_error_blocks_another_transfe
         ("header not found", Problem::RpcUnavailable),
     ] {
         let mut driver = driver(move |method, params| match method {
-            "eth_estimateGas" if params[0]["input"] == "0x" => {
+            "eth_estimateGas" if params[0]["data"] == "0x" => {
                 Some(json!({"code": -32000, "message": message}))
             }
             "eth_call" => Some(json!(format!("0x{:064x}", 10_000))),
