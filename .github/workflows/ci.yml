@@ -135,6 +135,12 @@ jobs:
     uses: ./.github/workflows/part.yml
     with: { part: fuzz }
 
+  hardhat:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: [build]
+    uses: ./.github/workflows/part.yml
+    with: { part: hardhat }
+
   interop:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     needs: [build]

@@ -1,11 +1,13 @@
 //! Runs the commands of docs/guides/exchange.md against anvil, starting from an empty directory.
 //! Compares the output that the page shows. Only the three ports differ from the page.
+//!
+//! If `QUORATE_HARDHAT` names a Hardhat project, its node takes the place of anvil.
 
 use std::{
     io::{BufRead as _, BufReader},
     net::{SocketAddr, TcpStream},
     path::Path,
-    process::Child,
+    process::{Child, Stdio},
     time::{Duration, Instant},
 };
 
@@ -96,6 +98,19 @@ impl Exchange {
         self.terminals.last_mut().expect("a child")
     }
 
+    fn start_chain(&mut self, anvil: &Path, args: &[&str]) {
+        if let Ok(project) = std::env::var("QUORATE_HARDHAT") {
+            let mut hardhat = self.user.program(&format!("{project}/node_modules/.bin/hardhat"));
+            hardhat.args(["node", "--hostname", "127.0.0.1", "--port", &self.port.to_string()]);
+            // It logs every call, and would block on a full pipe.
+            hardhat.current_dir(project).stdout(Stdio::null());
+            self.terminals.push(hardhat.spawn().expect("Hardhat starts"));
+        } else {
+            self.start(anvil.to_str().expect("a plain path"), args);
+        }
+        wait_for("the chain", || TcpStream::connect(("127.0.0.1", self.port)).ok());
+    }
+
     /// Runs a command without a terminal, and returns its standard output whatever the exit code.
     fn output(&self, command: &str) -> String {
         let output = self.user.program("sh").args(["-c", command]).output().expect("it runs");
@@ -130,9 +145,10 @@ impl Exchange {
     fn check_token_sweep(&self, code: &Value, main: &str, empty: &str) {
         // The test token keeps a balance in the slot with its holder's address.
         let slot = |address: &str| format!("0x{:0>64}", &address[2..]);
-        self.call("anvil_setCode", &json!([TOKEN, code]));
+        // Anvil accepts Hardhat's names for these methods.
+        self.call("hardhat_setCode", &json!([TOKEN, code]));
         self.call(
-            "anvil_setStorageAt",
+            "hardhat_setStorageAt",
             &json!([TOKEN, slot(empty), format!("0x{:064x}", 7_000_000)]),
         );
         for command in [
@@ -161,10 +177,7 @@ impl Exchange {
             let command = command.replace("ADDRESS", &address);
             let words = Vec::from_iter(command.split_whitespace());
             match words.as_slice() {
-                ["anvil", args @ ..] => {
-                    self.start(anvil.to_str().expect("a plain path"), args);
-                    wait_for("anvil", || TcpStream::connect(("127.0.0.1", self.port)).ok());
-                }
+                ["anvil", args @ ..] => self.start_chain(anvil, args),
                 ["quorate", "cluster", "init", ..] => {
                     let console = format!("--console-port {}", self.console.port());
                     let command = command.replace(PAGE_CONSOLE, &console);
