@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use serde_json::Value;
+use cli::internal::ChainCluster;
+use serde_json::{Value, json};
 
 use crate::end_to_end::transfer_commands::{Backend, send, text};
 
@@ -89,4 +90,31 @@ async fn a_repetition_that_was_stored_while_the_nodes_were_down_leads_to_the_ori
         assert_eq!(found[field], paid[field], "{found}");
     }
     assert_eq!(backend.tokens(1).await, 3 * USDC);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_transfer_waits_behind_a_forgotten_one_until_its_payout_file_is_imported_again() {
+    let Some(mut backend) = Backend::start().await else { return };
+    let row = format!("wd-1,{},1 USDC", ChainCluster::customer(1));
+    let file = backend.chain.cluster.layout().root().join("pay.csv");
+    fs::write(file, format!("reference,address,amount\n{row}\n")).expect("written");
+    let import = "transfer import pay.csv --wallet eth-hot --yes --wait 120";
+
+    // The signed transaction is lost with the host.
+    backend.copy_coordinator();
+    backend.chain.anvil.set_mining(false).await.expect("anvil answers");
+    backend.run(&format!("{import} --until sent"), 0);
+    lose_journal(&mut backend);
+    backend.restore_coordinator(3).await;
+    backend.chain.anvil.call("anvil_dropAllTransactions", json!([])).await.expect("anvil answers");
+    backend.chain.anvil.set_mining(true).await.expect("anvil answers");
+    backend.chain.relayer.start().expect("it starts");
+
+    let equal = format!("{} --idempotency-key another --wait 120", send("1_USDC", 1));
+    backend.run(&format!("{equal} --until sent"), 0);
+    assert_eq!(backend.tokens(1).await, 0);
+
+    backend.run(import, 0);
+    backend.run(&equal, 0);
+    assert_eq!(backend.tokens(1).await, 2 * USDC);
 }
