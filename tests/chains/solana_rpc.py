@@ -190,6 +190,8 @@ class Chain:
                 return list(range(first, min(first + limit, self.slot())))
             case ["getBlock", slot, {"transactionDetails": "accounts"}]:
                 return self.block(slot)
+            case ["getTransaction", signature, _] if signature not in self.executed:
+                return None
             case ["getTransaction", signature, {"encoding": "base64"}]:
                 return {"transaction": [base64.b64encode(self.executed[signature].wire).decode(), "base64"]}
             case ["getTransaction", signature, _]:
