@@ -236,6 +236,9 @@ pub(super) async fn only_a_reserved_attempt_fixes_the_conflict_key(backend: &dyn
     let batch = stores.attempt(&[&open, &cancelled], 3, "batch").await;
     assert_eq!(codes(&stores.submit(&batch, approve(10)).await), ["transfer_closed"]);
     stores.pay(&[&open], 4, 2).await;
+
+    let heads = stores.transfers.queue_heads(NOW).await.expect("read");
+    assert_eq!(heads["hot"].id, id_of(&transfer), "the oldest unmined transfer");
 }
 
 pub(super) async fn a_transfer_that_may_be_signed_never_invites_a_refund(backend: &dyn Backend) {

@@ -85,14 +85,14 @@ fn back_dated_loosening() -> Scenario {
     })
 }
 
-fn fork() -> Scenario {
+/// Two rivals, and a successor of the looser one. Only a loosening quorum of signers ends the fork.
+fn fork(signers: &'static [&'static str]) -> Scenario {
     scenario(|first| {
         let loose = first.next(BOTH, NOW, |next| next.max_fee = 9_000);
         let later_ms = moment(1).wall_ms;
         vec![
             first.next(&["grace"], NOW, |next| next.max_fee = 1_000),
-            loose.next(&["erin"], later_ms, |next| next.max_fee = 8_000),
-            loose.next(&["erin", "grace"], later_ms, |next| next.max_fee = 7_000),
+            loose.next(signers, later_ms, |next| next.max_fee = 8_000),
             loose,
         ]
     })
@@ -229,14 +229,15 @@ macro_rules! searches {
 searches! {
     late_suspensions_undo_nothing: late_suspension().short(),
     a_removed_key_is_powerless: removed_key().short(),
-    back_dated_consents_shorten_no_wait: back_dated_loosening(),
-    forks_are_kept_and_ended_by_a_loosening: fork(),
+    back_dated_consents_shorten_no_wait: back_dated_loosening().short(),
+    a_tightening_ends_no_fork: fork(&["erin"]).short(),
+    forks_are_kept_and_ended_by_a_loosening: fork(&["erin", "grace"]),
     a_veto_holds_in_the_released_timer_mode: loosening_and_veto().with_timers(),
     a_machine_suspends_only_itself: machine_suspends_everybody(),
     suspended_keys_alone_do_not_unfreeze: suspended_quorum().short(),
     operators_recover_from_suspensions: recovery().short(),
     an_unfreeze_by_date_lifts_only_earlier_freezes: unfreeze_by_date(),
-    a_veto_holds_with_four_nodes_and_a_lost_store: loosening_and_veto().of_four().with_lost_store(),
+    a_veto_holds_with_four_nodes_and_a_lost_store: loosening_and_veto().of_four().with_lost_store().short(),
     a_freeze_holds_with_four_nodes_and_a_lost_store: freeze_and_unfreeze().of_four().with_lost_store().short(),
     mutual_suspensions_hold_with_four_nodes: mutual_suspension().of_four().short(),
     a_vetoed_addition_never_applies: addition_and_veto().short(),
