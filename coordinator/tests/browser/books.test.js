@@ -230,7 +230,7 @@ test("the books", { timeout: 420_000, skip: !process.env.QUORATE_ANVIL }, async 
     assert.equal(await tokenBalance(), "8,000 USDC");
     await alice.sees("balance in the books is less than this payment");
     assert.match(await page.innerText("#paid-before"), /^1 payment\s+Latest: 1,250\.50 USDC/);
-    assert.match(await page.innerText("#limits"), /Limit left\s+≈\s[\d.]+ ETH/);
+    assert.match(await page.innerText("#limits"), /Limit left\s+≈\s[\d,.]+ ETH/);
     for (const box of ["#context", "#limits"]) assert.match(await page.innerText(box), /not verified by the nodes/);
     await alice.inspect("request-shortfall");
     await alice.open("简体中文", "button");
@@ -240,7 +240,8 @@ test("the books", { timeout: 420_000, skip: !process.env.QUORATE_ANVIL }, async 
     await cluster.as("carol", `reject ${rejected} --yes`);
     await show(`--wallet deposits --to ${payee}`, "8000 USDC");
     assert.match(await page.innerText("#paid-before"), /^1 payment/);
-    assert.equal(await page.locator("#shortfall, #signed-before").count(), 0);
+    assert.match(await page.innerText("#signed-before"), /^1 payment\s+Latest: 950 USDC/, "only the demo's raw request");
+    assert.equal(await page.locator("#shortfall").count(), 0);
 
     await show("--wallet deposits/2", "200 USDC");
     assert.equal(await tokenBalance(), "227.50 USDC");

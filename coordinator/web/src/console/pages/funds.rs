@@ -19,8 +19,8 @@ use crate::console::{
     visit::Visit,
 };
 
-/// Maximum assets listed. The shortfall covers all.
-const ASSETS: usize = 8;
+/// Maximum tokens listed. The shortfall covers all.
+const TOKENS: usize = 8;
 
 pub(super) struct Funds {
     /// The names of the paid assets and the fee's coin, each with its balance. The watcher may not
@@ -45,7 +45,7 @@ impl Funds {
         let Some(status) = visit.calls.books_status().await? else { return Ok(None) };
         let Some(progress) = status.chain(&wallet.chain.to_string()) else { return Ok(None) };
 
-        let mut needed = BTreeMap::from([(Asset::Native, Amount::ZERO)]);
+        let mut needed = BTreeMap::new();
         for transfer in payment.transfers.iter().filter(|one| display::is_payment(one.kind)) {
             let sum = needed.entry(transfer.asset).or_insert(Amount::ZERO);
             *sum = sum.saturating_add(transfer.amount);
@@ -58,8 +58,9 @@ impl Funds {
             (display::asset(document, wallet.chain, *asset), balance(asset).map(round))
         };
 
+        let tokens = needed.keys().filter(|asset| **asset != Asset::Native).take(TOKENS);
         Ok(Some(Self {
-            balances: needed.keys().rev().take(ASSETS).map(row).collect(),
+            balances: tokens.chain([&Asset::Native]).map(row).collect(),
             has_shortfall: needed.iter().any(|(asset, amount)| {
                 balance(asset).unwrap_or_default().saturating_sub((*amount).into()).is_negative()
             }),
