@@ -294,3 +294,35 @@ async fn a_restored_coordinator_relearns_unasked_before_it_answers_or_acts() {
     payouts.send(1, 1_000).await;
     payouts.sign(&unsigned[0]).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_authentic_copy_outweighs_a_majority_that_has_none() {
+    let mut payouts = Payouts::new().await;
+    payouts.world.copy_store();
+    for node in [1, 2] {
+        payouts.world.crash_node(node).await;
+    }
+    // A node that is rolled back denies its attempts, as a malicious one would.
+    let snapshot = payouts.world.snapshot_node(1);
+    payouts.world.start_node(1);
+    payouts.world.until_connected(2).await;
+    let mut hidden = Vec::new();
+    for number in 0..6 {
+        let (transfer, _) = payouts.send(number, 1_000).await;
+        payouts.sign(&transfer).await;
+        hidden.push(transfer);
+    }
+
+    for node in [1, 3] {
+        payouts.world.crash_node(node).await;
+    }
+    payouts.world.roll_back_node(1, &snapshot);
+    payouts.world.restore_coordinator().await;
+    for (connected, node) in [(1, 1), (2, 2), (3, 3)] {
+        payouts.world.start_node(node);
+        payouts.world.until_connected(connected).await;
+    }
+    for transfer in &hidden {
+        payouts.until(transfer, "signed").await;
+    }
+}

@@ -161,6 +161,24 @@ impl World {
         self.start_coordinator().await;
     }
 
+    /// Returns the files of a stopped node's store.
+    fn node_store(&self, index: u16) -> [std::path::PathBuf; 2] {
+        let config = quorate_signer_node::Config::load(&self.path(&format!("node-{index}.toml")));
+        let store = config.expect("valid").store;
+        until_released(&store);
+        ["", "-wal"].map(|suffix| format!("{}{suffix}", store.display()).into())
+    }
+
+    pub(crate) fn snapshot_node(&self, index: u16) -> [Vec<u8>; 2] {
+        self.node_store(index).map(|file| std::fs::read(file).unwrap_or_default())
+    }
+
+    pub(crate) fn roll_back_node(&self, index: u16, snapshot: &[Vec<u8>; 2]) {
+        for (file, bytes) in self.node_store(index).iter().zip(snapshot) {
+            std::fs::write(file, bytes).expect("written");
+        }
+    }
+
     pub(crate) fn start_node(&mut self, index: u16) {
         let config = self.path(&format!("node-{index}.toml"));
         let config = quorate_signer_node::Config::load(&config).expect("valid");

@@ -45,6 +45,10 @@ fn describe_problem(problem: &str) -> (&'static str, &'static str) {
         "nonce_gap" => {
             ("an earlier nonce is unused", "Send or cancel the request that holds that nonce")
         }
+        "behind_relearnt" => (
+            "a transfer that was relearnt after a restore is ahead of it",
+            "Repeat, approve or cancel the transfer that the relayer's reason names",
+        ),
         "expired" => ("the transaction expired", CHECK_RELAYER),
         "attempts_exhausted" => ("all attempts of this round are used", CHECK_RELAYER),
         _ => ("it gave no known reason", CHECK_RELAYER),

@@ -160,8 +160,9 @@ pub(crate) struct Job {
     pub(crate) is_unsignable: bool,
     /// Whether the nodes may have signed attempts for which a restored coordinator has no signature.
     pub(crate) has_lost_signature: bool,
-    /// Whether it was relearnt after a restore, and keeps its conflict key until it is repeated.
-    pub(crate) awaits_repetition: bool,
+    /// Whether it was relearnt after a restore, and keeps its conflict key while it waits for its
+    /// repetition or for lost approvals.
+    pub(crate) is_on_hold: bool,
     /// The conflict key that the first attempt has fixed.
     pub(crate) conflict_key: Option<Digest>,
     /// The attempts of this round, oldest first. The jobs of a batch share them.
@@ -265,6 +266,8 @@ pub(crate) enum Problem {
     FeeAboveCap,
     WouldRevert,
     NonceGap,
+    /// A relearnt transfer that is on hold has an earlier nonce, its batch or the coins.
+    BehindRelearnt,
     RpcUnavailable,
     RpcDisagree,
     Reverted,
@@ -299,6 +302,7 @@ impl Problem {
             Self::FeeAboveCap => "fee_above_cap",
             Self::WouldRevert => "would_revert",
             Self::NonceGap => "nonce_gap",
+            Self::BehindRelearnt => "behind_relearnt",
             Self::RpcUnavailable => "rpc_unavailable",
             Self::RpcDisagree => "rpc_disagree",
             Self::Reverted => "reverted",

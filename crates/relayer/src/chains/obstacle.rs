@@ -16,6 +16,14 @@ pub(crate) struct Obstacle {
 }
 
 impl Obstacle {
+    /// Returns the obstacle of a job that must wait for one that is on hold.
+    pub(crate) fn behind_relearnt(held: &Job) -> Self {
+        let id = hex::encode(held.id);
+        let detail =
+            format!("it waits for transfer {id}; follow that one's next step, or cancel it");
+        Self::new(Problem::BehindRelearnt, detail)
+    }
+
     pub(crate) fn new(problem: Problem, detail: impl Into<String>) -> Self {
         Self { problem, detail: detail.into() }
     }

@@ -129,7 +129,7 @@ pub(crate) fn job(asset: Asset, recipient: Address, age_ms: u64) -> Job {
         is_stopped: false,
         is_unsignable: false,
         has_lost_signature: false,
-        awaits_repetition: false,
+        is_on_hold: false,
         conflict_key: None,
         attempts: Vec::new(),
         earlier_attempts: Vec::new(),

@@ -199,7 +199,7 @@ fn job_of(update: &TransferUpdate, round: u8) -> Option<Job> {
         is_stopped: update.is_stopped,
         is_unsignable: false,
         has_lost_signature: false,
-        awaits_repetition: false,
+        is_on_hold: false,
         conflict_key: Some(conflict_key?),
         attempts,
         earlier_attempts: Vec::new(),

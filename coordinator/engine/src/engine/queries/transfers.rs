@@ -57,7 +57,7 @@ impl Queries {
             found => return found.map_err(from_store),
         }
         // Older nodes have no index, and none lists a transfer that was closed unannounced.
-        self.requests.recall_by_key(&initiator, &key).await?;
+        self.requests.recall_by_key(&initiator, &key, None).await?;
         self.transfers.transfer_by_key(initiator, key).await.map_err(from_store)
     }
 
@@ -75,6 +75,10 @@ impl Queries {
         filter: TransferFilter,
         bounds: PageBounds,
     ) -> Result<TransferPage, Failure> {
+        // A search by hash is a lookup. Other lists must work while the nodes are down.
+        if filter.transaction_hash.is_some() {
+            self.requests.await_catch_up().await?;
+        }
         self.transfers.list(filter, bounds, clock::now_ms()).await.map_err(from_store)
     }
 
@@ -95,11 +99,6 @@ impl Queries {
     /// instance holds the lease.
     pub(crate) async fn poll_transfers(&self, poll: Poll) -> Result<Option<TransferPage>, Failure> {
         let Poll { lease, wallets, is_observer, mut since, wait, bounds } = poll;
-        // A relayer would give the conflict key of a forgotten transfer to another one.
-        if !is_observer {
-            self.requests.await_catch_up().await?;
-        }
-
         let deadline = Instant::now().checked_add(wait).unwrap_or_else(Instant::now);
         if let Some((relayer, instance)) = lease {
             let now_ms = clock::now_ms();
@@ -110,6 +109,11 @@ impl Queries {
                 self.stopping.run_until_cancelled(tokio::time::sleep(wait.min(LEASE))).await;
                 return Ok(None);
             }
+        }
+
+        // A relayer would give the conflict key of a forgotten transfer to another one.
+        if !is_observer {
+            self.requests.await_catch_up().await?;
         }
 
         let mut changes = self.requests.watch_transfers();

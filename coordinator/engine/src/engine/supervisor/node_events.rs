@@ -55,9 +55,9 @@ impl Supervisor {
 
     /// Brings a newly connected node up to date, and resumes the work that was waiting for it.
     async fn on_node_connected(self: Arc<Self>, link: Arc<Link>) {
+        self.requests.follow_index(Arc::clone(&link));
         let _measured = link.heartbeat(self.config.links.heartbeat_timeout).await;
         self.governance.sync_records(&link).await;
-        self.requests.follow_index(Arc::clone(&link));
         self.key_lifecycle.end_lost_sessions(link.index());
         self.key_lifecycle.recover_keys().await;
         self.key_lifecycle.send_certificates(&link).await;

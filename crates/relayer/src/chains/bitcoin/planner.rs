@@ -77,6 +77,10 @@ struct Batch<'a> {
 }
 
 impl Batch<'_> {
+    fn job_on_hold(&self) -> Option<&Job> {
+        self.jobs.iter().copied().find(|job| job.is_on_hold)
+    }
+
     fn is_pending(&self) -> bool {
         self.jobs.iter().all(|job| job.progress == Progress::Pending)
     }
@@ -97,6 +101,17 @@ impl Step<'_> {
             is_coinbase: false,
         };
         self.awaited.extend(value.map(coin));
+    }
+
+    /// Corrects the advice to wait for change. That of a batch on hold may never reach a block.
+    fn blame_missing_coins_on(&mut self, held: &Job) {
+        let obstacle = Obstacle::behind_relearnt(held);
+        for blocked in &mut self.plan.blocked {
+            if blocked.problem == Problem::AwaitingConfirmations {
+                blocked.problem = obstacle.problem;
+                blocked.detail.clone_from(&obstacle.detail);
+            }
+        }
     }
 
     fn block(&mut self, jobs: &[&Job], obstacle: &Obstacle) {
@@ -144,8 +159,14 @@ impl BitcoinDriver {
         for batch in batches.iter().filter(|batch| self.coins.get(&batch.key).is_some()) {
             step.await_change(self.change_of(batch));
         }
+
+        let on_hold = unspent.iter().find_map(|batch| batch.job_on_hold());
         for batch in unspent {
-            if let Err(obstacle) = self.continue_batch(batch, &mut step).await {
+            if let Some(held) = batch.job_on_hold() {
+                let others =
+                    Vec::from_iter(batch.jobs.iter().copied().filter(|job| !job.is_on_hold));
+                step.block(&others, &Obstacle::behind_relearnt(held));
+            } else if let Err(obstacle) = self.continue_batch(batch, &mut step).await {
                 step.block(&batch.jobs, &obstacle);
             }
         }
@@ -158,6 +179,9 @@ impl BitcoinDriver {
             if let Err(obstacle) = self.start_consolidation(job, &batches, &mut step).await {
                 step.block(&[job], &obstacle);
             }
+        }
+        if let Some(held) = on_hold {
+            step.blame_missing_coins_on(held);
         }
         Ok(step.plan)
     }

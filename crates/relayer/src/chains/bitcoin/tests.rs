@@ -165,6 +165,28 @@ async fn an_abandoned_attempt_whose_signature_may_be_withheld_is_cancelled() {
 }
 
 #[tokio::test]
+async fn a_batch_with_a_lost_signature_is_paid_whole_or_cancelled() {
+    let mut driver = driver(&TestNode::with_coin(3)).await;
+    let jobs = [90 * MINUTE_MS, 91 * MINUTE_MS].map(payout);
+    let work = Workload { may_batch: true, ..workload(jobs.to_vec()) };
+    let draft = driver.plan(&work).await.unwrap().drafts.remove(0);
+    let [first, cancelled] = jobs.map(|job| Job {
+        has_lost_signature: true,
+        ..abandoned(&job, &draft, AttemptState::Refused { is_conflict: false })
+    });
+    let repeated = |job: &Job| Job { may_attempt: true, is_abandoned: false, ..job.clone() };
+    let held = Job { is_on_hold: true, is_abandoned: false, ..cancelled.clone() };
+
+    let plan = step(&mut driver, &[&repeated(&first), &held, &payout(0)]).await;
+    assert_eq!((plan.drafts.len(), problems(&plan)), (0, vec![Problem::BehindRelearnt; 2]));
+
+    for (second, claims) in [(repeated(&cancelled), 2), (cancelled, 0)] {
+        let plan = step(&mut driver, &[&repeated(&first), &second]).await;
+        assert_eq!(plan.drafts[0].claims.len(), claims);
+    }
+}
+
+#[tokio::test]
 async fn a_stopped_transfer_is_cancelled_at_once() {
     let (mut driver, job) = (driver(&TestNode::with_coin(3)).await, payout(0));
     let job = sent(&job, &step(&mut driver, &[&job]).await.drafts[0]);

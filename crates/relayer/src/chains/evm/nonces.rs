@@ -80,8 +80,8 @@ impl Slot<'_> {
         self.job.is_some_and(|job| job.is_stopped)
     }
 
-    pub(super) fn awaits_repetition(&self) -> bool {
-        self.job.is_some_and(|job| job.awaits_repetition)
+    pub(super) fn is_on_hold(&self) -> bool {
+        self.job.is_some_and(|job| job.is_on_hold)
     }
 
     /// Returns whether its job will get no further signature, and no other request holds the nonce.

@@ -164,7 +164,8 @@ impl SolanaDriver {
     ) -> Result<(Vec<(&'a Job, u8)>, Vec<(&'a Job, u64)>), RpcError> {
         let (mut due, mut in_flight, mut validity) = (Vec::new(), Vec::new(), BTreeMap::new());
         for job in &work.jobs {
-            let is_signed = job.attempts.iter().any(|it| it.signed().is_some());
+            let is_signed =
+                job.has_lost_signature || job.attempts.iter().any(|it| it.signed().is_some());
             if job.progress == Progress::Used && (is_signed || job.attempts.is_empty()) {
                 let marker = marker_of(job).address(self.sender).unwrap_or(self.sender);
                 let detail = if is_signed {

@@ -89,7 +89,8 @@ impl TronDriver {
         let mut plan = Plan::default();
         for job in work.jobs.iter().filter(|job| job.progress == Progress::Used) {
             // A failed transaction is also `Used` until its block has solidified.
-            let signed = job.attempts.iter().find(|it| it.signed().is_some());
+            let signed =
+                job.attempts.iter().find(|it| job.has_lost_signature || it.signed().is_some());
             if signed.is_some_and(|it| work.now_ms.saturating_sub(it.created_ms) > MAX_BLOCK_AGE_MS)
             {
                 let detail = "the transaction is in a block, and its receipt proves neither a payment nor a failure; look it up, and do not pay again";

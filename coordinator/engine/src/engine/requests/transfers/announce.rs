@@ -124,7 +124,7 @@ impl Requests {
                 Some((record, _)) => Arc::clone(record),
                 None => Arc::new(self.store.request(id).await?),
             };
-            match self.recall(&request).await? {
+            match self.recall(&request, None).await? {
                 RecallOutcome::Settled => {}
                 RecallOutcome::Unsettled => return Ok(false),
                 RecallOutcome::Replaced => return Ok(true),

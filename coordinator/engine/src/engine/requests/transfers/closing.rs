@@ -138,7 +138,7 @@ impl Requests {
     }
 
     async fn close_transfer(&self, id: RequestId) -> Result<(), StoreError> {
-        let recalled = self.recall(&self.store.request(id).await?).await?;
+        let recalled = self.recall(&self.store.request(id).await?, None).await?;
         let transfer = self.transfers.transfer(id).await?;
         if transfer.request.id != id {
             return Ok(());

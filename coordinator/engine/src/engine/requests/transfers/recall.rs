@@ -3,8 +3,8 @@
 //! # Invariants
 //!
 //! 1. **Only what an initiator or relayer has signed is adopted**, so one node's answer suffices.
-//!    A former or suspended key may be stolen. Its signature counts only if a majority may have
-//!    acknowledged it, and only for tracking: the nodes sign nothing more for it.
+//!    A former or suspended key may be stolen. Its signature counts only for tracking, and only
+//!    where a restore can explain it.
 //! 2. **A transfer is neither announced nor closed for good before the nodes have been asked**, and
 //!    a relayer gets no permission for an attempt on a transfer that predates this start.
 //! 3. **A transfer replaces its repetition only if they are the same payment**, and the repetition
@@ -15,7 +15,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{MutexGuard, PoisonError},
+    sync::{MutexGuard, OnceLock, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -37,7 +37,7 @@ use quorate_proto::{
 };
 use tokio::sync::watch;
 
-use self::histories::Histories;
+use self::{catch_up::IndexProgress, histories::Histories};
 use super::{amount_text, hold_back, is_same_payment};
 use crate::{
     clock,
@@ -48,27 +48,27 @@ use crate::{
 mod catch_up;
 mod histories;
 
-/// The time after the start for which nodes that are not connected may be about to connect.
+/// The time after the first node's connection for which the others may be about to connect.
 const CONNECT_TIME: Duration = Duration::from_secs(20);
 
 /// The start of this process, and the progress of relearning since then.
 pub(in crate::engine::requests) struct RecallQueue {
-    started: Instant,
-    /// The same time in Unix milliseconds.
+    first_connection: OnceLock<Instant>,
+    /// The time of the start, in Unix milliseconds.
     pub(in crate::engine::requests) started_ms: u64,
     /// The transfers from before the start that are still to be recalled.
     transfers: std::sync::Mutex<BTreeSet<RequestId>>,
-    /// The nodes whose index has been read to its end, each with whether it was complete.
-    read_indexes: watch::Sender<BTreeMap<u16, bool>>,
+    /// The progress for each node that has connected since the start.
+    indexes: watch::Sender<BTreeMap<u16, IndexProgress>>,
 }
 
 impl RecallQueue {
     pub(in crate::engine::requests) fn new() -> Self {
         Self {
-            started: Instant::now(),
+            first_connection: OnceLock::new(),
             started_ms: clock::now_ms(),
             transfers: std::sync::Mutex::default(),
-            read_indexes: watch::Sender::default(),
+            indexes: watch::Sender::default(),
         }
     }
 
@@ -77,7 +77,7 @@ impl RecallQueue {
     }
 
     fn has_waited_for_nodes(&self) -> bool {
-        self.started.elapsed() > CONNECT_TIME
+        self.first_connection.get().is_some_and(|first| first.elapsed() > CONNECT_TIME)
     }
 
     /// Returns whether enough quota holders have answered. `is_complete` says whether a node has
@@ -129,11 +129,16 @@ impl Requests {
         transfer.may_attempt() && !transfer.needs_recall(self.recalls.started_ms)
     }
 
-    /// Adopts what the nodes have under the idempotency key of a stored transfer.
-    pub(super) async fn recall(&self, request: &Record) -> Result<RecallOutcome, StoreError> {
+    /// Adopts what the nodes have under the idempotency key of a stored transfer. `witness` is a
+    /// node that has listed it, and must answer.
+    pub(super) async fn recall(
+        &self,
+        request: &Record,
+        witness: Option<u16>,
+    ) -> Result<RecallOutcome, StoreError> {
         let (id, signed_transfer) = (request.id, request.status.signed_intent.clone());
         let query = HistoryQuery { signed_transfer, ..HistoryQuery::default() };
-        let found = self.ask_for_histories(query).await;
+        let found = self.ask_for_histories(query, witness).await;
         let outcome =
             if found.is_settled { RecallOutcome::Settled } else { RecallOutcome::Unsettled };
         // After a correction of the clock, a new transfer seems to predate the start too.
@@ -164,13 +169,14 @@ impl Requests {
         &self,
         initiator: &str,
         key: &str,
+        witness: Option<u16>,
     ) -> Result<(), Failure> {
         let query = HistoryQuery {
             initiator: initiator.to_owned(),
             idempotency_key: key.to_owned(),
             ..HistoryQuery::default()
         };
-        let found = self.ask_for_histories(query).await;
+        let found = self.ask_for_histories(query, witness).await;
         if !found.is_settled {
             return Err(still_relearning());
         }
@@ -191,7 +197,7 @@ impl Requests {
             Err(StoreError::Conflict { existing }) => {
                 let holders = self.transfers.transfers(vec![existing]).await.map_err(from_store)?;
                 for holder in holders {
-                    self.recall(&holder.request).await.map_err(from_store)?;
+                    self.recall(&holder.request, witness).await.map_err(from_store)?;
                 }
                 Ok(())
             }
@@ -236,10 +242,13 @@ impl Requests {
             Err(failure) => failure,
         };
 
+        // Only the signers have an attempt, so after a restore one honest node must suffice.
+        let is_earlier_attempt =
+            signed != *transfer && transfer.intent().created_ms < self.recalls.started_ms;
         // An attempt states its own time, so a key that ended before its transfer must not count.
         let since_ms = transfer.intent().created_ms.saturating_sub(MAX_SKEW_MS);
         let is_authentic = signed.intent().cluster_id == cluster_id
-            && found.may_be_acknowledged(bytes)
+            && (is_earlier_attempt || found.may_be_acknowledged(bytes))
             && (self.has_honest_witness(bytes, found)
                 || was_authentic(&self.governance.book(), &signed, since_ms));
         if !is_authentic {

@@ -51,7 +51,7 @@ impl BitcoinDriver {
         let mut required = vec![key_coin];
         required.extend(others.filter_map(coin));
 
-        let is_cancelled = batch.jobs.iter().all(|job| job.is_abandoned);
+        let is_cancelled = batch.jobs.iter().all(|job| job.is_abandoned) || is_unpayable(batch);
         let mut rate = step.rates.market;
         let (mut replaces, mut is_pooled) = (None, false);
         // If something else has spent one of its inputs, the sent attempt is invalid.
@@ -89,7 +89,11 @@ impl BitcoinDriver {
             (true, Some(cap)) if sent.is_some() || self.may_cancel_refused(batch, step).await? => {
                 (Vec::new(), saturating_u64(cap))
             }
-            (true, _) => return Ok(()),
+            (true, _) if batch.jobs.iter().all(|job| job.is_abandoned) => return Ok(()),
+            (true, _) => {
+                let detail = "a transfer of this batch has expired or is cancelled, and a restore has lost its signed transaction; wait until it confirms or the relayer has cancelled its coin, which needs `cancellations`";
+                return Err(Obstacle::new(Problem::Expired, detail));
+            }
             (false, _) => {
                 let Some(jobs) = jobs_to_pay(batch, sent.map(|(record, _)| *record))? else {
                     return Ok(());
@@ -206,6 +210,14 @@ impl BitcoinDriver {
         }
         Ok(0)
     }
+}
+
+/// Returns whether a batch has lost its signature and can get no new one. The nodes sign its coins
+/// only for the same set of transfers, so the others can be retried only once a coin is spent.
+fn is_unpayable(batch: &Batch<'_>) -> bool {
+    let mut payments = batch.attempts.iter().filter(|(record, _)| !record.claims.is_empty());
+    payments.all(|(record, _)| record.signed().is_none())
+        && batch.jobs.iter().any(|job| job.has_lost_signature && job.is_abandoned)
 }
 
 /// Returns the jobs of a batch's next attempt, or `None` if one of them allows no attempt now.

@@ -17,6 +17,7 @@ use crate::{
             nonces::Slot,
             transaction::{Call, UnsignedTransaction, to_u256},
         },
+        obstacle,
         rpc::RpcError,
     },
     time::to_ms,
@@ -37,8 +38,8 @@ impl Planner {
         let window_end = range.end;
         let mut gaps = self.history.gaps(range, now_ms).clone();
 
-        // A relearnt transfer keeps its nonce, and gets the whole wait once it has been repeated.
-        let is_kept = |nonce: &u64| step.slots.get(nonce).is_some_and(Slot::awaits_repetition);
+        // A relearnt transfer keeps its nonce, and gets the whole wait once it may continue.
+        let is_kept = |nonce: &u64| step.slots.get(nonce).is_some_and(Slot::is_on_hold);
         let mut uncancelled: Vec<u64> = gaps.keys().copied().filter(is_kept).collect();
         for nonce in &uncancelled {
             gaps.remove(nonce);
@@ -90,16 +91,19 @@ impl Planner {
         // A nonce beyond the window comes from an earlier or hostile instance.
         let gap = first_gap.unwrap_or(window_end);
         let holder = step.slots.get(&gap).and_then(|slot| slot.job);
-        let relearnt = holder.filter(|job| job.awaits_repetition);
+        let relearnt = holder.filter(|job| job.is_on_hold);
         for (nonce, slot) in step.slots.range(gap..) {
             let Some(job) = slot.job else { continue };
-            let detail = match (first_gap, relearnt) {
-                (Some(gap), Some(relearnt)) => format!(
-                    "nonce {gap} belongs to the relearnt transfer {}; repeat or cancel that one",
-                    hex::encode(relearnt.id)
-                ),
-                (Some(gap), None) => format!("nonce {gap} is unused; it must be sent or cancelled"),
-                (None, _) => {
+            if let Some(relearnt) = relearnt {
+                if !job.is_on_hold {
+                    obstacle::Obstacle::behind_relearnt(relearnt).report(job, &mut step.plan);
+                }
+                continue;
+            }
+
+            let detail = match first_gap {
+                Some(gap) => format!("nonce {gap} is unused; it must be sent or cancelled"),
+                None => {
                     format!("its nonce is {nonce}, and the account's next is {}", step.head.mined)
                 }
             };

@@ -300,20 +300,22 @@ async fn a_round_that_will_not_pay_does_not_wait_for_cancel_after() {
 
 #[tokio::test]
 async fn a_relearnt_transfer_keeps_its_nonce_and_is_named_as_the_obstacle() {
-    for (awaits_repetition, cancellations) in [(true, 0), (false, 1)] {
+    for (is_on_hold, cancellations) in [(true, 0), (false, 1)] {
         let lost = Job {
             id: [7; 32],
             may_attempt: false,
             has_lost_signature: true,
-            awaits_repetition,
+            is_on_hold,
             ..attempted(Asset::Native, 0, AttemptState::Refused { is_conflict: false })
         };
         let jobs = [lost, attempted(Asset::Native, 1, signed())];
-        let plan = plan_after(&mut *driver(growing()).await, &jobs, 60 * MINUTE_MS).await;
+        let mut driver = driver(growing()).await;
+        plan_after(&mut *driver, &jobs, 0).await;
+        let plan = plan_after(&mut *driver, &jobs, 11 * MINUTE_MS).await;
 
         assert_eq!(plan.drafts.len(), cancellations);
         let is_named = plan.blocked.iter().any(|it| it.detail.contains(&hex::encode([7; 32])));
-        assert_eq!(is_named, awaits_repetition);
+        assert_eq!(is_named, is_on_hold);
     }
 }
 

@@ -78,6 +78,14 @@ pub(crate) fn take_received(report: &mut v1::ChainReport) -> Option<ReceivedAmou
     })
 }
 
+/// Adds the conflict key to an unpaid report that an older build has stored without it.
+pub(super) fn with_conflict_key(mut report: v1::ChainReport, key: Digest) -> v1::ChainReport {
+    if report.is(ReportOutcome::Unpaid) && report.detail.is_empty() {
+        report.detail = hex::encode(key);
+    }
+    report
+}
+
 /// Removes the conflict key that [`settled`] has added, and returns it in the form that is sent.
 pub(crate) fn take_unpaid(report: &mut v1::ChainReport) -> Option<UnpaidRound> {
     if !report.is(ReportOutcome::Unpaid) || report.detail.is_empty() {

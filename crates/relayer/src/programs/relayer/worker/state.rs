@@ -240,7 +240,9 @@ impl AccountState {
         for StoredRound { transfer, round, conflict_key, outcome } in rounds {
             if let Some(transfer) = self.transfers.get_mut(&transfer) {
                 let round = transfer.rounds.entry(round).or_insert(Round::new(conflict_key, None));
-                (round.conflict_key, round.outcome) = (conflict_key, outcome);
+                round.conflict_key = conflict_key;
+                round.outcome =
+                    outcome.map(|report| report::with_conflict_key(report, conflict_key));
             }
         }
     }
@@ -400,6 +402,8 @@ impl AccountState {
             && now_ms >= resume_ms.unwrap_or(0);
         let is_unsignable = round.is_some_and(|round| round.is_refused_again)
             && attempts.iter().all(|attempt| attempt.signed().is_none());
+        let is_waiting =
+            transfer.awaits_repetition || (transfer.has_lost_signature && !transfer.is_allowed);
 
         let earlier = transfer.retried.iter().filter(|(round, _)| *round < number);
         (may_attempt || !attempts.is_empty()).then(|| Job {
@@ -415,7 +419,7 @@ impl AccountState {
             is_stopped: transfer.is_stopped,
             is_unsignable,
             has_lost_signature: transfer.has_lost_signature,
-            awaits_repetition: transfer.awaits_repetition && !is_abandoned,
+            is_on_hold: is_waiting && !is_abandoned,
             conflict_key,
             attempts,
             earlier_attempts: earlier.map(|(_, attempt)| Arc::clone(attempt)).collect(),

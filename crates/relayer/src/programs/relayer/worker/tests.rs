@@ -32,6 +32,7 @@ use crate::{
     programs::{
         cluster::RefusalKind,
         feed::{ListedAttempt, TransferUpdate},
+        journal::StoredRound,
     },
 };
 
@@ -329,4 +330,31 @@ fn a_stuck_or_mined_deposit_address_returns_its_permit() {
         let (jobs, held) = ([(job.clone(), problem)], Duration::from_secs(seconds));
         assert_eq!(keeps_permit(&jobs, expects_top_up, held), is_kept, "{problem:?} {seconds}");
     }
+}
+
+#[test]
+fn a_lost_signature_keeps_its_key_while_approvals_are_missing() {
+    let mut state = with_attempt(AttemptState::Refused { is_conflict: false });
+    let signed = update("signed", Vec::new());
+    state.update(&TransferUpdate { may_attempt: false, has_lost_signature: true, ..signed });
+
+    assert!(state.jobs(NOW_MS)[0].is_on_hold);
+    assert!(!state.jobs(EXPIRES_MS)[0].is_on_hold);
+}
+
+#[test]
+fn an_unpaid_round_in_an_older_journal_is_reported_with_its_key() {
+    let mut state = with_attempt(signed());
+    let id = transfer().digest();
+    let outcome = Some(v1::ChainReport { outcome: "unpaid".into(), ..report::waived(id, 0) });
+    state.restore_rounds(vec![StoredRound {
+        transfer: id,
+        round: 0,
+        conflict_key: [1; 32],
+        outcome,
+    }]);
+
+    let mut sent = state.transfers[&id].outcome().unwrap().clone();
+    assert_eq!(report::take_unpaid(&mut sent).unwrap().conflict_key, [1; 32][..]);
+    assert_eq!(sent.detail, "");
 }

@@ -2,7 +2,7 @@
 //!
 //! **No relayer gets work, and no attempt is accepted, until a majority's indexes have been read to
 //! their end.** A majority has acknowledged every signed attempt, so the store then has the conflict
-//! key of each one.
+//! key of each one. One of those nodes may lie, so every other connected node is awaited for a while.
 //!
 //! The cursors keep advancing while the coordinator runs, so an ordinary restart reads only a few
 //! seconds' entries. Each node has its own task, so a slow or endless index holds up no other.
@@ -37,6 +37,19 @@ const LONG_PAUSE: Duration = Duration::from_secs(5);
 const CONCURRENT_RECALLS: usize = 16;
 /// The longest time for which a call waits for the coordinator to catch up.
 const CALLER_WAIT: Duration = Duration::from_secs(2);
+/// The longest time for which a node beyond the majority is awaited.
+const GRACE_TIME: Duration = Duration::from_secs(20);
+
+/// The progress of reading one node's index for the first time since the start.
+#[derive(Clone, Copy)]
+pub(super) enum IndexProgress {
+    /// It is awaited from this time.
+    Awaited(Instant),
+    /// The node has failed to answer, and is no longer awaited.
+    Interrupted,
+    /// Its end has been reached. It is complete unless the node may have lost entries.
+    Read { is_complete: bool },
+}
 
 async fn ask(link: &Link, cursor: CopyCursor) -> Result<CopyPage, Failure> {
     // An older build has no index. Its transfers are relearnt by their idempotency keys.
@@ -55,8 +68,27 @@ impl Requests {
     /// Returns whether the store has the transfers and attempts of enough nodes' indexes.
     pub(in crate::engine) fn has_caught_up(&self) -> bool {
         let holders = self.current_holders();
-        let read = self.recalls.read_indexes.borrow();
-        self.recalls.are_enough(&holders, |node| read.get(&node).copied())
+        let indexes = self.recalls.indexes.borrow();
+        let is_awaiting = indexes.values().any(|progress| {
+            matches!(progress, IndexProgress::Awaited(since) if since.elapsed() < GRACE_TIME)
+        });
+        let is_complete = |node| match indexes.get(&node)? {
+            IndexProgress::Read { is_complete } => Some(*is_complete),
+            IndexProgress::Awaited(_) | IndexProgress::Interrupted => None,
+        };
+        !is_awaiting && self.recalls.are_enough(&holders, is_complete)
+    }
+
+    fn has_read_index(&self, node: u16) -> bool {
+        matches!(self.recalls.indexes.borrow().get(&node), Some(IndexProgress::Read { .. }))
+    }
+
+    fn note_progress(&self, node: u16, progress: IndexProgress) {
+        if !self.has_read_index(node) {
+            self.recalls.indexes.send_modify(|indexes| {
+                indexes.insert(node, progress);
+            });
+        }
     }
 
     /// Waits briefly until the coordinator has caught up.
@@ -64,16 +96,21 @@ impl Requests {
     /// # Errors
     /// `UNAVAILABLE`.
     pub(in crate::engine) async fn await_catch_up(&self) -> Result<(), Failure> {
-        let mut changes = self.recalls.read_indexes.subscribe();
+        let mut changes = self.recalls.indexes.subscribe();
         let caught_up = async { while !self.has_caught_up() && changes.changed().await.is_ok() {} };
         tokio::time::timeout(CALLER_WAIT, caught_up).await.map_err(|_| still_relearning())
     }
 
     /// Follows a node's index in the background for as long as this link lasts.
     pub(in crate::engine) fn follow_index(self: &Arc<Self>, link: Arc<Link>) {
+        let node = link.index();
+        self.recalls.first_connection.get_or_init(Instant::now);
+        self.recalls.indexes.send_modify(|indexes| {
+            indexes.entry(node).or_insert_with(|| IndexProgress::Awaited(Instant::now()));
+        });
+
         let requests = Arc::clone(self);
         self.tasks.spawn(self.stopping.clone().run_until_cancelled_owned(async move {
-            let node = link.index();
             let mut is_complete = true;
             while requests.links.get(node).is_some_and(|current| Arc::ptr_eq(&current, &link)) {
                 if let Err(failure) = Box::pin(requests.read_index(&link, &mut is_complete)).await {
@@ -81,10 +118,10 @@ impl Requests {
                     log::debug!(node, reason, "failed to read a node's transfers; will retry");
                 }
 
-                let is_read = requests.recalls.read_indexes.borrow().contains_key(&node);
-                let is_urgent = !is_read && !requests.has_caught_up();
+                let is_urgent = !requests.has_read_index(node) && !requests.has_caught_up();
                 tokio::time::sleep(if is_urgent { SHORT_PAUSE } else { LONG_PAUSE }).await;
             }
+            requests.note_progress(node, IndexProgress::Interrupted);
         }));
     }
 
@@ -96,15 +133,15 @@ impl Requests {
 
         let mut cursor = stored;
         for _ in 0..PASS_PAGES {
-            let page = ask(link, cursor).await?;
-            self.relearn_page(&page).await?;
+            let page = ask(link, cursor)
+                .await
+                .inspect_err(|_| self.note_progress(node, IndexProgress::Interrupted))?;
+            self.relearn_page(node, &page).await?;
             cursor = page.last.unwrap_or(cursor);
             *is_complete &= page.is_complete;
 
             if !page.has_more {
-                self.recalls.read_indexes.send_modify(|read| {
-                    read.entry(node).or_insert(*is_complete);
-                });
+                self.note_progress(node, IndexProgress::Read { is_complete: *is_complete });
             }
             if !page.has_more || started.elapsed() > PASS_TIME {
                 break;
@@ -119,7 +156,7 @@ impl Requests {
 
     /// Relearns the entries of a page that the store lacks. The page is only a hint: every node is
     /// asked for their idempotency keys.
-    async fn relearn_page(&self, page: &CopyPage) -> Result<(), Failure> {
+    async fn relearn_page(&self, node: u16, page: &CopyPage) -> Result<(), Failure> {
         let listed = page.signed_intents.iter().filter_map(|copy| SignedIntent::decode(copy).ok());
         let mut forgotten = self.transfers.forgotten(listed.collect()).await.map_err(from_store)?;
         if forgotten.is_empty() {
@@ -140,21 +177,26 @@ impl Requests {
         });
 
         for batch in forgotten.chunks(CONCURRENT_RECALLS) {
-            let results = join_all(batch.iter().map(|signed| self.relearn(signed.intent()))).await;
+            let results =
+                join_all(batch.iter().map(|signed| self.relearn(node, signed.intent()))).await;
             results.into_iter().collect::<Result<(), Failure>>()?;
         }
         Ok(())
     }
 
     /// Adopts what the nodes have under the idempotency key of a listed transfer.
-    async fn relearn(&self, listed: &Intent) -> Result<(), Failure> {
+    async fn relearn(&self, node: u16, listed: &Intent) -> Result<(), Failure> {
         let Intent { initiator, idempotency_key, .. } = listed;
         match self.transfers.transfer_by_key(initiator.clone(), idempotency_key.clone()).await {
-            Ok(stored) => match self.recall(&stored.request).await.map_err(from_store)? {
-                RecallOutcome::Settled | RecallOutcome::Replaced => Ok(()),
-                RecallOutcome::Unsettled => Err(still_relearning()),
-            },
-            Err(StoreError::NotFound) => self.recall_by_key(initiator, idempotency_key).await,
+            Ok(stored) => {
+                match self.recall(&stored.request, Some(node)).await.map_err(from_store)? {
+                    RecallOutcome::Settled | RecallOutcome::Replaced => Ok(()),
+                    RecallOutcome::Unsettled => Err(still_relearning()),
+                }
+            }
+            Err(StoreError::NotFound) => {
+                self.recall_by_key(initiator, idempotency_key, Some(node)).await
+            }
             Err(StoreError::Archived { .. }) => Ok(()),
             Err(error) => Err(from_store(error)),
         }

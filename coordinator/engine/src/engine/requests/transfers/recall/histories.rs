@@ -40,6 +40,10 @@ impl Histories {
         self.holders.iter().filter(|node| self.by_node.get(node).is_some_and(&filter)).count()
     }
 
+    fn has_answered(&self, witness: Option<u16>) -> bool {
+        witness.is_none_or(|node| self.by_node.contains_key(&node))
+    }
+
     fn has_majority_without(&self, denies: impl Fn(&TransferHistory) -> bool) -> bool {
         self.holders.len().saturating_sub(self.count(denies)) >= majority_of(&self.holders)
     }
@@ -95,15 +99,21 @@ async fn ask(link: Arc<Link>, query: HistoryQuery) -> Option<(u16, TransferHisto
 }
 
 impl Requests {
-    /// Asks the connected nodes. Stops early if a majority has nothing to relearn.
-    pub(super) async fn ask_for_histories(&self, query: HistoryQuery) -> Histories {
+    /// Asks the connected nodes. Stops early if the witness and a majority have nothing to relearn.
+    pub(super) async fn ask_for_histories(
+        &self,
+        query: HistoryQuery,
+        witness: Option<u16>,
+    ) -> Histories {
         let _slot = self.node_calls.all.acquire().await;
         let links = self.links.all().into_iter();
         let mut answers: FuturesUnordered<_> = links.map(|link| ask(link, query.clone())).collect();
         let holders = self.current_holders();
         let mut found = Histories { by_node: BTreeMap::new(), holders, is_settled: false };
 
-        while found.count(|history| history.is_complete) < majority_of(&found.holders)
+        let majority = majority_of(&found.holders);
+        while !(found.has_answered(witness)
+            && found.count(|history| history.is_complete) >= majority)
             && let Some(answer) = answers.next().await
         {
             found.by_node.extend(answer);
@@ -120,7 +130,8 @@ impl Requests {
         }
 
         let is_complete = |node| Some(found.by_node.get(&node)?.is_complete);
-        found.is_settled = self.recalls.are_enough(&found.holders, is_complete);
+        found.is_settled =
+            found.has_answered(witness) && self.recalls.are_enough(&found.holders, is_complete);
         found
     }
 }
