@@ -127,6 +127,12 @@ class Anvil:
     def fund(self, address: str) -> None:
         self._call("anvil_setBalance", address, hex(10**6 * Chain.ETHEREUM.coin))
 
+    def balance(self, address: str) -> int:
+        return int(self._call("eth_getBalance", address, "latest"), 16)
+
+    def drop_pending(self) -> None:
+        self._call("anvil_dropAllTransactions")
+
     def set_nonce(self, address: str, nonce: int) -> None:
         self._call("anvil_setNonce", address, hex(nonce))
 

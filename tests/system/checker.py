@@ -95,6 +95,14 @@ class Checker:
             found = min(payment.mined, default="no payment")
             raise Fault("settled", f"{payment} is final with {status['transaction_hash']}, but the chain has {found}")
 
+    def check_balance(self, recipient: Recipient, balance: int) -> None:
+        """A payee has at most the sum of its transfers that were never closed, and of its mined raw requests."""
+        transfers = [payment for payment in self.transfers if not payment.closed_as]
+        raw = [payment for payment in self.payments if payment.mined and not payment.wallet.is_relayed]
+        owed = sum(payment.amount for payment in transfers + raw if payment.recipient == recipient)
+        if balance > owed:
+            raise Fault("owed", f"{recipient.address} on {recipient.chain.value} is owed {owed}, but has {balance}")
+
     def _check_unpaid(self, payment: Payment) -> None:
         if payment.closed_as and payment.mined:
             raise Fault("closed", f"{payment} was reported as {payment.closed_as}, but {min(payment.mined)} pays it")

@@ -54,6 +54,7 @@ def conclude(world: World) -> None:
         payments.observe(world)
         world.checker.check_final(payment, status)
     payments.broadcast_all(world)
+    payments.check_balances(world)
 
 
 def _start_relayer(world: World) -> None:

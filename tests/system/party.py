@@ -24,6 +24,7 @@ T = TypeVar("T")
 
 # Exit codes of docs/reference/exit-codes.md.
 USAGE = 2
+INVALID = 3
 DENIED = 4
 WAITING = 5
 UNAVAILABLE = 6

@@ -57,15 +57,19 @@ def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("quorate", type=Path, help="the binary to test")
     parser.add_argument("--node", type=Path, metavar="FILE", help="a `quorate-node` binary for the nodes' hosts")
-    mode = parser.add_mutually_exclusive_group()
-    mode.add_argument(
+    parser.add_argument(
         "--template",
         action="append",
         choices=RUNNABLE,
         metavar="NAME",
         help="one of %(choices)s; repeatable",
     )
-    mode.add_argument("--long", type=positive, metavar="MINUTES", help="start `mix` with new seeds for this long")
+    parser.add_argument(
+        "--long",
+        type=positive,
+        metavar="MINUTES",
+        help="start the named templates, or `mix`, with new seeds for this long",
+    )
     parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="default: random")
     parser.add_argument("--lanes", type=positive, default=4, help="clusters that run at once; default: 4")
     parser.add_argument(
@@ -90,8 +94,9 @@ def plan(arguments: argparse.Namespace) -> Iterator[tuple[list[str], int]]:
     """Yields the templates and the seed of each cluster."""
     if arguments.long:
         deadline = time.monotonic() + 60 * arguments.long
+        templates = itertools.cycle(arguments.template or ["mix"])
         seeds = itertools.takewhile(lambda _: time.monotonic() < deadline, itertools.count(arguments.seed))
-        yield from ((["mix"], seed) for seed in seeds)
+        yield from (([next(templates)], seed) for seed in seeds)
         return
     selected = arguments.template or [*TEMPLATES, *GROUPED]
     for group in GROUPS:

@@ -12,7 +12,6 @@ from solders import system_program
 from solders.compute_budget import set_compute_unit_limit, set_compute_unit_price
 from solders.instruction import Instruction
 from solders.keypair import Keypair
-from solders.litesvm import LiteSVM
 from solders.message import Message
 from solders.pubkey import Pubkey
 from solders.transaction import VersionedTransaction
@@ -33,14 +32,13 @@ _SIGNED_INTENT, _EXPIRES_MS, _ROUND_ENDS = 6, 19, 24
 
 
 class ScriptedRelayer:
-    """The relayer of one transfer, with its own chain."""
+    """The relayer of one transfer."""
 
     def __init__(self, world: World, payment: Payment) -> None:
-        self._world, self._payment, self._party = world, payment, world.cluster.scripted_relayer
+        self._world, self.payment, self._party = world, payment, world.cluster.scripted_relayer
         self._transfer_id = bytes.fromhex(str(payment.request_id))
         self._recipient = Pubkey.from_string(payment.recipient.address)
-        self._key = Keypair.from_seed(bytes.fromhex((self._party.home / INITIATOR_KEY).read_text()))
-        self._chain = LiteSVM()
+        self._chain = world.solana
         #: The number of signed attempts in each round.
         self._attempts: Counter[int] = Counter()
         self._unsent: list[tuple[int, VersionedTransaction]] = []
@@ -50,7 +48,7 @@ class ScriptedRelayer:
     def request_attempt(self, wallet: Wallet, round_number: int) -> bool:
         """Returns whether an attempt was signed. It tries a marker of the round's own before that of round 0."""
         sender = Pubkey.from_string(self._world.cluster.address_of(wallet))
-        self._chain.airdrop(sender, 10 * self._payment.amount)
+        self._chain.airdrop(sender, 10 * self.payment.amount)
         status = self._call("Transfers/GetTransfer", self._transfer_id)
         number, ends = self._attempts[round_number], status[_ROUND_ENDS][:round_number]
         claim = _fields(*status[_SIGNED_INTENT]) + self._round_id(round_number) + bytes([round_number]) + b"".join(ends)
@@ -81,7 +79,7 @@ class ScriptedRelayer:
 
     def report_final(self) -> None:
         if self._paid_by is None:
-            raise Fault("liveness", f"no signed attempt of {self._payment} succeeded on the chain")
+            raise Fault("liveness", f"no signed attempt of {self.payment} succeeded on the chain")
         round_number, signature = self._paid_by
         self._report(round_number, "final", signature)
 
@@ -104,14 +102,14 @@ class ScriptedRelayer:
             # Each attempt has its own price, so that the chain cannot drop it as a duplicate.
             set_compute_unit_price(self._attempts.total()),
             system_program.transfer(
-                {"from_pubkey": sender, "to_pubkey": self._recipient, "lamports": self._payment.amount}
+                {"from_pubkey": sender, "to_pubkey": self._recipient, "lamports": self.payment.amount}
             ),
         ]
         return bytes(Message.new_with_blockhash(instructions, sender, self._chain.latest_blockhash()))
 
     def _submit(self, attempt: bytes) -> str | None:
         """Returns the signed transaction in hex, or `None` if the attempt was refused."""
-        cluster, wallet, now_ms = self._world.cluster, self._payment.wallet, self._now_ms()
+        cluster, wallet, now_ms = self._world.cluster, self.payment.wallet, self._now_ms()
         intent = b"\1" + _fields(cluster.id) + bytes.fromhex(cluster.key_ids[wallet.key])
         intent += _fields(wallet.name, wallet.chain.value, attempt, self._party.name, f"attempt-{self._world.serial()}")
         intent += struct.pack(">QQ", now_ms, now_ms + 1000 * DEADLINE_SECONDS) + _fields("")
@@ -133,7 +131,8 @@ class ScriptedRelayer:
         return _tagged_hash("transfer/round", self._transfer_id, bytes([round_number]))
 
     def _sign(self, tag: str, message: bytes) -> bytes:
-        return bytes(self._key.sign_message(_tagged_hash(tag, message)))
+        key = Keypair.from_seed(bytes.fromhex((self._party.home / INITIATOR_KEY).read_text()))
+        return bytes(key.sign_message(_tagged_hash(tag, message)))
 
     def _now_ms(self) -> int:
         return int(1000 * self._world.cluster.clock.now())

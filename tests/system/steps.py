@@ -5,7 +5,19 @@ from dataclasses import dataclass
 
 from chain import Chain
 from model import QUORUM, THRESHOLD
-from operations import backups, json_rpc, keys, payments, policies, recovery, rollbacks, solana, stops, transfers
+from operations import (
+    backups,
+    host_loss,
+    json_rpc,
+    keys,
+    payments,
+    policies,
+    recovery,
+    rollbacks,
+    solana,
+    stops,
+    transfers,
+)
 from world import World
 
 
@@ -123,10 +135,7 @@ def _can_transfer(world: World) -> bool:
 
 
 def _is_at_full_strength(world: World) -> bool:
-    """Returns whether the cluster can meet a strict rule, or a majority rule with one node down."""
-    return (
-        not world.decisions.stops and _has_founding_nodes(world) and world.transfer_signers == len(world.cluster.nodes)
-    )
+    return world.is_at_full_strength
 
 
 NOISE = (
@@ -181,6 +190,7 @@ ALL = (
     Step("repeat a forgotten transfer", 1, rollbacks.repeat_forgotten, _can_transfer),
     Step("repeat with a signer down", 1, rollbacks.repeat_with_signer_down, _is_at_full_strength),
     Step("restore the coordinator and the journal", 5, rollbacks.restore_with_journal, _can_transfer),
+    Step("lose the host of the coordinator and the relayer", 8, host_loss.lose_host, _can_transfer),
     Step("lose a broadcast's answer", 1, json_rpc.repeat_after_restart, _can_pay),
     Step("retry on Solana", 1, solana.retry, _is_at_full_strength),
     Step("change a path", 1, solana.change_path, _is_at_full_strength),

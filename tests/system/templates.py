@@ -7,7 +7,19 @@ import steps
 from chain import Chain
 from cluster import FOUNDERS
 from model import LARGE_COINS, QUORUM, SOLANA_RAW, WALLETS, StopKind
-from operations import backups, json_rpc, keys, payments, policies, recovery, rollbacks, solana, stops, transfers
+from operations import (
+    backups,
+    host_loss,
+    json_rpc,
+    keys,
+    payments,
+    policies,
+    recovery,
+    rollbacks,
+    solana,
+    stops,
+    transfers,
+)
 from steps import noise
 from waiting import until
 from world import World
@@ -33,6 +45,9 @@ GROUPS: tuple[dict[str, Template], ...] = (
         "solana-retry": solana.retry,
         "wrapped-sol": solana.send_wrapped,
         "change-of-path": solana.change_path,
+    },
+    {
+        "host-loss": host_loss.lose_host,
     },
 )
 

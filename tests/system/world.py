@@ -4,6 +4,9 @@ import itertools
 import random
 from dataclasses import dataclass, field
 
+from solders.litesvm import LiteSVM
+from solders.pubkey import Pubkey
+
 from chain import Anvil, Chain, base58
 from checker import Checker
 from cluster import Cluster
@@ -22,7 +25,7 @@ class Backup:
 
 @dataclass
 class World:
-    """A cluster, its chain and its checker, with the files and notes that the parties keep."""
+    """A cluster, its chains and its checker, with the files and notes that the parties keep."""
 
     cluster: Cluster
     anvil: Anvil
@@ -31,6 +34,7 @@ class World:
     rng: random.Random
     #: The time in which a transfer must become final on a healed cluster.
     transfer_seconds: int
+    solana: LiteSVM = field(default_factory=LiteSVM)
     recovery_key: str = ""
     #: The backups of the keys' current epochs.
     backups: list[Backup] = field(default_factory=list)
@@ -44,6 +48,8 @@ class World:
     repeatable: list[Payment] = field(default_factory=list)
     #: The time from which each restored or new node signs transfers.
     transfers_from: dict[int, float] = field(default_factory=dict)
+    #: The time from which the backend has had its present key.
+    backend_key_since: float = 0
     _serials: "itertools.count[int]" = field(default_factory=itertools.count)
 
     @property
@@ -59,9 +65,22 @@ class World:
     def signs_transfers(self) -> bool:
         return self.transfer_signers >= THRESHOLD
 
-    def nodes_remember(self, transfer: Payment) -> bool:
-        """Returns whether a threshold of nodes have records that reach back to a transfer's submission."""
-        return transfer.submitted is not None and self._signers_since(transfer.submitted) >= THRESHOLD
+    @property
+    def is_at_full_strength(self) -> bool:
+        """Whether the cluster can meet a strict rule, or a majority rule with one node down."""
+        cluster = self.cluster
+        return not (self.decisions.stops or cluster.lost_nodes) and self.transfer_signers == len(cluster.nodes)
+
+    def must_settle(self, transfer: Payment) -> bool:
+        """Returns whether the backend's key, and the records of a threshold of nodes, reach back to a transfer."""
+        if transfer.submitted is None or transfer.submitted < self.backend_key_since:
+            return False
+        return self._signers_since(transfer.submitted) >= THRESHOLD
+
+    def balance(self, recipient: Recipient) -> int:
+        if recipient.chain is Chain.SOLANA:
+            return self.solana.get_balance(Pubkey.from_string(recipient.address)) or 0
+        return self.anvil.balance(recipient.address)
 
     def any_wallet(self) -> Wallet:
         """Returns a wallet that can pay now."""

@@ -106,6 +106,12 @@ def observe(world: World) -> None:
         world.checker.observe_mined(mined)
 
 
+def check_balances(world: World) -> None:
+    """Shows the checker each payee's balance. It must have seen every mined raw request."""
+    for recipient in {payment.recipient for payment in world.checker.payments}:
+        world.checker.check_balance(recipient, world.balance(recipient))
+
+
 def broadcast_all(world: World) -> None:
     """Broadcasts every signed Ethereum transaction that any command returned."""
     observe(world)

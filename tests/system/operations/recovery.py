@@ -144,16 +144,22 @@ def wait_until_healed(world: World) -> None:
         nodes = cluster.node_status()
         return nodes.keys() == cluster.nodes.keys() and not any(node["catching_up"] for node in nodes.values())
 
+    until("all nodes are connected and have caught up", have_caught_up)
+    until(f"all have policy version {decisions.policy.version}", lambda: policies.is_in_force(world, decisions.policy))
+    wait_for_records(world)
+    # A relayer exits if it starts before the coordinator has a policy.
+    cluster.start(cluster.relayer)
+
+
+def wait_for_records(world: World) -> None:
+    decisions = world.decisions
+
     def has_records() -> bool:
         removed = {stop.recipient for stop in decisions.stops}
         active = {recipient.address for recipient in decisions.address_book if recipient not in removed}
         return active <= policies.active_addresses(world) and all(stops.is_listed(world, s) for s in decisions.stops)
 
-    until("all nodes are connected and have caught up", have_caught_up)
-    until(f"all have policy version {decisions.policy.version}", lambda: policies.is_in_force(world, decisions.policy))
     until("the coordinator has the address book and the stops", has_records)
-    # A relayer exits if it starts before the coordinator has a policy.
-    cluster.start(cluster.relayer)
 
 
 def _resume(world: World, restored: Sequence[int]) -> None:

@@ -12,7 +12,7 @@ from world import World
 def retry(world: World) -> None:
     """A retried transfer is paid once, even if the relayer has the earlier round signed while the retry waits."""
     payment = world.new_payment(SCRIPTED)
-    relayer = _sign_first_attempt(world, payment)
+    relayer = sign_first_attempt(world, payment)
     relayer.report_expired()
     retry_id, (first, last) = transfers.request_retry(world, payment), world.quorum()
     transfers.approve(payment, retry_id, first)
@@ -29,7 +29,7 @@ def retry(world: World) -> None:
 def change_path(world: World) -> None:
     """A transfer is paid once, even if governors move its wallet to another path, or delete it and add it there."""
     payment, moved = world.new_payment(SCRIPTED), replace(SCRIPTED, path="m/2")
-    relayer = _sign_first_attempt(world, payment)
+    relayer = sign_first_attempt(world, payment)
     for paths in ([moved.path], [None, moved.path]):
         for path in paths:
             policies.try_install(world, replace(world.decisions.policy, scripted_path=path))
@@ -55,7 +55,7 @@ def send_wrapped(world: World) -> None:
     transfers.wait_until_closed(world, payment, "void")
 
 
-def _sign_first_attempt(world: World, payment: Payment) -> ScriptedRelayer:
+def sign_first_attempt(world: World, payment: Payment) -> ScriptedRelayer:
     payments.submit(world, payment)
     _wait_until_approved(world, payment)
     relayer = ScriptedRelayer(world, payment)

@@ -40,14 +40,14 @@ def cancel_signed(world: World) -> None:
     """A cancelled transfer gets no further round, and stays open while its signed transaction can pay."""
     with observing(world):
         reverting = world.new_payment(RELAYED)
-        with _pending(world, reverting):
+        with pending(world, reverting):
             cancel(world, reverting)
             world.anvil.set_reverting(reverting.recipient.address, True)
         world.anvil.set_reverting(reverting.recipient.address, False)
         wait_until_closed(world, reverting, "failed")
 
         paying = world.new_payment(RELAYED)
-        with _pending(world, paying):
+        with pending(world, paying):
             cancel(world, paying)
         wait_for(world, paying, "has ended", has_ended)
 
@@ -71,12 +71,12 @@ def retry(world: World) -> None:
 
 
 def settle_all(world: World) -> None:
-    """Has the backend repeat every transfer that the nodes remember. Each must reach the state that the chain shows."""
-    remembered = [it for it in world.checker.transfers if it.wallet is RELAYED and world.nodes_remember(it)]
+    """Has the backend repeat every transfer that must settle. Each must reach the state that the chain shows."""
+    repeated = [it for it in world.checker.transfers if it.wallet is RELAYED and world.must_settle(it)]
     with observing(world):
-        for payment in world.rng.sample(remembered, len(remembered)):
+        for payment in world.rng.sample(repeated, len(repeated)):
             resubmit(world, payment)
-        for payment in remembered:
+        for payment in repeated:
             wait_until_settled(world, payment)
 
 
@@ -93,10 +93,19 @@ def observing(world: World) -> Iterator[None]:
 
 
 @contextlib.contextmanager
+def pending(world: World, payment: Payment) -> Iterator[None]:
+    """Submits a transfer, and keeps its transaction pending until the end."""
+    with world.anvil.paused():
+        payments.submit(world, payment)
+        wait_for(world, payment, "is sent", lambda status: status["state"] == "sent")
+        yield
+
+
+@contextlib.contextmanager
 def reverted(world: World) -> Iterator[Payment]:
     """Yields a transfer whose first transaction has reverted. Its recipient refuses payments until the end."""
     payment = world.new_payment(RELAYED)
-    with _pending(world, payment):
+    with pending(world, payment):
         world.anvil.set_reverting(payment.recipient.address, True)
     yield payment
     world.anvil.set_reverting(payment.recipient.address, False)
@@ -176,12 +185,3 @@ def _ask_as_initiator(world: World, *command: object) -> Answer:
     return world.cluster.operator.ask(
         *command, "--initiator", backend.name, "--initiator-key", backend.home / INITIATOR_KEY
     )
-
-
-@contextlib.contextmanager
-def _pending(world: World, payment: Payment) -> Iterator[None]:
-    """Submits a transfer, and keeps its transaction pending until the end."""
-    with world.anvil.paused():
-        payments.submit(world, payment)
-        wait_for(world, payment, "is sent", lambda status: status["state"] == "sent")
-        yield
