@@ -1,6 +1,6 @@
 """A Solana relayer that requests the attempts an operation names, and executes them on LiteSVM.
 
-Field numbers are those of proto/proto/quorate/v1/transfers.proto.
+Field numbers are those of proto/proto/quorate/v1/transfers.proto and quotes.proto.
 """
 
 import base64
@@ -122,6 +122,10 @@ class ScriptedRelayer:
     def _report(self, round_number: int, outcome: str, signature: str = "", problem: str = "") -> None:
         transfer = grpc_client.encode({1: self._transfer_id, 2: round_number, 3: outcome, 4: signature, 7: problem})
         report = grpc_client.encode({1: self._world.cluster.id, 2: self._party.name, 3: self._now_ms(), 4: transfer})
+        if outcome == "unpaid":
+            # A round with a marker has its own ID as its conflict key.
+            unpaid_round = grpc_client.encode({1: self._transfer_id, 2: self._round_id(round_number)})
+            report += grpc_client.encode({102: unpaid_round})
         self._call("Transfers/ReportChainState", report, self._sign("transfer/report", report))
 
     def _call(self, method: str, *fields: bytes) -> grpc_client.Fields:

@@ -30,8 +30,9 @@ class TrustingOperator:
         answer = self.look_up(payment)
         status = answer.body
         state = status.get("state")
+        reasons = [reason["code"] for reason in status.get("reasons", [])]
 
-        if answer.code == INVALID:
+        if answer.code == INVALID or "awaits_repetition" in reasons:
             self._record("repeat", payment)
             payments.submit(self.world, payment)
         elif state == "final":

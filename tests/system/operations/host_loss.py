@@ -158,7 +158,7 @@ def _replace_host(world: World, copy: str | None) -> None:
     cluster = world.cluster
     backups.lose_journal(world, {})
     backups.lose_coordinator(world, copy)
-    cluster.coordinator.erase(f"{OWN}/audit")
+    cluster.coordinator.erase(f"{OWN}/audit", f"{OWN}/coordinator.log-key")
     cluster.start(cluster.coordinator)
     until("the coordinator answers", cluster.status)
 
