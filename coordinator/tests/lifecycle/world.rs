@@ -162,7 +162,7 @@ impl World {
     }
 
     /// Returns the files of a stopped node's store.
-    fn node_store(&self, index: u16) -> [std::path::PathBuf; 2] {
+    fn node_store(&self, index: u16) -> [PathBuf; 2] {
         let config = quorate_signer_node::Config::load(&self.path(&format!("node-{index}.toml")));
         let store = config.expect("valid").store;
         until_released(&store);
